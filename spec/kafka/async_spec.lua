@@ -177,13 +177,16 @@ describe("appends to a cluster that are not waited for", function()
     assert.is_true(store:close())
     assert.equal(1000, heard)
     assert.same({ 1000, 0 }, { last:wait() })
+    local left = setmetatable({}, { __mode = "v" })
     local function drop()
       local dropped = assert(assert(sediment.open(PATH, { timeout_ms = 10000 })):topic(name))
-      for i = 1, 100 do dropped:append_async("k", "d" .. i) end
+      for i = 1, 100 do dropped:append_async("k", "d" .. i, { on_done = function() return dropped end }) end
+      left.topic = dropped
     end
     drop()
     collectgarbage()
     collectgarbage()
+    assert.is_nil(left.topic)
     assert.equal(1101, open():topic(name):latest())
   end)
 

@@ -52,7 +52,8 @@ function async.reports(store)
   return reports
 end
 
-local known = setmetatable({}, { __mode = "k" })          -- topic -> its store's reports
+-- Topic -> its store's reports, which the store holds. They may lead back to the topic, and LuaJIT would keep such a pair for good.
+local known = setmetatable({}, { __mode = "kv" })
 
 local function reports_of(topic)
   local reports = async.reports(core.store_of(topic))
