@@ -85,10 +85,7 @@ rd_kafka_resp_err_t sdk_produce(rd_kafka_t *producer, const char *topic, rd_kafk
     { .vtype = RD_KAFKA_VTYPE_HEADERS, .u.headers = headers },
   };
   if (handle) vus[0] = (rd_kafka_vu_t){ .vtype = RD_KAFKA_VTYPE_RKT, .u.rkt = handle };
-  rd_kafka_error_t *error = rd_kafka_produceva(producer, vus, sizeof vus / sizeof *vus - (headers ? 0 : 1));
-  rd_kafka_resp_err_t err = error ? rd_kafka_error_code(error) : RD_KAFKA_RESP_ERR_NO_ERROR;
-  if (error) rd_kafka_error_destroy(error);
-  return err;
+  return sdk_taken(rd_kafka_produceva(producer, vus, sizeof vus / sizeof *vus - (headers ? 0 : 1)));
 }
 
 static rd_kafka_resp_err_t produce(sdk_append *a, const sdk_record *r) { return sdk_produce(a->producer, a->topic, NULL, r, a); }

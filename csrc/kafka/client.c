@@ -16,7 +16,7 @@ static const char *const OURS[] = {
   "bootstrap.servers", "metadata.broker.list", "enable.idempotence", "acks", "request.required.acks", "enable.auto.commit", "auto.commit.enable",
   "enable.auto.offset.store", "enable.partition.eof", "auto.offset.reset", "isolation.level", "group.id", "partitioner", "message.timeout.ms",
   "delivery.timeout.ms", "allow.auto.create.topics", "transactional.id", "enabled_events",
-  "produce.offset.report", "message.max.bytes", NULL,
+  "produce.offset.report", "message.max.bytes", "delivery.report.only.error", NULL,
 };
 
 /* ---- what librdkafka tells by itself ---- */
@@ -29,7 +29,7 @@ static void silent(const rd_kafka_t *rk, int level, const char *facility, const 
 static const char *hint(const char *reason) {
   if (strstr(reason, "api.version.request")) return "; perhaps it is no Kafka broker's port";
   bool ends = strstr(reason, "unexpected eof") || strstr(reason, "wrong version number") || strstr(reason, "packet length too long");
-  return ends && strstr(reason, "SSL handshake failed") ? "; perhaps the listener is one without TLS: verify security.protocol" : "";
+  return ends && (strstr(reason, "SSL handshake failed") || strstr(reason, "state SSL_HANDSHAKE")) ? "; perhaps the listener is one without TLS: verify security.protocol" : "";
 }
 
 static void note_text(sdk_client *c, const char *reason) { snprintf(c->note.text, sizeof c->note.text, "%s%s", reason, hint(reason)); }
@@ -98,10 +98,12 @@ static int set_defaults(rd_kafka_conf_t *conf, int64_t timeout_ms) {
   static const sdk_setting defaults[] = {
     { "client.id", "sediment" }, { "log_level", "0" }, { "socket.keepalive.enable", "true" }, { "check.crcs", "true" },
     { "reconnect.backoff.ms", "50" }, { "reconnect.backoff.max.ms", "1000" }, { "topic.metadata.propagation.max.ms", "2000" },
-    { "linger.ms", "0" }, { "sticky.partitioning.linger.ms", "0" }, { "fetch.error.backoff.ms", "100" }, { "fetch.wait.max.ms", "100" }, { NULL, NULL },
+    { "linger.ms", "0" }, { "sticky.partitioning.linger.ms", "0" }, { "fetch.error.backoff.ms", "100" }, { "fetch.wait.max.ms", "100" },
+    { "metadata.max.age.ms", "900000" }, { NULL, NULL },
   };
   int rc = 0;
   for (const sdk_setting *s = defaults; rc == 0 && s->name; s++) rc = set(conf, s->name, s->value);
+  if (rc == 0) rc = set_number(conf, "topic.metadata.refresh.interval.ms", SDK_REFRESH_MS);
   if (rc == 0) rc = set_number(conf, "socket.timeout.ms", within(2000, timeout_ms / 3, 20000));
   return rc;
 }
@@ -280,17 +282,20 @@ int sdk_producer(sdk_client *c, int codec, rd_kafka_t **out) {
   return rc;
 }
 
-/* The answer is taken note of also when nobody waits for it. */
-static void refresh(rd_kafka_t *producer, const char *topic, int patience_ms) {
+/* ---- topics that change ---- */
+
+void sdk_refresh(rd_kafka_t *rk, const char *topic, int timeout_ms) {
   const struct rd_kafka_metadata *metadata;
-  rd_kafka_topic_t *rkt = producer ? rd_kafka_topic_new(producer, topic, NULL) : NULL;
+  rd_kafka_topic_t *rkt = rk ? rd_kafka_topic_new(rk, topic, NULL) : NULL;
   if (!rkt) return;
-  if (!rd_kafka_metadata(producer, 0, rkt, &metadata, patience_ms)) rd_kafka_metadata_destroy(metadata);
+  if (!rd_kafka_metadata(rk, 0, rkt, &metadata, timeout_ms)) rd_kafka_metadata_destroy(metadata);
   rd_kafka_topic_destroy(rkt);
 }
 
+static int left_until(int64_t until) { return (int)within(0, until - sdm_monotonic_ms(), INT32_MAX); }
+
 void sdk_refresh_topic(sdk_client *c, const char *topic) {
-  int patience_ms = c->never_waits ? 0 : 2000;
-  for (int i = 0; i < SDK_CODECS; i++) refresh(c->producers[i], topic, patience_ms);
-  refresh(sdk_pipeline_producer(c), topic, patience_ms);
+  int64_t until = sdm_monotonic_ms() + (c->never_waits ? 0 : within(0, c->timeout_ms / 3, 2000));
+  for (int i = 0; i < SDK_CODECS; i++) sdk_refresh(c->producers[i], topic, left_until(until));
+  sdk_refresh(sdk_pipeline_producer(c), topic, left_until(until));
 }

@@ -57,6 +57,11 @@ int sdk_client_brokers(const sdk_client *c);
 ** grew or was deleted in its own time. */
 bool sdk_client_settles(const sdk_client *c, int code, int64_t since_ms);
 
+/* Each handle of librdkafka has its own idea of a topic's partitions, which it asks for anew every SDK_REFRESH_MS. This has its producers do so
+** now, within a part of its timeout_ms: for who knows that the topic was made anew, or has grown. */
+enum { SDK_REFRESH_MS = 10000 };
+void sdk_refresh_topic(sdk_client *c, const char *topic);
+
 /* Stops producers and what is idle; records that wait are given up. What came from the client keeps its own part alive. */
 void sdk_client_close(sdk_client *c);
 

@@ -57,6 +57,14 @@ bool sdk_passes(rd_kafka_resp_err_t err); /* trouble that librdkafka itself goes
 
 void sdk_note_error(sdk_client *c, int err, const char *reason);
 
+/* The code of an error object, which is freed; NULL is none. */
+static inline rd_kafka_resp_err_t sdk_taken(rd_kafka_error_t *error) {
+  if (!error) return RD_KAFKA_RESP_ERR_NO_ERROR;
+  rd_kafka_resp_err_t err = rd_kafka_error_code(error);
+  rd_kafka_error_destroy(error);
+  return err;
+}
+
 /* librdkafka keeps a commit's metadata up to its first zero byte, and tells the size of all of it. */
 static inline size_t sdk_metadata_size(const rd_kafka_topic_partition_t *of) { return of->metadata ? strnlen(of->metadata, of->metadata_size) : 0; }
 
@@ -87,7 +95,8 @@ bool sdk_may_be_dated(rd_kafka_resp_err_t err);
 /* ... and what became of it: message and code of a failure, which tells whether it may be in the log. */
 int sdk_fail_delivery(sdk_client *c, rd_kafka_resp_err_t err, const char *topic, int32_t partition, bool maybe);
 
-void sdk_refresh_topic(sdk_client *c, const char *topic);    /* every producer asks anew how many partitions it has */
+/* A handle, which may be NULL, asks anew how many partitions a topic has. The answer is taken note of also when it comes after timeout_ms. */
+void sdk_refresh(rd_kafka_t *rk, const char *topic, int timeout_ms);
 
 /* A message's record, as long as the message lives. */
 void sdk_record_of(const rd_kafka_message_t *message, sdk_record *out);

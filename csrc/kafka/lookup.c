@@ -194,6 +194,14 @@ static int asking_for(sdk_client *c, bool uncommitted, rd_kafka_t **out) {
   return rc;
 }
 
+/* For the next try: this handle asks for nothing else that would tell it of new partitions. */
+static void refresh_all(rd_kafka_t *rk, const sdk_place *places, size_t count) {
+  enum { LOOK_MS = 50 };
+  for (size_t i = 0; i < count; i++) {
+    if (i == 0 || strcmp(places[i].topic, places[i - 1].topic) != 0) sdk_refresh(rk, places[i].topic, LOOK_MS);
+  }
+}
+
 int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, int timeout_ms) {
   size_t at;
   rd_kafka_t *rk;
@@ -201,6 +209,7 @@ int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, i
   int rc = asking_for(c, uncommitted, &rk);
   if (rc < 0) return rc;
   rd_kafka_resp_err_t err = ask_all(rk, places, count, RD_KAFKA_OFFSET_END, timeout_ms, &at);
+  if (sdk_may_be_dated(err)) refresh_all(rk, places, count);
   if (err) return sdk_fail_at(c, err, "", places[at].topic, places[at].partition, timeout_ms);
   return sdk_well(c);
 }

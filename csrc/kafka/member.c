@@ -38,14 +38,17 @@ static void take_over(sdk_member *m) {
 
 static void note_loss(sdk_member *m) { m->lost = m->lost || rd_kafka_assignment_lost(m->rk); }
 
+static bool is_cooperative(rd_kafka_t *rk) {
+  const char *protocol = rd_kafka_rebalance_protocol(rk);
+  return protocol && strcmp(protocol, "COOPERATIVE") == 0;
+}
+
 static void rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err, rd_kafka_topic_partition_list_t *partitions, void *opaque) {
   sdk_member *m = opaque;
   bool assigned = err == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS;
-  const char *protocol = rd_kafka_rebalance_protocol(rk);
   note_loss(m);
-  if (protocol && strcmp(protocol, "COOPERATIVE") == 0) {
-    rd_kafka_error_t *error = assigned ? rd_kafka_incremental_assign(rk, partitions) : rd_kafka_incremental_unassign(rk, partitions);
-    if (error) rd_kafka_error_destroy(error);
+  if (is_cooperative(rk)) {
+    sdk_taken(assigned ? rd_kafka_incremental_assign(rk, partitions) : rd_kafka_incremental_unassign(rk, partitions));
   } else {
     rd_kafka_assign(rk, assigned ? partitions : NULL);
     m->epoch++;
@@ -182,9 +185,18 @@ static void stand_where_sought(const sdk_member *m, rd_kafka_topic_partition_lis
   }
 }
 
+static rd_kafka_resp_err_t restart_alone(sdk_member *m, const char *topic, int32_t partition, int64_t offset) {
+  rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
+  rd_kafka_resp_err_t err = sdk_taken(rd_kafka_incremental_unassign(m->rk, list));
+  if (!err) err = sdk_taken(rd_kafka_incremental_assign(m->rk, list));
+  rd_kafka_topic_partition_list_destroy(list);
+  return err;
+}
+
 /* A partition that is not being read, as one whose offset the log did not have, cannot be sought in: what is our own is assigned again, with this one
-** at its offset and the others where they stand. */
+** at its offset and the others where they stand. Where partitions come and go one by one, so does this one. */
 static rd_kafka_resp_err_t restart(sdk_member *m, const char *topic, int32_t partition, int64_t offset) {
+  if (is_cooperative(m->rk)) return restart_alone(m, topic, partition, offset);
   rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_copy(m->own);
   rd_kafka_resp_err_t err = rd_kafka_position(m->rk, list);
   stand_where_sought(m, list);
@@ -196,9 +208,8 @@ static rd_kafka_resp_err_t restart(sdk_member *m, const char *topic, int32_t par
 
 static rd_kafka_resp_err_t seek(sdk_member *m, const char *topic, int32_t partition, int64_t offset, int timeout_ms) {
   rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
-  rd_kafka_error_t *error = rd_kafka_seek_partitions(m->rk, list, timeout_ms);
-  rd_kafka_resp_err_t err = error ? rd_kafka_error_code(error) : list->elems[0].err;
-  if (error) rd_kafka_error_destroy(error);
+  rd_kafka_resp_err_t err = sdk_taken(rd_kafka_seek_partitions(m->rk, list, timeout_ms));
+  if (!err) err = list->elems[0].err;
   rd_kafka_topic_partition_list_destroy(list);
   return err;
 }
@@ -338,8 +349,7 @@ int sdk_member_leave(sdk_member *m, int slice_ms) {
   if (!m->leaving) {
     m->lost = m->lost || has_deleted_topic(m);
     m->leaving = rd_kafka_queue_new(m->rk);
-    rd_kafka_error_t *error = rd_kafka_consumer_close_queue(m->rk, m->leaving);
-    if (error) rd_kafka_error_destroy(error);
+    sdk_taken(rd_kafka_consumer_close_queue(m->rk, m->leaving));
   }
   int64_t until = sdm_monotonic_ms() + slice_ms;
   while (!rd_kafka_consumer_closed(m->rk)) {

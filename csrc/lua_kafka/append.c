@@ -117,6 +117,7 @@ int sdkl_topic_append(lua_State *L) {
 
 /* Where all keys of a batch belong; one without keys goes to the partitions in turn. */
 static int choose(sdkl_topic *t, size_t count, int32_t *out) {
+  sdkl_recount(t);
   int32_t found = -1, n = t->partitions;
   for (size_t i = 0; n > 1 && i < count; i++) {
     const sdm_record *r = &t->gathered.records[i];

@@ -24,13 +24,15 @@ typedef struct sdkl_store {
   int64_t limit;                          /* when all that is waited for now is to be over; INT64_MAX: nothing more than each wait's own time */
   struct sdkl_reader *newest, *oldest;    /* those that read, in the order of their use: records.c */
   int reading;
+  int64_t reshaped_ms;                    /* when a topic was last found to be new, or to have other partitions */
 } sdkl_store;
 
 typedef struct sdkl_topic {
   sdml_object object;
   sdkl_store *store;                      /* kept alive by the companion */
   char *name;                             /* NULL once it is closed */
-  int32_t partitions;                     /* as it was last told */
+  int32_t partitions;                     /* as it was last told, */
+  int64_t counted_ms;                     /* and when */
   sdml_gathered gathered;
 } sdkl_topic;
 
@@ -83,6 +85,7 @@ sdkl_held *sdkl_hold(lua_State *L);                            /* pushes it, emp
 void sdkl_open_topic(lua_State *L);
 void sdkl_open_append(lua_State *L);
 void sdkl_open_reader(lua_State *L);
+void sdkl_recount(sdkl_topic *t);                              /* t->partitions anew, if it may be dated and the cluster answers soon; runs no Lua */
 int sdkl_topic_open(lua_State *L);                             /* core.topic_of, core.name, core.replicas, core.bounds */
 int sdkl_topic_name(lua_State *L);
 int sdkl_replicas(lua_State *L);

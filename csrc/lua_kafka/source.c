@@ -16,6 +16,12 @@ typedef struct sdkl_source {
   bool uncommitted;
 } sdkl_source;
 
+static int push_true(lua_State *L, int rc) {
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
 /* ---- life ---- */
 
 static void let_go(sdkl_source *o) {
@@ -84,15 +90,14 @@ int sdkl_source_open(lua_State *L) {
 static int source_close(lua_State *L) {
   sdkl_source *o = sdml_self(L, SDKL_SOURCE);
   int rc = 1;
+  if (o->busy) return push_true(L, 0);    /* by a finalizer: the record that is being pushed needs it, and the collector ends it */
   if (o->member && sdkl_is_here(o->store)) {
     int64_t until = o->store->client ? sdkl_patience(o->store) : sdm_monotonic_ms() + 500;
     do rc = sdk_member_leave(o->member, (int)sdml_slice(until)); while (rc == 0 && o->store->client && sdkl_goes_on(L, o->store, rc, until) && o->member);
   }
   let_go(o);
   if (rc == 0) rc = sdm_fail(SDM_TIMEOUT, "leave the group: no answer in time; it will miss this member by itself");
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushboolean(L, 1);
-  return 1;
+  return push_true(L, rc);
 }
 
 /* ---- records ---- */
@@ -160,12 +165,6 @@ static int source_next(lua_State *L) {
 }
 
 /* ---- places: (topic, partition ...) are arguments 2, 3 ---- */
-
-static int push_true(lua_State *L, int rc) {
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushboolean(L, 1);
-  return 1;
-}
 
 /* source:start(topic, partition, offset), of a reader */
 static int source_start(lua_State *L) {

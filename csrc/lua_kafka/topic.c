@@ -1,4 +1,5 @@
 /* Topics of a cluster: look-ups. Appending is in append.c, iteration in records.c, what changes a topic in admin.c. */
+#include "base/clock.h"
 #include "base/mem.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
@@ -32,6 +33,24 @@ static int try_count(sdkl_store *s, void *of, int timeout_ms) {
   return c->missing && c->fresh ? SDM_TIMEOUT : c->missing && c->quick ? 0 : rc;
 }
 
+/* A key's partition goes by the count: so producers, and the store's other handles, are to hear of another one. */
+static void note_count(sdkl_topic *t, int32_t count, bool other) {
+  if (other) {
+    sdk_refresh_topic(t->store->client, t->name);
+    t->store->reshaped_ms = sdm_monotonic_ms();
+  }
+  t->partitions = count;
+  t->counted_ms = sdm_monotonic_ms();
+}
+
+void sdkl_recount(sdkl_topic *t) {
+  enum { LOOK_MS = 1000 };
+  int32_t count;
+  if (t->counted_ms > t->store->reshaped_ms && sdm_monotonic_ms() - t->counted_ms < SDK_REFRESH_MS) return;
+  int64_t ms = sdkl_timeout_ms(t->store) / 4;
+  if (sdk_partitions(t->store->client, t->name, false, ms < LOOK_MS ? (int)ms : LOOK_MS, &count) == 0) note_count(t, count, count != t->partitions);
+}
+
 /* From the store, argument 1, to the topic on top. */
 static void copy_clock(lua_State *L) {
   sdml_getcompanion(L, -1);
@@ -55,9 +74,11 @@ int sdkl_topic_open(lua_State *L) {
   sdkl_topic *t = sdml_new(L, sizeof *t, SDKL_TOPIC, 1);
   t->store = s;
   if (s->plain.has_clock) copy_clock(L);
-  t->partitions = c.count;
   t->name = sdm_strdup(name);
-  return t->name ? 1 : sdml_fail(L, sdm_no_memory());
+  if (!t->name) return sdml_fail(L, sdm_no_memory());
+  sdkl_require_open(L, s);                /* behind what may have run a finalizer */
+  note_count(t, c.count, c.fresh);
+  return 1;
 }
 
 static int topic_close(lua_State *L) {
@@ -94,7 +115,7 @@ static int topic_partitions(lua_State *L) {
   int rc = sdkl_usable(t->store);
   if (rc == 0) rc = sdkl_try_for(L, t->store, try_count, &c);
   if (rc < 0) return sdml_fail(L, rc);
-  t->partitions = c.count;
+  note_count(t, c.count, c.count != t->partitions);
   sdml_pushint(L, c.count);
   return 1;
 }

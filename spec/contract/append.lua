@@ -143,3 +143,15 @@ describe("in a batch", function()
     assert.equal(20000, n)
   end)
 end)
+
+it("sends a key of a batch where append does, in a topic that has grown by another handle", function()
+  local topic, store, name = contract.topic { partitions = 1 }
+  topic:append_batch { { key = "k", value = "v" } }
+  assert(store:topic(name, { partitions = 5 }))
+  for i = 1, 10 do
+    local offset, p = assert(topic:append("k" .. i, "v"))
+    assert(topic:append_batch { { key = "k" .. i, value = "w" } })
+    assert.equal(offset + 2, topic:latest(p))
+  end
+  assert.is_true(topic:latest(0) < 21)
+end)

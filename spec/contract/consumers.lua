@@ -100,6 +100,32 @@ it("pause and resume", function()
   end)
 end)
 
+it("go on where they stand after any history of seeks, pauses and polls", function()
+  each_kind(function(group)
+    local topic, store, name = filled(2, 20)
+    local consumer = assert(store:consumer { topics = { name }, group = group })
+    contract.wander(consumer, topic, name)
+    consumer:close()
+  end)
+end)
+
+it("resume where they were sought before the pause, and at a commit", function()
+  local _, store, name = filled(1, 10)
+  local group = contract.fresh "g"
+  for _, to in ipairs { 7, false } do
+    local consumer = assert(store:consumer { topics = { name }, group = group })
+    if to then
+      drain(consumer)
+      assert(consumer:seek(name, 0, to))
+      assert(consumer:commit())
+    end
+    assert(consumer:pause(name, 0))
+    assert(consumer:resume(name, 0))
+    assert.equal(3, #drain(consumer))
+    consumer:close()
+  end
+end)
+
 it("wait for what comes", function()
   local _, store, name = filled(2, 2)
   each_kind(function(group)
@@ -148,6 +174,17 @@ describe("begin", function()
       assert.equal("new", assert(consumer:poll { timeout_ms = 10000 })[1].key)
       consumer:close()
     end)
+  end)
+
+  it("at the start of a partition that was added since, without a group", function()
+    local topic, store, name = filled(1, 3)
+    local consumer = assert(store:consumer { topics = { name } })
+    drain(consumer)
+    assert(topic:alter { partitions = 2 })
+    topic:append("new", "v", { partition = 1 })
+    assert.equal(0, assert(consumer:position(name, 1)))
+    assert.equal("new", drain(consumer)[1].key)
+    consumer:close()
   end)
 
   it("nowhere, until a seek", function()

@@ -71,6 +71,32 @@ it("divide the partitions among members of one process, and refuse commits for w
   b:close()
 end)
 
+it("leave paused what a member keeps when another one comes", function()
+  local _, store, name, group = filled(40)
+  local a = assert(store:consumer { topics = { name }, group = group })
+  for p = 0, 3 do assert.is_true(a:pause(name, p)) end
+  local b = assert(store:consumer { topics = { name }, group = group })
+  await_shares(name, { a, b }, "2 2")
+  local kept = a:assignment()[name]
+  assert.same({}, drain(a))
+  b:close()
+  await_shares(name, { a }, "4")
+  assert.equal(20, #drain(a))
+  for _, p in ipairs(kept) do assert.is_true(a:resume(name, p)) end
+  assert.equal(20, #drain(a))
+  a:close()
+end)
+
+it("are left by the members of a store that is closed", function()
+  local _, store, name, group = filled(4)
+  local member = assert(store:consumer { topics = { name }, group = group })
+  drain(member)
+  assert.is_true(member:commit())
+  assert.is_true(store:close())
+  assert.equal(0, contract.open():group(group).members)
+  assert.is_true(member:close())
+end)
+
 -- Writes each record that it is given down, in the file `more`, then commits it.
 local MEMBER = [[
 local topic_name, group, ledger = name, more:match "^(%S+) (.*)$"

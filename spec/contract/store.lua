@@ -9,7 +9,7 @@ local contract = { kind = CLUSTER and "cluster" or "folder" }
 
 -- What docs/kafka-cluster.md says that clusters have not, by name.
 local FOLDERS_ALONE = {
-  "timestamp 0", "batches whole", "small segments", "snapshots", "skipping of damage", "commits' times", "groups by their commits alone",
+  "timestamp 0", "batches whole", "small segments", "skipping of damage", "commits' times", "groups by their commits alone",
   "latest decided once", "members that need not poll", "topics and handles that end together",
 }
 
@@ -97,6 +97,42 @@ function contract.drain(consumer, max)
     local some = assert(consumer:poll { max = max })
     if #some == 0 then return list end
     for _, record in ipairs(some) do list[#list + 1] = record end
+  end
+end
+
+--- Random calls, the same each time, of a new consumer that has both partitions of a topic: it gives what comes next, and all of that.
+function contract.wander(consumer, topic, name)
+  local at, paused, history, seed = { [0] = 0, 0 }, {}, {}, 1
+  local function draw(n)
+    seed = seed * 16807 % 2147483647
+    return seed % n
+  end
+  local function holds(good) assert(good, "not where it should be after: " .. table.concat(history, ", ")) end
+  local function take(records)
+    for _, r in ipairs(records) do
+      holds(r.offset == at[r.partition] and not paused[r.partition])
+      at[r.partition] = r.offset + 1
+    end
+  end
+  local steps = {
+    { "append", function(p) assert(topic:append("k", "v", { partition = p })) end },
+    { "pause", function(p) paused[p] = assert(consumer:pause(name, p)) end },
+    { "resume", function(p) paused[p] = not assert(consumer:resume(name, p)) end },
+    { "position", function(p) holds(consumer:position(name, p) == at[p]) end },
+    { "poll", function() take(assert(consumer:poll { max = 2 })) end },
+    { "seek", function(p)
+      at[p] = draw(topic:latest(p) + 1)
+      assert(consumer:seek(name, p, at[p]))
+    end },
+    { "drain", function(p)
+      take(contract.drain(consumer))
+      holds(paused[p] or at[p] == topic:latest(p))
+    end },
+  }
+  for i = 1, 300 do
+    local step, p = steps[draw(#steps) + 1], draw(2)
+    history[i] = step[1] .. " " .. p
+    step[2](p)
   end
 end
 

@@ -118,3 +118,32 @@ it("are not written to by who opened the store to read", function()
   assert.equal(0, topic:latest())
   assert.equal(0, #contract.drain(assert(store:consumer { topics = { name } })))
 end)
+
+it("are written and read in all partitions when they have grown, or were made anew with other ones", function()
+  local topic, store, name = contract.topic { partitions = 1 }
+  local function use(partitions)
+    local from = {}
+    for p = 0, partitions - 1 do from[p] = topic:latest(p) end
+    for i = 1, 20 do
+      local _, p = assert(topic:append("k" .. i, "v"))
+      assert.equal(p, select(2, assert(topic:append_async("k" .. i, "w"):wait())))
+    end
+    local all = 0
+    for p = partitions - 1, 0, -1 do
+      assert.is_true(topic:latest(p) > from[p])
+      for _ in topic:records { partition = p, from = from[p] } do all = all + 1 end
+    end
+    assert.equal(40, all)
+    local consumer = assert(store:consumer { topics = { name } })
+    assert.equal(consumer:lag().total, #contract.drain(consumer))
+    consumer:close()
+  end
+  use(1)
+  assert(topic:alter { partitions = 3 })
+  use(3)
+  for _, partitions in ipairs { 2, 4 } do
+    assert(store:delete_topic(name))
+    topic = assert(store:topic(name, { partitions = partitions }))
+    use(partitions)
+  end
+end)

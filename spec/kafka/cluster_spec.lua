@@ -6,19 +6,9 @@ local real = require "kafka.real"
 
 local fresh, run, broker, stand_still, go_on = real.fresh, real.run, real.broker, real.stand_still, real.go_on
 local open, topic_of, await, fails, elapsed = real.open, real.topic_of, real.await, real.fails, real.elapsed
-local PATH = real.PATH
+local PATH, drain = real.PATH, require("contract.store").drain
 
 local function words(...) return support.words(...) end
-
--- All that a consumer has, until it says that there is no more.
-local function drain(consumer, max)
-  local list = {}
-  while true do
-    local some = assert(consumer:poll { max = max })
-    if #some == 0 then return list end
-    for _, record in ipairs(some) do list[#list + 1] = record end
-  end
-end
 
 describe("a cluster", function()
   after_each(real.close_all)
@@ -205,6 +195,16 @@ describe("a cluster", function()
       local state = assert(store:table(name))
       assert.same({ 2, 7 }, { state:count(), state:offset() })
       assert.equal(0, state:update())
+    end)
+
+    it("ends behind a marker also when that end came while records waited", function()
+      local _, store, name = topic_of()
+      transact(name, "commit:2")
+      local consumer = assert(store:consumer { topics = { name } })
+      assert.equal(1, #assert(consumer:poll { max = 1 }))
+      for _ = 1, 300 do consumer:lag() end
+      assert.equal(1, #drain(consumer))
+      assert.equal(3, consumer:position(name))
     end)
 
     it("shows nothing past one that is open", function()

@@ -1,9 +1,9 @@
 -- What comes to a consumer of a cluster, and where that stands.
 --
--- A feed has a *place* for each partition that is the consumer's: the position, which is behind what was given to the program, and whether
--- all that was in the partition has come. librdkafka fetches ahead; what it brings is met in order. An answer "there is nothing" is given
--- only when each partition has told that it is read up to its end, so that a loop over poll ends where the logs end, as it does on a store
--- in a folder; what does not tell within the store's timeout_ms is a failure.
+-- A feed has a *place* for each partition that is the consumer's: the position, which is behind what was given to the program, and `at_end`,
+-- where the partition ends, once all that was in it has come. librdkafka fetches ahead; what it brings is met in order. An answer "there is
+-- nothing" is given only when each partition has told that it is read up to its end, so that a loop over poll ends where the logs end, as
+-- it does on a store in a folder; what does not tell within the store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
 local consumer_options = require "sediment.consumer_options"
 
@@ -44,18 +44,44 @@ local function drop_waiting(self, keep)
   self.ready, self.next = ready, 1
 end
 
+local function key_of(place) return place.topic .. "-" .. place.partition end
+
+-- Has librdkafka fetch a member's partition no more, or again. It keeps that in mind also of one that goes to another member.
+local function hold(self, place, held)
+  local done, message, code = self.source:pause(place.topic, place.partition, held)
+  if done then self.held[key_of(place)] = held or nil end
+  return done, message, code
+end
+
+-- A partition that the group gives us stays paused if it was that when we last had any.
+local function new_share(self, topic, p)
+  local place, before = new_place(topic, p), self.had[topic] and self.had[topic][p]
+  place.paused = before and before.paused or false
+  if self.held[key_of(place)] then hold(self, place, place.paused) end
+  return place
+end
+
 -- Takes over what the group has given us. Where all was lost in between, what is ours now is read from the commits on.
 local function reassign(self)
   local list, epoch, joined = self.source:assignment()
   local same, places = epoch == self.epoch, {}
   for i = 1, #list, 2 do
     local topic, p = list[i], list[i + 1]
-    places[#places + 1] = same and place_at(self, topic, p) or new_place(topic, p)
+    places[#places + 1] = same and place_at(self, topic, p) or new_share(self, topic, p)
   end
-  self.epoch, self.joined = epoch, joined
-  drop_waiting(self, function(record) return same and place_at(self, record.topic, record.partition) ~= nil end)
+  self.epoch, self.joined, self.missing = epoch, joined, {}
   set_places(self, places)
-  self.missing = {}
+  if places[1] then self.had = self.by_topic end
+  drop_waiting(self, function(record) return same and place_at(self, record.topic, record.partition) ~= nil end)
+end
+
+-- Without a group, a partition that is there and has no place is one that the topic has got since.
+local function added_place(self, topic, p)
+  local done, message, code = self:take_all()
+  if not done then return nil, message, code end
+  local place = place_at(self, topic, p)
+  if place then return place end
+  return nil, ("%s-%.0f is just being made; try again"):format(topic, p), "unavailable"
 end
 
 --- The place of a partition; nil, message, code: why there is none.
@@ -65,6 +91,7 @@ function Feed:place(topic, p)
   if not self.wanted[topic] then return nil, ("the consumer does not read topic '%s'"):format(topic), "unknown_topic" end
   local log_start, message, code = self:bounds(topic, p)
   if not log_start then return nil, message, code end
+  if not self.group then return added_place(self, topic, p) end
   local other = "group '%s': %s-%.0f is another member's; poll again, and go on with what it gives"
   return nil, other:format(self.group, topic, p), "fenced"
 end
@@ -106,12 +133,22 @@ end
 -- Whether that an offset is not there was said of where the place was before it was sought, behind which nothing has come yet.
 local function is_dated(place, offset) return offset >= 0 and place.sought ~= nil and place.sought ~= offset end
 
+-- Behind a batch whose checksum is wrong librdkafka reads on from somewhere, and takes what it finds for offsets. So the place stays in
+-- front of it, and nothing that comes counts until it is sought.
+local function note_damage(self, place, message)
+  place.damage = message .. "; seek behind it to go on"
+  if self.group then return hold(self, place, true) end
+  return self.source:stop(place.topic, place.partition)
+end
+
 local function note_failure(self, message, code, topic, p, offset)
   local place = topic and place_at(self, topic, p)
   if not place then
     if topic and not is_late(self, topic, code) then self.missing[topic] = { message, code } end
     return topic and true or nil, message, code
   end
+  if place.damage then return true end
+  if code == "corrupt" then return note_damage(self, place, message) end
   if code == "offset_out_of_range" and is_dated(place, offset) then return self:go(place, place.position) end     -- librdkafka has stopped
   if code == "offset_out_of_range" and not self.group then return begin_anew(self, place, place.position) end
   if code == "offset_out_of_range" and offset < 0 and place.position then return true end       -- from before it was sought
@@ -134,6 +171,7 @@ local function failure(self)
     return what[1], what[2]
   end
   for _, place in ipairs(self.places) do
+    if place.damage and not place.paused then return place.damage, "corrupt" end
     local message, code = place.failure, place.code
     if message and not place.paused then
       if not STAYS[code] then place.failure = nil end
@@ -146,15 +184,15 @@ end
 
 local function note_end(self, topic, p, offset)
   local place = place_at(self, topic, p)
-  if not place then return end
-  place.at_end, place.sure, place.failure, place.sought = true, nil, nil, nil
+  if not place or place.damage then return end
+  place.at_end, place.sure, place.failure, place.sought = offset, nil, nil, nil
   if place.waiting == 0 then place.position = offset end
 end
 
 -- The record, if it is one of ours.
 local function note_record(self, record)
   local place = place_at(self, record.topic, record.partition)
-  if not place then return nil end
+  if not place or place.damage then return nil end
   place.at_end, place.sought = false, nil
   return record
 end
@@ -203,10 +241,10 @@ local function wait(self, left)
   return step(self, math.min(left, slice))
 end
 
--- It is given to the program.
+-- It is given to the program. Between the last record and the end there may be offsets without one: markers of transactions.
 local function deliver(self, record)
   local place = place_at(self, record.topic, record.partition)
-  place.position, place.failure = record.offset + 1, nil
+  place.position, place.failure = place.waiting == 0 and place.at_end or record.offset + 1, nil
   return record
 end
 
@@ -244,10 +282,10 @@ local function gather(self, max)
   return list
 end
 
--- The first place that has not told yet that it was read up to its end.
+-- The first place that has told nothing yet: no record, and not that it was read up to its end.
 local function unsettled(self)
   for _, place in ipairs(self.places) do
-    if not (place.at_end or place.paused or place.failure) then return place end
+    if not (place.at_end or place.paused or place.failure or place.waiting > 0) then return place end
   end
 end
 
@@ -256,7 +294,7 @@ end
 local function are_ends(self)
   local good, unsure, list = true, {}, {}
   for _, place in ipairs(self.places) do
-    if place.at_end and place.sure ~= self.polls and not place.paused then
+    if place.at_end and place.sure ~= self.polls and not place.paused and place.waiting == 0 then
       unsure[#unsure + 1] = place
       list[#list + 1], list[#list + 2] = place.topic, place.partition
     end
@@ -264,9 +302,8 @@ local function are_ends(self)
   local ends, message, code = self.source:ends(list)
   if not ends then return nil, message, code end
   for i, place in ipairs(unsure) do
-    place.at_end = place.position >= ends[i]
     place.sure = self.polls
-    good = good and place.at_end
+    if place.position < ends[i] then place.at_end, good = false, false end
   end
   return good
 end
@@ -364,37 +401,41 @@ function Feed:go(place, offset)
   if self.group then done, message, code = self.source:seek(place.topic, place.partition, offset)
   elseif place.paused then done = true
   else done, message, code = self.source:start(place.topic, place.partition, offset) end
+  if done and self.group and place.damage then done, message, code = hold(self, place, place.paused) end
   if not done then return nil, message, code end
-  place.position, place.at_end, place.failure, place.sought = offset, false, nil, offset
+  place.position, place.at_end, place.failure, place.damage, place.sought = offset, false, nil, nil, offset
   return true
+end
+
+local function first_waiting(self, place)
+  for i = self.next, #self.ready do
+    local record = self.ready[i]
+    if record.topic == place.topic and record.partition == place.partition then return record.offset end
+  end
+end
+
+local function set_fetching(self, place, fetching)
+  if self.group then return hold(self, place, not fetching) end
+  if not fetching then return self.source:stop(place.topic, place.partition) end
+  if not place.position then return true end
+  place.at_end = false
+  return self.source:start(place.topic, place.partition, place.position)
 end
 
 --- Leaves a place out, or not any more. What waits of it comes again.
 function Feed:pause(place, paused)
   if place.paused == paused then return true end
-  local first, done, message, code
-  for i = self.next, #self.ready do
-    local record = self.ready[i]
-    if not first and record.topic == place.topic and record.partition == place.partition then first = record.offset end
-  end
-  if self.group then
-    done, message, code = self.source:pause(place.topic, place.partition, paused)
-    if done and first then done, message, code = self:go(place, first) end
-  elseif paused then
-    done, message, code = self.source:stop(place.topic, place.partition)
-    forget_waiting(self, place)
-    place.at_end = false
-  else
-    done, message, code = self.source:start(place.topic, place.partition, place.position)
-  end
-  if done then place.paused = paused end
-  return done, message, code
+  local first, done, message, code = first_waiting(self, place), true, nil, nil
+  if not place.damage then done, message, code = set_fetching(self, place, not paused) end
+  if not done then return nil, message, code end
+  place.paused = paused
+  if first then return self:go(place, first) end
+  return true
 end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- opening
 
---- All partitions of all topics, for one without a group: those that are new begin as auto_offset_reset says, or at their start when the
---- topic has got them since.
+--- All partitions of all topics, for one without a group: those that are new begin as auto_offset_reset says.
 function Feed:take_all()
   local places, fresh = {}, {}
   for name in pairs(self.wanted) do
@@ -461,6 +502,7 @@ function Feed.open(store, given)
   local self = setmetatable({
     store = store, group = given.group, reset = given.reset, wanted = {}, handles = {},
     places = {}, by_topic = {}, missing = {},             -- missing: topic -> { message, code }
+    held = {}, had = {},                                   -- see hold, new_share
     ready = {}, next = 1,                                  -- records that were met and not given yet, from `next` on
     epoch = 0, joined = false, looked_ms = 0, turn = 0, polls = 0, closed = false,
     asked_ms = core.monotonic_ms(), heard_ms = core.monotonic_ms(), silent = false,       -- see is_gone
@@ -486,6 +528,13 @@ end
 function Feed:close()
   self.closed, members[self] = true, nil
   return self.source:close()
+end
+
+--- The members of a store that was closed leave their groups, which would wait for them otherwise.
+function Feed.leave_all(store)
+  for member in pairs(members) do
+    if member.store == store then member:close() end
+  end
 end
 
 return Feed

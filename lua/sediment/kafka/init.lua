@@ -4,6 +4,7 @@ local core = require "sediment.kafka.core"
 local ours = require "sediment.core"
 local append_async = require "sediment.kafka.append_async"
 local consumer = require "sediment.kafka.consumer"
+local Feed = require "sediment.kafka.feed"
 local groups = require "sediment.kafka.groups"
 local pending = require "sediment.pending"
 local objects = require "sediment.kafka.objects"
@@ -20,10 +21,11 @@ local TIMEOUT_MS = 30000
 
 local method, unsupported = objects.method, objects.unsupported
 
--- With what snapshots of its tables lie in.
+-- With its members of groups, and what snapshots of its tables lie in.
 local plain_close = core.store.close
 local function close(store)
   local closed = plain_close(store)
+  Feed.leave_all(store)
   local state = core.life(store).state
   if state then state:close() end
   return closed
