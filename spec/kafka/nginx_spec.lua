@@ -1,7 +1,4 @@
 -- resty.sediment over a Kafka cluster, in a real nginx, against a real broker; spec/kafka/nginx starts one and runs this.
-local disk = require "disk"
-local support = require "support"
-local sediment = require "sediment"
 local real = require "kafka.real"
 local server = require "nginx.server"
 local workers = require "kafka.workers"
@@ -16,9 +13,9 @@ if server.missing then
 end
 
 describe("resty.sediment over a cluster", function()
-  local nginx, store, topic, name
+  local nginx, topic
 
-  before_each(function() store, topic, name = workers.begin() end)
+  before_each(function() topic = workers.begin() end)
   after_each(workers.finish)
 
   local function start(conf) nginx = workers.start(conf) end
@@ -267,11 +264,11 @@ describe("resty.sediment over a cluster", function()
 
   describe("asked for in init_by_lua*", function()
     -- `rest` follows in init_by_lua*.
-    local function start_with(rest, workers)
-      nginx = server.start {
-        workers = workers or 1,
+    local function start_with(rest, count)
+      nginx = workers.serve {
+        workers = count,
         http = ("init_by_lua_block {\n store = require 'resty.sediment'.open('%s', { timeout_ms = 30000 })\n %s }"):format(PATH, rest),
-        server = SERVER .. [[ location /only { content_by_lua_block {
+        server = [[ location /only { content_by_lua_block {
           assert(topic:append_async("k", "v", { on_done = reported }))
           ngx.say "taken"
         } } ]],

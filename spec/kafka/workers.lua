@@ -55,7 +55,7 @@ function workers.begin()
   workers.name = real.fresh()
   workers.store = assert(sediment.open(real.PATH))
   workers.topic = assert(workers.store:topic(workers.name, {}))
-  return workers.store, workers.topic, workers.name
+  return workers.topic, workers.store, workers.name
 end
 
 --- For after_each.
@@ -67,14 +67,19 @@ function workers.finish()
   support.cleanup()
 end
 
---- Starts nginx, with what server.start takes, and timeout_ms; there `sediment`, `store` and `topic` are globals.
-function workers.start(conf)
-  conf = conf or {}
+--- Starts nginx, with what server.start takes, and the locations above.
+function workers.serve(conf)
   conf.workers = conf.workers or 1
-  conf.init_worker = OPEN:format(real.PATH, conf.timeout_ms or 10000, workers.name) .. (conf.init_worker or "")
   conf.server = SERVER .. (conf.server or "")
   workers.nginx = server.start(conf)
   return workers.nginx
+end
+
+--- The same, with timeout_ms besides; there `sediment`, `store` and `topic` are globals.
+function workers.start(conf)
+  conf = conf or {}
+  conf.init_worker = OPEN:format(real.PATH, conf.timeout_ms or 10000, workers.name) .. (conf.init_worker or "")
+  return workers.serve(conf)
 end
 
 --- Runs Lua in a worker; what it returns.
