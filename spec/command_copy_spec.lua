@@ -73,6 +73,16 @@ describe("sediment copy", function()
     assert.equal("default", copied:describe()["cleanup.policy"].source)
   end)
 
+  it("warns once of records that the target's retention is about to delete, and of no others", function()
+    local topic = store:topic("t", {})
+    topic:append("new", "v")
+    topic:append("without a time", "v", { timestamp = -1 })
+    assert.equal("", (select(2, copies "--quiet")))
+    for _ = 1, 2 do topic:append("old", "v", { timestamp = T }) end
+    local _, complaint = copies "--quiet"
+    assert.matches("^sediment copy: warning: records are older than the target's retention.ms, 604800000: [^\n]*\n$", complaint)
+  end)
+
   it("goes on with what has come since", function()
     local topic = fill(10)
     copies()
@@ -267,7 +277,7 @@ describe("sediment copy", function()
     local count = #contents(topic, 0)
     assert.is_true(count < topic:latest())
     for _, arrived in ipairs { 0, 1, 2, count - 1, count } do
-      local copied = partial(topic, arrived)
+      local copied = partial(topic, arrived, { retention_ms = -1 })
       assert.matches(("^sediment copy: %d records? in "):format(count - arrived), select(2, copies()))
       same_contents(topic, copied)
       target():delete_topic "t"

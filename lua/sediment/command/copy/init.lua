@@ -52,13 +52,27 @@ local function total(self, f)
   return sum
 end
 
+local EXPIRED = "%s: warning: records are older than the target's retention.ms, %.0f: it will delete them soon. To keep them, make its "
+  .. "topic with a longer one (-1: for ever) and copy again, before the source goes\n"
+
+-- A copy that compares well invites to delete the source. Told once.
+local function mind_retention(self, timestamp)
+  if not self.expires_before or timestamp < 0 or timestamp >= self.expires_before then return end
+  self.expires_before = nil
+  self.progress:erase()
+  io.stderr:write(EXPIRED:format(NAME, self.retention_ms))
+end
+
 -- True at the partition's end, false when a signal came.
 local function copy_partition(self, partition)
   while true do
     local records, message, code = partition:step()
     if not records then return nil, message, code end
     if #records == 0 then return true end
-    for _, record in ipairs(records) do self.progress:add(record) end
+    for _, record in ipairs(records) do
+      self.progress:add(record)
+      mind_retention(self, record.timestamp)
+    end
     if core.caught_signal() then return false end
   end
 end
@@ -164,20 +178,25 @@ local function work(self, given)
 end
 
 -- Where the target gives the records times of its own, those tell nothing.
-local function keeps_times(self)
-  local config, message, code = self.target.topic:config()
-  if not config then return nil, message, code end
+local function keeps_times(config)
   if config["message.timestamp.type"] ~= "LogAppendTime" then return true end
   io.stderr:write(NAME, ": the target gives the records times of its own (LogAppendTime): times are not compared\n")
   return false
 end
 
+local function note_retention(self, config)
+  self.retention_ms = config["retention.ms"]
+  if self.retention_ms >= 0 and config["cleanup.policy"]:find "delete" then self.expires_before = os.time() * 1000 - self.retention_ms end
+end
+
 -- All that can be refused is, before anything is copied.
 local function begin(self)
-  local times, message, code = keeps_times(self)
+  local config, message, code = self.target.topic:config()
   local numbers
-  if times ~= nil then numbers, message, code = self.source:numbers() end
+  if config then numbers, message, code = self.source:numbers() end
   if not numbers then return nil, message, code end
+  local times = keeps_times(config)
+  if times then note_retention(self, config) end
   for i, p in ipairs(numbers) do
     local partition = Partition.new(self.source, self.target, self.journal, p, times)
     local found, why, what = partition:begin()
