@@ -92,6 +92,7 @@ end
 local ingest_seconds = os.clock() - began
 if terminal and #days > 0 then print() end
 print(("%s new days: %s rates and %d tombstones appended"):format(grouped(#days), grouped(appended), removed))
+if brokers_compact and last_ms >= 0 then print "(the last day that was there is among them: a batch may have come in part)" end
 
 -- -------------------------------------------------------------------------------------------------------------------------------- compact
 
@@ -133,4 +134,5 @@ for row = 1, rows do
 end
 
 print(("\ntime: ingest %.2f s, compaction %.2f s, rebuild %.4f s"):format(ingest_seconds, compact_seconds, rebuild_seconds))
+if brokers_compact then print "(of the processor: waiting for the cluster comes on top)" end
 assert(store:close())

@@ -98,7 +98,7 @@ static int set_defaults(rd_kafka_conf_t *conf, int64_t timeout_ms) {
   static const sdk_setting defaults[] = {
     { "client.id", "sediment" }, { "log_level", "0" }, { "socket.keepalive.enable", "true" }, { "check.crcs", "true" },
     { "reconnect.backoff.ms", "50" }, { "reconnect.backoff.max.ms", "1000" }, { "topic.metadata.propagation.max.ms", "2000" },
-    { "linger.ms", "0" }, { "sticky.partitioning.linger.ms", "0" }, { "fetch.error.backoff.ms", "100" }, { "fetch.wait.max.ms", "100" },
+    { "linger.ms", "5" }, { "sticky.partitioning.linger.ms", "0" }, { "fetch.error.backoff.ms", "100" }, { "fetch.wait.max.ms", "100" },
     { "metadata.max.age.ms", "900000" }, { NULL, NULL },
   };
   int rc = 0;
@@ -112,11 +112,7 @@ static int prepare(sdk_client *c, const char *servers, const sdk_setting *settin
   rd_kafka_conf_t *conf = c->conf = rd_kafka_conf_new();
   if (!conf) return sdm_no_memory();
   int rc = set_defaults(conf, c->timeout_ms);
-  for (size_t i = 0; rc == 0 && i < count; i++) {
-    const char *name = settings[i].name;
-    c->lingers = c->lingers || strcmp(name, "linger.ms") == 0 || strcmp(name, "queue.buffering.max.ms") == 0;
-    rc = take(conf, name, settings[i].value);
-  }
+  for (size_t i = 0; rc == 0 && i < count; i++) rc = take(conf, settings[i].name, settings[i].value);
   if (rc == 0) rc = set(conf, "bootstrap.servers", servers);
   if (rc == 0) rc = set(conf, "allow.auto.create.topics", "false");
   rd_kafka_conf_set_log_cb(conf, silent);
@@ -166,7 +162,7 @@ int sdk_client_probe(sdk_client *c, int timeout_ms, bool *final) {
   rd_kafka_poll(c->asking, 0);
   c->strangers = err == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE ? c->strangers + 1 : 0;
   *final = err && (c->note.all_down || c->note.code == SDM_UNAUTHORIZED || c->strangers >= STRANGERS_MOST);
-  if (err) return sdk_fail(c, err, NULL, "reach the cluster");
+  if (err) return sdk_fail(c, err, NULL, "cannot reach the cluster");
   sdk_count_brokers(c, metadata);
   rd_kafka_metadata_destroy(metadata);
   return sdk_well(c);
@@ -269,15 +265,17 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
   return sdk_handle_new(c, RD_KAFKA_PRODUCER, conf, extra, out);
 }
 
-/* An idempotent producer that met what it cannot go on from, such as a log that was cut, is replaced by another. */
+/* An idempotent producer that met what it cannot go on from, such as a log that was cut, is replaced by another. None of these lingers: while
+** the caller waits no other record can come. */
 int sdk_producer(sdk_client *c, int codec, rd_kafka_t **out) {
+  static const sdk_setting at_once[] = { { "linger.ms", "0" }, { NULL, NULL } };
   char text[8];
   rd_kafka_t *rk = c->producers[codec];
   if (rk && rd_kafka_fatal_error(rk, text, sizeof text)) {
     sdk_producer_stop(rk);
     c->producers[codec] = rk = NULL;
   }
-  int rc = rk ? 0 : sdk_producer_new(c, codec, sdk_reported, NULL, &c->producers[codec]);
+  int rc = rk ? 0 : sdk_producer_new(c, codec, sdk_reported, at_once, &c->producers[codec]);
   if (rc == 0) *out = c->producers[codec];
   return rc;
 }

@@ -32,7 +32,6 @@ struct sdk_client {
   rd_kafka_t *producers[SDK_CODECS];      /* by codec, made when they are first needed */
   rd_kafka_t *idle[SDK_READERS][SDK_IDLE_MAX];      /* handles that readers have left, by their flags */
   sdk_pipeline *pipeline;                 /* made when it is first needed */
-  bool lingers;                           /* the caller has said for how long */
   unsigned next_partition;                /* of records without key; atomic */
   sdk_note note;
   struct sdk_request *requests;           /* that are not freed: they go with `asking` */

@@ -93,13 +93,12 @@ static void stop(sdk_pipeline *p) {
 
 /* As with that of append, one that cannot go on is replaced by another. */
 static int get_ready(sdk_client *c) {
-  static const sdk_setting linger[] = { { "linger.ms", "5" }, { NULL, NULL } };
   char text[8];
   if (!c->pipeline && !(c->pipeline = sdm_calloc(1, sizeof *c->pipeline))) return sdm_no_memory();
   sdk_pipeline *p = c->pipeline;
   if (p->producer && rd_kafka_fatal_error(p->producer, text, sizeof text)) stop(p);
   if (p->producer) return 0;
-  return sdk_producer_new(c, 0, reported, c->lingers ? NULL : linger, &p->producer);
+  return sdk_producer_new(c, 0, reported, NULL, &p->producer);
 }
 
 static int add_target(sdk_pipeline *p, const char *topic, target **out) {

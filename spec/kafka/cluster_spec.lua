@@ -35,6 +35,14 @@ describe("a cluster", function()
       assert(open { options = { ["client.id"] = "x", ["linger.ms"] = 5 } })
     end)
 
+    it("tells an option of stores in folders from a topic's config", function()
+      assert.matches("it is for stores in folders", support.raised(sediment.open, PATH, { options = { ["log.cleaner.threads"] = 2 } }))
+    end)
+
+    it("does not let an append that is waited for linger", function()
+      assert.equal(0, (topic_of({}, { options = { ["linger.ms"] = 900000 } }):append("k", "v")))
+    end)
+
     it("says unsupported to what is the brokers' affair", function()
       local topic, store = topic_of()
       for _, method in ipairs { "roll", "retain", "compact", "segments" } do fails("unsupported", topic[method](topic)) end

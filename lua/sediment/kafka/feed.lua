@@ -1,9 +1,9 @@
 -- What comes to a consumer of a cluster, and where that stands.
 --
--- A feed has a *place* for each partition that is the consumer's: the position, which is behind what was given to the program, and `at_end`,
--- where the partition ends, once all that was in it has come. librdkafka fetches ahead; what it brings is met in order. An answer "there is
--- nothing" is given only when each partition has told that it is read up to its end, so that a loop over poll ends where the logs end, as
--- it does on a store in a folder; what does not tell within the store's timeout_ms is a failure.
+-- A feed has a *place* for each partition that is the consumer's: the position, which is behind what was given to the program, and
+-- `at_end`, where the partition ends, once all that was in it has come. librdkafka fetches ahead; what it brings is met in order. An answer
+-- "there is nothing" is given only when each partition has told that it is read up to its end, so that a loop over poll ends where the logs
+-- end, as it does on a store in a folder; what does not tell within the store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
 local consumer_options = require "sediment.consumer_options"
 

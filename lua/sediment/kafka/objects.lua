@@ -78,7 +78,7 @@ end
 function objects.unsupported(what, name, why)
   return objects.method(name, function(self)
     objects[what](self, name)
-    return nil, ("%s: %s"):format(name, why), "unsupported"
+    return nil, ("a cluster has no %s: %s"):format(name, why), "unsupported"
   end)
 end
 

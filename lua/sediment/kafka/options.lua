@@ -39,6 +39,7 @@ local function elsewhere(name)
     return ("it is a setting of librdkafka's: options = { [%q] = ... }"):format(dotted)
   end
   local _, why = pcall(configs.read, { [dotted] = "" })
+  if tostring(why):find("it is a store option", 1, true) then return "it is for stores in folders; brokers have their own: leave it out" end
   local is_config = name == "partitions" or name == "replication" or not tostring(why):find("there is no topic config", 1, true)
   return is_config and "it is a topic config: put it in store:topic(name, {...})" or ours and wrong:gsub("^option '[^']*': ", "") or nil
 end
