@@ -198,6 +198,7 @@ build = {
     ["sediment.command.cat"] = "lua/sediment/command/cat.lua",
     ["sediment.command.client"] = "lua/sediment/command/client.lua",
     ["sediment.command.client_advice"] = "lua/sediment/command/client_advice.lua",
+    ["sediment.command.copy.batches"] = "lua/sediment/command/copy/batches.lua",
     ["sediment.command.copy.clients"] = "lua/sediment/command/copy/clients.lua",
     ["sediment.command.copy.compare"] = "lua/sediment/command/copy/compare.lua",
     ["sediment.command.copy.ends"] = "lua/sediment/command/copy/ends.lua",

@@ -13,7 +13,7 @@ local PUBLIC = "sediment.h"
 local FROM_PUBLIC = { base = true, format = true }
 -- Stores on a cluster stand beside those in folders: nothing of one knows of the other, but for what the two bindings share.
 local BESIDE = {
-  kafka = { base = true, kafka = true },
+  kafka = { base = true, ["os/thread.h"] = true, kafka = true },
   lua_kafka = { base = true, os = true, lua = true, kafka = true, lua_kafka = true },
 }
 local TO_PUBLIC = { log = true, cleaner = true, store = true, lua = true }
@@ -58,7 +58,7 @@ local function check_own(file, at, target)
     if not FROM_PUBLIC[to] then offence("%s: sediment.h may not include layer %s", at, to) end
   elseif not rank[to] then
     offence("%s: %s is not a layer", at, to)
-  elseif BESIDE[from] and not BESIDE[from][to] then
+  elseif BESIDE[from] and not (BESIDE[from][to] or BESIDE[from][target]) then
     offence("%s: layer %s may not include layer %s", at, from, to)
   elseif rank[to] > rank[from] then
     offence("%s: layer %s includes the higher layer %s", at, from, to)

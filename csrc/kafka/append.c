@@ -21,6 +21,7 @@ struct sdk_append {
   rd_kafka_resp_err_t err;                /* of the first that failed */
   int32_t failed;                         /* its partition; below 0: it had none yet */
   bool maybe;                             /* that one may be in the log all the same */
+  bool cut_short;                         /* by sdk_never_resend */
   char topic[];
 };
 
@@ -54,10 +55,20 @@ void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaqu
 
 /* ---- handing over ---- */
 
+void sdk_never_resend(sdk_client *c) { c->never_resends = true; }
+
+/* Trouble of before is none of the next append's, nor that which a new producer has with addresses where no broker is. */
+static void get_acquainted(sdk_client *c, rd_kafka_t *producer, const char *topic) {
+  if (!c->acquainted) sdk_refresh(producer, topic, (int)(c->timeout_ms / 16));
+  c->acquainted = true;
+  rd_kafka_poll(producer, 0);
+}
+
 int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out) {
   rd_kafka_t *producer;
   int rc = sdk_producer(c, codec, &producer);
   if (rc < 0) return rc;
+  if (c->never_resends) get_acquainted(c, producer, topic);
   size_t size = strlen(topic) + 1;
   sdk_append *a = sdm_calloc(1, sizeof *a + size);
   if (!a) return sdm_no_memory();
@@ -166,18 +177,36 @@ static int failure(sdk_append *a) {
   return known < 0 ? known : sdk_fail_at(a->client, a->err, "append to ", a->topic, a->failed, LOOK_MS);
 }
 
+/* The producer goes: its sequence numbers have a gap. */
+static int fail_cut_short(sdk_append *a) {
+  rd_kafka_t **producer = &a->client->producers[a->codec];
+  if (*producer) sdk_producer_stop(*producer);
+  *producer = NULL;
+  a->client->acquainted = false;
+  return may_be_there(sdk_fail(a->client, RD_KAFKA_RESP_ERR__TRANSPORT, NULL, "append to topic '%s'", a->topic), true);
+}
+
 static int verdict(sdk_append *a, sdk_appended *out) {
+  if (a->cut_short && a->err == RD_KAFKA_RESP_ERR__PURGE_QUEUE) return fail_cut_short(a);
   if (a->err) return may_be_there(failure(a), a->maybe);
   *out = a->result;
   sdk_well(a->client);
   return 1;
 }
 
+/* What is on its way is waited for: its answer tells, or it comes back to the queue. */
+static void take_reports(sdk_append *a, int wait_ms) {
+  unsigned troubles = a->client->troubles;
+  rd_kafka_poll(a->producer, wait_ms);
+  a->cut_short = a->cut_short || (a->client->never_resends && a->client->troubles != troubles);
+  if (a->cut_short) rd_kafka_purge(a->producer, RD_KAFKA_PURGE_F_QUEUE);
+}
+
 int sdk_append_poll(sdk_append *a, int slice_ms, sdk_appended *out) {
   int64_t until = sdm_monotonic_ms() + slice_ms;
   while (a->under_way > 0) {
     int64_t left = until - sdm_monotonic_ms();
-    rd_kafka_poll(a->producer, left > 0 ? (int)left : 0);
+    take_reports(a, left > 0 ? (int)left : 0);
     if (left <= 0 && a->under_way > 0) return 0;
   }
   return verdict(a, out);

@@ -19,6 +19,11 @@ typedef struct sdk_appended {
 
 int32_t sdk_next_partition(sdk_client *c, int32_t partitions);                /* in turn, of so many */
 
+/* A broker that starts forgets producers whose last records are older, by their timestamps, than producer.id.expiration.ms (a day), and takes what they
+** send again for new. From now on an append that hears of trouble with a connection in sdk_append_poll sends no more, and fails with SDM_UNAVAILABLE: for
+** who appends old records, one append at a time, and can find out which have arrived. */
+void sdk_never_resend(sdk_client *c);
+
 /* codec: 1 to 4, gzip snappy lz4 zstd; 0: as the settings say. SDM_UNSUPPORTED: one that librdkafka was built without. */
 int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out);
 

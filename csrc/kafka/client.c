@@ -10,6 +10,7 @@
 #include "base/murmur2.h"
 #include "kafka/append.h"
 #include "kafka/inner.h"
+#include "os/thread.h"
 
 /* What is not the caller's to choose, since the meaning of our calls rests on it. */
 static const char *const OURS[] = {
@@ -35,6 +36,7 @@ static const char *hint(const char *reason) {
 static void note_text(sdk_client *c, const char *reason) { snprintf(c->note.text, sizeof c->note.text, "%s%s", reason, hint(reason)); }
 
 void sdk_note_error(sdk_client *c, int err, const char *reason) {
+  c->troubles++;
   if (err == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
     c->note.all_down = true;
     if (c->note.code == 0) note_text(c, reason);
@@ -192,16 +194,30 @@ void sdk_client_release(sdk_client *c) {
   sdm_free(c);
 }
 
+static void *destroy(void *rk) {
+  rd_kafka_destroy_flags(rk, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
+  return NULL;
+}
+
+/* librdkafka forgets to let go of partitions that are no more, and waits for them for ever when it is destroyed (its 2.1.0 mends most of that). Whether
+** there are any cannot always be known, so another thread does the waiting. */
+void sdk_handle_end(rd_kafka_t *rk, bool stuck) {
+  enum { MOMENT_MS = 300, PATIENCE_MS = 3000, AT_ONCE = 0x4 };     /* RD_KAFKA_DESTROY_F_IMMEDIATE, which its header does not name */
+  sdm_thread ending;
+  if (sdm_thread_start(&ending, destroy, rk) == 0) sdm_thread_join_within(&ending, stuck ? MOMENT_MS : PATIENCE_MS);
+  else rd_kafka_destroy_flags(rk, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE | AT_ONCE);
+}
+
 /* Those who wait for their records are told first: their memory is released by the reports. */
 void sdk_producer_stop(rd_kafka_t *rk) {
   enum { PATIENCE_MS = 2000 };
   rd_kafka_purge(rk, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
   rd_kafka_flush(rk, PATIENCE_MS);
-  rd_kafka_destroy(rk);
+  sdk_handle_end(rk, false);
 }
 
 static void end_handle(rd_kafka_t **rk) {
-  if (*rk) rd_kafka_destroy(*rk);
+  if (*rk) sdk_handle_end(*rk, false);
   *rk = NULL;
 }
 

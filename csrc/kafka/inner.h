@@ -23,6 +23,8 @@ struct sdk_client {
   int references;                         /* the caller's, and of all that came from it */
   bool closed;
   bool never_waits;                       /* the cluster is not asked behind a failure */
+  bool never_resends, acquainted;         /* see append.h; the producer has looked for a broker then */
+  unsigned troubles;                      /* how often librdkafka has told of any */
   int64_t timeout_ms;
   int brokers;                            /* the most that were told of */
   int strangers;                          /* answers in a row that were no broker's, of sdk_client_probe */
@@ -44,6 +46,9 @@ void sdk_client_release(sdk_client *c);
 
 /* A handle of the client's settings and `extra` ones (name NULL ends them). `conf` NULL: none was prepared. */
 int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, const sdk_setting *extra, rd_kafka_t **out);
+
+/* Its end, which is waited for some seconds, or a moment if it is known to be `stuck`: after that its threads end when they can. */
+void sdk_handle_end(rd_kafka_t *rk, bool stuck);
 
 /* Sets message and code of librdkafka's error: "what: its text", with what the note knows where that explains it. */
 int sdk_fail(sdk_client *c, rd_kafka_resp_err_t err, const char *reason, const char *format, ...) __attribute__((format(printf, 4, 5), cold));

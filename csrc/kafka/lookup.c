@@ -214,6 +214,13 @@ int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, i
   return sdk_well(c);
 }
 
+/* The log end first: a leader that has just come back may tell both too low. */
+bool sdk_is_unstable(sdk_client *c, const sdk_place *place, int timeout_ms) {
+  sdk_place end = *place;
+  if (sdk_ends(c, true, &end, 1, timeout_ms) < 0 || end.offset < place->offset) return false;
+  return sdk_ends(c, false, &end, 1, timeout_ms) == 0 && end.offset < place->offset;
+}
+
 int sdk_offset_for_time(sdk_client *c, const char *topic, int32_t partition, int64_t ms, int timeout_ms, int64_t *offset) {
   int64_t found;                          /* times below 0 have another meaning to Kafka, and nothing is before 0 */
   rd_kafka_resp_err_t err = ask(c, topic, partition, ms > 0 ? ms : 0, timeout_ms, &found);

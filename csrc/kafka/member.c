@@ -19,7 +19,7 @@ struct sdk_member {
   rd_kafka_queue_t *leaving;
   rd_kafka_message_t *message, *waiting;  /* what was found last; what comes next */
   bool joined, changed;
-  bool lost;                              /* partitions were taken from it unasked, or are no more: see destroy_flags */
+  bool lost;                              /* partitions were taken from it unasked, or are no more: see is_stuck */
   int sought;                             /* partitions of `own` that have an offset */
   unsigned epoch;
 };
@@ -53,7 +53,7 @@ static void rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err, rd_kafka_topic_pa
     rd_kafka_assign(rk, assigned ? partitions : NULL);
     m->epoch++;
   }
-  m->joined = m->joined || assigned;
+  m->joined = assigned || (m->joined && is_cooperative(rk));
   take_over(m);
 }
 
@@ -320,34 +320,12 @@ static void let_go_of_messages(sdk_member *m) {
   let_go_of_message(m);
 }
 
-static bool is_among(const struct rd_kafka_metadata *all, const char *topic) {
-  for (int i = 0; i < all->topic_cnt; i++) {
-    if (strcmp(all->topics[i].topic, topic) == 0) return all->topics[i].err != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
-  }
-  return false;
-}
-
-static bool has_deleted_topic(sdk_member *m) {
-  enum { LOOK_MS = 300 };
-  bool found = false;
-  const struct rd_kafka_metadata *all;
-  rd_kafka_topic_partition_list_t *wanted = NULL;
-  if (rd_kafka_subscription(m->rk, &wanted)) return false;
-  if (!rd_kafka_metadata(m->rk, 1, NULL, &all, LOOK_MS)) {
-    for (int i = 0; i < wanted->cnt; i++) found = found || !is_among(all, wanted->elems[i].topic);
-    rd_kafka_metadata_destroy(all);
-  }
-  rd_kafka_topic_partition_list_destroy(wanted);
-  return found;
-}
-
 int sdk_member_leave(sdk_member *m, int slice_ms) {
   if (!m->rk) return 1;
   let_go_of_messages(m);
   end_commit(m);
   note_loss(m);
   if (!m->leaving) {
-    m->lost = m->lost || has_deleted_topic(m);
     m->leaving = rd_kafka_queue_new(m->rk);
     sdk_taken(rd_kafka_consumer_close_queue(m->rk, m->leaving));
   }
@@ -363,23 +341,18 @@ int sdk_member_leave(sdk_member *m, int slice_ms) {
   return 1;
 }
 
-/* librdkafka forgets to let go of partitions that a member has lost, because their topic was deleted or it was not heard of in time, and waits for them
-** for ever when it is destroyed (its 2.1.0 mends most of that). One that could not leave in time, as the group still waits for another member, is waited
-** for until it can. Such handles are not waited for: their threads end when they can, and some memory stays. */
-static int destroy_flags(const sdk_member *m) {
-  enum { AT_ONCE = 0x4 };                 /* RD_KAFKA_DESTROY_F_IMMEDIATE, which its header does not name */
-  bool stays = m->lost || (m->leaving && !rd_kafka_consumer_closed(m->rk));
-  return RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE | (stays ? AT_ONCE : 0);
-}
+/* Whether its handle is known not to end soon: it has lost partitions, because their topic was deleted or it was not heard of in time; or it could not
+** leave in time, as the group still waits for another member. */
+static bool is_stuck(const sdk_member *m) { return m->lost || (m->leaving && !rd_kafka_consumer_closed(m->rk)); }
 
 void sdk_member_free(sdk_member *m) {
   if (!m) return;
   let_go_of_messages(m);
   end_commit(m);
-  int flags = m->rk ? destroy_flags(m) : 0;
+  bool stuck = m->rk && is_stuck(m);
   if (m->leaving) rd_kafka_queue_destroy(m->leaving);
   if (m->own) rd_kafka_topic_partition_list_destroy(m->own);
-  if (m->rk) rd_kafka_destroy_flags(m->rk, flags);
+  if (m->rk) sdk_handle_end(m->rk, stuck);
   sdk_client_release(m->client);
   sdm_free(m);
 }

@@ -19,7 +19,7 @@ int sdk_member_next(sdk_member *m, int timeout_ms, sdk_record *out);
 /* Asks the cluster for its topics anew, so that those that the group wants and that were missing are found. */
 int sdk_member_look(sdk_member *m, int timeout_ms);
 
-bool sdk_member_joined(const sdk_member *m);                   /* it has been told, at least once, what is its own */
+bool sdk_member_joined(const sdk_member *m);                   /* it has been told what is its own, and the group is not dividing all anew */
 unsigned sdk_member_epoch(const sdk_member *m);                /* another one: it has lost all that was its own, and what is its own now begins at the commits */
 bool sdk_member_holds(const sdk_member *m, size_t i, sdk_place *out);         /* partition i of those that are its own now; false: there are no more */
 

@@ -71,7 +71,13 @@ bool sdk_pipeline_next(sdk_client *c, sdk_report *out) {
   return true;
 }
 
-int sdk_report_fail(sdk_client *c, const sdk_report *r) { return sdk_fail_delivery(c, r->err, r->topic, r->partition, r->maybe); }
+/* Brokers take or refuse what travels together as a whole. */
+int sdk_report_fail(sdk_client *c, const sdk_report *r) {
+  int code = sdk_fail_delivery(c, r->err, r->topic, r->partition, r->maybe);
+  if (code == SDM_TOO_LARGE) return sdm_fail_within(code, "the record, or its batch (batch.size among the options of open limits that): ");
+  if (code == SDM_INVALID_RECORD || code == SDM_INVALID_TIMESTAMP) return sdm_fail_within(code, "the record, or another of its batch: ");
+  return code;
+}
 
 /* ---- the producer ---- */
 

@@ -52,7 +52,7 @@ static void leave_handle(sdk_client *c, int flags, rd_kafka_t *rk) {
     c->idle[flags][i] = rk;
     return;
   }
-  rd_kafka_destroy(rk);
+  sdk_handle_end(rk, false);
 }
 
 int sdk_reader_new(sdk_client *c, int flags, sdk_reader **out) {

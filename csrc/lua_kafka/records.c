@@ -197,10 +197,18 @@ static int take_end(lua_State *L, sdkl_reader *r, const sdk_record *record) {
   return r->at_end && (!r->follows || r->position >= r->to);
 }
 
+static bool is_unstable(const sdkl_reader *r, int64_t until) {
+  sdk_place place = { .topic = r->topic->name, .partition = r->partition, .offset = r->position };
+  int ms = (int)sdml_slice(until);
+  return !r->uncommitted && !r->at_end && place.topic && place.offset > 0 && ms > 0 && sdk_is_unstable(r->store->client, &place, ms);
+}
+
 static int find_next(sdkl_reader *r, int64_t until, sdk_record *record) {
   int rc = touch(r);
   if (rc == 0) rc = sdk_reader_next(r->reader, (int)sdml_slice(until), record);
-  return rc == SDK_NOTHING ? look_around(r) : rc;
+  if (rc != SDK_NOTHING) return rc;
+  record->offset = r->position;
+  return is_unstable(r, until) ? SDK_END : look_around(r);
 }
 
 /* SDK_RECORD and a record; SDK_NOTHING at the end, or when none came in time; or a failure. */

@@ -40,6 +40,7 @@ typedef struct sdkl_topic {
 void sdkl_open_store(lua_State *L);                            /* pushes its table of methods, as the others here */
 int sdkl_store_open(lua_State *L);
 int sdkl_store_life(lua_State *L);
+int sdkl_never_resend(lua_State *L);
 int sdkl_cluster_id(lua_State *L);
 int sdkl_limit(lua_State *L);                                  /* core.limit, core.patience */
 int sdkl_store_patience(lua_State *L);

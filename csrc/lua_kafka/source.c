@@ -166,14 +166,16 @@ static int source_next(lua_State *L) {
 
 /* ---- places: (topic, partition ...) are arguments 2, 3 ---- */
 
+static sdk_place place_of(lua_State *L) {
+  return (sdk_place){ .topic = sdml_text(L, 2, 2, "topic"), .partition = (int32_t)sdml_int(L, 3, 3, "partition"), .offset = sdml_int(L, 4, 4, "offset") };
+}
+
 /* source:start(topic, partition, offset), of a reader */
 static int source_start(lua_State *L) {
   sdkl_source *o = self(L);
-  const char *topic = sdml_text(L, 2, 2, "topic");
-  int32_t partition = (int32_t)sdml_int(L, 3, 3, "partition");
-  int64_t from = sdml_int(L, 4, 4, "offset");
+  sdk_place from = place_of(L);
   int rc = sdkl_usable(o->store);
-  return push_true(L, rc < 0 ? rc : sdk_reader_start(o->reader, topic, partition, from));
+  return push_true(L, rc < 0 ? rc : sdk_reader_start(o->reader, from.topic, from.partition, from.offset));
 }
 
 /* source:stop(topic, partition), of a reader */
@@ -183,7 +185,7 @@ static int source_stop(lua_State *L) {
   return push_true(L, rc < 0 ? rc : sdk_reader_stop(o->reader, sdml_text(L, 2, 2, "topic"), (int32_t)sdml_int(L, 3, 3, "partition")));
 }
 
-/* source:assignment() -> {topic, partition, topic, partition, ...}, epoch, whether it was ever told; of a member. In another epoch what is its own
+/* source:assignment() -> {topic, partition, topic, partition, ...}, epoch, whether that is settled; of a member. In another epoch what is its own
 ** begins at the commits again. */
 static int source_assignment(lua_State *L) {
   sdk_place place;
@@ -215,7 +217,7 @@ static int try_seek(sdkl_store *s, void *of, int timeout_ms) {
 /* source:seek(topic, partition, offset), of a member */
 static int source_seek(lua_State *L) {
   sdkl_source *o = self(L);
-  asking a = { o, { .topic = sdml_text(L, 2, 2, "topic"), .partition = (int32_t)sdml_int(L, 3, 3, "partition"), .offset = sdml_int(L, 4, 4, "offset") } };
+  asking a = { o, place_of(L) };
   int rc = sdkl_usable(o->store);
   return push_true(L, rc < 0 ? rc : sdkl_try_for(L, o->store, try_seek, &a));
 }
@@ -259,6 +261,14 @@ static int source_ends(lua_State *L) {
     sdml_pushint(L, e.places[i].offset);
     lua_rawseti(L, -2, (int)i + 1);
   }
+  return 1;
+}
+
+/* source:is_unstable(topic, partition, offset, ms) -> whether nothing comes from there because a transaction before it is open */
+static int source_is_unstable(lua_State *L) {
+  sdkl_source *o = self(L);
+  sdk_place place = place_of(L);
+  lua_pushboolean(L, !o->uncommitted && sdkl_is_here(o->store) && sdk_is_unstable(o->store->client, &place, (int)sdml_int(L, 5, 5, "ms")));
   return 1;
 }
 
@@ -342,7 +352,7 @@ static int source_commit(lua_State *L) {
 void sdkl_open_source(lua_State *L) {
   static const luaL_Reg methods[] = {
     { "next", source_next }, { "start", source_start }, { "stop", source_stop }, { "assignment", source_assignment }, { "seek", source_seek }, { "ends", source_ends }, { "look", source_look },
-    { "pause", source_pause }, { "committed", source_committed }, { "commit", source_commit }, { "close", source_close }, { NULL, NULL },
+    { "is_unstable", source_is_unstable }, { "pause", source_pause }, { "committed", source_committed }, { "commit", source_commit }, { "close", source_close }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = { { "__gc", source_gc }, { "__close", source_close }, { NULL, NULL } };
   sdml_class(L, SDKL_SOURCE, methods, meta);

@@ -143,6 +143,12 @@ int sdkl_store_patience(lua_State *L) {
   return 1;
 }
 
+/* core.never_resend(store): as sdk_never_resend */
+int sdkl_never_resend(lua_State *L) {
+  sdk_never_resend(sdkl_store_check(L, 1)->client);
+  return 0;
+}
+
 /* ---- the cluster ---- */
 
 static int try_cluster_id(sdkl_store *s, void *of, int timeout_ms) { return sdk_cluster_id(s->client, timeout_ms, of); }

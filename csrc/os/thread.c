@@ -56,6 +56,11 @@ int sdm_thread_start(sdm_thread *t, void *(*run)(void *), void *argument) {
 
 void sdm_thread_join(sdm_thread *t) { pthread_join(t->t, NULL); }
 
+void sdm_thread_join_within(sdm_thread *t, int64_t timeout_ms) {
+  struct timespec until = after(CLOCK_REALTIME, timeout_ms);
+  if (pthread_timedjoin_np(t->t, NULL, &until) != 0) pthread_detach(t->t);
+}
+
 void sdm_sleep(double seconds) {
   time_t whole = (time_t)seconds;
   nanosleep(&(struct timespec){.tv_sec = whole, .tv_nsec = (long)((seconds - (double)whole) * 1e9)}, NULL);

@@ -172,11 +172,29 @@ local function update_partition(self, p)
   return nil, "partition " .. p .. " is compacted or deleted again and again before it is read; try again", "busy"
 end
 
+-- A cluster's topic is known by its name alone. One that was found deleted, or has fewer partitions, `n`, is another: no position counts.
+local function forget_topic(self, n)
+  if self.saved then table_snapshot.recall_all(self) end
+  for p in pairs(self.positions) do
+    self.starts[p] = nil
+    if p >= n then
+      self.seen[p] = {}
+      settle(self, p)
+    end
+  end
+  self.positions, self.ends, self.was_deleted = {}, {}, false
+end
+
 -- Of one partition, or of all; returns the number of changes.
 local function update(self, only)
   local n, message, code = self.topic:partitions()
+  self.was_deleted = self.was_deleted or code == "unknown_topic"
   if not n then return nil, message, code end
   local before = self.changes
+  if self.was_deleted or self.positions[n] then
+    forget_topic(self, n)
+    only = nil
+  end
   expect_partitions(self, n)
   for p = only or 0, only or n - 1 do
     local done
@@ -482,7 +500,7 @@ local function new(log, store, topic, name, options, pace)
     starts = {}, seen = {},               -- partition -> log start that the values go by, nil: start over; keys not to be swept
     ends = {},                            -- partition -> how far the log was at the last update
     read_at = {},                         -- partition -> when that began, by the monotonic clock
-    closed = false,
+    closed = false, was_deleted = false,
     changes = 0,                          -- records applied so far
     pace = pace,
     writer = topic,                       -- what put and delete append to; whether they are refused; how they read on

@@ -292,6 +292,31 @@ TEST(an_answer_that_does_not_come_is_told_as_open) {
   mock_end(&m);
 }
 
+TEST(who_never_resends_is_told_of_a_lost_connection_and_has_nothing_twice) {
+  mock m;
+  sdk_appended done;
+  sdk_append *a = NULL;
+  sdk_record b = mock_record(0, "b");
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, NULL, 10 * MOCK_LONG_MS);
+  sdk_never_resend(c);
+  CHECK_INT(mock_append(c, "t", 0, "a", &done), 1);
+  mock_stall(&m, MOCK_PRODUCE);
+  CHECK_INT(sdk_append_new(c, "t", 0, &a), 0);
+  CHECK_INT(sdk_append_add(a, &b), 0);
+  CHECK(mock_met(&m, MOCK_PRODUCE));
+  mock_down(&m);
+  CHECK_INT(sdk_append_poll(a, MOCK_LONG_MS, &done), SDM_UNAVAILABLE);
+  CHECK(mock_says("the record may be in the log, or not: "));
+  sdk_append_free(a);
+  mock_up(&m);
+  CHECK_INT(mock_append(c, "t", 0, "c", &done), 1);
+  CHECK_STR(mock_values(c, "t", 0, 0), "a b c");
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
 TEST(what_was_never_sent_is_not_told_as_open) {
   mock m;
   sdk_appended done;

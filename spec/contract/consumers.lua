@@ -154,6 +154,23 @@ it("are told that their topic was deleted, and close", function()
 end)
 
 describe("begin", function()
+  it("anew in a topic that was deleted and made again, with as many partitions or fewer", function()
+    for partitions = 1, 2 do
+      each_kind(function(group)
+        local _, store, name = filled(2, 6)
+        local consumer, other = assert(store:consumer { topics = { name }, group = group }), contract.open()
+        drain(consumer)
+        assert(other:delete_topic(name))
+        contract.await(function() return select(3, consumer:poll { timeout_ms = 500 }) == "unknown_topic" end)
+        fails("unknown_topic", consumer:poll())
+        local topic = assert(other:topic(name, { partitions = partitions }))
+        for i = 1, 5 do topic:append("k", "new" .. i, { partition = 0 }) end
+        assert.equal(5, #drain(consumer))
+        assert.is_true(consumer:close())
+      end)
+    end
+  end)
+
   it("at the log start", function()
     local _, store, name = filled(2)
     each_kind(function(group)
@@ -193,6 +210,7 @@ describe("begin", function()
       local consumer = assert(store:consumer { topics = { name }, group = group, auto_offset_reset = "none" })
       assert.matches("which has 0 to 15; seek to where it should go on", fails("offset_out_of_range", consumer:poll()))
       fails("offset_out_of_range", consumer:poll())
+      assert(consumer:pause(name, 0) and consumer:resume(name, 0))
       for p = 0, 1 do assert.is_true(consumer:seek(name, p, "earliest")) end
       assert.equal(30, #drain(consumer))
       assert.is_true(consumer:seek(name, 0, 1000))

@@ -29,6 +29,7 @@ it("are told of with their members and commits, and deleted when nobody is in th
   local _, store, name, group = filled(8)
   fails("not_found", store:group(group))
   fails("not_found", store:delete_group(group))
+  fails("not_found", store:group(("g"):rep(40000)))
   local member = assert(store:consumer { topics = { name }, group = group })
   drain(member)
   assert.is_true(member:commit { [name] = { [0] = { offset = 1, metadata = "m" } } })

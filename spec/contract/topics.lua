@@ -147,3 +147,11 @@ it("are written and read in all partitions when they have grown, or were made an
     use(partitions)
   end
 end)
+
+it("are neither opened nor deleted by a name that none can have", function()
+  local store = contract.open()
+  for _, name in ipairs { "", "a/b", ("x"):rep(40000) } do
+    assert.is_false((pcall(store.topic, store, name)))
+    assert.is_false((pcall(store.delete_topic, store, name)))
+  end
+end)

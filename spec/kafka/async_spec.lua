@@ -190,6 +190,17 @@ describe("appends to a cluster that are not waited for", function()
     assert.equal(1101, open():topic(name):latest())
   end)
 
+  it("says what to do about records that are too large only together", function()
+    local function last_of_many(options)
+      local topic, last = topic_of({ max_message_bytes = 5000 }, { options = options }), nil
+      assert(topic:append_async("k", "first"):wait())
+      for _ = 1, 100 do last = topic:append_async("k", ("v"):rep(1000)) end
+      return last:wait()
+    end
+    assert.matches("batch.size", fails("too_large", last_of_many { ["linger.ms"] = 1000 }), 1, true)
+    assert.equal(100, (last_of_many { ["batch.size"] = 5000 }))
+  end)
+
   it("is busy when librdkafka has all that it takes", function()
     local topic = topic_of({}, { options = { ["queue.buffering.max.messages"] = 10 } })
     assert(topic:append_async("k", "first"):wait())

@@ -39,6 +39,10 @@ describe("a cluster", function()
       assert.matches("it is for stores in folders", support.raised(sediment.open, PATH, { options = { ["log.cleaner.threads"] = 2 } }))
     end)
 
+    it("does not let reports of delivery be switched off", function()
+      assert.matches("not to be chosen", support.raised(sediment.open, PATH, { options = { ["delivery.report.only.error"] = true } }))
+    end)
+
     it("does not let an append that is waited for linger", function()
       assert.equal(0, (topic_of({}, { options = { ["linger.ms"] = 900000 } }):append("k", "v")))
     end)
@@ -224,6 +228,11 @@ describe("a cluster", function()
       local consumer = assert(store:consumer { topics = { name } })
       assert.equal(1, #drain(consumer))
       assert.equal(1, assert(store:table(name)):count())
+      assert.equal("", words(topic:records { from = 3 }))
+      for _, each in ipairs { consumer, assert(store:consumer { topics = { name }, group = name }) } do
+        assert(each:seek(name, 0, "latest"))
+        assert.same({}, drain(each))
+      end
     end)
   end)
 
@@ -281,6 +290,20 @@ describe("a cluster", function()
       local again = assert(open():topic(name, {}))
       assert.equal(0, (again:append("k", "new")))
       assert.equal(1, (topic:append("k", "newer")))
+    end)
+
+    it("has a table start over whose topic was made anew with fewer partitions, or was found deleted", function()
+      local topic, store, name = topic_of { partitions = 3 }
+      for p = 0, 2 do topic:append("old" .. p, "v", { partition = p }) end
+      local state = assert(store:table(name))
+      for count = 2, 3 do
+        assert(store:delete_topic(name))
+        if count == 3 then fails("unknown_topic", state:update()) end
+        topic = assert(store:topic(name, {}))
+        for i = 1, count do assert(topic:append(count .. "-" .. i, "v")) end
+        assert(state:update())
+        assert.same({ count, "v" }, { state:count(), state:get(count .. "-1") })
+      end
     end)
 
     it("is waited for while it stands still, and no longer than the limit", function()

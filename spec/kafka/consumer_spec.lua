@@ -39,6 +39,45 @@ describe("a consumer of a cluster", function()
     end
   end)
 
+  describe("whose topic is made anew between two polls", function()
+    it("is told, and begins anew, when its own store has done that", function()
+      local topic, store, name = topic_of()
+      topic:append("k", "old")
+      local consumer = assert(store:consumer { topics = { name }, group = name })
+      drain(consumer)
+      assert(store:delete_topic(name))
+      assert(assert(store:topic(name, {})):append_batch { { key = "a" }, { key = "b" } })
+      fails("unknown_topic", consumer:poll())
+      assert.equal(2, #drain(consumer))
+    end)
+
+    it("closes, though partitions that it read are no more", function()
+      local _, other, name = topic_of { partitions = 3 }
+      local consumer = assert(real.open():consumer { topics = { name }, group = name })
+      drain(consumer)
+      assert(other:delete_topic(name))
+      assert(other:topic(name, {}))
+      consumer:poll { timeout_ms = 2000 }
+      assert.is_true(real.elapsed(function() consumer:close() end) < 15000)
+    end)
+  end)
+
+  it("is told that what it was given cannot be committed after a rebalance, and finds no end during one", function()
+    local topic, store, name = topic_of({ partitions = 2 }, { options = { ["heartbeat.interval.ms"] = 200 } })
+    for i = 1, 10 do topic:append("k", "v", { partition = i % 2 }) end
+    local a = assert(store:consumer { topics = { name }, group = name })
+    assert(a:poll { max = 3 })
+    local b = assert(store:consumer { topics = { name }, group = name })
+    fails("fenced", a:commit())
+    b:close()
+    assert(await(30, function()
+      assert.is_true(a:lag().total > 0)
+      return a:lag().total == 10
+    end))
+    assert.equal(10, #drain(a))
+    assert.is_true(a:commit())
+  end)
+
   describe("in a group that divides by cooperative-sticky", function()
     local function filled()
       local options = { ["partition.assignment.strategy"] = "cooperative-sticky", ["heartbeat.interval.ms"] = 200 }

@@ -144,6 +144,32 @@ describe("sediment copy and a cluster", function()
     fails("somebody else writes to it", "a", PATH, name .. "-2")
   end)
 
+  it("copies to a topic that takes small batches only", function()
+    local topic = folder "a":topic(name, { max_message_bytes = 100000 })
+    for i = 1, 1050 do topic:append(i, ("x"):rep(1000)) end
+    copies("a", PATH)
+    same_contents(topic, cluster():topic(name))
+  end)
+
+  it("copies nothing behind a record that is refused, and goes on with it when it is taken", function()
+    local large = ("x"):rep(1500000)
+    local lenient = { cleanup_policy = "delete", max_message_bytes = "5MiB", message_timestamp_after_max_ms = "30d" }
+    for i, refused in ipairs { { key = "k", value = large }, { key = "k", headers = { { "h", large } } }, { value = "no key" },
+                               { key = "k", timestamp = support.now + 86400000 } } do
+      for _, at in ipairs { 0, 4 } do
+        local from, to = "a" .. i .. at, name .. "-" .. i .. at
+        local topic = folder(from):topic(name, lenient)
+        for n = 0, 2999 do topic:append_batch { n == at and refused or { key = n, value = ("v"):rep(1000) } } end
+        local there = assert(cluster():topic(to, { cleanup_policy = "compact" }))
+        fails(("-0@%d cannot be copied"):format(at), from, PATH, to, "--no-verify")
+        assert.equal(at, there:latest())
+        assert(there:alter(lenient))
+        copies(from, PATH, to)
+        same_contents(topic, there)
+      end
+    end
+  end)
+
   it("is told that another copy is under way, and leaves that one alone", function()
     fill(folder "a", 20, { partitions = 2 }, 2)
     copies("a", PATH)

@@ -67,10 +67,12 @@ local function commit(self, list)
 end
 
 local COMMIT = { sync = "boolean" }
+local DIVIDED = "group '%s' has divided its partitions anew: what was not committed comes again; poll again, and go on with what it gives"
 
 function methods:commit(what, options)
   if not self.feed.group then error("commit: this consumer has no group; give group= to store:consumer", 2) end
   check.options("commit", 2, options, COMMIT)
+  if what == nil and self.feed:take_loss() then return nil, DIVIDED:format(self.feed.group), "fenced" end
   return commit(self, what == nil and list_moved(self) or consumer_options.places(what, METADATA_MOST))
 end
 
@@ -190,6 +192,7 @@ function Consumer.open(store, options)
   if given.group and given.group:find("\0", 1, true) then
     check.refuse("consumer", 1, "group: a name without NUL expected, which librdkafka takes for its end", 1)
   end
+  for _, name in ipairs(given.topics) do objects.topic_name("consumer", name) end
   if given.on_corrupt then
     return nil, "on_corrupt: what is damaged in a cluster's log is the brokers' affair; only \"fail\" is there", "unsupported"
   end

@@ -1,184 +1,22 @@
--- What comes to a consumer of a cluster, and where that stands.
+-- What comes to a consumer of a cluster; where it stands, places.lua has.
 --
--- A feed has a *place* for each partition that is the consumer's: the position, which is behind what was given to the program, and
--- `at_end`, where the partition ends, once all that was in it has come. librdkafka fetches ahead; what it brings is met in order. An answer
--- "there is nothing" is given only when each partition has told that it is read up to its end, so that a loop over poll ends where the logs
--- end, as it does on a store in a folder; what does not tell within the store's timeout_ms is a failure.
+-- librdkafka fetches ahead; what it brings is met in order. An answer "there is nothing" is given only when each partition has told that it
+-- is read up to its end, so that a loop over poll ends where the logs end, as it does on a store in a folder; what does not tell within the
+-- store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
-local consumer_options = require "sediment.consumer_options"
+local Places = require "sediment.kafka.places"
 
-local Feed = {}
+local Feed = setmetatable({}, Places)
 Feed.__index = Feed
+
+local place_at = Places.at
 
 local SLICE_MS, LOOK_MS = 200, 10000      -- between hooks; between looks for new partitions, without a group
 local ASK_MS, IDLE_ASK_MS = 1000, 3000    -- between looks whether a silent partition is there at all; where all were read
 local ANSWER_MS = 500                     -- for the answer to such a look
+local DIVIDE_MS = 5000                    -- for a group to divide its partitions anew: heartbeats are 3 s apart
 Feed.JOIN_MS = 60000                      -- how long a group may wait for its members: librdkafka's, and Java's, are missed after 45 s
 local MAX_BYTES = 50 * 1024 * 1024        -- Kafka's fetch.max.bytes
-
--- ------------------------------------------------------------------------------------------------------------------------------ places
-
-local function new_place(topic, p) return { topic = topic, partition = p, at_end = false, paused = false, waiting = 0 } end
-
-local function place_at(self, topic, p) return self.by_topic[topic] and self.by_topic[topic][p] end
-
-local function set_places(self, places)
-  table.sort(places, function(a, b)
-    if a.topic ~= b.topic then return a.topic < b.topic end
-    return a.partition < b.partition
-  end)
-  self.places, self.by_topic = places, {}
-  for _, place in ipairs(places) do
-    self.by_topic[place.topic] = self.by_topic[place.topic] or {}
-    self.by_topic[place.topic][place.partition] = place
-  end
-end
-
--- What waits for partitions that are another member's by now is not given.
-local function drop_waiting(self, keep)
-  local ready = {}
-  for i = self.next, #self.ready do
-    local record = self.ready[i]
-    if keep(record) then ready[#ready + 1] = record end
-  end
-  self.ready, self.next = ready, 1
-end
-
-local function key_of(place) return place.topic .. "-" .. place.partition end
-
--- Has librdkafka fetch a member's partition no more, or again. It keeps that in mind also of one that goes to another member.
-local function hold(self, place, held)
-  local done, message, code = self.source:pause(place.topic, place.partition, held)
-  if done then self.held[key_of(place)] = held or nil end
-  return done, message, code
-end
-
--- A partition that the group gives us stays paused if it was that when we last had any.
-local function new_share(self, topic, p)
-  local place, before = new_place(topic, p), self.had[topic] and self.had[topic][p]
-  place.paused = before and before.paused or false
-  if self.held[key_of(place)] then hold(self, place, place.paused) end
-  return place
-end
-
--- Takes over what the group has given us. Where all was lost in between, what is ours now is read from the commits on.
-local function reassign(self)
-  local list, epoch, joined = self.source:assignment()
-  local same, places = epoch == self.epoch, {}
-  for i = 1, #list, 2 do
-    local topic, p = list[i], list[i + 1]
-    places[#places + 1] = same and place_at(self, topic, p) or new_share(self, topic, p)
-  end
-  self.epoch, self.joined, self.missing = epoch, joined, {}
-  set_places(self, places)
-  if places[1] then self.had = self.by_topic end
-  drop_waiting(self, function(record) return same and place_at(self, record.topic, record.partition) ~= nil end)
-end
-
--- Without a group, a partition that is there and has no place is one that the topic has got since.
-local function added_place(self, topic, p)
-  local done, message, code = self:take_all()
-  if not done then return nil, message, code end
-  local place = place_at(self, topic, p)
-  if place then return place end
-  return nil, ("%s-%.0f is just being made; try again"):format(topic, p), "unavailable"
-end
-
---- The place of a partition; nil, message, code: why there is none.
-function Feed:place(topic, p)
-  local place = place_at(self, topic, p)
-  if place then return place end
-  if not self.wanted[topic] then return nil, ("the consumer does not read topic '%s'"):format(topic), "unknown_topic" end
-  local log_start, message, code = self:bounds(topic, p)
-  if not log_start then return nil, message, code end
-  if not self.group then return added_place(self, topic, p) end
-  local other = "group '%s': %s-%.0f is another member's; poll again, and go on with what it gives"
-  return nil, other:format(self.group, topic, p), "fenced"
-end
-
---- Where a partition begins and ends; with `ms`, one try that takes no longer.
-function Feed:bounds(topic, p, ms)
-  local handle, message, code = self:topic(topic)
-  if not handle then return nil, message, code end
-  return core.bounds(handle, p, ms)
-end
-
---- The handle of a topic.
-function Feed:topic(name)
-  local handle, message, code = self.handles[name], nil, nil
-  if not handle then handle, message, code = core.topic_of(self.store, name) end
-  self.handles[name] = handle
-  return handle, message, code
-end
-
--- -------------------------------------------------------------------------------------------------------------------------- failures
-
--- A place without a position, or whose position the log does not have any more, goes by auto_offset_reset.
-local function begin_anew(self, place, had)
-  local start, log_end, code = self:bounds(place.topic, place.partition)
-  if not start then return nil, log_end, code end
-  if self.reset == "none" then
-    place.failure = consumer_options.outside(place, had, start, log_end)
-    place.code = "offset_out_of_range"
-    return true
-  end
-  return self:go(place, self.reset == "latest" and log_end or start)
-end
-
--- A topic that a broker has not heard of yet is no failure; librdkafka is made to ask again.
-local function is_late(self, topic, code)
-  return code == "unknown_topic" and core.topic_of(self.store, topic) and self.source:look() and true
-end
-
--- Whether that an offset is not there was said of where the place was before it was sought, behind which nothing has come yet.
-local function is_dated(place, offset) return offset >= 0 and place.sought ~= nil and place.sought ~= offset end
-
--- Behind a batch whose checksum is wrong librdkafka reads on from somewhere, and takes what it finds for offsets. So the place stays in
--- front of it, and nothing that comes counts until it is sought.
-local function note_damage(self, place, message)
-  place.damage = message .. "; seek behind it to go on"
-  if self.group then return hold(self, place, true) end
-  return self.source:stop(place.topic, place.partition)
-end
-
-local function note_failure(self, message, code, topic, p, offset)
-  local place = topic and place_at(self, topic, p)
-  if not place then
-    if topic and not is_late(self, topic, code) then self.missing[topic] = { message, code } end
-    return topic and true or nil, message, code
-  end
-  if place.damage then return true end
-  if code == "corrupt" then return note_damage(self, place, message) end
-  if code == "offset_out_of_range" and is_dated(place, offset) then return self:go(place, place.position) end     -- librdkafka has stopped
-  if code == "offset_out_of_range" and not self.group then return begin_anew(self, place, place.position) end
-  if code == "offset_out_of_range" and offset < 0 and place.position then return true end       -- from before it was sought
-  if code == "offset_out_of_range" then
-    local start, log_end, why = self:bounds(topic, p)
-    if not start then return nil, log_end, why end
-    message = consumer_options.outside(place, offset >= 0 and offset or nil, start, log_end)
-  end
-  place.failure, place.code = message, code
-  return true
-end
-
--- Told once, but for what only a seek or a topic that comes back can end.
-local STAYS = { offset_out_of_range = true, unknown_topic = true }
-
-local function failure(self)
-  local topic, what = next(self.missing)
-  if topic then
-    if not STAYS[what[2]] then self.missing[topic] = nil end
-    return what[1], what[2]
-  end
-  for _, place in ipairs(self.places) do
-    if place.damage and not place.paused then return place.damage, "corrupt" end
-    local message, code = place.failure, place.code
-    if message and not place.paused then
-      if not STAYS[code] then place.failure = nil end
-      return message, code
-    end
-  end
-end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- coming
 
@@ -203,8 +41,8 @@ local function meet(self, wait_ms)
   local record, a, b, c, d, e = self.source:next(wait_ms)
   if record then return true, note_record(self, record) end
   if record == false and a then note_end(self, a, b, c)
-  elseif record == false then reassign(self)
-  elseif a then return note_failure(self, a, b, c, d, e)
+  elseif record == false then self:reassign()
+  elseif a then return self:note_failure(a, b, c, d, e)
   else return false end
   return true
 end
@@ -219,14 +57,14 @@ local function step(self, wait_ms)
   return true
 end
 
--- The members that this Lua state has open. A group divides its partitions only when each member has been asked; one that waits for that
+-- The feeds that this Lua state has open. A group divides its partitions only when each member has been asked; one that waits for that
 -- asks those beside it, which the program cannot as long as it waits itself.
-local members = setmetatable({}, { __mode = "k" })
+local feeds = setmetatable({}, { __mode = "k" })
 local SIBLING_SLICE_MS, SIBLING_RECORDS = 20, 1000
 
 local function serve_siblings(self)
   local any = false
-  for other in pairs(members) do
+  for other in pairs(feeds) do
     if other ~= self and other.group == self.group and not other.closed and not core.life(other.store).closed then
       any = true
       while #other.ready - other.next < SIBLING_RECORDS and step(other, 0) do end
@@ -241,10 +79,23 @@ local function wait(self, left)
   return step(self, math.min(left, slice))
 end
 
+-- While its group divides the partitions anew a member has none, which is not to pass for having read them all. Others join in at their
+-- next heartbeat; for one that does not, nobody is held up.
+local function await_share(self)
+  local until_ms = self.divided_ms and self.divided_ms + math.min(DIVIDE_MS, core.timeout_ms(self.store) / 2)
+  while until_ms and not self.joined and not next(self.deleted) and core.monotonic_ms() < until_ms do
+    local came, message, code = wait(self, SIBLING_SLICE_MS)
+    if came == nil then return nil, message, code end
+  end
+  self.divided_ms = nil
+  return true
+end
+
 -- It is given to the program. Between the last record and the end there may be offsets without one: markers of transactions.
 local function deliver(self, record)
   local place = place_at(self, record.topic, record.partition)
   place.position, place.failure = place.waiting == 0 and place.at_end or record.offset + 1, nil
+  place.given_in = self.polls
   return record
 end
 
@@ -308,17 +159,26 @@ local function are_ends(self)
   return good
 end
 
+-- Behind the beginning of a transaction that is open no end is told. If that is the reason here, the next place is asked after at once.
+local function note_unstable(self, place)
+  local offset = place.position or self.group and self.source:committed(place.topic, place.partition)
+  if not offset or not self.source:is_unstable(place.topic, place.partition, offset, ANSWER_MS) then return end
+  note_end(self, place.topic, place.partition, offset)
+  self.asked_ms = 0
+end
+
 -- A partition that tells nothing is asked after now and then, for its topic may be gone, or the cluster: one that was not read up to its
 -- end, else each in turn; where none is ours, the first of a topic that is wanted.
 local function is_gone(self, place)
-  local now = core.monotonic_ms()
+  local now, unheard = core.monotonic_ms(), place ~= nil
   if now - self.asked_ms < (place and ASK_MS or self.silent and 0 or IDLE_ASK_MS) then return false end
   self.asked_ms, self.turn = now, self.turn % math.max(#self.places, 1) + 1
   place = place or self.places[self.turn] or { topic = next(self.wanted), partition = 0 }
   local start, message, code = self:bounds(place.topic, place.partition, ANSWER_MS)
   if start then self.heard_ms = now end
   self.silent = now - self.heard_ms > core.timeout_ms(self.store, true)
-  return not start and (self.silent or code == "unknown_topic" or code == "unknown_partition"), message, code
+  if start and unheard then note_unstable(self, place) end
+  return not start and (self.silent or Places.MISSING[code]), message, code
 end
 
 local function no_answer(self, place)
@@ -327,18 +187,62 @@ local function no_answer(self, place)
   return nil, ("%s-%d: no records, and no end, within timeout_ms"):format(place.topic, place.partition), "timeout"
 end
 
---- Records, up to `max`; an empty list when none came in time.
-function Feed:poll(max, timeout_ms)
+local function new_source(self)
+  return core.source(self.store, self.uncommitted, self.group, self.topics, self.reset == "none" and "error" or self.reset)
+end
+
+-- Only a member that comes anew begins at the commits, which have gone with a topic that was deleted.
+local function rejoin(self)
+  local source, message, code = new_source(self)
+  if not source then return nil, message, code end
+  local old = self.source
+  self.source, self.epoch = source, nil
+  self:reassign()
+  old:close()
+  self.divided_ms = core.monotonic_ms()
+  return true
+end
+
+-- Takes up the deleted topics that are there again, and without a group partitions that are new.
+local function look_around(self)
+  local back = {}
+  for topic, state in pairs(self.deleted) do
+    if state == "told" and core.topic_of(self.store, topic, "quick") then back[#back + 1] = topic end
+  end
+  if self.group and back[1] then
+    local done, message, code = rejoin(self)
+    if not done then return nil, message, code end
+  end
+  for _, topic in ipairs(back) do self.deleted[topic], self.looked_ms = nil, -LOOK_MS end
+  if self.group or core.monotonic_ms() - self.looked_ms <= LOOK_MS then return true end
+  return self:take_all()
+end
+
+-- What is there without waiting for records. That a topic was deleted is told first: other topics may never run dry.
+local function look(self, max)
+  local done, message, code = look_around(self)
+  if not done then return nil, message, code end
+  message, code = self:deletion "untold"
+  if message then return nil, message, code end
+  local list
+  list, message, code = gather(self, max)
+  if not list or list[1] or not self.divided_ms then return list, message, code end
+  done, message, code = await_share(self)
+  if not done then return nil, message, code end
+  return gather(self, max)
+end
+
+local function poll(self, max, timeout_ms)
   local began = core.monotonic_ms()
   self.polls = self.polls + 1
   local until_ms, patience = began + timeout_ms, began + math.max(timeout_ms, core.timeout_ms(self.store))
   while true do
-    local list, message, code = self:look(max)
+    local list, message, code = look(self, max)
     if not list or #list > 0 then
       self.heard_ms = began
       return list, message, code
     end
-    message, code = failure(self)
+    message, code = self:failure()
     if message then return nil, message, code end
     local place = unsettled(self)
     local gone, why, what = is_gone(self, place)
@@ -356,13 +260,13 @@ function Feed:poll(max, timeout_ms)
   end
 end
 
---- What is there without waiting. Of a consumer without a group, now and then also whether topics have more partitions.
-function Feed:look(max)
-  if not self.group and core.monotonic_ms() - self.looked_ms > LOOK_MS then
-    local done, message, code = self:take_all()
-    if not done then return nil, message, code end
-  end
-  return gather(self, max)
+--- Records, up to `max`; an empty list when none came in time. Any question on the way may be the one that finds a topic deleted.
+function Feed:poll(max, timeout_ms)
+  local list, message, code = poll(self, max, timeout_ms)
+  if not Places.MISSING[code] then return list, message, code end
+  for topic in pairs(self.wanted) do self:drop_if_deleted(topic) end
+  local deleted, its_code = self:deletion "untold"
+  return nil, deleted or message, its_code or code
 end
 
 --- Serves the group, so that what is told of it is as of now.
@@ -370,96 +274,10 @@ function Feed:serve()
   local came, message, code
   repeat came, message, code = step(self, 0) until not came or #self.ready >= self.next
   if came == nil then return nil, message, code end
-  return true
-end
-
--- -------------------------------------------------------------------------------------------------------------------------- standing
-
---- Where a place stands, found out if that is not known yet. nil, message, code.
-function Feed:position(place)
-  if place.failure and STAYS[place.code] then return nil, place.failure, place.code end
-  if place.position then return place.position end
-  local offset, message, code = self.source:committed(place.topic, place.partition)
-  if message and code then return nil, message, code end
-  if offset then return offset end
-  local start, log_end, why = self:bounds(place.topic, place.partition)
-  if not start then return nil, log_end, why end
-  if self.reset == "none" then return nil, consumer_options.outside(place, nil, start, log_end), "offset_out_of_range" end
-  return self.reset == "latest" and log_end or start
-end
-
-local function forget_waiting(self, place)
-  if place.waiting == 0 then return end
-  place.waiting = 0
-  drop_waiting(self, function(record) return record.topic ~= place.topic or record.partition ~= place.partition end)
-end
-
---- Reads on from an offset.
-function Feed:go(place, offset)
-  local done, message, code
-  forget_waiting(self, place)
-  if self.group then done, message, code = self.source:seek(place.topic, place.partition, offset)
-  elseif place.paused then done = true
-  else done, message, code = self.source:start(place.topic, place.partition, offset) end
-  if done and self.group and place.damage then done, message, code = hold(self, place, place.paused) end
-  if not done then return nil, message, code end
-  place.position, place.at_end, place.failure, place.damage, place.sought = offset, false, nil, nil, offset
-  return true
-end
-
-local function first_waiting(self, place)
-  for i = self.next, #self.ready do
-    local record = self.ready[i]
-    if record.topic == place.topic and record.partition == place.partition then return record.offset end
-  end
-end
-
-local function set_fetching(self, place, fetching)
-  if self.group then return hold(self, place, not fetching) end
-  if not fetching then return self.source:stop(place.topic, place.partition) end
-  if not place.position then return true end
-  place.at_end = false
-  return self.source:start(place.topic, place.partition, place.position)
-end
-
---- Leaves a place out, or not any more. What waits of it comes again.
-function Feed:pause(place, paused)
-  if place.paused == paused then return true end
-  local first, done, message, code = first_waiting(self, place), true, nil, nil
-  if not place.damage then done, message, code = set_fetching(self, place, not paused) end
-  if not done then return nil, message, code end
-  place.paused = paused
-  if first then return self:go(place, first) end
-  return true
+  return await_share(self)
 end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- opening
-
---- All partitions of all topics, for one without a group: those that are new begin as auto_offset_reset says.
-function Feed:take_all()
-  local places, fresh = {}, {}
-  for name in pairs(self.wanted) do
-    local handle, message, code = self:topic(name)
-    local count
-    if handle then count, message, code = handle:partitions() end
-    if not count then return nil, message, code end
-    for p = 0, count - 1 do
-      local place = place_at(self, name, p)
-      if not place then
-        place = new_place(name, p)
-        fresh[#fresh + 1] = place
-      end
-      places[#places + 1] = place
-    end
-  end
-  set_places(self, places)
-  for _, place in ipairs(fresh) do
-    local done, message, code = begin_anew(self, place)
-    if not done then return nil, message, code end
-  end
-  self.looked_ms = core.monotonic_ms()
-  return true
-end
 
 -- Whether the cluster answers: then it is the group that takes long. nil, message, code.
 local function answers(self)
@@ -483,7 +301,7 @@ local function join(self)
     end
     local came, message, code = wait(self, until_ms - now)
     if came == nil then return nil, message, code end
-    message, code = failure(self)
+    message, code = self:failure()
     if message and code ~= "offset_out_of_range" then return nil, message, code end
   end
   return true
@@ -502,7 +320,9 @@ function Feed.open(store, given)
   local self = setmetatable({
     store = store, group = given.group, reset = given.reset, wanted = {}, handles = {},
     places = {}, by_topic = {}, missing = {},             -- missing: topic -> { message, code }
-    held = {}, had = {},                                   -- see hold, new_share
+    topics = given.topics, uncommitted = given.uncommitted,
+    deleted = {},                                          -- topic -> whether the program was "told", or is "untold"
+    held = {}, had = {},                                   -- places.lua: hold, new_share
     ready = {}, next = 1,                                  -- records that were met and not given yet, from `next` on
     epoch = 0, joined = false, looked_ms = 0, turn = 0, polls = 0, closed = false,
     asked_ms = core.monotonic_ms(), heard_ms = core.monotonic_ms(), silent = false,       -- see is_gone
@@ -510,15 +330,10 @@ function Feed.open(store, given)
   for _, name in ipairs(given.topics) do self.wanted[name] = true end
   local done, message, code = check_topics(self)
   if not done then return nil, message, code end
-  local reset = given.reset == "none" and "error" or given.reset
-  self.source, message, code = core.source(store, given.uncommitted, given.group, given.topics, reset)
+  self.source, message, code = new_source(self)
   if not self.source then return nil, message, code end
-  if given.group then
-    members[self] = true
-    done, message, code = join(self)
-  else
-    done, message, code = self:take_all()
-  end
+  feeds[self] = true
+  done, message, code = (given.group and join or self.take_all)(self)
   if done then return self end
   self:close()
   return nil, message, code
@@ -526,14 +341,21 @@ end
 
 --- Leaves the group. nil, message, code, when it did not answer; it is closed in any case.
 function Feed:close()
-  self.closed, members[self] = true, nil
+  self.closed, feeds[self] = true, nil
   return self.source:close()
+end
+
+--- For who has deleted a topic: the store's consumers could not tell, were it made anew before they look.
+function Feed.tell_deleted(store, topic)
+  for feed in pairs(feeds) do
+    if feed.store == store and feed.wanted[topic] then feed:drop_topic(topic) end
+  end
 end
 
 --- The members of a store that was closed leave their groups, which would wait for them otherwise.
 function Feed.leave_all(store)
-  for member in pairs(members) do
-    if member.store == store then member:close() end
+  for feed in pairs(feeds) do
+    if feed.store == store then feed:close() end
   end
 end
 

@@ -18,9 +18,14 @@ local function check_name(method, name)
   if name:find("\0", 1, true) then check.refuse(method, 1, "name: a string without NUL expected", 2) end
 end
 
+local NAME_MOST = 32767                   -- of Kafka's protocol: a broker hangs up on a longer one
+
+local function not_found(name) return nil, ("there is no consumer group '%s'"):format(name:sub(1, 300)), "not_found" end
+
 function groups.describe(store, name)
   objects.store(store, "group")
   check_name("group", name)
+  if #name > NAME_MOST then return not_found(name) end
   local members, commits, dead = core.group(store, name)
   if not members then return nil, commits, dead end
   local offsets = {}
@@ -31,13 +36,14 @@ function groups.describe(store, name)
       offsets[topic][p] = { offset = offset, metadata = metadata }
     end
   end
-  if dead and not next(offsets) then return nil, ("there is no consumer group '%s'"):format(name), "not_found" end
+  if dead and not next(offsets) then return not_found(name) end
   return { members = members, offsets = offsets }
 end
 
 function groups.delete(store, name)
   objects.store(store, "delete_group")
   check_name("delete_group", name)
+  if #name > NAME_MOST then return not_found(name) end
   return core.delete_group(store, name)
 end
 

@@ -54,7 +54,7 @@ local function of_store(name, f)
 end
 core.store.pending, core.store.deliver = of_store("pending", append_async.pending), of_store("deliver", append_async.deliver)
 
-for name, f in pairs { topic = topics.open, delete_topic = core.store.delete_topic, stats = topics.all_stats, groups = groups.names,
+for name, f in pairs { topic = topics.open, delete_topic = topics.delete, stats = topics.all_stats, groups = groups.names,
                        group = groups.describe, delete_group = groups.delete } do
   core.store[name] = method(name, timed(f))
 end

@@ -1,6 +1,7 @@
 -- What the methods that are written in Lua check of what they are called on. They raise what is wrong with it anywhere: objects.method puts
 -- that to the method's caller.
 local core = require "sediment.kafka.core"
+local ours = require "sediment.core"
 local check = require "sediment.check"
 
 local objects = {}
@@ -28,6 +29,13 @@ function objects.topic(topic, method)
   local open, name = pcall(core.name, topic)
   if not open then error((tostring(name):gsub("^.-(use after close)", "%1")), 3) end
   return name
+end
+
+--- Raises unless a topic can have the name: brokers hang up on one that is too long for their protocol.
+function objects.topic_name(method, name)
+  if type(name) ~= "string" then check.refuse(method, 1, "name: string expected, got " .. type(name), 2) end
+  local good, message = ours.check_topic_name(name)
+  if not good then error(message, 3) end
 end
 
 --- A partition's number; 0 when it is left out. What is none is raised at the caller of the method.

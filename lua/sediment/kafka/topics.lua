@@ -2,6 +2,7 @@
 local core = require "sediment.kafka.core"
 local check = require "sediment.check"
 local configs = require "sediment.kafka.configs"
+local Feed = require "sediment.kafka.feed"
 local objects = require "sediment.kafka.objects"
 
 local topics = {}
@@ -154,7 +155,7 @@ end
 --- store:topic(name [, config]); described in sediment/types.lua.
 function topics.open(store, name, config)
   objects.store(store, "topic")
-  if type(name) ~= "string" then check.refuse("topic", 1, "name: string expected, got " .. type(name), 1) end
+  objects.topic_name("topic", name)
   local topic, message, code, made
   if config == nil then
     topic, message, code = core.topic_of(store, name)
@@ -170,6 +171,18 @@ function topics.open(store, name, config)
   if replication then done, message, code = topics.replicas(topic, replication) end
   if done and (partitions or next(set)) then done, message, code = change(topic, set, {}, partitions) end
   return done and topic, message, code
+end
+
+local delete_topic = core.store.delete_topic
+
+--- store:delete_topic(name [, options]); described in sediment/types.lua.
+function topics.delete(store, name, options)
+  objects.store(store, "delete_topic")
+  objects.topic_name("delete_topic", name)
+  local done, message, code = check.relay_to(2, "delete_topic", pcall(delete_topic, store, name, options))
+  if not done then return nil, message, code end
+  Feed.tell_deleted(store, name)
+  return true
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- waiting

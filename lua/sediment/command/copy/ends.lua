@@ -206,7 +206,10 @@ function ends.target(path, name, source, wants)
   if code == "unknown_topic" then topic, message, code = make_topic(store, name, source, path, wants) end
   if topic then done, message, code = check_count(topic, source, name) end
   if done then done, message, code = check_replicas(topic, name, wants.replication) end
-  if done and address.is_cluster(path) then without_zero(source, wants.tell_zero) end
+  if done and address.is_cluster(path) then
+    without_zero(source, wants.tell_zero)
+    require "sediment.kafka.core".never_resend(store)
+  end
   if done then return writable(stored(store, topic, name, path), wants) end
   store:close()
   return nil, message, code

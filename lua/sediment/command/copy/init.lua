@@ -83,7 +83,7 @@ local function copy_all(self)
     local done, message, code = copy_partition(self, partition)
     if done == nil then
       self.progress:erase()
-      return nil, message .. "\n  what came before is copied; the next run goes on there", code
+      return nil, message .. (code == "exists" and "" or "\n  what came before is copied; the next run goes on there"), code
     end
     if not done then
       self.progress:finish "; the next run goes on there"
@@ -198,7 +198,7 @@ local function begin(self)
   local times = keeps_times(config)
   if times then note_retention(self, config) end
   for i, p in ipairs(numbers) do
-    local partition = Partition.new(self.source, self.target, self.journal, p, times)
+    local partition = Partition.new(self.source, self.target, self.journal, p, times, config)
     local found, why, what = partition:begin()
     if not found then return nil, why, what end
     self.partitions[i] = partition

@@ -145,7 +145,7 @@ function Journal:write(p, state)
   local what = { [self.topic] = { [p] = { offset = state.at, metadata = encode(state) } } }
   local done
   done, message, code = self.consumer:commit(what, { sync = true })
-  if code == "fenced" then message = "somebody else has begun to copy to the topic: " .. message end
+  if code == "fenced" then message = "the cluster was out of reach for too long, or somebody else has begun to copy: " .. message end
   return done, message, code
 end
 

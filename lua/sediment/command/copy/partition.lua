@@ -1,20 +1,16 @@
 -- Copying one partition. What it has come to is `state` (journal.lua); all methods answer nil, message, code when they fail.
 local core = require "sediment.core"
+local batches = require "sediment.command.copy.batches"
 local Journal = require "sediment.command.copy.journal"
 
 local Partition = {}
 Partition.__index = Partition
 
 local CHUNK_RECORDS, CHUNK_BYTES = 5000, 4 * 1024 * 1024       -- noted in the journal at once, and so made durable at once
-local BATCH_RECORDS, BATCH_BYTES = 500, 512 * 1024             -- appended at once here; half of what a topic takes by default
-local RECORD_BYTES = 100                                       -- what a record takes besides key and value, about
 
---- Of partition `p` of both; `times`: whether the target keeps the timestamps that it is given.
-function Partition.new(source, target, journal, p, times)
-  -- librdkafka makes batches of its own.
-  return setmetatable({ source = source, target = target, journal = journal, p = p, times = times,
-                        batch_records = target.is_cluster and CHUNK_RECORDS or BATCH_RECORDS,
-                        batch_bytes = target.is_cluster and CHUNK_BYTES or BATCH_BYTES }, Partition)
+--- Of partition `p` of both; `times`: whether the target keeps the timestamps that it is given; `config`: of the target's topic.
+function Partition.new(source, target, journal, p, times, config)
+  return setmetatable({ source = source, target = target, journal = journal, p = p, times = times, config = config }, Partition)
 end
 
 local function named(self) return ("%s-%d"):format(self.source.name, self.p) end
@@ -223,7 +219,7 @@ local function fill(self, chunk)
     note_offset(chunk, offset)
     local n = #chunk.records + 1
     chunk.records[n], chunk.offsets[n] = { key = key, value = value, timestamp = timestamp, headers = headers }, offset
-    chunk.bytes = chunk.bytes + #(key or "") + #(value or "") + RECORD_BYTES
+    chunk.bytes = chunk.bytes + batches.size(chunk.records[n])
     self.position = offset + 1
   end
 end
@@ -269,12 +265,15 @@ local function append_one(self, record, offset, at)
   return true
 end
 
+local IN_PART = "partition %d of '%s' in the target has refused records and taken others, as when its configs change during a copy, or "
+  .. "somebody else writes to it: delete the topic and copy anew"
+
 -- A batch that was refused, one record after the other: those before the one that is the reason are copied, and it is named.
 local function append_each(self, chunk, from, to)
   local log_end, message, code = self.target:latest(self.p, self.state.at + from - 1)
   if not log_end then return nil, message, code end
-  for i = log_end - self.state.at + 1, to do
-    if i < from then return unexpected(self, log_end) end
+  if log_end ~= self.state.at + from - 1 then return nil, IN_PART:format(self.p, self.target.name), "exists" end
+  for i = from, to do
     local done
     done, message, code = append_one(self, chunk.records[i], chunk.offsets[i], self.state.at + i - 1)
     if not done then return nil, message, code end
@@ -292,18 +291,31 @@ local function append_batch(self, chunk, from, to)
   return true
 end
 
+local TRIES = 5                           -- in a row without a record that arrives
+
+-- A broker that comes back would take old records a second time, so nothing is sent again when a connection is lost (sdk_never_resend):
+-- the end of the log tells the last of a batch that has arrived.
+local function last_arrived(self, from, to)
+  local at = self.state.at
+  local log_end, message, code = self.target:settled(self.p, at + from - 1, at + to)
+  if not log_end then return nil, message, code end
+  if log_end < at + from - 1 or log_end > at + to then return unexpected(self, log_end) end
+  return log_end - at
+end
+
 local function append_all(self, chunk)
-  local from, bytes = 1, 0
-  for i, record in ipairs(chunk.records) do
-    local size = #(record.key or "") + #(record.value or "") + RECORD_BYTES
-    if i > from and (i - from >= self.batch_records or bytes + size > self.batch_bytes) then
-      local done, message, code = append_batch(self, chunk, from, i - 1)
-      if not done then return nil, message, code end
-      from, bytes = i, 0
+  local from, tries = 1, 0
+  while from <= #chunk.records do
+    local to = batches.last(chunk.records, from, self.config, self.target.is_cluster)
+    local done, message, code = append_batch(self, chunk, from, to)
+    if code == "unavailable" and tries < TRIES then
+      to, message, code = last_arrived(self, from, to)
+      done = to
     end
-    bytes = bytes + size
+    if not done then return nil, message, code end
+    from, tries = to + 1, to < from and tries + 1 or 0
   end
-  return append_batch(self, chunk, from, #chunk.records)
+  return true
 end
 
 local function copy_chunk(self, chunk)

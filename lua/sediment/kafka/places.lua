@@ -1,0 +1,319 @@
+-- Where a consumer of a cluster stands: the half of a feed (feed.lua, which has the fields) that knows nothing of waiting.
+--
+-- There is a *place* for each partition that is the consumer's: the position, which is behind what was given to the program; `at_end`,
+-- where the partition ends, once all that was in it has come; and what keeps it from being read. Every record that waits has a place.
+local core = require "sediment.kafka.core"
+local consumer_options = require "sediment.consumer_options"
+
+local Places = {}
+Places.__index = Places
+
+local MISSING = { unknown_topic = true, unknown_partition = true }
+local DELETED = "topic '%s' was deleted; when it is made anew, polls go on by auto_offset_reset"
+
+-- ------------------------------------------------------------------------------------------------------------------------------ places
+
+local function new_place(topic, p) return { topic = topic, partition = p, at_end = false, paused = false, waiting = 0 } end
+
+local function place_at(self, topic, p) return self.by_topic[topic] and self.by_topic[topic][p] end
+
+local function set_places(self, places)
+  table.sort(places, function(a, b)
+    if a.topic ~= b.topic then return a.topic < b.topic end
+    return a.partition < b.partition
+  end)
+  local before = self.places
+  self.places, self.by_topic = places, {}
+  for _, place in ipairs(places) do
+    self.by_topic[place.topic] = self.by_topic[place.topic] or {}
+    self.by_topic[place.topic][place.partition] = place
+  end
+  for _, place in ipairs(before) do
+    local open = place.given_in == self.polls and place.position ~= place.committed
+    if open and place_at(self, place.topic, place.partition) ~= place then self.lost_in = self.polls end
+  end
+end
+
+-- What waits for partitions that are another member's by now is not given.
+local function drop_waiting(self, keep)
+  local ready = {}
+  for i = self.next, #self.ready do
+    local record = self.ready[i]
+    if keep(record) then ready[#ready + 1] = record end
+  end
+  self.ready, self.next = ready, 1
+end
+
+local function key_of(place) return place.topic .. "-" .. place.partition end
+
+-- Has librdkafka fetch a member's partition no more, or again. It keeps that in mind also of one that goes to another member.
+local function hold(self, place, held)
+  local done, message, code = self.source:pause(place.topic, place.partition, held)
+  if done then self.held[key_of(place)] = held or nil end
+  return done, message, code
+end
+
+-- A partition that the group gives us stays paused if it was that when we last had any.
+local function new_share(self, topic, p)
+  local place, before = new_place(topic, p), self.had[topic] and self.had[topic][p]
+  place.paused = before and before.paused or false
+  if self.held[key_of(place)] then hold(self, place, place.paused) end
+  return place
+end
+
+--- Takes over what the group has given us. Where all was lost in between, what is ours now is read from the commits on.
+function Places:reassign()
+  local list, epoch, joined = self.source:assignment()
+  local same, places = epoch == self.epoch, {}
+  for i = 1, #list, 2 do
+    local topic, p = list[i], list[i + 1]
+    if not self.deleted[topic] then places[#places + 1] = same and place_at(self, topic, p) or new_share(self, topic, p) end
+  end
+  if self.joined and not joined then self.divided_ms = core.monotonic_ms() end
+  self.epoch, self.joined, self.missing = epoch, joined, {}
+  set_places(self, places)
+  if places[1] then self.had = self.by_topic end
+  drop_waiting(self, function(record) return same and place_at(self, record.topic, record.partition) ~= nil end)
+end
+
+--- Whether a place has gone, uncommitted, of which the last poll gave records; told once.
+function Places:take_loss()
+  local lost = self.lost_in == self.polls
+  self.lost_in = nil
+  return lost
+end
+
+--- Offsets of a topic that was deleted mean nothing in one that is made by its name: it has no places until they are taken anew.
+function Places:drop_topic(topic)
+  local places = {}
+  for _, place in ipairs(self.places) do
+    if place.topic ~= topic then places[#places + 1] = place
+    elseif not self.group then self.source:stop(topic, place.partition) end
+  end
+  set_places(self, places)
+  drop_waiting(self, function(record) return record.topic ~= topic end)
+  self.deleted[topic] = self.deleted[topic] or "untold"
+end
+
+--- Drops a topic that the cluster has no more, or without a partition of ours; one broker's word is not enough. Whether it is dropped.
+function Places:drop_if_deleted(topic)
+  if self.deleted[topic] then return true end
+  local count, _, code = self.handles[topic]:partitions()
+  local deleted = code == "unknown_topic"
+  for p in pairs(count and self.by_topic[topic] or {}) do deleted = deleted or p >= count end
+  if deleted then self:drop_topic(topic) end
+  return deleted
+end
+
+--- Message and code that tell of a topic that was deleted, if there is any; with `state`, any in that state.
+function Places:deletion(state)
+  for topic, its_state in pairs(self.deleted) do
+    if its_state == (state or its_state) then
+      self.deleted[topic] = "told"
+      return DELETED:format(topic), "unknown_topic"
+    end
+  end
+end
+
+-- Without a group, a partition that is there and has no place is one that the topic has got since.
+local function added_place(self, topic, p)
+  local done, message, code = self:take_all()
+  if not done then return nil, message, code end
+  local place = place_at(self, topic, p)
+  if place then return place end
+  return nil, ("%s-%.0f is just being made; try again"):format(topic, p), "unavailable"
+end
+
+--- The place of a partition; nil, message, code: why there is none.
+function Places:place(topic, p)
+  local place = place_at(self, topic, p)
+  if place then return place end
+  if not self.wanted[topic] then return nil, ("the consumer does not read topic '%s'"):format(topic), "unknown_topic" end
+  local log_start, message, code = self:bounds(topic, p)
+  if not log_start then return nil, message, code end
+  if self.deleted[topic] then return nil, DELETED:format(topic), "unknown_topic" end
+  if not self.group then return added_place(self, topic, p) end
+  local other = "group '%s': %s-%.0f is another member's; poll again, and go on with what it gives"
+  return nil, other:format(self.group, topic, p), "fenced"
+end
+
+--- Where a partition begins and ends; with `ms`, one try that takes no longer.
+function Places:bounds(topic, p, ms)
+  local handle, message, code = self:topic(topic)
+  if not handle then return nil, message, code end
+  return core.bounds(handle, p, ms)
+end
+
+--- The handle of a topic.
+function Places:topic(name)
+  local handle, message, code = self.handles[name], nil, nil
+  if not handle then handle, message, code = core.topic_of(self.store, name) end
+  self.handles[name] = handle
+  return handle, message, code
+end
+
+-- -------------------------------------------------------------------------------------------------------------------------- failures
+
+-- A place without a position, or whose position the log does not have any more, goes by auto_offset_reset.
+local function begin_anew(self, place, had)
+  local start, log_end, code = self:bounds(place.topic, place.partition)
+  if not start then return nil, log_end, code end
+  if self.reset == "none" then
+    place.failure = consumer_options.outside(place, had, start, log_end)
+    place.code = "offset_out_of_range"
+    return true
+  end
+  return self:go(place, self.reset == "latest" and log_end or start)
+end
+
+-- A topic that a broker has not heard of yet is no failure; librdkafka is made to ask again.
+local function note_missing(self, topic)
+  if not self:drop_if_deleted(topic) and self.group then self.source:look() end
+  return true
+end
+
+-- Whether that an offset is not there was said of where the place was before it was sought, behind which nothing has come yet.
+local function is_dated(place, offset) return offset >= 0 and place.sought ~= nil and place.sought ~= offset end
+
+-- Behind a batch whose checksum is wrong librdkafka reads on from somewhere, and takes what it finds for offsets. So the place stays in
+-- front of it, and nothing that comes counts until it is sought.
+local function note_damage(self, place, message)
+  place.damage = message .. "; seek behind it to go on"
+  if self.group then return hold(self, place, true) end
+  return self.source:stop(place.topic, place.partition)
+end
+
+--- Of what the source has told. nil, message, code: a failure of no partition.
+function Places:note_failure(message, code, topic, p, offset)
+  if self.deleted[topic] then return true end
+  if MISSING[code] and self.wanted[topic] then return note_missing(self, topic) end
+  local place = topic and place_at(self, topic, p)
+  if not place then
+    if topic then self.missing[topic] = { message, code } end
+    return topic and true or nil, message, code
+  end
+  if place.damage then return true end
+  if code == "corrupt" then return note_damage(self, place, message) end
+  if code == "offset_out_of_range" and is_dated(place, offset) then return self:go(place, place.position) end     -- librdkafka has stopped
+  if code == "offset_out_of_range" and not self.group then return begin_anew(self, place, place.position) end
+  if code == "offset_out_of_range" and offset < 0 and place.position then return true end       -- from before it was sought
+  if code == "offset_out_of_range" then
+    local start, log_end, why = self:bounds(topic, p)
+    if not start then return nil, log_end, why end
+    message = consumer_options.outside(place, offset >= 0 and offset or nil, start, log_end)
+  end
+  place.failure, place.code = message, code
+  return true
+end
+
+-- Told once, but for what only a seek can end.
+local STAYS = { offset_out_of_range = true }
+
+--- Message and code of what is to be told to the program, if anything is.
+function Places:failure()
+  local topic, what = next(self.missing)
+  if topic then
+    self.missing[topic] = nil
+    return what[1], what[2]
+  end
+  for _, place in ipairs(self.places) do
+    if place.damage and not place.paused then return place.damage, "corrupt" end
+    local message, code = place.failure, place.code
+    if message and not place.paused then
+      if not STAYS[code] then place.failure = nil end
+      return message, code
+    end
+  end
+  return self:deletion()
+end
+
+-- -------------------------------------------------------------------------------------------------------------------------- standing
+
+--- Where a place stands, found out if that is not known yet. nil, message, code.
+function Places:position(place)
+  if place.failure and STAYS[place.code] then return nil, place.failure, place.code end
+  if place.position then return place.position end
+  local offset, message, code = self.source:committed(place.topic, place.partition)
+  if message and code then return nil, message, code end
+  if offset then return offset end
+  local start, log_end, why = self:bounds(place.topic, place.partition)
+  if not start then return nil, log_end, why end
+  if self.reset == "none" then return nil, consumer_options.outside(place, nil, start, log_end), "offset_out_of_range" end
+  return self.reset == "latest" and log_end or start
+end
+
+local function forget_waiting(self, place)
+  if place.waiting == 0 then return end
+  place.waiting = 0
+  drop_waiting(self, function(record) return record.topic ~= place.topic or record.partition ~= place.partition end)
+end
+
+--- Reads on from an offset.
+function Places:go(place, offset)
+  local done, message, code
+  forget_waiting(self, place)
+  if self.group then done, message, code = self.source:seek(place.topic, place.partition, offset)
+  elseif place.paused then done = true
+  else done, message, code = self.source:start(place.topic, place.partition, offset) end
+  if done and self.group and place.damage then done, message, code = hold(self, place, place.paused) end
+  if not done then return nil, message, code end
+  place.position, place.at_end, place.failure, place.damage, place.sought = offset, false, nil, nil, offset
+  return true
+end
+
+local function first_waiting(self, place)
+  for i = self.next, #self.ready do
+    local record = self.ready[i]
+    if record.topic == place.topic and record.partition == place.partition then return record.offset end
+  end
+end
+
+local function set_fetching(self, place, fetching)
+  if self.group then return hold(self, place, not fetching) end
+  if not fetching then return self.source:stop(place.topic, place.partition) end
+  if not place.position then return true end
+  place.at_end = false
+  return self.source:start(place.topic, place.partition, place.position)
+end
+
+--- Leaves a place out, or not any more. What waits of it comes again.
+function Places:pause(place, paused)
+  if place.paused == paused then return true end
+  local first, done, message, code = first_waiting(self, place), true, nil, nil
+  if not place.damage then done, message, code = set_fetching(self, place, not paused) end
+  if not done then return nil, message, code end
+  place.paused = paused
+  if first then return self:go(place, first) end
+  return true
+end
+
+--- All partitions of all topics, for one without a group: those that are new begin as auto_offset_reset says.
+function Places:take_all()
+  local places, fresh = {}, {}
+  for name in pairs(self.wanted) do
+    local handle, message, code = self:topic(name)
+    local count
+    if handle and not self.deleted[name] then count, message, code = handle:partitions() end
+    if code == "unknown_topic" or (count and place_at(self, name, count)) then self:drop_topic(name)
+    elseif code then return nil, message, code end
+    for p = 0, self.deleted[name] and -1 or count - 1 do
+      local place = place_at(self, name, p)
+      if not place then
+        place = new_place(name, p)
+        fresh[#fresh + 1] = place
+      end
+      places[#places + 1] = place
+    end
+  end
+  set_places(self, places)
+  for _, place in ipairs(fresh) do
+    local done, message, code = begin_anew(self, place)
+    if not done then return nil, message, code end
+  end
+  self.looked_ms = core.monotonic_ms()
+  return true
+end
+
+Places.at, Places.MISSING = place_at, MISSING
+
+return Places
