@@ -150,6 +150,13 @@ static rd_kafka_topic_partition_list_t *list_of(const sdk_place *places, size_t 
   return list;
 }
 
+/* For the next try. Of a topic that a handle neither reads nor writes librdkafka keeps partitions and leaders for metadata.max.age.ms, whatever it is told. */
+static void refresh_all(rd_kafka_t *rk, const sdk_place *places, size_t count) {
+  for (size_t i = 0; i < count; i++) {
+    if (i == 0 || strcmp(places[i].topic, places[i - 1].topic) != 0) sdk_refresh(rk, places[i].topic, 0);
+  }
+}
+
 /* Asks for an offset of each place by time, or by what Kafka has in place of one; *at is the first that has none. rd_kafka_query_watermark_offsets would
 ** answer both ends at once, but waits for ever for a broker that stands still. When the time is over this one answers as if all were well, and leaves what it
 ** was given: by its error that is known. What librdkafka tells meanwhile comes by polling. */
@@ -163,6 +170,7 @@ static rd_kafka_resp_err_t ask_all(rd_kafka_t *rk, sdk_place *places, size_t cou
     *at = i;
   }
   if (err == RD_KAFKA_RESP_ERR__IN_PROGRESS) err = RD_KAFKA_RESP_ERR__TIMED_OUT;
+  if (err) refresh_all(rk, places, count);
   rd_kafka_topic_partition_list_destroy(list);
   rd_kafka_poll(rk, 0);
   return err;
@@ -194,14 +202,6 @@ static int asking_for(sdk_client *c, bool uncommitted, rd_kafka_t **out) {
   return rc;
 }
 
-/* For the next try: this handle asks for nothing else that would tell it of new partitions. */
-static void refresh_all(rd_kafka_t *rk, const sdk_place *places, size_t count) {
-  enum { LOOK_MS = 50 };
-  for (size_t i = 0; i < count; i++) {
-    if (i == 0 || strcmp(places[i].topic, places[i - 1].topic) != 0) sdk_refresh(rk, places[i].topic, LOOK_MS);
-  }
-}
-
 int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, int timeout_ms) {
   size_t at;
   rd_kafka_t *rk;
@@ -209,7 +209,6 @@ int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, i
   int rc = asking_for(c, uncommitted, &rk);
   if (rc < 0) return rc;
   rd_kafka_resp_err_t err = ask_all(rk, places, count, RD_KAFKA_OFFSET_END, timeout_ms, &at);
-  if (sdk_may_be_dated(err)) refresh_all(rk, places, count);
   if (err) return sdk_fail_at(c, err, "", places[at].topic, places[at].partition, timeout_ms);
   return sdk_well(c);
 }

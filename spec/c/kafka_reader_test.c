@@ -318,6 +318,25 @@ TEST(a_time_below_zero_is_no_end_of_the_log) {
   end(&w);
 }
 
+TEST(ends_are_asked_of_the_new_leader_when_the_old_one_lives_on) {
+  mock m;
+  mock_begin(&m, 2);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, NULL, MOCK_TIMEOUT_MS);
+  for (int turn = 0; turn < 4; turn++) {
+    sdk_place place = { .topic = "t" };
+    int rc = SDM_UNAVAILABLE;
+    mock_lead(&m, "t", 0, 1 + turn / 2);
+    for (int tries = 0; rc < 0 && tries < 200; tries++) {
+      if (tries > 0) sdk_client_idle(c, 50);
+      rc = sdk_ends(c, turn % 2 == 1, &place, 1, 5000);
+    }
+    CHECK_INT(rc, 0);
+  }
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
 TEST(a_question_without_an_answer_ends_in_time) {
   world w;
   sdk_place place = { .topic = "t", .offset = -7 };
