@@ -172,7 +172,12 @@ local function update_partition(self, p)
   return nil, "partition " .. p .. " is compacted or deleted again and again before it is read; try again", "busy"
 end
 
--- A cluster's topic is known by its name alone. One that was found deleted, or has fewer partitions, `n`, is another: no position counts.
+local function fail(self, message, code)
+  self.was_deleted = self.was_deleted or code == "unknown_topic"
+  return nil, message, code
+end
+
+-- No position counts in another topic, of `n` partitions.
 local function forget_topic(self, n)
   if self.saved then table_snapshot.recall_all(self) end
   for p in pairs(self.positions) do
@@ -188,10 +193,9 @@ end
 -- Of one partition, or of all; returns the number of changes.
 local function update(self, only)
   local n, message, code = self.topic:partitions()
-  self.was_deleted = self.was_deleted or code == "unknown_topic"
-  if not n then return nil, message, code end
+  if not n then return fail(self, message, code) end
   local before = self.changes
-  if self.was_deleted or self.positions[n] then
+  if table_snapshot.is_of_other_topic(self, n) then
     forget_topic(self, n)
     only = nil
   end
@@ -199,7 +203,7 @@ local function update(self, only)
   for p = only or 0, only or n - 1 do
     local done
     done, message, code = update_partition(self, p)
-    if not done then return nil, message, code end
+    if not done then return fail(self, message, code) end
     if self.closed then break end
   end
   if table_snapshot.is_due(self) and not self.closed then table_snapshot.save(self) end
@@ -273,6 +277,7 @@ local function wait_for_news(self, timeout_ms)
   while true do
     local left = math.max(0, until_ms - core.monotonic_ms())
     local came, message, code = self.topic:partitions()
+    if came and table_snapshot.is_of_other_topic(self, came) then return true end
     if came then came, message, code = self.log.wait_any(awaited(self), math.min(left, LOOK_MS)) end
     if came ~= false or left <= LOOK_MS then return came, message, code end
   end
@@ -289,7 +294,7 @@ function Table:wait(timeout_ms)
   check.timeout("wait", 1, timeout_ms, 2)
   if updating[self] then return alone(self) end
   local came, message, code = wait_for_news(self, timeout_ms)
-  if came == nil then return nil, message, code end
+  if came == nil then return fail(self, message, code) end
   if not came then return 0 end
   return alone(self, update)
 end
@@ -427,7 +432,8 @@ end
 ---@return integer? bytes
 ---@return string? message
 ---@return sediment.code? code `unsupported` (a value that cannot be saved; the key is in the message), `busy` (from inside a callback;
----another table is just writing it; the last update failed), `readonly`, `disk_full`, `io`, `unknown_topic`
+---another table is just writing it; the last update failed), `readonly`, `disk_full`, `io`, `unknown_topic`, `resync` (a cluster's topic
+---was made anew: update first)
 function Table:snapshot()
   check_open(self, "snapshot")
   if not self.snapshot_name then error("snapshot: the table was opened without the option snapshot", 2) end

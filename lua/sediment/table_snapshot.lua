@@ -162,9 +162,15 @@ local function write_all(self, writer)
   return writer:commit()
 end
 
+--- A cluster's topic is known by its name alone. One that was found deleted, or has fewer partitions than were read, is another.
+function table_snapshot.is_of_other_topic(self, partitions) return self.was_deleted or self.positions[partitions] ~= nil end
+
+local OTHER_TOPIC = "no snapshot was written: the topic was deleted and made anew since the last update"
+
 local function write(self)
   local partitions, message, code = self.topic:partitions()
   if not partitions then return nil, message, code end
+  if table_snapshot.is_of_other_topic(self, partitions) then return nil, OTHER_TOPIC, "resync" end
   local places, schema, writer, bytes
   places, message, code = places_of(self, partitions)
   if places then schema, message, code = log_function(self, "seal")(self) end

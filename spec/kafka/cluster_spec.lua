@@ -115,7 +115,7 @@ describe("a cluster", function()
       refuses("cluster_spec.lua:%d+: config 'foo': there is no topic config of that name", function() store:topic("x", { foo = 1 }) end)
       refuses("config 'min.insync.replicas'", store.topic, store, "x", { min_insync_replicas = "x" })
       refuses("segment.bytes: Value must be at least 1048576", store.topic, store, fresh(), { segment_bytes = 300 })
-      refuses("a name has 1 to 249", store.topic, store, "x y", {})
+      refuses("1 to 249 of the characters", store.topic, store, "x y", {})
       refuses("replication", topic.alter, topic, { replication = 2 })
     end)
 
@@ -296,12 +296,13 @@ describe("a cluster", function()
       local topic, store, name = topic_of { partitions = 3 }
       for p = 0, 2 do topic:append("old" .. p, "v", { partition = p }) end
       local state = assert(store:table(name))
-      for count = 2, 3 do
+      for _, count in ipairs { 2, 3, 1 } do
+        local look = count == 1 and state.wait or state.update
         assert(store:delete_topic(name))
-        if count == 3 then fails("unknown_topic", state:update()) end
+        if count ~= 2 then fails("unknown_topic", look(state, 100)) end
         topic = assert(store:topic(name, {}))
         for i = 1, count do assert(topic:append(count .. "-" .. i, "v")) end
-        assert(state:update())
+        assert(look(state, 100))
         assert.same({ count, "v" }, { state:count(), state:get(count .. "-1") })
       end
     end)

@@ -58,6 +58,19 @@ describe("a snapshot of a cluster's table", function()
     return table.concat(keys, " "), stats
   end
 
+  it("is not written of a topic that the table knows to be another by now", function()
+    for partitions = 2, 1, -1 do
+      local state = assert(open_table())
+      assert(state:put("old", "1"))
+      assert(store:delete_topic(name))
+      if partitions == 2 then real.fails("unknown_topic", state:update()) end
+      topic = assert(store:topic(name, { cleanup_policy = "compact", partitions = partitions }))
+      for i = 1, 9 do assert(topic:append("new", partitions .. i, { partition = 0 })) end
+      assert.equal("resync", select(3, state:close()))
+      assert.equal("new=" .. partitions .. "9", (look()))
+    end
+  end)
+
   local function is_built(code, keys, options)
     local has, stats = look(options)
     assert.equal(keys, has)
