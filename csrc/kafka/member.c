@@ -214,6 +214,14 @@ static rd_kafka_resp_err_t seek(sdk_member *m, const char *topic, int32_t partit
   return err;
 }
 
+/* What came together with a rebalance is of where the partition was before. */
+static void drop_waiting(sdk_member *m, const char *topic, int32_t partition) {
+  rd_kafka_message_t *w = m->waiting;
+  if (!w || !w->rkt || w->partition != partition || strcmp(rd_kafka_topic_name(w->rkt), topic) != 0) return;
+  rd_kafka_message_destroy(w);
+  m->waiting = NULL;
+}
+
 int sdk_member_seek(sdk_member *m, const char *topic, int32_t partition, int64_t offset, int timeout_ms) {
   if (!is_own(m, topic, partition)) return not_own(topic, partition);
   rd_kafka_resp_err_t err = seek(m, topic, partition, offset, timeout_ms);
@@ -222,6 +230,7 @@ int sdk_member_seek(sdk_member *m, const char *topic, int32_t partition, int64_t
   rd_kafka_topic_partition_t *of = rd_kafka_topic_partition_list_find(m->own, topic, partition);
   m->sought += of->offset == RD_KAFKA_OFFSET_INVALID;
   of->offset = offset;
+  drop_waiting(m, topic, partition);
   return 0;
 }
 

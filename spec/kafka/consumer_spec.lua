@@ -62,6 +62,24 @@ describe("a consumer of a cluster", function()
     end)
   end)
 
+  it("goes on in its other topics, and commits them, when one is deleted and made again", function()
+    local kept, store, one = topic_of { partitions = 2 }
+    local _, _, two = topic_of()
+    local consumer = assert(store:consumer { topics = { one, two }, group = one, auto_offset_reset = "latest" })
+    drain(consumer)
+    assert(store:delete_topic(two))
+    fails("unknown_topic", consumer:poll())
+    local gone = assert(store:topic(two, {}))
+    for p = 0, 1 do kept:append("k", "v", { partition = p }) end
+    assert.equal(2, #drain(consumer))
+    gone:append("k", "v")
+    assert.equal(1, #assert(consumer:poll()))
+    assert(store:delete_topic(two))
+    assert.is_true(consumer:commit())
+    assert.equal(1, (consumer:committed(one, 1)))
+    consumer:close()
+  end)
+
   it("is told that what it was given cannot be committed after a rebalance, and finds no end during one", function()
     local topic, store, name = topic_of({ partitions = 2 }, { options = { ["heartbeat.interval.ms"] = 200 } })
     for i = 1, 10 do topic:append("k", "v", { partition = i % 2 }) end

@@ -196,6 +196,7 @@ local function rejoin(self)
   local source, message, code = new_source(self)
   if not source then return nil, message, code end
   local old = self.source
+  for _, place in ipairs(self.places) do place.goes_on = true end
   self.source, self.epoch = source, nil
   self:reassign()
   old:close()

@@ -34,6 +34,7 @@ end
 --- Raises unless a topic can have the name: brokers hang up on one that is too long for their protocol.
 function objects.topic_name(method, name)
   if type(name) ~= "string" then check.refuse(method, 1, "name: string expected, got " .. type(name), 2) end
+  if name:find("\0", 1, true) then check.refuse(method, 1, "name: a string without NUL expected", 2) end
   local good, message = ours.check_topic_name(name)
   if not good then error(message, 3) end
 end

@@ -22,15 +22,10 @@ local function set_places(self, places)
     if a.topic ~= b.topic then return a.topic < b.topic end
     return a.partition < b.partition
   end)
-  local before = self.places
   self.places, self.by_topic = places, {}
   for _, place in ipairs(places) do
     self.by_topic[place.topic] = self.by_topic[place.topic] or {}
     self.by_topic[place.topic][place.partition] = place
-  end
-  for _, place in ipairs(before) do
-    local open = place.given_in == self.polls and place.position ~= place.committed
-    if open and place_at(self, place.topic, place.partition) ~= place then self.lost_in = self.polls end
   end
 end
 
@@ -53,18 +48,27 @@ local function hold(self, place, held)
   return done, message, code
 end
 
--- A partition that the group gives us stays paused if it was that when we last had any.
+-- A partition that the group gives us stays paused if it was that when we last had any. Where we have left the group
+-- ourselves, to join it again, it goes on where it was.
 local function new_share(self, topic, p)
   local place, before = new_place(topic, p), self.had[topic] and self.had[topic][p]
   place.paused = before and before.paused or false
+  if before and before.goes_on and before.position then self:go(place, before.position) end
   if self.held[key_of(place)] then hold(self, place, place.paused) end
   return place
+end
+
+local function note_loss(self)
+  for _, place in ipairs(self.places) do
+    if place.given_in == self.polls and place.position ~= place.committed then self.lost_in = self.polls end
+  end
 end
 
 --- Takes over what the group has given us. Where all was lost in between, what is ours now is read from the commits on.
 function Places:reassign()
   local list, epoch, joined = self.source:assignment()
   local same, places = epoch == self.epoch, {}
+  if not same then note_loss(self) end
   for i = 1, #list, 2 do
     local topic, p = list[i], list[i + 1]
     if not self.deleted[topic] then places[#places + 1] = same and place_at(self, topic, p) or new_share(self, topic, p) end
@@ -76,7 +80,7 @@ function Places:reassign()
   drop_waiting(self, function(record) return same and place_at(self, record.topic, record.partition) ~= nil end)
 end
 
---- Whether a place has gone, uncommitted, of which the last poll gave records; told once.
+--- Whether all places have gone before what the last poll gave was committed; told once.
 function Places:take_loss()
   local lost = self.lost_in == self.polls
   self.lost_in = nil
@@ -92,7 +96,7 @@ function Places:drop_topic(topic)
   end
   set_places(self, places)
   drop_waiting(self, function(record) return record.topic ~= topic end)
-  self.deleted[topic] = self.deleted[topic] or "untold"
+  self.deleted[topic], self.had[topic] = self.deleted[topic] or "untold", nil
 end
 
 --- Drops a topic that the cluster has no more, or without a partition of ours; one broker's word is not enough. Whether it is dropped.
