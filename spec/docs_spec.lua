@@ -292,8 +292,9 @@ end)
 describe("docs/scripts.md", function()
   local root = scripts.root .. "/"
 
-  -- Seconds and today's times differ from run to run.
+  -- Seconds and today's times differ from run to run, and a speed is told only by one that was slow.
   local function steady(said)
+    said = said:gsub("( in %d+%.%d s) %([^)]*/s%)", "%1")
     return (said:gsub(" in %d+%.%d s", " in N s"):gsub("20[2-9]%d%-%d%d%-%d%dT%d%d:%d%d:%d%d%.%d%d%dZ", function(time)
       if not time:find "^2023" then return "NOW" end
     end))
