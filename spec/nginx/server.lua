@@ -112,11 +112,17 @@ function server:master() return trim(disk.read(self.folder .. "/nginx.pid")) end
 
 function server:signal(name, pid) assert(disk.run(("kill -%s %s"):format(name, pid or self:master())) == 0) end
 
---- Reads the configuration again, and returns when the new workers have started; the old ones may live on.
-function server:reload()
-  self:signal "HUP"
-  self.pids = self:started(self.count)
+-- Sends a signal that ends workers, and waits for `n` new ones. The FIFO is held meanwhile: the old may be gone before a new one has it.
+local function replace(self, n, signal, pid)
+  local held = assert(io.open(self.folder .. "/events", "r+"))
+  self:signal(signal, pid)
+  local ok, pids = pcall(self.started, self, n)
+  held:close()
+  return assert(ok and pids, pids)
 end
+
+--- Reads the configuration again, and returns when the new workers have started; the old ones may live on.
+function server:reload() self.pids = replace(self, self.count, "HUP") end
 
 --- Another master with workers of its own takes the place of this one; returns when this one is gone.
 function server:upgrade()
@@ -129,10 +135,7 @@ function server:upgrade()
 end
 
 --- Kills a worker, and returns when another has taken its place.
-function server:kill_worker(i)
-  self:signal("KILL", self.pids[i])
-  self.pids[i] = self:started(1)[1]
-end
+function server:kill_worker(i) self.pids[i] = replace(self, 1, "KILL", self.pids[i])[1] end
 
 local function curl(self, options, url)
   return ("curl -s -S --no-progress-meter --max-time 60 --unix-socket '%s' %s 'http://nginx%s'"):format(self.socket, options or "", url)
