@@ -264,6 +264,10 @@ c-tests: $(C_TESTS)  ## the C test programs (V=asan, V=tsan: with that sanitizer
 list-c-tests:
 	@printf '%s\n' $(C_TESTS)
 
+.PHONY: list-libs
+list-libs:
+	@echo $(LDFLAGS) $(LDLIBS)
+
 # ---- checks ----
 
 deps:  ## what building and testing needs: installed on Debian as root, listed elsewhere

@@ -158,8 +158,8 @@ busted_with() {                           # how to run busted under the interpre
 
 specs() {                                 # specs GROUP INTERPRETER BUILD
     busted=$(busted_with "$2")
-    for spec in spec/*_spec.lua; do
-        name=${spec##*/}; name=${name%.lua}
+    for spec in spec/*_spec.lua spec/compat/*_spec.lua spec/deployment/*_spec.lua; do
+        name=${spec#spec/}; name=${name%.lua}
         [ -e "$spec" ] && wanted "$1/$name" || continue
         run "$1/$name" env LUA_PATH="$root/lua/?.lua;$root/lua/?/init.lua;$root/spec/?.lua;;" LUA_CPATH="$root/build/$3/?.so;;" \
             SEDIMENT_LUA="$2" $busted --output=plainTerminal "$spec"
