@@ -279,6 +279,10 @@ test:  ## everything: tidy checks, C tests plain and sanitized, specs on both Lu
 tidy:  ## the tidy checks alone
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-tests.sh tidy/
 
+.PHONY: format
+format:  ## formats the C files that make tidy checks with clang-format
+	@sh tools/lint.sh format
+
 sabotage:  ## plants the bugs of spec/sabotage in a copy, one at a time: the tests must notice each (ONLY=pattern narrows)
 	@sh tools/install-deps.sh sabotage
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-sabotage.sh '$(ONLY)'

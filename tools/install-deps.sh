@@ -61,6 +61,8 @@ look() {
     "${LUA54:-lua5.4}" -e 'require "cjson"' > /dev/null 2>&1 || missing need lua-cjson 'reads the change events of an example'
     have luacheck || missing need lua-check 'checks the Lua code'
     { has_argparse "${LUA54:-lua5.4}" && has_argparse "${LUAJIT:-luajit}"; } || missing need lua-argparse 'the command sediment reads its arguments with it'
+    have clang-format || missing wish clang-format 'checks the layout of the C code'
+    have clang-tidy || missing wish clang-tidy 'checks the C code'
     have luarocks || missing need luarocks 'checks the rockspec'
     if [ "$scope" = kafka ]; then rdkafka=need; else rdkafka=wish; fi
     header librdkafka/rdkafka.h rdkafka || missing "$rdkafka" librdkafka-dev 'stores on a Kafka cluster, and their tests'

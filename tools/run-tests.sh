@@ -81,7 +81,12 @@ check() {                                 # check PART COMMAND...: a command who
     part=$1; shift
     mkdir -p "$logs/${part%/*}"
     began=$(date +%s)
-    if launch "$logs/$part.log" "$@"; then set -- 1 0; else set -- 0 1; fi
+    launch "$logs/$part.log" "$@"
+    case $? in
+    0) set -- 1 0 ;;
+    77) skip "$part" "$(tail -n 1 "$logs/$part.log")"; return ;;
+    *) set -- 0 1 ;;
+    esac
     record "$part" "$1" "$2" 0 $(($(date +%s) - began))
 }
 
@@ -89,6 +94,11 @@ fail() {                                  # fail PART TEXT
     mkdir -p "$logs/${1%/*}"
     echo "$2" >> "$logs/$1.log"
     record "$1" 0 1 0 0
+}
+
+skip() {                                  # skip PART REASON
+    echo "skipped $1: $2"
+    echo "${1%%/*} 0 0 1 0" >> "$results"
 }
 
 # ---- the parts ----
@@ -108,6 +118,9 @@ tidy() {
     [ ! -e build/5.4/sediment/core.so ] || check tidy/exports sh tools/check-exports.sh
     check tidy/sabotage sh tools/run-sabotage.sh --check
     [ ! -e .luacheckrc ] || check tidy/luacheck env -u LUA_PATH -u LUA_CPATH luacheck --quiet --no-color . bin/sediment
+    for linter in clang-format clang-tidy luacheck lua-language-server; do
+        check "tidy/lint-$linter" sh tools/lint.sh $linter
+    done
 }
 
 # Address space randomization beyond what ThreadSanitizer was built for stops it before main; setarch turns it off where that is allowed.

@@ -1,0 +1,70 @@
+#!/bin/sh
+# Runs one linter on the source files that tools/lint-exempt.txt does not list.
+#     tools/lint.sh clang-format|clang-tidy|luacheck|lua-language-server|format [ROOT]
+# `format` rewrites the C files. Exit status 77 means that the linter is not installed.
+project=$(cd "$(dirname "$0")/.." && pwd) || exit 1
+cd "${2:-$project}" || exit 1
+PATH=$PATH:$project/build/tools/bin
+unset LUA_PATH LUA_CPATH
+
+sources() {                               # sources NAME_PATTERN
+    find bench csrc examples lua spec tools -type f -name "$1" 2> /dev/null |
+        grep -vxFf "$project/tools/lint-exempt.txt" | sort
+}
+
+require() { command -v "$1" > /dev/null || { echo "$1 is not installed"; exit 77; }; }
+
+clang_format() {
+    require clang-format
+    sources '*.[ch]' | xargs -r clang-format --style="file:$project/.clang-format" "$@"
+}
+
+# clang-format accepts a long line that it cannot break, such as a comment.
+check_width() {
+    sources '*.[ch]' | xargs -r awk '
+        length > 100 { print FILENAME ":" FNR ": line is longer than 100 columns"; bad = 1 }
+        END { exit bad }'
+}
+
+clang_tidy() {
+    require clang-tidy
+    flags='-xc -std=gnu11 -D_GNU_SOURCE -Icsrc -Ispec -Ispec/c'
+    flags="$flags $(cat build/codecs/flags 2> /dev/null)"
+    for package in lua5.4 lua-5.4 lua54 rdkafka; do
+        flags="$flags $(pkg-config --cflags $package 2> /dev/null)"
+    done
+    unbuilt='^$'
+    pkg-config --exists rdkafka || unbuilt=kafka
+    output=$(sources '*.[ch]' | grep -v "$unbuilt" | xargs -r -P "$(nproc)" -I {} \
+        clang-tidy --quiet --config-file="$project/.clang-tidy" {} -- $flags 2>&1) && return
+    printf '%s\n' "$output" | grep -v ' generated\.$'
+    return 1
+}
+
+# The server checks whole directories, so the files to check are copied into one. The rest of lua/
+# becomes a library, which supplies types and is not checked.
+language_server() {
+    require lua-language-server
+    files=$(sources '*.lua' | grep -v '^spec/') || return 0
+    work=$(mktemp -d) || exit 1
+    trap 'rm -rf "$work"' EXIT
+    mkdir "$work/checked" "$work/library" && cp --parents $files "$work/checked" &&
+        cp -R lua "$work/library" && (cd "$work/library" && rm -f $files) || exit 1
+    sed "s|\(\"workspace.library\": \[\)|\1\"$work/library\"|" "$project/.luarc.json" \
+        > "$work/checked/.luarc.json"
+    lua-language-server --check="$work/checked" --checklevel=Warning --logpath="$work/log" \
+        --metapath="$work/meta" > "$work/output" 2>&1 && return
+    tr '\r' '\n' < "$work/output" | sed 's/\x1b\[[0-9;]*m//g' | grep -vE '^([>=]| *$|Initializing)'
+    return 1
+}
+
+case $1 in
+format) clang_format -i ;;
+clang-format) clang_format --dry-run --Werror && check_width ;;
+clang-tidy) clang_tidy ;;
+luacheck)
+    require luacheck
+    sources '*.lua' | xargs -r luacheck --quiet --no-color --max-line-length 100 ;;
+lua-language-server) language_server ;;
+*) echo "lint: unknown linter '$1'" >&2; exit 2 ;;
+esac
