@@ -2,10 +2,11 @@
 #
 # The core (csrc/ but csrc/lua/) is compiled once and linked into a module for each Lua; csrc/lua/ is compiled per Lua, since the two Lua ABIs
 # differ. V=asan and V=tsan build the core and the C tests again, with a sanitizer, in a folder of their own.
+# V=musl builds them against musl, without the codecs and librdkafka, whose libraries need glibc.
 
 CFLAGS ?= -O3 -g
 WERROR ?= -Werror
-WARN    = -Wall -Wextra -Wshadow -Wconversion $(WERROR) $(if $(V),,$(MAYBE))
+WARN    = -Wall -Wextra -Wshadow -Wconversion $(WERROR) $(if $(SANITIZE),,$(MAYBE))
 PREFIX ?= /usr/local
 V      ?=
 
@@ -17,6 +18,15 @@ LUAJIT ?= luajit
 LUA    ?= $(LUA54)
 
 O := build$(if $(V),/$(V))
+CODEC_DIR := build/codecs
+ifeq ($(V),musl)
+override CC := musl-gcc
+override CODECS :=
+override HAS_KAFKA :=
+override CPPFLAGS += -isystem $(O)/include
+CODEC_DIR := $(O)/codecs
+$(shell [ -e $(O)/include/xxhash.h ] || sh tools/musl-headers.sh $(O)/include)
+endif
 # At -O3 gcc guesses about variables that functions it has inlined set; the sanitizer builds, at -O1, keep that warning.
 MAYBE   = $(if $(is_clang),,-Wno-maybe-uninitialized)
 is_clang := $(shell $(CC) --version 2>/dev/null | grep -i clang)
@@ -24,7 +34,7 @@ SANITIZE_asan := -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno
 SANITIZE_tsan  = -O1 -fsanitize=thread -fno-omit-frame-pointer $(if $(is_clang),,-Wno-tsan)
 SANITIZE = $(SANITIZE_$(V))
 
-find_codecs = $(shell CC='$(CC)' CPPFLAGS='$(CPPFLAGS)' CFLAGS='$(CFLAGS)' LDFLAGS='$(LDFLAGS)' sh tools/find-codecs.sh $(1) build/codecs $(CODECS))
+find_codecs = $(shell CC='$(CC)' CPPFLAGS='$(CPPFLAGS)' CFLAGS='$(CFLAGS)' LDFLAGS='$(LDFLAGS)' sh tools/find-codecs.sh $(1) $(CODEC_DIR) $(CODECS))
 CODEC_FLAGS := $(if $(filter-out clean help deps env,$(or $(MAKECMDGOALS),all)),$(call find_codecs,flags))
 CODEC_LIBS  := $(if $(CODEC_FLAGS),$(call find_codecs,libs))
 LDLIBS      := $(CODEC_LIBS) -lpthread -ldl
@@ -68,11 +78,11 @@ $(O)/obj/%.o: csrc/%.c Makefile
 	@mkdir -p $(@D)
 	$(COMPILE) -c -o $@ $<
 
-$(O)/obj/format/codec_%.o: csrc/format/codec_%.c Makefile build/codecs/flags
+$(O)/obj/format/codec_%.o: csrc/format/codec_%.c Makefile $(CODEC_DIR)/flags
 	@mkdir -p $(@D)
 	$(COMPILE) $(CODEC_FLAGS) -c -o $@ $<
 
-build/codecs/flags: ;
+$(CODEC_DIR)/flags: ;
 
 $(O)/libsediment.a: $(CORE_OBJ)
 	@mkdir -p $(@D)
@@ -259,7 +269,7 @@ fuzz:  ## hostile files, with libFuzzer of clang (SECONDS=60 over all targets, S
 fuzz-seeds: $(O)/fuzz-seeds  ## writes the seeds in spec/fuzz/corpus/ anew, from spec/data/kafka/
 	@sh spec/fuzz/seeds.sh $<
 
-c-tests: $(C_TESTS)  ## the C test programs (V=asan, V=tsan: with that sanitizer)
+c-tests: $(C_TESTS)  ## the C test programs (V=asan, V=tsan: with that sanitizer; V=musl)
 
 list-c-tests:
 	@printf '%s\n' $(C_TESTS)

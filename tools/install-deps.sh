@@ -1,5 +1,5 @@
 #!/bin/sh
-# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, bench, fuzz or kafka (its name as
+# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, kills, bench, fuzz or kafka (its name as
 # argument) needs. On a Debian system, as root, it installs what is missing; elsewhere it lists that. Silent when nothing is missing.
 # Needs a shell only.
 #
@@ -55,6 +55,9 @@ look() {
     if [ "$scope" = kafka ]; then look_for_kafka; fi
     if [ "$scope" = fuzz ]; then look_for_clang; fi
     if [ "$scope" = bench ]; then look_for_load; fi
+    case $scope in test | sabotage | kills)
+        have musl-gcc || missing wish musl-tools 'tests the core against a second C library' ;;
+    esac
     case $scope in test | sabotage | kafka) ;; *) return 0 ;; esac
     have patch || missing need patch 'plants the bugs of make sabotage'
     have busted || missing need lua-busted 'runs the specs'
