@@ -3,11 +3,11 @@
 # runs it. Prints a line for each bug (name, part, caught or MISSED, how long the part ran, what it said first) and ends with "N passed, N failed".
 #     tools/run-sabotage.sh [PATTERN]          only the patches whose name contains PATTERN (a shell pattern)
 #     tools/run-sabotage.sh --check            only whether all patches can still be applied, and are in the README; and so those of spec/kafka/selftest.py
+# JOBS copies work at the same time (default: one per processor, at most 4).
 #
 # A failure proves something only if the part passes without the bug: that is seen to first. A patch that cannot be applied, with which the product does
 # not compile or the part hangs, has failed like one that nobody notices.
 cd "$(dirname "$0")/.." || exit 1
-root=$(pwd)
 only=${1:-}
 unset MAKEFLAGS MFLAGS MAKELEVEL
 
@@ -34,7 +34,10 @@ trap 'rm -rf "$work"' EXIT
 . tools/children.sh
 mkdir "$work/tree" && tar -cf - --exclude=./.git --exclude=./build . | tar -xf - -C "$work/tree" && cd "$work/tree" || exit 1
 rm tools/install-deps.sh                  # what is needed is there by now; a look at each run would only take time
-passed=0 failed=0 sound='' unsound=''
+sound='' unsound=''
+jobs=${JOBS:-$(($(nproc) < 4 ? $(nproc) : 4))}
+export TEST_FAIL_FAST=1                   # The first failed test decides the verdict.
+export CFLAGS="${CFLAGS:--O3 -g1}"        # Line tables are enough, and the machine code is the same.
 
 # ---- one part of the tests ----
 
@@ -54,7 +57,7 @@ run_part() {
 
 # A sanitizer's line, or of a spec the name of the test that failed first; else the first line behind the one that says what is run.
 said() {
-    awk '/^(torture|flips|errors|syscalls|memory|kills): / { next }
+    awk '/^(torture|flips|errors|syscalls|memory|kills|notice): / { next }
         { sub(/^[ \t]+/, "") }
         name || /Sanitizer: |runtime error: / { first = $0; exit }
         /^(Failure|Error) / { name = 1 }
@@ -86,15 +89,14 @@ is_sound() {
 # ---- the bugs ----
 
 report() {                                # report VERDICT SECONDS TEXT
-    [ ! -t 2 ] || printf '\r\033[K' >&2
-    if [ "$1" = caught ]; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
+    [ "$1" != caught ] || echo "$name" >> "$shared/caught"
     printf '%-34s %-24s %-7s %3d s  %s\n' "$name" "$part" "$1" "$2" "$3"
 }
 
 plant() {                                 # plant PATCH
     if ! patch -s -f -p1 -r - < "$1" > "$work/patch" 2>&1; then
         report BROKEN 0 "cannot be applied: $(head -n 1 "$work/patch")"
-        rm -rf csrc && cp -R "$root/csrc" csrc        # whatever it has done
+        rm -rf csrc lua && cp -R "$shared/tree/csrc" "$shared/tree/lua" .        # whatever it has done
         return
     fi
     run_part "$part"
@@ -112,19 +114,34 @@ wanted() {                                # wanted PATCH: sets name
     case $name in *$only*) ;; *) return 1 ;; esac
 }
 
-run_all() {
-    count=0 number=0
-    for file in "$root"/spec/sabotage/*.patch; do if wanted "$file"; then count=$((count + 1)); fi; done
-    echo "sabotage: $count bugs planted one after the other, each a minute or so at most; the first of a part waits for that part without it"
-    for file in "$root"/spec/sabotage/*.patch; do
+# A job has its own copy of the tree. It claims whole parts, so that each part runs only once
+# without a bug.
+run_job() {                               # run_job NUMBER
+    . tools/children.sh
+    work=$shared/job-$1 claimed=''
+    mkdir "$work" && cp -a . "$work/tree" && cd "$work/tree" || exit 1
+    for file in "$shared"/tree/spec/sabotage/*.patch; do
         wanted "$file" || continue
         part_of "$file"
-        number=$((number + 1))
-        [ ! -t 2 ] || printf '\r\033[K%d of %d: %s' $number $count "$name" >&2
+        mkdir "$shared/claim-$(echo "$part" | tr / -)" 2> /dev/null && claimed="$claimed $part "
+        case $claimed in *" $part "*) ;; *) continue ;; esac
         if is_sound "$part"; then plant "$file"; else report BROKEN 0 'its part fails without it'; fi
     done
-    echo "$passed passed, $failed failed"
-    [ $failed -eq 0 ] && [ $passed -gt 0 ]
+}
+
+run_all() {
+    count=0 shared=$work began=$(date +%s)
+    for file in spec/sabotage/*.patch; do if wanted "$file"; then count=$((count + 1)); fi; done
+    [ "$jobs" -le $count ] || jobs=$count
+    echo "sabotage: $count mutations in $jobs jobs; each part first runs without a mutation"
+    : > "$shared/caught"
+    [ $count -eq 0 ] || attend make -s -j"$(nproc)" || return 1
+    for job in $(seq "$jobs"); do run_job "$job" & child="$child $!"; done
+    wait
+    child='' passed=$(wc -l < "$shared/caught")
+    echo "sabotage: $(($(date +%s) - began)) s"
+    echo "$passed passed, $((count - passed)) failed"
+    [ "$passed" -eq $count ] && [ $count -gt 0 ]
 }
 
 run_all; exit                             # one line: a change of this file meanwhile does not matter

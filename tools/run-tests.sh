@@ -3,6 +3,7 @@
 #     tools/run-tests.sh [PATTERN]
 # A part is named GROUP/NAME: tidy/layers, c/crc32c_test, asan/..., tsan/..., lua5.4/store_spec, luajit/...; only parts whose name contains
 # PATTERN (a shell pattern) run, of =GROUP/NAME that one. What each printed is in build/test-logs/GROUP/NAME.log.
+# With TEST_FAIL_FAST=1, a part may stop at its first failed test.
 #
 # Every program's own closing line is what counts: "N passed, N failed" of a C test, busted's summary of a spec. A program without one, or one
 # that fails although its line says that all passed, is one failure: a crash must not look like a test that was not there.
@@ -152,7 +153,7 @@ program() {                               # program PART VARIANT NAME ARGUMENT..
     part=$1 variant=$2 name=$3
     shift 3
     mkdir -p "$logs/build"
-    if launch "$logs/build/${name##*/}.log" make -s "build/${variant:+$variant/}$name" V="$variant"; then run "$part" "build/${variant:+$variant/}$name" "$@"
+    if launch "$logs/build/${name##*/}.log" make -s -j"$jobs" "build/${variant:+$variant/}$name" V="$variant"; then run "$part" "build/${variant:+$variant/}$name" "$@"
     else fail "$part" "does not build"; tail_of "$logs/build/${name##*/}.log"; fi
 }
 
@@ -175,7 +176,7 @@ specs() {                                 # specs GROUP INTERPRETER BUILD
         name=${spec#spec/}; name=${name%.lua}
         [ -e "$spec" ] && wanted "$1/$name" || continue
         run "$1/$name" env LUA_PATH="$root/lua/?.lua;$root/lua/?/init.lua;$root/spec/?.lua;;" LUA_CPATH="$root/build/$3/?.so;;" \
-            SEDIMENT_LUA="$2" $busted --output=plainTerminal "$spec"
+            SEDIMENT_LUA="$2" $busted ${TEST_FAIL_FAST:+--no-keep-going} --output=plainTerminal "$spec"
     done
 }
 
