@@ -293,7 +293,8 @@ tidy:  ## the tidy checks alone
 format:  ## formats the C files that make tidy checks with clang-format
 	@sh tools/lint.sh format
 
-sabotage:  ## plants the bugs of spec/sabotage in a copy, one at a time: the tests must notice each (ONLY=pattern narrows)
+sabotage:  ## plants the bugs of spec/sabotage in a copy, one at a time: the tests must notice each (ONLY=pattern narrows, JOBS=copies)
+	@sh tools/check-numbers.sh JOBS '$(JOBS)'
 	@sh tools/install-deps.sh sabotage
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-sabotage.sh '$(ONLY)'
 
@@ -348,6 +349,14 @@ bench:  ## the figures beside the machine's limits: make bench ARGS=W2
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-nginx
+
+.PHONY: bench-compare
+bench-compare:  ## append times against another commit's, as ratios (BASE=60d653d ROUNDS=15)
+	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
+	@sh tools/install-deps.sh build
+	@$(MAKE) -s all
+	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
+	  sh bench/compare.sh '$(or $(BASE),60d653d)' $(or $(ROUNDS),15)
 
 .PHONY: bench-nginx
 bench-nginx:  ## requests of a real nginx that keeps a record of each, by Sediment and by other ways (SECONDS=1 a turn)

@@ -1,0 +1,17 @@
+#!/bin/sh
+# Builds the library and both Lua modules of another commit, and prints the directory.
+#     tools/build-commit.sh COMMIT CFLAGS
+# Exit status 77 means that the git history lacks the commit.
+set -eu
+cd "$(dirname "$0")/.."
+unset MAKEFLAGS MFLAGS MAKELEVEL
+commit=$(git rev-parse -q --verify "$1^{commit}" 2> /dev/null) ||
+    { echo "commit $1 is not in the git history" >&2; exit 77; }
+tree=build/commits/$commit-$(printf '%s' "${CC:-cc} $2" | cksum | cut -d ' ' -f 1)
+if [ ! -d "$tree" ]; then
+    mkdir -p "$tree.new"
+    git archive "$commit" Makefile bin csrc lua tools | tar -xmf - -C "$tree.new"
+    mv "$tree.new" "$tree"
+fi
+make -s -j"$(nproc)" -C "$tree" CFLAGS="$2" WERROR= HAS_KAFKA= V= >&2
+echo "$PWD/$tree"
