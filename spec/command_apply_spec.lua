@@ -24,6 +24,12 @@ describe("sediment apply", function()
     assert.same({ expected, "", 0 }, { said, complaint, status })
   end
 
+  local function warns(warning, expected, ...)
+    local said, complaint, status = apply(...)
+    assert.same({ expected, 0 }, { said, status })
+    assert.matches("^sediment apply: warning: [^\n]*" .. warning .. "[^\n]*\n$", complaint)
+  end
+
   local TWO = [[
     return {
       prices = { partitions = 3, cleanup_policy = "compact", retention_ms = "7d" },
@@ -45,6 +51,15 @@ describe("sediment apply", function()
     assert.equal("default", store:topic("visits"):describe()["retention.ms"].source)
   end)
 
+  it("accepts a byte order mark and any line ending, and rejects UTF-16 by name", function()
+    for _, ending in ipairs { "\r", "\r\n" } do
+      write("\239\187\191#!lua" .. ending .. "return { a = {} }")
+      says("+ a: 1 partition\n1 topic to be made\n", "--dry-run")
+    end
+    write "\255\254r\0"
+    assert.matches("UTF%-16", (select(2, apply())))
+  end)
+
   it("changes what differs, and shows what it was and why", function()
     open():topic("prices", { partitions = 2, cleanup_policy = "compact", segment_bytes = 5000 })
     store:topic("visits", { segment_bytes = 1048576, min_cleanable_dirty_ratio = 0.25 })
@@ -52,9 +67,9 @@ describe("sediment apply", function()
     write(TWO:gsub('"7d"', '"1d"') .. "")
     local difference = "~ prices: partitions 2 -> 3\n~ prices: retention.ms 604800000 (default) -> 86400000\n" ..
       "  prices: segment.bytes 5000 is not in the file\n  old is not in the file\n"
-    says(difference .. "1 topic to be changed\n", "--dry-run")
+    warns("adding partitions", difference .. "1 topic to be changed\n", "--dry-run")
     assert.equal(2, store:topic("prices"):partitions())
-    says(difference .. "1 topic changed\n")
+    warns("adding partitions", difference .. "1 topic changed\n")
     assert.same({ 3, 86400000, 5000 }, { store:topic("prices"):partitions(), store:topic("prices"):config()["retention.ms"],
       store:topic("prices"):config()["segment.bytes"] })
     says "  prices: segment.bytes 5000 is not in the file\n  old is not in the file\nnothing to change\n"
@@ -140,7 +155,8 @@ describe("sediment apply", function()
     store:topic("old", {}):append("k", "v")
     store:consumer({ group = "g", topics = { "old" } }):commit { old = { [0] = 1 } }
     write 'return { prices = { cleanup_policy = "compact" } }'
-    says("~ prices: segment.bytes 5000 -> the store's default\n- old\n1 topic changed, 1 topic deleted\n", "--delete", "--reset")
+    warns("deletes topic 'old'",
+      "~ prices: segment.bytes 5000 -> the store's default\n- old\n1 topic changed, 1 topic deleted\n", "--delete", "--reset")
     assert.same({ "__consumer_offsets", "prices" }, store:topics())
     assert.equal("default", store:topic("prices"):describe()["segment.bytes"].source)
     says("nothing to change\n", "--delete", "--reset")

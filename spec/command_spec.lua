@@ -72,7 +72,7 @@ describe("the command sediment", function()
     assert.equal(1, fails("policy script three:1:", "three", "three.lua"))
     assert.equal(2, fails("--delete: it goes with NAME alone", "--delete"))
     for _, name in ipairs { "a", "b" } do store:topic(name):alter { policy_script = "" } end
-    assert.same({ "", "", 0 }, { policy("two", "--delete") })
+    assert.same({ "", "sediment policy: deleted policy script 'two'\n", 0 }, { policy("two", "--delete") })
     assert.same({}, store:policies())
   end)
 
@@ -228,7 +228,8 @@ describe("the command sediment", function()
   it("deletes a topic", function()
     for _, name in ipairs { "t", "u" } do store:topic(name, {}):append("k", "v") end
     assert.same({ "", "sediment topics: --delete: which topic?\n", 2 }, { run("topics", "--delete", "--store", "store") })
-    assert.same({ "", "", 0 }, { run("topics", "t", "--delete", "--store", "store") })
+    assert.same({ "", "sediment topics: deleted topic 't' (1 record, 70 B, 1 partition)\n", 0 },
+      { run("topics", "t", "--delete", "--store", "store") })
     assert.same({ "u" }, store:topics())
     assert.equal(1, select(3, run("topics", "t", "--delete", "--store", "store")))
   end)
@@ -312,7 +313,8 @@ describe("the command sediment", function()
     assert.equal(1, busy)
     assert.matches("1 member;", complaint)
     consumer:close()
-    assert.same({ "", "", 0 }, { run("groups", "g", "--delete", "--store", "store") })
+    assert.same({ "", "sediment groups: deleted group 'g' with 2 committed offsets: t-0@2, t-1@5\n", 0 },
+      { run("groups", "g", "--delete", "--store", "store") })
     assert.equal(1, select(3, run("groups", "g", "--store", "store")))
     assert.equal(2, select(3, run("groups", "--delete", "--store", "store")))
   end)

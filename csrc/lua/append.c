@@ -1,12 +1,27 @@
 /* topic:append and topic:append_batch; gather.c makes records out of their arguments. */
+#include <string.h>
+
+#include "format/batch_records.h"
 #include "lua/sdml.h"
+
+/* max.message.bytes applies after compression, so with a codec the bound is what a batch of that size may decompress to. */
+static size_t size_limit(void *topic, sdm_codec codec) {
+  bool compressed = codec != SDM_CODEC_NONE;
+  int64_t limit = INT32_MAX;
+  sdm_described d;
+  for (size_t i = 0; i < sdm_config_count() && sdm_topic_describe(topic, i, &d) >= 0; i++) {
+    if (strcmp(d.name, "max.message.bytes") == 0) limit = d.value.integer;
+    if (strcmp(d.name, "compression.type") == 0 && strcmp(d.value.string, "producer") != 0) compressed = strcmp(d.value.string, "uncompressed") != 0;
+  }
+  return compressed ? sdm_batch_records_max(limit) : (size_t)limit;
+}
 
 static int append_one(lua_State *L, bool async) {
   int64_t now, offset;
   int32_t where;
   sdm_record r;
   sdml_topic *t = sdml_topic_self(L, &now);
-  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = async };
+  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = async, .size_limit = size_limit, .target = t->topic };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (async) o.flags &= ~(unsigned)SDM_SYNC;
   if (rc == 0) rc = sdm_topic_append(t->topic, &r, o.partition, o.flags, now, &offset, &where);
@@ -27,7 +42,7 @@ static int append_batch(lua_State *L) {
   size_t count;
   lua_settop(L, 3);
   sdml_topic *t = sdml_topic_self(L, &now);
-  sdml_append_options o = { .partition = SDM_ANY_PARTITION };
+  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = size_limit, .target = t->topic };
   int rc = sdml_gather_batch(L, &t->gathered, now, &count, &o);
   if (rc == 0) rc = sdm_topic_append_batch(t->topic, t->gathered.records, count, o.partition, o.codec, o.flags, now, &first, &last, &where);
   sdml_gathered_trim(&t->gathered);

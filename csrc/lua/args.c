@@ -10,6 +10,8 @@
 
 static const int64_t EXACT = INT64_C(1) << 53;
 
+enum { PATH_COPIED_MAX = 65536 };         /* the kernel rejects shorter paths too; this bounds the copies made before it does */
+
 const char *sdml_type(lua_State *L, int index) {
   return lua_type(L, index) == LUA_TNONE ? "no value" : luaL_typename(L, index);
 }
@@ -72,6 +74,7 @@ const char *sdml_word(lua_State *L, int index) {
 const char *sdml_path(lua_State *L, int arg, const char *name) {
   const char *path = sdml_text(L, arg, arg, name);
   if (*path == '\0') sdml_refuse(L, arg, "%s: an empty string", name);
+  if (lua_rawlen(L, arg) > PATH_COPIED_MAX) sdml_refuse(L, arg, "%s: %zu bytes are too long for a path", name, (size_t)lua_rawlen(L, arg));
   return path;
 }
 

@@ -16,11 +16,30 @@ enum { CAPACITY_KEPT = 65536, SCRATCH_KEPT = 1 << 20 };    /* what a topic keeps
 /* Upvalues of a function that gathers a batch: the names of a record's fields. */
 enum { UP_KEY = 1, UP_VALUE, UP_TIMESTAMP, UP_HEADERS, UP_WITH_PARTITION };
 
+/* Appends up to UNCHECKED bytes are cheap to encode, and the log rejects them with their exact size. The others are the least framing. */
+enum { UNCHECKED = 4 << 20, RECORD_FRAMING = 7, HEADER_FRAMING = 2 };
+
+/* A lower bound of an append's size, so that an oversize one is rejected before it is copied. */
+typedef struct budget {
+  const sdml_append_options *o;
+  uint64_t used, limit;
+} budget;
+
+__attribute__((cold)) static int check_budget(budget *b) {
+  b->limit = b->o->size_limit ? b->o->size_limit(b->o->target, b->o->codec) : UINT64_MAX;
+  if (b->used <= b->limit) return 0;
+  return sdm_fail(SDM_TOO_LARGE, "the batch would have at least %llu bytes uncompressed, more than max.message.bytes allows (%llu)",
+                  (unsigned long long)b->used, (unsigned long long)b->limit);
+}
+
+static int charge(budget *b, uint64_t bytes) { return (b->used += bytes) <= b->limit ? 0 : check_budget(b); }
+
 typedef struct gathering {
   int arg;                                /* of the records, for messages */
   size_t i;                               /* number of the record, from 1; 0: the only one, of append */
   sdm_buf *scratch;
   int64_t now;
+  budget *budget;
 } gathering;
 
 /* "record 3: " in front of what is wrong with it. */
@@ -89,7 +108,7 @@ static int gather_bytes(lua_State *L, const gathering *g, int index, int which, 
   }
   *(which == KEY_IN_SCRATCH ? &r->key : &r->value) = from;
   *(which == KEY_IN_SCRATCH ? &r->key_size : &r->value_size) = bytes ? (int32_t)size : -1;
-  return 0;
+  return charge(g->budget, size);
 }
 
 /* Whether the key at `index` is one of 1..count of an array; *n is which. */
@@ -121,17 +140,27 @@ static int gather_header(lua_State *L, const gathering *g, int n) {
   return rc;
 }
 
-/* {trace = "abc"} would count as an array of no headers. */
-static void check_headers(lua_State *L, const gathering *g, int index, size_t count) {
+static size_t string_size_at(lua_State *L, int n) {
+  lua_rawgeti(L, -1, n);
+  size_t size = lua_type(L, -1) == LUA_TSTRING ? lua_rawlen(L, -1) : 0;
+  lua_pop(L, 1);
+  return size;
+}
+
+/* {trace = "abc"} would count as an array of no headers. Returns a lower bound of their encoded size. */
+static uint64_t check_headers(lua_State *L, const gathering *g, int index, size_t count) {
   size_t n;
+  uint64_t bytes = 0;
   char where[40], key[100];
   lua_pushnil(L);
   while (lua_next(L, index)) {
+    if (lua_istable(L, -1)) bytes += HEADER_FRAMING + string_size_at(L, 1) + string_size_at(L, 2);
     lua_pop(L, 1);
     if (is_element(L, -1, count, &n)) continue;
     sdml_show_key(L, -1, key, sizeof key);
     sdml_refuse(L, g->arg, "%sheaders: an array of {name, value} pairs expected, got the key %s", place(g, where, sizeof where), key);
   }
+  return bytes;
 }
 
 static int gather_headers(lua_State *L, const gathering *g, int index, sdm_record *r) {
@@ -139,7 +168,9 @@ static int gather_headers(lua_State *L, const gathering *g, int index, sdm_recor
   if (!lua_istable(L, index)) return refuse(L, g, "headers", "an array of {name, value} pairs", index);
   size_t count = lua_rawlen(L, index), start = g->scratch->size;
   luaL_checkstack(L, 6, "headers");
-  check_headers(L, g, index, count);
+  uint64_t least = check_headers(L, g, index, count);
+  if (least > INT32_MAX) return too_large(g, "headers", (size_t)least);
+  if (charge(g->budget, least) < 0) return SDM_TOO_LARGE;
   for (size_t n = 1; n <= count; n++) {
     lua_rawgeti(L, index, (int)n);
     int rc = gather_header(L, g, (int)n);
@@ -149,6 +180,7 @@ static int gather_headers(lua_State *L, const gathering *g, int index, sdm_recor
   size_t size = g->scratch->size - start;
   if (size > INT32_MAX) return too_large(g, "headers", size);
   if (count == 0) return 0;
+  if (charge(g->budget, size - least) < 0) return SDM_TOO_LARGE;
   r->headers = (const uint8_t *)(uintptr_t)start;
   r->headers_size = (int32_t)size;
   r->header_count = (int32_t)count;
@@ -225,20 +257,38 @@ static int refuse_hole(lua_State *L, size_t count) {
   return 0;
 }
 
+/* Headers are copied, and the limit of a compressed batch is high, so a batch with many is measured before the rest is copied. */
+static int measure_headers(lua_State *L, gathering g, size_t count) {
+  budget b = { g.budget->o, 0, UNCHECKED };
+  int top = lua_gettop(L), rc = 0;
+  for (g.i = 1; rc == 0 && g.i <= count; g.i++) {
+    lua_rawgeti(L, 2, (int)g.i);
+    lua_pushvalue(L, lua_upvalueindex(UP_HEADERS));
+    if (lua_istable(L, -2)) lua_rawget(L, -2);
+    if (lua_istable(L, -1)) rc = charge(&b, check_headers(L, &g, top + 2, lua_rawlen(L, -1)));
+    lua_settop(L, top);
+  }
+  return rc;
+}
+
 /* Walks the table instead of counting up, so that a field that is no element is met. The order does not matter. */
-static int gather_batch(lua_State *L, sdml_gathered *t, size_t count, int64_t now) {
-  gathering g = { 2, 0, &t->scratch, now };
+static int gather_batch(lua_State *L, sdml_gathered *t, size_t count, int64_t now, const sdml_append_options *o) {
+  budget b = { o, 0, UNCHECKED };
+  gathering g = { 2, 0, &t->scratch, now, &b };
   size_t met = 0;
   const char *names[4];
   for (int i = 0; i < 4; i++) names[i] = lua_tostring(L, lua_upvalueindex(UP_KEY + i));
   luaL_checkstack(L, 12, "records");
   sdm_buf_clear(&t->scratch);
+  if (charge(&b, (uint64_t)count * RECORD_FRAMING) < 0) return SDM_TOO_LARGE;
   make_room(L, t, count);
   lua_pushnil(L);
   for (; lua_next(L, 2); met++) {
     if (!is_element(L, -2, count, &g.i)) return refuse_element(L, -2);
     if (!lua_istable(L, -1)) return sdml_refuse(L, 2, "record %zu: table expected, got %s", g.i, sdml_type(L, -1));
+    size_t copied = t->scratch.size;
     int rc = gather_record(L, &g, names, &t->records[g.i - 1]);
+    if (rc == 0 && t->scratch.size > UNCHECKED && copied <= UNCHECKED) rc = measure_headers(L, g, count);
     if (rc < 0) return rc;
     lua_pop(L, 1);
   }
@@ -304,7 +354,8 @@ static int take_batch(lua_State *L, int arg, int which, void *into) {
 int sdml_gather_one(lua_State *L, sdml_gathered *t, int64_t now, sdm_record *r, sdml_append_options *o) {
   static const char *const names[] = { "partition", "sync", "timestamp", "headers", NULL };
   static const char *const async_names[] = { "partition", "sync", "timestamp", "headers", "on_done", NULL };
-  gathering g = { 2, 0, &t->scratch, now };
+  budget b = { o, 0, UNCHECKED };
+  gathering g = { 2, 0, &t->scratch, now, &b };
   taking taken = { o, &g, r };
   sdm_buf_clear(&t->scratch);
   begin_record(r, now);
@@ -322,7 +373,7 @@ int sdml_gather_batch(lua_State *L, sdml_gathered *t, int64_t now, size_t *count
   if (!lua_istable(L, 2)) return sdml_refuse(L, 2, "records: an array of records expected, got %s", sdml_type(L, 2));
   *count = lua_rawlen(L, 2);
   int rc = sdml_options(L, 3, names, take_batch, o);
-  return rc == 0 ? gather_batch(L, t, *count, now) : rc;
+  return rc == 0 ? gather_batch(L, t, *count, now, o) : rc;
 }
 
 void sdml_push_batch_function(lua_State *L, lua_CFunction f, bool with_partition) {

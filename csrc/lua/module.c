@@ -103,6 +103,7 @@ static void add_functions(lua_State *L) {
     { "wait_any", sdml_wait_any }, { "flush_begin", sdml_flush_begin }, { "flush_poll", sdml_flush_poll },
     { "snapshot_open", sdml_snapshot_open }, { "snapshot_begin", sdml_snapshot_begin },
     { "key", sdml_key }, { "now", core_now }, { "topic_id", core_topic_id }, { "roster", sdml_roster_open },
+    { "roster_scan", sdml_roster_scan }, { "roster_probe", sdml_roster_probe },
     { "random_id", core_random_id }, { "monotonic_ms", sdml_monotonic_ms }, { "option", core_option },
     { "configs", sdml_configs }, { "check_topic", sdml_check_topic }, { "check_policy", sdml_check_policy }, { "check_topic_name", sdml_check_topic_name },
     { "catch_signals", core_catch_signals }, { "caught_signal", core_caught_signal },

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "lua/policy_words.h"
 #include "lua/sandbox.h"
 #include "lua/sdml.h"
 
@@ -69,6 +70,7 @@ static int load_script(lua_State *L) {
   char chunk[80];
   snprintf(chunk, sizeof chunk, "=%s", c->name);
   if (load_text(L, c->text, c->size, chunk) != 0) return lua_error(L);
+  sdml_policy_guard_words(L, c->text, c->size);
   lua_call(L, 0, 1);
   if (!lua_istable(L, -1)) return luaL_error(L, "it returns %s, not a table with segment = function, key = function, or both", luaL_typename(L, -1));
   check_fields(L);

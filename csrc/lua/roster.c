@@ -1,7 +1,9 @@
 /* The files of consumer groups (store/roster.h), for lua/sediment/group.lua. A roster goes with the store's handle that it came from. */
 #include "lua/sdml.h"
 
-#include "store/roster.h"
+#include "base/bytes.h"
+#include "base/mem.h"
+#include "store/roster_scan.h"
 
 struct sdml_roster {
   sdml_object object;
@@ -120,6 +122,35 @@ static int roster_is_alive(lua_State *L) {
 
 static int roster_release(lua_State *L) { return done(L, sdm_roster_release(open_self(L)->roster)); }
 static int roster_remove(lua_State *L) { return done(L, sdm_roster_remove(open_self(L)->roster)); }
+
+/* core.roster_scan(store) -> the texts of all groups | nil, message, code */
+int sdml_roster_scan(lua_State *L) {
+  sdm_buf texts = SDM_BUF_INIT;
+  sdml_held *held = sdml_hold(L, sdm_free);
+  int rc = sdm_roster_scan(sdml_store_check(L, 1)->store, &texts), count = 0;
+  held->memory = texts.data;
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_newtable(L);
+  for (size_t at = 0; at < texts.size;) {
+    size_t size = (size_t)sdm_get64(texts.data + at);
+    lua_pushlstring(L, (const char *)texts.data + at + sizeof(uint64_t), size);
+    lua_rawseti(L, -2, ++count);
+    at += sizeof(uint64_t) + size;
+  }
+  sdml_drop(held);
+  return 1;
+}
+
+/* core.roster_probe(store, group, first, last) -> how many of these slots are held | nil, message, code */
+int sdml_roster_probe(lua_State *L) {
+  size_t size;
+  const char *group = luaL_checklstring(L, 2, &size);
+  int first = slot_at(L, 3), last = slot_at(L, 4);
+  int rc = sdm_roster_probe(sdml_store_check(L, 1)->store, group, size, first, last);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, rc);
+  return 1;
+}
 
 void sdml_open_roster(lua_State *L) {
   static const luaL_Reg methods[] = {

@@ -136,6 +136,8 @@ typedef struct sdml_append_options {
   unsigned flags;                         /* SDM_SYNC */
   sdm_codec codec;                        /* of a batch */
   bool async;                             /* given: on_done is an option, too, which is looked at here and no more */
+  size_t (*size_limit)(void *target, sdm_codec codec);   /* given, or NULL: the most uncompressed bytes that one append to `target` can have */
+  void *target;
 } sdml_append_options;
 
 /* The record of append(key, value, options), or those of append_batch(records, options), a method's arguments: 0, or a failure's code. Their
@@ -175,6 +177,8 @@ int sdml_push_log_stats(lua_State *L, sdm_log *log, int64_t now);          /* pu
 /* ---- roster.c ---- */
 void sdml_open_roster(lua_State *L);
 int sdml_roster_open(lua_State *L);                                        /* core.roster */
+int sdml_roster_scan(lua_State *L);                                        /* core.roster_scan */
+int sdml_roster_probe(lua_State *L);                                       /* core.roster_probe */
 void sdml_rosters_close(sdml_store *s);                                    /* all that came from this handle */
 
 /* ---- slices.c ---- */

@@ -4,6 +4,7 @@
 local address = {}
 
 local ENOENT, ENOTDIR = 2, 20
+local PATH_MAX, ADDRESS_MAX = 4096, 65536
 local LOGIN = "kafka://host:port[,host:port...] expected, without a login: that is given by options = { [\"sasl.username\"] = ..., "
   .. "[\"sasl.password\"] = ... }, and to the command by --command-config FILE"
 
@@ -23,7 +24,7 @@ end
 local function servers_of(text)
   local list, has_port = {}, false
   for word in (text:gsub("/$", "") .. ","):gmatch "([^,]*)," do
-    local found, given = server(word:match "^%s*(.-)%s*$")
+    local found, given = server(word:match "^%s*(%S+)%s*$" or "")
     if not found then return nil end
     list[#list + 1], has_port = found, has_port or given
   end
@@ -45,7 +46,7 @@ local function is_missing(path)
 end
 
 local function mistaken(path)
-  local servers = meant(path)
+  local servers = #path < PATH_MAX and meant(path)
   if not servers or not is_missing(path) then return nil end
   return ("'%s' looks like an address, and is no folder that is there: a cluster is 'kafka://%s', a folder of that name './%s'"):format(
     path:sub(1, 200), servers ~= "" and servers or "host:port", path:sub(1, 200))
@@ -57,6 +58,7 @@ function address.brokers(path) return (servers_of((path:gsub("^kafka://", ""))))
 --- What is wrong with a path: it looks like an address and is neither a cluster's nor anything that is there. nil: nothing.
 function address.wrong(path)
   if type(path) ~= "string" then return nil end
+  if #path > ADDRESS_MAX then return ("%d bytes are too long for a path or an address"):format(#path) end
   if not address.is_cluster(path) then return mistaken(path) end
   if path:find("@", 1, true) then return LOGIN end
   return not address.brokers(path) and ("kafka://host:port[,host:port...] expected, got '%s'"):format(path:sub(1, 200)) or nil

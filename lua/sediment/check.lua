@@ -1,5 +1,6 @@
 -- What the methods that are written in Lua check of what they are called on and with.
 local core = require "sediment.core"
+local unicode = require "sediment.unicode"
 
 local check = {}
 
@@ -22,7 +23,7 @@ end
 
 --- For messages.
 function check.shown(value)
-  if type(value) == "string" then return "'" .. value .. "'" end
+  if type(value) == "string" then return "'" .. unicode.abbreviate(value, 300) .. "'" end
   return type(value) == "number" and tostring(value) or type(value)
 end
 
@@ -87,7 +88,8 @@ function check.timeout(method, argument, timeout_ms, level)
   local whole = type(timeout_ms) == "number" and timeout_ms % 1 == 0
   if whole and timeout_ms >= 0 then return end
   local wanted = whole and "0 or more" or "a whole number within 2^53"
-  error(("bad argument #%d to '%s' (timeout_ms: %s expected, got %s)"):format(argument, method, wanted, tostring(timeout_ms)), level + 1)
+  local got = unicode.abbreviate(tostring(timeout_ms), 300)
+  error(("bad argument #%d to '%s' (timeout_ms: %s expected, got %s)"):format(argument, method, wanted, got), level + 1)
 end
 
 return check

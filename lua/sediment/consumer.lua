@@ -193,7 +193,7 @@ local function own_share(self, topic, p)
   local share = share_of(self, topic, p)
   if share then return share end
   local count = self.counts[topic]
-  if not count then return nil, ("the consumer does not read topic '%s'"):format(topic), "unknown_topic" end
+  if not count then return nil, ("the consumer does not read topic %s"):format(check.shown(topic)), "unknown_topic" end
   if p >= count or p < 0 then
     return nil, ("topic '%s' has no partition %.0f; it has %d, counted from 0"):format(topic, p, count), "unknown_partition"
   end

@@ -86,7 +86,7 @@ local function list_given(what, most)
       local metadata = type(offset) == "table" and offset.metadata or nil
       if type(offset) == "table" then offset = offset.offset end
       local fits = check.whole(p) and check.whole(offset) and offset >= 0
-      if not fits then check.refuse("commit", 1, topic .. ": [partition] = offset expected", 2) end
+      if not fits then check.refuse("commit", 1, topic:sub(1, 300) .. ": [partition] = offset expected", 2) end
       if metadata ~= nil and (type(metadata) ~= "string" or #metadata > most) then
         check.refuse("commit", 1, ("metadata: a string of at most %d bytes expected"):format(most), 2)
       end

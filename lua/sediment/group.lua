@@ -39,7 +39,7 @@ end
 
 local function decode_member(words)
   local slot = slot_of(words[2])
-  return slot and words[3] and { slot = slot, id = words[3], topics = { (table.unpack or unpack)(words, 4) } }
+  return slot and words[3] and { slot = slot, id = words[3], topics = table.move(words, 4, #words, 1, {}) }
 end
 
 local function decode_owners(words)
@@ -65,6 +65,13 @@ local function decode(name, text)
     elseif words[1] == "topic" and words[2] then topics[words[2]] = decode_owners(words) end
   end
   return members, topics
+end
+
+--- The group's name and the members that a file's text lists, alive or not.
+function group.parse(text)
+  local size, at = text:match "^group (%d%d?%d?%d?%d?) ()"
+  local name = size and text:sub(at, at + tonumber(size) - 1) or ""
+  return name, (decode(name, text))
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------- assignment

@@ -10,6 +10,7 @@ local offsets = require "sediment.offsets"
 local groups = {}
 
 local MINUTE = 60 * 1000
+local NAME_MAX = 32767
 
 -- Whether a commit is for the topic that has the name now. Those of topics that were deleted do not count; one from elsewhere may have a
 -- name that no topic can have.
@@ -58,6 +59,9 @@ function groups.names(store)
   return list
 end
 
+--- The failure for a group without members and commits.
+function groups.not_found(name) return nil, ("there is no consumer group %s"):format(check.shown(name)), "not_found" end
+
 local function check_name(method, name)
   if type(name) ~= "string" then error(("bad argument #1 to '%s' (group: string expected, got %s)"):format(method, type(name)), 3) end
 end
@@ -66,13 +70,14 @@ end
 function groups.describe(store, name)
   check.store(store, "group")
   check_name("group", name)
+  if #name > NAME_MAX then return groups.not_found(name) end
   local found, message, code = groups.look(store)
   if not found then return nil, message, code end
   local members
   members, message, code = group.members(store, name)
   if not members and code ~= "readonly" then return nil, message, code end
   local commits = found[name] and found[name].topics or {}
-  if (members or 0) == 0 and not next(commits) then return nil, ("there is no consumer group '%s'"):format(name), "not_found" end
+  if (members or 0) == 0 and not next(commits) then return groups.not_found(name) end
   for _, partitions in pairs(commits) do
     for _, commit in pairs(partitions) do commit.topic_id = nil end
   end
@@ -83,6 +88,7 @@ end
 function groups.delete(store, name)
   check.store(store, "delete_group")
   check_name("delete_group", name)
+  if #name > NAME_MAX then return groups.not_found(name) end
   return group.alone(store, name, function(members)
     if members > 0 then
       return nil, ("consumer group '%s' has %d member%s; it can be deleted when they have closed"):format(name, members,
@@ -91,7 +97,7 @@ function groups.delete(store, name)
     local commits = offsets.of_group(store, name)
     local all, message, code = commits:all()
     if not all then return nil, message, code end
-    if not next(all) then return nil, ("there is no consumer group '%s'"):format(name), "not_found" end
+    if not next(all) then return groups.not_found(name) end
     return commits:forget()
   end)
 end

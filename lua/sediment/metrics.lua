@@ -3,7 +3,8 @@
 --- A series a partition, named after the field of its stats; `uncleanable` and `cleaned` follow what Kafka's log cleaner reports
 --- (uncleanable-partitions-count, uncleanable-bytes, time-since-last-run-ms).
 local check_store = require("sediment.check").store
-local groups = require "sediment.groups"
+local group_status = require "sediment.group_status"
+local unicode = require "sediment.unicode"
 
 local metrics = {}
 
@@ -58,18 +59,20 @@ local function sorted(topics)
 end
 
 -- A label's value: groups have any name.
-local function quoted(text) return '"' .. text:gsub("[\\\"\n]", { ["\\"] = "\\\\", ['"'] = '\\"', ["\n"] = "\\n" }) .. '"' end
+local function quoted(text)
+  return '"' .. unicode.escape_invalid(text):gsub("[\\\"\n]", { ["\\"] = "\\\\", ['"'] = '\\"', ["\n"] = "\\n" }) .. '"'
+end
 
--- Commits as lines "labels, offset, lag", sorted; one that is ahead of its log, as after a loss of power, has no lag.
+-- A row { labels, committed offset or nil, lag } for each partition of each group's topics, sorted.
 local function commits(found, topics)
   local rows = {}
-  for group, of in pairs(found) do
-    for topic, partitions in pairs(of.topics) do
-      for p, commit in pairs(partitions) do
-        local stats = topics[topic] and topics[topic].partitions[p]
-        local labels = ("{group=%s,topic=\"%s\",partition=\"%d\"}"):format(quoted(group), topic, p)
-        local lag = stats and math.max(0, stats.log_end_offset - math.max(commit.offset, stats.log_start_offset))
-        if stats then rows[#rows + 1] = { labels, commit.offset, lag } end
+  for group, status in pairs(found) do
+    local label = quoted(group)
+    for _, topic in ipairs(group_status.topics(status)) do
+      for p, stats in pairs(topics[topic] and topics[topic].partitions or {}) do
+        local commit = status.offsets[topic] and status.offsets[topic][p]
+        local labels = ("{group=%s,topic=\"%s\",partition=\"%d\"}"):format(label, topic, p)
+        rows[#rows + 1] = { labels, commit and commit.offset, group_status.lag(commit, stats.log_start_offset, stats.log_end_offset) }
       end
     end
   end
@@ -81,8 +84,10 @@ local function add_groups(lines, found, topics)
   local rows = commits(found, topics)
   if #rows == 0 then return end
   head(lines, "consumer_group_offset", "gauge", "What the group has committed.")
-  for _, row in ipairs(rows) do lines[#lines + 1] = ("sediment_consumer_group_offset%s %s"):format(row[1], number(row[2])) end
-  head(lines, "consumer_group_lag", "gauge", "Offsets behind that commit.")
+  for _, row in ipairs(rows) do
+    if row[2] then lines[#lines + 1] = ("sediment_consumer_group_offset%s %s"):format(row[1], number(row[2])) end
+  end
+  head(lines, "consumer_group_lag", "gauge", "Offsets after the commit, or after the log start without one.")
   for _, row in ipairs(rows) do lines[#lines + 1] = ("sediment_consumer_group_lag%s %s"):format(row[1], number(row[3])) end
 end
 
@@ -117,7 +122,7 @@ function metrics.of(store)
   local stats, message, code = store:stats()
   if not stats then return nil, message, code end
   local found
-  found, message, code = groups.look(store)
+  found, message, code = group_status.all(store)
   if not found then return nil, message, code end
   return text_of(stats, found)
 end

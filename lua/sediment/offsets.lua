@@ -314,7 +314,15 @@ function Commits:forget(given)
     if said and (not given or said.topic and is_given(given, said, value)) then records[#records + 1] = { key = key } end
   end
   if #records == 0 then return true end
-  return append(state.topic, self.group, records)
+  local done
+  done, message, code = append(state.topic, self.group, records)
+  if code ~= "too_large" then return done, message, code end
+  -- Commits that were written separately may exceed one batch together, and must still be deletable.
+  for _, record in ipairs(records) do
+    done, message, code = append(state.topic, self.group, { record })
+    if not done then return nil, message, code end
+  end
+  return true
 end
 
 --- Notes that the group has no members, from `now` on, or that it has. Under the group's lock.

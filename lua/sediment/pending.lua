@@ -219,6 +219,13 @@ function pending.flush(reports, timeout_ms)
   return done, message, code
 end
 
+--- Waits for the appends in flight. Fails if one has failed that neither on_done nor wait has reported.
+function pending.confirm(reports)
+  local done, message, code = pending.flush(reports)
+  if not done or not reports or reports.untold == 0 then return done, message, code end
+  return nil, "append_async failed: " .. reports.failure[1], reports.failure[2]
+end
+
 -- Calls all that are due, whatever one raises; the first of that, in a table.
 local function call_all(self)
   local last, first_raised = self.last, nil

@@ -10,6 +10,7 @@
 -- that a call has read. They answer nil, message, code when they fail.
 local core = require "sediment.core"
 local consumer_options = require "sediment.consumer_options"
+local record_size = require "sediment.record_size"
 
 local Share = {}
 
@@ -179,7 +180,7 @@ local function take(self, share, list, room, bytes_left)
       return bytes, key, value
     end
     list[#list + 1] = { topic = name, partition = p, offset = offset, key = key, value = value, timestamp = timestamp, headers = headers }
-    room, bytes = room - 1, bytes + (key and #key or 0) + (value and #value or 0)
+    room, bytes = room - 1, bytes + record_size(key, value, headers)
     share.position = offset + 1
   end
   return bytes

@@ -26,6 +26,7 @@
 --      than one key, or starts over, takes over all of it first.
 local core = require "sediment.core"
 local check = require "sediment.check"
+local record_size = require "sediment.record_size"
 local table_index = require "sediment.table_index"
 local table_options = require "sediment.table_options"
 local table_snapshot = require "sediment.table_snapshot"
@@ -40,8 +41,8 @@ local TRIES = 100                         -- how often a partition is looked at 
 -- ---------------------------------------------------------------------------------------------------------------------------- applying
 
 -- Sets the value of a key and tells on_change. `position` is the partition's position from then on; nil: it stays.
-local function apply(self, p, key, value, position)
-  if self.pace then self.pace(value and #value or 0) end
+local function apply(self, p, key, value, position, headers)
+  if self.pace then self.pace(record_size(key, value, headers)) end
   if value ~= nil and self.decode then value = self.decode(value, key) end
   if self.indexes then table_index.look(self.indexes, key, value) end
   if self.closed then return end
@@ -71,13 +72,13 @@ end
 local function apply_all(self, p, reader, seen)
   local next_record, position = reader.next, self.positions[p] or 0
   while true do
-    local offset, key, value = next_record(reader)
+    local offset, key, value, _, headers = next_record(reader)
     if offset == nil then
       if key ~= nil then return nil, key, value end
       return true
     end
     if seen and key ~= nil and value ~= nil then seen[key] = true end
-    if key ~= nil and offset >= position then apply(self, p, key, value, offset + 1) end
+    if key ~= nil and offset >= position then apply(self, p, key, value, offset + 1, headers) end
     if self.closed then return true end
   end
 end
@@ -547,7 +548,7 @@ local function check_name(name)
   if name:find("\0", 1, true) then error("bad argument #1 to 'table' (name: a string without NUL expected)", 3) end
 end
 
--- store:table with `pace`, which is told of each record in front of it, with the size of its value, and may yield: for resty.sediment.
+-- store:table with `pace`, which is told of each record in front of it, with its size, and may yield: for resty.sediment.
 local function open_paced(pace, store, name, options)
   check.store(store, "table")
   check_name(name)

@@ -1,5 +1,7 @@
 -- sediment apply: topics as a Lua file defines them.
 local arguments = require "sediment.command.arguments"
+local impact = require "sediment.command.impact"
+local output = require "sediment.command.output"
 local plan = require "sediment.command.plan"
 local script = require "sediment.command.script"
 local stores = require "sediment.command.stores"
@@ -59,7 +61,9 @@ local function go_through(store, steps, dry)
   local counts = {}
   for _, step in ipairs(steps) do
     for _, line in ipairs(step.lines) do print(text.escaped(line)) end
-    local done, message, code = true, nil, nil
+    local done, message, code = output.flush()
+    if not done then return nil, message, code end
+    for _, warning in ipairs(impact.step(store, step)) do text.complain("sediment apply", "warning: " .. warning) end
     if not dry then done, message, code = plan.perform(store, step) end
     if not done then return nil, message, code end
     if DONE[step.kind] or SCRIPTS[step.kind] then counts[step.kind] = (counts[step.kind] or 0) + 1 end

@@ -18,7 +18,7 @@ function backup.execute(given)
   if address.is_cluster(given.to) then return nil, "a backup goes to a folder; `sediment copy` copies topics to a cluster", "usage" end
   local place, wrong, usage = stores.place(given.to)
   if not place then return nil, wrong, usage end
-  return stores.with(given, {}, function(store)
+  return stores.with(given, { readonly = true }, function(store)
     local done, message, code = store:backup(given.to)
     if not done then return nil, message, code end
     return 0

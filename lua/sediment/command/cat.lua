@@ -1,6 +1,7 @@
 -- sediment cat: prints records, one a line.
 local core = require "sediment.core"
 local arguments = require "sediment.command.arguments"
+local output = require "sediment.command.output"
 local source = require "sediment.command.source"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
@@ -52,12 +53,10 @@ local function print_all(from, given)
   while left > 0 do
     local list, message, code = from:read(math.min(MOST, left), given.follow and SLICE_MS or 0)
     if not list then return nil, message, code end
-    local lines = {}
-    for i, record in ipairs(list) do lines[i] = show(record) .. "\n" end
-    io.write(table.concat(lines))
+    for _, record in ipairs(list) do io.stdout:write(show(record), "\n") end
     left = left - #list
     local done
-    done, message, code = text.flush()
+    done, message, code = output.flush()
     if not done then return nil, message, code end
     if given.follow then
       if core.caught_signal() then return 128 + core.caught_signal() end

@@ -4,7 +4,7 @@
 --
 -- Values may be passwords, and a line that is none of a setting's may be half of one: no message shows either.
 local sediment = require "sediment"
-local texts = require "sediment.command.text"
+local input = require "sediment.command.input"
 local advice = require "sediment.command.client_advice"
 
 local client = {}
@@ -40,22 +40,26 @@ end
 
 local NAME = "^[%l%d._-]+$"
 
+-- Linear in the length, unlike "^%s*(.-)%s*$".
+local function trim(s) return s:match("^.*%S", s:find "%S" or #s + 1) or "" end
+
 local function take_line(config, number, line)
-  local name, value = line:match "^(.-)%s*=%s*(.*)$"
+  local name, value = line:match "^([^=]*)=%s*(.*)$"
   if not name then return nil, "name=value expected; a comment is a line of its own, and begins with #" end
+  name = trim(name)
   if not name:find(NAME) then return nil, "what is before the = is no name of a setting; a value is on one line with its name" end
   if config.lines[name] then return nil, ("'%s' is given already, on line %d"):format(name, config.lines[name]) end
   config.lines[name] = number
   local done, message = take_setting(config, name, value)
   if done then return true end
-  return nil, ("'%s': %s"):format(name, message)
+  return nil, ("'%s': %s"):format(name:sub(1, 200), message)
 end
 
 local function parse(config, text)
   local number = 0
-  for line in (text .. "\n"):gmatch "(.-)\n" do
+  for line in (text:gsub("\r\n?", "\n") .. "\n"):gmatch "(.-)\n" do
     number = number + 1
-    line = line:match "^%s*(.-)%s*$"
+    line = trim(line)
     local done, message = true, nil
     if line ~= "" and not line:find "^[#!]" then done, message = take_line(config, number, line) end
     if not done then return nil, ("%s:%d: %s"):format(config.path, number, message) end
@@ -64,10 +68,10 @@ local function parse(config, text)
 end
 
 local function contents(path)
-  local all, message = texts.of_file(path)
+  local all, message = input.read(path, "client config")
   if not all then return nil, message end
   if all:find("\0", 1, true) then return nil, path .. ": it is no text; lines name=value expected" end
-  return (all:gsub("^\239\187\191", ""))                   -- that it is UTF-8, as some editors put it there
+  return all
 end
 
 --- What a file says, which `origin`, an option, has named: { path=, settings = { name = text }, lines = { name = number }, timeout_ms= }.

@@ -1,29 +1,153 @@
--- Records that a script has failed on, put aside into a topic: as they were, with headers that say where they are from and why, under the
--- names that Kafka Connect gives them. Their time is that of the append, so that retention does not count them as old at once.
+-- The dead-letter queue of `sediment run`: records that a script failed on, with the headers that
+-- Kafka Connect uses for their origin and the error. They get the time of the append, so that
+-- retention does not count them as old at once.
+--
+-- A letter that is too large would block the job for good. Its error message is shortened first,
+-- then the topic's limits are raised; the record itself is truncated only as a last resort.
+local record_size = require "sediment.record_size"
+local unicode = require "sediment.unicode"
+
 local dead_letters = {}
 
-local PREFIX = "__connect.errors."
+local PREFIX, TRUNCATED = "__connect.errors.", "__sediment.errors.truncated"
+local MESSAGE_MAX, FIELD_MAX = 4096, 256
+local HEADERS_MAX, OWN_HEADERS = 100000, 4
+local MIB, BATCH_MAX = 1024 * 1024, 2147483647
+local RETRIES, RETRY_MS = 10, 200
 
-local function headers_of(record, message)
-  local list = {}
-  for i, header in ipairs(record.headers or {}) do list[i] = header end
-  for _, header in ipairs {
-    { "topic", record.topic }, { "partition", ("%d"):format(record.partition) }, { "offset", ("%.0f"):format(record.offset) },
-    { "exception.message", message },
-  } do
-    list[#list + 1] = { PREFIX .. header[1], header[2] }
+-- The codes with which a cluster declines a config change; other failures may be transient.
+local DECLINED = { unauthorized = true, policy = true, unsupported = true }
+
+---@class sediment.dead_letters
+---@field topic sediment.topic
+---@field name string
+---@field notify fun(message: string)
+---@field unflushed? boolean
+local Queue = {}
+Queue.__index = Queue
+
+---@class sediment.dead_letter
+---@field key? string
+---@field value? string
+---@field headers table[]
+---@field truncated? string the incomplete parts, separated by commas
+
+---@param record table as consumer:poll returns it
+---@param message string
+---@param minimal? boolean keep only the start of key and value, and none of the record's headers
+---@return sediment.dead_letter
+local function compose(record, message, minimal)
+  local headers, original, cut = {}, record.headers or {}, {}
+  local letter = { key = record.key, value = record.value, headers = headers }
+  for _, part in ipairs(minimal and { "key", "value" } or {}) do
+    if #(record[part] or "") > FIELD_MAX then
+      letter[part], cut[#cut + 1] = record[part]:sub(1, FIELD_MAX), part
+    end
   end
-  return list
+  local kept = minimal and 0 or #original
+  if kept + OWN_HEADERS > HEADERS_MAX then kept = HEADERS_MAX - OWN_HEADERS - 1 end
+  if kept < #original then cut[#cut + 1] = "headers" end
+  for i = 1, kept do headers[i] = original[i] end
+  headers[#headers + 1] = { PREFIX .. "topic", record.topic }
+  headers[#headers + 1] = { PREFIX .. "partition", ("%d"):format(record.partition) }
+  headers[#headers + 1] = { PREFIX .. "offset", ("%.0f"):format(record.offset) }
+  headers[#headers + 1] = { PREFIX .. "exception.message", message }
+  if cut[1] then
+    letter.truncated = table.concat(cut, ",")
+    headers[#headers + 1] = { TRUNCATED, letter.truncated }
+  end
+  return letter
 end
 
---- The topic; made with the store's defaults when it is missing. nil, message, code.
-function dead_letters.open(store, name) return store:topic(name, {}) end
-
---- true, or nil, message, code.
-function dead_letters.append(topic, record, message)
-  local offset, why, code = topic:append(record.key, record.value, { headers = headers_of(record, message) })
+---@private
+---@param letter sediment.dead_letter
+---@return sediment.dead_letter? sent, string? message, string? code
+function Queue:send(letter)
+  local options = { headers = letter.headers }
+  local offset, why, code = self.topic:append(letter.key, letter.value, options)
   if not offset then return nil, why, code end
+  return letter
+end
+
+--- Raises the topic's limits so that a letter fits.
+---@private
+---@param letter sediment.dead_letter
+---@return true? ok, string? message, string? code
+function Queue:grow(letter)
+  -- The margin covers a codec that expands incompressible data.
+  local size = record_size(letter.key, letter.value, letter.headers) * 1.25
+  local needed = math.min(BATCH_MAX, math.ceil(size / MIB) * MIB)
+  local config, why, code = self.topic:config()
+  if not config then return nil, why, code end
+  for _, name in ipairs { "max.message.bytes", "segment.bytes" } do
+    if config[name] < needed then
+      local done
+      done, why, code = self.topic:alter { [name] = needed }
+      if not done then return nil, why, code end
+      self.notify(("raised %s of topic '%s' from %d to %d to fit a dead letter"):format(
+        name, self.name, config[name], needed))
+    end
+  end
   return true
+end
+
+---@private
+---@param letter sediment.dead_letter
+---@return sediment.dead_letter? sent, string? message, string? code
+function Queue:grow_and_send(letter)
+  local grown, why, code = self:grow(letter)
+  if not grown then return nil, why, DECLINED[code] and "too_large" or code end
+  for _ = 1, RETRIES do
+    local sent
+    sent, why, code = self:send(letter)
+    if code ~= "too_large" then return sent, why, code end
+    -- A partition's leader may learn of the new limits later than the broker that accepted them.
+    self.topic:wait(self.topic:latest() or 0, RETRY_MS)
+  end
+  return nil, why, code
+end
+
+---@param record table as consumer:poll returns it
+---@param message string the script's error
+---@return true? ok, string? message, string? code
+function Queue:append(record, message)
+  local sent, why, code = self:send(compose(record, message))
+  if code == "too_large" then
+    local letter = compose(record, unicode.abbreviate(message, MESSAGE_MAX))
+    if #message > MESSAGE_MAX then sent, why, code = self:send(letter) end
+    if code == "too_large" then sent, why, code = self:grow_and_send(letter) end
+  end
+  if code == "too_large" then
+    sent, why, code = self:send(compose(record, unicode.abbreviate(message, FIELD_MAX), true))
+  end
+  if not sent then return nil, why, code end
+  if sent.truncated then
+    self.notify(("warning: the dead letter of %s-%d@%.0f is truncated (%s)"):format(
+      record.topic, record.partition, record.offset, sent.truncated))
+  end
+  self.unflushed = true
+  return true
+end
+
+--- Makes the letters durable, so that no commit survives a power failure without them.
+---@return true? ok, string? message, string? code
+function Queue:flush()
+  if not self.unflushed then return true end
+  local done, why, code = self.topic:flush()
+  if not done then return nil, why, code end
+  self.unflushed = false
+  return true
+end
+
+--- Opens the queue. A missing topic is created with the store's defaults.
+---@param store sediment.store
+---@param name string
+---@param notify fun(message: string)
+---@return sediment.dead_letters? queue, string? message, string? code
+function dead_letters.open(store, name, notify)
+  local topic, why, code = store:topic(name, {})
+  if not topic then return nil, why, code end
+  return setmetatable({ topic = topic, name = name, notify = notify }, Queue)
 end
 
 return dead_letters

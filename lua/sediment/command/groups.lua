@@ -1,7 +1,9 @@
 -- sediment groups: consumer groups, what they have committed, and how far they are behind.
 local arguments = require "sediment.command.arguments"
+local impact = require "sediment.command.impact"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
+local group_status = require "sediment.group_status"
 
 local groups = { summary = "List consumer groups, describe or delete one." }
 
@@ -18,40 +20,38 @@ local function sorted(set)
   return list
 end
 
--- Where a partition ends, and how far a commit is from there: from the log start, if that has passed it.
-local function lag_of(store, topic_name, p, offset)
-  local topic, message, code = store:topic(topic_name)
-  if not topic then return nil, message, code end
-  local start, log_end
-  start, message, code = topic:earliest(p)
-  if start then log_end, message, code = topic:latest(p) end
-  if not log_end then return nil, message, code end
-  return log_end, math.max(0, log_end - math.max(start, offset))
+local function each_of_topic(store, name, commits, f)
+  local topic, message, code = store:topic(name)
+  local count
+  if topic then count, message, code = topic:partitions() end
+  if not count then return nil, message, code end
+  for p = 0, count - 1 do
+    local start, log_end
+    start, message, code = topic:earliest(p)
+    if start then log_end, message, code = topic:latest(p) end
+    if not log_end then return nil, message, code end
+    f(name, p, commits[p], log_end, group_status.lag(commits[p], start, log_end))
+  end
+  return true
 end
 
--- Calls f(topic, partition, commit, log end, lag) for each commit.
-local function each_commit(store, group, f)
-  for _, name in ipairs(sorted(group.offsets)) do
-    for _, p in ipairs(sorted(group.offsets[name])) do
-      local commit = group.offsets[name][p]
-      local log_end, lag, code = lag_of(store, name, p, commit.offset)
-      if not log_end then return nil, lag, code end
-      f(name, p, commit, log_end, lag)
-    end
+-- Calls f(topic, partition, commit or nil, log end, lag) for each partition of the group's topics. A member may subscribe to a deleted one.
+local function each_partition(store, group, f)
+  for _, name in ipairs(group_status.topics(group)) do
+    local done, message, code = each_of_topic(store, name, group.offsets[name] or {}, f)
+    if not done and code ~= "unknown_topic" then return nil, message, code end
   end
   return true
 end
 
 local function list(store)
-  local names, message, code = store:groups()
-  if not names then return nil, message, code end
+  local all, message, code = group_status.all(store)
+  if not all then return nil, message, code end
   local rows = { { "group", "members", "lag" } }
-  for _, name in ipairs(names) do
-    local group, done
-    group, message, code = store:group(name)
-    if not group then return nil, message, code end
-    local total = 0
-    done, message, code = each_commit(store, group, function(_, _, _, _, lag) total = total + lag end)
+  for _, name in ipairs(sorted(all)) do
+    local group, total = all[name], 0
+    local done
+    done, message, code = each_partition(store, group, function(_, _, _, _, lag) total = total + lag end)
     if not done then return nil, message, code end
     rows[#rows + 1] = { name, text.grouped(group.members), text.grouped(total) }
   end
@@ -60,27 +60,32 @@ local function list(store)
 end
 
 local function describe(store, name)
-  local group, message, code = store:group(name)
+  local group, message, code = group_status.of(store, name)
   if not group then return nil, message, code end
   local rows = { { "topic", "partition", "committed", "log end", "lag", "at", "metadata" } }
   local done
-  done, message, code = each_commit(store, group, function(topic, p, commit, log_end, lag)
-    rows[#rows + 1] = { topic, ("%d"):format(p), text.grouped(commit.offset), text.grouped(log_end), text.grouped(lag),
+  done, message, code = each_partition(store, group, function(topic, p, commit, log_end, lag)
+    commit = commit or {}
+    local committed = commit.offset and text.grouped(commit.offset) or "-"
+    rows[#rows + 1] = { topic, ("%d"):format(p), committed, text.grouped(log_end), text.grouped(lag),
                         text.time(commit.timestamp or -1), commit.metadata or "" }             -- a cluster does not tell when
   end)
   if not done then return nil, message, code end
-  print(text.count(group.members, "member"))
+  print((group.members_estimated and "at least " or "") .. text.count(group.members, "member"))
   if #rows > 1 then text.print_rows(rows, { false, true, true, true, true }) end
   return 0
 end
 
 function groups.execute(given)
   if given.delete and not given.group then return nil, "--delete: which group?", "usage" end
-  return stores.with(given, {}, function(store)
+  return stores.with(given, { readonly = not given.delete }, function(store)
     if not given.group then return list(store) end
     if not given.delete then return describe(store, given.group) end
+    local known = store:group(given.group)
     local done, message, code = store:delete_group(given.group)
     if not done then return nil, message, code end
+    local commits = known and impact.commits(known.offsets) or "its committed offsets"
+    text.complain("sediment groups", ("deleted group '%s' with %s"):format(text.escaped(given.group), commits))
     return 0
   end)
 end

@@ -11,6 +11,7 @@ An embedded log store with Apache Kafka's semantics and bytes on disk. `sediment
 local EPILOG = [[
 Exit status: 0 done; 1 failed, or verify found damage; 2 wrong usage; 128 + N ended in order by signal N (130: Ctrl-C).]]
 
+local output = require "sediment.command.output"
 local text = require "sediment.command.text"
 
 local function usage_error(parser, message)
@@ -57,7 +58,7 @@ end
 
 local function perform(module, given)
   local status, message, code = module.execute(given)
-  local flushed, why = text.flush()
+  local flushed, why = output.flush()
   if status and flushed then return status end
   message = message or why
   text.complain("sediment " .. given.command, advised(message))
@@ -70,6 +71,7 @@ return function(arguments)
     text.complain("sediment", "this is Lua 5.1; the command needs Lua 5.4 or LuaJIT")
     return 1
   end
+  output.install()
   require "sediment"
   require "sediment.core".let_interrupt()                -- until a run asks for it
   local found, argparse = pcall(require, "argparse")

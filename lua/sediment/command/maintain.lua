@@ -6,8 +6,8 @@ local text = require "sediment.command.text"
 local maintain = { summary = "Do what is due: roll, retention, compaction, deletion, flush." }
 
 maintain.description = [[
-Does at once what a store's programs do in the background, by the configs that the topics have in the store. `defaults` that a program
-gives to sediment.open are not known here: where programs rely on them, leave it to those.]]
+Does at once what a store's programs do in the background, by the configs that the topics have in the store. The `defaults` saved in the
+store apply to topics that do not set a config.]]
 
 function maintain.define(command) arguments.store(command) end
 

@@ -1,7 +1,7 @@
 -- Policy scripts that a file of topics brings along: `policy_script = "sessions.lua"` is a file beside it, which the store gets under the
 -- name `sessions`, for that is what a config can name.
 local core = require "sediment.core"
-local words = require "sediment.command.text"
+local input = require "sediment.command.input"
 
 local policies = {}
 
@@ -18,9 +18,9 @@ end
 function policies.take(configs, path)
   for _, config in ipairs(CONFIGS) do
     local file = configs[config]
-    local name = type(file) == "string" and file:match "([^/]+)%.lua$"
+    local name = type(file) == "string" and ("/" .. file):match "/([^/]+)%.lua$"
     if name then
-      local script, message = words.of_file(file:find "^/" and file or (path:match "^.*/" or "") .. file)
+      local script, message = input.read(file:find "^/" and file or (path:match "^.*/" or "") .. file, "policy script")
       if not script then return nil, message end
       local named = copy(configs)
       named[config] = name

@@ -1,5 +1,7 @@
 -- sediment policy: the policy scripts that a store keeps (docs/policies.md).
 local arguments = require "sediment.command.arguments"
+local impact = require "sediment.command.impact"
+local input = require "sediment.command.input"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -49,16 +51,22 @@ local function show(store, name)
 end
 
 local function put(store, name, file)
-  local script, message = text.of_file(file)
+  local script, message = input.read(file, "policy script")
   if not script then return nil, message end
+  local old = store:policy(name)
   local done, why, code = store:policy(name, script)
   if not done then return nil, why, code end
+  if old and old ~= script then
+    text.complain("sediment policy", ("replaced policy script '%s' (%s)"):format(name, text.size(#old)))
+    for _, warning in ipairs(impact.policy(store, name)) do text.complain("sediment policy", "warning: " .. warning) end
+  end
   return 0
 end
 
 local function remove(store, name)
   local done, message, code = store:policy(name, false)
   if not done then return nil, message, code end
+  text.complain("sediment policy", ("deleted policy script '%s'"):format(name))
   return 0
 end
 

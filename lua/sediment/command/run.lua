@@ -5,12 +5,15 @@
 local core = require "sediment.core"
 local arguments = require "sediment.command.arguments"
 local dead_letters = require "sediment.command.dead_letters"
+local impact = require "sediment.command.impact"
+local output = require "sediment.command.output"
 local plan = require "sediment.command.plan"
 local Progress = require "sediment.command.progress"
 local script = require "sediment.command.script"
 local source = require "sediment.command.source"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
+local unicode = require "sediment.unicode"
 
 local run = { summary = "Run a Lua script over records." }
 
@@ -21,6 +24,7 @@ again. docs/scripts.md tells what a script returns.]]
 
 local MOST = 500                          -- records that are read at once
 local SLICE_MS = 200                      -- how long a wait goes on before signals are looked at
+local KEY_SHOWN, MESSAGE_SHOWN = 256, 4096  -- bytes of each in the report of a failed record
 
 function run.define(command)
   command:argument("SCRIPT", "The script."):target "script"
@@ -68,21 +72,23 @@ local function handle(self, record)
 end
 
 local function described(record, message)
-  local key = record.key and '"' .. text.escaped(record.key) .. '"' or "none"
+  local key = record.key and '"' .. text.escaped(unicode.abbreviate(record.key, KEY_SHOWN)) .. '"' or "none"
   return ("%s\n  in record %s-%d@%.0f, key %s"):format(message, text.escaped(record.topic), record.partition, record.offset, key)
 end
 
 -- Handles it, or puts it aside. nil, message, code.
 local function attempt(self, record)
   local done, message = handle(self, record)
+  if output.failure then return nil, output.failure, "io" end
   if done then return true end
-  if not self.dead then return nil, described(record, message), "script" end
+  local brief = unicode.abbreviate(message, MESSAGE_SHOWN)
+  if not self.dead then return nil, described(record, brief), "script" end
   if record.headers then record.headers = self.source:headers_of(record) end       -- a table, which the script may have changed
   local why, code
-  done, why, code = dead_letters.append(self.dead, record, message)
+  done, why, code = self.dead:append(record, message)
   if not done then
     local also = ("\n  and it cannot be put aside in %s: %s"):format(self.script.dead_letter, why)
-    return nil, described(record, message .. also), code
+    return nil, described(record, brief .. also), code
   end
   self.put_aside = self.put_aside + 1
   return true
@@ -90,14 +96,19 @@ end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- all of them
 
--- What is handled is committed; in the middle of what was read, that much of it. What the script has printed must not be lost behind it,
--- and of what could not be written once a later flush says nothing.
+-- Appends come first because their callbacks may print.
+local function write_out(self)
+  local done, message, code = true, nil, nil
+  if self.source.group then done, message, code = stores.confirm_appends(self.store) end
+  if done and self.dead then done, message, code = self.dead:flush() end
+  if not done then return nil, message, code end
+  return output.flush()
+end
+
+-- What is handled is committed; in the middle of what was read, that much of it. Its results must be written out first.
 local function commit(self)
-  if not self.unwritten then
-    local flushed, why = text.flush()
-    self.unwritten = not flushed and why
-  end
-  if self.unwritten then return nil, self.unwritten, "io" end
+  local written, why, what = write_out(self)
+  if not written then return nil, why, what end
   local done, message, code = self.source:commit(self.in_hand and self.handled or nil)
   if not done then return nil, "the commit failed: " .. message, code end
   self.handled, self.since = {}, 0
@@ -189,6 +200,7 @@ local function end_badly(self, message, code)
   if AGAIN[code] then message = message .. "\n  (--from earliest begins anew)" end
   if not self.source.group or not self.script.commit_every then return nil, message, code end
   local done, why = commit(self)
+  if why == message then why = "the records since the last commit are delivered again by the next run" end
   return nil, message .. (done and "\n  what came before is committed; the next run goes on there" or "\n  " .. why), code
 end
 
@@ -218,6 +230,13 @@ local function make_topics(self)
   return true
 end
 
+local function report_move(self, commits)
+  local replaced = {}
+  for _, name in ipairs(self.script.reads) do replaced[name] = commits[name] end
+  if self.quiet or not next(replaced) then return end
+  text.complain("sediment run", ("--from moved group '%s', replacing %s"):format(text.escaped(self.source.group), impact.commits(replaced)))
+end
+
 -- A position is not moved under others' feet; Kafka's tools refuse that, too.
 local function begin_at(self, from)
   if from == nil or from == "committed" then return true end
@@ -225,7 +244,12 @@ local function begin_at(self, from)
   if not group then return self.source:seek(from) end
   local known, message, code = self.store:group(group)
   if not known then return nil, message, code end
-  if known.members == 1 then return self.source:seek(from) end
+  if known.members == 1 then
+    local done
+    done, message, code = self.source:seek(from)
+    if done then report_move(self, known.offsets) end
+    return done, message, code
+  end
   return nil, ("group '%s' has other members now; --from moves it when they have ended"):format(group), "busy"
 end
 
@@ -260,7 +284,10 @@ local function over_store(self, store, given)
   local done, message, code = make_topics(self)
   if not done then return nil, message, code end
   if self.script.dead_letter then
-    self.dead, message, code = dead_letters.open(store, self.script.dead_letter)
+    self.dead, message, code = dead_letters.open(store, self.script.dead_letter, function(what)
+      self.progress:erase()
+      text.complain("sediment run", what)
+    end)
     if not self.dead then return nil, message, code end
   end
   self.source, message, code = source.of_store(store, {
@@ -285,7 +312,7 @@ function run.execute(given)
   if given.from == "committed" and (given.partition or given.no_commit) then
     return nil, "--from committed: without a group nothing is committed", "usage"
   end
-  local self = { follow = given.follow, states = {}, handled = {}, since = 0, put_aside = 0, in_hand = false }
+  local self = { follow = given.follow, quiet = given.quiet, states = {}, handled = {}, since = 0, put_aside = 0, in_hand = false }
   local message
   self.script, message = script.load(given.script, given.arguments, function(...)
     if self.progress then self.progress:erase() end
@@ -294,7 +321,9 @@ function run.execute(given)
   if not self.script then return nil, message end
   core.catch_signals()
   if given.partition then return over_partition(self, given) end
-  return stores.with(given, {}, function(store) return over_store(self, store, given) end)
+  local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end
+  local options = { on_readonly = given.no_commit and not self.script.dead_letter and on_readonly }
+  return stores.with(given, options, function(store) return over_store(self, store, given) end)
 end
 
 return run

@@ -4,8 +4,9 @@
 -- library answers to a call of the script's, such as `assert(topic:append(...))`.
 local core = require "sediment.core"
 local check = require "sediment.check"
+local input = require "sediment.command.input"
 local policies = require "sediment.command.policies"
-local text = require "sediment.command.text"
+local undefined = require "sediment.command.undefined"
 local offsets = require "sediment.offsets"
 
 local script = {}
@@ -45,9 +46,9 @@ end
 -- ------------------------------------------------------------------------------------------------------------------------------ loading
 
 local function read(path)
-  local source, message = text.of_file(path)
+  local source, message = input.read(path, "script or topics file")
   if not source then return nil, message end
-  return source:gsub("^#[^\n]*", "")
+  return source:gsub("^#[^\r\n]*", "")
 end
 
 -- Lua shortens longer names in its messages.
@@ -68,13 +69,21 @@ function script.evaluate(path, arguments, print_line)
   if not source then return nil, why end
   local chunk = chunk_of(path)
   arguments = arguments or {}
-  local f, message = load(source, "@" .. chunk, "t", environment(path, arguments, print_line or print))
+  local env = environment(path, arguments, print_line or print)
+  local f, message = load(source, "@" .. chunk, "t", env)
   if not f then return nil, message end
   local function handler(raised) return locate(chunk, raised) end
   local unpack = table.unpack or unpack
+  local stop_watching = undefined.watch(env, chunk)
   local ok, result = xpcall(function() return f(unpack(arguments)) end, handler)
+  local reads = stop_watching()
   if not ok then return nil, result end
   if type(result) ~= "table" then return nil, ("%s: it returns a %s; a table expected"):format(chunk, type(result)) end
+  local word = undefined.find(reads, source, type(result.on_record) == "function")
+  if word then
+    local advice = word.name:find "^math%." and " in this Lua" or "; a string needs quotes"
+    return nil, ("%s:%d: '%s' is not defined%s"):format(chunk, word.line, word.name, advice)
+  end
   return result, chunk
 end
 

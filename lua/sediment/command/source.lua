@@ -10,6 +10,7 @@
 --   close()
 local sediment = require "sediment"
 local core = require "sediment.core"
+local record_size = require "sediment.record_size"
 
 local source = {}
 
@@ -207,14 +208,17 @@ local function records(self)
   }
 end
 
+local MAX_BYTES = 50 * 1024 * 1024        -- as for consumer:poll
+
 local function take(self, list, max)
   self.next = self.next or records(self)
-  while #list < max do
+  local bytes = 0
+  while #list < max and bytes < MAX_BYTES do
     local offset, key, value, timestamp, headers = self.next()
     if not offset then break end
     list[#list + 1] = { topic = self.topic, partition = self.number, offset = offset, key = key, value = value, timestamp = timestamp,
                         headers = headers }
-    self.position = offset + 1
+    self.position, bytes = offset + 1, bytes + record_size(key, value, headers)
   end
 end
 

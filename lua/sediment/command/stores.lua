@@ -1,11 +1,11 @@
 -- Which store a command is about, and opening it.
 --
--- Nothing runs in the background of a command: it knows only the configs that the store keeps, not the `defaults` that the store's programs
--- give, and by others than theirs nothing may be deleted.
+-- Nothing runs in the background of a command: only `maintain` applies retention and compaction.
 local sediment = require "sediment"
 local address = require "sediment.address"
 local core = require "sediment.core"
 local client = require "sediment.command.client"
+local pending = require "sediment.pending"
 
 local stores = {}
 
@@ -67,14 +67,25 @@ local function open_folder(path, given, options)
 end
 
 --- Opens the store; `options` are those of sediment.open. nil, message, code.
+--- With `on_readonly`, a store without write access is opened read-only, and that function is called.
 function stores.open(given, options)
   local path, message, code = stores.path(given)
   if not path then return nil, message, code end
   local all = { background = false, create = options.create or false, readonly = options.readonly }
   local store
   store, message, code = (address.is_cluster(path) and open_cluster or open_folder)(path, given, all)
+  if not store and options.on_readonly and (message:find "Permission denied" or message:find "Read%-only file system") then
+    store = stores.open(given, { readonly = true })
+    if store then options.on_readonly() end
+  end
   if not store then return explain(path, message, code) end
   return store
+end
+
+--- Waits for the asynchronous appends to a local store or a cluster. nil, message, code.
+function stores.confirm_appends(store)
+  local binding = getmetatable(store).__name == "sediment.store" and core or require "sediment.kafka.core"
+  return pending.confirm(pending.reports_of(binding.life(store)))
 end
 
 local function finish(store, ok, result, message, code)

@@ -1,23 +1,7 @@
--- How the command writes numbers, times, bytes and tables, and reads times and files.
+-- How the command writes numbers, times, bytes and tables, and reads times.
+local unicode = require "sediment.unicode"
+
 local text = {}
-
---- All of a file. nil, message.
-function text.of_file(path)
-  local file, message = io.open(path, "rb")
-  if not file then return nil, message end
-  local all
-  all, message = file:read "*a"
-  file:close()
-  if not all then return nil, path .. ": " .. (message or "it cannot be read") end
-  return all
-end
-
---- Sees to it that what was written is out of this process: nil, message, code when it cannot be.
-function text.flush()
-  local done, why = io.stdout:flush()
-  if done then return true end
-  return nil, "cannot write to stdout: " .. tostring(why), "io"
-end
 
 --- Writes a message to stderr; `who` says it.
 function text.complain(who, message) io.stderr:write(who, ": ", text.printable(message), "\n") end
@@ -113,11 +97,7 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- bytes
 
--- Whole characters of more than one byte, as UTF-8 has them.
-local CHARACTERS = {
-  "[\194-\223][\128-\191]", "\224[\160-\191][\128-\191]", "[\225-\236\238\239][\128-\191][\128-\191]", "\237[\128-\159][\128-\191]",
-  "\240[\144-\191][\128-\191][\128-\191]", "[\241-\243][\128-\191][\128-\191][\128-\191]", "\244[\128-\143][\128-\191][\128-\191]",
-}
+local CHARACTERS = unicode.SEQUENCES
 
 local function is_utf8(s)
   if not s:find "[\128-\255]" then return true end

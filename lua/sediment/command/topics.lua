@@ -1,5 +1,6 @@
 -- sediment topics: what topics there are, and one of them in detail.
 local arguments = require "sediment.command.arguments"
+local impact = require "sediment.command.impact"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -73,8 +74,10 @@ local function describe(store, name)
 end
 
 local function delete(store, name)
+  local contents = impact.topic(store, name)
   local done, message, code = store:delete_topic(name)
   if not done then return nil, message, code end
+  text.complain("sediment topics", "deleted " .. contents)
   return 0
 end
 

@@ -2,20 +2,17 @@
 --
 -- What has arrived is told by the end of the target's log, so it must be the first records of those that were sent. But librdkafka sends
 -- on behind what a broker has refused (2.0.2 also with enable.gapless.guarantee). So nothing goes in company that the configs may refuse.
+local record_size = require "sediment.record_size"
+
 local batches = {}
 
 local FOLDER_RECORDS = 500                -- in a batch there; for a cluster librdkafka makes its own
 local BYTES_MOST = 512 * 1024
-local RECORD_BYTES, HEADER_BYTES = 100, 10            -- what they take besides their texts, at most
 local SKEW_MS = 10 * 60 * 1000            -- by how much a broker's clock may differ from ours
 local NONE = {}
 
 --- How many bytes a record takes in a batch, at most.
-function batches.size(record)
-  local size = #(record.key or "") + #(record.value or "") + RECORD_BYTES
-  for _, header in ipairs(record.headers or NONE) do size = size + #header[1] + #(header[2] or "") + HEADER_BYTES end
-  return size
-end
+function batches.size(record) return record_size(record.key, record.value, record.headers) end
 
 local function has_zero_byte(headers)
   for _, header in ipairs(headers or NONE) do

@@ -1,10 +1,12 @@
 -- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
 local core = require "sediment.core"
+local batches = require "sediment.command.copy.batches"
 local Partition = require "sediment.command.copy.partition"
 
 local compare = {}
 
 local MANY = 1000                         -- records at once, for the digest
+local MANY_BYTES = 4 * 1024 * 1024
 
 -- Calls f(offset, record) for those of an end, until it answers anything but nil, which is the answer.
 local function each(source, p, from, to, f)
@@ -27,14 +29,14 @@ end
 
 -- How many records of the copy the target has, and their digest.
 local function target_digest(self, start, tick)
-  local list, count, digest = {}, 0, ("0"):rep(16)
+  local list, count, digest, bytes = {}, 0, ("0"):rep(16), 0
   local function add()
-    digest, count, list = core.digest(digest, list, self.times), count + #list, {}
+    digest, count, list, bytes = core.digest(digest, list, self.times), count + #list, {}, 0
   end
   each(self.target, self.p, start, self.state.at, function(_, record)
-    list[#list + 1] = record
+    list[#list + 1], bytes = record, bytes + batches.size(record)
     tick(record)
-    if #list == MANY then add() end
+    if #list == MANY or bytes >= MANY_BYTES then add() end
   end)
   add()
   return count, digest

@@ -115,13 +115,13 @@ end
 
 -- --------------------------------------------------------------------------------------------------------------------------- opening
 
---- SOURCE. It is only read; `writable`: asking for the members of its groups takes a store that may write. `config`: of its client.
-function ends.source(path, name, writable, config)
+--- SOURCE. It is only read. `config`: of its client.
+function ends.source(path, name, config)
   if not address.is_cluster(path) and not stores.exists(path .. "/sediment.topics") then
     if stores.exists(path) then return open_folder(path, name) end
     return nil, path .. ": there is neither a store nor a partition's folder", "not_found"
   end
-  local store, message, code = open_store(path, not writable, false, config)
+  local store, message, code = open_store(path, true, false, config)
   if not store then return nil, message, code end
   local topic
   topic, message, code = store:topic(name)

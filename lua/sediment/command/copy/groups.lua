@@ -1,11 +1,12 @@
 -- Consumer groups whose commits are carried over with a topic.
 local compare = require "sediment.command.copy.compare"
 local text = require "sediment.command.text"
+local group_status = require "sediment.group_status"
 
 local groups = {}
 
 local function without_members(store, name, where)
-  local known, message, code = store:group(name)
+  local known, message, code = group_status.of(store, name)
   if code == "not_found" then return { members = 0, offsets = {} } end
   if not known then return nil, message, code end
   if known.members == 0 then return known end

@@ -248,7 +248,7 @@ function copy.execute(given)
   if not configs then return nil, message, code end
   core.catch_signals()
   local source
-  source, message, code = ends.source(given.source, given.topic, #self.groups > 0, configs.source)
+  source, message, code = ends.source(given.source, given.topic, configs.source)
   if not source then return nil, message, code end
   self.source = source
   return using(source, function()

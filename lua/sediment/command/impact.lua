@@ -1,0 +1,165 @@
+-- Describes what a change destroys. Nothing here fails: a corrupt topic must remain deletable.
+local offsets = require "sediment.offsets"
+local text = require "sediment.command.text"
+
+local impact = {}
+
+---@alias sediment.config_values table<string, any> by dotted name
+
+---@param config sediment.config_values
+---@param policy "compact"|"delete"
+---@return boolean
+local function has(config, policy) return config["cleanup.policy"]:find(policy) ~= nil end
+
+--- Offsets only bound the number of records where compaction has left gaps.
+---@param count integer
+---@param config? sediment.config_values
+---@return string
+local function records(count, config)
+  local exact = count == 0 or config and not has(config, "compact")
+  return (exact and "" or "up to ") .. text.count(count, "record")
+end
+
+--- "topic 't' (30 records, 1.2 kB, 1 partition)"
+---@param store sediment.store
+---@param name string
+---@return string description
+---@return boolean is_empty
+function impact.topic(store, name)
+  local topic = store:topic(name)
+  local stats = topic and topic:stats()
+  if not topic or not stats then return ("topic '%s' (size unknown)"):format(name), false end
+  local partitions, count, bytes = 0, 0, 0
+  for _, s in pairs(stats.partitions) do
+    partitions, bytes = partitions + 1, bytes and s.size and bytes + s.size
+    count = count + s.log_end_offset - s.log_start_offset
+  end
+  local parts = { records(count, (topic:config())) }
+  parts[#parts + 1] = bytes and text.size(bytes)
+  parts[#parts + 1] = text.count(partitions, "partition")
+  if name == offsets.TOPIC then parts[#parts + 1] = "the offsets of every consumer group" end
+  return ("topic '%s' (%s)"):format(name, table.concat(parts, ", ")), count == 0
+end
+
+--- "2 committed offsets: t-0@30, t-1@7"
+---@param commits table<string, table<integer, { offset: integer }>>
+---@return string
+function impact.commits(commits)
+  local list = {}
+  for topic, partitions in pairs(commits) do
+    for p, commit in pairs(partitions) do
+      list[#list + 1] = ("%s-%d@%.0f"):format(topic, p, commit.offset)
+    end
+  end
+  table.sort(list)
+  return text.count(#list, "committed offset") .. (list[1] and ": " or "")
+    .. table.concat(list, ", ")
+end
+
+--- A warning for each topic that uses a policy script that is being replaced.
+---@param store sediment.store
+---@param script string
+---@return string[]
+function impact.policy(store, script)
+  local warnings = {}
+  for _, name in ipairs(store:topics() or {}) do
+    local topic = store:topic(name)
+    local config = topic and topic:config()
+    if config and config["policy.script"] == script then
+      local subject, is_empty = impact.topic(store, name)
+      local warning = "%s: the new policy script '%s' may delete records that the old one retains"
+      if not is_empty then warnings[#warnings + 1] = warning:format(subject, script) end
+    end
+  end
+  return warnings
+end
+
+--- How many offsets precede the first record that is younger than `ms`.
+---@param topic sediment.topic
+---@param ms integer
+---@return integer?
+local function older_than(topic, ms)
+  local count = 0
+  for p = 0, (topic:partitions() or 0) - 1 do
+    local first, failure = topic:offset_for_time(math.max(0, os.time() * 1000 - ms), p)
+    local start, stop = topic:earliest(p), first or topic:latest(p)
+    if not first and failure or not start or not stop then return nil end
+    count = count + math.max(0, stop - start)
+  end
+  return count
+end
+
+-- The bounds on what each cleanup policy retains, and what a lower value deletes.
+local BOUNDS = {
+  { "delete", "retention.ms", "records older than that" },
+  { "delete", "retention.bytes", "the oldest segments of a larger partition" },
+  { "compact", "delete.retention.ms", "tombstones sooner" },
+  { "compact", "min.compaction.lag.ms", "superseded records sooner" },
+}
+
+---@param topic sediment.topic
+---@param old sediment.config_values
+---@param new sediment.config_values
+---@return string[]
+local function losses(topic, old, new)
+  local list = {}
+  if has(new, "compact") and not has(old, "compact") then
+    list[1] = "cleanup.policy compact deletes all but the latest record of each key, and every "
+      .. "record without a key"
+  end
+  for _, bound in ipairs(BOUNDS) do
+    local policy, name = bound[1], bound[2]
+    local lowered = has(old, policy) and (old[name] < 0 or new[name] < old[name])
+    local enabled = policy == "delete" and not has(old, policy)
+    if has(new, policy) and new[name] >= 0 and (lowered or enabled) then
+      local count = name == "retention.ms" and older_than(topic, new[name])
+      list[#list + 1] = ("%s %s deletes %s%s"):format(name, text.value(new[name]), bound[3],
+        count and " (" .. records(count, old) .. " now)" or "")
+    end
+  end
+  if new["policy.script"] ~= old["policy.script"] then
+    list[#list + 1] = "the change of policy.script may delete records that are retained now"
+  end
+  return list
+end
+
+local DECIDES = { ["cleanup.policy"] = true, ["policy.script"] = true }
+for _, bound in ipairs(BOUNDS) do DECIDES[bound[2]] = true end
+
+---@param store sediment.store
+---@param step { name: string, set: sediment.config_values, reset: string[] }
+---@return string[]
+local function of_alteration(store, step)
+  local topic = store:topic(step.name)
+  local old = topic and topic:config()
+  if not topic or not old then return {} end
+  local new = setmetatable({}, { __index = old })
+  for name, value in pairs(step.set) do new[name] = value end
+  local subject, is_empty = impact.topic(store, step.name)
+  local list = is_empty and {} or losses(topic, old, new)
+  for _, name in ipairs(is_empty and {} or step.reset) do
+    if DECIDES[name] then
+      list[#list + 1] = ("resetting %s may delete records that '%s' retains"):format(
+        name, text.value(old[name]))
+    end
+  end
+  if step.set.partitions and (has(old, "compact") or has(new, "compact")) then
+    list[#list + 1] = "adding partitions to a compacted topic moves keys but not their records, "
+      .. "so old values and deleted keys can reappear"
+  end
+  for i, loss in ipairs(list) do list[i] = subject .. ": " .. loss end
+  return list
+end
+
+--- The warnings for a step of plan.make, before it is performed.
+---@param store sediment.store
+---@param step table
+---@return string[]
+function impact.step(store, step)
+  if step.kind == "alter" then return of_alteration(store, step) end
+  if step.kind == "replace" then return impact.policy(store, step.name) end
+  if step.kind == "delete" then return { "--delete deletes " .. impact.topic(store, step.name) } end
+  return {}
+end
+
+return impact
