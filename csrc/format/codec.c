@@ -75,9 +75,6 @@ int sdm_codec_check_claim(const sdm_codec_ops *c, uint64_t claimed, size_t limit
   return sdm_fail(SDM_CORRUPT, "%s: claims to hold %llu bytes, more than the %zu that a batch of its size may hold", c->name, (unsigned long long)claimed, limit);
 }
 
-int sdm_codec_finish(const sdm_codec_ops *c, size_t produced, size_t limit, size_t left_over) {
-  if (produced > limit) return too_much(c, limit);
-  return left_over > 0 ? sdm_codec_corrupt(c, "goes on behind its end") : 0;
-}
+int sdm_codec_finish(const sdm_codec_ops *c, size_t produced, size_t limit) { return produced > limit ? too_much(c, limit) : 0; }
 
 int sdm_codec_corrupt(const sdm_codec_ops *c, const char *why) { return sdm_fail(SDM_CORRUPT, "%s: %s", c->name, why); }

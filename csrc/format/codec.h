@@ -21,8 +21,9 @@ int sdm_codec_default_level(sdm_codec c);        /* Kafka's: gzip -1 (the librar
 /* Appends the compressed bytes. Levels as in the topic configs compression.*.level; not looked at by snappy. */
 int sdm_codec_compress(sdm_codec c, int level, const uint8_t *in, size_t size, sdm_buf *out);
 
-/* Appends the decompressed bytes. SDM_CORRUPT, with the codec's name, when the input is malformed, is cut off, goes on behind its end, or claims
-** or produces more than `limit` bytes; `out` may then hold a part. */
+/* Appends the decompressed bytes. SDM_CORRUPT, with the codec's name, when the input is malformed, is cut off, or claims
+** or produces more than `limit` bytes in all of its streams; `out` may then hold a part.
+** Trailing bytes are ignored where Kafka ignores them, because a broker stores such batches. */
 int sdm_codec_decompress(sdm_codec c, const uint8_t *in, size_t size, size_t limit, sdm_buf *out);
 
 #endif

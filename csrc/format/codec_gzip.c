@@ -1,4 +1,4 @@
-/* gzip: one member of RFC 1952, header, deflate stream, trailer with CRC-32 and size. */
+/* gzip: members of RFC 1952, each a header, deflate stream, trailer with CRC-32 and size. */
 #include "format/codec_ops.h"
 
 #ifdef SDM_WITH_ZLIB
@@ -67,6 +67,20 @@ static int inflate_step(z_stream *z, size_t start, size_t limit, sdm_buf *out) {
   return 0;
 }
 
+/* Like Java's GZIPInputStream, ignores trailing bytes that do not begin with a valid header. */
+static int read_members(z_stream *z, size_t start, size_t limit, sdm_buf *out) {
+  for (bool first = true; first || z->avail_in > 0; first = false) {
+    gz_header header = {0};
+    int rc;
+    inflateReset(z);
+    inflateGetHeader(z, &header);
+    while ((rc = inflate_step(z, start, limit, out)) == 0) continue;
+    if (rc == SDM_CORRUPT && !first && header.done != 1) break;
+    if (rc < 0) return rc;
+  }
+  return sdm_codec_finish(&sdm_codec_gzip, out->size - start, limit);
+}
+
 static int decompress_gzip(const uint8_t *in, size_t size, size_t limit, sdm_buf *out) {
   z_stream z = {.zalloc = allocate, .zfree = release};
   size_t start = out->size;
@@ -74,8 +88,7 @@ static int decompress_gzip(const uint8_t *in, size_t size, size_t limit, sdm_buf
   if (rc < 0) return rc;
   rc = inflateInit2(&z, WINDOW_BITS + GZIP_ONLY);
   if (rc != Z_OK) return start_failed(rc);
-  while ((rc = inflate_step(&z, start, limit, out)) == 0) continue;
-  if (rc == 1) rc = sdm_codec_finish(&sdm_codec_gzip, out->size - start, limit, z.avail_in);
+  rc = read_members(&z, start, limit, out);
   inflateEnd(&z);
   return rc;
 }

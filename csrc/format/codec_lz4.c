@@ -1,6 +1,6 @@
 /* lz4: one standard LZ4 frame. Written as Kafka's Java code writes it: blocks of 64 KiB (id 4), each on its own, no checksums, no content size.
 ** Read are all frames of independent blocks, with or without those; frames whose blocks depend on each other, with dictionaries, and skippable
-** ones are refused, as Kafka refuses them.
+** ones are refused, as Kafka refuses them. Kafka ignores whatever follows the first frame.
 **
 ** Level 9 is Kafka's name for the fast compressor (its default); the others are those of the high-compression one.
 */
@@ -59,7 +59,7 @@ static int read_frame(LZ4F_dctx *d, const uint8_t *in, size_t size, size_t limit
     out->size += put;
     if (rest > 0 && used == size && put < room) return sdm_codec_corrupt(&sdm_codec_lz4, "cut off");
   }
-  return rc < 0 ? rc : sdm_codec_finish(&sdm_codec_lz4, out->size - start, limit, size - used);
+  return rc < 0 ? rc : sdm_codec_finish(&sdm_codec_lz4, out->size - start, limit);
 }
 
 static int decompress_lz4(const uint8_t *in, size_t size, size_t limit, sdm_buf *out) {

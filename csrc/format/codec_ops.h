@@ -21,8 +21,8 @@ int sdm_codec_room(const sdm_codec_ops *c, sdm_buf *out, size_t start, size_t li
 /* SDM_CORRUPT for a frame that claims more than it may have. */
 int sdm_codec_check_claim(const sdm_codec_ops *c, uint64_t claimed, size_t limit);
 
-/* At the end of a stream that has produced so much and left so much of its input: 0, or what is wrong with that. */
-int sdm_codec_finish(const sdm_codec_ops *c, size_t produced, size_t limit, size_t left_over);
+/* At the end of a stream that has produced so much: 0, or what is wrong with that. */
+int sdm_codec_finish(const sdm_codec_ops *c, size_t produced, size_t limit);
 
 int sdm_codec_corrupt(const sdm_codec_ops *c, const char *why) __attribute__((cold));
 

@@ -56,10 +56,14 @@ static int decompress_snappy(const uint8_t *in, size_t size, size_t limit, sdm_b
   size_t start = out->size;
   const uint8_t *end = in + size;
   if (size < MAGIC_BYTES || memcmp(in, HEADER_BYTES, MAGIC_BYTES) != 0) return get_block(in, size, start, limit, out);
-  if (size < HEADER) return sdm_codec_corrupt(&sdm_codec_snappy, "cut off in its header");
-  if ((int32_t)sdm_get32(in + MAGIC_BYTES) < 1) return sdm_codec_corrupt(&sdm_codec_snappy, "a version below 1");
-  for (in += HEADER; in < end;) {
-    if (end - in < LENGTH) return sdm_codec_corrupt(&sdm_codec_snappy, "cut off in the length of a block");
+  /* As in snappy-java, another header may follow any block, and a partial length ends the input. */
+  while (end - in >= LENGTH) {
+    if (end - in >= MAGIC_BYTES && memcmp(in, HEADER_BYTES, MAGIC_BYTES) == 0) {
+      if (end - in < HEADER) return sdm_codec_corrupt(&sdm_codec_snappy, "cut off in its header");
+      if ((int32_t)sdm_get32(in + MAGIC_BYTES) < 1) return sdm_codec_corrupt(&sdm_codec_snappy, "a version below 1");
+      in += HEADER;
+      continue;
+    }
     uint32_t packed = sdm_get32(in);
     in += LENGTH;
     if (packed > (size_t)(end - in)) return sdm_codec_corrupt(&sdm_codec_snappy, "cut off in a block");

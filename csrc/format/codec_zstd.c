@@ -1,4 +1,4 @@
-/* zstd: one standard frame. A frame may ask for a window of up to 128 MiB (the library's own bound, and Kafka's), of which only what is produced is
+/* zstd: standard and skippable frames. A frame may ask for a window of up to 128 MiB (the library's own bound, and Kafka's), of which only what is produced is
 ** touched.
 */
 #include "format/codec_ops.h"
@@ -26,34 +26,35 @@ static int compress_zstd(int level, const uint8_t *in, size_t size, sdm_buf *out
   return 0;
 }
 
-static int read_frame(ZSTD_DCtx *d, const uint8_t *in, size_t size, size_t limit, sdm_buf *out) {
-  ZSTD_inBuffer from = {in, size, 0};
-  size_t start = out->size, rest = 1;
-  while (rest > 0) {
-    ZSTD_outBuffer to = {.pos = 0};
-    int rc = sdm_codec_room(&sdm_codec_zstd, out, start, limit, &to.size);
-    if (rc < 0) return rc;
-    to.dst = out->data + out->size;
-    rest = ZSTD_decompressStream(d, &to, &from);
-    if (ZSTD_isError(rest)) return bad_frame(rest);
-    out->size += to.pos;
-    if (rest > 0 && from.pos == size && to.pos < to.size) return sdm_codec_corrupt(&sdm_codec_zstd, "cut off");
-  }
-  return sdm_codec_finish(&sdm_codec_zstd, out->size - start, limit, size - from.pos);
-}
-
-static int decompress_zstd(const uint8_t *in, size_t size, size_t limit, sdm_buf *out) {
-  unsigned long long claimed = ZSTD_getFrameContentSize(in, size);
+/* `start` is where the first frame's output begins: the limit covers all frames together. */
+static int read_frame(ZSTD_DCtx *d, ZSTD_inBuffer *from, size_t start, size_t limit, sdm_buf *out) {
+  unsigned long long claimed = ZSTD_getFrameContentSize((const uint8_t *)from->src + from->pos, from->size - from->pos);
   bool claims = claimed != ZSTD_CONTENTSIZE_UNKNOWN;
-  size_t start = out->size;
+  size_t before = out->size, rest = 1;
   if (claimed == ZSTD_CONTENTSIZE_ERROR) return sdm_codec_corrupt(&sdm_codec_zstd, "no frame begins here, or it is cut off");
   int rc = claims ? sdm_codec_check_claim(&sdm_codec_zstd, claimed, limit) : 0;
   if (rc < 0) return rc;
+  while (rest > 0) {
+    ZSTD_outBuffer to = {.pos = 0};
+    if ((rc = sdm_codec_room(&sdm_codec_zstd, out, start, limit, &to.size)) < 0) return rc;
+    to.dst = out->data + out->size;
+    rest = ZSTD_decompressStream(d, &to, from);
+    if (ZSTD_isError(rest)) return bad_frame(rest);
+    out->size += to.pos;
+    if (rest > 0 && from->pos == from->size && to.pos < to.size) return sdm_codec_corrupt(&sdm_codec_zstd, "cut off");
+  }
+  if (claims && out->size - before != claimed) return sdm_codec_corrupt(&sdm_codec_zstd, "holds less than it claims");
+  return sdm_codec_finish(&sdm_codec_zstd, out->size - start, limit);
+}
+
+static int decompress_zstd(const uint8_t *in, size_t size, size_t limit, sdm_buf *out) {
+  ZSTD_inBuffer from = {in, size, 0};
+  size_t start = out->size;
+  int rc;
   ZSTD_DCtx *d = ZSTD_createDCtx();
   if (!d) return sdm_no_memory();
-  rc = read_frame(d, in, size, limit, out);
+  do rc = read_frame(d, &from, start, limit, out); while (rc == 0 && from.pos < size);
   ZSTD_freeDCtx(d);
-  if (rc == 0 && claims && out->size - start != claimed) rc = sdm_codec_corrupt(&sdm_codec_zstd, "holds less than it claims");
   return rc;
 }
 

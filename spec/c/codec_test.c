@@ -183,34 +183,37 @@ TEST(frames_that_kafka_would_not_read_are_damage) {
   check_foreign(SDM_CODEC_SNAPPY, "82534e4150505900 00000000 00000001", SDM_CORRUPT, "snappy: a version below 1");
 }
 
-TEST(nothing_may_follow) {
-  sdm_buf plain = SDM_BUF_INIT, packed = SDM_BUF_INIT, out = SDM_BUF_INIT;
+/* spec/framings.lua has the other cases of what may follow a stream. */
+TEST(the_limit_covers_the_sum_of_concatenated_streams) {
+  enum { SIZE = 70 * KIB, STREAMS = 100 };
   for EACH_CODEC(c) {
-    compressed(c, 1000, 2, &plain, &packed);
-    sdm_buf_append(&packed, "\0", 1);
+    if (c == SDM_CODEC_LZ4) continue;
+    sdm_buf plain = SDM_BUF_INIT, packed = SDM_BUF_INIT, all = SDM_BUF_INIT, out = SDM_BUF_INIT;
+    compressed(c, SIZE, 2, &plain, &packed);
+    for (int i = 0; i < STREAMS; i++) sdm_buf_append(&all, packed.data, packed.size);
+    for (size_t limit = 2 * SIZE - 1; limit <= 2 * SIZE + 1; limit++) {
+      CHECK_INT(decompress(c, all.data, all.size, limit, &out), SDM_CORRUPT);
+      CHECK(out.capacity <= MIB);
+      sdm_buf_clear(&out);
+    }
+    CHECK_INT(decompress(c, all.data, all.size, STREAMS * SIZE - 1, &out), SDM_CORRUPT);
     sdm_buf_clear(&out);
-    CHECK_INT(decompress(c, packed.data, packed.size, MIB, &out), SDM_CORRUPT);
-    check_says(sdm_codec_name(c));
-    if (c == SDM_CODEC_SNAPPY) continue;             /* its blocks may follow each other for ever */
-    compressed(c, 1000, 2, &plain, &packed);
-    sdm_buf twice = SDM_BUF_INIT;
-    sdm_buf_append(&twice, packed.data, packed.size);
-    sdm_buf_append(&twice, packed.data, packed.size);
-    CHECK_INT(decompress(c, twice.data, twice.size, MIB, &out), SDM_CORRUPT);
-    check_says("goes on behind its end");
-    sdm_buf_free(&twice);
+    CHECK_INT(decompress(c, all.data, all.size, STREAMS * SIZE, &out), 0);
+    CHECK_INT(out.size, STREAMS * SIZE);
+    for (size_t at = 0; at + SIZE <= out.size; at += SIZE) CHECK_BYTES(out.data + at, SIZE, plain.data, SIZE);
+    sdm_buf_free(&plain);
+    sdm_buf_free(&packed);
+    sdm_buf_free(&all);
+    sdm_buf_free(&out);
   }
-  sdm_buf_free(&plain);
-  sdm_buf_free(&packed);
-  sdm_buf_free(&out);
 }
 
 /* ---- damage ---- */
 
 static bool between_blocks(const sdm_buf *packed, size_t size) {
   size_t at = 16;
-  while (at < size) at += 4 + sdm_get32(packed->data + at);
-  return at == size;
+  while (at + 4 <= size) at += 4 + sdm_get32(packed->data + at);
+  return at <= size;
 }
 
 static void check_cut(sdm_codec c, size_t plain_size, int kind, size_t step) {
