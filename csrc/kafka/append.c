@@ -20,7 +20,7 @@ struct sdk_append {
   sdk_appended result;
   rd_kafka_resp_err_t err;                /* of the first that failed */
   int32_t failed;                         /* its partition; below 0: it had none yet */
-  bool maybe;                             /* that one may be in the log all the same */
+  bool maybe;                             /* a record is in the log, or may be */
   bool cut_short;                         /* by sdk_never_resend */
   char topic[];
 };
@@ -48,8 +48,8 @@ void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaqu
   else if (!a->err) {
     a->err = message->err;
     a->failed = message->partition;
-    a->maybe = rd_kafka_message_status(message) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
   }
+  a->maybe = a->maybe || rd_kafka_message_status(message) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
   end_if_over(a);
 }
 
@@ -159,11 +159,10 @@ int sdk_append_add(sdk_append *a, const sdk_record *record) {
 
 /* ---- waiting ---- */
 
-/* The code of a failure, told as what it may have left behind. */
-static int may_be_there(int code, bool maybe) {
-  bool open = maybe && (code == SDM_TIMEOUT || code == SDM_UNAVAILABLE || code == SDM_IO);
-  return open ? sdm_fail_within(code, "the record may be in the log, or not: ") : code;
-}
+int sdk_fail_uncertain(int code) { return sdm_fail_within(code, "the record may be in the log, or not: "); }
+
+/* The code does not decide: a broker can reject the retry of a record that it has already written. */
+static int may_be_there(int code, bool maybe) { return maybe ? sdk_fail_uncertain(code) : code; }
 
 int sdk_fail_delivery(sdk_client *c, rd_kafka_resp_err_t err, const char *topic, int32_t partition, bool maybe) {
   return may_be_there(sdk_fail_at(c, err, "append to ", topic, partition, LOOK_MS), maybe);

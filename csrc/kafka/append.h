@@ -39,6 +39,9 @@ int sdk_append_add(sdk_append *a, const sdk_record *record);
 ** tells whether the record may be in the log. As sdk_append_add, and SDM_INVALID_RECORD, SDM_INVALID_TIMESTAMP. */
 int sdk_append_poll(sdk_append *a, int slice_ms, sdk_appended *out);
 
+/* Adds to the current error message that the record may be in the log. Returns `code`. */
+int sdk_fail_uncertain(int code);
+
 /* Records that are under way stay so. */
 void sdk_append_free(sdk_append *a);
 

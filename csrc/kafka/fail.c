@@ -11,6 +11,12 @@
 
 #define E(name) RD_KAFKA_RESP_ERR_##name
 
+/* The fencing errors of KIP-848, which librdkafka 2.0 passes on but has no names for. */
+static bool is_old_member_epoch(int err) {
+  enum { FENCED_MEMBER_EPOCH = 110, STALE_MEMBER_EPOCH = 113 };
+  return err == FENCED_MEMBER_EPOCH || err == STALE_MEMBER_EPOCH;
+}
+
 bool sdk_passes(rd_kafka_resp_err_t err) {
   switch (err) {
     case E(_TRANSPORT): case E(_ALL_BROKERS_DOWN): case E(_RESOLVE): case E(_WAIT_COORD): case E(_WAIT_CACHE): case E(_IN_PROGRESS):
@@ -59,6 +65,7 @@ static int refusal_code(rd_kafka_resp_err_t err) {
 
 int sdk_code(rd_kafka_resp_err_t err) {
   if (err == E(NO_ERROR)) return 0;
+  if (is_old_member_epoch(err)) return SDM_FENCED;
   if (sdk_passes(err) || err == E(_DESTROY)) return SDM_UNAVAILABLE;
   switch (err) {
     case E(_TIMED_OUT): case E(_MSG_TIMED_OUT): case E(_TIMED_OUT_QUEUE): case E(REQUEST_TIMED_OUT):
@@ -72,6 +79,7 @@ int sdk_code(rd_kafka_resp_err_t err) {
 
 /* Where librdkafka's words do not tell what to do, ours. */
 static const char *words_of(rd_kafka_resp_err_t err) {
+  if (is_old_member_epoch(err)) return "the member epoch is out of date; call poll() to refresh the assignment";
   switch (err) {
     case E(INVALID_RECORD): return "the broker refuses the record: a compacted topic takes none without a key";
     case E(INVALID_TIMESTAMP): return "the timestamp is too far from the broker's clock for the topic's message.timestamp.before.max.ms or message.timestamp.after.max.ms";

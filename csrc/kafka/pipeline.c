@@ -1,6 +1,7 @@
 /* Invariant: there is room for a report of each record that is under way. So a report, which comes inside rd_kafka_poll, always finds a place. */
 #include "kafka/pipeline.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -19,8 +20,27 @@ struct sdk_pipeline {
   target *targets;
   sdk_report *reports;                    /* [first, end) are there */
   size_t first, end, capacity, under_way;
+  uint64_t bytes, bytes_max;              /* in flight; queue.buffering.max.kbytes */
   unsigned added;
 };
+
+/* librdkafka counts only values against queue.buffering.max.kbytes, so the bound is enforced here. */
+static uint64_t size_of(const sdk_record *r) {
+  enum { LENGTH_BYTES = 2 };              /* an empty header is not free */
+  uint64_t size = (uint64_t)((r->key_size > 0 ? r->key_size : 0) + (r->value_size > 0 ? r->value_size : 0));
+  sdk_header h;
+  for (size_t i = 0; r->headers && sdk_header_at(r->headers, i, &h); i++) {
+    size += LENGTH_BYTES + strlen(h.name) + (uint64_t)(h.value_size > 0 ? h.value_size : 0);
+  }
+  return size;
+}
+
+static uint64_t queue_limit(const sdk_client *c) {
+  char kbytes[24] = "";
+  size_t size = sizeof kbytes;
+  rd_kafka_conf_get(c->conf, "queue.buffering.max.kbytes", kbytes, &size);
+  return 1024 * strtoull(kbytes, NULL, 10);
+}
 
 /* ---- reports ---- */
 
@@ -34,6 +54,9 @@ static const char *name_of(const sdk_pipeline *p, const char *topic) {
 static void reported(rd_kafka_t *rk, const rd_kafka_message_t *m, void *opaque) {
   sdk_pipeline *p = ((sdk_client *)opaque)->pipeline;
   sdk_report *r = &p->reports[p->end++];
+  sdk_record record;
+  sdk_record_of(m, &record);
+  p->bytes -= size_of(&record);
   (void)rk;
   p->under_way--;
   *r = (sdk_report){ .number = (uint32_t)(uintptr_t)m->_private, .partition = m->partition, .offset = m->offset, .err = m->err };
@@ -104,6 +127,8 @@ static int get_ready(sdk_client *c) {
   sdk_pipeline *p = c->pipeline;
   if (p->producer && rd_kafka_fatal_error(p->producer, text, sizeof text)) stop(p);
   if (p->producer) return 0;
+  p->bytes = 0;
+  p->bytes_max = queue_limit(c);
   return sdk_producer_new(c, 0, reported, NULL, &p->producer);
 }
 
@@ -130,13 +155,21 @@ static int find_target(sdk_client *c, const char *topic, target **out) {
 
 /* ---- handing over ---- */
 
+static rd_kafka_resp_err_t enqueue(sdk_pipeline *p, target *t, const sdk_record *record, void *opaque) {
+  uint64_t size = size_of(record);
+  if (p->bytes + size > p->bytes_max) return RD_KAFKA_RESP_ERR__QUEUE_FULL;
+  rd_kafka_resp_err_t err = sdk_produce(p->producer, t->name, t->handle, record, opaque);
+  if (!err) p->bytes += size;
+  return err;
+}
+
 /* What was acknowledged makes room. */
 static rd_kafka_resp_err_t produce(sdk_pipeline *p, target *t, const sdk_record *record, uint32_t number) {
   void *opaque = (void *)(uintptr_t)number;
-  rd_kafka_resp_err_t err = sdk_produce(p->producer, t->name, t->handle, record, opaque);
+  rd_kafka_resp_err_t err = enqueue(p, t, record, opaque);
   if (err != RD_KAFKA_RESP_ERR__QUEUE_FULL) return err;
   rd_kafka_poll(p->producer, 0);
-  return sdk_produce(p->producer, t->name, t->handle, record, opaque);
+  return enqueue(p, t, record, opaque);
 }
 
 static int hand_over(sdk_client *c, target *t, const sdk_record *record, uint32_t number) {
@@ -147,6 +180,9 @@ static int hand_over(sdk_client *c, target *t, const sdk_record *record, uint32_
     err = produce(c->pipeline, t, record, number);
   }
   if (!err) return 0;
+  if (size_of(record) > c->pipeline->bytes_max) {
+    return sdm_fail(SDM_TOO_LARGE, "append to %s: the record is larger than queue.buffering.max.kbytes", t->name);
+  }
   if (err == RD_KAFKA_RESP_ERR__QUEUE_FULL) return sdm_fail(SDM_BUSY, "append to %s: too much is under way; take reports, then try again", t->name);
   return sdk_fail_at(c, err, "append to ", t->name, record->partition, LOOK_MS);
 }

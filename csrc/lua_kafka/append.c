@@ -146,7 +146,10 @@ static int check_all(const sdkl_topic *t, size_t count) {
 static int add_all(sdkl_topic *t, sdkl_append *a, size_t count, int32_t partition) {
   int rc = check_all(t, count);
   if (rc == 0 && partition == SDM_ANY_PARTITION) rc = choose(t, count, &partition);
-  for (size_t i = 0; rc == 0 && i < count; i++) rc = add(a->append, &t->gathered.records[i], partition);
+  for (size_t i = 0; rc == 0 && i < count; i++) {
+    rc = add(a->append, &t->gathered.records[i], partition);
+    if (rc < 0 && i > 0) return sdk_fail_uncertain(rc);     /* earlier records are in flight */
+  }
   return rc;
 }
 

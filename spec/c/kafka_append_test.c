@@ -259,6 +259,46 @@ TEST(a_refusal_has_its_code_and_is_final) {
   mock_end(&m);
 }
 
+TEST(a_rejected_retry_may_be_in_the_log) {
+  static const rd_kafka_resp_err_t rejections[] = { ERR(INVALID_TIMESTAMP), ERR(MSG_SIZE_TOO_LARGE), ERR(INVALID_RECORD),
+                                                    ERR(POLICY_VIOLATION), ERR(TOPIC_AUTHORIZATION_FAILED) };
+  mock m;
+  sdk_appended done;
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, NULL, MOCK_TIMEOUT_MS);
+  for (size_t i = 0; i < sizeof rejections / sizeof *rejections; i++) {
+    rd_kafka_mock_push_request_errors(m.cluster, MOCK_PRODUCE, 2, ERR(NOT_ENOUGH_REPLICAS_AFTER_APPEND), rejections[i]);
+    CHECK_INT(mock_append(c, "t", 0, "x", &done), sdk_code(rejections[i]));
+    CHECK(mock_says("may be in the log"));
+  }
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
+TEST(a_batch_may_be_in_the_log_if_any_of_its_records_may) {
+  static const sdk_setting one_by_one[] = { { "batch.num.messages", "1" }, { "max.in.flight", "1" }, { NULL, NULL } };
+  static const struct { rd_kafka_resp_err_t responses[3]; bool maybe; } cases[] = {
+    { { ERR(NO_ERROR), ERR(INVALID_RECORD) }, true },
+    { { ERR(INVALID_RECORD), ERR(NO_ERROR) }, true },
+    { { ERR(INVALID_RECORD), ERR(NOT_ENOUGH_REPLICAS_AFTER_APPEND), ERR(INVALID_RECORD) }, true },
+    { { ERR(INVALID_RECORD), ERR(INVALID_RECORD) }, false },
+  };
+  const sdk_record two[] = { mock_record(0, "a"), mock_record(0, "b") };
+  for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+    mock m;
+    sdk_appended done;
+    mock_begin(&m, 1);
+    mock_topic(&m, "t", 1);
+    sdk_client *c = mock_client(&m, one_by_one, MOCK_TIMEOUT_MS);
+    rd_kafka_mock_push_request_errors_array(m.cluster, MOCK_PRODUCE, 3, cases[i].responses);
+    CHECK_INT(append_records(c, "t", two, 2, &done), SDM_INVALID_RECORD);
+    CHECK_INT(strstr(sdm_errmsg(), "may be in the log") != NULL, cases[i].maybe);
+    sdk_client_close(c);
+    mock_end(&m);
+  }
+}
+
 TEST(a_refusal_that_is_over_is_over) {
   mock m;
   sdk_appended done;

@@ -56,6 +56,12 @@ TEST(patience_is_kept_within_bounds) {
 
 /* ---- codes ---- */
 
+TEST(member_epoch_errors_are_fenced) {
+  CHECK_INT(sdk_code((rd_kafka_resp_err_t)110), SDM_FENCED);       /* FENCED_MEMBER_EPOCH */
+  CHECK_INT(sdk_fail(NULL, (rd_kafka_resp_err_t)113, NULL, "commit"), SDM_FENCED);       /* STALE_MEMBER_EPOCH */
+  CHECK(mock_says("member epoch"));
+}
+
 TEST(every_error_has_a_code) {
   static const struct { rd_kafka_resp_err_t err; int code; } cases[] = {
     { ERR(NO_ERROR), 0 }, { ERR(_TRANSPORT), SDM_UNAVAILABLE }, { ERR(_ALL_BROKERS_DOWN), SDM_UNAVAILABLE }, { ERR(NOT_LEADER_FOR_PARTITION), SDM_UNAVAILABLE },
@@ -104,7 +110,7 @@ TEST(a_timeout_is_told_with_what_was_met_on_the_way) {
 }
 
 /* Only a failure that leaves it open is told as open: a record that was refused is not there, whatever became of the attempts before. */
-TEST(what_may_be_in_the_log_is_told_of_open_failures_alone) {
+TEST(the_persistence_status_decides_what_may_be_in_the_log) {
   sdk_client *c = plain_client();
   sdk_client_never_waits(c);
   CHECK_INT(sdk_fail_delivery(c, ERR(_MSG_TIMED_OUT), "t", 0, true), SDM_TIMEOUT);
@@ -116,7 +122,7 @@ TEST(what_may_be_in_the_log_is_told_of_open_failures_alone) {
   CHECK_INT(sdk_fail_delivery(c, ERR(_MSG_TIMED_OUT), "t", 0, false), SDM_TIMEOUT);
   CHECK(strstr(sdm_errmsg(), "may be") == NULL);
   CHECK_INT(sdk_fail_delivery(c, ERR(MSG_SIZE_TOO_LARGE), "t", -1, true), SDM_TOO_LARGE);
-  CHECK(strstr(sdm_errmsg(), "may be") == NULL && mock_says("append to topic 't'"));
+  CHECK(mock_says("the record may be in the log, or not: append to topic 't'"));
   sdk_client_close(c);
 }
 

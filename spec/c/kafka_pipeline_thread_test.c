@@ -246,6 +246,47 @@ TEST(a_producer_that_cannot_go_on_is_replaced) {
 
 /* ---- failures ---- */
 
+static int add_sized(sdk_client *c, int part, int32_t size) {
+  static const char bytes[20000];
+  sdk_record r = { .key = bytes, .key_size = part == 0 ? size : 0, .value = bytes, .value_size = part == 1 ? size : 0, .timestamp = 1 };
+  sdk_headers *headers = sdk_headers_new(1);
+  sdk_headers_add(headers, "h", 1, bytes, part == 2 ? size : -1);
+  r.headers = headers;
+  return sdk_pipeline_add(c, "t", &r, 0);
+}
+
+TEST(the_queue_limit_counts_keys_values_and_headers) {
+  static const sdk_setting small[] = { { "queue.buffering.max.kbytes", "10" }, { NULL, NULL } };
+  mock m;
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, small, MOCK_TIMEOUT_MS);
+  for (int part = 0; part < 6; part++) {
+    mock_down(&m);
+    CHECK_INT(add_sized(c, part % 3, 20000), SDM_TOO_LARGE);
+    for (int i = 0; i < 10; i++) CHECK_INT(add_sized(c, part % 3, 1000), 0);
+    CHECK_INT(add_sized(c, part % 3, 1000), SDM_BUSY);
+    mock_up(&m);
+    sdk_pipeline_drain(c);
+  }
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
+TEST(a_rejected_retry_may_be_in_the_log) {
+  mock m;
+  sdk_report r;
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, NULL, MOCK_TIMEOUT_MS);
+  rd_kafka_mock_push_request_errors(m.cluster, MOCK_PRODUCE, 2, ERR(NOT_ENOUGH_REPLICAS_AFTER_APPEND), ERR(INVALID_TIMESTAMP));
+  CHECK_INT(add(c, "t", 0, 0), 0);
+  CHECK_INT(failure(c, &r), SDM_INVALID_TIMESTAMP);
+  CHECK(mock_says("may be in the log"));
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
 TEST(a_refusal_has_its_code_and_is_final) {
   static const struct { rd_kafka_resp_err_t err; int code; } cases[] = {
     { ERR(MSG_SIZE_TOO_LARGE), SDM_TOO_LARGE }, { ERR(INVALID_RECORD), SDM_INVALID_RECORD }, { ERR(TOPIC_AUTHORIZATION_FAILED), SDM_UNAUTHORIZED },
