@@ -47,8 +47,9 @@ int sdk_set_configs(sdk_client *c, const char *topic, const sdk_setting *configs
 int sdk_list_groups(sdk_client *c, sdk_request **out);
 const char *sdk_group_at(const sdk_request *r, size_t i);      /* a name; NULL: there are no more */
 
+bool sdk_group_is_active_at(const sdk_request *r, size_t i);   /* whether that group has members */
 int sdk_describe_group(sdk_client *c, const char *group, sdk_request **out);
-bool sdk_group_is_dead(const sdk_request *r);                  /* it has no members, and nobody knows it */
+bool sdk_group_is_dead(const sdk_request *r);                  /* unknown, or not of the classic protocol */
 size_t sdk_group_members(const sdk_request *r);
 
 typedef struct sdk_commit {
@@ -58,6 +59,7 @@ typedef struct sdk_commit {
   int64_t offset;
 } sdk_commit;
 
+const char *sdk_assigned_topic_at(const sdk_request *r, size_t member, size_t i);   /* of its i-th partition, or NULL */
 int sdk_group_commits(sdk_client *c, const char *group, sdk_request **out);
 bool sdk_commit_at(const sdk_request *r, size_t i, sdk_commit *out);
 

@@ -128,6 +128,12 @@ static const char *mechanism_hint(const char *text) {
   return strstr(text, "sasl.kerberos") ? "; without sasl.mechanism it is GSSAPI, Kerberos: for a name and a password give PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512" : "";
 }
 
+/* librdkafka's message may name a setting that the caller cannot set. */
+static const char *producer_hint(const char *text) {
+  if (strstr(text, "message.timeout.ms")) return "; lower linger.ms or raise timeout_ms";
+  return strstr(text, "enable.idempotence") ? "; Sediment's producers are always idempotent" : "";
+}
+
 int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, const sdk_setting *extra, rd_kafka_t **out) {
   char text[300];
   int rc = 0;
@@ -138,7 +144,7 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
   if (!rk) rd_kafka_conf_destroy(conf);
   else *out = rk;
   if (rc < 0) return rc;
-  return rk ? 0 : sdm_fail(SDM_MISUSE, "options: %s%s", text, mechanism_hint(text));
+  return rk ? 0 : sdm_fail(SDM_MISUSE, "options: %s%s%s", text, mechanism_hint(text), producer_hint(text));
 }
 
 /* ---- opening ---- */
@@ -293,6 +299,26 @@ int sdk_producer(sdk_client *c, int codec, rd_kafka_t **out) {
   }
   int rc = rk ? 0 : sdk_producer_new(c, codec, sdk_reported, at_once, &c->producers[codec]);
   if (rc == 0) *out = c->producers[codec];
+  return rc;
+}
+
+/* ---- checking settings ---- */
+
+static int discard(int rc, rd_kafka_t **rk) {
+  if (rc == 0) rd_kafka_destroy(*rk);
+  return rc;
+}
+
+/* librdkafka checks combinations of settings only when it creates a handle. These trial handles have
+** no brokers and no security protocol, so they neither connect nor load credentials. */
+int sdk_check_settings(const sdk_setting *settings, size_t count, int64_t timeout_ms, bool readonly) {
+  sdk_client c = { .timeout_ms = within(SDK_TIMEOUT_MS_MIN, timeout_ms, SDK_TIMEOUT_MS_MAX) };
+  rd_kafka_t *rk = NULL;
+  int rc = prepare(&c, "", settings, count);
+  if (rc == 0) rc = set(c.conf, "security.protocol", "plaintext");
+  if (rc == 0) rc = discard(sdk_handle_new(&c, RD_KAFKA_CONSUMER, NULL, NULL, &rk), &rk);
+  if (rc == 0 && !readonly) rc = discard(sdk_producer_new(&c, 0, sdk_reported, NULL, &rk), &rk);
+  if (c.conf) rd_kafka_conf_destroy(c.conf);
   return rc;
 }
 

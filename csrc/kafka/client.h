@@ -32,6 +32,10 @@ enum { SDK_TIMEOUT_MS = 30000, SDK_TIMEOUT_MS_MIN = 100, SDK_TIMEOUT_MS_MAX = 36
 ** fits only together with others is told by sdk_client_new. */
 int sdk_check_setting(const char *name, const char *value);
 
+/* SDM_MISUSE if the settings do not suit a consumer or, unless `readonly`, a producer.
+** Connects to nothing and leaves no thread running, so the process may fork afterwards. */
+int sdk_check_settings(const sdk_setting *settings, size_t count, int64_t timeout_ms, bool readonly);
+
 /* Makes a client for the brokers "host:port,host:port"; connects to nothing yet. `timeout_ms` bounds what is asked of the cluster, and how long
 ** a record may wait to be acknowledged. SDM_MISUSE: a setting that librdkafka does not know or take, or that is not the caller's to choose. */
 int sdk_client_new(const char *servers, const sdk_setting *settings, size_t count, int64_t timeout_ms, sdk_client **out);

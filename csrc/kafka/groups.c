@@ -26,6 +26,14 @@ const char *sdk_group_at(const sdk_request *r, size_t i) {
   return i < n ? rd_kafka_ConsumerGroupListing_group_id(list[i]) : NULL;
 }
 
+/* States that librdkafka does not know, such as Assigning and Reconciling, imply members. */
+bool sdk_group_is_active_at(const sdk_request *r, size_t i) {
+  size_t n;
+  const rd_kafka_ConsumerGroupListing_t **list = rd_kafka_ListConsumerGroups_result_valid(listed(r), &n);
+  rd_kafka_consumer_group_state_t state = rd_kafka_ConsumerGroupListing_state(list[i]);
+  return state != RD_KAFKA_CONSUMER_GROUP_STATE_EMPTY && state != RD_KAFKA_CONSUMER_GROUP_STATE_DEAD;
+}
+
 /* ---- one of them ---- */
 
 static const rd_kafka_ConsumerGroupDescription_t *described(const sdk_request *r) {
@@ -49,6 +57,12 @@ int sdk_describe_group(sdk_client *c, const char *group, sdk_request **out) {
 bool sdk_group_is_dead(const sdk_request *r) { return rd_kafka_ConsumerGroupDescription_state(described(r)) == RD_KAFKA_CONSUMER_GROUP_STATE_DEAD; }
 
 size_t sdk_group_members(const sdk_request *r) { return rd_kafka_ConsumerGroupDescription_member_count(described(r)); }
+
+const char *sdk_assigned_topic_at(const sdk_request *r, size_t member, size_t i) {
+  const rd_kafka_MemberAssignment_t *assignment = rd_kafka_MemberDescription_assignment(rd_kafka_ConsumerGroupDescription_member(described(r), member));
+  const rd_kafka_topic_partition_list_t *list = assignment ? rd_kafka_MemberAssignment_partitions(assignment) : NULL;
+  return list && i < (size_t)list->cnt ? list->elems[i].topic : NULL;
+}
 
 /* ---- its commits ---- */
 

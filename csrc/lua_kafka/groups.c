@@ -1,4 +1,6 @@
 /* Consumer groups of a cluster. */
+#include <string.h>
+
 #include "lua_kafka/sdkl.h"
 
 static int list_groups(sdk_client *c, const char *of, sdk_request **out) {
@@ -23,17 +25,43 @@ int sdkl_groups(lua_State *L) {
   return 1;
 }
 
+/* core.group_is_active(store, name) -> whether it has members | nothing if it is not listed | nil, message, code */
+int sdkl_group_is_active(lua_State *L) {
+  lua_settop(L, 2);
+  sdkl_store *s = sdkl_store_check(L, 1);
+  const char *group = sdml_text(L, 2, 2, "name"), *name;
+  sdkl_request *r = sdkl_new_request(L);
+  int rc = sdkl_question(L, s, r, list_groups, NULL);
+  if (rc < 0) return sdml_fail(L, rc);
+  size_t i = 0;
+  while ((name = sdk_group_at(r->request, i)) != NULL && strcmp(name, group) != 0) i++;
+  if (name) lua_pushboolean(L, sdk_group_is_active_at(r->request, i));
+  return sdkl_drop_request(r, name ? 1 : 0);
+}
+
+enum { ASSIGNED = 3 };                    /* stack index of the set of assigned topics */
+
+static void collect_assigned(lua_State *L, const sdk_request *r, size_t member) {
+  const char *topic;
+  for (size_t i = 0; (topic = sdk_assigned_topic_at(r, member, i)) != NULL; i++) {
+    lua_pushboolean(L, 1);
+    lua_setfield(L, ASSIGNED, topic);
+  }
+}
+
 static int describe(lua_State *L, sdkl_store *s, const char *group, size_t *members, bool *dead) {
   sdkl_request *r = sdkl_new_request(L);
   int rc = sdkl_question(L, s, r, sdk_describe_group, group);
   if (rc < 0) return rc;
   *members = sdk_group_members(r->request);
   *dead = sdk_group_is_dead(r->request);
+  for (size_t i = 0; i < *members; i++) collect_assigned(L, r->request, i);
   sdkl_drop_request(r, 0);
   return 0;
 }
 
-/* core.group(store, name) -> members, {{topic, partition, offset, metadata}, ...}, whether the cluster does not know it | nil, message, code */
+/* core.group(store, name) -> members, {{topic, partition, offset, metadata}, ...}, whether it is described as dead,
+** {assigned topic = true} | nil, message, code */
 int sdkl_group(lua_State *L) {
   size_t members = 0;
   bool dead = false;
@@ -41,6 +69,7 @@ int sdkl_group(lua_State *L) {
   lua_settop(L, 2);
   sdkl_store *s = sdkl_store_check(L, 1);
   const char *group = sdml_text(L, 2, 2, "name");
+  lua_newtable(L);
   int rc = describe(L, s, group, &members, &dead);
   sdkl_request *r = sdkl_new_request(L);
   if (rc == 0) rc = sdkl_question(L, s, r, sdk_group_commits, group);
@@ -60,8 +89,9 @@ int sdkl_group(lua_State *L) {
     lua_rawseti(L, -2, (int)i + 1);
   }
   lua_pushboolean(L, dead);
+  lua_pushvalue(L, ASSIGNED);
   sdkl_drop_request(r, 0);
-  return 3;
+  return 4;
 }
 
 /* core.delete_group(store, name) -> true | nil, message, code */

@@ -118,6 +118,7 @@ int sdkl_topic_delete_records(lua_State *L);
 sdk_setting *sdkl_settings(lua_State *L, int index, size_t *count);            /* of a table of strings; pushes what keeps them */
 int sdkl_groups(lua_State *L);
 int sdkl_group(lua_State *L);
+int sdkl_group_is_active(lua_State *L);
 int sdkl_delete_group(lua_State *L);
 
 /* ---- source.c ---- */

@@ -85,7 +85,8 @@ int sdkl_store_open(lua_State *L) {
   lua_pushvalue(L, 1);
   lua_rawseti(L, -2, SDML_PATH);
   lua_pop(L, 1);
-  int rc = sdk_client_new(servers, settings, count, timeout_ms, &s->client);
+  int rc = count > 0 ? sdk_check_settings(settings, count, timeout_ms, s->readonly) : 0;
+  if (rc == 0) rc = sdk_client_new(servers, settings, count, timeout_ms, &s->client);
   if (rc == 0 && writes) sdk_client_never_waits(s->client);
   else if (rc == 0) rc = reach(L, s);
   if (rc == 0) return 1;

@@ -96,6 +96,14 @@ describe("a consumer of a cluster", function()
     assert.is_true(a:commit())
   end)
 
+  it("counts in its group's lag before the first commit", function()
+    local topic, store, name = topic_of { partitions = 3 }
+    for i = 1, 6 do assert(topic:append("k", "v", { partition = i % 3 })) end
+    local consumer = assert(store:consumer { topics = { name }, group = name })
+    assert.equal(6, consumer:lag().total)
+    assert.same({ [name] = true }, store:group(name).subscribed)
+  end)
+
   describe("in a group that divides by cooperative-sticky", function()
     local function filled()
       local options = { ["partition.assignment.strategy"] = "cooperative-sticky", ["heartbeat.interval.ms"] = 200 }

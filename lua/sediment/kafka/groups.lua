@@ -22,11 +22,21 @@ local NAME_MOST = 32767                   -- of Kafka's protocol: a broker hangs
 
 local function not_found(name) return nil, ("there is no consumer group '%s'"):format(name:sub(1, 300)), "not_found" end
 
+-- DescribeGroups calls every group dead that does not use the classic protocol (KIP-848). ListGroups has its real state, but no
+-- member count. librdkafka does not list other kinds of group, such as streams groups: one that has commits may have members.
+local function complete_from_listing(store, name, group)
+  local active, message, code = core.group_is_active(store, name)
+  if message then return nil, message, code end
+  if active == nil and not next(group.offsets) then return not_found(name) end
+  if active ~= false then group.members, group.members_estimated = 1, true end
+  return group
+end
+
 function groups.describe(store, name)
   objects.store(store, "group")
   check_name("group", name)
   if #name > NAME_MOST then return not_found(name) end
-  local members, commits, dead = core.group(store, name)
+  local members, commits, dead, assigned = core.group(store, name)
   if not members then return nil, commits, dead end
   local offsets = {}
   for _, c in ipairs(commits) do
@@ -36,8 +46,9 @@ function groups.describe(store, name)
       offsets[topic][p] = { offset = offset, metadata = metadata }
     end
   end
-  if dead and not next(offsets) then return not_found(name) end
-  return { members = members, offsets = offsets }
+  local group = { members = members, offsets = offsets, subscribed = next(assigned) and assigned }
+  if dead then return complete_from_listing(store, name, group) end
+  return group
 end
 
 function groups.delete(store, name)

@@ -90,7 +90,8 @@ local function open_writer(path, options) return open_core(path, options, true) 
 --- Raises what is wrong with a path and options as far as that can be seen without opening.
 local function check(path, options)
   open_options.servers(path)
-  open_options.take(options)
+  local settings, timeout_ms, readonly = open_options.take(options)
+  if next(settings) then core.check_settings(settings, timeout_ms or TIMEOUT_MS, readonly) end
 end
 
 --- sediment.open of a path that begins with kafka://

@@ -1,0 +1,43 @@
+-- Client settings that cannot work are rejected by open, before any broker is contacted.
+local sediment = require "sediment"
+local support = require "support"
+
+local available, kafka = pcall(require, "sediment.kafka")
+
+describe("opening a cluster", function()
+  if not available then return it("needs librdkafka", function() pending(tostring(kafka)) end) end
+
+  local PATH = "kafka://127.0.0.1:1"
+
+  for _, case in ipairs {
+    { "retries", 0 },
+    { "message.send.max.retries", 0, "retries" },
+    { "max.in.flight.requests.per.connection", 6, "max.in.flight" },
+    { "linger.ms", 60000, "raise timeout_ms" },
+    { "queue.buffering.max.ms", 28000, "linger.ms" },
+    { "queue.buffering.backpressure.threshold", 2 },
+    { "queuing.strategy", "lifo" },
+    { "max.poll.interval.ms", 1000 },
+    { "fetch.max.bytes", 10 },
+    { "partition.assignment.strategy", "range,cooperative-sticky" },
+    { "acks", 1 },
+  } do
+    it(("rejects %s = %s"):format(case[1], case[2]), function()
+      -- nginx uses `check` in init_by_lua* and `open_writer` in a worker.
+      for _, open in ipairs { sediment.open, kafka.check, kafka.open_writer } do
+        local raised = support.raised(open, PATH, { options = { [case[1]] = case[2] } })
+        assert.matches(case[3] or case[1], raised, 1, true)
+      end
+    end)
+  end
+
+  it("accepts a linger.ms that fits timeout_ms", function()
+    local options = { timeout_ms = 120000, options = { ["linger.ms"] = 60000 } }
+    assert.has_no.errors(function() kafka.check(PATH, options) end)
+  end)
+
+  it("ignores producer settings if the store is read-only", function()
+    local options = { readonly = true, options = { retries = 0 } }
+    assert.has_no.errors(function() kafka.check(PATH, options) end)
+  end)
+end)
