@@ -22,7 +22,7 @@ local MAX_BYTES = 50 * 1024 * 1024        -- Kafka's fetch.max.bytes
 
 local function note_end(self, topic, p, offset)
   local place = place_at(self, topic, p)
-  if not place or place.damage then return end
+  if not place or place.damage or place.needs_seek then return end
   place.at_end, place.sure, place.failure, place.sought = offset, nil, nil, nil
   if place.waiting == 0 then place.position = offset end
 end
@@ -30,7 +30,7 @@ end
 -- The record, if it is one of ours.
 local function note_record(self, record)
   local place = place_at(self, record.topic, record.partition)
-  if not place or place.damage then return nil end
+  if not place or place.damage or place.needs_seek then return nil end
   place.at_end, place.sought = false, nil
   return record
 end
@@ -225,6 +225,11 @@ local function look(self, max)
   if not done then return nil, message, code end
   message, code = self:deletion "untold"
   if message then return nil, message, code end
+  done, message, code = self:retry_seeks()
+  if not done then
+    if self.group then step(self, 0) end  -- a member must keep serving rebalances
+    return nil, message, code
+  end
   local list
   list, message, code = gather(self, max)
   if not list or list[1] or not self.divided_ms then return list, message, code end

@@ -48,13 +48,24 @@ local function hold(self, place, held)
   return done, message, code
 end
 
+-- librdkafka's position is unknown after a failed seek, so what it fetches is ignored until Places:retry_seeks succeeds.
+local function mark_for_seek(self, place) place.needs_seek, place.at_end, self.needs_seek = true, false, true end
+
 -- A partition that the group gives us stays paused if it was that when we last had any. Where we have left the group
 -- ourselves, to join it again, it goes on where it was.
 local function new_share(self, topic, p)
   local place, before = new_place(topic, p), self.had[topic] and self.had[topic][p]
   place.paused = before and before.paused or false
-  if before and before.goes_on and before.position then self:go(place, before.position) end
-  if self.held[key_of(place)] then hold(self, place, place.paused) end
+  local done, message, code = true, nil, nil
+  if before and before.goes_on and before.position then
+    place.position = before.position
+    done, message, code = self:go(place, place.position)
+  end
+  if done and self.held[key_of(place)] then done, message, code = hold(self, place, place.paused) end
+  if not done then
+    mark_for_seek(self, place)
+    self.seek_failure = { message, code }
+  end
   return place
 end
 
@@ -161,8 +172,12 @@ end
 -- A place without a position, or whose position the log does not have any more, goes by auto_offset_reset.
 local function begin_anew(self, place, had)
   local start, log_end, code = self:bounds(place.topic, place.partition)
-  if not start then return nil, log_end, code end
+  if not start then
+    mark_for_seek(self, place)
+    return nil, log_end, code
+  end
   if self.reset == "none" then
+    place.needs_seek = nil
     place.failure = consumer_options.outside(place, had, start, log_end)
     place.code = "offset_out_of_range"
     return true
@@ -196,7 +211,7 @@ function Places:note_failure(message, code, topic, p, offset)
     if topic then self.missing[topic] = { message, code } end
     return topic and true or nil, message, code
   end
-  if place.damage then return true end
+  if place.damage or place.needs_seek then return true end
   if code == "corrupt" then return note_damage(self, place, message) end
   if code == "offset_out_of_range" and is_dated(place, offset) then return self:go(place, place.position) end     -- librdkafka has stopped
   if code == "offset_out_of_range" and not self.group then return begin_anew(self, place, place.position) end
@@ -237,7 +252,8 @@ end
 function Places:position(place)
   if place.failure and STAYS[place.code] then return nil, place.failure, place.code end
   if place.position then return place.position end
-  local offset, message, code = self.source:committed(place.topic, place.partition)
+  local offset, message, code
+  if self.group then offset, message, code = self.source:committed(place.topic, place.partition) end
   if message and code then return nil, message, code end
   if offset then return offset end
   local start, log_end, why = self:bounds(place.topic, place.partition)
@@ -252,24 +268,54 @@ local function forget_waiting(self, place)
   drop_waiting(self, function(record) return record.topic ~= place.topic or record.partition ~= place.partition end)
 end
 
---- Reads on from an offset.
-function Places:go(place, offset)
-  local done, message, code
-  forget_waiting(self, place)
-  if self.group then done, message, code = self.source:seek(place.topic, place.partition, offset)
-  elseif place.paused then done = true
-  else done, message, code = self.source:start(place.topic, place.partition, offset) end
-  if done and self.group and place.damage then done, message, code = hold(self, place, place.paused) end
-  if not done then return nil, message, code end
-  place.position, place.at_end, place.failure, place.damage, place.sought = offset, false, nil, nil, offset
-  return true
-end
-
 local function first_waiting(self, place)
   for i = self.next, #self.ready do
     local record = self.ready[i]
     if record.topic == place.topic and record.partition == place.partition then return record.offset end
   end
+end
+
+--- Reads on from an offset. On failure the position is unchanged.
+function Places:go(place, offset)
+  local done, message, code
+  place.position = place.position or first_waiting(self, place)
+  forget_waiting(self, place)
+  if self.group then done, message, code = self.source:seek(place.topic, place.partition, offset)
+  elseif place.paused then done = true
+  else done, message, code = self.source:start(place.topic, place.partition, offset) end
+  if done and self.group and (place.damage or place.needs_seek) then done, message, code = hold(self, place, place.paused) end
+  if not done then
+    if not place.damage then mark_for_seek(self, place) end
+    return nil, message, code
+  end
+  place.needs_seek = nil
+  place.position, place.at_end, place.failure, place.damage, place.sought = offset, false, nil, nil, offset
+  return true
+end
+
+local function seek_again(self, place)
+  local offset, message, code = place.position, nil, nil
+  if not offset and self.group then offset, message, code = self.source:committed(place.topic, place.partition) end
+  if code then return nil, message, code end
+  if offset then return self:go(place, offset) end
+  return begin_anew(self, place)
+end
+
+--- Reports a seek that failed during a rebalance, or repeats the seeks that have failed. true, or nil, message, code.
+function Places:retry_seeks()
+  if not self.needs_seek then return true end
+  local failure, paused = self.seek_failure, false
+  self.seek_failure = nil
+  if failure then return nil, failure[1], failure[2] end
+  for _, place in ipairs(self.places) do
+    if place.needs_seek and place.paused then paused = true
+    elseif place.needs_seek then
+      local done, message, code = seek_again(self, place)
+      if not done then return nil, message, code end
+    end
+  end
+  self.needs_seek = paused
+  return true
 end
 
 local function set_fetching(self, place, fetching)
@@ -293,7 +339,7 @@ end
 
 --- All partitions of all topics, for one without a group: those that are new begin as auto_offset_reset says.
 function Places:take_all()
-  local places, fresh = {}, {}
+  local places = {}
   for name in pairs(self.wanted) do
     local handle, message, code = self:topic(name)
     local count
@@ -304,16 +350,14 @@ function Places:take_all()
       local place = place_at(self, name, p)
       if not place then
         place = new_place(name, p)
-        fresh[#fresh + 1] = place
+        mark_for_seek(self, place)
       end
       places[#places + 1] = place
     end
   end
   set_places(self, places)
-  for _, place in ipairs(fresh) do
-    local done, message, code = begin_anew(self, place)
-    if not done then return nil, message, code end
-  end
+  local done, message, code = self:retry_seeks()
+  if not done then return nil, message, code end
   self.looked_ms = core.monotonic_ms()
   return true
 end
