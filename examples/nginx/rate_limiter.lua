@@ -26,7 +26,10 @@ local function decode(value, client)
 end
 
 function rate_limiter.open(folder)
-  mine = ngx.worker.pid() .. "-" .. ngx.time()
+  -- Not the PID: workers in two containers that share the store can have the same one.
+  local random = assert(io.open("/dev/urandom", "rb"))
+  mine = ngx.encode_base64(random:read(12))
+  random:close()
   local store = assert(sediment.open(folder))
   -- Who has not come for an hour is forgotten: his last record goes.
   assert(store:topic("requests", { cleanup_policy = "compact,delete", retention_ms = "1h", segment_ms = "10m" }))
