@@ -109,6 +109,46 @@ describe("resty.sediment waits", function()
     end
   end)
 
+  for kind, wait in pairs {
+    ["topic handles"] = [[store:topic "t":wait(0, 20000)]],
+    ["store handles"] = [[require "resty.sediment".open(store.path):topic "t":wait(0, 20000)]],
+    ["tailing readers"] = [[store:topic "t":records { follow = true, timeout_ms = 20000 }()]],
+    tables = [[store:table "t":wait(20000) == 1]],
+    flushes = [[store:topic("u", {}):append("k", "v", { sync = true }) and topic:wait(0, 20000)]],
+  } do
+    it("with one timer for many " .. kind, function()
+      start()
+      assert.equal("1 timers, 300 succeeded", run(([[
+        return require "nginx.crowd"(300, function() return %s end, function() topic:append("k", "v") end)
+      ]]):format(wait)))
+      assert.equal("", nginx:errors())
+    end)
+  end
+
+  it("with one timer for many partitions", function()
+    start()
+    assert.equal("1 timers, 20 succeeded", run [[
+      local wide = assert(store:topic("wide", { partitions = 20 }))
+      return require "nginx.crowd"(20, function(i) return wide:wait(0, 20000, i - 1) end, function()
+        for p = 0, 19 do wide:append("k", "v", { partition = p }) end
+      end)
+    ]])
+  end)
+
+  it("on a recreated topic beside a waiter of the deleted one", function()
+    start()
+    assert.equal("unknown_topic 1", run [[
+      local old = ngx.thread.spawn(function() return select(3, topic:wait(0, 20000)) end)
+      ngx.sleep(0.01)
+      assert(store:delete_topic "t")
+      local recreated = assert(store:topic("t", {}))
+      local new = ngx.thread.spawn(function() return recreated:wait(0, 20000) end)
+      local _, code = ngx.thread.wait(old)
+      recreated:append("k", "v")
+      return code .. " " .. select(2, ngx.thread.wait(new))
+    ]])
+  end)
+
   it("for what follows, in order, across segments, up to the end that was given", function()
     start(4)
     topic:append("before", "v")

@@ -467,4 +467,34 @@ describe("resty.sediment over a cluster", function()
       assert.equal(12 * 65, count)
     end)
   end)
+
+  it("uses one timer however many handles wait", function()
+    workers.start()
+    assert.equal("1 timers, 40 succeeded", workers.run [[
+      local handles = {}
+      for i = 1, 40 do handles[i] = assert(i > 10 and store:topic(topic.name) or store:table(topic.name)) end
+      return require "nginx.crowd"(40, function(i)
+        if i > 10 then return handles[i]:wait(0, 30000) end
+        return handles[i]:wait(30000) == 1
+      end, function() topic:append("k", "v") end)
+    ]])
+  end)
+
+  it("does not resend a record that may be in the log", function()
+    workers.start()
+    assert.equal("unknown_topic 1", workers.run [[
+      require "sediment.pending".result_of = function()
+        return nil, "the record may be in the log, or not: injected", "unknown_topic"
+      end
+      return select(3, topic:append("k", "v")) .. " " .. topic:latest()
+    ]])
+  end)
+
+  it("says that a batch may be in the log when its worker thread is late", function()
+    workers.start { timeout_ms = 2000 }
+    assert.matches("may be in the log", workers.run [[
+      require "sediment.kafka.core".answered = function() return false end
+      return (select(2, topic:append_batch { { key = "k" } }))
+    ]])
+  end)
 end)

@@ -8,6 +8,7 @@ local phase = {}
 local YIELDS = {
   rewrite = true, server_rewrite = true, access = true, content = true, timer = true, preread = true,
   ssl_cert = true, ssl_session_fetch = true, ssl_client_hello = true,
+  precontent = true, proxy_ssl_cert = true, proxy_ssl_verify = true,
 }
 -- Before the first request, and after the last.
 local BLOCKS = { init_worker = true, exit_worker = true }
@@ -15,6 +16,7 @@ local BLOCKS = { init_worker = true, exit_worker = true }
 local NAMES = {
   timer = "a timer", ssl_cert = "ssl_certificate_by_lua*", ssl_session_fetch = "ssl_session_fetch_by_lua*",
   ssl_session_store = "ssl_session_store_by_lua*", ssl_client_hello = "ssl_client_hello_by_lua*",
+  proxy_ssl_cert = "proxy_ssl_certificate_by_lua*",
 }
 
 local function name_of(now) return NAMES[now] or now .. "_by_lua*" end

@@ -1,15 +1,16 @@
--- Waiting without blocking: for each partition of which anybody in this worker waits for something, one timer looks every millisecond how
+-- Waiting without blocking: for each partition of which anybody in this worker waits for something, a poller looks every millisecond how
 -- far it is, and wakes those who wait for no more. So a thousand waiting requests cost what one does. The same for what is done sooner or
 -- later: each of those who wait has a function of his own then, which tells.
 --
 -- Who waits does not depend on it: after a slice of time he looks by himself and sees that a poller runs. It may have found no timer
 -- (lua_max_pending_timers), and nginx drops those that are too many (lua_max_running_timers): as long as none runs the slices are short.
 local semaphore = require "ngx.semaphore"
+local ticker = require "resty.sediment.ticker"
 
 local Poller = {}
 Poller.__index = Poller
 
-local STEP, SLICE, ALONE = 0.001, 1, 0.005     -- seconds; slices while no timer looks are ALONE
+local STEP, SLICE, ALONE = ticker.STEP, 1, 0.005     -- seconds; slices while no timer looks are ALONE
 local WEAK = { __mode = "k" }             -- a request that was cut off while it waited leaves nothing behind
 
 local function new(look, of_events, step)
@@ -17,13 +18,13 @@ local function new(look, of_events, step)
     look = look, of_events = of_events, step = step or STEP,
     waiting = setmetatable({}, WEAK),     -- semaphore -> what is waited for
     lowest = math.huge,                   -- of numbers: no one waits for less
-    runs = false,                         -- whether a timer does
-    beat = nil,                           -- when it ran last, or was asked for
+    registry = nil, key = nil,            -- where it is shared while it has waiters
   }, Poller)
 end
 
 --- `look`, given the least number that is waited for, tells what has been reached: who waits for less is woken. nil, false or an error: all
---- are, for they had better look themselves. `step`: seconds between two looks.
+--- are, for they had better look themselves. `step`: seconds between two looks, unless `look` returns them as a second result.
+--- `look` must not yield.
 local function for_numbers(look, step) return new(look, false, step) end
 
 --- Who waits gives a function that tells whether it is over. `look` comes before those are asked.
@@ -56,29 +57,26 @@ end
 
 -- Whether to look again.
 local function beat(self)
-  local reached = self.look(self.lowest)
+  local reached, pause = self.look(self.lowest)
   if self.of_events then wake_done(self)
   elseif reached and reached > self.lowest then wake_below(self, reached) end
-  return reached
+  return reached, pause
 end
 
-local function run(_, self)
-  while next(self.waiting) do
-    local ok, more = pcall(beat, self)
-    if not (ok and more) then break end
-    self.beat, self.runs = ngx.now(), true
-    ngx.sleep(self.step)
-  end
-  self.beat, self.runs = nil, false
+-- The next waiter creates a new poller, so that none keeps using the handle of a deleted topic.
+local function retire(self)
+  ticker.remove(self)
+  if self.registry and self.registry[self.key] == self then self.registry[self.key] = nil end
   wake_all(self)
 end
 
--- Whether one does; it is asked for if not, but not all the time.
-local function see_that_it_runs(self)
-  if self.beat and ngx.now() - self.beat < SLICE then return self.runs end
-  self.beat, self.runs = ngx.now(), false
-  ngx.timer.at(0, run, self)
-  return false
+--- Called by the worker's timer (ticker.lua).
+function Poller:tick()
+  if next(self.waiting) then
+    local ok, more, pause = pcall(beat, self)
+    if ok and more then return pause or self.step end
+  end
+  retire(self)
 end
 
 --- Waits until the number is passed, or the event is over, for a slice of the `left` seconds at most; returns the seconds that are left
@@ -87,9 +85,11 @@ function Poller:wait(what, left)
   local sema, began = assert(semaphore.new()), ngx.now()
   self.waiting[sema] = what
   if not self.of_events then self.lowest = math.min(self.lowest, what) end
-  local slice = math.min(left, see_that_it_runs(self) and SLICE or math.max(ALONE, self.step))
+  ticker.add(self)
+  local slice = math.min(left, ticker.is_running() and SLICE or math.max(ALONE, self.step))
   local woken = sema:wait(slice)
   self.waiting[sema] = nil
+  if not ticker.is_running() and not next(self.waiting) then retire(self) end
   return left - math.max(woken and 0 or slice, ngx.now() - began)       -- the clock may have stood still, but the slice is over
 end
 
@@ -98,9 +98,15 @@ local function of(pollers, p, look, step)
   local found = pollers[p]
   if not found then
     found = for_numbers(look, step)
-    pollers[p] = found
+    pollers[p], found.registry, found.key = found, pollers, p
   end
   return found
+end
+
+--- The poller that a store's handles share for the end of a partition; without `p`, for the sum over all partitions.
+local function of_log(store, name, p, look, step)
+  store.pollers = store.pollers or {}
+  return of(store.pollers, name .. "/" .. (p or "all"), look, step)
 end
 
 --- Waits until a log has come past an offset, by the poller that poller_of() gives; look() tells what topic:wait does that waits for
@@ -114,4 +120,4 @@ local function await(offset, timeout_ms, look, poller_of)
   end
 end
 
-return { for_numbers = for_numbers, for_events = for_events, of = of, await = await }
+return { for_events = for_events, of = of, of_log = of_log, await = await }

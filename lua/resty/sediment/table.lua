@@ -63,17 +63,14 @@ local function seen_by(state)
   return sum
 end
 
--- table:wait, yielding; `look` is the method that does not wait; `step`: seconds between two looks. An exiting worker does not wait.
-local function waits(plain_wait, look, step)
-  local records = nil
-
+-- table:wait, yielding; `look` is the method that does not wait; poller_of() returns the poller. An exiting worker does not wait.
+local function waits(plain_wait, look, poller_of)
   local function wait_yielding(self, timeout_ms)
     local left = timeout_ms and timeout_ms / 1000 or math.huge
-    records = records or poller.for_numbers(function() return not ngx.worker.exiting() and records_in(self.topic) end, step)
     while true do
       local changes, message, code = look(self, 0)
       if changes ~= 0 or left <= 0 or ngx.worker.exiting() then return changes, message, code end
-      left = records:wait(seen_by(self), left)
+      left = poller_of():wait(seen_by(self), left)
     end
   end
 
@@ -112,13 +109,13 @@ local function without_haste(options)
 end
 
 -- A state table in nginx: put and delete append through `writer`, which yields where it waits, and read on as update does.
-local function in_nginx(state, writer, step)
+local function in_nginx(state, writer, poller_of)
   local wrap, is_ours = waiting()
   local is_updated = state.is_inside
   state.writer, state.read_on = writer, wrap(state.read_on)
   state.is_inside = function(self) return is_updated(self) and is_ours() end
   for method, with in pairs {
-    update = wrap(state.update), wait = waits(state.wait, wrap(state.wait), step),
+    update = wrap(state.update), wait = waits(state.wait, wrap(state.wait), poller_of),
     snapshot = snapshot(state.snapshot), close = close(state.close),
   } do rawset(state, method, with) end
   return state
@@ -128,7 +125,10 @@ end
 local function open(store_handle, store, name, options)
   local state, message, code = state_table.open_paced(pacer.new(), store, name, without_haste(options))
   if not state then return nil, message, code end
-  return in_nginx(state, topic_handle.new(store_handle, name, nil, state.topic))
+  return in_nginx(state, topic_handle.new(store_handle, name, nil, state.topic), function()
+    local topic = state.topic
+    return poller.of_log(store_handle, name, nil, function() return not ngx.worker.exiting() and records_in(topic) end)
+  end)
 end
 
 -- A method that waits for the network, whatever it is given.
@@ -140,12 +140,11 @@ local function guarded(state, name)
   end)
 end
 
---- The same over a log that is read by other functions, from a store whose topics are slow to look at: every `step` seconds. The options
---- are checked.
-local function over(log, store, name, options, step)
+--- The same over a log that is read by other functions and watched by the poller that poller_of() returns. The options are checked.
+local function over(log, store, name, options, poller_of)
   local state, message, code = state_table.open_over(log, pacer.new(), store, name, options)
   if not state then return nil, message, code end
-  in_nginx(state, state.topic, step)
+  in_nginx(state, state.topic, poller_of)
   for _, method in ipairs { "update", "wait", "put", "delete" } do guarded(state, method) end
   return state
 end

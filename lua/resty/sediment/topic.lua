@@ -14,7 +14,7 @@ local Topic, plain_topic, relay, relay_to = handle.Topic, handle.plain_topic, ha
 local function new(store, name, config, plain)
   local topic = setmetatable({
     store = store, name = name, given = config, plain = plain,
-    record_pollers = {}, flush_pollers = {},           -- partition -> its poller
+    flush_pollers = {},                   -- partition -> its poller
   }, Topic)
   if not plain then handle.remember(store, topic) end
   return topic
@@ -28,7 +28,7 @@ function Topic:__tostring() return Topic.__name .. " (" .. self.name .. ")" end
 -- ------------------------------------------------------------------------------------------------------------------- waiting for records
 
 local function poller_of_records(self, topic, p)
-  return poller.of(self.record_pollers, p, function() return not ngx.worker.exiting() and topic:latest(p) end)
+  return poller.of_log(self.store, self.name, p, function() return not ngx.worker.exiting() and topic:latest(p) end)
 end
 
 -- topic:wait, yielding.

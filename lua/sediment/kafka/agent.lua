@@ -115,6 +115,20 @@ function tasks.bounds(name, p)
   return core.bounds(topic, p)
 end
 
+--- The log end offset of a partition; without `p`, the sum over all partitions.
+function tasks.log_end(name, p)
+  if p then return tasks.topic(name, "latest", p) end
+  local count, message, code = tasks.topic(name, "partitions")
+  if not count then return nil, message, code end
+  local sum = 0
+  for each = 0, count - 1 do
+    local log_end, why, its_code = tasks.topic(name, "latest", each)
+    if not log_end then return nil, why, its_code end
+    sum = sum + log_end
+  end
+  return sum
+end
+
 function tasks.consumer(number, its_options)
   local opened, message, code = the_store()
   if not opened then return nil, message, code end

@@ -102,6 +102,13 @@ end
 --- The same within the store's time.
 function Agents:ask(task, ...) return self:ask_within(self.timeout_ms, task, ...) end
 
+--- Sends a request to any agent and returns it without waiting; or nil, message, code.
+function Agents:begin(task, ...)
+  local agent, message, code = least_busy(self)
+  if not agent then return nil, message, code end
+  return question(self, agent, self.timeout_ms, task, ...)
+end
+
 -- What one call of the program asks, one thing after the other: all of it within the store's time.
 local Errand = {}
 Errand.__index = Errand
@@ -194,4 +201,4 @@ local function relay(call, ok, ...)
   check.raise_to(2, call, 1, raised)
 end
 
-return { new = new, relay = relay }
+return { new = new, relay = relay, LATE = LATE }

@@ -12,6 +12,8 @@ local appends = {}
 local STEP = 0.001                        -- seconds
 local SETTLE_MS = 1000                    -- how long a topic that the producer does not know is asked for
 
+appends.LATE = "append: no answer in time; the record may be in the log, or not, or come to it later"
+
 --- Readies a store whose producer is its `writer`: waiting for its reports yields, where that is possible.
 function appends.begin(store)
   local reports = append_async.reports(store.writer)
@@ -39,7 +41,7 @@ local function wait_for(store, p, until_ms)
     end
   else p:wait(left()) end
   if p.is_done then return pending.result_of(p) end
-  return nil, "append: no answer in time; the record may be in the log, or not, or come to it later", "timeout"
+  return nil, appends.LATE, "timeout"
 end
 
 -- Where too much is under way, there is room again in a moment. A topic that was made, or grew, is not known to the producer yet; it asks.
@@ -66,7 +68,8 @@ function appends.append(store, topic, key, value, options, until_ms)
       offset, message, code = wait_for(store, p, until_ms)
       if offset then return offset, message end
     end
-    if not is_early(code, since) then return nil, message, code end
+    -- Sending a record again that may be in the log could duplicate it.
+    if not is_early(code, since) or message:find("may be in the log", 1, true) then return nil, message, code end
     if core.monotonic_ms() >= until_ms then
       if code == "busy" then return no_room(message) end
       return nil, message, code

@@ -4,8 +4,7 @@ local table_options = require "sediment.table_options"
 local deletions = require "sediment.kafka.deletions"
 local paced_table = require "resty.sediment.table"
 local reading = require "resty.sediment.cluster.reading"
-
-local LOOK = 0.1                          -- seconds
+local watch = require "resty.sediment.cluster.watch"
 
 -- What the table reads the log by, as sediment/kafka/table.lua has it; `topic` is one of resty.sediment's.
 local log = {}
@@ -47,7 +46,7 @@ local function open(store, name, options)
   local taken = table_options.take(options)
   local wanted = taken.snapshot_name
   taken.snapshot_name = nil
-  local state, message, code = paced_table.over(log, store, name, taken, LOOK)
+  local state, message, code = paced_table.over(log, store, name, taken, function() return watch(store, name) end)
   if state and wanted then without_snapshot(state) end
   return state, message, code
 end

@@ -10,6 +10,7 @@ local poller = require "resty.sediment.poller"
 local appends = require "resty.sediment.cluster.appends"
 local reading = require "resty.sediment.cluster.reading"
 local remembered = require "resty.sediment.cluster.remembered"
+local watch = require "resty.sediment.cluster.watch"
 
 local relay = agents.relay
 
@@ -17,7 +18,6 @@ local Topic = { __name = "resty.sediment.topic" }
 Topic.__index = Topic
 
 local FOREVER_MS = 2 ^ 52
-local LOOK = 0.1                          -- seconds between looks at a log end that is waited for
 
 -- `given`: the config it is made or changed with, when it is opened.
 local function new(store, name, given)
@@ -25,7 +25,6 @@ local function new(store, name, given)
     store = store, name = name, given = given,
     is_owed = false, mistake = nil,       -- remembered.lua: it is to be opened yet; what is wrong with it
     writer = false,                       -- the topic that records are handed over to
-    ends = {},                            -- partition -> the poller of its end
   }, Topic)
 end
 
@@ -96,11 +95,17 @@ local function timed(records, clock)
   return copies
 end
 
+local function append_batch(errand, name, records, options)
+  local first, last, code = errand:ask("topic", name, "append_batch", records, options)
+  if first then return first, last end
+  return nil, last == agents.LATE and appends.LATE or last, code
+end
+
 function Topic:append_batch(records, options)
   local errand, message, code = reachable(self, "append_batch")
   if not errand then return nil, message, code end
   local clock = self.store.options and self.store.options.clock
-  return relay("append_batch", pcall(errand.ask, errand, "topic", self.name, "append_batch", timed(records, clock), options))
+  return relay("append_batch", pcall(append_batch, errand, self.name, timed(records, clock), options))
 end
 
 -- What was begun is delivered, and told; then the log end.
@@ -120,10 +125,6 @@ end
 
 local function ask(self, method, ...) return self.store.agents:ask("topic", self.name, method, ...) end
 
-local function poller_of_end(self, p)
-  return poller.of(self.ends, p, function() return not ngx.worker.exiting() and ask(self, "latest", p) end, LOOK)
-end
-
 -- Where it may block, an agent waits for as long.
 local function wait(self, offset, timeout_ms, p)
   local all = self.store.agents
@@ -131,7 +132,7 @@ local function wait(self, offset, timeout_ms, p)
     return all:ask_within(all.timeout_ms + (timeout_ms or FOREVER_MS), "topic", self.name, "wait", offset, timeout_ms, p)
   end
   return poller.await(offset, timeout_ms, function() return ask(self, "wait", offset, 0, p) end,
-    function() return poller_of_end(self, p or 0) end)
+    function() return watch(self.store, self.name, p or 0) end)
 end
 
 function Topic:wait(offset, timeout_ms, p)
