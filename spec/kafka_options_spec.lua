@@ -13,8 +13,6 @@ describe("opening a cluster", function()
     { "retries", 0 },
     { "message.send.max.retries", 0, "retries" },
     { "max.in.flight.requests.per.connection", 6, "max.in.flight" },
-    { "linger.ms", 60000, "raise timeout_ms" },
-    { "queue.buffering.max.ms", 28000, "linger.ms" },
     { "queue.buffering.backpressure.threshold", 2 },
     { "queuing.strategy", "lifo" },
     { "max.poll.interval.ms", 1000 },
@@ -31,8 +29,8 @@ describe("opening a cluster", function()
     end)
   end
 
-  it("accepts a linger.ms that fits timeout_ms", function()
-    local options = { timeout_ms = 120000, options = { ["linger.ms"] = 60000 } }
+  it("accepts a linger.ms above timeout_ms", function()
+    local options = { timeout_ms = 1000, options = { ["linger.ms"] = 60000 } }
     assert.has_no.errors(function() kafka.check(PATH, options) end)
   end)
 

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -130,7 +131,6 @@ static const char *mechanism_hint(const char *text) {
 
 /* librdkafka's message may name a setting that the caller cannot set. */
 static const char *producer_hint(const char *text) {
-  if (strstr(text, "message.timeout.ms")) return "; lower linger.ms or raise timeout_ms";
   return strstr(text, "enable.idempotence") ? "; Sediment's producers are always idempotent" : "";
 }
 
@@ -268,6 +268,14 @@ static rd_kafka_conf_t *producer_conf(sdk_client *c) {
   return conf;
 }
 
+/* librdkafka rejects a linger.ms that outlasts a record's timeout. It is only an upper bound, so it is shortened instead. */
+static void fit_linger(rd_kafka_conf_t *conf, int64_t timeout_ms) {
+  char linger[32] = "";
+  size_t size = sizeof linger;
+  rd_kafka_conf_get(conf, "linger.ms", linger, &size);
+  if (strtod(linger, NULL) >= (double)timeout_ms) set_number(conf, "linger.ms", timeout_ms / 2);
+}
+
 /* Without a codec (0) the caller's settings choose. The time after which a record is given up ends before the caller's patience, so that what he is told is final. */
 int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const sdk_setting *more, rd_kafka_t **out) {
   static const char *const codecs[SDK_CODECS] = { "none", "gzip", "snappy", "lz4", "zstd" };
@@ -284,6 +292,7 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
     return sdm_fail(SDM_UNSUPPORTED, "compression: librdkafka was built without %s", codecs[codec]);
   }
   for (; more && more->name; more++) set(conf, more->name, more->value);
+  fit_linger(conf, c->timeout_ms - spare);
   return sdk_handle_new(c, RD_KAFKA_PRODUCER, conf, extra, out);
 }
 

@@ -246,6 +246,19 @@ TEST(a_producer_that_cannot_go_on_is_replaced) {
 
 /* ---- failures ---- */
 
+TEST(a_linger_beyond_the_timeout_is_shortened) {
+  static const sdk_setting slow[] = { { "linger.ms", "60000" }, { NULL, NULL } };
+  mock m;
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, slow, MOCK_TIMEOUT_MS);
+  if (CHECK_INT(add(c, "t", 0, 0), 0)) CHECK_STR(mock_setting(sdk_pipeline_producer(c), "linger.ms"), "14000");
+  sdk_pipeline_drain(c);
+  CHECK(mock_holds(c, "t", 0, 0, 1));
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
 static int add_sized(sdk_client *c, int part, int32_t size) {
   static const char bytes[20000];
   sdk_record r = { .key = bytes, .key_size = part == 0 ? size : 0, .value = bytes, .value_size = part == 1 ? size : 0, .timestamp = 1 };
