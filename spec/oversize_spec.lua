@@ -25,6 +25,7 @@ describe("oversize input", function()
     ["t:append_batch(many(1000, { value = mb }))"] = "too_large",
     ["t:append_batch(many(2e6, {}))"] = "too_large",
     ["t:append_batch(many(1000, { headers = { { mb } } }), { compression = 'lz4' })"] = "too_large",
+    ["t:append_batch({ { headers = many(1000, { mb }) } }, { compression = 'lz4' })"] = "too_large",
     ["store:group(huge)"] = "not_found",
     ["store:delete_group(huge)"] = "not_found",
     ["store:consumer { topics = { 't' } }:seek(huge, 0, 0)"] = "unknown_topic",

@@ -135,7 +135,8 @@ static int gather_header(lua_State *L, const gathering *g, int n) {
   if (!value && !lua_isnil(L, -1)) return refuse_part(L, g, &of_value, sdml_type(L, -1));
   if (name_size > INT32_MAX || value_size > INT32_MAX) return too_large(g, called, name_size > value_size ? name_size : value_size);
   sdm_header h = { name, value, (int32_t)name_size, value ? (int32_t)value_size : -1 };
-  int rc = sdm_header_encode(g->scratch, &h);
+  int rc = charge(g->budget, HEADER_FRAMING + name_size + value_size);
+  if (rc == 0) rc = sdm_header_encode(g->scratch, &h);
   lua_pop(L, 2);
   return rc;
 }
@@ -147,40 +148,47 @@ static size_t string_size_at(lua_State *L, int n) {
   return size;
 }
 
-/* {trace = "abc"} would count as an array of no headers. Returns a lower bound of their encoded size. */
-static uint64_t check_headers(lua_State *L, const gathering *g, int index, size_t count) {
-  size_t n;
+/* Charges the headers in the table at `index` without copying them. */
+static int measure_headers(lua_State *L, const gathering *g, int index, budget *b) {
   uint64_t bytes = 0;
+  for (lua_pushnil(L); lua_next(L, index); lua_pop(L, 1)) {
+    if (lua_istable(L, -1)) bytes += HEADER_FRAMING + string_size_at(L, 1) + string_size_at(L, 2);
+  }
+  return bytes > INT32_MAX ? too_large(g, "headers", (size_t)bytes) : charge(b, bytes);
+}
+
+/* {trace = "abc"} would count as an array of no headers. */
+static void check_headers(lua_State *L, const gathering *g, int index, size_t count) {
+  size_t n;
   char where[40], key[100];
   lua_pushnil(L);
   while (lua_next(L, index)) {
-    if (lua_istable(L, -1)) bytes += HEADER_FRAMING + string_size_at(L, 1) + string_size_at(L, 2);
     lua_pop(L, 1);
     if (is_element(L, -1, count, &n)) continue;
     sdml_show_key(L, -1, key, sizeof key);
     sdml_refuse(L, g->arg, "%sheaders: an array of {name, value} pairs expected, got the key %s", place(g, where, sizeof where), key);
   }
-  return bytes;
 }
 
 static int gather_headers(lua_State *L, const gathering *g, int index, sdm_record *r) {
   if (lua_isnil(L, index)) return 0;
   if (!lua_istable(L, index)) return refuse(L, g, "headers", "an array of {name, value} pairs", index);
   size_t count = lua_rawlen(L, index), start = g->scratch->size;
-  luaL_checkstack(L, 6, "headers");
-  uint64_t least = check_headers(L, g, index, count);
-  if (least > INT32_MAX) return too_large(g, "headers", (size_t)least);
-  if (charge(g->budget, least) < 0) return SDM_TOO_LARGE;
+  luaL_checkstack(L, 8, "headers");
+  check_headers(L, g, index, count);
   for (size_t n = 1; n <= count; n++) {
     lua_rawgeti(L, index, (int)n);
+    size_t copied = g->scratch->size - start;
     int rc = gather_header(L, g, (int)n);
+    if (rc == 0 && g->scratch->size - start > UNCHECKED && copied <= UNCHECKED) {
+      rc = measure_headers(L, g, index, &(budget){ g->budget->o, 0, UNCHECKED });
+    }
     if (rc < 0) return rc;
     lua_pop(L, 1);
   }
   size_t size = g->scratch->size - start;
   if (size > INT32_MAX) return too_large(g, "headers", size);
   if (count == 0) return 0;
-  if (charge(g->budget, size - least) < 0) return SDM_TOO_LARGE;
   r->headers = (const uint8_t *)(uintptr_t)start;
   r->headers_size = (int32_t)size;
   r->header_count = (int32_t)count;
@@ -258,14 +266,14 @@ static int refuse_hole(lua_State *L, size_t count) {
 }
 
 /* Headers are copied, and the limit of a compressed batch is high, so a batch with many is measured before the rest is copied. */
-static int measure_headers(lua_State *L, gathering g, size_t count) {
+static int measure_batch(lua_State *L, gathering g, size_t count) {
   budget b = { g.budget->o, 0, UNCHECKED };
   int top = lua_gettop(L), rc = 0;
   for (g.i = 1; rc == 0 && g.i <= count; g.i++) {
     lua_rawgeti(L, 2, (int)g.i);
     lua_pushvalue(L, lua_upvalueindex(UP_HEADERS));
     if (lua_istable(L, -2)) lua_rawget(L, -2);
-    if (lua_istable(L, -1)) rc = charge(&b, check_headers(L, &g, top + 2, lua_rawlen(L, -1)));
+    if (lua_istable(L, -1)) rc = measure_headers(L, &g, top + 2, &b);
     lua_settop(L, top);
   }
   return rc;
@@ -288,7 +296,7 @@ static int gather_batch(lua_State *L, sdml_gathered *t, size_t count, int64_t no
     if (!lua_istable(L, -1)) return sdml_refuse(L, 2, "record %zu: table expected, got %s", g.i, sdml_type(L, -1));
     size_t copied = t->scratch.size;
     int rc = gather_record(L, &g, names, &t->records[g.i - 1]);
-    if (rc == 0 && t->scratch.size > UNCHECKED && copied <= UNCHECKED) rc = measure_headers(L, g, count);
+    if (rc == 0 && t->scratch.size > UNCHECKED && copied <= UNCHECKED) rc = measure_batch(L, g, count);
     if (rc < 0) return rc;
     lua_pop(L, 1);
   }
