@@ -60,6 +60,17 @@ describe("sediment apply", function()
     assert.matches("UTF%-16", (select(2, apply())))
   end)
 
+  it("creates a store on a fresh volume, but not among other files", function()
+    write "return { a = {} }"
+    disk.run("mkdir -p " .. directory .. "/store/lost+found")
+    disk.write(directory .. "/store/notes", "")
+    assert.equal(1, select(3, apply()))
+    os.remove(directory .. "/store/notes")
+    says("+ a: 1 partition\n1 topic to be made\n", "--dry-run")
+    assert.same({ "lost+found" }, disk.list(directory .. "/store", ""))
+    says "+ a: 1 partition\n1 topic made\n"
+  end)
+
   it("changes what differs, and shows what it was and why", function()
     open():topic("prices", { partitions = 2, cleanup_policy = "compact", segment_bytes = 5000 })
     store:topic("visits", { segment_bytes = 1048576, min_cleanable_dirty_ratio = 0.25 })

@@ -1,5 +1,6 @@
 /* require "sediment.core": the C half of the module. lua/sediment/init.lua is the half that programs require. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "lua/sdml.h"
 #include "os/fs.h"
@@ -95,6 +96,16 @@ static int core_make_folder(lua_State *L) {
   return 1;
 }
 
+/* core.is_empty_directory(path) -> boolean. A fresh volume counts as empty although it has lost+found. */
+static int core_is_empty_directory(lua_State *L) {
+  sdm_fs *fs = sdm_fs_posix();
+  sdm_names names = {0};
+  int rc = fs->list(fs, sdml_path(L, 1, "path"), &names);
+  lua_pushboolean(L, rc == 0 && (names.count == 0 || (names.count == 1 && strcmp(names.items[0], "lost+found") == 0)));
+  sdm_names_clear(&names);
+  return 1;
+}
+
 static void add_functions(lua_State *L) {
   static const luaL_Reg functions[] = {
     { "open", sdml_store_open }, { "open_partition", sdml_partition_open }, { "bounds", core_bounds },
@@ -103,7 +114,7 @@ static void add_functions(lua_State *L) {
     { "wait_any", sdml_wait_any }, { "flush_begin", sdml_flush_begin }, { "flush_poll", sdml_flush_poll },
     { "snapshot_open", sdml_snapshot_open }, { "snapshot_begin", sdml_snapshot_begin },
     { "key", sdml_key }, { "now", core_now }, { "topic_id", core_topic_id }, { "roster", sdml_roster_open },
-    { "roster_scan", sdml_roster_scan }, { "roster_probe", sdml_roster_probe },
+    { "roster_scan", sdml_roster_scan }, { "roster_probe", sdml_roster_probe }, { "is_empty_directory", core_is_empty_directory },
     { "random_id", core_random_id }, { "monotonic_ms", sdml_monotonic_ms }, { "option", core_option },
     { "configs", sdml_configs }, { "check_topic", sdml_check_topic }, { "check_policy", sdml_check_policy }, { "check_topic_name", sdml_check_topic_name },
     { "catch_signals", core_catch_signals }, { "caught_signal", core_caught_signal },

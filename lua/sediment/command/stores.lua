@@ -31,10 +31,10 @@ function stores.path(given)
   return nil, "which store? Give --store DIR or set SEDIMENT_STORE; the working directory is none", "usage"
 end
 
---- Whether the folder that it would be is there.
+--- Whether the folder that it would be is there and not empty.
 function stores.exist(given)
   local path = stores.path(given)
-  return path ~= nil and stores.exists(path)
+  return path ~= nil and stores.exists(path) and not core.is_empty_directory(path)
 end
 
 --- What tells what configs of the store's topics mean: a cluster has more of them.
