@@ -244,7 +244,7 @@ local function begin_at(self, from)
   if not group then return self.source:seek(from) end
   local known, message, code = self.store:group(group)
   if not known then return nil, message, code end
-  if known.members == 1 then
+  if known.members == 1 and not known.members_estimated then
     local done
     done, message, code = self.source:seek(from)
     if done then report_move(self, known.offsets) end
