@@ -45,6 +45,7 @@ build = {
         "csrc/kafka/pipeline.c",
         "csrc/kafka/reader.c",
         "csrc/kafka/record.c",
+        "csrc/kafka/size_limit.c",
         "csrc/lua/args.c",
         "csrc/lua/err.c",
         "csrc/lua/gather.c",

@@ -125,6 +125,16 @@ describe("resty.sediment waits", function()
     end)
   end
 
+  it("and lets other requests run while it reads large headers", function()
+    topic:append("k", "v", { headers = { { "h", ("x"):rep(500000) } } })
+    start()
+    assert.equal("false", run [[
+      local finished = false
+      ngx.thread.spawn(function() finished = topic:records { follow = true }() end)
+      return finished
+    ]])
+  end)
+
   it("with one timer for many partitions", function()
     start()
     assert.equal("1 timers, 20 succeeded", run [[

@@ -30,6 +30,10 @@ int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out
 /* SDM_UNSUPPORTED (0, which librdkafka takes for now), SDM_INVALID_TIMESTAMP: what sdk_append_add would say. */
 int sdk_check_timestamp(int64_t ms);
 
+/* An upper bound of the uncompressed size of a record: the topic's max.message.bytes if records are
+** sent uncompressed and the cluster reports it within 2 s, otherwise librdkafka's own limit. */
+size_t sdk_record_size_limit(sdk_client *c, const char *topic, int codec);
+
 /* Hands a record over; its bytes are copied, its headers taken, also on failure. Of it, key, value, timestamp, headers and partition count.
 ** Waits while too many records are under way. SDM_UNKNOWN_TOPIC, SDM_UNKNOWN_PARTITION, SDM_TOO_LARGE, SDM_TIMEOUT, SDM_UNAVAILABLE,
 ** SDM_CLOSED, and as sdk_check_timestamp. */

@@ -60,6 +60,12 @@ int sdkl_record_of(const sdm_record *r, int32_t partition, sdk_record *out) {
   return 0;
 }
 
+size_t sdkl_size_limit(void *topic, sdm_codec codec) {
+  const sdkl_topic *t = topic;
+  if (!t->name || !t->store->client || sdkl_writable(t->store) < 0) return SIZE_MAX;
+  return sdk_record_size_limit(t->store->client, t->name, (int)codec);
+}
+
 static int add(sdk_append *a, const sdm_record *r, int32_t partition) {
   sdk_record record;
   int rc = sdkl_record_of(r, partition, &record);
@@ -101,7 +107,7 @@ int sdkl_topic_append(lua_State *L) {
   sdkl_timed_topic(L, &now);
   sdkl_append *a = new_append(L);
   sdkl_topic *t = sdkl_topic_self(L);
-  sdml_append_options o = { .partition = SDM_ANY_PARTITION };
+  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = sdkl_size_limit, .target = t };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (rc == 0) rc = begin(t, a, 0);
   if (rc == 0) rc = add(a->append, &r, o.partition);
@@ -143,6 +149,20 @@ static int check_all(const sdkl_topic *t, size_t count) {
   return rc;
 }
 
+/* librdkafka splits a batch, so the limit applies to each record and not to their sum. */
+static int check_sizes(sdkl_topic *t, size_t count, sdm_codec codec) {
+  enum { LARGE = 4 << 20 };               /* a broker rejects smaller records itself */
+  size_t limit = 0;
+  for (size_t i = 0; i < count; i++) {
+    const sdm_record *r = &t->gathered.records[i];
+    int64_t size = (int64_t)r->key_size + r->value_size + r->headers_size;
+    if (size <= LARGE) continue;
+    if (limit == 0) limit = sdkl_size_limit(t, codec);
+    if ((size_t)size > limit) return sdm_fail(SDM_TOO_LARGE, "append to %s: record %zu is larger than the topic's max.message.bytes", t->name, i + 1);
+  }
+  return 0;
+}
+
 static int add_all(sdkl_topic *t, sdkl_append *a, size_t count, int32_t partition) {
   int rc = check_all(t, count);
   if (rc == 0 && partition == SDM_ANY_PARTITION) rc = choose(t, count, &partition);
@@ -167,6 +187,7 @@ static int append_batch(lua_State *L) {
   int rc = sdml_gather_batch(L, &t->gathered, now, &count, &o);
   if (rc == 0 && count == 0) rc = empty_batch();
   if (rc == 0) rc = begin(t, a, (int)o.codec);
+  if (rc == 0) rc = check_sizes(t, count, o.codec);
   if (rc == 0) rc = add_all(t, a, count, o.partition);
   sdml_gathered_trim(&t->gathered);
   if (rc == 0) rc = wait_for_reports(L, t->store, a, &done);

@@ -37,6 +37,12 @@ static int core_check_settings(lua_State *L) {
   return rc < 0 ? sdml_fail(L, rc) : 0;
 }
 
+/* core.size_limit(topic) -> as sdk_record_size_limit */
+static int core_size_limit(lua_State *L) {
+  lua_pushnumber(L, (lua_Number)sdkl_size_limit(luaL_checkudata(L, 1, SDKL_TOPIC), SDM_CODEC_NONE));
+  return 1;
+}
+
 /* core.timeout_ms(store [, whole]) -> how long it waits for the cluster, as things are; whole: by its options */
 static int core_timeout_ms(lua_State *L) {
   const sdkl_store *s = sdkl_store_check(L, 1);
@@ -50,7 +56,7 @@ static void add_functions(lua_State *L) {
     { "store_of", sdkl_store_of }, { "check_setting", core_check_setting }, { "cluster_id", sdkl_cluster_id }, { "never_resend", sdkl_never_resend },
     { "replicas", sdkl_replicas }, { "bounds", sdkl_bounds }, { "create_topic", sdkl_create_topic }, { "grow_topic", sdkl_grow_topic }, { "set_configs", sdkl_set_configs },
     { "describe", sdkl_describe }, { "groups", sdkl_groups }, { "group", sdkl_group }, { "delete_group", sdkl_delete_group },
-    { "check_settings", core_check_settings }, { "group_is_active", sdkl_group_is_active },
+    { "check_settings", core_check_settings }, { "group_is_active", sdkl_group_is_active }, { "size_limit", core_size_limit },
     { "begin", sdkl_begin }, { "reports", sdkl_reports }, { "give_up", sdkl_give_up },
     { "agent", sdkl_agent_start }, { "ask", sdkl_ask }, { "answered", sdkl_answered }, { "answer", sdkl_answer }, { "load", sdkl_agent_load }, { "stop", sdkl_agent_stop },
     { "source", sdkl_source_open }, { "reader", sdkl_reader_open }, { "idle", core_idle }, { "limit", sdkl_limit }, { "patience", sdkl_store_patience }, { "timeout_ms", core_timeout_ms }, { "monotonic_ms", sdml_monotonic_ms }, { NULL, NULL },

@@ -11,7 +11,7 @@ int sdkl_begin(lua_State *L) {
   uint32_t number = (uint32_t)lua_tointeger(L, 5);
   lua_settop(L, 4);
   sdkl_topic *t = sdkl_timed_topic(L, &now);
-  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = true };
+  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = true, .size_limit = sdkl_size_limit, .target = t };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (rc == 0) rc = sdkl_writable(t->store);
   if (rc == 0) rc = sdkl_record_of(&r, o.partition, &record);

@@ -480,6 +480,13 @@ describe("resty.sediment over a cluster", function()
     ]])
   end)
 
+  it("rejects a record above the broker's request limit", function()
+    workers.start()
+    assert.equal("too_large", workers.run [[
+      return (select(3, topic:append(1, "v", { headers = { { "h", ("x"):rep(101 * 2 ^ 20) } } })))
+    ]])
+  end)
+
   it("does not resend a record that may be in the log", function()
     workers.start()
     assert.equal("unknown_topic 1", workers.run [[

@@ -1,6 +1,7 @@
 -- Iterators that follow a log: who waits for more lets other requests run, and who is far behind does as he catches up.
 local check = require "sediment.check"
 local pacer = require "resty.sediment.pace"
+local record_size = require "sediment.record_size"
 
 -- An iterator over what `next_record` gives, which may be called again when it has given nil. It waits where nothing came since the look
 -- before. log_end(p), wait(offset, timeout_ms, p): topic:latest and topic:wait, which yield. `options` are those of records.
@@ -11,7 +12,7 @@ local function follow(options, next_record, log_end_of, wait)
     while true do
       local offset, key, value, timestamp, headers = next_record()
       if offset ~= nil then
-        pace(value and #value or 0)
+        pace(record_size(key, value, headers))
         return offset, key, value, timestamp, headers
       end
       local log_end = check.or_throw(log_end_of(p))

@@ -5,7 +5,7 @@ local phase = require "resty.sediment.phase"
 local PIECE = 512                         -- records of no size
 local BYTES_PER_RECORD = 256              -- as many bytes cost about as much as a record does
 
--- The function to call for each record, with the bytes of its value.
+-- The function to call for each record, with its size in bytes.
 local function new()
   local done = 0
   return function(bytes)

@@ -3,6 +3,7 @@
 local sediment = require "sediment"
 local core = require "sediment.kafka.core"
 local cluster_log = require("sediment.kafka.table").log
+local record_size = require "sediment.record_size"
 
 local BATCH, BATCH_BYTES, FIELDS = 512, 1024 * 1024, 5
 
@@ -68,7 +69,7 @@ local function read(reader)
     local offset, key, value, timestamp, headers = reader.next()
     if offset == nil then return list, true, key, value end
     list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = offset, key or false, value or false, timestamp, headers or false
-    n, bytes = n + FIELDS, bytes + #(key or "") + #(value or "")
+    n, bytes = n + FIELDS, bytes + record_size(key, value, headers)
   end
   return list, false
 end
@@ -113,6 +114,11 @@ function tasks.bounds(name, p)
   local topic, message, code = topic_of(name)
   if not topic then return nil, message, code end
   return core.bounds(topic, p)
+end
+
+function tasks.size_limit(name)
+  local topic = topic_of(name)
+  return topic and core.size_limit(topic)
 end
 
 --- The log end offset of a partition; without `p`, the sum over all partitions.

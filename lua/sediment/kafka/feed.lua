@@ -5,6 +5,7 @@
 -- store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
 local Places = require "sediment.kafka.places"
+local record_size = require "sediment.record_size"
 
 local Feed = setmetatable({}, Places)
 Feed.__index = Feed
@@ -127,7 +128,7 @@ local function gather(self, max)
     end
     if record then
       list[#list + 1] = record
-      bytes_left = bytes_left - #(record.key or "") - #(record.value or "")
+      bytes_left = bytes_left - record_size(record.key, record.value, record.headers)
     end
   end
   return list

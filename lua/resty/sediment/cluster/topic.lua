@@ -18,6 +18,7 @@ local Topic = { __name = "resty.sediment.topic" }
 Topic.__index = Topic
 
 local FOREVER_MS = 2 ^ 52
+local LARGE = 4 * 1024 * 1024             -- bytes; a broker rejects smaller records itself
 
 -- `given`: the config it is made or changed with, when it is opened.
 local function new(store, name, given)
@@ -69,11 +70,25 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ appends
 
+local function length(bytes) return type(bytes) == "string" and #bytes or 0 end
+
+-- The worker's producer must not wait for the topic's limit, so an agent fetches it. Usage errors are left to the append.
+local function is_oversize(errand, name, key, value, options)
+  local size, headers = length(key) + length(value), type(options) == "table" and options.headers
+  for i = 1, type(headers) == "table" and #headers or 0 do
+    if type(headers[i]) == "table" then size = size + length(headers[i][1]) + length(headers[i][2]) end
+  end
+  return size > LARGE and size > (errand:ask("size_limit", name) or size)
+end
+
 function Topic:append(key, value, options)
   local errand, message, code = reachable(self, "append", "append_async works in every phase")
   local writer
   if errand then writer, message, code = writer_of(self, "append") end
   if not writer then return nil, message, code end
+  if is_oversize(errand, self.name, key, value, options) then
+    return nil, ("append to %s: the record is larger than the topic's max.message.bytes"):format(self.name), "too_large"
+  end
   return relay("append", pcall(appends.append, self.store, writer, key, value, options, errand.until_ms))
 end
 
