@@ -146,6 +146,7 @@ int main(int argc, char **argv) {
     c->run();
     if (test_state.failures) failed++;
     else passed++;
+    if (failed && getenv("TEST_FAIL_FAST")) break;
   }
   printf("%d passed, %d failed\n", passed, failed);
   return failed > 0 || passed == 0;

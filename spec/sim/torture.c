@@ -226,7 +226,7 @@ static double seconds(void) {
 
 /* The next seed that nobody has taken; 0: it is enough. */
 static uint64_t take_seed(const plan *p, tally *sum) {
-  if (sum->failed >= FAILURES_MAX || seconds() >= p->until) return 0;
+  if (sum->failed >= (getenv("TEST_FAIL_FAST") ? 1 : FAILURES_MAX) || seconds() >= p->until) return 0;
   uint64_t n = sum->begun++;
   return n < p->histories ? p->first + n : 0;
 }
