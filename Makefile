@@ -150,7 +150,7 @@ $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
 # ---- crashes on a simulated disk ----
 
 SIM_MAINS := torture flips errors syscalls
-SYSCALLS  := open pread pwrite fdatasync fsync ftruncate posix_fallocate fstat stat futimens fcntl mmap msync rename link unlink mkdir rmdir opendir readdir
+SYSCALLS  := open openat pread pwrite fdatasync fsync ftruncate fallocate fstat fstatat futimens fcntl mmap msync renameat linkat unlinkat mkdirat fdopendir readdir
 SIM_OBJ := $(patsubst spec/sim/%.c,$(O)/spec/sim/%.o,$(filter-out $(SIM_MAINS:%=spec/sim/%.c),$(sort $(wildcard spec/sim/*.c))))
 
 $(O)/spec/sim/%.o: spec/sim/%.c Makefile

@@ -75,6 +75,10 @@ typedef struct sdm_store_options {
 ** was acknowledged and not yet in its file is sealed. */
 int sdm_store_open(const char *path, const sdm_store_options *options, int64_t now, sdm_store **out);
 
+/* Like sdm_store_open, but the directory of a new store gets the permission bits `mode`, such as 0750, whatever the umask. Read permission
+** implies search permission. Ignored if it is 0 or the store exists. New files always take owner, group and mode from that directory. */
+int sdm_store_open_with_mode(const char *path, const sdm_store_options *options, unsigned mode, int64_t now, sdm_store **out);
+
 /* Closes a handle: the last one of the process seals, checkpoints and stops the thread. Topics and readers opened through it answer
 ** SDM_CLOSED from then on when it was the last. The handle is gone in any case; the result tells whether everything reached its file. */
 int sdm_store_close(sdm_store *s, int64_t now);

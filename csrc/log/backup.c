@@ -20,6 +20,7 @@ enum { PATIENCE = 8 };
 
 typedef struct backup {
   sdm_log *log;
+  sdm_fs *fs;                            /* pinned to the target */
   const char *to;
   int64_t now;
   sdm_log_config cfg;
@@ -39,19 +40,20 @@ typedef struct backup {
 static char *target(const backup *b, const sdm_segment *s, sdm_file_kind kind) { return sdm_segment_path(b->to, s->base_offset, kind, ""); }
 static char *source(const sdm_segment *s, sdm_file_kind kind) { return sdm_segment_path(s->dir, s->base_offset, kind, s->suffix); }
 
-static int copy_log(sdm_segment *s, int64_t size, const char *to) {
+static int copy_log(const backup *b, sdm_segment *s, int64_t size, const char *to) {
   sdm_file *f;
   int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
-  return rc == 0 ? sdm_copy_open(f, size, to) : rc;
+  if (rc == 0) rc = sdm_fs_restrict_like(b->fs, f->path);
+  return rc == 0 ? sdm_copy_open(b->fs, f, size, to) : rc;
 }
 
 /* *copied: it could not be shared. */
 static int take_log(const backup *b, sdm_segment *s, int64_t next_base, bool *copied) {
   char *from = source(s, SDM_FILE_LOG), *to = target(b, s, SDM_FILE_LOG);
-  int rc = !from || !to ? sdm_no_memory() : next_base <= b->durable ? s->fs->link(s->fs, from, to) : SDM_UNSUPPORTED;
+  int rc = !from || !to ? sdm_no_memory() : next_base <= b->durable ? b->fs->link(b->fs, from, to) : SDM_UNSUPPORTED;
   *copied = rc == SDM_UNSUPPORTED;
   if (rc == 0) rc = sdm_segment_check_name(s, to);
-  else if (*copied) rc = copy_log(s, s->size, to);
+  else if (*copied) rc = copy_log(b, s, s->size, to);
   sdm_free(from);
   sdm_free(to);
   return rc;
@@ -60,7 +62,7 @@ static int take_log(const backup *b, sdm_segment *s, int64_t next_base, bool *co
 /* In a swap the .log gets its name before its indexes do. A digest, or an index of transactions, may lack for good. */
 static int take_side_file(backup *b, sdm_segment *s, sdm_file_kind kind) {
   char *from = source(s, kind), *to = target(b, s, kind);
-  int rc = from && to ? sdm_copy_file(s->fs, from, to) : sdm_no_memory();
+  int rc = from && to ? sdm_copy_file(b->fs, from, to) : sdm_no_memory();
   bool may_lack = kind == SDM_FILE_DIGEST || kind == SDM_FILE_TXNINDEX || b->attempts >= PATIENCE;
   if (rc == SDM_NOT_FOUND && may_lack) rc = 0;
   else if (rc == SDM_NOT_FOUND) b->attempts++;
@@ -72,7 +74,7 @@ static int take_side_file(backup *b, sdm_segment *s, sdm_file_kind kind) {
 /* The digest is of the copy from now on. */
 static int bind(const backup *b, const sdm_segment *s) {
   sdm_segment *copy;
-  int rc = sdm_segment_open(s->fs, b->to, s->base_offset, true, &copy);
+  int rc = sdm_segment_open(b->fs, b->to, s->base_offset, true, &copy);
   if (rc < 0) return rc;
   rc = sdm_segment_digest_bind(copy);
   sdm_segment_unref(copy);
@@ -95,10 +97,10 @@ static int take_closed(backup *b, sdm_segment *s, int64_t next_base) {
 
 static int append_stage(const backup *b, const char *path) {
   sdm_file *f;
-  int rc = b->log->fs->open(b->log->fs, path, SDM_OPEN_WRITE, &f);
+  int rc = b->fs->open(b->fs, path, SDM_OPEN_WRITE, &f);
   if (rc < 0) return rc;
-  rc = b->log->fs->write(f, b->stage, (size_t)b->staged, b->end.position);
-  b->log->fs->close(f);
+  rc = b->fs->write(f, b->stage, (size_t)b->staged, b->end.position);
+  b->fs->close(f);
   return rc;
 }
 
@@ -107,13 +109,13 @@ static int index_copy(const backup *b, const sdm_segment *s) {
   sdm_scan_result found;
   sdm_segment *copy;
   sdm_file *f;
-  int rc = sdm_segment_open(s->fs, b->to, s->base_offset, true, &copy);
+  int rc = sdm_segment_open(b->fs, b->to, s->base_offset, true, &copy);
   if (rc < 0) return rc;
   int64_t modified = b->log->control ? b->end.modified_ms : s->modified_ms;
   bool dense = s->base_offset >= b->state.cleaned_end;
   rc = sdm_reindex(copy, copy->size, b->cfg.index_interval_bytes, SDM_REINDEX_FINAL | (dense ? SDM_REINDEX_DENSE : 0), &found);
   if (rc == 0) rc = sdm_segment_file(copy, SDM_FILE_LOG, &f);
-  if (rc == 0) rc = s->fs->set_modified(f, modified);
+  if (rc == 0) rc = b->fs->set_modified(f, modified);
   sdm_segment_unref(copy);
   return rc;
 }
@@ -121,7 +123,7 @@ static int index_copy(const backup *b, const sdm_segment *s) {
 static int take_active(backup *b) {
   sdm_segment *s = b->segments[b->count - 1];
   char *to = target(b, s, SDM_FILE_LOG);
-  int rc = to ? copy_log(s, b->end.position, to) : sdm_no_memory();
+  int rc = to ? copy_log(b, s, b->end.position, to) : sdm_no_memory();
   if (rc == 0 && b->staged > 0) rc = append_stage(b, to);
   sdm_free(to);
   return rc == 0 ? index_copy(b, s) : rc;
@@ -131,7 +133,7 @@ static int take_active(backup *b) {
 
 static int copy_name(const backup *b, const char *name) {
   char *from = sdm_format("%s/%s", b->log->dir, name), *to = sdm_format("%s/%s", b->to, name);
-  int rc = from && to ? sdm_copy_file(b->log->fs, from, to) : sdm_no_memory();
+  int rc = from && to ? sdm_copy_file(b->fs, from, to) : sdm_no_memory();
   sdm_free(from);
   sdm_free(to);
   return rc == SDM_NOT_FOUND ? 0 : rc;
@@ -140,7 +142,7 @@ static int copy_name(const backup *b, const char *name) {
 static int copy_snapshots(const backup *b) {
   sdm_names names = {0};
   int64_t offset;
-  int rc = b->log->fs->list(b->log->fs, b->log->dir, &names);
+  int rc = b->fs->list(b->fs, b->log->dir, &names);
   for (size_t i = 0; rc == 0 && i < names.count; i++) {
     if (sdm_snapshot_name_decode(names.items[i], &offset) && offset <= b->out->log_end) rc = copy_name(b, names.items[i]);
   }
@@ -158,7 +160,7 @@ static int write_state(backup *b) {
   s->position = b->end.position + b->staged;
   s->log_start = b->out->log_start;
   sdm_state_encode(s, bytes + SDM_STATE_SLOT);           /* where sequence 1 belongs */
-  return sdm_fs_replace(b->log->fs, b->to, SDM_STATE_NAME, bytes, sizeof bytes);
+  return sdm_fs_replace(b->fs, b->to, SDM_STATE_NAME, bytes, sizeof bytes);
 }
 
 static int take_small_files(backup *b) {
@@ -174,7 +176,7 @@ static int64_t checkpoint(const backup *b, const char *name) {
   char *root = sdm_strdup(b->log->dir);
   if (!root) return -1;
   *strrchr(root, '/') = 0;
-  int64_t offset = sdm_offsets_get(b->log->fs, root, name, b->log->topic, b->log->partition);
+  int64_t offset = sdm_offsets_get(b->fs, root, name, b->log->topic, b->log->partition);
   sdm_free(root);
   return offset;
 }
@@ -235,7 +237,7 @@ static int in_disorder(backup *b) {
 
 /* Where no process has it open the state file tells the end. */
 static int read_closed(backup *b) {
-  int rc = sdm_log_state_read(b->log->fs, b->log->dir, &b->state);
+  int rc = sdm_log_state_read(b->fs, b->log->dir, &b->state);
   if (rc < 0) return rc;
   const sdm_segment *last = b->segments[b->count - 1];
   bool empty = b->state.sequence == 0 && b->count == 1 && last->size == 0;
@@ -289,7 +291,7 @@ static int take_listed(backup *b) {
 static int take(sdm_log *l, void *context) {
   backup *b = context;
   int rc = sdm_log_check(l);
-  if (rc == 0) rc = empty_folder(l->fs, b->to);
+  if (rc == 0) rc = empty_folder(b->fs, b->to);
   if (rc < 0) return rc;
   look_before(b);
   if ((rc = sdm_log_segment_refs(l, INT64_MAX, &b->segments, &b->count)) < 0) return rc;
@@ -299,12 +301,12 @@ static int take(sdm_log *l, void *context) {
   return rc;
 }
 
-int sdm_backup_log(sdm_log *l, const char *to, int64_t now, sdm_backed_up *out) {
-  backup b = {.log = l, .to = to, .now = now, .out = out, .stage = sdm_malloc(SDM_STAGE_BYTES)};
+int sdm_backup_log(sdm_log *l, sdm_fs *fs, const char *to, int64_t now, sdm_backed_up *out) {
+  backup b = {.log = l, .fs = fs, .to = to, .now = now, .out = out, .stage = sdm_malloc(SDM_STAGE_BYTES)};
   if (!b.stage) return sdm_no_memory();
   sdm_log_get_config(l, &b.cfg);
   int rc = sdm_log_steadily(l, take, &b);
   sdm_free(b.stage);
   if (rc == SDM_NOT_FOUND) rc = sdm_fail(SDM_BUSY, "%s: its segments keep changing; try again", l->dir);
-  return rc == 0 ? sdm_sync_files(l->fs, to) : rc;
+  return rc == 0 ? sdm_sync_files(fs, to) : rc;
 }

@@ -16,6 +16,6 @@ typedef struct sdm_backed_up {
 /* Fills the empty folder `to`, durably, with all that was acknowledged before the call. A log that may be written is flushed first;
 ** of one that is only read the stage is copied.
 ** SDM_BUSY: its segments kept changing; or it was neither closed in order nor is it open. SDM_UNKNOWN_TOPIC: deleted meanwhile. */
-int sdm_backup_log(sdm_log *l, const char *to, int64_t now, sdm_backed_up *out);
+int sdm_backup_log(sdm_log *l, sdm_fs *fs, const char *to, int64_t now, sdm_backed_up *out);
 
 #endif

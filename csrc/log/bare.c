@@ -52,7 +52,7 @@ static bool attach_page(sdm_log *l, int tries) {
   bool known = slash && (l->env || l->fs->boot_id(l->fs, boot_id) == 0);
   uint64_t incarnation = known ? sdm_root_incarnation(l->fs, root, boot_id) : 0;
   sdm_free(root);
-  if (incarnation == 0 || sdm_control_map(l->fs, l->dir, false, &file, &c) < 0) return false;
+  if (incarnation == 0 || sdm_control_map(l->fs, l->dir, &file, &c) < 0) return false;
   bool counts = l->fs->info(file, &info) == 0 && page_counts(l, c, boot_id, incarnation, tries);
   if (!counts || !install_page(l, file, info.inode, c)) sdm_control_unmap(l->fs, file, c);
   return counts;

@@ -9,26 +9,39 @@ enum { VERSION = 4 };
 
 _Static_assert(sizeof(sdm_control) <= 4096, "the control page is one page");
 
-int sdm_control_map(sdm_fs *fs, const char *dir, bool writable, sdm_file **file, sdm_control **out) {
-  char *path = sdm_format("%s/%s", dir, SDM_CONTROL_NAME);
-  if (!path) return sdm_no_memory();
-  sdm_file *f = NULL;
-  sdm_file_info info;
+static int finish_mapping(sdm_file *f, int rc, bool writable, sdm_file **file, sdm_control **out) {
   void *map;
-  int rc = fs->open(fs, path, writable ? SDM_OPEN_WRITE | SDM_OPEN_CREATE : SDM_OPEN_READ, &f);
-  sdm_free(path);
-  if (rc < 0) return rc;
-  rc = fs->info(f, &info);
-  if (rc == 0 && writable) rc = fs->allocate(f, SDM_CONTROL_BYTES);      /* also when it is long enough: it may have come back with holes */
-  else if (rc == 0 && info.size < SDM_CONTROL_BYTES) rc = sdm_fail(SDM_NOT_FOUND, "%s is too short", f->path);
-  if (rc == 0) rc = fs->map(f, SDM_CONTROL_BYTES, writable, &map);
+  if (rc == 0) rc = f->fs->map(f, SDM_CONTROL_BYTES, writable, &map);
   if (rc < 0) {
-    fs->close(f);
+    f->fs->close(f);
     return rc;
   }
   *file = f;
   *out = map;
   return 0;
+}
+
+int sdm_control_map(sdm_fs *fs, const char *dir, sdm_file **file, sdm_control **out) {
+  sdm_file *f;
+  sdm_file_info info;
+  int rc = sdm_fs_open_in(fs, dir, SDM_CONTROL_NAME, SDM_OPEN_READ, &f);
+  if (rc < 0) return rc;
+  rc = fs->info(f, &info);
+  if (rc == 0 && info.size < SDM_CONTROL_BYTES) rc = sdm_fail(SDM_NOT_FOUND, "%s is too short", f->path);
+  return finish_mapping(f, rc, false, file, out);
+}
+
+int sdm_control_map_locked(sdm_fs *fs, const char *dir, uint64_t incarnation, sdm_file **file, sdm_control **out) {
+  sdm_file *f;
+  sdm_file_info info;
+  uint64_t found = 0;
+  int rc = sdm_fs_open_in(fs, dir, SDM_CONTROL_NAME, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &f);
+  if (rc < 0) return rc;
+  rc = fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, true);
+  if (rc == 0) rc = fs->info(f, &info);
+  if (rc == 0 && info.size >= SDM_CONTROL_BYTES) rc = fs->read(f, &found, sizeof found, offsetof(sdm_control, incarnation), &(size_t){0});
+  if (rc == 0 && found != incarnation) rc = fs->allocate(f, SDM_CONTROL_BYTES);      /* also when it is long enough: it may have come back with holes */
+  return finish_mapping(f, rc, true, file, out);
 }
 
 void sdm_control_unmap(sdm_fs *fs, sdm_file *file, sdm_control *c) {
@@ -50,15 +63,19 @@ uint64_t sdm_root_incarnation(sdm_fs *fs, const char *root, const uint8_t boot_i
   return ours ? head.incarnation : 0;
 }
 
+int sdm_control_corrupted(const char *dir) {
+  return sdm_fail(SDM_CORRUPT, "%s/" SDM_CONTROL_NAME " was damaged while it was in use; close the store in every process and open it again", dir);
+}
+
 bool sdm_control_valid(const sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
   return memcmp(c->magic, MAGIC, sizeof MAGIC) == 0 && c->version == VERSION && c->size == SDM_CONTROL_BYTES &&
          memcmp(c->boot_id, boot_id, SDM_BOOT_ID) == 0;
 }
 
-int sdm_control_renew(sdm_control *c) {
-  int rc = sdm_shared_mutex_init(&c->lock);
-  if (rc == 0) rc = sdm_shared_mutex_init(&c->maintenance);
-  if (rc == 0) rc = sdm_shared_mutex_init(&c->syncing);
+void sdm_control_renew(sdm_control *c) {
+  sdm_shared_mutex_init(&c->lock);
+  sdm_shared_mutex_init(&c->maintenance);
+  sdm_shared_mutex_init(&c->syncing);
   c->reserve_step = 0;
   atomic_store(&c->keyless_dropped, 0);
   atomic_store(&c->failed, 0);
@@ -70,18 +87,15 @@ int sdm_control_renew(sdm_control *c) {
   atomic_store(&c->sync_awaited, 0);
   atomic_store(&c->deleted, SDM_GONE_NOT);
   atomic_store(&c->unfinished, 0);
-  return rc;
 }
 
-int sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
+void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
   memset(c, 0, sizeof *c);
-  int rc = sdm_control_renew(c);
-  if (rc < 0) return rc;
+  sdm_control_renew(c);
   c->version = VERSION;
   c->size = SDM_CONTROL_BYTES;
   memcpy(c->boot_id, boot_id, SDM_BOOT_ID);
   memcpy(c->magic, MAGIC, sizeof MAGIC);
-  return 0;
 }
 
 void sdm_control_prepare(sdm_control *c, sdm_end *next) {

@@ -19,6 +19,7 @@
 #include "format/batch.h"
 #include "os/fs.h"
 #include "os/host.h"
+#include "os/shared_mutex.h"
 #include "os/thread.h"
 
 #define SDM_CONTROL_NAME "sediment.control"
@@ -101,19 +102,24 @@ typedef struct sdm_control {
 #define SDM_STORE_PAGE_MAGIC "SDMSTORE"
 uint64_t sdm_root_incarnation(sdm_fs *fs, const char *root, const uint8_t boot_id[SDM_BOOT_ID]);   /* 0: the store is closed, or there is none */
 
-/* Maps the control file of partition directory `dir`, made and its blocks reserved when writable, whatever it holds. */
-int sdm_control_map(sdm_fs *fs, const char *dir, bool writable, sdm_file **file, sdm_control **out);
+/* Maps the control file of partition directory `dir` read-only, whatever it holds. */
+int sdm_control_map(sdm_fs *fs, const char *dir, sdm_file **file, sdm_control **out);
+
+/* Maps it for writing and locks byte 0 of the file. Unless the page is in use by `incarnation`, the file is created and its blocks are reserved. */
+int sdm_control_map_locked(sdm_fs *fs, const char *dir, uint64_t incarnation, sdm_file **file, sdm_control **out);
 void sdm_control_unmap(sdm_fs *fs, sdm_file *file, sdm_control *c);
+
+int sdm_control_corrupted(const char *dir);                /* SDM_CORRUPT, for a page that was truncated or overwritten while in use */
 
 /* Whether the page was made under this boot by a version we understand. Nothing in it may be believed otherwise. */
 bool sdm_control_valid(const sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]);
 
 /* Makes the page anew for an incarnation; only while nobody else can use it. Its slots are empty; sdm_control_publish comes next. */
-int sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]);
+void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]);
 
 /* The same of a page that can be believed: what a slot says, and the numbers beside it, stay until sdm_control_publish. So at any moment a death leaves one that
 ** can be believed. */
-int sdm_control_renew(sdm_control *c);
+void sdm_control_renew(sdm_control *c);
 
 static inline uint8_t *sdm_control_stage(sdm_control *c) { return (uint8_t *)c + 4096; }
 

@@ -23,8 +23,7 @@ static int copy_bytes(sdm_file *in, int64_t size, sdm_file *out) {
   return rc == 0 ? out->fs->truncate(out, at) : rc;
 }
 
-int sdm_copy_open(sdm_file *in, int64_t size, const char *to) {
-  sdm_fs *fs = in->fs;
+int sdm_copy_open(sdm_fs *fs, sdm_file *in, int64_t size, const char *to) {
   sdm_file_info info;
   sdm_file *out;
   int rc = fs->info(in, &info);
@@ -40,7 +39,7 @@ int sdm_copy_file(sdm_fs *fs, const char *from, const char *to) {
   sdm_file *in;
   int rc = fs->open(fs, from, SDM_OPEN_READ, &in);
   if (rc < 0) return rc;
-  rc = sdm_copy_open(in, INT64_MAX, to);
+  rc = sdm_copy_open(fs, in, INT64_MAX, to);
   fs->close(in);
   return rc;
 }

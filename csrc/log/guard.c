@@ -89,12 +89,12 @@ static int put_right(sdm_log *l) {
 /* A page that has become another's, or zeros, has lost what only it knew. */
 static int check_page(const sdm_log *l) {
   if (!l->opened || atomic_load_explicit(&l->control->incarnation, memory_order_relaxed) == l->env->incarnation) return 0;
-  return sdm_fail(SDM_CORRUPT, "%s/" SDM_CONTROL_NAME " was damaged while it was in use; close the store in every process and open it again", l->dir);
+  return sdm_control_corrupted(l->dir);
 }
 
 int sdm_log_lock(sdm_log *l) {
   bool died;
-  int rc = sdm_shared_mutex_lock(&l->control->lock, &died);
+  int rc = sdm_shared_mutex_lock(&l->control->lock, l->owner, &died);
   if (rc < 0) return rc;
   if (died) atomic_store(&l->control->unfinished, 1);  /* the next to lock is not told of the death again */
   rc = check_page(l);

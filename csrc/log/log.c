@@ -24,6 +24,8 @@ void sdm_log_unref(sdm_log *l) {
   sdm_segment_unref(l->active);
   sdm_transactions_unref(l->transactions);
   sdm_control_unmap(l->fs, l->control_file, l->control);
+  sdm_lock_owner_unref(l->owner);
+  sdm_fs_unref(l->pinned);
   sdm_mutex_destroy(&l->lock);
   sdm_mutex_destroy(&l->sync_lock);
   sdm_free(l->dir);
@@ -98,9 +100,7 @@ static int claim(sdm_log *l, bool current) {
 */
 static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   sdm_env *env = l->env;
-  int rc = l->fs->lock(l->control_file, 0, SDM_LOCK_EXCLUSIVE, true);
-  if (rc < 0) return rc;
-  rc = check_place(l);
+  int rc = check_place(l);
   bool current = sdm_control_valid(l->control, env->boot_id) && atomic_load(&l->control->incarnation) == env->incarnation;
   if (rc == 0) rc = claim(l, current);
   if (rc == 0 && !current) rc = sdm_recover(l, cfg, now);
@@ -110,7 +110,10 @@ static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
 }
 
 static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
-  int rc = sdm_control_map(l->fs, l->dir, true, &l->control_file, &l->control);
+  l->owner = sdm_lock_owner_ref(l->env->owner);
+  int rc = sdm_fs_pin(l->fs, l->dir, SDM_PIN_VERIFY, &l->pinned);      /* A store may have more partitions than the process has descriptors. */
+  if (rc == 0) l->fs = l->pinned;
+  if (rc == 0) rc = sdm_control_map_locked(l->fs, l->dir, l->env->incarnation, &l->control_file, &l->control);
   if (rc == SDM_NOT_FOUND) rc = sdm_log_topic_deleted(l);      /* the folder was there a moment ago */
   if (rc == 0) rc = take_over(l, cfg, now);
   if (rc < 0) return rc;
@@ -131,6 +134,7 @@ int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_l
   l->env = env;
   l->config = *cfg;
   l->writable = env->writable;
+  if (!env->writable) l->pinned = sdm_fs_ref(l->fs);
   int rc = env->writable ? open_writable(l, cfg, now) : sdm_bare_open(l);
   if (rc < 0) {
     sdm_log_unref(l);

@@ -1,7 +1,8 @@
 /* A partition's log: its segments, its control page, and what the operations on it share. Private to the layers log, cleaner and store.
 **
-** Locks, in the order in which they may be taken: control->maintenance, control->lock, log->lock, segment->lock. control->lock (shared by
-** processes) guards the end of the log and every change of the segment set; log->lock guards this process's list of segments. Files are
+** Locks, in the order in which they may be taken: control->maintenance, control->syncing, log->sync_lock, control->lock, log->lock,
+** segment->lock. control->lock (shared by processes)
+** guards the end of the log and every change of the segment set; log->lock guards this process's list of segments. Files are
 ** renamed, created and cut only under control->lock; reading needs none but, for a moment, log->lock.
 */
 #ifndef SDM_LOG_LOG_H
@@ -24,6 +25,7 @@ typedef struct sdm_env {
   bool writable;
   uint8_t boot_id[SDM_BOOT_ID];
   uint64_t incarnation;                    /* control pages of other incarnations are taken over and made anew */
+  sdm_lock_owner *owner;                   /* for all shared mutexes; NULL when not writable */
   sdm_shared_mutex *checkpoint_lock;       /* guards the checkpoint files of the root; NULL when not writable */
   struct sdm_offsets_memory *offsets;      /* what they hold, for a while in which nobody else can change them (offsets.h); else NULL */
   sdm_file *lock_file;                     /* in which each process that has a partition open holds a byte; NULL: nobody else can have it open */
@@ -40,6 +42,8 @@ struct sdm_log {
   sdm_log *warmer, *colder;
   sdm_env *env;                            /* NULL: a bare directory */
   sdm_fs *fs;
+  sdm_fs *pinned;                          /* the reference that keeps `fs` alive, since a log can outlive its store; may be NULL */
+  sdm_lock_owner *owner;                   /* a reference; NULL when not writable */
   char *dir;
   char topic[256];
   int32_t partition;

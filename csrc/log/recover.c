@@ -585,8 +585,9 @@ int sdm_recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   int rc = read_before(&r);
   if (rc == 0) rc = recover_segments(&r);
   if (rc == 0) rc = save_stage(&r);
-  if (rc == 0) rc = r.same_boot ? sdm_control_renew(l->control) : sdm_control_reset(l->control, l->env->boot_id);
   if (rc == 0) {
+    if (r.same_boot) sdm_control_renew(l->control);
+    else sdm_control_reset(l->control, l->env->boot_id);
     carry_stage(&r);
     publish(&r);
     atomic_store(&l->control->incarnation, UNFINISHED);      /* should the rest fail, the next recovery can believe this page */

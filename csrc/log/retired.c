@@ -68,17 +68,27 @@ static bool is_there(sdm_log *l, int64_t base, sdm_file_kind kind, const char *s
   return there;
 }
 
-/* With a descriptor of its own, which is closed at once: there may be thousands of segments to go. A time index that is missing is made for it. */
-static int set_time(sdm_log *l, int64_t base, const char *suffix, int64_t now) {
+/* Returns 1 if the time did not take effect, as on a file of another user. */
+static int stamp(sdm_fs *fs, const char *path, int create, int64_t now) {
   sdm_file *f;
+  sdm_file_info info;
+  int rc = fs->open(fs, path, SDM_OPEN_WRITE | create, &f);
+  if (rc < 0) return rc;
+  rc = fs->set_modified(f, now);
+  if (rc == 0) rc = fs->info(f, &info);
+  fs->close(f);
+  return rc < 0 ? rc : info.modified_ms != now;
+}
+
+/* With a descriptor of its own, which is closed at once: there may be thousands of segments to go. A time index that is missing is made for it, and one
+** of another user is replaced: a retired segment is read without its indexes. */
+static int set_time(sdm_log *l, int64_t base, const char *suffix, int64_t now) {
   int create = is_there(l, base, SDM_FILE_LOG, suffix) ? SDM_OPEN_CREATE : 0;
   char *path = sdm_segment_path(l->dir, base, SDM_FILE_TIMEINDEX, suffix);
-  int rc = path ? l->fs->open(l->fs, path, SDM_OPEN_WRITE | create, &f) : sdm_no_memory();
+  int rc = path ? stamp(l->fs, path, create, now) : sdm_no_memory();
+  if (rc == 1 && (rc = l->fs->unlink(l->fs, path)) == 0) rc = stamp(l->fs, path, SDM_OPEN_CREATE, now);
   sdm_free(path);
-  if (rc < 0) return rc;
-  rc = l->fs->set_modified(f, now);
-  l->fs->close(f);
-  return rc;
+  return rc < 0 ? rc : 0;
 }
 
 /* Never before those that went earlier, though others may have asked the clock later and come first. A clock that was set back is believed. */

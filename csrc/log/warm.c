@@ -49,7 +49,7 @@ static sdm_log *too_many(const sdm_log *but) {
 /* Who writes holds control->lock; who reads, a reference on the segment. One that is in use stays as it is, and is noted again when it is used next. */
 static void close_active(sdm_log *l) {
   bool died;
-  if (l->writable && sdm_shared_mutex_try(&l->control->lock, &died) != 1) return;
+  if (l->writable && sdm_shared_mutex_try(&l->control->lock, l->owner, &died) != 1) return;
   if (l->writable && died) atomic_store(&l->control->unfinished, 1);
   sdm_mutex_lock(&l->lock);
   if (l->active) sdm_segment_rest(l->active);

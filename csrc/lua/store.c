@@ -1,20 +1,36 @@
 /* Stores. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "lua/sdml.h"
-#include "store/config.h"
+#include "store/store.h"
 
 /* ---- opening and closing ---- */
 
 typedef struct opening {
   sdm_store_options options;
+  unsigned mode;
   sdml_store *store;
   int companion;                          /* stack index of the store's companion table */
 } opening;
 
-enum { CLOCK = 3, DEFAULTS, OPTIONS, TIMEOUT_MS, STATE_DIR };                 /* which: places in OPEN_NAMES; before them the flags */
-static const char *const OPEN_NAMES[] = { "readonly", "create", "background", "clock", "defaults", "options", "timeout_ms", "state_dir", NULL };
+enum { CLOCK = 3, DEFAULTS, OPTIONS, MODE, TIMEOUT_MS, STATE_DIR };           /* which: places in OPEN_NAMES; before them the flags */
+static const char *const OPEN_NAMES[] = { "readonly", "create", "background", "clock", "defaults", "options", "mode", "timeout_ms", "state_dir", NULL };
+
+/* Lua has no octal literals. A mode mistakenly written in decimal, such as 750, has invalid bits and is rejected. */
+static int take_mode(lua_State *L, int arg, unsigned *out) {
+  int64_t mode = -1;
+  if (lua_type(L, -1) == LUA_TNUMBER) {
+    mode = sdml_int(L, arg, -1, "mode");
+  } else {
+    const char *text = sdml_text(L, arg, -1, "mode");
+    if (text[strspn(text, "01234567")] == 0) mode = strtoll(text, NULL, 8);
+  }
+  if (!sdm_store_mode_valid(mode)) return sdml_refuse(L, arg, "mode: expected an octal string that lets the owner read and write, such as \"0750\"");
+  *out = (unsigned)mode;
+  return 0;
+}
 
 /* The last two are for clusters, and taken so that a program may be given either kind of store. */
 static int take_open(lua_State *L, int arg, int which, void *into) {
@@ -22,6 +38,8 @@ static int take_open(lua_State *L, int arg, int which, void *into) {
   bool *flags[] = { &o->options.readonly, &o->options.create, &o->options.background };
   if (which < CLOCK) {
     *flags[which] = sdml_bool(L, arg, -1, OPEN_NAMES[which]);
+  } else if (which == MODE) {
+    return take_mode(L, arg, &o->mode);
   } else if (which == TIMEOUT_MS) {
     sdml_int(L, arg, -1, "timeout_ms");
   } else if (which == STATE_DIR) {
@@ -77,7 +95,7 @@ int sdml_store_open(lua_State *L) {
   int64_t now = sdml_now(L, 3, s);
   take_settings(L, "defaults", &o.options.defaults);
   take_settings(L, "options", &o.options.options);
-  int rc = sdm_store_open(path, &o.options, now, &s->store);
+  int rc = sdm_store_open_with_mode(path, &o.options, o.mode, now, &s->store);
   if (rc < 0) return sdml_fail(L, rc);
   s->closed = false;
   lua_pushvalue(L, 3);

@@ -6,6 +6,32 @@
 
 #include "base/mem.h"
 
+int sdm_fs_open_in(sdm_fs *fs, const char *dir, const char *name, int flags, sdm_file **out) {
+  char *path = sdm_format("%s/%s", dir, name);
+  int rc = path ? fs->open(fs, path, flags, out) : sdm_no_memory();
+  sdm_free(path);
+  return rc;
+}
+
+int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info *out) {
+  char *path = sdm_format("%s/%s", dir, name);
+  int rc = path ? fs->path_info(fs, path, out) : sdm_no_memory();
+  sdm_free(path);
+  return rc;
+}
+
+void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir) {
+  sdm_names names = {0};
+  if (!fs->directory || fs->list(fs, dir, &names) < 0) return;
+  for (size_t i = 0; i < names.count; i++) {
+    if (strncmp(names.items[i], SDM_SCRATCH_PREFIX, strlen(SDM_SCRATCH_PREFIX)) != 0) continue;
+    char *path = sdm_format("%s/%s", dir, names.items[i]);
+    if (path && fs->unlink(fs, path) < 0) fs->remove_dir(fs, path);
+    sdm_free(path);
+  }
+  sdm_names_clear(&names);
+}
+
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size) {
   sdm_file *f;
   sdm_file_info info;

@@ -1,5 +1,5 @@
 /* File operations behind one table. Everything that touches a store's files goes through it, so that a simulated disk can stand in its
-** place (spec/) and so that a glance at fs_posix.c shows every system call on files.
+** place (spec/).
 **
 ** All functions return 0 or a negative code with a message that names the path. Short reads and writes and EINTR are handled below the
 ** table: a read gives all bytes up to the end of the file, a write writes all or fails.
@@ -16,6 +16,7 @@
 
 typedef struct sdm_fs sdm_fs;
 typedef struct sdm_file sdm_file;
+typedef struct sdm_directory sdm_directory;
 
 typedef struct sdm_file_info {
   int64_t size;             /* bytes */
@@ -29,7 +30,9 @@ enum {                      /* how a file is opened */
   SDM_OPEN_READ = 0,
   SDM_OPEN_WRITE = 1,       /* for reading and writing; not through a symbolic link */
   SDM_OPEN_CREATE = 2,      /* made when missing */
-  SDM_OPEN_FRESH = 4        /* emptied when it was there */
+  SDM_OPEN_FRESH = 4,       /* emptied when it was there */
+  SDM_OPEN_LOCKS = 8,       /* it will hold locks, so a forked child must not inherit it */
+  SDM_OPEN_DIRECTORY = 16   /* a directory, for shared locks only */
 };
 
 typedef enum sdm_lock_mode { SDM_LOCK_NONE, SDM_LOCK_SHARED, SDM_LOCK_EXCLUSIVE } sdm_lock_mode;
@@ -53,8 +56,10 @@ struct sdm_fs {
   int (*truncate)(sdm_file *f, int64_t size);
   int (*allocate)(sdm_file *f, int64_t size);                                   /* grows to size, its blocks reserved (no SIGBUS) */
   int (*info)(sdm_file *f, sdm_file_info *out);
-  int (*set_modified)(sdm_file *f, int64_t ms);
+  int (*quick_info)(sdm_file *f, sdm_file_info *out);                           /* size and links only; cheap enough to precede each write */
+  int (*set_modified)(sdm_file *f, int64_t ms);                                 /* another user's file can only advance to the system time */
   int (*lock)(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait);        /* OFD lock of one byte; SDM_LOCKED without wait */
+  int (*probe_lock)(sdm_file *f, int64_t first, int64_t count);                 /* the sdm_lock_mode that another descriptor holds there */
   int (*map)(sdm_file *f, size_t size, bool writable, void **out);              /* shared; may reach the disk at any time in any order */
   int (*map_sync)(sdm_file *f, void *map, size_t size);
   void (*unmap)(sdm_fs *fs, void *map, size_t size);
@@ -70,11 +75,34 @@ struct sdm_fs {
                                                                                   may be lost, set by a failed sync, not where there was no descriptor */
 
   int (*boot_id)(sdm_fs *fs, uint8_t id[SDM_BOOT_ID]);                         /* what was mapped under another boot may be gone */
+
+  sdm_directory *directory;                                                    /* NULL unless the table comes from sdm_fs_pin */
 };
 
 sdm_fs *sdm_fs_posix(void);
 
+typedef enum sdm_pin_mode {
+  SDM_PIN_HOLD,             /* keeps a descriptor, and so follows the directory when it is moved */
+  SDM_PIN_VERIFY            /* opens and identifies the directory for each call; SDM_NOT_FOUND once it was moved */
+} sdm_pin_mode;
+
+/* Returns a table in which paths under `path` refer to the directory that is there now, never to a replacement. Pins nest. New entries
+** take owner, group and mode from the outermost one, the store. A simulated table is returned as it is, and the calls below ignore it. */
+int sdm_fs_pin(sdm_fs *fs, const char *path, sdm_pin_mode mode, sdm_fs **out);
+sdm_fs *sdm_fs_ref(sdm_fs *fs);
+void sdm_fs_unref(sdm_fs *fs);                             /* accepts NULL */
+void sdm_fs_close_directory(sdm_fs *fs);                   /* releases the descriptor; later calls work as with SDM_PIN_VERIFY */
+int sdm_fs_set_mode(sdm_fs *fs, unsigned mode);            /* of the pinned directory */
+int sdm_fs_inherit_permissions(sdm_fs *fs);                /* gives the pinned directory the permissions of a new entry */
+int sdm_fs_restrict_like(sdm_fs *fs, const char *path);    /* closes new entries to the group and to others if `path` is closed to them */
+
+/* A new entry may have such a name in the store's directory until its permissions are set. */
+#define SDM_SCRATCH_PREFIX "sediment.new-"
+void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir);   /* those that crashed processes left */
+
 /* Conveniences over the table. */
+int sdm_fs_open_in(sdm_fs *fs, const char *dir, const char *name, int flags, sdm_file **out);
+int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info *out);
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size);   /* NUL added; SDM_CORRUPT over limit */
 int sdm_fs_replace(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size);  /* tmp, sync, rename, sync dir */
 int sdm_fs_sync_parent(sdm_fs *fs, const char *path);      /* so that the absolute path lasts; where its folder cannot be opened to sync it, nothing can be done */

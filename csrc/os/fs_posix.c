@@ -1,4 +1,4 @@
-/* The file table over POSIX and Linux: every system call on a store's files is in this file. Descriptors are close-on-exec. */
+/* The file table over POSIX and Linux. Paths are resolved by directory.h, and descriptors come from descriptor.h. */
 #include "os/fs.h"
 
 #include <dirent.h>
@@ -8,19 +8,24 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "os/descriptor.h"
+#include "os/directory.h"
+#include "os/mapping.h"
 
 typedef struct posix_file {
   sdm_file file;
-  int fd;
+  sdm_descriptor descriptor;
+  bool close_on_fork;
 } posix_file;
 
 /* A signal that interrupts a call has changed nothing: also not an fdatasync, whose failures are told by no EINTR. */
 #define UNINTERRUPTED(rc, call) do (rc) = (call); while ((rc) < 0 && errno == EINTR)
 
-static int fd_of(const sdm_file *f) { return ((const posix_file *)f)->fd; }
+static int fd_of(const sdm_file *f) { return ((const posix_file *)f)->descriptor.fd; }
 
 /* Only regular files: a FIFO or a device in a file's place must neither block us nor be written to. */
 static int check_regular(int fd, const char *path) {
@@ -29,13 +34,31 @@ static int check_regular(int fd, const char *path) {
   return S_ISREG(st.st_mode) ? 0 : sdm_fail(SDM_IO, "%s is no regular file; move it away", path);
 }
 
+static int open_or_create(sdm_fs *fs, const sdm_location *at, int mode) {
+  if (!fs->directory || !(mode & O_CREAT)) return sdm_openat(at->fd, at->name, mode, 0666);
+  for (;;) {
+    int fd = sdm_openat(at->fd, at->name, mode & ~O_CREAT, 0);
+    if (fd >= 0 || errno != ENOENT) return fd;
+    fd = sdm_directory_create(fs, at, false);
+    if (fd >= 0 || errno != EEXIST) return fd;
+  }
+}
+
+static int open_path(sdm_fs *fs, const char *path, int mode) {
+  sdm_location at;
+  if (sdm_locate(fs, path, &at) < 0) return -1;
+  int fd = open_or_create(fs, &at, mode);
+  sdm_location_release(&at);
+  return fd;
+}
+
 /* What is written is never elsewhere: a link in a file's place would lead to a file that nobody meant. */
-static int open_fd(const char *path, int flags) {
-  int mode = O_CLOEXEC | O_NONBLOCK | (flags & SDM_OPEN_WRITE ? O_RDWR | O_NOFOLLOW : O_RDONLY) | (flags & SDM_OPEN_CREATE ? O_CREAT : 0), fd, emptied = 0;
-  UNINTERRUPTED(fd, open(path, mode, 0666));
+static int open_fd(sdm_fs *fs, const char *path, int flags) {
+  int mode = O_NONBLOCK | (flags & SDM_OPEN_WRITE ? O_RDWR | O_NOFOLLOW : O_RDONLY) | (flags & SDM_OPEN_CREATE ? O_CREAT : 0), emptied = 0;
+  int fd = open_path(fs, path, mode);
   if (fd < 0 && errno == ELOOP) return sdm_fail(SDM_IO, "%s is a symbolic link, through which nothing is written; put a file in its place", path);
   if (fd < 0) return sdm_fail_errno(errno, "open %s", path);
-  int rc = check_regular(fd, path);
+  int rc = flags & SDM_OPEN_DIRECTORY ? 0 : check_regular(fd, path);
   if (rc == 0 && flags & SDM_OPEN_FRESH) UNINTERRUPTED(emptied, ftruncate(fd, 0));
   if (emptied < 0) rc = sdm_fail_errno(errno, "truncate %s", path);
   if (rc == 0) return fd;
@@ -43,25 +66,35 @@ static int open_fd(const char *path, int flags) {
   return rc;
 }
 
+static int open_descriptor(sdm_fs *fs, const char *path, int flags, posix_file *f) {
+  f->close_on_fork = flags & SDM_OPEN_LOCKS;
+  if (f->close_on_fork) sdm_close_on_fork_begin();
+  f->descriptor.fd = open_fd(fs, path, flags);
+  if (f->close_on_fork) sdm_close_on_fork_end(&f->descriptor);
+  return f->descriptor.fd;
+}
+
 static int posix_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) {
   posix_file *f = sdm_calloc(1, sizeof *f);
   char *name = sdm_strdup(path);
-  int fd = f && name ? open_fd(path, flags) : sdm_no_memory();
+  int fd = f && name ? open_descriptor(fs, path, flags, f) : sdm_no_memory();
   if (fd < 0) {
     sdm_free(name);
     sdm_free(f);
     return fd;
   }
-  f->file.fs = fs;
+  f->file.fs = sdm_fs_ref(fs);
   f->file.path = name;
-  f->fd = fd;
   *out = &f->file;
   return 0;
 }
 
-static void posix_close(sdm_file *f) {
+static void posix_close_file(sdm_file *f) {
   if (!f) return;
-  close(fd_of(f));
+  posix_file *p = (posix_file *)f;
+  if (p->close_on_fork) sdm_descriptor_close(&p->descriptor);
+  else close(fd_of(f));
+  sdm_fs_unref(f->fs);
   sdm_free(f->path);
   sdm_free(f);
 }
@@ -102,10 +135,23 @@ static int posix_truncate(sdm_file *f, int64_t size) {
   return rc == 0 ? 0 : sdm_fail_errno(errno, "truncate %s to %lld bytes", f->path, (long long)size);
 }
 
+/* Writes only past the end of the file. glibc's posix_fallocate also rewrites existing bytes, which races with other processes. */
+static int allocate_by_writing(sdm_file *f, int64_t size) {
+  static const char zeros[16384];
+  struct stat st;
+  if (fstat(fd_of(f), &st) < 0) return sdm_fail_errno(errno, "stat %s", f->path);
+  int rc = 0;
+  for (int64_t at = st.st_size; rc == 0 && at < size; at += (int64_t)sizeof zeros) {
+    rc = posix_write(f, zeros, size - at < (int64_t)sizeof zeros ? (size_t)(size - at) : sizeof zeros, at);
+  }
+  return rc;
+}
+
 static int posix_allocate(sdm_file *f, int64_t size) {
-  int error;
-  do error = posix_fallocate(fd_of(f), 0, (off_t)size); while (error == EINTR);
-  return error == 0 ? 0 : sdm_fail_errno(error, "reserve %lld bytes for %s", (long long)size, f->path);
+  int rc;
+  UNINTERRUPTED(rc, fallocate(fd_of(f), 0, 0, (off_t)size));
+  if (rc < 0 && (errno == EOPNOTSUPP || errno == ENOSYS)) return allocate_by_writing(f, size);
+  return rc == 0 ? 0 : sdm_fail_errno(errno, "reserve %lld bytes for %s", (long long)size, f->path);
 }
 
 static void fill_info(const struct stat *st, sdm_file_info *out) {
@@ -124,10 +170,28 @@ static int posix_info(sdm_file *f, sdm_file_info *out) {
   return 0;
 }
 
+/* Since Linux 6.13, reading a file's times makes the next write update its inode. statx can leave them out. */
+static int posix_quick_info(sdm_file *f, sdm_file_info *out) {
+  enum { LINKS_AND_SIZE = 0x204 };
+  struct { uint32_t mask, skipped[3], links, more_skipped[5]; uint64_t size, rest[26]; } st;       /* struct statx, which musl lacks */
+  if (syscall(SYS_statx, fd_of(f), "", AT_EMPTY_PATH, LINKS_AND_SIZE, &st) < 0 || (st.mask & LINKS_AND_SIZE) != LINKS_AND_SIZE) return posix_info(f, out);
+  *out = (sdm_file_info){.size = (int64_t)st.size, .links = st.links};
+  return 0;
+}
+
+/* Only the owner may choose a file's time, but any writer may set it to the present. */
+static int touch_if_older(sdm_file *f, int64_t ms) {
+  sdm_file_info info = {0};
+  int rc = posix_info(f, &info);
+  if (rc < 0 || info.modified_ms >= ms || futimens(fd_of(f), NULL) == 0) return rc;
+  return sdm_fail_errno(errno, "set the time of %s", f->path);
+}
+
 static int posix_set_modified(sdm_file *f, int64_t ms) {
   if (ms < 0) ms = 0;
   struct timespec times[2] = {{0, UTIME_OMIT}, {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000}};
-  return futimens(fd_of(f), times) == 0 ? 0 : sdm_fail_errno(errno, "set the time of %s", f->path);
+  if (futimens(fd_of(f), times) == 0) return 0;
+  return errno == EPERM ? touch_if_older(f, ms) : sdm_fail_errno(errno, "set the time of %s", f->path);
 }
 
 static int posix_lock(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait) {
@@ -140,12 +204,15 @@ static int posix_lock(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait) 
   return sdm_fail_errno(errno, "lock %s, for which a store needs a file system with OFD locks, such as ext4, XFS, Btrfs or tmpfs", f->path);
 }
 
-static int posix_map(sdm_file *f, size_t size, bool writable, void **out) {
-  void *p = mmap(NULL, size, PROT_READ | (writable ? PROT_WRITE : 0), MAP_SHARED, fd_of(f), 0);
-  if (p == MAP_FAILED) return sdm_fail_errno(errno, "map %s", f->path);
-  *out = p;
-  return 0;
+static int posix_probe_lock(sdm_file *f, int64_t first, int64_t count) {
+  struct flock l = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = (off_t)first, .l_len = (off_t)count};
+  int rc;
+  UNINTERRUPTED(rc, fcntl(fd_of(f), F_OFD_GETLK, &l));
+  if (rc < 0) return sdm_fail_errno(errno, "test a lock on %s", f->path);
+  return l.l_type == F_UNLCK ? SDM_LOCK_NONE : l.l_type == F_RDLCK ? SDM_LOCK_SHARED : SDM_LOCK_EXCLUSIVE;
 }
+
+static int posix_map(sdm_file *f, size_t size, bool writable, void **out) { return sdm_mapping_open(fd_of(f), f->path, size, writable, out); }
 
 static int posix_map_sync(sdm_file *f, void *map, size_t size) {
   return msync(map, size, MS_SYNC) == 0 ? 0 : sdm_fail_errno(errno, "msync %s", f->path);
@@ -153,54 +220,92 @@ static int posix_map_sync(sdm_file *f, void *map, size_t size) {
 
 static void posix_unmap(sdm_fs *fs, void *map, size_t size) {
   (void)fs;
-  munmap(map, size);
+  sdm_mapping_close(map, size);
 }
+
+/* ---- system calls on paths, relative to pinned directories: -1 and errno on failure ---- */
+
+static int stat_path(sdm_fs *fs, const char *path, struct stat *st) {
+  sdm_location at;
+  if (sdm_locate_unverified(fs, path, &at) < 0) return -1;
+  int rc = fstatat(at.fd, at.name, st, 0);
+  sdm_location_release(&at);
+  return rc;
+}
+
+static int hard_link(int from_dir, const char *from, int to_dir, const char *to) { return linkat(from_dir, from, to_dir, to, 0); }
+
+static int on_two_paths(sdm_fs *fs, int (*call)(int, const char *, int, const char *), const char *from, const char *to) {
+  sdm_location source, target;
+  if (sdm_locate(fs, from, &source) < 0) return -1;
+  int rc = sdm_locate(fs, to, &target);
+  if (rc == 0) {
+    rc = call(source.fd, source.name, target.fd, target.name);
+    sdm_location_release(&target);
+  }
+  sdm_location_release(&source);
+  return rc;
+}
+
+static int unlink_path(sdm_fs *fs, const char *path, int flags) {
+  sdm_location at;
+  if (sdm_locate(fs, path, &at) < 0) return -1;
+  int rc = unlinkat(at.fd, at.name, flags);
+  sdm_location_release(&at);
+  return rc;
+}
+
+static int mkdir_path(sdm_fs *fs, const char *path) {
+  sdm_location at;
+  if (!fs->directory) return mkdirat(AT_FDCWD, path, 0777);
+  if (sdm_locate(fs, path, &at) < 0) return -1;
+  int fd = sdm_directory_create(fs, &at, true);
+  sdm_location_release(&at);
+  return fd < 0 ? -1 : close(fd);
+}
+
+/* ---- paths ---- */
 
 static int posix_path_info(sdm_fs *fs, const char *path, sdm_file_info *out) {
   struct stat st;
-  (void)fs;
-  if (stat(path, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
+  if (stat_path(fs, path, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
   fill_info(&st, out);
   return 0;
 }
 
 static int posix_rename(sdm_fs *fs, const char *from, const char *to) {
-  (void)fs;
-  return rename(from, to) == 0 ? 0 : sdm_fail_errno(errno, "rename %s to %s", from, to);
+  return on_two_paths(fs, renameat, from, to) == 0 ? 0 : sdm_fail_errno(errno, "rename %s to %s", from, to);
 }
 
 /* Not to another file system; not of a file of somebody else, where that is guarded; and not on every file system. */
 static int posix_link(sdm_fs *fs, const char *from, const char *to) {
-  (void)fs;
-  if (link(from, to) == 0) return 0;
+  if (on_two_paths(fs, hard_link, from, to) == 0) return 0;
   int error = errno, rc = sdm_fail_errno(error, "link %s to %s", from, to);
   return error == EXDEV || error == EPERM || error == EMLINK || error == ENOSYS || error == EOPNOTSUPP ? SDM_UNSUPPORTED : rc;
 }
 
 static int posix_unlink(sdm_fs *fs, const char *path) {
-  (void)fs;
-  return unlink(path) == 0 || errno == ENOENT ? 0 : sdm_fail_errno(errno, "unlink %s", path);
+  return unlink_path(fs, path, 0) == 0 || errno == ENOENT ? 0 : sdm_fail_errno(errno, "unlink %s", path);
 }
 
 static int posix_make_dir(sdm_fs *fs, const char *path) {
   struct stat st;
-  (void)fs;
-  if (mkdir(path, 0777) == 0) return 0;
+  if (mkdir_path(fs, path) == 0) return 0;
   int error = errno;
-  if (error == EEXIST && stat(path, &st) == 0 && S_ISDIR(st.st_mode)) return 0;
+  if (error == EEXIST && stat_path(fs, path, &st) == 0 && S_ISDIR(st.st_mode)) return 0;
   return sdm_fail_errno(error, "make the directory %s", path);
 }
 
 /* Of a link to a folder the link goes; what it leads to is none of ours. */
 static int posix_remove_dir(sdm_fs *fs, const char *path) {
-  (void)fs;
-  if (rmdir(path) == 0 || errno == ENOENT) return 0;
-  return errno == ENOTDIR && unlink(path) == 0 ? 0 : sdm_fail_errno(errno, "remove the directory %s", path);
+  if (unlink_path(fs, path, AT_REMOVEDIR) == 0 || errno == ENOENT) return 0;
+  return errno == ENOTDIR && unlink_path(fs, path, 0) == 0 ? 0 : sdm_fail_errno(errno, "remove the directory %s", path);
 }
 
 static int posix_list(sdm_fs *fs, const char *path, sdm_names *out) {
-  (void)fs;
-  DIR *d = opendir(path);
+  int fd = open_path(fs, path, O_RDONLY | O_DIRECTORY);
+  DIR *d = fd < 0 ? NULL : fdopendir(fd);
+  if (!d && fd >= 0) sdm_close(fd);
   if (!d) return sdm_fail_errno(errno, "list the directory %s", path);
   int rc = 0;
   for (;;) {
@@ -220,9 +325,7 @@ static int posix_list(sdm_fs *fs, const char *path, sdm_names *out) {
 }
 
 static int posix_sync_dir(sdm_fs *fs, const char *path, bool *lost) {
-  (void)fs;
-  int fd, rc;
-  UNINTERRUPTED(fd, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  int fd = open_path(fs, path, O_RDONLY | O_DIRECTORY), rc;
   if (fd < 0) return sdm_fail_errno(errno, "open the directory %s", path);
   UNINTERRUPTED(rc, fsync(fd));
   if (rc < 0) rc = sdm_fail_errno(errno, "fsync the directory %s", path);
@@ -237,11 +340,17 @@ static int posix_boot_id(sdm_fs *fs, uint8_t id[SDM_BOOT_ID]) {
 }
 
 static sdm_fs posix = {
-  .open = posix_open, .close = posix_close, .read = posix_read, .write = posix_write, .sync = posix_sync, .truncate = posix_truncate,
+  .open = posix_open, .close = posix_close_file, .read = posix_read, .write = posix_write, .sync = posix_sync, .truncate = posix_truncate,
   .allocate = posix_allocate, .info = posix_info, .set_modified = posix_set_modified, .lock = posix_lock, .map = posix_map,
   .map_sync = posix_map_sync, .unmap = posix_unmap, .path_info = posix_path_info, .rename = posix_rename, .link = posix_link, .unlink = posix_unlink,
   .make_dir = posix_make_dir, .remove_dir = posix_remove_dir, .list = posix_list, .sync_dir = posix_sync_dir,
-  .boot_id = posix_boot_id,
+  .boot_id = posix_boot_id, .quick_info = posix_quick_info, .probe_lock = posix_probe_lock,
 };
 
 sdm_fs *sdm_fs_posix(void) { return &posix; }
+
+int sdm_fs_pin(sdm_fs *fs, const char *path, sdm_pin_mode mode, sdm_fs **out) {
+  if (fs == &posix || fs->directory) return sdm_directory_pin(fs, path, mode, out);
+  *out = fs;
+  return 0;
+}

@@ -4,7 +4,6 @@
 #include <limits.h>
 #include <linux/futex.h>
 #include <signal.h>
-#include <string.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -46,10 +45,16 @@ void sdm_cond_wait(sdm_cond *c, sdm_mutex *m, int64_t timeout_ms) {
 }
 
 int sdm_thread_start(sdm_thread *t, void *(*run)(void *), void *argument) {
+  enum { STACK_BYTES = 8 << 20 };          /* glibc's usual size; musl's 128 KiB is too small for policy scripts */
+  pthread_attr_t attributes;
   sigset_t all, before;
+  pthread_attr_init(&attributes);
+  pthread_attr_setstacksize(&attributes, STACK_BYTES);
   sigfillset(&all);
+  sigdelset(&all, SIGBUS);
   pthread_sigmask(SIG_SETMASK, &all, &before);
-  int error = pthread_create(&t->t, NULL, run, argument);
+  int error = pthread_create(&t->t, &attributes, run, argument);
+  pthread_attr_destroy(&attributes);
   pthread_sigmask(SIG_SETMASK, &before, NULL);
   return error == 0 ? 0 : sdm_fail_errno(error, "start a thread");
 }
@@ -66,53 +71,12 @@ void sdm_sleep(double seconds) {
   nanosleep(&(struct timespec){.tv_sec = whole, .tv_nsec = (long)((seconds - (double)whole) * 1e9)}, NULL);
 }
 
-int sdm_shared_mutex_init(sdm_shared_mutex *m) {
-  pthread_mutexattr_t a;
-  memset(m, 0, sizeof *m);
-  pthread_mutexattr_init(&a);
-  pthread_mutexattr_setpshared(&a, PTHREAD_PROCESS_SHARED);
-  pthread_mutexattr_setrobust(&a, PTHREAD_MUTEX_ROBUST);
-  int error = pthread_mutex_init(&m->m, &a);
-  pthread_mutexattr_destroy(&a);
-  return error == 0 ? 0 : sdm_fail_errno(error, "create a shared lock");
-}
-
-/* A robust mutex that is free can leave those who wait for it asleep: one was woken, and died before he had it; somebody else had been quicker, did not know of
-** others who wait, and woke nobody. So who waits looks again now and then. He takes it when it is free or its owner is dead, however long that is.
-*/
-static int lock_in_the_end(pthread_mutex_t *m) {
-  enum { LOOK_AGAIN_MS = 10 };
-  int error = pthread_mutex_trylock(m);
-  while (error == EBUSY || error == ETIMEDOUT) {
-    struct timespec until = after(CLOCK_REALTIME, LOOK_AGAIN_MS);
-    error = pthread_mutex_timedlock(m, &until);
-  }
-  return error;
-}
-
-static int take_over(pthread_mutex_t *m, int error, bool *owner_died) {
-  *owner_died = error == EOWNERDEAD;
-  if (error == EOWNERDEAD) error = pthread_mutex_consistent(m);
-  if (error == 0) return 0;
-  return sdm_fail(SDM_IO, "a shared lock failed (%s); close the store in every process and open it again", strerror(error));
-}
-
-int sdm_shared_mutex_lock(sdm_shared_mutex *m, bool *owner_died) { return take_over(&m->m, lock_in_the_end(&m->m), owner_died); }
-
-int sdm_shared_mutex_try(sdm_shared_mutex *m, bool *owner_died) {
-  int error = pthread_mutex_trylock(&m->m);
-  if (error == EBUSY) return 0;
-  int rc = take_over(&m->m, error, owner_died);
-  return rc < 0 ? rc : 1;
-}
-
-void sdm_shared_mutex_unlock(sdm_shared_mutex *m) { pthread_mutex_unlock(&m->m); }
-
 bool sdm_futex_wait(uint32_t *word, uint32_t seen, int64_t timeout_ms) {
   struct timespec t = {(time_t)(timeout_ms / 1000), (long)(timeout_ms % 1000) * 1000000};
   return syscall(SYS_futex, word, FUTEX_WAIT, seen, timeout_ms < 0 ? NULL : &t, NULL, 0) == 0 || errno != EINTR;
 }
 
+void sdm_futex_wake_one(uint32_t *word) { syscall(SYS_futex, word, FUTEX_WAKE, 1, NULL, NULL, 0); }
 void sdm_futex_wake_all(uint32_t *word) { syscall(SYS_futex, word, FUTEX_WAKE, INT_MAX, NULL, NULL, 0); }
 
 static bool wait_for_a_moment(int64_t timeout_ms) {
@@ -120,7 +84,7 @@ static bool wait_for_a_moment(int64_t timeout_ms) {
   return sdm_futex_wait(&nobody, 0, timeout_ms < 0 || timeout_ms > SDM_FUTEX_POLL_MS ? SDM_FUTEX_POLL_MS : timeout_ms);
 }
 
-#ifdef SYS_futex_waitv
+#if defined(SYS_futex_waitv) && defined(FUTEX_32)
 /* 0, or the error. The timeout is a time of the clock here. */
 static int wait_on_all(const sdm_futex *of, size_t count, int64_t timeout_ms) {
   struct futex_waitv waiters[SDM_FUTEXES_MAX];

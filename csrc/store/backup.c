@@ -14,6 +14,7 @@
 typedef struct backup {
   sdm_store *store;
   sdm_fs *fs;
+  sdm_fs *pinned;                          /* the reference that keeps `fs` alive once the target is pinned */
   char *to;
   int64_t now;
   bool made;                               /* the folder was missing */
@@ -38,6 +39,14 @@ int sdm_backup_check_ended(sdm_fs *fs, const char *dir) {
   return rc;
 }
 
+/* The root of a new volume has lost+found. */
+static const char *first_unexpected(const sdm_names *names, const char *expected) {
+  for (size_t i = 0; i < names->count; i++) {
+    if (strcmp(names->items[i], "lost+found") != 0 && strcmp(names->items[i], expected) != 0) return names->items[i];
+  }
+  return NULL;
+}
+
 /* 1: it is there, a folder with nothing in it. 0: it is missing. */
 static int look_at_target(backup *b) {
   sdm_file_info info;
@@ -47,14 +56,15 @@ static int look_at_target(backup *b) {
   if (!info.directory) return sdm_fail(SDM_EXISTS, "%s is there, and no folder", b->to);
   if ((rc = sdm_backup_check_ended(b->fs, b->to)) < 0) return rc == SDM_CORRUPT ? SDM_EXISTS : rc;
   rc = b->fs->list(b->fs, b->to, &names);
-  if (rc == 0) rc = names.count == 0 ? 1 : sdm_fail(SDM_EXISTS, "%s is not empty; a backup needs a folder of its own", b->to);
+  const char *entry = first_unexpected(&names, "");
+  if (rc == 0) rc = entry ? sdm_fail(SDM_EXISTS, "%s is not empty: it contains %s; a backup needs a directory of its own", b->to, entry) : 1;
   sdm_names_clear(&names);
   return rc;
 }
 
 static int open_mark(backup *b) {
   char *path = sdm_format("%s/%s", b->to, BACKUP_MARK);
-  int rc = path ? b->fs->open(b->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &b->mark) : sdm_no_memory();
+  int rc = path ? b->fs->open(b->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &b->mark) : sdm_no_memory();
   sdm_free(path);
   if (rc < 0) return rc;
   rc = b->fs->lock(b->mark, 0, SDM_LOCK_EXCLUSIVE, false);
@@ -88,7 +98,7 @@ static int check_outside(const backup *b) {
 static int check_alone(backup *b) {
   sdm_names names = {0};
   int rc = b->fs->list(b->fs, b->to, &names);
-  bool others = names.count != 1 || strcmp(names.items[0], BACKUP_MARK) != 0;
+  bool others = names.count == 0 || first_unexpected(&names, BACKUP_MARK);
   if (rc == 0 && others) rc = sdm_fail(SDM_EXISTS, "%s is not empty any more; a backup needs a folder of its own", b->to);
   sdm_names_clear(&names);
   return rc;
@@ -104,6 +114,15 @@ static void drop_mark(backup *b) {
   sdm_failure_tell(&why);
 }
 
+/* The store's files, or a target that the user prepared, may be more private than the store's directory. */
+static int protect_target(backup *b) {
+  char *topics = sdm_format("%s/%s", b->store->env.root, SDM_TOPICS_NAME);
+  int rc = topics ? sdm_fs_restrict_like(b->fs, topics) : sdm_no_memory();
+  sdm_free(topics);
+  if (rc == 0 || rc == SDM_NOT_FOUND) rc = sdm_fs_restrict_like(b->fs, b->to);
+  return rc == 0 ? sdm_fs_inherit_permissions(b->fs) : rc;
+}
+
 static int begin(backup *b) {
   int rc = check_outside(b);
   if (rc == 0 && (rc = look_at_target(b)) == 0) {
@@ -111,8 +130,10 @@ static int begin(backup *b) {
     rc = b->fs->make_dir(b->fs, b->to);
     if (rc == SDM_NOT_FOUND) rc = sdm_fail(rc, "%s cannot be made, for the folder that it would be in is missing; make that first", b->to);
   }
-  if (rc >= 0) rc = open_mark(b);
+  if (rc >= 0 && (rc = sdm_fs_pin(b->fs, b->to, SDM_PIN_HOLD, &b->pinned)) == 0) b->fs = b->pinned;
+  if (rc == 0) rc = open_mark(b);
   if (rc == 0 && (rc = check_alone(b)) < 0) drop_mark(b);
+  if (rc == 0) rc = protect_target(b);
   if (rc == 0) rc = b->fs->sync(b->mark);
   return rc == 0 ? b->fs->sync_dir(b->fs, b->to, NULL) : rc;
 }
@@ -162,7 +183,7 @@ static void abandon(backup *b) {
   remove_files(b->fs, b->to, BACKUP_MARK);
   if (b->fs->sync_dir(b->fs, b->to, NULL) < 0) return;
   remove_files(b->fs, b->to, NULL);
-  if (b->made) b->fs->remove_dir(b->fs, b->to);
+  if (b->made) b->fs->remove_dir(b->store->env.fs, b->to);
 }
 
 /* ---- partitions ---- */
@@ -177,9 +198,10 @@ static int fill(backup *b, const sdm_topic_entry *topic, int32_t partition, cons
   sdm_backed_up done;
   sdm_log *l;
   int rc = sdm_store_log(b->store, topic, partition, b->now, &l);
-  if (rc == 0) rc = b->fs->make_dir(b->fs, dir);
-  else return rc;
-  if (rc == 0) rc = sdm_backup_log(l, dir, b->now, &done);
+  if (rc < 0) return rc;
+  rc = sdm_fs_restrict_like(b->fs, l->dir);
+  if (rc == 0 || rc == SDM_NOT_FOUND) rc = b->fs->make_dir(b->fs, dir);      /* The copy reports why a directory is missing. */
+  if (rc == 0) rc = sdm_backup_log(l, b->fs, dir, b->now, &done);
   sdm_log_unref(l);
   if (rc == 0) rc = sdm_folder_check_id(b->fs, dir, &topic->id);
   if (rc == SDM_EXISTS) rc = sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted meanwhile", topic->name);
@@ -299,6 +321,7 @@ int sdm_store_backup(sdm_store *s, const char *path, int64_t now) {
   backup b = {.store = s, .fs = s->env.fs, .to = sdm_absolute_path(path), .now = now};
   rc = run(&b);
   if (b.mark) b.fs->close(b.mark);
+  sdm_fs_unref(b.pinned);
   sdm_topics_free(&b.topics);
   sdm_checkpoint_free(&b.starts);
   sdm_checkpoint_free(&b.cleaned);

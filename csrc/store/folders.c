@@ -306,9 +306,9 @@ static int rename_held(sdm_store *s, sdm_control *c, const char *dir, const char
   bool died;
   atomic_store(&c->deleted, SDM_GONE_DELETED);            /* a cleaning that is under way gives up at its next batch */
   sdm_log_wake(&c->news, &c->awaited);
-  int rc = sdm_shared_mutex_lock(&c->maintenance, &died);
+  int rc = sdm_shared_mutex_lock(&c->maintenance, s->env.owner, &died);
   if (rc < 0) return rc;
-  if ((rc = sdm_shared_mutex_lock(&c->lock, &died)) == 0) {
+  if ((rc = sdm_shared_mutex_lock(&c->lock, s->env.owner, &died)) == 0) {
     rc = s->env.fs->rename(s->env.fs, dir, gone);
     sdm_shared_mutex_unlock(&c->lock);
   }
@@ -321,11 +321,11 @@ static int rename_folder(sdm_store *s, const char *dir, const char *gone) {
   sdm_fs *fs = s->env.fs;
   sdm_file *f;
   sdm_control *c;
-  if (sdm_control_map(fs, dir, true, &f, &c) < 0) return fs->rename(fs, dir, gone);
-  int rc = fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, true);
+  if (sdm_control_map_locked(fs, dir, s->env.incarnation, &f, &c) < 0) return fs->rename(fs, dir, gone);
   bool shared = sdm_control_valid(c, s->env.boot_id) && atomic_load(&c->incarnation) == s->env.incarnation;
-  if (rc == 0) rc = shared ? rename_held(s, c, dir, gone) : fs->rename(fs, dir, gone);
-  sdm_control_unmap(fs, f, c);             /* and the lock is gone */
+  int rc = shared ? rename_held(s, c, dir, gone) : fs->rename(fs, dir, gone);
+  fs->lock(f, 0, SDM_LOCK_NONE, false);    /* A forked child may have inherited the mapping, which would keep the lock. */
+  sdm_control_unmap(fs, f, c);
   return rc;
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "os/host.h"
+#include "os/mapping.h"
 #include "store/folders.h"
 
 static void remove_folder(sdm_store *s, const char *dir) {
@@ -47,6 +48,7 @@ int sdm_new_partitions_make(sdm_store *s, const sdm_topic_entry *topic, int32_t 
   *out = (sdm_new_partitions){0};
   if (first >= end) return 0;
   int rc = sdm_config_effective(&topic->config, &s->defaults, &cfg);
+  if (rc == 0) rc = sdm_mapping_check_room((size_t)(end - first));
   if (rc == 0) rc = sdm_folder_check_free(s, topic->name, first, end, true);
   if (rc == 0 && !(out->logs = sdm_malloc((size_t)(end - first) * sizeof(*out->logs)))) rc = sdm_no_memory();
   for (int32_t p = first; rc == 0 && p < end; p++) {

@@ -12,9 +12,8 @@ static const char MAGIC[8] = "SDMGROUP";
 
 struct sdm_roster {
   sdm_store *store;                        /* a reference */
-  sdm_roster *next;                        /* of the store, guarded by store->lock */
   char *path;
-  sdm_file *file;                          /* NULL after a fork */
+  sdm_file *file;                          /* NULL if reopening it failed */
   int slot;
 };
 
@@ -25,32 +24,13 @@ static int64_t byte_of(int slot) { return 1 + slot; }
 static int open_file(sdm_roster *r) {
   sdm_fs *fs = r->store->env.fs;
   r->slot = NO_SLOT;
-  return fs->open(fs, r->path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &r->file);
+  return fs->open(fs, r->path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &r->file);
 }
 
 static void let_go(sdm_roster *r) {
   if (r->file) r->store->env.fs->close(r->file);
   r->file = NULL;
   r->slot = NO_SLOT;
-}
-
-void sdm_rosters_let_go(sdm_store *s) {
-  for (sdm_roster *r = s->rosters; r; r = r->next) let_go(r);
-}
-
-static void enlist(sdm_roster *r) {
-  sdm_mutex_lock(&r->store->lock);
-  r->next = r->store->rosters;
-  r->store->rosters = r;
-  sdm_mutex_unlock(&r->store->lock);
-}
-
-static void strike_off(sdm_roster *r) {
-  sdm_mutex_lock(&r->store->lock);
-  sdm_roster **at = &r->store->rosters;
-  while (*at && *at != r) at = &(*at)->next;
-  if (*at) *at = r->next;
-  sdm_mutex_unlock(&r->store->lock);
 }
 
 int sdm_roster_open(sdm_store *s, const void *group, size_t size, sdm_roster **out) {
@@ -62,7 +42,6 @@ int sdm_roster_open(sdm_store *s, const void *group, size_t size, sdm_roster **o
   r->store = sdm_store_ref(s);
   r->path = sdm_format("%s/" SDM_GROUP_PREFIX "%016llx%016llx", s->env.root, (unsigned long long)h.hi, (unsigned long long)h.lo);
   rc = r->path ? open_file(r) : sdm_no_memory();
-  enlist(r);
   if (rc == 0) *out = r;
   else sdm_roster_close(r);
   return rc;
@@ -70,8 +49,7 @@ int sdm_roster_open(sdm_store *s, const void *group, size_t size, sdm_roster **o
 
 void sdm_roster_close(sdm_roster *r) {
   if (!r) return;
-  bool forked = r->store->fork_count != sdm_fork_count();   /* then the list may have been left locked */
-  if (!forked) strike_off(r);
+  bool forked = r->store->fork_count != sdm_fork_count();   /* then its locks may have been left locked */
   let_go(r);
   sdm_free(r->path);
   if (!forked) sdm_store_unref(r->store);

@@ -39,7 +39,4 @@ int sdm_roster_is_alive(sdm_roster *r, int slot);
 /* Under the lock, by the last member: the file goes. */
 int sdm_roster_remove(sdm_roster *r);
 
-/* In the child of a fork. */
-void sdm_rosters_let_go(sdm_store *s);
-
 #endif

@@ -66,7 +66,7 @@ static int is_ours(sdm_snapshot_writer *w, sdm_file *f) {
 
 static int take_file(sdm_snapshot_writer *w) {
   sdm_file *f;
-  int rc = w->fs->open(w->fs, w->fresh, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
+  int rc = w->fs->open(w->fs, w->fresh, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &f);
   if (rc < 0) return rc;
   rc = w->fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, false);
   if (rc == 0) rc = is_ours(w, f);

@@ -13,7 +13,7 @@ int sdm_staging_begin(sdm_store *s, const char *topic, int32_t partition, int64_
   out->dir = sdm_folder_deleted_path(s, topic, &id, partition);
   out->mark_path = out->dir ? sdm_format("%s/%s", out->dir, SDM_DELETED_MARK) : NULL;
   rc = out->mark_path ? fs->make_dir(fs, out->dir) : sdm_no_memory();
-  if (rc == 0) rc = fs->open(fs, out->mark_path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &out->mark);
+  if (rc == 0) rc = fs->open(fs, out->mark_path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &out->mark);
   if (rc == 0) rc = fs->lock(out->mark, 0, SDM_LOCK_EXCLUSIVE, false);
   if (rc == 0) rc = fs->set_modified(out->mark, now);
   if (rc < 0 && out->mark_path) fs->remove_dir(fs, out->dir);
@@ -81,7 +81,7 @@ static int exchange(sdm_store *s, sdm_staging *g, const char *dir, const char *g
 /* Under both locks of the empty partition's page, so that no record gets into it any more. */
 static int replace_held(sdm_store *s, sdm_control *c, sdm_staging *g, const char *dir, const char *gone, int64_t now) {
   bool died;
-  int rc = sdm_shared_mutex_lock(&c->lock, &died);
+  int rc = sdm_shared_mutex_lock(&c->lock, s->env.owner, &died);
   if (rc < 0) return rc;
   if (died) atomic_store(&c->unfinished, 1);           /* for the next, should it not be replaced */
   if (atomic_load(&c->log_end) > 0) rc = sdm_fail(SDM_EXISTS, "%s has had records; import into a partition that is new", dir);
@@ -97,7 +97,7 @@ static int replace_held(sdm_store *s, sdm_control *c, sdm_staging *g, const char
 
 static int replace_mapped(sdm_store *s, sdm_control *c, sdm_staging *g, const char *dir, const char *gone, int64_t now) {
   bool died;
-  int rc = sdm_shared_mutex_lock(&c->maintenance, &died);
+  int rc = sdm_shared_mutex_lock(&c->maintenance, s->env.owner, &died);
   if (rc < 0) return rc;
   rc = replace_held(s, c, g, dir, gone, now);
   sdm_shared_mutex_unlock(&c->maintenance);
@@ -108,12 +108,12 @@ static int replace(sdm_store *s, sdm_staging *g, const char *dir, const char *go
   sdm_fs *fs = s->env.fs;
   sdm_file *f;
   sdm_control *c;
-  int rc = sdm_control_map(fs, dir, true, &f, &c);
+  int rc = sdm_control_map_locked(fs, dir, s->env.incarnation, &f, &c);
   if (rc < 0) return rc;
-  rc = fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, true);
   bool shared = sdm_control_valid(c, s->env.boot_id) && atomic_load(&c->incarnation) == s->env.incarnation;
-  if (rc == 0 && !shared) rc = sdm_fail(SDM_BUSY, "%s is being recovered by another process; try again", dir);
+  if (!shared) rc = sdm_fail(SDM_BUSY, "%s is being recovered by another process; try again", dir);
   if (rc == 0) rc = replace_mapped(s, c, g, dir, gone, now);
+  fs->lock(f, 0, SDM_LOCK_NONE, false);
   sdm_control_unmap(fs, f, c);
   return rc;
 }

@@ -7,33 +7,17 @@
 #include "base/mem.h"
 #include "log/offsets.h"
 #include "log/reserve.h"
-#include "store/roster.h"
+#include "store/membership.h"
 #include "store/snapshot_file.h"
 
 static sdm_mutex registry_lock = SDM_MUTEX_INIT;
 static sdm_store *registry;
 
-static void let_go(sdm_fs *fs, sdm_file **f) {
-  if (*f) fs->close(*f);
-  *f = NULL;
-}
-
-/* In the child of a fork: the locks belong to the files' open descriptions, which the child shares. It lets go of them, so that what its parent held
-** is free when the parent is gone. The parent's threads, and with them whoever held the registry's lock, are not here.
-*/
-static void let_go_of_locks(void) {
+/* In the child of a fork. The parent's threads, and with them whoever held the registry's lock, are not here. */
+static void reset_after_fork(void) {
   sdm_mutex_init(&registry_lock);
   sdm_log_warm_none();
-  for (sdm_store *s = registry; s; s = s->next) {
-    let_go(s->env.fs, &s->lock_file);
-    let_go(s->env.fs, &s->broker_lock_file);
-    sdm_rosters_let_go(s);
-  }
 }
-
-static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
-enum { VERSION = 2, CONTROL_BYTES = 4096 };
-_Static_assert(sizeof(sdm_store_control) <= CONTROL_BYTES, "one page");
 
 /* ---- may we? ---- */
 
@@ -65,24 +49,13 @@ sdm_store *sdm_store_ref(sdm_store *s) {
   return s;
 }
 
-/* Everything that keeps others out goes with the last reference, or earlier by close. */
-static void release_files(sdm_store *s) {
-  sdm_fs *fs = s->env.fs;
-  if (s->control) fs->unmap(fs, s->control, CONTROL_BYTES);
-  if (s->control_file) fs->close(s->control_file);
-  let_go(fs, &s->lock_file);
-  let_go(fs, &s->broker_lock_file);
-  s->control = NULL;
-  s->control_file = NULL;
-  s->env.checkpoint_lock = NULL;
-}
-
 void sdm_store_unref(sdm_store *s) {
   if (!s || atomic_fetch_sub_explicit(&s->refs, 1, memory_order_acq_rel) != 1) return;
   for (size_t i = 0; i < s->log_count; i++) sdm_log_unref(s->logs[i].log);
   sdm_free(s->logs);
   sdm_topics_free(&s->topics);
-  release_files(s);
+  sdm_membership_free(s);
+  sdm_fs_unref(s->pinned);
   sdm_mutex_destroy(&s->lock);
   sdm_throttle_destroy(&s->throttle);
   sdm_free(s->env.root);
@@ -112,50 +85,6 @@ static sdm_store *new_store(sdm_fs *fs, const char *path, bool writable) {
 
 /* ---- joining the others ---- */
 
-static int open_file(sdm_store *s, const char *name, sdm_file **out) {
-  char *path = sdm_format("%s/%s", s->env.root, name);
-  int rc = path ? s->env.fs->open(s->env.fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, out) : sdm_no_memory();
-  sdm_free(path);
-  return rc;
-}
-
-static int map_control(sdm_store *s) {
-  sdm_fs *fs = s->env.fs;
-  void *map;
-  int rc = open_file(s, SDM_STORE_CONTROL_NAME, &s->control_file);
-  if (rc == 0) rc = fs->allocate(s->control_file, CONTROL_BYTES);        /* also when it is long enough: it may have come back with holes */
-  if (rc == 0) rc = fs->map(s->control_file, CONTROL_BYTES, true, &map);
-  if (rc < 0) return rc;
-  s->control = map;
-  s->env.checkpoint_lock = &s->control->checkpoint_lock;
-  return 0;
-}
-
-static bool control_valid(const sdm_store *s) {
-  const sdm_store_control *c = s->control;
-  return memcmp(c->magic, MAGIC, sizeof MAGIC) == 0 && c->version == VERSION && c->size == CONTROL_BYTES &&
-         memcmp(c->boot_id, s->env.boot_id, SDM_BOOT_ID) == 0;
-}
-
-/* A new incarnation. Its number is drawn, so that no control page of an older one passes for one of it. */
-static int begin_incarnation(sdm_store *s) {
-  sdm_store_control *c = s->control;
-  uint64_t incarnation;
-  int rc = sdm_random(&incarnation, sizeof incarnation);
-  if (rc < 0) return rc;
-  memset((void *)c, 0, sizeof *c);
-  rc = sdm_shared_mutex_init(&c->checkpoint_lock);
-  if (rc == 0) rc = sdm_shared_mutex_init(&c->topics_lock);
-  if (rc < 0) return rc;
-  c->version = VERSION;
-  c->size = CONTROL_BYTES;
-  memcpy(c->boot_id, s->env.boot_id, SDM_BOOT_ID);
-  c->incarnation = incarnation | 1;
-  atomic_store(&c->topics_generation, 1);
-  memcpy(c->magic, MAGIC, sizeof MAGIC);
-  return 0;
-}
-
 /* Kafka's mark of an orderly end is true only while nobody has the store open. */
 static int remove_clean_mark(sdm_store *s) {
   char *path = sdm_format("%s/%s", s->env.root, SDM_CLEAN_SHUTDOWN_NAME);
@@ -164,26 +93,11 @@ static int remove_clean_mark(sdm_store *s) {
   return rc;
 }
 
-static int join_locked(sdm_store *s, bool *alone) {
-  sdm_fs *fs = s->env.fs;
-  int rc = fs->lock(s->lock_file, SDM_BYTE_ALIVE, SDM_LOCK_EXCLUSIVE, false);
-  *alone = rc == 0;
-  if (rc < 0 && rc != SDM_LOCKED) return rc;
-  rc = map_control(s);
-  if (rc == 0 && *alone) rc = begin_incarnation(s);
-  if (rc == 0 && *alone) rc = remove_clean_mark(s);
-  if (rc == 0 && !*alone && !control_valid(s)) {
-    rc = sdm_fail(SDM_LOCKED, "%s is in use by a process with another version of Sediment, or its %s was replaced; close it there first", s->env.root, SDM_STORE_CONTROL_NAME);
-  }
-  if (rc == 0) rc = fs->lock(s->lock_file, SDM_BYTE_ALIVE, SDM_LOCK_SHARED, true);
-  if (rc == 0) s->env.incarnation = s->control->incarnation;
-  return rc;
-}
-
 /* What only the first process of an incarnation does, before anybody else gets in: end what the last one began. What cannot go now keeps nobody from opening: upkeep
 ** tries it again. */
 static int put_right(sdm_store *s, int64_t now) {
   int64_t folders = 0;
+  sdm_fs_remove_scratch(s->env.fs, s->env.root);
   sdm_store_finish_deletions(s, now);
   sdm_folders_unlink(s, INT64_MAX, &folders);
   sdm_folders_drop_unlisted(s);
@@ -192,15 +106,6 @@ static int put_right(sdm_store *s, int64_t now) {
   int rc = sdm_store_open_all(s, now, NULL, NULL);
   sdm_offsets_forget(&s->env);
   return rc;
-}
-
-/* Kafka's own lock on a log directory: a broker that runs there has it, and none starts while the store is open. */
-static int lock_out_brokers(sdm_store *s) {
-  int rc = open_file(s, ".lock", &s->broker_lock_file);
-  if (rc == 0) rc = s->env.fs->lock(s->broker_lock_file, 0, SDM_LOCK_NONE, false);         /* tells of file systems without locks */
-  if (rc < 0) return rc;
-  rc = s->env.fs->lock(s->broker_lock_file, 0, SDM_LOCK_SHARED, false);
-  return rc == SDM_LOCKED ? sdm_fail(rc, "%s is the log directory of a Kafka broker that is running; stop it first", s->env.root) : rc;
 }
 
 /* Until there are topics nobody can know whether the store's own name is on the disk: who made the folder may have died. */
@@ -216,13 +121,9 @@ static int save_name(sdm_store *s) {
 static int join(sdm_store *s, int64_t now) {
   sdm_fs *fs = s->env.fs;
   bool alone = false;
-  int rc = lock_out_brokers(s);
-  if (rc == 0) rc = open_file(s, SDM_LOCK_NAME, &s->lock_file);
-  if (rc == 0) s->env.lock_file = s->lock_file;
-  if (rc == 0) rc = fs->boot_id(fs, s->env.boot_id);
-  if (rc == 0) rc = fs->lock(s->lock_file, SDM_BYTE_GATE, SDM_LOCK_EXCLUSIVE, true);
+  int rc = sdm_membership_join(s, &alone);
   if (rc < 0) return rc;
-  rc = join_locked(s, &alone);
+  if (alone) rc = remove_clean_mark(s);
   if (rc == 0) rc = save_name(s);
   if (rc == 0) rc = sdm_store_refresh(s);
   if (rc == 0 && alone) rc = put_right(s, now);
@@ -256,9 +157,7 @@ static int take_settings(sdm_store *s, const sdm_store_options *o) {
 /* 1, 0, or why it cannot be told. */
 static int has_file(sdm_fs *fs, const char *path, const char *name) {
   sdm_file_info info;
-  char *file = sdm_format("%s/%s", path, name);
-  int rc = file ? fs->path_info(fs, file, &info) : sdm_no_memory();
-  sdm_free(file);
+  int rc = sdm_fs_info_in(fs, path, name, &info);
   return rc == 0 ? 1 : rc == SDM_NOT_FOUND ? 0 : rc;
 }
 
@@ -281,14 +180,30 @@ static int find_root(sdm_fs *fs, const char *path, bool create, sdm_file_info *i
   return rc == 0 && !create ? check_store(fs, path) : rc;
 }
 
-static int open_fresh(sdm_fs *fs, const char *path, const sdm_store_options *o, const sdm_file_info *info, int64_t now, sdm_store **out) {
+static int pin_root(sdm_store *s) {
+  sdm_file_info info;
+  int rc = sdm_fs_pin(s->env.fs, s->env.root, SDM_PIN_HOLD, &s->pinned);
+  if (rc < 0) return rc;
+  s->env.fs = s->pinned;
+  if ((rc = s->env.fs->path_info(s->env.fs, s->env.root, &info)) < 0) return rc;
+  s->device = info.device;
+  s->inode = info.inode;
+  return 0;
+}
+
+static int set_mode_if_new(sdm_store *s, unsigned mode) {
+  int rc = check_store(s->env.fs, s->env.root);
+  return rc == SDM_NOT_FOUND ? sdm_fs_set_mode(s->env.fs, mode | (mode & 0444) >> 2) : rc;
+}
+
+static int open_fresh(sdm_fs *fs, const char *path, const sdm_store_options *o, unsigned mode, int64_t now, sdm_store **out) {
   sdm_store *s = new_store(fs, path, !o->readonly);
   if (!s) return sdm_no_memory();
-  s->device = info->device;
-  s->inode = info->inode;
   sdm_store_saw(s, now);
   s->wall_clock = o->wall_clock;
   int rc = take_settings(s, o);
+  if (rc == 0) rc = pin_root(s);
+  if (rc == 0 && mode && !o->readonly) rc = set_mode_if_new(s, mode);
   if (rc == 0) rc = o->readonly ? fs->boot_id(fs, s->env.boot_id) : join(s, now);
   if (rc == 0 && o->readonly) rc = sdm_store_refresh(s);
   if (rc == 0 && o->background && !o->readonly) rc = sdm_background_start(s);
@@ -332,21 +247,28 @@ int sdm_store_open_on(sdm_fs *fs, const char *path, const sdm_store_options *o, 
   sdm_file_info info;
   int rc = check_settings(o);
   if (rc == 0) rc = find_root(fs, path, o->create && !o->readonly, &info);
-  return rc == 0 ? open_fresh(fs, path, o, &info, now, out) : rc;
+  return rc == 0 ? open_fresh(fs, path, o, 0, now, out) : rc;
 }
 
 int sdm_store_open(const char *path, const sdm_store_options *o, int64_t now, sdm_store **out) {
+  return sdm_store_open_with_mode(path, o, 0, now, out);
+}
+
+bool sdm_store_mode_valid(int64_t mode) { return (mode & ~02777) == 0 && (mode & 0600) == 0600; }
+
+int sdm_store_open_with_mode(const char *path, const sdm_store_options *o, unsigned mode, int64_t now, sdm_store **out) {
   sdm_file_info info;
   sdm_store *s = NULL;
+  if (mode && !sdm_store_mode_valid(mode)) return sdm_fail(SDM_MISUSE, "mode %#o must be permission bits that let the owner read and write", mode);
   int rc = check_settings(o);
   if (rc < 0) return rc;
-  sdm_after_fork(let_go_of_locks);
+  sdm_after_fork(reset_after_fork);
   sdm_mutex_lock(&registry_lock);
   if (!o->readonly) sdm_survive_file_size_limit();
   rc = find_root(sdm_fs_posix(), path, o->create && !o->readonly, &info);
   if (rc == 0 && (s = find_open(&info, o->readonly))) {
     rc = share(s, o);
-  } else if (rc == 0 && (rc = open_fresh(sdm_fs_posix(), path, o, &info, now, &s)) == 0) {
+  } else if (rc == 0 && (rc = open_fresh(sdm_fs_posix(), path, o, mode, now, &s)) == 0) {
     s->next = registry;
     registry = s;
   }
@@ -427,11 +349,8 @@ static int close_last(sdm_store *s, int64_t now) {
   sdm_mutex_lock(&s->lock);
   for (size_t i = 0; i < s->log_count; i++) close_files(s->logs[i].log);
   sdm_mutex_unlock(&s->lock);
-  sdm_fs *fs = s->env.fs;
-  if (s->control_file) fs->close(s->control_file);      /* the mapping stays */
-  let_go(fs, &s->lock_file);               /* and all its locks */
-  let_go(fs, &s->broker_lock_file);
-  s->control_file = NULL;
+  sdm_membership_leave(s);
+  sdm_fs_close_directory(s->pinned);
   return rc;
 }
 

@@ -35,6 +35,8 @@ typedef struct sdm_store_control {         /* sediment.control in the root */
   sdm_shared_mutex topics_lock;            /* sediment.topics */
   _Atomic uint64_t topics_generation;      /* of sediment.topics: others look again when it differs from theirs */
   _Atomic uint32_t topics_doubtful;        /* 1: saving it failed, so what it says may not be durable */
+  uint64_t file_inode;                     /* distinguishes the page from a copy of it */
+  uint64_t end_marker;                     /* repeats the incarnation, so that truncation is noticed; must stay last */
 } sdm_store_control;
 
 typedef struct sdm_open_log {
@@ -53,7 +55,8 @@ struct sdm_store {
   sdm_env env;
   uint32_t fork_count;
   atomic_bool closed;
-  sdm_file *lock_file, *control_file, *broker_lock_file;
+  sdm_fs *pinned;                          /* the reference that keeps env.fs alive */
+  sdm_file *lock_file, *directory_lock, *broker_lock_file;
   sdm_store_control *control;              /* NULL when read-only */
   _Atomic int64_t last_now;                /* for a background thread without a clock of its own */
   bool wall_clock;
@@ -65,7 +68,6 @@ struct sdm_store {
   uint64_t topics_generation;
   sdm_config_set defaults;
   sdm_options options;
-  sdm_roster *rosters;                     /* that are open */
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
   sdm_open_log *logs;                      /* ascending by topic id, then partition */
   size_t log_count, log_capacity;
@@ -76,6 +78,7 @@ struct sdm_store {
 int sdm_store_open_on(sdm_fs *fs, const char *path, const sdm_store_options *options, int64_t now, sdm_store **out);
 int sdm_store_close_on(sdm_store *s, int64_t now);
 
+bool sdm_store_mode_valid(int64_t mode);
 int sdm_store_check(const sdm_store *s);                   /* closed, forked */
 int sdm_store_check_writable(const sdm_store *s);
 void sdm_store_saw(sdm_store *s, int64_t now);             /* remembers the time of a call */

@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "log/reserve.h"
-#include "store/store.h"
+#include "store/membership.h"
 
 enum { LIMIT = 64 << 20 };
 
@@ -29,8 +29,9 @@ static int read_file(sdm_store *s, sdm_topics_file *out) {
 static int refresh_locked(sdm_store *s) {
   uint64_t generation = sdm_store_generation(s);
   sdm_topics_file fresh = {0};
-  if (s->control && generation == s->topics_generation) return 0;
-  int rc = read_file(s, &fresh);
+  int rc = sdm_membership_check(s);
+  if (rc < 0 || (s->control && generation == s->topics_generation)) return rc;
+  rc = read_file(s, &fresh);
   if (rc < 0) {
     sdm_topics_free(&fresh);
     return rc;
@@ -51,7 +52,8 @@ int sdm_store_refresh(sdm_store *s) {
 
 int sdm_store_topics_hold(sdm_store *s) {
   bool died;                               /* the file is replaced in one step: a dead owner left the old or the new one */
-  int rc = sdm_shared_mutex_lock(&s->control->topics_lock, &died);
+  int rc = sdm_membership_check(s);
+  if (rc == 0) rc = sdm_shared_mutex_lock(&s->control->topics_lock, s->env.owner, &died);
   if (rc == 0 && died) atomic_fetch_add(&s->control->topics_generation, 1);
   return rc;
 }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/murmur2.h"
 #include "cleaner/policy.h"
+#include "os/mapping.h"
 #include "store/new_partitions.h"
 #include "store/snapshot_file.h"
 
@@ -392,6 +393,7 @@ int sdm_topic_check_change(sdm_store *s, const char *name, const sdm_settings *s
   sdm_mutex_lock(&s->lock);
   rc = change_entry(s, &now, &then, set, reset, reset_count);
   sdm_mutex_unlock(&s->lock);
+  if (rc == 0) rc = sdm_mapping_check_room((size_t)(then.partitions - now.partitions));
   if (rc < 0 || has_unfinished(s)) return rc;
   return sdm_folder_check_free(s, name, now.partitions, then.partitions, false);
 }

@@ -24,7 +24,7 @@ TEST(an_end_is_read_whole) {
   sdm_control *c = calloc(1, SDM_CONTROL_BYTES);
   sdm_end e = {0};
   pthread_t thread;
-  CHECK_INT(sdm_control_reset(c, (const uint8_t[SDM_BOOT_ID]){1}), 0);
+  sdm_control_reset(c, (const uint8_t[SDM_BOOT_ID]){1});
   pthread_create(&thread, NULL, publish_ends, c);
   while (e.sealed_end < ENDS) {
     int64_t before = e.sealed_end;

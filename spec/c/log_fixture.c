@@ -64,6 +64,18 @@ static void write_root_page(fixture *f) {
   f->env.fs->close(file);
 }
 
+static void drop_ticket(fixture *f) {
+  sdm_lock_owner_unref(f->env.owner);
+  sdm_fs_posix()->close(f->ticket_file);
+}
+
+static void take_ticket(fixture *f) {
+  drop_ticket(f);
+  CHECK_INT(sdm_fs_open_in(sdm_fs_posix(), f->root, "sediment.lock", SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &f->ticket_file), 0);
+  CHECK_INT(sdm_lock_owner_new(f->ticket_file, &f->env.owner), 0);
+  f->fork_count = sdm_fork_count();
+}
+
 void fixture_begin(fixture *f) {
   const char *tmp = getenv("TMPDIR");
   *f = (fixture){.now = FIXTURE_T0};
@@ -77,11 +89,12 @@ void fixture_begin(fixture *f) {
   f->fs.sync_dir = fault_sync_dir;
   CHECK_INT(f->fs.make_dir(&f->fs, f->dir), 0);
   f->checkpoint_lock = mmap(NULL, sizeof *f->checkpoint_lock, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  if (f->checkpoint_lock == MAP_FAILED || sdm_shared_mutex_init(f->checkpoint_lock) < 0) abort();
+  if (f->checkpoint_lock == MAP_FAILED) abort();
   f->env = (sdm_env){
     .fs = &f->fs, .root = f->root, .writable = true, .boot_id = {1}, .incarnation = 1, .checkpoint_lock = f->checkpoint_lock,
     .linger_ms = INT64_MAX, .batch_size = SDM_STAGE_BYTES,
   };
+  take_ticket(f);
   fixture_defaults(&f->cfg);
   write_root_page(f);
 }
@@ -89,6 +102,7 @@ void fixture_begin(fixture *f) {
 bool fixture_open(fixture *f) {
   char dir[512];
   snprintf(dir, sizeof dir, "%s/%s-0", f->env.root, FIXTURE_TOPIC);
+  if (f->fork_count != sdm_fork_count()) take_ticket(f);
   int rc = f->env.fs->make_dir(f->env.fs, dir);
   if (rc == 0) rc = sdm_log_open(&f->env, FIXTURE_TOPIC, 0, &f->cfg, f->now, &f->log);
   if (rc < 0) printf("open: %s\n", sdm_errmsg());
@@ -132,6 +146,7 @@ static void remove_folder(const char *dir) {
 void fixture_end(fixture *f) {
   sdm_log_unref(f->log);
   remove_folder(f->root);
+  drop_ticket(f);
   munmap(f->checkpoint_lock, sizeof *f->checkpoint_lock);
   sdm_buf_free(&f->scratch);
   free(f->model);

@@ -22,6 +22,8 @@ typedef struct fixture {
   sdm_fs fs;                              /* the table that the log uses: a copy of the real one, with faults */
   sdm_env env;
   sdm_shared_mutex *checkpoint_lock;
+  sdm_file *ticket_file;
+  uint32_t fork_count;                     /* of the process that took env.owner */
   sdm_log_config cfg;
   sdm_log *log;                           /* NULL while it is down */
   int64_t now;

@@ -516,7 +516,7 @@ TEST(a_page_that_is_being_made_anew_tells_no_end) {
   CHECK_INT(sdm_log_open(&env, FIXTURE_TOPIC, 0, &f.cfg, f.now, &reading), 0);
   CHECK_INT(sdm_log_read_end(reading, &end, NULL), 0);
   CHECK_INT(sdm_end_offset(&end), 1);
-  CHECK_INT(sdm_control_reset(f.log->control, env.boot_id), 0);
+  sdm_control_reset(f.log->control, env.boot_id);
   CHECK_INT(sdm_log_read_end(reading, &end, NULL), SDM_BUSY);
   sdm_log_unref(reading);
   fixture_end(&f);
@@ -532,7 +532,7 @@ TEST(another_process_appends) {
   pid_t pid = fork();
   if (pid == 0) {
     f.log = NULL;
-    bool ok = sdm_log_open(&f.env, FIXTURE_TOPIC, 0, &f.cfg, f.now, &f.log) == 0;
+    bool ok = fixture_open(&f);
     for (uint32_t i = 0; ok && i < N; i++) {
       int rc = i % 50 == 49 ? fixture_put_batch(&f, i, 1, 20, f.now) : fixture_put(&f, i, 5, 20, f.now);
       ok = rc == 0;

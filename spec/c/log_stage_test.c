@@ -163,7 +163,7 @@ static void in_child(fixture *f, void (*act)(fixture *)) {
   pid_t pid = fork();
   if (pid == 0) {
     f->log = NULL;
-    if (sdm_log_open(&f->env, FIXTURE_TOPIC, 0, &f->cfg, f->now, &f->log) < 0) _exit(9);
+    if (!fixture_open(f)) _exit(9);
     act(f);
     kill(getpid(), SIGKILL);
   }

@@ -336,7 +336,8 @@ TEST(the_death_of_who_flushes_holds_nobody_up) {
   pid_t child = fork();
   if (child == 0) {
     bool died;
-    _exit(sdm_shared_mutex_try(&f.log->control->syncing, &died) == 1 ? 0 : 1);
+    fixture_open(&f);
+    _exit(sdm_shared_mutex_try(&f.log->control->syncing, f.log->owner, &died) == 1 ? 0 : 1);
   }
   int status = -1;
   waitpid(child, &status, 0);
@@ -374,7 +375,7 @@ TEST(a_stopped_flush_holds_nobody_up_for_long) {
   fixture_begin(&f);
   fixture_open(&f);
   fixture_add(&f, 1);
-  CHECK_INT(sdm_shared_mutex_try(&f.log->control->syncing, &died), 1);
+  CHECK_INT(sdm_shared_mutex_try(&f.log->control->syncing, f.log->owner, &died), 1);
   CHECK_INT(sdm_log_flush(f.log, f.now, &durable), 0);
   CHECK_INT(durable, 1);
   sdm_shared_mutex_unlock(&f.log->control->syncing);
@@ -402,7 +403,7 @@ TEST(a_failure_that_is_told_once_is_everybodys) {
   fixture_begin(&f);
   fixture_open(&f);
   fixture_add(&f, 1);
-  CHECK_INT(sdm_shared_mutex_try(&f.log->control->syncing, &died), 1);       /* so that all run out of patience and flush for themselves */
+  CHECK_INT(sdm_shared_mutex_try(&f.log->control->syncing, f.log->owner, &died), 1);       /* so that all run out of patience and flush for themselves */
   f.fs.sync = sync_shared;
   atomic_store(&told, false);
   for (int i = 0; i < 4; i++) {

@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "os/shared_mutex.h"
 #include "os/thread.h"
 #include "test.h"
 
@@ -14,9 +15,29 @@ typedef struct shared {
   _Atomic int locking;                     /* processes that are about to lock */
 } shared;
 
+static sdm_lock_owner *new_owner(sdm_file **file) {
+  static char path[512];
+  sdm_lock_owner *owner;
+  const char *dir = getenv("TMPDIR");
+  if (!*path) snprintf(path, sizeof path, "%s/sediment-shared-lock-%d", dir ? dir : "/tmp", (int)getuid());
+  if (sdm_fs_posix()->open(sdm_fs_posix(), path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, file) < 0) abort();
+  if (sdm_lock_owner_new(*file, &owner) < 0) abort();
+  return owner;
+}
+
+/* Each process takes its own ticket. */
+static sdm_lock_owner *me(void) {
+  static sdm_lock_owner *owner;
+  static uint32_t forks;
+  if (owner && forks == sdm_fork_count()) return owner;
+  forks = sdm_fork_count();
+  return owner = new_owner(&(sdm_file *){NULL});
+}
+
 static shared *begin(void) {
   shared *s = mmap(NULL, sizeof *s, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  if (s == MAP_FAILED || sdm_shared_mutex_init(&s->lock) < 0) abort();
+  if (s == MAP_FAILED) abort();
+  me();
   return s;
 }
 
@@ -48,7 +69,7 @@ static pid_t start_waiter(shared *s, bool idle) {
     if (idle) sched_setscheduler(0, SCHED_IDLE, &(struct sched_param){0});
     alarm(20);
     atomic_fetch_add(&s->locking, 1);
-    if (sdm_shared_mutex_lock(&s->lock, &died) < 0) _exit(1);
+    if (sdm_shared_mutex_lock(&s->lock, me(), &died) < 0) _exit(1);
     sdm_shared_mutex_unlock(&s->lock);
     _exit(0);
   }
@@ -62,14 +83,14 @@ static int end_of(pid_t pid) {
   return WIFSIGNALED(status) ? -WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-static void lock(shared *s, bool *died) { CHECK_INT(sdm_shared_mutex_lock(&s->lock, died), 0); }
+static void lock(shared *s, bool *died) { CHECK_INT(sdm_shared_mutex_lock(&s->lock, me(), died), 0); }
 
 TEST(an_owner_that_dies_leaves_it_to_the_next_who_is_told) {
   shared *s = begin();
   bool died;
   pid_t pid = fork();
   if (pid == 0) {
-    if (sdm_shared_mutex_lock(&s->lock, &died) < 0 || died) _exit(1);
+    if (sdm_shared_mutex_lock(&s->lock, me(), &died) < 0 || died) _exit(1);
     kill(getpid(), SIGKILL);
   }
   CHECK_INT(end_of(pid), -SIGKILL);
@@ -114,6 +135,80 @@ TEST(an_owner_that_is_slow_keeps_it) {
   sdm_shared_mutex_unlock(&s->lock);
   CHECK_INT(end_of(waiter), 0);
   munmap(s, sizeof *s);
+}
+
+TEST(a_forked_child_does_not_keep_its_crashed_parent_alive) {
+  shared *s = begin();
+  bool died;
+  int until_closed[2];
+  CHECK_INT(pipe(until_closed), 0);
+  pid_t parent = fork();
+  if (parent == 0) {
+    lock(s, &died);
+    close(until_closed[1]);
+    if (fork() > 0) kill(getpid(), SIGKILL);
+    atomic_store(&s->locking, 1);
+    _exit((int)read(until_closed[0], &died, 1));
+  }
+  CHECK_INT(end_of(parent), -SIGKILL);
+  while (!atomic_load(&s->locking)) sched_yield();
+  CHECK_INT(sdm_shared_mutex_try(&s->lock, me(), &died), 1);
+  CHECK(died);
+  close(until_closed[0]);
+  close(until_closed[1]);
+  munmap(s, sizeof *s);
+}
+
+enum { THREADS = 4, INCREMENTS = 20000 };
+
+static void *increment(void *argument) {
+  shared *s = argument;
+  bool died;
+  for (int i = 0; i < INCREMENTS; i++) {
+    if (sdm_shared_mutex_lock(&s->lock, me(), &died) < 0 || died) abort();
+    int seen = atomic_load(&s->locking);
+    if (i == 0) sdm_sleep(0.03);           /* Long enough for waiters to probe the ticket. */
+    atomic_store(&s->locking, seen + 1);
+    sdm_shared_mutex_unlock(&s->lock);
+  }
+  return NULL;
+}
+
+TEST(threads_that_share_a_ticket_exclude_each_other_and_another_process) {
+  shared *s = begin();
+  pthread_t threads[THREADS];
+  pid_t other = fork();
+  me();
+  for (int i = 0; i < THREADS; i++) pthread_create(&threads[i], NULL, increment, s);
+  for (int i = 0; i < THREADS; i++) pthread_join(threads[i], NULL);
+  if (other == 0) _exit(0);
+  CHECK_INT(end_of(other), 0);
+  CHECK_INT(atomic_load(&s->locking), 2 * THREADS * INCREMENTS);
+  munmap(s, sizeof *s);
+}
+
+TEST(tickets_that_agree_in_the_futex_word_are_still_distinct) {
+  uint64_t mine = sdm_lock_owner_ticket(me()) << 1, words[] = {mine ^ (uint64_t)1 << 32, 1, UINT64_MAX};
+  for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+    sdm_shared_mutex m = {.word = words[i]};
+    bool died;
+    CHECK_INT(sdm_shared_mutex_try(&m, me(), &died), 1);
+    CHECK(died);
+    CHECK_INT(sdm_shared_mutex_try(&m, me(), &died), 0);
+  }
+}
+
+TEST(a_revoked_owner_cannot_lock_and_leaves_the_mutex_free) {
+  sdm_shared_mutex m = {0};
+  sdm_file *file;
+  bool died;
+  sdm_lock_owner *owner = new_owner(&file);
+  sdm_lock_owner_revoke(owner);
+  CHECK_INT(sdm_shared_mutex_lock(&m, owner, &died), SDM_CLOSED);
+  CHECK_INT(sdm_shared_mutex_try(&m, me(), &died), 1);
+  CHECK(!died);
+  sdm_lock_owner_unref(owner);
+  file->fs->close(file);
 }
 
 /* ---- futexes ---- */

@@ -333,6 +333,11 @@ static int sim_lock(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait) {
   return 0;
 }
 
+static int sim_probe_lock(sdm_file *f, int64_t first, int64_t count) {
+  (void)f, (void)first, (void)count;
+  return SDM_LOCK_NONE;
+}
+
 static int sim_map(sdm_file *f, size_t size, bool writable, void **out) {
   sim_node *n = node_of(f);
   (void)writable;
@@ -447,6 +452,7 @@ static const sdm_fs table = {
   .allocate = sim_allocate, .info = sim_info, .set_modified = sim_set_modified, .lock = sim_lock, .map = sim_map, .map_sync = sim_map_sync,
   .unmap = sim_unmap, .path_info = sim_path_info, .rename = sim_rename, .link = sim_link, .unlink = sim_unlink, .make_dir = sim_make_dir,
   .remove_dir = sim_remove_dir, .list = sim_list, .sync_dir = sim_sync_dir, .boot_id = sim_boot_id,
+  .quick_info = sim_info, .probe_lock = sim_probe_lock,
 };
 
 /* ---- disks ---- */

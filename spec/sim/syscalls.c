@@ -80,18 +80,18 @@ static bool hits(call c, const char *what) {
 WRAP(int, fdatasync, SYNC, -1, (int fd), (fd), "")
 WRAP(int, fsync, SYNC, -1, (int fd), (fd), "")
 WRAP(int, ftruncate, FTRUNCATE, -1, (int fd, off_t size), (fd, size), "")
-WRAP(int, posix_fallocate, FALLOCATE, errno, (int fd, off_t from, off_t size), (fd, from, size), "")
+WRAP(int, fallocate, FALLOCATE, -1, (int fd, int mode, off_t from, off_t size), (fd, mode, from, size), "")
 WRAP(int, fstat, STAT, -1, (int fd, struct stat *out), (fd, out), "")
-WRAP(int, stat, STAT, -1, (const char *path, struct stat *out), (path, out), "")
+WRAP(int, fstatat, STAT, -1, (int dir, const char *path, struct stat *out, int flags), (dir, path, out, flags), "")
 WRAP(int, futimens, TIMES, -1, (int fd, const struct timespec times[2]), (fd, times), "")
 WRAP(int, msync, MSYNC, -1, (void *p, size_t size, int flags), (p, size, flags), "")
 WRAP(void *, mmap, MAP, MAP_FAILED, (void *p, size_t size, int protection, int flags, int fd, off_t at), (p, size, protection, flags, fd, at), "")
-WRAP(int, rename, RENAME, -1, (const char *from, const char *to), (from, to), "")
-WRAP(int, link, LINK, -1, (const char *from, const char *to), (from, to), "")
-WRAP(int, unlink, UNLINK, -1, (const char *path), (path), "")
-WRAP(int, mkdir, MKDIR, -1, (const char *path, mode_t mode), (path, mode), "")
-WRAP(int, rmdir, RMDIR, -1, (const char *path), (path), "")
-WRAP(DIR *, opendir, OPENDIR, NULL, (const char *path), (path), "")
+WRAP(int, renameat, RENAME, -1, (int from_dir, const char *from, int to_dir, const char *to), (from_dir, from, to_dir, to), "")
+WRAP(int, linkat, LINK, -1, (int from_dir, const char *from, int to_dir, const char *to, int flags), (from_dir, from, to_dir, to, flags), "")
+WRAP(int, unlinkat, flags & AT_REMOVEDIR ? RMDIR : UNLINK, -1, (int dir, const char *path, int flags), (dir, path, flags), "")
+WRAP(int, mkdirat, MKDIR, -1, (int dir, const char *path, mode_t mode), (dir, path, mode), "")
+WRAP(int, openat, OPEN, -1, (int dir, const char *path, int flags, mode_t mode), (dir, path, flags, mode), "")
+WRAP(DIR *, fdopendir, OPENDIR, NULL, (int fd), (fd), "")
 WRAP(struct dirent *, readdir, READDIR, NULL, (DIR *d), (d), "")
 
 int __real_open(const char *path, int flags, ...);
@@ -143,7 +143,7 @@ static void wrong(const char *when, const char *why) {
 }
 
 static int descriptors(void) {
-  DIR *d = __real_opendir("/proc/self/fd");
+  DIR *d = opendir("/proc/self/fd");
   int count = 0;
   while (d && __real_readdir(d)) count++;
   if (d) closedir(d);
@@ -207,7 +207,7 @@ static bool run(uint64_t seed, const fault *f, uint64_t target) {
   t.hit_step = -1;
   t.sync_failed = t.half_done = false;
   t.why[0] = t.where[0] = 0;
-  if (__real_mkdir(t.folder, 0777) < 0) abort();
+  if (mkdir(t.folder, 0777) < 0) abort();
   alarm(HANGS_AFTER_S);
   snprintf(t.root, sizeof t.root, "%s/store", t.folder);
   world_begin_at(&t.w, sdm_fs_posix(), t.root, seed);

@@ -1,0 +1,28 @@
+/* Pinned directories, the implementation of sdm_fs_pin. Callers keep using full paths, which
+** messages need; here a path is resolved to a directory descriptor and a relative name. */
+#ifndef SDM_OS_DIRECTORY_H
+#define SDM_OS_DIRECTORY_H
+
+#include "os/fs.h"
+
+typedef struct sdm_location {
+  int fd; /* AT_FDCWD outside every pinned directory */
+  const char *name;
+  sdm_directory *lender; /* whose descriptor `fd` is; NULL if it was opened for this call */
+} sdm_location;
+
+int sdm_directory_pin(sdm_fs *fs, const char *path, sdm_pin_mode mode, sdm_fs **out);
+
+/* Like system calls, the functions below return -1 and set errno on failure. */
+
+/* Fails with ENOENT if a pinned directory that is not held open was moved or replaced. */
+int sdm_locate(sdm_fs *fs, const char *path, sdm_location *out);
+
+/* Skips SDM_PIN_VERIFY directories, for callers that ask what is at a path now. */
+int sdm_locate_unverified(sdm_fs *fs, const char *path, sdm_location *out);
+void sdm_location_release(const sdm_location *at); /* preserves errno */
+
+/* Creates a file or directory through a pinned table. Returns its descriptor; EEXIST. */
+int sdm_directory_create(sdm_fs *fs, const sdm_location *at, bool directory);
+
+#endif

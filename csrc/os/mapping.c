@@ -1,0 +1,128 @@
+#include "os/mapping.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/err.h"
+#include "base/mem.h"
+#include "os/descriptor.h"
+
+enum { BUCKETS = 1021, DEFAULT_MAX_MAP_COUNT = 65530, LEFT_FOR_HOST = 4096 };
+
+/* The signal handler cannot lock, so entries are reused but never unlinked or freed. */
+typedef struct entry {
+  _Atomic uintptr_t start; /* 0 if the entry is unused */
+  _Atomic size_t size;
+  struct entry *next;
+} entry;
+
+static entry *_Atomic buckets[BUCKETS];
+static atomic_size_t mapped;
+static pthread_once_t installed = PTHREAD_ONCE_INIT;
+static struct sigaction previous;
+static size_t page_size;
+
+static bool is_registered(uintptr_t address) {
+  for (size_t i = 0; i < BUCKETS; i++) {
+    for (entry *e = atomic_load(&buckets[i]); e; e = e->next) {
+      if (address - atomic_load(&e->start) < atomic_load(&e->size)) return true;
+    }
+  }
+  return false;
+}
+
+static bool substitute_zeros(char *address) {
+  int error = errno;
+  void *page = mmap(address - (uintptr_t)address % page_size, page_size, PROT_READ | PROT_WRITE,
+                    MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
+  errno = error;
+  return page != MAP_FAILED;
+}
+
+static void on_sigbus(int number, siginfo_t *info, void *context) {
+  bool fault = info->si_code > 0;
+  if (fault && is_registered((uintptr_t)info->si_addr) && substitute_zeros(info->si_addr)) return;
+  if (previous.sa_handler == SIG_IGN && !fault) return;
+  if (previous.sa_handler == SIG_DFL || previous.sa_handler == SIG_IGN) {
+    signal(number, SIG_DFL);
+    raise(number);
+  } else if (previous.sa_flags & SA_SIGINFO) {
+    previous.sa_sigaction(number, info, context);
+  } else {
+    previous.sa_handler(number);
+  }
+}
+
+static void install_handler(void) {
+  struct sigaction action = {.sa_sigaction = on_sigbus, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+  page_size = (size_t)sysconf(_SC_PAGESIZE);
+  sigaction(SIGBUS, &action, &previous);
+}
+
+static entry *claim_entry(uintptr_t start) {
+  entry *_Atomic *bucket = &buckets[start % BUCKETS];
+  for (entry *e = atomic_load(bucket); e; e = e->next) {
+    if (atomic_compare_exchange_strong(&e->start, &(uintptr_t){0}, start)) return e;
+  }
+  entry *e = calloc(1, sizeof *e); /* It outlives any allocator that the program installs. */
+  if (!e) return NULL;
+  atomic_init(&e->start, start);
+  e->next = atomic_load(bucket);
+  while (!atomic_compare_exchange_weak(bucket, &e->next, e)) {
+  }
+  return e;
+}
+
+static size_t max_map_count(void) {
+  char text[24] = "";
+  int fd = sdm_openat(AT_FDCWD, "/proc/sys/vm/max_map_count", O_RDONLY, 0);
+  if (fd < 0) return DEFAULT_MAX_MAP_COUNT;
+  ssize_t size = read(fd, text, sizeof text - 1);
+  close(fd);
+  return size > 0 ? strtoul(text, NULL, 10) : DEFAULT_MAX_MAP_COUNT;
+}
+
+int sdm_mapping_check_room(size_t count) {
+  size_t total = atomic_load(&mapped) + count;
+  if (total < LEFT_FOR_HOST) return 0; /* Small stores need not read the limit. */
+  size_t limit = max_map_count();
+  if (total + LEFT_FOR_HOST <= limit) return 0;
+  return sdm_fail(SDM_TOO_LARGE,
+                  "too many partitions: each needs a memory mapping, and vm.max_map_count is %zu; "
+                  "use fewer partitions or raise it to at least %zu",
+                  limit, total + LEFT_FOR_HOST);
+}
+
+int sdm_mapping_open(int fd, const char *path, size_t size, bool writable, void **out) {
+  pthread_once(&installed, install_handler);
+  int rc = sdm_mapping_check_room(1);
+  if (rc < 0) return rc;
+  void *start = mmap(NULL, size, PROT_READ | (writable ? PROT_WRITE : 0), MAP_SHARED, fd, 0);
+  if (start == MAP_FAILED) return sdm_fail_errno(errno, "map %s", path);
+  entry *e = claim_entry((uintptr_t)start);
+  if (!e) {
+    munmap(start, size);
+    return sdm_no_memory();
+  }
+  atomic_store(&e->size, size);
+  atomic_fetch_add(&mapped, 1);
+  *out = start;
+  return 0;
+}
+
+void sdm_mapping_close(void *start, size_t size) {
+  for (entry *e = atomic_load(&buckets[(uintptr_t)start % BUCKETS]); e; e = e->next) {
+    if (atomic_load(&e->start) != (uintptr_t)start) continue;
+    atomic_store(&e->size, 0);
+    atomic_store(&e->start, 0);
+  }
+  atomic_fetch_sub(&mapped, 1);
+  munmap(start, size);
+}
