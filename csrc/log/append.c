@@ -64,7 +64,7 @@ static void note_append(sdm_control *c, int64_t now) {
 }
 
 static int64_t stage_capacity(const sdm_log *l, const sdm_log_config *cfg) {
-  int64_t capacity = l->env->batch_size < SDM_STAGE_BYTES ? l->env->batch_size : SDM_STAGE_BYTES;
+  int64_t capacity = l->env->batch_size < SDM_STAGE_CAPACITY ? l->env->batch_size : SDM_STAGE_CAPACITY;
   if (capacity > cfg->max_message_bytes) capacity = cfg->max_message_bytes;
   return capacity < cfg->segment_bytes ? capacity : cfg->segment_bytes;
 }
@@ -106,7 +106,8 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
   e->modified_ms = now;
   sdm_stage_add(c, r, cfg->log_append_time, now);
   *offset = r->offset;
-  return 0;
+  if (atomic_load_explicit(&c->unlinked, memory_order_relaxed)) sdm_log_seal_locked(l, cfg);      /* The seal above has just noticed it. */
+  return sdm_log_check_page(l);
 }
 
 static int batch_locked(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, sdm_batch *b, int64_t tombstone, int64_t now) {
@@ -146,11 +147,22 @@ static int encode(const sdm_append *a, const sdm_log_config *cfg, int64_t now, s
   return rc;
 }
 
+/* Rejects an uncompressed batch that cannot fit, before it is copied. Encoding reports the exact size of one that is near the limit. */
+static int check_payload_size(const sdm_log_config *cfg, const sdm_append *a) {
+  enum { CHEAP_TO_ENCODE = 16 << 20, RECORD_OVERHEAD_MIN = 7 };
+  int64_t size = 0;
+  if (sdm_log_codec_for(cfg, a->codec) != SDM_CODEC_NONE) return 0;
+  for (size_t i = 0; i < a->count; i++) size += (int64_t)a->records[i].key_size + a->records[i].value_size + a->records[i].headers_size + RECORD_OVERHEAD_MIN;
+  if (size <= CHEAP_TO_ENCODE || size <= cfg->max_message_bytes) return 0;
+  return sdm_fail(SDM_TOO_LARGE, "the batch would have at least %lld bytes, more than max.message.bytes (%lld)", (long long)size, (long long)cfg->max_message_bytes);
+}
+
 static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now, int64_t *first, int64_t *last) {
   sdm_batch b;
   int64_t tombstone;
   if (a->count > INT32_MAX) return sdm_fail(SDM_TOO_LARGE, "a batch of %zu records; 2147483647 is the most", a->count);
-  int rc = encode(a, cfg, now, &b, &tombstone);
+  int rc = check_payload_size(cfg, a);
+  if (rc == 0) rc = encode(a, cfg, now, &b, &tombstone);
   if (rc == 0) rc = check_batch_size(cfg, b.size);
   if (rc == 0) rc = check_records(cfg, a->records, a->count, now);
   if (rc == 0) rc = check_segment_size(cfg, b.size);
@@ -181,6 +193,7 @@ static int append_staged(sdm_log *l, const sdm_log_config *cfg, const sdm_record
 
 /* Whether a batch of this record alone fits the stage. */
 static bool stages(const sdm_log *l, const sdm_log_config *cfg, const sdm_record *r, int64_t most) {
+  if (atomic_load_explicit(&l->control->unlinked, memory_order_relaxed)) return false;
   int64_t left = stage_capacity(l, cfg) - SDM_BATCH_HEADER;
   return most <= left || (int64_t)sdm_record_size(r, r->offset, r->timestamp) <= left;
 }

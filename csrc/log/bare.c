@@ -3,60 +3,11 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "log/attach.h"
 #include "log/lost.h"
 #include "log/offsets.h"
 #include "log/producer_snapshot.h"
-#include "log/stage.h"
 #include "log/state.h"
-
-/* ---- the page, where the store is open, or was when its last process died: it tells what the files do not yet ---- */
-
-/* It is the store's incarnation's, or is about to be: the first process of one puts the partitions right. Until then the old page counts if it has staged
-** records, which the files may lack. */
-static bool page_counts(sdm_log *l, sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID], uint64_t incarnation, int tries) {
-  sdm_end e;
-  for (int i = 0; sdm_control_valid(c, boot_id); i++) {
-    uint64_t now = atomic_load(&c->incarnation);
-    if (now == incarnation) return true;
-    sdm_control_read(c, &e);
-    if ((now & 1) && sdm_stage_size(&e) > 0) return true;
-    if (i + 1 >= tries) return false;
-    sdm_log_await_change(l, i);
-  }
-  return false;
-}
-
-/* Other threads may be reading: they see the page from some moment on. */
-static bool install_page(sdm_log *l, sdm_file *file, uint64_t inode, sdm_control *c) {
-  sdm_mutex_lock(&l->lock);
-  bool first = !l->control;
-  if (first) {
-    l->incarnation = atomic_load(&c->incarnation);
-    l->generation = UINT64_MAX;
-    l->control_file = file;
-    l->control_inode = inode;
-    __atomic_store_n(&l->control, c, __ATOMIC_RELEASE);
-  }
-  sdm_mutex_unlock(&l->lock);
-  return first;
-}
-
-static bool attach_page(sdm_log *l, int tries) {
-  uint8_t boot_id[SDM_BOOT_ID];
-  sdm_file *file;
-  sdm_file_info info;
-  sdm_control *c;
-  char *root = sdm_strdup(l->dir), *slash = root ? strrchr(root, '/') : NULL;
-  if (slash) *slash = 0;
-  if (l->env) memcpy(boot_id, l->env->boot_id, SDM_BOOT_ID);
-  bool known = slash && (l->env || l->fs->boot_id(l->fs, boot_id) == 0);
-  uint64_t incarnation = known ? sdm_root_incarnation(l->fs, root, boot_id) : 0;
-  sdm_free(root);
-  if (incarnation == 0 || sdm_control_map(l->fs, l->dir, &file, &c) < 0) return false;
-  bool counts = l->fs->info(file, &info) == 0 && page_counts(l, c, boot_id, incarnation, tries);
-  if (!counts || !install_page(l, file, info.inode, c)) sdm_control_unmap(l->fs, file, c);
-  return counts;
-}
 
 /* ---- the files ---- */
 
@@ -120,13 +71,15 @@ void sdm_bare_end(sdm_log *l, sdm_end *out) {
 
 /* A broker that is cleaning or deleting changes the files between a look at the folder and one at them. */
 int sdm_bare_refresh(sdm_log *l) {
-  int rc = SDM_BUSY;
   sdm_log_warm(l);
-  if (attach_page(l, 1)) return 0;
+  int rc = sdm_attach_current_page(l, 1);
+  if (rc != 0) return rc < 0 ? rc : 0;
+  rc = SDM_BUSY;
   for (int i = 0; rc == SDM_BUSY && i < SDM_AWAIT_MAX; i++) {
     if (i > 0) sdm_log_await_change(l, i - 1);
     rc = refresh(l);
   }
+  if (rc == 0 && (rc = sdm_attach_leftover_page(l)) == 1) return 0;
   return rc == SDM_BUSY ? sdm_fail(SDM_BUSY, "%s: its segments keep changing; try again", l->dir) : rc;
 }
 
@@ -173,8 +126,9 @@ int sdm_bare_open(sdm_log *l) {
   enum { TRIES = 30 };
   l->bare_end.active_base = l->bare_stop = -1;
   atomic_store(&l->bare_cleaned_end, INT64_MAX);
-  if (attach_page(l, TRIES)) return 0;
-  int rc = sdm_bare_refresh(l);
+  int rc = sdm_attach_current_page(l, TRIES);
+  if (rc != 0) return rc < 0 ? rc : 0;
+  rc = sdm_bare_refresh(l);
   return rc == 0 ? check_none_lost(l) : rc;
 }
 

@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include "base/mem.h"
-
 static const char MAGIC[8] = "SDMCTRL";
 enum { VERSION = 4 };
 
@@ -49,20 +47,6 @@ void sdm_control_unmap(sdm_fs *fs, sdm_file *file, sdm_control *c) {
   if (file) fs->close(file);
 }
 
-uint64_t sdm_root_incarnation(sdm_fs *fs, const char *root, const uint8_t boot_id[SDM_BOOT_ID]) {
-  struct { char magic[8]; uint32_t version, size; uint8_t boot_id[SDM_BOOT_ID]; uint64_t incarnation; } head;
-  char *path = sdm_format("%s/%s", root, SDM_CONTROL_NAME);
-  sdm_file *f;
-  size_t got = 0;
-  int rc = path ? fs->open(fs, path, SDM_OPEN_READ, &f) : sdm_no_memory();
-  sdm_free(path);
-  if (rc < 0) return 0;
-  rc = fs->read(f, &head, sizeof head, 0, &got);
-  fs->close(f);
-  bool ours = rc == 0 && got == sizeof head && memcmp(head.magic, SDM_STORE_PAGE_MAGIC, 8) == 0 && memcmp(head.boot_id, boot_id, SDM_BOOT_ID) == 0;
-  return ours ? head.incarnation : 0;
-}
-
 int sdm_control_corrupted(const char *dir) {
   return sdm_fail(SDM_CORRUPT, "%s/" SDM_CONTROL_NAME " was damaged while it was in use; close the store in every process and open it again", dir);
 }
@@ -87,6 +71,7 @@ void sdm_control_renew(sdm_control *c) {
   atomic_store(&c->sync_awaited, 0);
   atomic_store(&c->deleted, SDM_GONE_NOT);
   atomic_store(&c->unfinished, 0);
+  atomic_store(&c->unlinked, 0);
 }
 
 void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
@@ -96,6 +81,18 @@ void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
   c->size = SDM_CONTROL_BYTES;
   memcpy(c->boot_id, boot_id, SDM_BOOT_ID);
   memcpy(c->magic, MAGIC, sizeof MAGIC);
+}
+
+int sdm_control_activate(sdm_control *c, uint64_t file_inode, uint64_t incarnation) {
+  /* Format 1 could fill the last byte. Recovery leaves records in the stage only if the disk is full. */
+  if (SDM_BATCH_HEADER + atomic_load(&sdm_control_end(c)->staged_bytes) > SDM_STAGE_CAPACITY) {
+    return sdm_fail(SDM_DISK_FULL, "the disk has no space for the buffered records; free some space and open the store again");
+  }
+  *sdm_control_end_marker(c) = SDM_END_MARKER;
+  atomic_thread_fence(memory_order_release);
+  c->file_inode = file_inode;
+  atomic_store(&c->incarnation, incarnation);
+  return 0;
 }
 
 void sdm_control_prepare(sdm_control *c, sdm_end *next) {

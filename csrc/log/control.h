@@ -96,11 +96,15 @@ typedef struct sdm_control {
   int64_t retired_ms;                    /* time that a segment was retired with last; under `lock` */
   _Atomic int32_t retention_failed;      /* as uncleanable, of the last retention */
   int64_t least_end;                     /* the log goes on here at least: what an unfinished recovery knew and had not done yet */
+  uint64_t file_inode;                   /* distinguishes the page from a copy of it; 0 in format 1 */
+  _Atomic uint32_t unlinked;             /* 1: the file was removed or replaced, so appends bypass the stage */
 } sdm_control;
 
 /* The store's own page, `sediment.control` in its root, begins with the same fields and this magic. Its incarnation is that of all pages that count. */
 #define SDM_STORE_PAGE_MAGIC "SDMSTORE"
-uint64_t sdm_root_incarnation(sdm_fs *fs, const char *root, const uint8_t boot_id[SDM_BOOT_ID]);   /* 0: the store is closed, or there is none */
+
+#define SDM_LOCK_NAME "sediment.lock"
+enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE, SDM_BYTE_BACKGROUND };
 
 /* Maps the control file of partition directory `dir` read-only, whatever it holds. */
 int sdm_control_map(sdm_fs *fs, const char *dir, sdm_file **file, sdm_control **out);
@@ -121,7 +125,17 @@ void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]);
 ** can be believed. */
 void sdm_control_renew(sdm_control *c);
 
+/* Ends a recovery: other processes use the page from now on. */
+int sdm_control_activate(sdm_control *c, uint64_t file_inode, uint64_t incarnation);
+
 static inline uint8_t *sdm_control_stage(sdm_control *c) { return (uint8_t *)c + 4096; }
+
+/* The last byte of the file is never used for records. It reads as zero after any truncation (os/mapping.h). */
+enum { SDM_END_MARKER = 0xa5, SDM_STAGE_CAPACITY = SDM_STAGE_BYTES - 1 };
+static inline volatile uint8_t *sdm_control_end_marker(sdm_control *c) { return sdm_control_stage(c) + SDM_STAGE_CAPACITY; }
+
+/* Whether the file was not truncated. Pages of format 1 have no marker. */
+static inline bool sdm_control_complete(sdm_control *c) { return c->file_inode == 0 || *sdm_control_end_marker(c) == SDM_END_MARKER; }
 
 /* The valid slot, for those who hold the lock. */
 static inline sdm_end *sdm_control_end(sdm_control *c) { return &c->slots[atomic_load_explicit(&c->commit, memory_order_relaxed) & 1]; }

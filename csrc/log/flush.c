@@ -1,6 +1,7 @@
 /* Durability: everything up to the end of the log onto the disk, and the orderly close. */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "log/file_check.h"
 #include "log/log.h"
 #include "log/offsets.h"
 #include "log/producer_snapshot.h"
@@ -19,6 +20,8 @@ static int collect(sdm_log *l, const sdm_log_config *cfg, sync_job *job) {
   int rc = sdm_log_lock(l);
   if (rc < 0) return rc;
   rc = sdm_log_seal_locked(l, cfg);
+  if (rc == 0) rc = sdm_log_sync_locked(l);
+  if (rc == 0) rc = sdm_log_check_segment(l, sdm_control_end(l->control)->position);
   job->target = sdm_control_end(l->control)->sealed_end;
   job->directory = sdm_control_end(l->control)->active_base >= atomic_load(&l->control->durable_end);
   job->active = true;
@@ -148,7 +151,9 @@ int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   int64_t end = sdm_control_end(c)->sealed_end;
   bool appended = c->state_sequence > 0 && c->clean_end != end;
   rc = sdm_log_sync_locked(l);
-  if (rc == 0) rc = sdm_log_trim_locked(l, sdm_control_end(c));        /* as Kafka leaves the file on a clean shutdown */
+  sdm_end copy;
+  sdm_control_read(c, &copy);
+  if (rc == 0) rc = sdm_log_trim_locked(l, &copy);        /* as Kafka leaves the file on a clean shutdown */
   if (rc == 0) sdm_log_finish_indexes_locked(l);
   const sdm_end *e = sdm_control_end(c);
   bool indexed = e->max_timestamp <= e->indexed_timestamp;  /* else the next opening had better read it all */

@@ -59,14 +59,19 @@ int sdm_log_check(sdm_log *l) {
   if (atomic_load_explicit(&l->closed, memory_order_relaxed)) return sdm_fail(SDM_CLOSED, "the store is closed");
   if (!l->control) return 0;
   int rc = check_deleted(l);
-  return rc == 0 && !l->writable ? follow_incarnation(l) : rc;
+  if (rc < 0 || l->writable || (rc = follow_incarnation(l)) < 0) return rc;
+  return sdm_control_complete(l->control) && !atomic_load_explicit(&l->control->unlinked, memory_order_relaxed) ? 0 : sdm_control_corrupted(l->dir);
 }
 
 int sdm_log_check_writable(sdm_log *l) {
   int rc = sdm_log_check(l);
   if (rc < 0) return rc;
   if (!l->writable) return sdm_fail(SDM_READONLY, "%s was opened read-only", l->dir);
-  if (atomic_load_explicit(&l->control->failed, memory_order_relaxed) == 0) return 0;
+  int failed = atomic_load_explicit(&l->control->failed, memory_order_relaxed);
+  if (failed == 0) return 0;
+  if (failed == SDM_NOT_FOUND) {
+    return sdm_fail(SDM_IO, "%s: the active segment was removed, replaced or truncated while in use; close the store in every process and open it again", l->dir);
+  }
   return sdm_fail(SDM_IO, "%s is read-only since a flush failed; what it holds past the durable offset may be lost. Close the store in every process and open it again", l->dir);
 }
 
@@ -79,17 +84,13 @@ int sdm_log_check_going(sdm_log *l) {
 ** succeeds nobody gets the lock, and so nobody a list of segments with a hole in it.
 */
 static int put_right(sdm_log *l) {
+  int64_t active_base = sdm_control_end(l->control)->active_base;
   int rc = sdm_stage_repair(l->control);
-  if (rc == 0) rc = sdm_recover_set(l->fs, l->dir, sdm_control_end(l->control)->active_base);
+  if (rc == 0) rc = sdm_log_check_page(l);
+  if (rc == 0) rc = sdm_recover_set(l->fs, l->dir, active_base);
   if (rc == 0) atomic_store(&l->control->unfinished, 0);
   atomic_fetch_add_explicit(&l->control->generation, 1, memory_order_release);
   return rc;
-}
-
-/* A page that has become another's, or zeros, has lost what only it knew. */
-static int check_page(const sdm_log *l) {
-  if (!l->opened || atomic_load_explicit(&l->control->incarnation, memory_order_relaxed) == l->env->incarnation) return 0;
-  return sdm_control_corrupted(l->dir);
 }
 
 int sdm_log_lock(sdm_log *l) {
@@ -97,7 +98,7 @@ int sdm_log_lock(sdm_log *l) {
   int rc = sdm_shared_mutex_lock(&l->control->lock, l->owner, &died);
   if (rc < 0) return rc;
   if (died) atomic_store(&l->control->unfinished, 1);  /* the next to lock is not told of the death again */
-  rc = check_page(l);
+  rc = sdm_log_check_page(l);
   if (rc == 0) rc = settle(l);
   if (rc == 0) rc = check_deleted(l);                  /* under the lock: from now on the folder is ours or nobody's */
   if (rc == 0 && atomic_load_explicit(&l->control->unfinished, memory_order_relaxed)) rc = put_right(l);

@@ -101,9 +101,11 @@ static int claim(sdm_log *l, bool current) {
 static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   sdm_env *env = l->env;
   int rc = check_place(l);
-  bool current = sdm_control_valid(l->control, env->boot_id) && atomic_load(&l->control->incarnation) == env->incarnation;
+  bool current = sdm_control_valid(l->control, env->boot_id) && atomic_load(&l->control->incarnation) == env->incarnation &&
+                 l->control->file_inode == l->control_inode && sdm_control_complete(l->control);
   if (rc == 0) rc = claim(l, current);
   if (rc == 0 && !current) rc = sdm_recover(l, cfg, now);
+  l->incarnation = env->incarnation;
   l->opened = rc == 0;
   l->fs->lock(l->control_file, 0, SDM_LOCK_NONE, false);
   return rc;

@@ -32,6 +32,7 @@ typedef struct sdm_env {
   atomic_bool reserve_used;                /* the disk was full: reserve.h */
   atomic_bool stopping;                    /* the store is about to close: long work ends early */
   _Atomic int64_t linger_ms, batch_size;   /* read at each append, changed by a later opening in the same process */
+  int (*restore_metadata)(struct sdm_env *env, const sdm_log *l);      /* lets sdm_log_flush check the files of the store; may be NULL */
 } sdm_env;
 
 struct sdm_transactions;                   /* transactions.h */
@@ -71,7 +72,8 @@ struct sdm_log {
   int64_t bare_left_out;                   /* bytes from there on, but for padding */
   sdm_state_file bare_state;               /* what sediment.state said at that look; all zero: there is none */
   _Atomic int64_t bare_cleaned_end;        /* as the page's, from that file; INT64_MAX: nothing tells where there are no gaps */
-  uint64_t incarnation;                    /* of the page, for those who only read it */
+  uint64_t incarnation;                    /* of the page */
+  int64_t files_checked_ms;                /* file_check.h; under control->lock */
   bool opened;                             /* by a writer: the page was made, or found, to be of the store's incarnation */
 };
 
@@ -97,6 +99,13 @@ void sdm_log_warm_none(void);              /* after a fork: all are the parent's
 int sdm_log_check(sdm_log *l);
 int sdm_log_check_writable(sdm_log *l);
 int sdm_log_check_going(sdm_log *l);        /* within long work on it, as sdm_log_check_writable: SDM_CLOSED once its store is about to close */
+
+/* A writer's page can turn to zeros at any moment. Check it after reading values from it, and before they decide a change to a file. */
+static inline int sdm_log_check_page(const sdm_log *l) {
+  if (!l->opened) return 0;
+  bool intact = atomic_load_explicit(&l->control->incarnation, memory_order_relaxed) == l->incarnation && *sdm_control_end_marker(l->control) == SDM_END_MARKER;
+  return intact ? 0 : sdm_control_corrupted(l->dir);
+}
 
 int sdm_log_lock(sdm_log *l);              /* control->lock, with the state put right when its last owner died */
 void sdm_log_unlock(sdm_log *l);

@@ -39,6 +39,13 @@ static bool has_log(const sdm_names *names, size_t i, int64_t base) {
   return false;
 }
 
+bool sdm_segment_is_lost(const sdm_names *names, size_t i, int64_t *base) {
+  sdm_file_kind kind;
+  const char *suffix;
+  if (sdm_segment_name_decode(names->items[i], base, &kind, &suffix) < 0 || *suffix) return false;
+  return kind == SDM_FILE_DIGEST && !has_log(names, i, *base);
+}
+
 static int check(sdm_fs *fs, const char *dir, const sdm_names *names) {
   int64_t swap_from, swap_to;
   bool begun = false;

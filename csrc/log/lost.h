@@ -10,4 +10,7 @@ int sdm_check_none_lost(sdm_fs *fs, const char *dir);
 
 int sdm_no_directory(const char *path);  /* SDM_NOT_FOUND, with its message */
 
+/* Whether entry i of a live partition's listing is the digest of a closed segment whose .log was removed. */
+bool sdm_segment_is_lost(const sdm_names *names, size_t i, int64_t *base);
+
 #endif

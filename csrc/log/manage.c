@@ -1,4 +1,5 @@
 /* What the owner of a partition may ask of its log: roll, flush, delete a prefix. */
+#include "log/file_check.h"
 #include "log/log.h"
 
 int sdm_log_roll(sdm_log *l, int64_t now, int64_t *base_offset) {
@@ -14,10 +15,22 @@ int sdm_log_roll(sdm_log *l, int64_t now, int64_t *base_offset) {
   return sdm_log_explain(l, rc);
 }
 
+static int check_files(sdm_log *l) {
+  int rc = sdm_log_check_writable(l);
+  if (rc == 0) rc = sdm_log_lock(l);
+  if (rc < 0) return rc;
+  rc = sdm_log_sync_locked(l);
+  if (rc == 0) rc = sdm_log_check_files(l, sdm_control_end(l->control)->position);
+  sdm_log_unlock(l);
+  return sdm_log_explain(l, rc);
+}
+
 int sdm_log_flush(sdm_log *l, int64_t now, int64_t *durable) {
   sdm_log_config cfg;
   sdm_log_get_config(l, &cfg);
-  return sdm_log_flush_to_disk(l, &cfg, now, durable);
+  int rc = check_files(l);
+  if (rc == 0) rc = sdm_log_flush_to_disk(l, &cfg, now, durable);
+  return rc == 0 && l->env->restore_metadata ? l->env->restore_metadata(l->env, l) : rc;
 }
 
 static int raise_start_locked(sdm_log *l, int64_t before) {

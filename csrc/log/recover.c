@@ -98,7 +98,7 @@ static int read_before(recovery *r) {
   if (!r->before) return sdm_no_memory();
   memcpy((void *)r->before, (const void *)l->control, SDM_CONTROL_BYTES);
   bool readable = sdm_control_valid(r->before, r->before->boot_id) && plausible(r->before);
-  r->same_boot = readable && sdm_control_valid(r->before, l->env->boot_id) && sdm_stage_repair(r->before) == 0;
+  r->same_boot = readable && sdm_control_valid(r->before, l->env->boot_id) && sdm_control_complete(r->before) && sdm_stage_repair(r->before) == 0;
   r->staged = readable && (r->same_boot || sdm_stage_intact(r->before)) && sdm_stage_size(sdm_control_end(r->before)) > 0;
   int rc = sdm_log_state_read(l->fs, l->dir, &r->state);
   if (rc < 0) return rc;
@@ -593,7 +593,7 @@ int sdm_recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
     atomic_store(&l->control->incarnation, UNFINISHED);      /* should the rest fail, the next recovery can believe this page */
     rc = go_on(&r);
   }
-  if (rc == 0) atomic_store(&l->control->incarnation, l->env->incarnation);
+  if (rc == 0) rc = sdm_control_activate(l->control, l->control_inode, l->env->incarnation);
   sdm_free(r.before);
   sdm_free(r.bases);
   return rc;

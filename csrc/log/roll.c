@@ -1,6 +1,7 @@
 /* Rolling: the active segment is closed and a new one begins at the end of the log. */
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "log/file_check.h"
 #include "log/log.h"
 #include "log/segment_digest.h"
 #include "log/stage.h"
@@ -70,7 +71,8 @@ static int trim_index(sdm_log *l, sdm_file_kind kind, int64_t size) {
 int sdm_log_trim_locked(sdm_log *l, const sdm_end *e) {
   sdm_file *f;
   sdm_file_info info;
-  int rc = trim_index(l, SDM_FILE_INDEX, e->index_entries * SDM_INDEX_ENTRY);
+  int rc = sdm_log_check_files(l, e->position);
+  if (rc == 0) rc = trim_index(l, SDM_FILE_INDEX, e->index_entries * SDM_INDEX_ENTRY);
   if (rc == 0) rc = trim_index(l, SDM_FILE_TIMEINDEX, e->timeindex_entries * SDM_TIMEINDEX_ENTRY);
   if (rc == 0) rc = sdm_segment_file(l->active, SDM_FILE_LOG, &f);
   if (rc == 0) rc = l->fs->info(f, &info);
@@ -145,6 +147,7 @@ int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int
   if (rc == 0) rc = sdm_log_sync_locked(l);
   if (rc < 0) return rc;
   sdm_control_prepare(l->control, &next);
+  if ((rc = sdm_log_check_page(l)) < 0) return rc;
   bool empty = next.position == 0;
   int64_t old = next.active_base;
   if (empty && old == base) return renew_empty(l, cfg, &next, now);

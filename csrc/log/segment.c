@@ -77,6 +77,11 @@ int sdm_segment_open_suffixed(sdm_fs *fs, const char *dir, int64_t base_offset, 
   return open_named(fs, dir, base_offset, suffix, false, out);
 }
 
+int sdm_segment_missing(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_segment **out) {
+  *out = new_segment(fs, dir, base_offset, false);
+  return *out ? 0 : sdm_no_memory();
+}
+
 int sdm_segment_open_as(sdm_fs *fs, const char *dir, int64_t base_offset, const char *log_path, sdm_segment **out) {
   sdm_file_info info;
   sdm_segment *s = new_segment(fs, dir, base_offset, false);

@@ -58,6 +58,9 @@ int sdm_segment_open_suffixed(sdm_fs *fs, const char *dir, int64_t base_offset, 
 /* The same for a .log that stands under another name; such a segment has no indexes. */
 int sdm_segment_open_as(sdm_fs *fs, const char *dir, int64_t base_offset, const char *log_path, sdm_segment **out);
 
+/* A placeholder for a segment whose .log was removed, so that readers fail there instead of skipping it. */
+int sdm_segment_missing(sdm_fs *fs, const char *dir, int64_t base_offset, sdm_segment **out);
+
 /* Makes fresh empty files, in place of any that are there; their time is now_ms. */
 int sdm_segment_create(sdm_fs *fs, const char *dir, int64_t base_offset, int64_t now_ms, sdm_segment **out);
 

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "log/bare.h"
 #include "log/log.h"
+#include "log/lost.h"
 #include "log/swap.h"
 
 typedef struct list {
@@ -72,8 +73,10 @@ static int add_segments(sdm_log *l, const choice *c, const sdm_names *names, lis
     sdm_segment *s;
     int64_t base;
     const char *suffix = chosen(c, names->items[i], &base);
-    if (!suffix) continue;
-    if ((rc = look_at(l, base, suffix, c->active_base, &s)) == 0 && (rc = list_add(out, s)) < 0) sdm_segment_unref(s);
+    if (suffix) rc = look_at(l, base, suffix, c->active_base, &s);
+    else if (l->control && out->count > 0 && sdm_segment_is_lost(names, i, &base) && base < c->active_base) rc = sdm_segment_missing(l->fs, l->dir, base, &s);
+    else continue;
+    if (rc == 0 && (rc = list_add(out, s)) < 0) sdm_segment_unref(s);
   }
   return rc;
 }
@@ -255,7 +258,8 @@ int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fre
 static int read_page(sdm_log *l, sdm_end *out, uint64_t *number) {
   for (;;) {
     *number = sdm_control_read(l->control, out);
-    if (l->writable || atomic_load_explicit(&l->control->incarnation, memory_order_acquire) == l->incarnation) return 0;
+    if (l->writable) return sdm_log_check_page(l);
+    if (atomic_load_explicit(&l->control->incarnation, memory_order_acquire) == l->incarnation) return 0;
     int rc = sdm_log_check(l);
     if (rc < 0) return rc;
   }

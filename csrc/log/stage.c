@@ -63,17 +63,17 @@ void sdm_stage_header(const sdm_end *e, sdm_batch *out) {
   };
 }
 
-int sdm_stage_repair(sdm_control *c) {
-  sdm_end *e = sdm_control_end(c);
+/* Computes the stage's fields from its first `count` records, without changing the page. */
+static int summarize(sdm_control *c, uint32_t count, sdm_end *e) {
   const uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER, *p = start;
-  uint32_t count = count_of(e);
   sdm_batch b;
   sdm_record_iter it;
   sdm_record r;
+  memcpy(e, sdm_control_end(c), sizeof *e);
   if (count > SDM_STAGE_BYTES) return sdm_fail(SDM_CORRUPT, "the stage claims %u records", count);
+  atomic_store_explicit(&e->staged_count, count, memory_order_relaxed);
   atomic_store_explicit(&e->staged_bytes, SDM_STAGE_BYTES - SDM_BATCH_HEADER, memory_order_relaxed);
   sdm_stage_header(e, &b);
-  b.max_timestamp = e->staged_max_timestamp;
   sdm_record_iter_init(&it, &b, start, SDM_STAGE_BYTES - SDM_BATCH_HEADER);
   e->staged_crc = 0;
   e->staged_tombstone = -1;
@@ -86,14 +86,29 @@ int sdm_stage_repair(sdm_control *c) {
     p = it.p;
   }
   atomic_store_explicit(&e->staged_bytes, (uint32_t)(p - start), memory_order_relaxed);
+  return 0;
+}
+
+int sdm_stage_repair(sdm_control *c) {
+  sdm_end *e = sdm_control_end(c), published;
+  int rc = summarize(c, count_of(e), &published);
+  if (rc < 0) return rc;
+  e->staged_crc = published.staged_crc;
+  e->staged_tombstone = published.staged_tombstone;
+  e->staged_max_timestamp = published.staged_max_timestamp;
+  atomic_store_explicit(&e->staged_bytes, bytes_of(&published), memory_order_relaxed);
   atomic_store_explicit(&c->log_end, sdm_end_offset(e), memory_order_release);
   return 0;
 }
 
+/* If the writer crashed during an append, each field may already include one unpublished record. */
 bool sdm_stage_intact(sdm_control *c) {
-  sdm_end *e = sdm_control_end(c);
-  uint32_t bytes = bytes_of(e), crc = e->staged_crc;
+  sdm_end *e = sdm_control_end(c), published, pending;
   int64_t newest = e->staged_max_timestamp;             /* no CRC covers the base timestamp: this gives it away */
-  if (sdm_stage_repair(c) < 0 || bytes_of(e) != bytes || e->staged_crc != crc) return false;
-  return e->staged_max_timestamp == newest && (!e->staged_append_time || e->staged_since_ms == newest);
+  if (summarize(c, count_of(e), &published) < 0) return false;
+  const sdm_end *next = summarize(c, count_of(e) + 1, &pending) == 0 ? &pending : &published;
+  if (bytes_of(e) != bytes_of(&published) && bytes_of(e) != bytes_of(next)) return false;
+  if (e->staged_crc != published.staged_crc && e->staged_crc != next->staged_crc) return false;
+  if (newest != published.staged_max_timestamp && newest != next->staged_max_timestamp) return false;
+  return (!e->staged_append_time || e->staged_since_ms == newest) && sdm_stage_repair(c) == 0;
 }

@@ -41,7 +41,8 @@ int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean) {
                       .cleaned_end = atomic_load(&c->cleaned_end), .first_append_ms = e->first_append_ms, .jitter_ms = e->jitter_ms,
                       .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end)};
   bool first = c->state_sequence == 0;
-  int rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
+  int rc = sdm_log_check_page(l);
+  if (rc == 0) rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
   if (rc < 0) return rc;
   sdm_state_encode(&s, slot);
   c->clean_end = -1;                       /* a write that fails may have reached the disk all the same */

@@ -3,6 +3,7 @@
 */
 #include "base/bytes.h"
 #include "format/codec.h"
+#include "log/file_check.h"
 #include "log/log.h"
 #include "log/stage.h"
 
@@ -48,6 +49,7 @@ int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, 
   bool staged = sdm_stage_size(sdm_control_end(l->control)) > 0;
   sdm_control_prepare(l->control, &next);
   int64_t position = next.position;
+  if ((rc = sdm_log_check_before_write(l, f, position, now)) < 0) return rc;
   sdm_batch_set_leader_epoch(batch, atomic_load_explicit(&l->control->leader_epoch, memory_order_relaxed));
   if ((rc = l->fs->write(f, batch, (size_t)b->size, position)) < 0) return rc;
   account(&next, b, staged, tombstone, now);

@@ -20,7 +20,8 @@ static int hex(char c) {
   return -1;
 }
 
-int sdm_boot_id(uint8_t id[SDM_BOOT_ID]) {
+/* Returns 1 if the id was read, 0 if it is hidden, or an error. */
+static int read_boot_id(uint8_t id[SDM_BOOT_ID]) {
   static const char path[] = "/proc/sys/kernel/random/boot_id";
   char text[64];
   int fd;
@@ -29,7 +30,7 @@ int sdm_boot_id(uint8_t id[SDM_BOOT_ID]) {
   if (fd >= 0) do n = read(fd, text, sizeof text); while (n < 0 && errno == EINTR);
   int error = errno;
   if (fd >= 0) close(fd);
-  if (n < 0) return sdm_fail_errno(error, "read %s", path);
+  if (n < 0) return error == ENOENT || error == EACCES || error == EPERM || error == ENOTDIR ? 0 : sdm_fail_errno(error, "read %s", path);
   size_t digits = 0;
   memset(id, 0, SDM_BOOT_ID);
   for (ssize_t i = 0; i < n && digits < 2 * SDM_BOOT_ID; i++) {
@@ -38,7 +39,12 @@ int sdm_boot_id(uint8_t id[SDM_BOOT_ID]) {
     id[digits / 2] = (uint8_t)(id[digits / 2] << 4 | v);
     digits++;
   }
-  return digits == 2 * SDM_BOOT_ID ? 0 : sdm_fail(SDM_IO, "%s holds no boot id", path);
+  return digits == 2 * SDM_BOOT_ID && memcmp(id, (uint8_t[SDM_BOOT_ID]){0}, SDM_BOOT_ID) != 0;
+}
+
+int sdm_boot_id(uint8_t id[SDM_BOOT_ID]) {
+  int rc = read_boot_id(id);
+  return rc == 0 ? sdm_random(id, SDM_BOOT_ID) : rc < 0 ? rc : 0;
 }
 
 int sdm_random(void *bytes, size_t size) {

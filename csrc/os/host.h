@@ -8,7 +8,8 @@
 
 #define SDM_BOOT_ID 16
 
-/* Identifies the machine's current boot: shared memory and page cache written under another one are gone. */
+/* Identifies the machine's current boot: shared memory and page cache written under another one may be gone. Where the id is hidden,
+** returns a random one, so that recovery assumes a power failure. */
 int sdm_boot_id(uint8_t id[SDM_BOOT_ID]);
 
 int sdm_random(void *bytes, size_t size);

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "cleaner/retention.h"
 #include "store/cleaners.h"
+#include "store/restore.h"
 #include "store/store.h"
 #include "store/upkeep.h"
 
@@ -123,6 +124,7 @@ static void work(sdm_background *b) {
   int64_t deleted = 0;
   uint64_t generation = sdm_store_generation(s);
   if (sdm_store_refresh(s) < 0 || !elect(b, &o)) return;       /* in every process, which so lets go of what others have deleted */
+  sdm_store_restore_metadata(&s->env, NULL);
   open_topics(b, generation);
   each_log(b, seal_job);
   int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;

@@ -8,6 +8,7 @@
 #include "log/offsets.h"
 #include "log/reserve.h"
 #include "store/membership.h"
+#include "store/restore.h"
 #include "store/snapshot_file.h"
 
 static sdm_mutex registry_lock = SDM_MUTEX_INIT;
@@ -75,6 +76,7 @@ static sdm_store *new_store(sdm_fs *fs, const char *path, bool writable) {
   s->env.fs = fs;
   s->env.root = root;
   s->env.writable = writable;
+  s->env.restore_metadata = sdm_store_restore_metadata;
   s->fork_count = sdm_fork_count();
   s->topics_generation = UINT64_MAX;
   sdm_options_default(&s->options);
@@ -292,6 +294,7 @@ static int close_log(sdm_store *s, sdm_log *l, int64_t now) {
   sdm_log_config cfg;
   sdm_log_get_config(l, &cfg);
   int rc = sdm_log_close_clean(l, &cfg, now);
+  if (rc == 0) return sdm_store_restore_metadata(&s->env, l);
   return rc == SDM_DISK_FULL && sdm_reserve_give_up(&s->env) ? sdm_log_close_clean(l, &cfg, now) : rc;
 }
 

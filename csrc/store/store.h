@@ -18,13 +18,10 @@
 #include "store/flusher.h"
 #include "store/topics_file.h"
 
-#define SDM_LOCK_NAME "sediment.lock"
 #define SDM_TOPICS_NAME "sediment.topics"
 #define SDM_STORE_CONTROL_NAME "sediment.control"
 #define SDM_GROUP_PREFIX "sediment.group-"
 #define SDM_CLEAN_SHUTDOWN_NAME ".kafka_cleanshutdown"
-
-enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE, SDM_BYTE_BACKGROUND };
 
 typedef struct sdm_store_control {         /* sediment.control in the root */
   char magic[8];
@@ -66,6 +63,7 @@ struct sdm_store {
   sdm_mutex lock;                          /* guards what follows */
   sdm_topics_file topics;
   uint64_t topics_generation;
+  _Atomic size_t topics_file_size;         /* as last read or written */
   sdm_config_set defaults;
   sdm_options options;
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */

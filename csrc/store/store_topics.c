@@ -20,6 +20,7 @@ static int read_file(sdm_store *s, sdm_topics_file *out) {
   size_t size = 0;
   int rc = path ? read_text(s, path, &text, &size) : sdm_no_memory();
   if (rc == 0 && text) rc = sdm_topics_decode(out, text, size);
+  if (rc == 0) atomic_store(&s->topics_file_size, size);
   sdm_free(text);
   sdm_free(path);
   return rc < 0 ? sdm_fail_within(rc, "%s: ", s->env.root) : 0;
@@ -81,6 +82,7 @@ int sdm_store_topics_save(sdm_store *s) {
   sdm_buf text = SDM_BUF_INIT;
   int rc = sdm_topics_encode(&s->topics, &text);
   if (rc == 0) rc = sdm_reserve_replace(&s->env, s->env.root, SDM_TOPICS_NAME, text.data, text.size);
+  if (rc == 0) atomic_store(&s->topics_file_size, text.size);
   sdm_buf_free(&text);
   if (rc < 0) {
     s->topics_generation = UINT64_MAX;     /* what is in memory is not what is on disk: read it again */

@@ -9,6 +9,7 @@
 #include "cleaner/policy.h"
 #include "os/mapping.h"
 #include "store/new_partitions.h"
+#include "store/restore.h"
 #include "store/snapshot_file.h"
 
 /* ---- handles ---- */
@@ -461,6 +462,12 @@ static int choose_for_batch(sdm_topic *t, const sdm_record *records, size_t coun
 /* An import has put another folder in the place of the empty partition between being asked for and being appended to. */
 static bool replaced_meanwhile(sdm_log *l, int rc) { return rc == SDM_BUSY && sdm_log_is_replaced(l); }
 
+/* A durable record is of no use in a store that cannot be opened. The record was appended, so a failure is left for flush or close to report. */
+static void restore_metadata(sdm_topic *t, const sdm_log *l, int64_t now) {
+  if (now != t->metadata_checked_ms) sdm_store_restore_metadata(&t->store->env, l);
+  t->metadata_checked_ms = now;
+}
+
 int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsigned flags, int64_t now, int64_t *offset, int32_t *where) {
   sdm_log *l;
   int64_t last;
@@ -473,6 +480,7 @@ int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsig
     rc = sdm_log_append(l, &t->config, &a, now, offset, &last);
   } while (replaced_meanwhile(l, rc));
   if (rc == 0) *where = partition;
+  if (rc == 0 && flags & SDM_SYNC) restore_metadata(t, l, now);
   return rc;
 }
 
@@ -488,5 +496,6 @@ int sdm_topic_append_batch(sdm_topic *t, const sdm_record *records, size_t count
     rc = sdm_log_append(l, &t->config, &a, now, first, last);
   } while (replaced_meanwhile(l, rc));
   if (rc == 0) *where = partition;
+  if (rc == 0 && flags & SDM_SYNC) restore_metadata(t, l, now);
   return rc;
 }

@@ -13,6 +13,7 @@ struct sdm_topic {
   int32_t log_count;
   uint32_t round_robin;
   sdm_buf scratch;
+  int64_t metadata_checked_ms;
 };
 
 /* Before each operation: closed, forked, deleted; configs that others changed are taken over. */
