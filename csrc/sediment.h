@@ -63,8 +63,7 @@ typedef struct sdm_store_options {
   bool create;                            /* make the directory when it is missing */
   bool background;                        /* a thread does retention, cleaning, flushing, delayed deletion (one process of a store) */
   bool wall_clock;                        /* `now` is the machine's time; else the background thread goes by the last `now` it saw */
-  sdm_settings defaults;                  /* topic configs for topics that do not set them; of this process, as a broker's config file is of the
-                                          ** broker: every process that opens the store should give the same */
+  sdm_settings defaults;                  /* topic configs for topics that do not set them; a writable open saves them for every process */
   sdm_settings options;                   /* broker settings: log.cleaner.dedupe.buffer.size, ... */
 } sdm_store_options;
 
@@ -200,6 +199,12 @@ typedef struct sdm_described {
 
 size_t sdm_config_count(void);            /* how many topic configs there are */
 int sdm_topic_describe(sdm_topic *t, size_t i, sdm_described *out);   /* i < sdm_config_count(); by name, ascending */
+
+/* Returns the number of saved defaults (topic configs and offsets.retention.minutes), and describes up to `capacity` of them. */
+int sdm_store_defaults(sdm_store *s, sdm_described *out, size_t capacity);
+
+/* Removes saved defaults, all or none, for every process. Names that are not set are ignored. SDM_MISUSE (unknown name), SDM_READONLY, SDM_IO. */
+int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count);
 
 enum { SDM_SYNC = 1 };                    /* flag of an append: durable on return */
 #define SDM_ANY_PARTITION (-1)

@@ -60,7 +60,8 @@ static int core_random_id(lua_State *L) {
 static int core_option(lua_State *L) {
   int64_t value = 0;
   sdml_store *s = sdml_store_check(L, 1);
-  if (sdm_store_option(s->store, luaL_checkstring(L, 2), &value) < 0) return luaL_argerror(L, 2, "no such option");
+  int rc = sdm_store_option(s->store, luaL_checkstring(L, 2), &value);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? luaL_argerror(L, 2, "no such option") : sdml_fail(L, rc);
   sdml_pushint(L, value);
   return 1;
 }
@@ -149,5 +150,7 @@ int luaopen_sediment_core(lua_State *L) {
   add_functions(L);
   lua_pushliteral(L, SDM_VERSION);
   lua_setfield(L, -2, "_VERSION");
+  lua_pushinteger(L, 2);                  /* Raise it, here and in init.lua, when the Lua files need something new from this module. */
+  lua_setfield(L, -2, "interface");
   return 1;
 }

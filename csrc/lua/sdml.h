@@ -156,6 +156,8 @@ void sdml_open_topic(lua_State *L);
 int sdml_store_life(lua_State *L);                                         /* core.life */
 sdml_store *sdml_store_check(lua_State *L, int arg);                       /* open; for functions that are no methods */
 int sdml_store_topic(lua_State *L);                                        /* store:topic */
+int sdml_store_defaults(lua_State *L);
+int sdml_store_unset_defaults(lua_State *L);
 sdml_topic *sdml_topic_self(lua_State *L, int64_t *now);                   /* open, and the time; raises use after close */
 sdml_topic *sdml_topic_check(lua_State *L, int arg);                       /* open; for functions that are no methods */
 int sdml_configs(lua_State *L);                                            /* core.configs */

@@ -337,6 +337,7 @@ static int store_stats(lua_State *L) {
 void sdml_open_store(lua_State *L) {
   static const luaL_Reg methods[] = {
     { "topic", sdml_store_topic }, { "topics", store_topics }, { "delete_topic", store_delete_topic }, { "policy", sdml_store_policy }, { "policies", store_policies }, { "import", store_import }, { "maintain", store_maintain },
+    { "defaults", sdml_store_defaults }, { "unset_defaults", sdml_store_unset_defaults },
     { "stats", store_stats }, { "backup", store_backup }, { "verify", store_verify }, { "close", store_close }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = { { "__gc", store_gc }, { "__close", sdml_call_close }, { "__tostring", store_tostring }, { NULL, NULL } };

@@ -358,6 +358,35 @@ int sdml_check_topic(lua_State *L) {
   return 1;
 }
 
+/* store:defaults() -> {name = value} */
+int sdml_store_defaults(lua_State *L) {
+  sdm_described saved[SDM_CONFIGS + 1];
+  sdml_self(L, SDML_STORE);
+  int count = sdm_store_defaults(sdml_store_check(L, 1)->store, saved, sizeof saved / sizeof *saved);
+  if (count < 0) return sdml_fail(L, count);
+  lua_createtable(L, 0, count);
+  for (int i = 0; i < count; i++) {
+    push_value(L, &saved[i].value);
+    lua_setfield(L, -2, saved[i].name);
+  }
+  return 1;
+}
+
+/* store:unset_defaults({names}) -> true */
+int sdml_store_unset_defaults(lua_State *L) {
+  size_t count, entries = 0;
+  lua_settop(L, 2);
+  sdml_self(L, SDML_STORE);
+  if (!lua_istable(L, 2)) return sdml_refuse(L, 2, "names: array of config names expected, got %s", sdml_type(L, 2));
+  for (lua_pushnil(L); lua_next(L, 2); lua_pop(L, 1)) entries++;
+  const char **names = take_names(L, 2, &count);
+  if (entries != count) return sdml_refuse(L, 2, "names: array of config names expected, such as { \"retention.ms\" }");
+  int rc = sdm_store_unset_defaults(sdml_store_check(L, 1)->store, names, count);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
 static int topic_alter(lua_State *L) {
   int64_t now;
   size_t count;

@@ -245,6 +245,9 @@ static int take_topics(backup *b) {
     if (topics[i].state == SDM_TOPIC_LIVE) rc = take_topic(b, &topics[i]);
   }
   sdm_free(topics);
+  sdm_mutex_lock(&b->store->lock);
+  b->topics.defaults = b->store->topics.defaults;
+  sdm_mutex_unlock(&b->store->lock);
   return rc;
 }
 

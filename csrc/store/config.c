@@ -142,6 +142,29 @@ int sdm_config_reset(sdm_config_set *set, const char *name) {
   return 0;
 }
 
+bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b) {
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    if (a->has[i] != b->has[i] || a->integer[i] != b->integer[i] || a->number[i] != b->number[i]) return false;
+  }
+  return strcmp(a->policy_script, b->policy_script) == 0;
+}
+
+static void copy_row(sdm_config_set *to, const sdm_config_set *from, size_t i) {
+  put(to, i, (sdm_setting_value){ from->integer[i], from->number[i], from->policy_script });
+  to->has[i] = from->has[i];
+}
+
+void sdm_config_overlay(sdm_config_set *set, const sdm_config_set *top) {
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    if (top->has[i]) copy_row(set, top, i);
+  }
+}
+
+void sdm_config_copy_compaction_lags(sdm_config_set *to, const sdm_config_set *from) {
+  copy_row(to, from, MIN_COMPACTION_LAG_MS);
+  copy_row(to, from, MAX_COMPACTION_LAG_MS);
+}
+
 /* ---- effective values ---- */
 
 static sdm_source source_of(const sdm_config_set *topic, const sdm_config_set *store, size_t i) {

@@ -33,6 +33,12 @@ int sdm_config_refuse_if_set(const sdm_config_set *set, const char *name);
 /* Takes a config out of the set. SDM_MISUSE for an unknown name. */
 int sdm_config_reset(sdm_config_set *set, const char *name);
 
+bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b);
+void sdm_config_overlay(sdm_config_set *set, const sdm_config_set *top);
+
+/* Copies the only two configs that can contradict each other, set or not. */
+void sdm_config_copy_compaction_lags(sdm_config_set *to, const sdm_config_set *from);
+
 /* Typed effective values. Rules between configs are checked (min.compaction.lag.ms <= max.compaction.lag.ms): SDM_MISUSE. */
 int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *store, sdm_log_config *out);
 
@@ -48,6 +54,8 @@ int sdm_config_encode(const sdm_config_set *set, sdm_buf *out, const char *inden
 int sdm_config_decode_line(sdm_config_set *set, const char *name, const char *value);
 
 /* ---- store options ---- */
+#define SDM_OFFSETS_RETENTION "offsets.retention.minutes"
+
 typedef struct sdm_options {
   int64_t retention_check_interval_ms;    /* log.retention.check.interval.ms */
   int64_t initial_task_delay_ms;          /* log.initial.task.delay.ms */
@@ -70,6 +78,7 @@ typedef struct sdm_options {
 } sdm_options;
 
 bool sdm_options_has(const char *name);    /* dotted or with underscores */
+bool sdm_options_is(const char *name, const char *dotted);
 int sdm_options_get(const sdm_options *o, const char *name, int64_t *out);     /* of an option that is a whole number; SDM_NOT_FOUND */
 void sdm_options_default(sdm_options *o);
 int sdm_options_apply(sdm_options *o, const sdm_settings *given);      /* SDM_MISUSE as above */

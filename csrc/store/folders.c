@@ -383,7 +383,9 @@ static int read_delay(sdm_store *s, const char *mark, int64_t *out) {
   int rc = sdm_fs_read_all(s->env.fs, mark, 24, &text, &size);
   if (rc < 0 && rc != SDM_CORRUPT) return rc;
   *out = text ? strtoll(text, &end, 10) : -1;
+  sdm_mutex_lock(&s->lock);
   if (!text || end == text || strcmp(end, "\n") != 0 || *out < 0) *out = sdm_config_file_delete_delay_ms(&(sdm_config_set){0}, &s->defaults);
+  sdm_mutex_unlock(&s->lock);
   sdm_free(text);
   return 0;
 }

@@ -51,7 +51,9 @@ static int look(import *m) {
   sdm_topic_entry e = {0};
   bool found;
   int rc = find_entry(m, &e, &found);
+  sdm_mutex_lock(&m->store->lock);
   if (rc == 0) rc = sdm_config_effective(&e.config, &m->store->defaults, &m->config);
+  sdm_mutex_unlock(&m->store->lock);
   m->opened = found && m->partition < e.partitions;
   m->id = e.id;
   return rc == 0 && m->opened ? check_empty(m, &e) : rc;

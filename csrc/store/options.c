@@ -70,6 +70,8 @@ static ptrdiff_t find(const char *name) {
 
 bool sdm_options_has(const char *name) { return find(name) >= 0; }
 
+bool sdm_options_is(const char *name, const char *dotted) { return find(name) == find(dotted); }
+
 int sdm_options_get(const sdm_options *o, const char *name, int64_t *out) {
   ptrdiff_t i = find(name);
   if (i < 0 || OPTIONS[i].rule.kind != SDM_RULE_INT || OPTIONS[i].narrow) return sdm_fail(SDM_NOT_FOUND, "there is no such option: %s", name);

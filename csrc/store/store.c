@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "log/offsets.h"
 #include "log/reserve.h"
+#include "store/defaults.h"
 #include "store/membership.h"
 #include "store/restore.h"
 #include "store/snapshot_file.h"
@@ -35,8 +36,10 @@ int sdm_store_check_writable(const sdm_store *s) {
 bool sdm_store_readonly(const sdm_store *s) { return !s->env.writable; }
 
 int sdm_store_option(sdm_store *s, const char *name, int64_t *out) {
+  int rc = sdm_options_is(name, SDM_OFFSETS_RETENTION) ? sdm_store_refresh(s) : 0;       /* Another process may have changed it. */
+  if (rc < 0) return rc;
   sdm_mutex_lock(&s->lock);
-  int rc = sdm_options_get(&s->options, name, out);
+  rc = sdm_options_get(&s->options, name, out);
   sdm_mutex_unlock(&s->lock);
   return rc;
 }
@@ -120,7 +123,7 @@ static int save_name(sdm_store *s) {
 }
 
 /* Opening goes one process at a time until the partitions are put right, if that is to do. */
-static int join(sdm_store *s, int64_t now) {
+static int join(sdm_store *s, const sdm_store_options *o, int64_t now) {
   sdm_fs *fs = s->env.fs;
   bool alone = false;
   int rc = sdm_membership_join(s, &alone);
@@ -128,29 +131,17 @@ static int join(sdm_store *s, int64_t now) {
   if (alone) rc = remove_clean_mark(s);
   if (rc == 0) rc = save_name(s);
   if (rc == 0) rc = sdm_store_refresh(s);
+  if (rc == 0) rc = sdm_defaults_merge(s, o);
   if (rc == 0 && alone) rc = put_right(s, now);
   if (rc == 0) sdm_reserve_keep(&s->env);
   fs->lock(s->lock_file, SDM_BYTE_GATE, SDM_LOCK_NONE, false);
   return rc;
 }
 
-/* What is given on top of what there is, if they go together; else nothing is changed. */
-static int merge_settings(sdm_config_set *defaults, sdm_options *options, const sdm_store_options *o) {
-  sdm_config_set merged = *defaults;
-  sdm_options chosen = *options;
-  sdm_log_config effective;
-  int rc = sdm_options_apply(&chosen, &o->options);
-  if (rc == 0) rc = sdm_config_apply(&merged, &o->defaults, NULL);
-  if (rc == 0) rc = sdm_config_effective(&(sdm_config_set){0}, &merged, &effective);
+static int take_options(sdm_store *s, const sdm_store_options *o) {
+  int rc = sdm_options_apply(&s->options, &o->options);
   if (rc < 0) return rc;
-  *defaults = merged;
-  *options = chosen;
-  return 0;
-}
-
-static int take_settings(sdm_store *s, const sdm_store_options *o) {
-  int rc = merge_settings(&s->defaults, &s->options, o);
-  if (rc < 0) return rc;
+  sdm_store_update_defaults(s);
   s->env.linger_ms = s->options.linger_ms;
   s->env.batch_size = s->options.batch_size;
   return 0;
@@ -203,11 +194,12 @@ static int open_fresh(sdm_fs *fs, const char *path, const sdm_store_options *o, 
   if (!s) return sdm_no_memory();
   sdm_store_saw(s, now);
   s->wall_clock = o->wall_clock;
-  int rc = take_settings(s, o);
+  int rc = take_options(s, o);
   if (rc == 0) rc = pin_root(s);
   if (rc == 0 && mode && !o->readonly) rc = set_mode_if_new(s, mode);
-  if (rc == 0) rc = o->readonly ? fs->boot_id(fs, s->env.boot_id) : join(s, now);
+  if (rc == 0) rc = o->readonly ? fs->boot_id(fs, s->env.boot_id) : join(s, o, now);
   if (rc == 0 && o->readonly) rc = sdm_store_refresh(s);
+  if (rc == 0 && o->readonly) rc = sdm_defaults_merge(s, o);
   if (rc == 0 && o->background && !o->readonly) rc = sdm_background_start(s);
   if (rc < 0) {
     sdm_store_unref(s);
@@ -220,9 +212,9 @@ static int open_fresh(sdm_fs *fs, const char *path, const sdm_store_options *o, 
 /* The store of this process that is open already. What is given anew (defaults, options, a background thread) holds for all from now on. */
 static int share(sdm_store *s, const sdm_store_options *o) {
   sdm_mutex_lock(&s->lock);
-  int rc = take_settings(s, o);
-  if (rc == 0 && o->defaults.count) s->topics_generation = UINT64_MAX;
+  int rc = take_options(s, o);
   sdm_mutex_unlock(&s->lock);
+  if (rc == 0) rc = sdm_defaults_merge(s, o);
   if (rc == 0 && o->background && !o->readonly && !s->background) rc = sdm_background_start(s);
   if (rc < 0) return rc;
   s->handles++;
@@ -242,7 +234,9 @@ static int check_settings(const sdm_store_options *o) {
   sdm_config_set defaults = {0};
   sdm_options options;
   sdm_options_default(&options);
-  return merge_settings(&defaults, &options, o);
+  int rc = sdm_options_apply(&options, &o->options);
+  if (rc == 0) rc = sdm_config_apply(&defaults, &o->defaults, NULL);
+  return rc == 0 ? sdm_config_effective(NULL, &defaults, &(sdm_log_config){0}) : rc;
 }
 
 int sdm_store_open_on(sdm_fs *fs, const char *path, const sdm_store_options *o, int64_t now, sdm_store **out) {

@@ -64,7 +64,8 @@ struct sdm_store {
   sdm_topics_file topics;
   uint64_t topics_generation;
   _Atomic size_t topics_file_size;         /* as last read or written */
-  sdm_config_set defaults;
+  sdm_config_set defaults;                 /* in effect: the saved ones, with local_defaults on top */
+  sdm_config_set local_defaults;           /* given to an open that could not save them */
   sdm_options options;
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
   sdm_open_log *logs;                      /* ascending by topic id, then partition */
@@ -89,6 +90,7 @@ static inline uint64_t sdm_store_generation(const sdm_store *s) {          /* on
   return s->control ? atomic_load_explicit(&s->control->topics_generation, memory_order_acquire) : 0;
 }
 int sdm_store_refresh(sdm_store *s);                       /* reads the topics file again if it changed */
+void sdm_store_update_defaults(sdm_store *s);              /* recomputes those in effect; holding store->lock */
 int sdm_store_topics_hold(sdm_store *s);                   /* control->topics_lock: no topic is made, changed or deleted meanwhile */
 void sdm_store_topics_release(sdm_store *s);
 int sdm_store_topics_lock(sdm_store *s);                   /* the same, and then store->lock, the file read */

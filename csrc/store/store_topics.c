@@ -26,6 +26,15 @@ static int read_file(sdm_store *s, sdm_topics_file *out) {
   return rc < 0 ? sdm_fail_within(rc, "%s: ", s->env.root) : 0;
 }
 
+void sdm_store_update_defaults(sdm_store *s) {
+  sdm_options built_in;
+  int64_t saved = s->topics.defaults.offsets_retention_minutes;
+  sdm_options_default(&built_in);
+  s->options.offsets_retention_minutes = saved > 0 ? saved : built_in.offsets_retention_minutes;
+  s->defaults = s->topics.defaults.configs;
+  sdm_config_overlay(&s->defaults, &s->local_defaults);
+}
+
 /* A store that is read only has no control page to tell of changes: it looks each time. */
 static int refresh_locked(sdm_store *s) {
   uint64_t generation = sdm_store_generation(s);
@@ -40,6 +49,7 @@ static int refresh_locked(sdm_store *s) {
   sdm_topics_free(&s->topics);
   s->topics = fresh;
   s->topics_generation = generation;
+  sdm_store_update_defaults(s);
   sdm_store_forget_deleted(s);
   return 0;
 }

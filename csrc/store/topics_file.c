@@ -1,6 +1,7 @@
 /* `sediment.topics`: the text of it. docs/format.md 5 has an example.
 **
-**   sediment-topics 1
+**   sediment-topics 1|2
+**   default NAME VALUE             (version 2, which is written only if there are defaults)
 **   topic NAME ID PARTITIONS live|deleted
 **     CONFIG VALUE
 **   checksum <16 hex digits: XXH3-64 of every byte before this line>
@@ -17,6 +18,7 @@
 #include "base/xxh.h"
 
 #define HEAD "sediment-topics 1"
+#define HEAD_WITH_DEFAULTS "sediment-topics 2"
 #define LINE_MAX_BYTES 512
 
 typedef struct parser {
@@ -25,6 +27,7 @@ typedef struct parser {
   int line;                               /* its number, from 1 */
   char copy[LINE_MAX_BYTES];              /* the current line, NUL-terminated, without its newline */
   sdm_topics_file file;
+  bool has_defaults;
   bool summed;                            /* the checksum line was met and right */
 } parser;
 
@@ -96,6 +99,19 @@ static int take_config(parser *p, char *rest) {
   return rc < 0 ? sdm_fail_within(rc, "sediment.topics: line %d: ", p->line) : 0;
 }
 
+static int take_default(parser *p, char *rest) {
+  sdm_saved_defaults *d = &p->file.defaults;
+  sdm_options options;
+  const char *name = take_word(&rest);
+  if (!rest) return bad(p, "a default needs a name and a value");
+  if (strcmp(name, SDM_OFFSETS_RETENTION) != 0) return sdm_config_decode_line(&d->configs, name, rest) < 0 ? bad(p, sdm_errmsg()) : 0;
+  sdm_options_default(&options);
+  sdm_setting setting = {name, {.type = SDM_VALUE_STRING, .string = rest}};
+  if (sdm_options_apply(&options, &(sdm_settings){&setting, 1}) < 0) return bad(p, sdm_errmsg());
+  d->offsets_retention_minutes = options.offsets_retention_minutes;
+  return 0;
+}
+
 static bool parse_hex(const char *text, uint64_t *out) {
   if (strlen(text) != 16 || strspn(text, "0123456789abcdef") != 16) return false;
   *out = 0;
@@ -113,7 +129,9 @@ static int take_checksum(parser *p, const char *rest) {
 
 static int take_any(parser *p) {
   if (p->summed) return bad(p, "it follows the checksum");
-  if (p->line == 1) return strcmp(p->copy, HEAD) == 0 ? 0 : bad(p, "it is not \"" HEAD "\"");
+  if (p->line == 1) p->has_defaults = strcmp(p->copy, HEAD_WITH_DEFAULTS) == 0;
+  if (p->line == 1) return p->has_defaults || strcmp(p->copy, HEAD) == 0 ? 0 : bad(p, "it is not \"" HEAD "\"");
+  if (p->has_defaults && strncmp(p->copy, "default ", 8) == 0) return take_default(p, p->copy + 8);
   if (strncmp(p->copy, "topic ", 6) == 0) return take_topic(p, p->copy + 6);
   if (strncmp(p->copy, "  ", 2) == 0) return take_config(p, p->copy + 2);
   if (strncmp(p->copy, "checksum ", 9) == 0) return take_checksum(p, p->copy + 9);
@@ -147,9 +165,18 @@ static int encode_entry(const sdm_topic_entry *e, sdm_buf *out) {
   return rc < 0 ? rc : sdm_config_encode(&e->config, out, "  ");
 }
 
+/* A release that would ignore the defaults, and delete by its own, rejects version 2. */
+static int encode_head(const sdm_saved_defaults *d, sdm_buf *out) {
+  bool none = d->offsets_retention_minutes == 0 && sdm_config_equal(&d->configs, &(sdm_config_set){0});
+  int rc = sdm_buf_printf(out, "%s\n", none ? HEAD : HEAD_WITH_DEFAULTS);
+  if (rc == 0) rc = sdm_config_encode(&d->configs, out, "default ");
+  if (rc < 0 || d->offsets_retention_minutes == 0) return rc;
+  return sdm_buf_printf(out, "default " SDM_OFFSETS_RETENTION " %" PRId64 "\n", d->offsets_retention_minutes);
+}
+
 int sdm_topics_encode(const sdm_topics_file *f, sdm_buf *out) {
   size_t start = out->size;
-  int rc = sdm_buf_printf(out, "%s\n", HEAD);
+  int rc = encode_head(&f->defaults, out);
   for (size_t i = 0; rc >= 0 && i < f->count; i++) rc = encode_entry(f->entries[i], out);
   if (rc < 0) return rc;
   uint64_t sum = sdm_hash64(out->data + start, out->size - start);

@@ -18,9 +18,15 @@ typedef struct sdm_topic_entry {
   sdm_config_set config;
 } sdm_topic_entry;
 
+typedef struct sdm_saved_defaults {
+  sdm_config_set configs;
+  int64_t offsets_retention_minutes;      /* 0: not set */
+} sdm_saved_defaults;
+
 typedef struct sdm_topics_file {
   sdm_topic_entry **entries;              /* each its own allocation: pointers stay valid while others come and go */
   size_t count, capacity;
+  sdm_saved_defaults defaults;
 } sdm_topics_file;                        /* zero-initialised is empty */
 
 int sdm_topics_decode(sdm_topics_file *f, const char *text, size_t size);      /* SDM_CORRUPT with line number */

@@ -153,7 +153,9 @@ end
 function groups.expire(store, now)
   local found, message, code = groups.look(store)
   if not found then return nil, message, code end
-  local keep_ms, gone = core.option(store, "offsets.retention.minutes") * MINUTE, 0
+  local minutes, failure, failure_code = core.option(store, "offsets.retention.minutes")
+  if not minutes then return nil, failure, failure_code end
+  local keep_ms, gone = minutes * MINUTE, 0
   for name, g in pairs(found) do
     local n
     n, message, code = expire_group(store, name, g, now, keep_ms)

@@ -18,6 +18,13 @@ if not found then
   error((other or "") .. tostring(core), 2)
 end
 
+local VERSION, INTERFACE = "0.1.0", 2
+if core._VERSION ~= VERSION or core.interface ~= INTERFACE then
+  error("sediment: the Lua files are version " .. VERSION .. ", the C module is " .. tostring(core._VERSION) ..
+        (" (interfaces %d and %d)"):format(INTERFACE, core.interface or 1) ..
+        ": they come from different installations (a running nginx keeps the old C module until a full restart)")
+end
+
 local address = require "sediment.address"
 local append_async = require "sediment.append_async"
 local check = require "sediment.check"
@@ -26,12 +33,6 @@ local groups = require "sediment.groups"
 local metrics = require "sediment.metrics"
 local pending = require "sediment.pending"
 local state_table = require "sediment.table"
-
-local VERSION = "0.1.0"
-if core._VERSION ~= VERSION then
-  error("sediment: the Lua files are version " .. VERSION .. ", the C module is " .. tostring(core._VERSION) ..
-        ": they come from different installations (a running nginx keeps the old C module until a full restart)")
-end
 
 core.topic.append_async, core.topic.flush = append_async.append, pending.flushing(core.life, core.topic.flush)
 core.store.pending, core.store.deliver = append_async.pending, append_async.deliver
