@@ -208,7 +208,7 @@ describe("the configs of a topic", function()
     assert(topic:append(nil, "v"))
     store:close()
     topic = support.open(path):topic "t"
-    assert.same({ value = 7 * DAY, source = "default" }, topic:describe()["retention.ms"])
+    assert.same({ value = 3600000, source = "store" }, topic:describe()["retention.ms"])
     assert.same({ value = "delete", source = "topic" }, topic:describe()["cleanup.policy"])
   end)
 

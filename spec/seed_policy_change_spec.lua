@@ -52,7 +52,7 @@ describe("cleanup.policy of a live topic", function()
 
     topic = support.open(path):topic "t"
     assert.same({ value = "delete", source = "topic" }, topic:describe()["cleanup.policy"])
-    assert.same({ value = 604800000, source = "default" }, topic:describe()["retention.ms"])
+    assert.same({ value = 3600000, source = "store" }, topic:describe()["retention.ms"])
     local config = topic:config()
     for name, d in pairs(topic:describe()) do assert.equal(d.value, config[name]) end
   end)

@@ -298,7 +298,8 @@ static int clean_as_configured(sdm_log *l, const sdm_log_config *cfg, const sdm_
 int sdm_clean(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t now, sdm_compact_report *report) {
   double began = sdm_monotonic_seconds();
   int64_t corrupt = report->corrupt, partitions = report->partitions;
-  int rc = sdm_maintenance_lock(l);
+  int rc = o->unless_busy ? sdm_maintenance_try(l) : sdm_maintenance_lock(l);
+  if (o->unless_busy && rc == 0) return 0;
   if (rc < 0) return sdm_cleaning_ended(l, now, rc);
   rc = sdm_cleaning_ended(l, now, clean_as_configured(l, cfg, o, now, report));
   sdm_maintenance_unlock(l);

@@ -1,6 +1,7 @@
 #include "cleaner/cleanable.h"
 
 #include "base/clock.h"
+#include "cleaner/age.h"
 #include "log/offsets.h"
 #include "log/transactions.h"
 
@@ -28,7 +29,7 @@ static int bound_by_lag(sdm_log *l, const view *v, const sdm_log_config *cfg, in
   for (size_t i = 0; i + 1 < v->count; i++) {
     int64_t newest;
     if (!holds_from(v, i, first)) continue;
-    int rc = sdm_log_largest_timestamp(l, v->segments[i], &newest);
+    int rc = sdm_segment_age_origin(l, v->segments + i, v->count - i, now, &newest);
     sdm_segment_rest(v->segments[i]);
     if (rc < 0) return rc;
     if (newest <= sdm_sub_sat(now, cfg->min_compaction_lag_ms)) continue;
@@ -71,7 +72,7 @@ static int find_overdue(sdm_log *l, const view *v, const sdm_log_config *cfg, in
     int rc = sdm_log_first_timestamp(l, v->segments[i], &first);
     sdm_segment_rest(v->segments[i]);
     if (rc < 0) return rc;
-    if (first > 0 && first < limit) c->overdue = true;
+    if (first > 0 && sdm_plausible_timestamp(l, v->segments + i, v->count - i, first, now) < limit) c->overdue = true;
   }
   return 0;
 }

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "cleaner/age.h"
 #include "cleaner/cleanable.h"
 #include "sediment.h"
 
@@ -126,7 +127,7 @@ int sdm_policy_describe(sdm_log *l, sdm_segment *const *segments, size_t count, 
   if (rc == 0) rc = sdm_log_count_segment(l, s, &out->records, NULL);
   if (rc == 0) rc = sdm_log_first_timestamp(l, s, &out->first_timestamp);
   if (rc == 0) rc = sdm_log_max_timestamp(l, s, &out->max_timestamp);
-  if (rc == 0) rc = sdm_log_largest_timestamp(l, s, &newest);
+  if (rc == 0) rc = sdm_segment_age_origin(l, segments + i, count - i, now, &newest);
   out->age = sdm_sub_sat(now, newest);
   sdm_segment_rest(s);
   return rc;

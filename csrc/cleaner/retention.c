@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "cleaner/age.h"
 #include "cleaner/maintenance.h"
 #include "cleaner/policy.h"
 #include "cleaner/tombstone.h"
@@ -69,12 +70,18 @@ static int over_size(retention *r, size_t i) {
   return r->over >= 0 ? is_left_to_configs(r, i) : 0;
 }
 
-static int expired(retention *r, size_t i) {
+static int too_old(retention *r, size_t i) {
   int64_t newest;
-  int rc = sdm_log_largest_timestamp(r->log, r->segments[i], &newest);
+  int rc = sdm_segment_age_origin(r->log, r->segments + i, r->count - i, r->now, &newest);
+  return rc < 0 ? rc : sdm_sub_sat(r->now, newest) > r->cfg->retention_ms;
+}
+
+/* A truncated time index makes a segment look older. Counting its records takes the largest timestamp from the batches instead. */
+static int expired(retention *r, size_t i) {
+  int rc = too_old(r, i);
+  if (rc == 1 && (rc = sdm_log_count_segment(r->log, r->segments[i], &(int64_t){0}, NULL)) == 0) rc = too_old(r, i);
   sdm_segment_rest(r->segments[i]);
-  if (rc < 0 || sdm_sub_sat(r->now, newest) <= r->cfg->retention_ms) return rc;
-  return is_left_to_configs(r, i);
+  return rc == 1 ? is_left_to_configs(r, i) : rc;
 }
 
 static int count_deletable(retention *r, rule *may_go, size_t *n) {

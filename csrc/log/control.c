@@ -83,11 +83,19 @@ void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
   memcpy(c->magic, MAGIC, sizeof MAGIC);
 }
 
+/* Reads first, so that a stage that is already blank is not written back to the disk. */
+void sdm_control_erase_stage(sdm_control *c) {
+  uint8_t *stage = sdm_control_stage(c);
+  if (atomic_load(&sdm_control_end(c)->staged_count) > 0) return;
+  if (stage[0] != 0 || memcmp(stage, stage + 1, SDM_STAGE_CAPACITY - 1) != 0) memset(stage, 0, SDM_STAGE_CAPACITY);
+}
+
 int sdm_control_activate(sdm_control *c, uint64_t file_inode, uint64_t incarnation) {
   /* Format 1 could fill the last byte. Recovery leaves records in the stage only if the disk is full. */
   if (SDM_BATCH_HEADER + atomic_load(&sdm_control_end(c)->staged_bytes) > SDM_STAGE_CAPACITY) {
     return sdm_fail(SDM_DISK_FULL, "the disk has no space for the buffered records; free some space and open the store again");
   }
+  sdm_control_erase_stage(c);
   *sdm_control_end_marker(c) = SDM_END_MARKER;
   atomic_thread_fence(memory_order_release);
   c->file_inode = file_inode;

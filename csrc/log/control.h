@@ -104,7 +104,7 @@ typedef struct sdm_control {
 #define SDM_STORE_PAGE_MAGIC "SDMSTORE"
 
 #define SDM_LOCK_NAME "sediment.lock"
-enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE, SDM_BYTE_BACKGROUND };
+enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE };
 
 /* Maps the control file of partition directory `dir` read-only, whatever it holds. */
 int sdm_control_map(sdm_fs *fs, const char *dir, sdm_file **file, sdm_control **out);
@@ -124,6 +124,9 @@ void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]);
 /* The same of a page that can be believed: what a slot says, and the numbers beside it, stay until sdm_control_publish. So at any moment a death leaves one that
 ** can be believed. */
 void sdm_control_renew(sdm_control *c);
+
+/* Zeroes an empty stage. Records are deleted only from closed segments, so doing this at each roll leaves no deleted value here. */
+void sdm_control_erase_stage(sdm_control *c);
 
 /* Ends a recovery: other processes use the page from now on. */
 int sdm_control_activate(sdm_control *c, uint64_t file_inode, uint64_t incarnation);

@@ -168,6 +168,7 @@ int sdm_recover_files(sdm_fs *fs, const char *dir, int64_t known_from, int64_t k
   folder d = {.fs = fs, .dir = dir, .known_from = known_from, .known_to = known_to};
   *bases = NULL;
   int rc = list(&d);
+  if (rc == 0) rc = unlink_where(&d, ".tmp", 0, INT64_MAX);          /* An unfinished copy would outlive the deletion of its records. */
   if (rc == 0) rc = unlink_where(&d, ".deleted", 0, INT64_MAX);
   if (rc == 0) rc = undo_cleaned(&d);
   if (rc == 0) rc = list(&d);

@@ -13,6 +13,7 @@
 void sdm_mutex_init(sdm_mutex *m) { pthread_mutex_init(&m->m, NULL); }
 void sdm_mutex_destroy(sdm_mutex *m) { pthread_mutex_destroy(&m->m); }
 void sdm_mutex_lock(sdm_mutex *m) { pthread_mutex_lock(&m->m); }
+bool sdm_mutex_try(sdm_mutex *m) { return pthread_mutex_trylock(&m->m) == 0; }
 void sdm_mutex_unlock(sdm_mutex *m) { pthread_mutex_unlock(&m->m); }
 
 int sdm_cond_init(sdm_cond *c) {

@@ -16,6 +16,7 @@ typedef struct sdm_thread { pthread_t t; } sdm_thread;
 void sdm_mutex_init(sdm_mutex *m);
 void sdm_mutex_destroy(sdm_mutex *m);
 void sdm_mutex_lock(sdm_mutex *m);
+bool sdm_mutex_try(sdm_mutex *m);
 void sdm_mutex_unlock(sdm_mutex *m);
 
 int sdm_cond_init(sdm_cond *c);

@@ -1,11 +1,12 @@
-/* The background thread: sealing, flushing, retention, delayed deletion at their intervals, in one process of a store at a time. Who holds the lock BACKGROUND
-** is the one; the others look every tick whether it is free. What takes long is done by others (cleaners.h), so that a partition that is cleaned for minutes
+/* The background thread: sealing, flushing, retention, delayed deletion at their intervals, in one process of a store at a time
+** (election.h). What takes long is done by others (cleaners.h), so that a partition that is cleaned for minutes
 ** keeps no other from being sealed and flushed.
 */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "cleaner/retention.h"
 #include "store/cleaners.h"
+#include "store/election.h"
 #include "store/restore.h"
 #include "store/store.h"
 #include "store/upkeep.h"
@@ -18,20 +19,11 @@ struct sdm_background {
   sdm_mutex lock;
   sdm_cond wake;
   bool stop;                               /* guarded by lock */
-  bool elected;
+  sdm_election election;
+  int64_t started_ms;                      /* delays count from here, so that a change of leader does not restart them */
   sdm_cleaners *cleaners;                  /* the round that is going on */
-  uint64_t topics_seen;
   int64_t next_retention, next_cleaning, next_checkpoint, next_flush;   /* by the monotonic clock */
 };
-
-static int64_t store_now(sdm_store *s) { return s->wall_clock ? sdm_wall_ms() : atomic_load(&s->last_now); }
-
-static sdm_options options_of(sdm_store *s) {
-  sdm_mutex_lock(&s->lock);
-  sdm_options o = s->options;
-  sdm_mutex_unlock(&s->lock);
-  return o;
-}
 
 static bool stopping(sdm_background *b) {
   sdm_mutex_lock(&b->lock);
@@ -70,10 +62,11 @@ static void each_log(sdm_background *b, log_job *job) {
   sdm_log **logs;
   size_t count;
   if (sdm_store_log_refs(s, &logs, &count) < 0) return;
-  for (size_t i = 0; i < count && !stopping(b); i++) {
+  for (size_t i = 0; i < count && !stopping(b) && sdm_store_update_logs(s, sdm_store_now(s)) == 0; i++) {
     sdm_log_config cfg;
+    sdm_election_heartbeat(s);
     sdm_log_get_config(logs[i], &cfg);
-    if (sdm_log_check(logs[i]) == 0) job(s, logs[i], &cfg, store_now(s));
+    if (sdm_log_check(logs[i]) == 0) job(s, logs[i], &cfg, sdm_store_now(s));
   }
   sdm_logs_unref(logs, count);
 }
@@ -82,60 +75,42 @@ static void retain_compacted_job(sdm_store *s, sdm_log *l, const sdm_log_config 
   if (cfg->cleanup_policy & SDM_POLICY_COMPACT) retain_job(s, l, cfg, now);
 }
 
+static void note_compacted(sdm_background *b) {
+  if (!atomic_load(&b->store->env.stopping)) atomic_store(&b->store->control->compacted_ms, sdm_store_now(b->store));
+}
+
 /* One round after another: at once where the last one found something, as then there may be more, and after log.cleaner.backoff.ms where it did not. As in Kafka
 ** it is the cleaner's interval that compacted partitions are retained at. */
 static void clean(sdm_background *b, const sdm_options *o) {
   if (b->cleaners && sdm_cleaners_done(b->cleaners)) {
     if (!sdm_cleaners_end(b->cleaners)) b->next_cleaning = sdm_add_sat(sdm_monotonic_ms(), o->cleaner_backoff_ms);
     b->cleaners = NULL;
+    note_compacted(b);
   }
   if (b->cleaners || !o->cleaner_enable || sdm_monotonic_ms() < b->next_cleaning) return;
   each_log(b, retain_compacted_job);
-  b->cleaners = sdm_cleaners_begin(b->store, store_now(b->store), o);
-  if (!b->cleaners) b->next_cleaning = sdm_add_sat(sdm_monotonic_ms(), o->cleaner_backoff_ms);
-}
-
-/* Topics that other processes made are ours to look after as well. */
-static void open_topics(sdm_background *b, uint64_t generation) {
-  sdm_store *s = b->store;
-  if (generation == b->topics_seen) return;
-  if (sdm_store_open_all(s, store_now(s), NULL, NULL) == 0) b->topics_seen = generation;
-}
-
-static void begin_service(sdm_background *b, const sdm_options *o) {
-  int64_t now = sdm_monotonic_ms();
-  b->elected = true;
-  b->next_retention = sdm_add_sat(now, o->initial_task_delay_ms);
-  b->next_cleaning = sdm_add_sat(now, o->cleaner_backoff_ms);
-  b->next_checkpoint = sdm_add_sat(now, o->flush_checkpoint_interval_ms);
-}
-
-static bool elect(sdm_background *b, const sdm_options *o) {
-  sdm_store *s = b->store;
-  if (b->elected) return true;
-  if (s->env.fs->lock(s->lock_file, SDM_BYTE_BACKGROUND, SDM_LOCK_EXCLUSIVE, false) < 0) return false;
-  begin_service(b, o);
-  return true;
+  b->cleaners = sdm_cleaners_begin(b->store, sdm_store_now(b->store), o);
+  if (b->cleaners) return;
+  b->next_cleaning = sdm_add_sat(sdm_monotonic_ms(), o->cleaner_backoff_ms);
+  note_compacted(b);
 }
 
 static void work(sdm_background *b) {
   sdm_store *s = b->store;
-  sdm_options o = options_of(s);
-  int64_t deleted = 0;
-  uint64_t generation = sdm_store_generation(s);
-  if (sdm_store_refresh(s) < 0 || !elect(b, &o)) return;       /* in every process, which so lets go of what others have deleted */
+  sdm_options o = sdm_store_copy_options(s);
+  int64_t uptime = sdm_monotonic_ms() - b->started_ms;
+  if (sdm_store_refresh(s) < 0 || !sdm_election_poll(s, &b->election)) return;       /* in every process, which so lets go of what others have deleted */
   sdm_store_restore_metadata(&s->env, NULL);
-  open_topics(b, generation);
+  sdm_store_update_logs(s, sdm_store_now(s));
   each_log(b, seal_job);
   int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;
   if (due(&b->next_flush, flush_interval)) each_log(b, flush_job);
-  if (due(&b->next_retention, o.retention_check_interval_ms)) {
+  if (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms)) {
     each_log(b, retain_job);
-    sdm_store_finish_deletions(s, store_now(s));
-    sdm_folders_unlink(s, store_now(s), &deleted);
+    if (!stopping(b)) sdm_store_end_retention(s, sdm_store_now(s), &(sdm_failure){0}, &(sdm_maintain_report){0});
   }
-  clean(b, &o);
-  if (due(&b->next_checkpoint, o.flush_checkpoint_interval_ms)) sdm_store_checkpoint(s);
+  if (uptime >= o.cleaner_backoff_ms) clean(b, &o);
+  if (uptime >= o.flush_checkpoint_interval_ms && due(&b->next_checkpoint, o.flush_checkpoint_interval_ms)) sdm_store_checkpoint(s);
 }
 
 static int64_t tick_of(sdm_store *s) {
@@ -160,6 +135,7 @@ int sdm_background_start(sdm_store *s) {
   sdm_background *b = sdm_calloc(1, sizeof *b);
   if (!b) return sdm_no_memory();
   b->store = s;
+  b->started_ms = sdm_monotonic_ms();
   sdm_mutex_init(&b->lock);
   int rc = sdm_cond_init(&b->wake);
   if (rc == 0 && (rc = sdm_thread_start(&b->thread, run, b)) < 0) sdm_cond_destroy(&b->wake);

@@ -82,8 +82,9 @@ static int list_candidates(sdm_cleaners *c, int64_t backoff_ms) {
 static void clean_one(sdm_cleaners *c, sdm_log *l) {
   sdm_log_config cfg;
   sdm_compact_report report = {0};
+  if (sdm_store_update_logs(c->store, c->now) < 0) return;
   sdm_log_get_config(l, &cfg);
-  sdm_clean(l, &cfg, &c->options, c->now, &report);
+  if (cfg.cleanup_policy & SDM_POLICY_COMPACT) sdm_clean(l, &cfg, &c->options, c->now, &report);
   if (report.partitions > 0) atomic_store(&c->cleaned, true);
 }
 

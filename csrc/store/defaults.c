@@ -43,7 +43,7 @@ static int merge_locked(sdm_store *s, const sdm_settings *configs, int64_t offse
   sdm_log_config effective;
   int rc = sdm_config_apply(&merged.configs, configs, NULL);
   if (rc == 0) rc = sdm_config_effective(NULL, &merged.configs, &effective);
-  if (rc < 0) return sdm_fail_within(rc, "conflict with the saved defaults of %s: ", s->env.root);
+  if (rc < 0) return rc;
   if (offsets_retention > 0) merged.offsets_retention_minutes = offsets_retention;
   s->local_defaults = (sdm_config_set){0};
   if (!suits_every_topic(s, &merged.configs)) {

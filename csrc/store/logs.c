@@ -169,3 +169,12 @@ int sdm_store_open_all(sdm_store *s, int64_t now, sdm_failure *first, int64_t *f
   sdm_free(topics);
   return 0;
 }
+
+int sdm_store_update_logs(sdm_store *s, int64_t now) {
+  uint64_t generation = sdm_store_generation(s);
+  if (generation == atomic_load(&s->logs_generation)) return 0;
+  int rc = sdm_store_refresh(s);
+  if (rc == 0) rc = sdm_store_open_all(s, now, NULL, NULL);
+  if (rc == 0) atomic_store(&s->logs_generation, generation);
+  return rc;
+}

@@ -71,7 +71,11 @@ static int begin_incarnation(sdm_store *s, uint64_t inode) {
   int rc = sdm_random(&incarnation, sizeof incarnation);
   if (rc == 0) rc = s->env.fs->boot_id(s->env.fs, s->env.boot_id);
   if (rc < 0) return rc;
+  bool has_schedule = c->version == VERSION;
+  int64_t retained_ms = c->retained_ms, compacted_ms = c->compacted_ms;
   memset((void *)c, 0, sizeof *c);
+  c->retained_ms = has_schedule ? retained_ms : 0;
+  c->compacted_ms = has_schedule ? compacted_ms : 0;
   c->version = VERSION;
   c->size = CONTROL_BYTES;
   memcpy(c->boot_id, s->env.boot_id, SDM_BOOT_ID);

@@ -22,7 +22,7 @@ char *sdm_snapshot_path(const sdm_topic *t, const char *name, const char *suffix
 }
 
 /* Whose file it is that has this name; NULL: it is no snapshot. */
-static const char *id_in(const char *name) {
+const char *sdm_snapshot_topic_id(const char *name) {
   return strncmp(name, PREFIX, PREFIX_SIZE) == 0 && strlen(name) >= PREFIX_SIZE + SDM_UUID_TEXT ? name + PREFIX_SIZE : NULL;
 }
 
@@ -39,7 +39,7 @@ static int remove_all(sdm_store *s, bool (*goes)(const sdm_store *s, const char 
   sdm_failure first = {0};
   sdm_failure_note(&first, s->env.fs->list(s->env.fs, s->env.root, &names));
   for (size_t i = 0; i < names.count; i++) {
-    if (id_in(names.items[i]) && goes(s, names.items[i], context)) sdm_failure_note(&first, remove_file(s, names.items[i]));
+    if (sdm_snapshot_topic_id(names.items[i]) && goes(s, names.items[i], context)) sdm_failure_note(&first, remove_file(s, names.items[i]));
   }
   sdm_names_clear(&names);
   return sdm_failure_tell(&first);
@@ -47,7 +47,7 @@ static int remove_all(sdm_store *s, bool (*goes)(const sdm_store *s, const char 
 
 static bool is_of(const sdm_store *s, const char *name, const void *id) {
   (void)s;
-  return memcmp(id_in(name), id, SDM_UUID_TEXT) == 0;
+  return memcmp(sdm_snapshot_topic_id(name), id, SDM_UUID_TEXT) == 0;
 }
 
 int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id) {

@@ -7,6 +7,9 @@
 /* Paths begin with the root; NULL: memory is short. The suffix is "", or that of the file that is to become it. */
 char *sdm_snapshot_path(const sdm_topic *t, const char *name, const char *suffix);
 
+/* Points to the topic id in a snapshot's file name; NULL for any other file. */
+const char *sdm_snapshot_topic_id(const char *name);
+
 /* Removes what there is of a topic's; under the topics lock. */
 int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id);
 

@@ -199,6 +199,7 @@ static int put_in_place(sdm_snapshot_writer *w, sdm_topic *t) {
 int sdm_snapshot_commit(sdm_snapshot_writer *w, sdm_topic *t, int64_t now, int64_t *bytes) {
   int rc = flush_topic(t, now);
   if (rc == 0) rc = finish_file(w);
+  if (rc == 0) rc = w->fs->set_modified(w->file, now);       /* Erasure goes by its age. */
   if (rc == 0) rc = put_in_place(w, t);
   if (rc == 0) *bytes = (int64_t)w->position;
   return rc;

@@ -1,12 +1,14 @@
 /* Opening, sharing and closing a store. */
 #include "store/store.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
 #include "log/offsets.h"
 #include "log/reserve.h"
+#include "store/catch_up.h"
 #include "store/defaults.h"
 #include "store/membership.h"
 #include "store/restore.h"
@@ -46,6 +48,15 @@ int sdm_store_option(sdm_store *s, const char *name, int64_t *out) {
 
 void sdm_store_saw(sdm_store *s, int64_t now) { atomic_store_explicit(&s->last_now, now, memory_order_relaxed); }
 
+int64_t sdm_store_now(sdm_store *s) { return s->wall_clock ? sdm_wall_ms() : atomic_load(&s->last_now); }
+
+sdm_options sdm_store_copy_options(sdm_store *s) {
+  sdm_mutex_lock(&s->lock);
+  sdm_options o = s->options;
+  sdm_mutex_unlock(&s->lock);
+  return o;
+}
+
 /* ---- memory ---- */
 
 sdm_store *sdm_store_ref(sdm_store *s) {
@@ -81,7 +92,7 @@ static sdm_store *new_store(sdm_fs *fs, const char *path, bool writable) {
   s->env.writable = writable;
   s->env.restore_metadata = sdm_store_restore_metadata;
   s->fork_count = sdm_fork_count();
-  s->topics_generation = UINT64_MAX;
+  s->topics_generation = s->logs_generation = UINT64_MAX;
   sdm_options_default(&s->options);
   sdm_mutex_init(&s->lock);
   sdm_throttle_init(&s->throttle);
@@ -131,7 +142,8 @@ static int join(sdm_store *s, const sdm_store_options *o, int64_t now) {
   if (alone) rc = remove_clean_mark(s);
   if (rc == 0) rc = save_name(s);
   if (rc == 0) rc = sdm_store_refresh(s);
-  if (rc == 0) rc = sdm_defaults_merge(s, o);
+  if (rc == 0 && (rc = sdm_defaults_merge(s, o)) == SDM_MISUSE) sdm_fail_within(rc, "conflict with the saved defaults of %s: ", s->env.root);
+  if (rc == 0 && (s->topics.count == 0 || o->defaults.count > 0)) sdm_catch_up_enable(s, now);
   if (rc == 0 && alone) rc = put_right(s, now);
   if (rc == 0) sdm_reserve_keep(&s->env);
   fs->lock(s->lock_file, SDM_BYTE_GATE, SDM_LOCK_NONE, false);
@@ -194,6 +206,7 @@ static int open_fresh(sdm_fs *fs, const char *path, const sdm_store_options *o, 
   if (!s) return sdm_no_memory();
   sdm_store_saw(s, now);
   s->wall_clock = o->wall_clock;
+  s->opened_ms = now;
   int rc = take_options(s, o);
   if (rc == 0) rc = pin_root(s);
   if (rc == 0 && mode && !o->readonly) rc = set_mode_if_new(s, mode);
@@ -229,6 +242,27 @@ static sdm_store *find_open(const sdm_file_info *info, bool readonly) {
   return NULL;
 }
 
+static void *catch_up_open_stores(void *unused) {
+  sdm_mutex_lock(&registry_lock);
+  for (sdm_store *s = registry; s; s = s->next) {
+    if (sdm_catch_up_due(s)) sdm_catch_up(s, sdm_store_now(s));
+  }
+  sdm_mutex_unlock(&registry_lock);
+  return unused;
+}
+
+/* Scripts often end with os.exit, which closes nothing. The wait is bounded, because exit may be called from a signal handler that has
+** interrupted a lock holder. */
+static void catch_up_at_exit(void) {
+  enum { PATIENCE_MS = 60000 };
+  sdm_thread thread;
+  bool due = false;
+  if (!sdm_mutex_try(&registry_lock)) return;
+  for (sdm_store *s = registry; s && !due; s = s->next) due = sdm_catch_up_due(s);
+  sdm_mutex_unlock(&registry_lock);
+  if (due && sdm_thread_start(&thread, catch_up_open_stores, NULL) == 0) sdm_thread_join_within(&thread, PATIENCE_MS);
+}
+
 /* Before anything is made on disk. */
 static int check_settings(const sdm_store_options *o) {
   sdm_config_set defaults = {0};
@@ -260,6 +294,8 @@ int sdm_store_open_with_mode(const char *path, const sdm_store_options *o, unsig
   if (rc < 0) return rc;
   sdm_after_fork(reset_after_fork);
   sdm_mutex_lock(&registry_lock);
+  static bool exit_handler_set;
+  if (o->background && !exit_handler_set) exit_handler_set = atexit(catch_up_at_exit) == 0;
   if (!o->readonly) sdm_survive_file_size_limit();
   rc = find_root(sdm_fs_posix(), path, o->create && !o->readonly, &info);
   if (rc == 0 && (s = find_open(&info, o->readonly))) {
@@ -335,7 +371,12 @@ static void close_files(sdm_log *l) {
 static int close_last(sdm_store *s, int64_t now) {
   int rc = 0;
   if (s->fork_count != sdm_fork_count()) return 0;         /* threads and locks are the parent's; it goes on */
+  bool overdue = sdm_catch_up_due(s);
   sdm_background_stop(s);
+  if (overdue) {
+    atomic_store(&s->env.stopping, false);
+    sdm_catch_up(s, now);
+  }
   sdm_flusher_stop(s->flusher);
   s->flusher = NULL;
   if (s->env.writable) {

@@ -5,7 +5,7 @@
 **
 ** Who is alive: every process that has the store open holds a shared lock on byte ALIVE of `sediment.lock`; the kernel releases it when the process
 ** ends, however. Who can have it exclusively is alone, and begins a new incarnation: all control pages are taken over and made anew. Byte GATE
-** makes opening one at a time. Byte BACKGROUND is held by the process whose thread does the store's background work.
+** makes opening one at a time. See membership.h.
 */
 #ifndef SDM_STORE_STORE_H
 #define SDM_STORE_STORE_H
@@ -32,6 +32,8 @@ typedef struct sdm_store_control {         /* sediment.control in the root */
   sdm_shared_mutex topics_lock;            /* sediment.topics */
   _Atomic uint64_t topics_generation;      /* of sediment.topics: others look again when it differs from theirs */
   _Atomic uint32_t topics_doubtful;        /* 1: saving it failed, so what it says may not be durable */
+  _Atomic uint64_t leader, heartbeat;      /* election.h: a ticket and a counter */
+  _Atomic int64_t retained_ms, compacted_ms;       /* catch_up.h; 0: no schedule. They outlast the incarnation */
   uint64_t file_inode;                     /* distinguishes the page from a copy of it */
   uint64_t end_marker;                     /* repeats the incarnation, so that truncation is noticed; must stay last */
 } sdm_store_control;
@@ -57,6 +59,8 @@ struct sdm_store {
   sdm_store_control *control;              /* NULL when read-only */
   _Atomic int64_t last_now;                /* for a background thread without a clock of its own */
   bool wall_clock;
+  int64_t opened_ms;
+  _Atomic uint64_t logs_generation;        /* of the topics file at the last sdm_store_update_logs */
   sdm_background *background;
   sdm_throttle throttle;                   /* of all its cleanings */
 
@@ -82,6 +86,8 @@ int sdm_store_check(const sdm_store *s);                   /* closed, forked */
 int sdm_store_check_writable(const sdm_store *s);
 void sdm_store_saw(sdm_store *s, int64_t now);             /* remembers the time of a call */
 int sdm_store_option(sdm_store *s, const char *name, int64_t *out);     /* as sdm_options_get */
+int64_t sdm_store_now(sdm_store *s);                       /* for work that no caller gives a time to */
+sdm_options sdm_store_copy_options(sdm_store *s);
 sdm_store *sdm_store_ref(sdm_store *s);
 void sdm_store_unref(sdm_store *s);
 
@@ -123,6 +129,7 @@ void sdm_store_add_logs(sdm_store *s, const sdm_uuid *topic_id, sdm_log **logs, 
 void sdm_store_forget_deleted(sdm_store *s);                /* logs of topics that are not live; holding store->lock */
 int sdm_store_open_all(sdm_store *s, int64_t now, sdm_failure *first, int64_t *failed);       /* opens, and so recovers, every partition; NULLs: who asks
                                                               for one that cannot be opened is told */
+int sdm_store_update_logs(sdm_store *s, int64_t now);       /* opens new partitions and applies changed configs; call it before deleting by them */
 int sdm_store_log_refs(sdm_store *s, sdm_log ***out, size_t *count);
 void sdm_logs_unref(sdm_log **logs, size_t count);
 

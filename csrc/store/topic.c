@@ -8,6 +8,7 @@
 #include "base/murmur2.h"
 #include "cleaner/policy.h"
 #include "os/mapping.h"
+#include "store/catch_up.h"
 #include "store/new_partitions.h"
 #include "store/restore.h"
 #include "store/snapshot_file.h"
@@ -315,6 +316,7 @@ int sdm_topic_open(sdm_store *s, const char *name, const sdm_settings *config, i
     sdm_topic_release(t);
     return rc;
   }
+  if (config && strcmp(name, "__consumer_offsets") != 0) sdm_catch_up_enable(s, now);
   *out = t;
   return 0;
 }

@@ -9,6 +9,7 @@
 #include "log/offsets.h"
 #include "log/reserve.h"
 #include "log/stage.h"
+#include "store/snapshot_erase.h"
 #include "store/topic.h"
 
 sdm_clean_options sdm_store_clean_options(sdm_store *s, bool force) {
@@ -57,6 +58,17 @@ int sdm_topic_compact(sdm_topic *t, bool force, int64_t now, sdm_compact_report 
 
 /* ---- by age ---- */
 
+static bool is_future(int64_t ms, int64_t now) {
+  enum { CLOCK_SKEW_MS = 60000 };
+  return sdm_sub_sat(ms, now) > CLOCK_SKEW_MS;
+}
+
+/* After an append under a wrong clock the segment would not roll until that time comes, and so escape retention and compaction. */
+static void restart_roll_wait(sdm_control *c, int64_t now) {
+  sdm_control_end(c)->first_append_ms = now;
+  c->clean_end = -1;                       /* The next close saves it in the state file. */
+}
+
 static bool roll_due(const sdm_end *e, const sdm_log_config *cfg, int64_t now) {
   if (e->position + sdm_stage_size(e) == 0 || e->first_append_ms < 0) return false;
   return sdm_sub_sat(now, e->first_append_ms) > sdm_sub_sat(sdm_log_config_segment_ms(cfg), e->jitter_ms);
@@ -65,10 +77,12 @@ static bool roll_due(const sdm_end *e, const sdm_log_config *cfg, int64_t now) {
 int sdm_log_age(sdm_log *l, const sdm_log_config *cfg, int64_t linger_ms, int64_t now, sdm_maintain_report *report) {
   sdm_end e;
   int rc = sdm_log_read_end(l, &e, NULL);
-  bool seal = sdm_stage_size(&e) > 0 && sdm_sub_sat(now, e.staged_since_ms) > linger_ms, roll = roll_due(&e, cfg, now);
-  if (rc < 0 || (!seal && !roll)) return rc;
+  bool seal = sdm_stage_size(&e) > 0 && (sdm_sub_sat(now, e.staged_since_ms) > linger_ms || is_future(e.staged_since_ms, now));
+  bool roll = roll_due(&e, cfg, now);
+  if (rc < 0 || (!seal && !roll && !is_future(e.first_append_ms, now))) return rc;
   if ((rc = sdm_log_check_writable(l)) < 0 || (rc = sdm_log_lock(l)) < 0) return rc;
   const sdm_end *current = sdm_control_end(l->control);
+  if (is_future(current->first_append_ms, now)) restart_roll_wait(l->control, now);
   if (roll && roll_due(current, cfg, now)) {
     rc = sdm_log_roll_locked(l, cfg, sdm_end_offset(current), now);
     report->rolled += rc == 0;
@@ -130,6 +144,13 @@ static void note(sdm_failure *first, int rc, sdm_maintain_report *report) {
   report->failed += rc < 0;
 }
 
+void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_maintain_report *report) {
+  note(first, sdm_store_finish_deletions(s, now), report);
+  note(first, sdm_folders_unlink(s, now, &report->files_deleted), report);
+  note(first, sdm_snapshots_erase_stale(s, now), report);
+  atomic_store(&s->control->retained_ms, now);
+}
+
 int sdm_store_maintain(sdm_store *s, int64_t now, sdm_maintain_report *out) {
   sdm_maintain_report report = {0};
   sdm_log **logs;
@@ -140,10 +161,11 @@ int sdm_store_maintain(sdm_store *s, int64_t now, sdm_maintain_report *out) {
   sdm_store_saw(s, now);
   sdm_failure first = {0};
   if ((rc = sdm_store_open_all(s, now, &first, &report.failed)) < 0 || (rc = sdm_store_log_refs(s, &logs, &count)) < 0) return rc;
-  for (size_t i = 0; i < count; i++) sdm_failure_note(&first, sdm_maintain_log(s, logs[i], now, &report));
+  for (size_t i = 0; i < count && (rc = sdm_store_update_logs(s, now)) == 0; i++) sdm_failure_note(&first, sdm_maintain_log(s, logs[i], now, &report));
   sdm_logs_unref(logs, count);
-  note(&first, sdm_store_finish_deletions(s, now), &report);
-  note(&first, sdm_folders_unlink(s, now, &report.files_deleted), &report);
+  if (rc < 0) return rc;
+  sdm_store_end_retention(s, now, &first, &report);
+  atomic_store(&s->control->compacted_ms, now);
   sdm_reserve_keep(&s->env);
   sdm_failure_tell(&first);                /* the report's reason is the thread's last message */
   *out = report;

@@ -18,7 +18,8 @@ if not found then
   error((other or "") .. tostring(core), 2)
 end
 
-local VERSION, INTERFACE = "0.1.0", 2
+local VERSION = "0.1.0"
+local INTERFACE = 2
 if core._VERSION ~= VERSION or core.interface ~= INTERFACE then
   error("sediment: the Lua files are version " .. VERSION .. ", the C module is " .. tostring(core._VERSION) ..
         (" (interfaces %d and %d)"):format(INTERFACE, core.interface or 1) ..

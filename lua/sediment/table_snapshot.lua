@@ -10,6 +10,8 @@ local table_index = require "sediment.table_index"
 
 local table_snapshot = {}
 
+local ERASED = -2                                      -- as in csrc/store/snapshot_erase.c
+
 -- ------------------------------------------------------------------------------------------------------------------------------ reading
 
 local function let_go(self)
@@ -78,6 +80,7 @@ local function obstacle_in(self, p, position, checked, start)
   if start ~= log_start then
     return ("is older than the log start, which has moved from %.0f to %.0f"):format(start, log_start), "resync"
   end
+  if checked == ERASED then return "had its values erased, because the log no longer has some of them", "resync" end
   if floor < checked then return nil end
   return log_function(self, "overtaken")(checked, floor), "resync"
 end

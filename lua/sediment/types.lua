@@ -50,8 +50,8 @@
 ---@field readonly? boolean never write; default false
 ---@field create? boolean make the directory when it is missing; default true
 ---@field background? boolean retention, cleaning and flushing on a thread of one of the store's processes; default true
----@field defaults? table<string, sediment.value> topic configs for topics that do not set them; of this process and not kept, as a broker's
----config file is: every process that opens the store should give the same
+---@field defaults? table<string, sediment.value> topic configs for topics that do not set them; a writable open saves them
+---@field mode? string|integer permissions of a new store's directory, such as "0750"
 ---@field options? table<string, sediment.value> store options under Kafka's broker names, such as ["log.cleaner.dedupe.buffer.size"]
 ---@field clock? fun(): integer the time in milliseconds, instead of the machine's (os.time() is in seconds). What it raises comes out of
 ---the method that asked. Reading does not ask: earliest, latest, offset_for_time, records, segments, config, describe, topics, partitions
@@ -134,6 +134,15 @@ function store:metrics() end
 ---@return string? message
 ---@return sediment.code? code `exists`, `not_found`, `busy`, `io`, `disk_full`
 function store:backup(path) end
+
+---Returns the saved defaults by dotted name: topic configs and offsets.retention.minutes.
+---@return table<string, sediment.value>? defaults, string? message, sediment.code? code
+function store:defaults() end
+
+---Removes saved defaults for every process.
+---@param names string[]
+---@return true? done, string? message, sediment.code? code
+function store:unset_defaults(names) end
 
 ---Reads everything: checksums, records, offsets, indexes, digests, the small files. It never writes and holds no lock; appends, retention
 ---and cleaning go on and are no findings. A problem does not end it: it goes on behind the damage.

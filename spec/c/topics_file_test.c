@@ -26,7 +26,7 @@ static void configure(sdm_topic_entry *e, const char *name, const char *value) {
 
 /* Two topics and the ghost of a third. */
 static void sample(sdm_buf *out) {
-  sdm_topics_file f = { 0, 0, 0 };
+  sdm_topics_file f = { 0 };
   sdm_topic_entry a = entry("orders", 1, 3, SDM_TOPIC_LIVE), b = entry("a.b_c-d", 2, 1, SDM_TOPIC_LIVE);
   sdm_topic_entry gone = entry("orders", 3, 2, SDM_TOPIC_DELETED);
   configure(&a, "cleanup.policy", "compact");
@@ -53,7 +53,7 @@ static int decode(const char *body, size_t size, sdm_topics_file *f) {
 }
 
 static int decode_text(const char *body) {
-  sdm_topics_file f = { 0, 0, 0 };
+  sdm_topics_file f = { 0 };
   int rc = decode(body, strlen(body), &f);
   CHECK(rc == 0 || f.count == 0);
   sdm_topics_free(&f);
@@ -62,7 +62,7 @@ static int decode_text(const char *body) {
 
 TEST(there_and_back) {
   sdm_buf out = SDM_BUF_INIT, again = SDM_BUF_INIT;
-  sdm_topics_file f = { 0, 0, 0 };
+  sdm_topics_file f = { 0 };
   sample(&out);
   CHECK_INT(sdm_topics_decode(&f, (char *)out.data, out.size), 0);
   CHECK_INT(f.count, 3);
@@ -94,7 +94,7 @@ TEST(the_text_looks_as_documented) {
 }
 
 TEST(no_text_is_no_file) {
-  sdm_topics_file f = { 0, 0, 0 };
+  sdm_topics_file f = { 0 };
   CHECK_INT(sdm_topics_decode(&f, "", 0), SDM_CORRUPT);
   CHECK_INT(f.count, 0);
   CHECK_INT(decode_text("sediment-topics 1\n"), 0);
@@ -104,7 +104,7 @@ TEST(every_truncation_is_refused) {
   sdm_buf out = SDM_BUF_INIT;
   sample(&out);
   for (size_t n = 1; n < out.size; n++) {
-    sdm_topics_file f = { 0, 0, 0 };
+    sdm_topics_file f = { 0 };
     char *exact = malloc(n);
     memcpy(exact, out.data, n);
     CHECK_INT(sdm_topics_decode(&f, exact, n), SDM_CORRUPT);
@@ -119,7 +119,7 @@ TEST(every_flipped_bit_is_refused) {
   sdm_buf out = SDM_BUF_INIT;
   sample(&out);
   for (size_t n = 0; n < out.size * 8; n++) {
-    sdm_topics_file f = { 0, 0, 0 };
+    sdm_topics_file f = { 0 };
     out.data[n / 8] ^= (uint8_t)(1u << n % 8);
     CHECK_INT(sdm_topics_decode(&f, (char *)out.data, out.size), SDM_CORRUPT);
     out.data[n / 8] ^= (uint8_t)(1u << n % 8);
@@ -154,7 +154,7 @@ TEST(malformed_lines_are_refused_with_their_number) {
 }
 
 TEST(a_nul_and_long_lines_are_refused) {
-  sdm_topics_file f = { 0, 0, 0 };
+  sdm_topics_file f = { 0 };
   static const char nul[] = HEAD "topic a\0 " ID1 " 1 live\n";
   CHECK_INT(decode(nul, sizeof nul - 1, &f), SDM_CORRUPT);
   char text[2000];
@@ -168,7 +168,7 @@ TEST(a_nul_and_long_lines_are_refused) {
 
 TEST(text_behind_the_checksum_is_refused) {
   sdm_buf out = SDM_BUF_INIT;
-  sdm_topics_file f = { 0, 0, 0 };
+  sdm_topics_file f = { 0 };
   sample(&out);
   CHECK_INT(sdm_buf_append(&out, "\n", 1), 0);
   CHECK_INT(sdm_topics_decode(&f, (char *)out.data, out.size), SDM_CORRUPT);
@@ -177,7 +177,7 @@ TEST(text_behind_the_checksum_is_refused) {
 }
 
 TEST(entries_come_and_go) {
-  sdm_topics_file f = { 0, 0, 0 };
+  sdm_topics_file f = { 0 };
   for (int i = 0; i < 100; i++) {
     char name[16];
     snprintf(name, sizeof name, "t%d", i);

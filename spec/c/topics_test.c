@@ -126,19 +126,16 @@ TEST(what_another_process_deletes_is_let_go) {
 /* The background work is another's: this one's thread follows the topics all the same. */
 TEST(a_process_that_does_nothing_lets_go_as_well) {
   fixture f;
-  char path[300];
-  sdm_file *lock;
-  sdm_fs *fs = sdm_fs_posix();
+  sdm_store *leader;
   begin_folder(&f);
-  snprintf(path, sizeof path, "%s/%s", f.root, SDM_LOCK_NAME);
-  CHECK_INT(fs->open(fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &lock), 0);
-  CHECK_INT(fs->lock(lock, SDM_BYTE_BACKGROUND, SDM_LOCK_EXCLUSIVE, false), 0);
+  CHECK_INT(sdm_store_open_on(sdm_fs_posix(), f.root, &(sdm_store_options){.create = true, .background = true}, 0, &leader), 0);
+  atomic_store(&leader->control->leader, sdm_lock_owner_ticket(leader->env.owner));
   begin_store(&f, true);
   delete_elsewhere(&f);
   int64_t deadline = sdm_monotonic_ms() + 20000;
   while (logs_open(f.store) > 0 && sdm_monotonic_ms() < deadline) usleep(1000);
   CHECK_INT(logs_open(f.store), 0);
-  fs->close(lock);
+  sdm_store_close_on(leader, 0);
   end(&f);
 }
 

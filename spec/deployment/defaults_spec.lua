@@ -1,6 +1,5 @@
 local disk = require "disk"
 local sandbox = require "deployment.sandbox"
-local sediment = require "sediment"
 local support = require "support"
 
 local MAINTAIN_LATER = "now = now + 30 * 86400000 print(open():maintain().segments)"
@@ -79,8 +78,7 @@ describe("saved defaults", function()
 
   it("reject a default that contradicts a saved one", function()
     box:lua "open { defaults = { min_compaction_lag_ms = 1000 } }"
-    local options = { defaults = { max_compaction_lag_ms = 10 } }
-    assert.matches("saved defaults", support.raised(sediment.open, box.path, options))
+    assert.matches("saved defaults", box:lua "open { defaults = { max_compaction_lag_ms = 10 } }")
     assert.equal(1, topic:append("k", "v"))
   end)
 end)

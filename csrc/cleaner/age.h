@@ -1,0 +1,19 @@
+/* The time from which a segment ages, for retention and compaction. */
+#ifndef SDM_CLEANER_AGE_H
+#define SDM_CLEANER_AGE_H
+
+#include "log/log.h"
+
+/* In both functions, `segments` runs from the segment in question to the active one. */
+
+/* Returns `timestamp`, unless it is further ahead than the topic accepts. Then it was appended
+** under a wrong clock, and would block this and every later segment until its time comes. It is
+** replaced by the first plausible time at which the log was written afterwards. */
+int64_t sdm_plausible_timestamp(sdm_log *l, sdm_segment *const *segments, size_t count,
+                                int64_t timestamp, int64_t now);
+
+/* The same for the segment's largest timestamp. */
+int sdm_segment_age_origin(sdm_log *l, sdm_segment *const *segments, size_t count, int64_t now,
+                           int64_t *out);
+
+#endif

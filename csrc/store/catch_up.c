@@ -1,0 +1,49 @@
+#include "store/catch_up.h"
+
+#include "base/clock.h"
+#include "cleaner/retention.h"
+#include "cleaner/uncleanable.h"
+#include "store/upkeep.h"
+
+static bool is_overdue(sdm_store *s, int64_t last_ms, const sdm_options *o) {
+  int64_t interval = o->retention_check_interval_ms;
+  /* A time in the future comes from a wrong clock, and must not postpone the work. */
+  return last_ms != 0 && (sdm_sub_sat(s->opened_ms, last_ms) >= interval ||
+                          sdm_sub_sat(last_ms, sdm_store_now(s)) > interval);
+}
+
+static bool compacts(const sdm_options *o) { return o->cleaner_enable && o->cleaner_threads > 0; }
+
+bool sdm_catch_up_due(sdm_store *s) {
+  if (!s->background || sdm_store_check(s) < 0) return false;
+  sdm_options o = sdm_store_copy_options(s);
+  return is_overdue(s, atomic_load(&s->control->retained_ms), &o) ||
+         (compacts(&o) && is_overdue(s, atomic_load(&s->control->compacted_ms), &o));
+}
+
+static void catch_up_log(sdm_store *s, sdm_log *l, const sdm_options *o, int64_t now) {
+  sdm_log_config cfg;
+  sdm_log_get_config(l, &cfg);
+  sdm_log_age(l, &cfg, -1, now, &(sdm_maintain_report){0});
+  if (compacts(o) && (cfg.cleanup_policy & SDM_POLICY_COMPACT) &&
+      sdm_cleaning_may_try(l, now, o->cleaner_backoff_ms)) {
+    sdm_clean_options cleaning = sdm_store_clean_options(s, false);
+    cleaning.unless_busy = true;
+    cleaning.throttle = NULL; /* The program is waiting to exit. */
+    sdm_clean(l, &cfg, &cleaning, now, &(sdm_compact_report){0});
+  }
+  sdm_retain_unless_busy(l, &cfg, now);
+}
+
+void sdm_catch_up(sdm_store *s, int64_t now) {
+  sdm_options o = sdm_store_copy_options(s);
+  sdm_log **logs;
+  size_t count;
+  if (sdm_store_update_logs(s, now) < 0 || sdm_store_log_refs(s, &logs, &count) < 0) return;
+  for (size_t i = 0; i < count && sdm_store_update_logs(s, now) == 0; i++) {
+    if (sdm_log_check(logs[i]) == 0) catch_up_log(s, logs[i], &o, now);
+  }
+  sdm_logs_unref(logs, count);
+  sdm_store_end_retention(s, now, &(sdm_failure){0}, &(sdm_maintain_report){0});
+  if (compacts(&o)) atomic_store(&s->control->compacted_ms, now);
+}

@@ -1,0 +1,23 @@
+/* Retention and compaction for stores whose processes end before their background thread starts
+** on them. The root control page records when each last completed. A process that finds one overdue
+** when it opens the store runs it when it closes the store or exits: by then the program has set
+** its topics' configs. */
+#ifndef SDM_STORE_CATCH_UP_H
+#define SDM_STORE_CATCH_UP_H
+
+#include "store/store.h"
+
+/* Starts the schedule if there is none. Call it only when a program defines topics or defaults: a
+** store of format 1 may rely on defaults that its application has not saved yet. */
+static inline void sdm_catch_up_enable(sdm_store *s, int64_t now) {
+  atomic_compare_exchange_strong(&s->control->retained_ms, &(int64_t){0}, now);
+  atomic_compare_exchange_strong(&s->control->compacted_ms, &(int64_t){0}, now);
+}
+
+bool sdm_catch_up_due(sdm_store *s);
+
+/* Runs what is overdue, and skips partitions that are being maintained. Failures are recorded in
+** the partitions' statistics. */
+void sdm_catch_up(sdm_store *s, int64_t now);
+
+#endif

@@ -1,0 +1,19 @@
+/* Chooses the process that does a store's background work. The work itself is guarded by locks, so
+** a brief overlap of two leaders is harmless. */
+#ifndef SDM_STORE_ELECTION_H
+#define SDM_STORE_ELECTION_H
+
+#include "store/store.h"
+
+typedef struct sdm_election {
+  uint64_t heartbeat; /* the leader's, as last seen */
+  int64_t seen_ms;    /* when it changed, by the monotonic clock */
+} sdm_election;
+
+/* Returns whether this process leads. It takes over from a leader that has exited or is frozen. */
+bool sdm_election_poll(sdm_store *s, sdm_election *e);
+
+/* Shows that the leader is making progress. */
+void sdm_election_heartbeat(sdm_store *s);
+
+#endif

@@ -1,0 +1,12 @@
+/* Erases values from table snapshots after the log has dropped them. Otherwise a snapshot that no
+** table rewrites would keep deleted values for ever.
+**
+** The keys stay, so that a table that restarts can still report which of them were deleted. */
+#ifndef SDM_STORE_SNAPSHOT_ERASE_H
+#define SDM_STORE_SNAPSHOT_ERASE_H
+
+#include "store/store.h"
+
+int sdm_snapshots_erase_stale(sdm_store *s, int64_t now);
+
+#endif
