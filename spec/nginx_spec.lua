@@ -320,6 +320,19 @@ describe("resty.sediment", function()
     assert.equal("unknown_topic true\n", nginx:get "/run")
   end)
 
+  it("creates a store with the mode and defaults given in init_by_lua*", function()
+    local new = support.path()
+    nginx = server.start {
+      workers = 1,
+      http = ([[init_by_lua_block {
+        store = require "resty.sediment".open("%s", { mode = "0750", defaults = { retention_ms = -1, segment_ms = 60000 } })
+      }]]):format(new),
+      init_worker = [[assert(store:unset_defaults { "segment.ms" })]],
+    }
+    assert.equal("750\n", (scripts.shell("stat -c %a '" .. new .. "'")))
+    assert.same({ ["retention.ms"] = -1 }, support.open(new):defaults())
+  end)
+
   describe("in every phase", function()
     -- The table of docs/openresty.md: what a call does, by call and by the title of a column.
     local function documented()
@@ -362,7 +375,7 @@ describe("resty.sediment", function()
         if message ~= "" then assert.matches(": not in ", message) end
         count = count + 1
       end
-      assert.equal(12 * 65, count)
+      assert.equal(12 * 67, count)
       for where in pairs(said) do
         assert(found[where] or where:find "^ssl", where .. " was not tried")
       end

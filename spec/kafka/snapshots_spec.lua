@@ -1,5 +1,6 @@
 -- Snapshots of state tables of a cluster's topics, against a real broker; spec/kafka/cluster starts one and runs this.
 local disk = require "disk"
+local scripts = require "scripts"
 local sediment = require "sediment"
 local support = require "support"
 local core = require "sediment.core"
@@ -102,6 +103,16 @@ describe("a snapshot of a cluster's table", function()
     end
     assert.is_true(disk.exists(dir .. "-cache/sediment/sediment.topics"))
     assert.is_true(disk.exists(dir .. "/.cache/sediment/sediment.topics"))
+    assert.equal("", (scripts.shell(("find '%s-cache/sediment' -perm /077"):format(dir))))
+  end)
+
+  it("takes its permissions from the mode of a new state_dir", function()
+    store:close()
+    dir = support.path()
+    open { mode = "0770" }
+    saved()
+    assert.equal("660\n770\n", (scripts.shell(("find '%s' -printf '%%m\\n' | sort -u"):format(dir))))
+    assert.matches("mode", support.raised(open, { mode = "rwx" }))
   end)
 
   it("is none where nobody knows a folder; the table says so, and is there", function()

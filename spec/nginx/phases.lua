@@ -34,6 +34,8 @@ local CALLS = {
   { "stats", function() return store:stats() and topic:stats() end },
   { "metrics", function() return store:metrics() end },
   { "topics", function() return store:topics() end },
+  { "defaults", function() return assert(store:defaults()) end },
+  { "unset_defaults", function() return assert(store:unset_defaults { "retention.ms" }) end },
   { "policies", function() return store:policies() end },
   { "policy", function() return store:policy("p", "return { key = function() end }") end },
   { "alter", function() return topic:alter { retention_ms = -1 } end },

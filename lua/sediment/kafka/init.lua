@@ -66,21 +66,23 @@ core.store.policies = unsupported("store", "policies", "what is kept of a topic 
 core.store.import = unsupported("store", "import", "files are the brokers' affair")
 core.store.backup = unsupported("store", "backup", "files are the brokers' affair")
 core.store.verify = unsupported("store", "verify", "files are the brokers' affair; what is read is checked as it comes")
+core.store.defaults = unsupported("store", "defaults", "topic defaults are broker configs; see topic:describe()")
+core.store.unset_defaults = unsupported("store", "unset_defaults", "topic defaults are broker configs")
 core.store.metrics = unsupported("store", "metrics", "brokers have their own; store:stats() and consumer:lag() have the offsets")
 
 -- A store, and those of its options that the Lua side keeps. `writes`: as core.open has it. Mistakes are raised.
 local function open_core(path, given, writes)
   local servers = open_options.servers(path)
-  local settings, timeout_ms, readonly, clock, defaults, state_dir = open_options.take(given)
+  local settings, timeout_ms, readonly, clock, defaults, state_dir, mode = open_options.take(given)
   if defaults then return nil, "defaults: the topics of a cluster have their configs there; give them to store:topic", "unsupported" end
   if state_dir then
-    local usable, message, code = snapshots.check_dir(state_dir, readonly)
+    local usable, message, code = snapshots.check_dir(state_dir, readonly, mode)
     if not usable then return nil, message, code end
   end
   local store, message, code = core.open(path, servers, settings, timeout_ms or TIMEOUT_MS, readonly, clock, writes)
   if not store then return nil, message, code end
   local life = core.life(store)
-  life.state_dir, life.clock, life.readonly = state_dir, clock, readonly
+  life.state_dir, life.clock, life.readonly, life.mode = state_dir, clock, readonly, mode
   return store
 end
 

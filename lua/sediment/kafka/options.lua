@@ -10,7 +10,7 @@ local options = {}
 local MS_MIN, MS_MAX = 100, 3600000
 local KNOWN = {
   readonly = "boolean", create = "boolean", background = "boolean", defaults = "table", options = "table", clock = "function",
-  timeout_ms = "count", state_dir = "string",
+  timeout_ms = "count", state_dir = "string", mode = "string",
 }
 
 local UP = 3                              -- check.refuse raises at the caller of sediment.open
@@ -71,6 +71,7 @@ local function check_values(given)
       check.refuse("open", 2, where and ("unknown option %s; %s"):format(check.shown(name), where) or check.unknown_option(name, KNOWN), UP)
     end
     local fits = type(value) == is or (is == "count" and check.whole(value) and value >= MS_MIN and value <= MS_MAX)
+    fits = fits or (name == "mode" and type(value) == "number")
     local wanted = is == "count" and ("a whole number from %d to %d"):format(MS_MIN, MS_MAX) or is
     if not fits then check.refuse("open", 2, name .. ": " .. wanted .. " expected, got " .. check.shown(value), UP) end
   end
@@ -84,13 +85,14 @@ local function check_dir(dir)
   if wrong then check.refuse("open", 2, "state_dir: " .. wrong, UP) end
 end
 
---- The options as core.open takes them: settings, timeout_ms (nil: the default), readonly, clock; then defaults, state_dir.
+--- The options as core.open takes them: settings, timeout_ms (nil: the default), readonly, clock; then defaults, state_dir, mode.
 function options.take(given)
   if given == nil then given = {} end
   if type(given) ~= "table" then check.refuse("open", 2, "table of options expected, got " .. type(given), UP - 1) end
   check_values(given)
   if given.state_dir then check_dir(given.state_dir) end
-  return settings_of(given.options or {}), given.timeout_ms, given.readonly or false, given.clock, given.defaults, given.state_dir
+  return settings_of(given.options or {}), given.timeout_ms, given.readonly or false, given.clock, given.defaults, given.state_dir,
+    given.mode
 end
 
 return options

@@ -14,16 +14,17 @@ local NAME_MAX = 249
 
 -- ------------------------------------------------------------------------------------------------------------------------------- places
 
-local function open_dir(dir, readonly)
-  local store, message, code = core.open(dir, { background = false, readonly = readonly })
+local function open_dir(dir, readonly, mode)
+  local store, message, code = core.open(dir, { background = false, readonly = readonly, mode = mode })
   return store, message and "state_dir: " .. message, code
 end
 
 -- The folder without state_dir: of what can be made anew, freedesktop.org's place.
-local function usual_dir()
+local function usual_dir(readonly)
   local cache, home = os.getenv "XDG_CACHE_HOME", os.getenv "HOME"
   if not (cache and cache:find "^/") then cache = home and home:find "^/" and home .. "/.cache" end
   if not cache then return nil, "snapshot: there is no folder for it: give state_dir to sediment.open", "unsupported" end
+  if readonly then return cache .. "/sediment" end
   local made, message, code = core.make_folder(cache)
   return made and cache .. "/sediment", message, code == "not_found" and "io" or code     -- which would say that there is no snapshot yet
 end
@@ -32,15 +33,17 @@ end
 local function state_store(store)
   local life = kafka_core.life(store)
   local dir, message, code = life.state_dir, nil, nil
-  if not life.state and not dir then dir, message, code = usual_dir() end
-  if not life.state and dir then life.state, message, code = open_dir(dir, life.readonly) end
+  if not life.state and not dir then dir, message, code = usual_dir(life.readonly) end
+  -- The cache is private: snapshots hold data that the cluster may show only to this user.
+  local mode = not life.state_dir and "0700" or life.mode
+  if not life.state and dir then life.state, message, code = open_dir(dir, life.readonly, mode) end
   return life.state, message, code
 end
 
 --- Makes the folder where it is missing, and sees whether it can be used: what is wrong is told when the cluster's store is opened, and not
 --- by the first table that is closed. nil, message, code.
-function snapshots.check_dir(dir, readonly)
-  local store, message, code = open_dir(dir, readonly)
+function snapshots.check_dir(dir, readonly, mode)
+  local store, message, code = open_dir(dir, readonly, mode)
   if store then return store:close() end
   if readonly and code == "not_found" then return true end                  -- there are none yet
   return nil, message, code

@@ -77,7 +77,10 @@ end
 
 -- --------------------------------------------------------------------------------------------------------------------------------- calls
 
-for name in ("topics delete_topic groups group delete_group stats maintain policy policies import backup verify metrics"):gmatch "%S+" do
+local ASKED = "topics delete_topic groups group delete_group stats maintain policy policies import backup verify metrics "
+  .. "defaults unset_defaults"
+
+for name in ASKED:gmatch "%S+" do
   Store[name] = function(self, ...)
     local errand, message, code = Store.reachable(self, name, 2)
     if not errand then return nil, message, code end
