@@ -328,3 +328,18 @@ TEST(handles_from_before_a_fork_refuse) {
   CHECK_INT(WEXITSTATUS(status), 3);
   fixture_end(&f);
 }
+
+/* Where the boot id is hidden, a crash is recovered like a power failure. */
+TEST(a_crash_inside_an_append_keeps_the_earlier_records_under_another_boot_id) {
+  fixture f;
+  fixture_begin(&f);
+  fixture_open(&f);
+  for (uint32_t i = 1; i <= 3; i++) fixture_add(&f, i);
+  atomic_fetch_sub(&sdm_control_end(f.log->control)->staged_count, 1);       /* The last one was not published. */
+  fixture_power_loss(&f);
+  fixture_open(&f);
+  int64_t records = 0;
+  CHECK_INT(sdm_log_count_segment(f.log, f.log->segments[0], &records, NULL), 0);
+  CHECK_INT(records, 2);
+  fixture_end(&f);
+}
