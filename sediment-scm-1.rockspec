@@ -170,7 +170,6 @@ build = {
         "csrc/store/policies.c",
         "csrc/store/restore.c",
         "csrc/store/roster.c",
-        "csrc/store/roster_scan.c",
         "csrc/store/snapshot.c",
         "csrc/store/snapshot_erase.c",
         "csrc/store/snapshot_file.c",

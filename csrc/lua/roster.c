@@ -3,7 +3,6 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
-#include "store/roster_scan.h"
 
 struct sdml_roster {
   sdml_object object;

@@ -33,14 +33,18 @@ static void let_go(sdm_roster *r) {
   r->slot = NO_SLOT;
 }
 
+static char *path_of(const sdm_store *s, const void *group, size_t size) {
+  struct sdm_hash128 h = sdm_hash128(group, size);
+  return sdm_format("%s/" SDM_GROUP_PREFIX "%016llx%016llx", s->env.root, (unsigned long long)h.hi, (unsigned long long)h.lo);
+}
+
 int sdm_roster_open(sdm_store *s, const void *group, size_t size, sdm_roster **out) {
   int rc = sdm_store_check_writable(s);
   if (rc < 0) return rc;
-  struct sdm_hash128 h = sdm_hash128(group, size);
   sdm_roster *r = sdm_calloc(1, sizeof *r);
   if (!r) return sdm_no_memory();
   r->store = sdm_store_ref(s);
-  r->path = sdm_format("%s/" SDM_GROUP_PREFIX "%016llx%016llx", s->env.root, (unsigned long long)h.hi, (unsigned long long)h.lo);
+  r->path = path_of(s, group, size);
   rc = r->path ? open_file(r) : sdm_no_memory();
   if (rc == 0) *out = r;
   else sdm_roster_close(r);
@@ -108,22 +112,26 @@ static uint64_t hash_of(const uint8_t *head, const void *text, size_t size) {
   return sdm_hash64(text, size) ^ sdm_hash64(head, AT_HASH);
 }
 
-int sdm_roster_read(sdm_roster *r, sdm_buf *text, uint64_t *token) {
+static int read_text(sdm_file *f, sdm_buf *text, uint64_t *token) {
   uint8_t head[HEADER];
   size_t got = 0, size;
-  int rc = check(r);
   text->size = 0;
   *token = 0;
-  if (rc == 0) rc = r->file->fs->read(r->file, head, sizeof head, 0, &got);
+  int rc = f->fs->read(f, head, sizeof head, 0, &got);
   if (rc < 0 || got < sizeof head || memcmp(head, MAGIC, sizeof MAGIC) != 0) return rc;
   size = (size_t)sdm_get64(head + AT_SIZE);
   if (size > MOST) return 0;
   if ((rc = sdm_buf_reserve(text, size)) < 0) return rc;
-  rc = r->file->fs->read(r->file, text->data, size, HEADER, &got);
+  rc = f->fs->read(f, text->data, size, HEADER, &got);
   if (rc < 0 || got != size || hash_of(head, text->data, size) != sdm_get64(head + AT_HASH)) return rc;
   text->size = size;
   *token = sdm_get64(head + AT_TOKEN);
   return 0;
+}
+
+int sdm_roster_read(sdm_roster *r, sdm_buf *text, uint64_t *token) {
+  int rc = check(r);
+  return rc < 0 ? rc : read_text(r->file, text, token);
 }
 
 static int new_token(uint64_t *token) {
@@ -183,4 +191,52 @@ int sdm_roster_is_alive(sdm_roster *r, int slot) {
 int sdm_roster_remove(sdm_roster *r) {
   int rc = check(r);
   return rc == 0 ? r->file->fs->unlink(r->file->fs, r->path) : rc;
+}
+
+/* ---- observers ---- */
+
+static int scan_file(sdm_store *s, const char *name, sdm_buf *out) {
+  enum { ATTEMPTS = 5 };                   /* Without the lock, a read may overlap a write and fail the hash. */
+  sdm_buf text = SDM_BUF_INIT;
+  sdm_file *f;
+  uint64_t token = 0;
+  uint8_t size[8];
+  int rc = sdm_fs_open_in(s->env.fs, s->env.root, name, SDM_OPEN_READ, &f);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  for (int i = 0; rc == 0 && token == 0 && i < ATTEMPTS; i++) rc = read_text(f, &text, &token);
+  f->fs->close(f);
+  sdm_put64(size, text.size);
+  if (rc == 0 && token != 0 && (rc = sdm_buf_append(out, size, sizeof size)) == 0) rc = sdm_buf_append(out, text.data, text.size);
+  sdm_buf_free(&text);
+  return rc;
+}
+
+int sdm_roster_scan(sdm_store *s, sdm_buf *out) {
+  sdm_names names = {0};
+  size_t prefix = strlen(SDM_GROUP_PREFIX);
+  int rc = sdm_store_check(s);
+  if (rc == 0) rc = s->env.fs->list(s->env.fs, s->env.root, &names);
+  for (size_t i = 0; rc == 0 && i < names.count; i++) {
+    const char *name = names.items[i];
+    if (strncmp(name, SDM_GROUP_PREFIX, prefix) == 0 && strlen(name) == prefix + 32) rc = scan_file(s, name, out);
+  }
+  sdm_names_clear(&names);
+  return rc;
+}
+
+int sdm_roster_probe(sdm_store *s, const void *group, size_t size, int first, int last) {
+  sdm_fs *fs = s->env.fs;
+  sdm_file *f;
+  int held = 0, rc = sdm_store_check(s);
+  if (rc < 0) return rc;
+  char *path = path_of(s, group, size);
+  rc = path ? fs->open(fs, path, SDM_OPEN_READ, &f) : sdm_no_memory();
+  sdm_free(path);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  for (int slot = first; rc >= 0 && slot <= last; slot++) {
+    rc = fs->probe_lock(f, byte_of(slot), 1);
+    held += rc == SDM_LOCK_EXCLUSIVE;
+  }
+  fs->close(f);
+  return rc < 0 ? rc : held;
 }

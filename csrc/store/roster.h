@@ -39,4 +39,12 @@ int sdm_roster_is_alive(sdm_roster *r, int slot);
 /* Under the lock, by the last member: the file goes. */
 int sdm_roster_remove(sdm_roster *r);
 
+/* ---- observers: they create no file and take no lock, so they need only read access ---- */
+
+/* Appends the text of every intact file to `out`, each preceded by its size (sdm_get64). */
+int sdm_roster_scan(sdm_store *s, sdm_buf *out);
+
+/* Returns how many of the slots `first` to `last` of a group are held, or an error code. */
+int sdm_roster_probe(sdm_store *s, const void *group, size_t size, int first, int last);
+
 #endif

@@ -214,7 +214,7 @@ function store:groups() end
 
 ---@param name string
 ---@return { members: integer, offsets: table<string, table<integer, { offset: integer, metadata: string, timestamp: integer }>> }? group
----members: how many live; offsets: by topic and partition
+---members: how many live; offsets: by topic and partition. A cluster may add `subscribed` (a set of topics) and `members_estimated`
 ---@return string? message
 ---@return sediment.code? code `not_found`, `readonly`
 function store:group(name) end
