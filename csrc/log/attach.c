@@ -65,9 +65,10 @@ static bool continues_files(sdm_log *l, sdm_control *copy) {
   if (!sdm_control_valid(copy, copy->boot_id) || !(copy->incarnation & 1)) return false;
   sdm_mutex_lock(&l->lock);
   bool same = e->active_base == files->active_base && e->position == files->position &&
-              e->sealed_end == files->sealed_end && copy->log_start >= l->bare_start &&
-              copy->purge_floor == l->bare_state.purge_floor &&
-              copy->cleaned_end == l->bare_state.cleaned_end;
+              e->sealed_end == files->sealed_end && copy->log_start == l->bare_recorded_start &&
+              copy->foreign_end == l->bare_state.foreign_end &&
+              copy->purge_floor >= l->bare_state.purge_floor &&
+              copy->cleaned_end >= l->bare_state.cleaned_end;
   sdm_mutex_unlock(&l->lock);
   return same && sdm_stage_size(e) > 0 && sdm_control_complete(copy) && sdm_stage_intact(copy);
 }

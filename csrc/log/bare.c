@@ -26,7 +26,7 @@ static int64_t larger(int64_t a, int64_t b) { return a > b ? a : b; }
 static void set_start(sdm_log *l, int64_t kept) {
   sdm_mutex_lock(&l->lock);
   int64_t start = l->count ? l->segments[0]->base_offset : 0;
-  l->bare_start = larger(start, larger(kept, l->bare_state.log_start));
+  l->bare_start = l->bare_recorded_start = larger(start, larger(kept, l->bare_state.log_start));
   if (l->bare_start > l->bare_end.sealed_end) l->bare_start = l->bare_end.sealed_end;
   sdm_mutex_unlock(&l->lock);
 }

@@ -66,6 +66,7 @@ struct sdm_log {
   uint64_t transactions_generation;
   sdm_log_config config;                   /* the topic's, as of the last use by this process */
   int64_t bare_start;
+  int64_t bare_recorded_start;             /* before it was limited to the end of the files; it may lie among buffered records */
   atomic_bool bare_stale;                  /* a file of a segment was gone: the folder is to be looked at anew */
   sdm_end bare_end;                        /* without a control page: what the last look found */
   int64_t bare_stop, bare_size;            /* where that look met something that is no batch, with none behind it, in a file of that size; -1: it met nothing */
