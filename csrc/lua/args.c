@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "lua/sdml.h"
 
 static const int64_t EXACT = INT64_C(1) << 53;
@@ -44,10 +45,19 @@ void sdml_show_number(lua_State *L, int index, char out[SDML_NUMBER_ROOM]) {
   else snprintf(out, SDML_NUMBER_ROOM, "%s", sdml_type(L, index));
 }
 
+/* The arguments that locate a record may be decimal strings, because they often come from a URL or a command line. */
+static bool position_from_string(lua_State *L, int index, const char *name, int64_t *out) {
+  if (lua_type(L, index) != LUA_TSTRING || !sdm_is_listed(name, strlen(name), "offset from to partition time from.time")) return false;
+  const char *text = sdml_word(L, index);
+  char *end;
+  *out = strtoll(text, &end, 10);
+  return end != text && end[strspn(end, " \t\r\n")] == '\0' && *out > -EXACT && *out < EXACT;
+}
+
 int64_t sdml_int(lua_State *L, int arg, int index, const char *name) {
   int64_t n = 0;
   char shown[SDML_NUMBER_ROOM];
-  if (sdml_whole(L, index, &n)) return n;
+  if (sdml_whole(L, index, &n) || position_from_string(L, index, name, &n)) return n;
   sdml_show_number(L, index, shown);
   sdml_refuse(L, arg, "%s: a whole number within 2^53 expected, got %s", name, shown);
   return 0;
@@ -211,6 +221,22 @@ static size_t count_fields(lua_State *L, int index) {
   return n;
 }
 
+/* Replaces a list of one or two policies on top of the stack by its text. Anything else is left to be rejected. */
+static void join_policies(lua_State *L) {
+  int list = lua_gettop(L);
+  size_t count = count_fields(L, list);
+  if (count < 1 || count > 2) return;
+  luaL_checkstack(L, 3, "cleanup.policy");
+  lua_rawgeti(L, list, 1);
+  lua_pushliteral(L, ",");
+  lua_rawgeti(L, list, (int)count);
+  if (lua_type(L, -1) == LUA_TSTRING && lua_type(L, -3) == LUA_TSTRING) {
+    if (count == 2) lua_concat(L, 3);
+    lua_replace(L, list);
+  }
+  lua_settop(L, list);
+}
+
 /* Names and values stay on the stack, so that what points into them outlives whatever a step of the collector does to the table. */
 void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_settings *out) {
   if (!lua_istable(L, index)) sdml_refuse(L, arg, "%s: table expected, got %s", what, sdml_type(L, index));
@@ -226,6 +252,7 @@ void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_setti
     if (lua_type(L, -2) != LUA_TSTRING) sdml_refuse(L, arg, "%s: names of settings are strings, got a %s", what, sdml_type(L, -2));
     s->name = lua_tostring(L, -2);
     if (strlen(s->name) != lua_rawlen(L, -2)) sdml_refuse(L, arg, "%s: a name has a NUL", what);
+    if (lua_istable(L, -1) && (strstr(s->name, "cleanup.policy") || strstr(s->name, "cleanup_policy"))) join_policies(L);
     if (!take_value(L, -1, &s->value)) {
       const char *got = lua_type(L, -1) == LUA_TSTRING ? "one with a NUL" : sdml_type(L, -1);
       sdml_refuse(L, arg, "%s '%.80s': string, number or boolean expected, got %s", what, s->name, got);

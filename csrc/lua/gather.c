@@ -5,9 +5,11 @@
 ** offset field, which means nothing in an append, says which of its pointers are such places.
 */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/text.h"
 #include "lua/sdml.h"
 
 enum { KEY_IN_SCRATCH = 1, VALUE_IN_SCRATCH = 2, HEADERS_IN_SCRATCH = 4 };
@@ -153,20 +155,81 @@ static int measure_headers(lua_State *L, const gathering *g, int index, budget *
   uint64_t bytes = 0;
   for (lua_pushnil(L); lua_next(L, index); lua_pop(L, 1)) {
     if (lua_istable(L, -1)) bytes += HEADER_FRAMING + string_size_at(L, 1) + string_size_at(L, 2);
+    else if (lua_type(L, -1) == LUA_TSTRING) bytes += HEADER_FRAMING + lua_rawlen(L, -1);
   }
   return bytes > INT32_MAX ? too_large(g, "headers", (size_t)bytes) : charge(b, bytes);
 }
 
-/* {trace = "abc"} would count as an array of no headers. */
+static void refuse_header_key(lua_State *L, const gathering *g, int index) {
+  char where[40], key[100];
+  sdml_show_key(L, index, key, sizeof key);
+  sdml_refuse(L, g->arg, "%sheaders: either {name = value} or an array of {name, value} pairs expected, got the key %s", place(g, where, sizeof where), key);
+}
+
+typedef struct named_header {
+  const char *name, *value;               /* value NULL: it is in `number` */
+  size_t name_size, value_size, order;
+  char number[SDML_NUMBER_ROOM];
+} named_header;
+
+static int compare_headers(const void *left, const void *right) {
+  const named_header *a = left, *b = right;
+  int order = memcmp(a->name, b->name, a->name_size < b->name_size ? a->name_size : b->name_size);
+  if (order != 0) return order;
+  if (a->name_size != b->name_size) return a->name_size < b->name_size ? -1 : 1;
+  return (a->order > b->order) - (a->order < b->order);
+}
+
+/* Checks and counts the headers of {name = value or {values}}, adds up their bytes, and lists them unless `out` is NULL. */
+static size_t list_header_map(lua_State *L, const gathering *g, int index, named_header *out, uint64_t *bytes) {
+  size_t count = 0;
+  char called[100];
+  const part p = { called, "", false };
+  for (lua_pushnil(L); lua_next(L, index); lua_pop(L, 1)) {
+    if (lua_type(L, -2) != LUA_TSTRING) refuse_header_key(L, g, -2);
+    named_header h = { 0 };
+    h.name = lua_tolstring(L, -2, &h.name_size);
+    snprintf(called, sizeof called, "headers.%.80s", h.name);
+    size_t repeats = lua_istable(L, -1) ? lua_rawlen(L, -1) : 0;
+    do {
+      if (repeats > 0) lua_rawgeti(L, -1, (int)++h.order);
+      else lua_pushvalue(L, -1);
+      const char *value = bytes_of(L, g, &p, -1, h.number, &h.value_size);
+      if (!value) refuse_part(L, g, &p, sdml_type(L, -1));
+      h.value = value == h.number ? NULL : value;
+      *bytes += HEADER_FRAMING + h.name_size + h.value_size;
+      if (out) out[count] = h;
+      count++;
+      lua_pop(L, 1);
+    } while (h.order < repeats);
+  }
+  return count;
+}
+
+/* Sorts by name, because a table's order differs between runs. Only the first pass can raise, so the list cannot leak. */
+static int gather_header_map(lua_State *L, const gathering *g, int index, size_t *count) {
+  uint64_t bytes = 0;
+  *count = list_header_map(L, g, index, NULL, &bytes);
+  int rc = bytes > INT32_MAX ? too_large(g, "headers", (size_t)bytes) : charge(g->budget, bytes);
+  if (rc < 0 || *count == 0) return rc;
+  named_header *list = sdm_realloc(NULL, *count * sizeof *list);
+  if (!list) return luaL_error(L, "not enough memory");
+  list_header_map(L, g, index, list, &bytes);
+  qsort(list, *count, sizeof *list, compare_headers);
+  for (const named_header *h = list; rc == 0 && h < list + *count; h++) {
+    rc = sdm_header_encode(g->scratch, &(sdm_header){ h->name, h->value ? h->value : h->number, (int32_t)h->name_size, (int32_t)h->value_size });
+  }
+  sdm_free(list);
+  return rc;
+}
+
+/* A named field among pairs would be dropped silently. */
 static void check_headers(lua_State *L, const gathering *g, int index, size_t count) {
   size_t n;
-  char where[40], key[100];
   lua_pushnil(L);
   while (lua_next(L, index)) {
     lua_pop(L, 1);
-    if (is_element(L, -1, count, &n)) continue;
-    sdml_show_key(L, -1, key, sizeof key);
-    sdml_refuse(L, g->arg, "%sheaders: an array of {name, value} pairs expected, got the key %s", place(g, where, sizeof where), key);
+    if (!is_element(L, -1, count, &n)) refuse_header_key(L, g, -1);
   }
 }
 
@@ -175,7 +238,7 @@ static int gather_headers(lua_State *L, const gathering *g, int index, sdm_recor
   if (!lua_istable(L, index)) return refuse(L, g, "headers", "an array of {name, value} pairs", index);
   size_t count = lua_rawlen(L, index), start = g->scratch->size;
   luaL_checkstack(L, 8, "headers");
-  check_headers(L, g, index, count);
+  if (count > 0) check_headers(L, g, index, count);
   for (size_t n = 1; n <= count; n++) {
     lua_rawgeti(L, index, (int)n);
     size_t copied = g->scratch->size - start;
@@ -186,6 +249,8 @@ static int gather_headers(lua_State *L, const gathering *g, int index, sdm_recor
     if (rc < 0) return rc;
     lua_pop(L, 1);
   }
+  int rc = count == 0 ? gather_header_map(L, g, index, &count) : 0;
+  if (rc < 0) return rc;
   size_t size = g->scratch->size - start;
   if (size > INT32_MAX) return too_large(g, "headers", size);
   if (count == 0) return 0;
@@ -350,7 +415,7 @@ static int take_batch(lua_State *L, int arg, int which, void *into) {
   if (which < 2) return take_common(L, arg, which, o);
   const char *codec = sdml_text(L, arg, -1, "compression");
   for (int i = 0; i < 5; i++) {
-    if (strcmp(codecs[i], codec) != 0) continue;
+    if (!sdm_is_word(codec, codecs[i])) continue;
     o->codec = (sdm_codec)i;
     return 0;
   }

@@ -1,6 +1,7 @@
 /* The options of records(): which records are wanted, here and on a Kafka cluster. */
 #include <string.h>
 
+#include "base/text.h"
 #include "lua/sdml.h"
 
 static int refuse_from(lua_State *L, int arg) {
@@ -29,10 +30,12 @@ static int take_from(lua_State *L, int arg, sdml_range *range) {
   if (lua_istable(L, -1)) return take_time(L, arg, range);
   if (lua_type(L, -1) == LUA_TSTRING) {
     const char *word = sdml_text(L, arg, -1, "from");
-    range->kind = strcmp(word, "latest") == 0 ? SDML_FROM_LATEST : SDML_FROM_EARLIEST;
-    return range->kind == SDML_FROM_LATEST || strcmp(word, "earliest") == 0 ? 0 : refuse_from(L, arg);
+    range->kind = sdm_is_word(word, "latest") || sdm_is_word(word, "end") ? SDML_FROM_LATEST : SDML_FROM_EARLIEST;
+    if (range->kind == SDML_FROM_LATEST || sdm_is_word(word, "earliest") || sdm_is_word(word, "beginning")) return 0;
+    if (!*word || word[strspn(word, "0123456789+- \t\r\n")]) return refuse_from(L, arg);
+  } else if (lua_type(L, -1) != LUA_TNUMBER) {
+    return refuse_from(L, arg);
   }
-  if (lua_type(L, -1) != LUA_TNUMBER) return refuse_from(L, arg);
   range->kind = SDML_FROM_OFFSET;
   range->from = sdml_int(L, arg, -1, "from");
   return 0;
@@ -40,9 +43,10 @@ static int take_from(lua_State *L, int arg, sdml_range *range) {
 
 static int take_isolation(lua_State *L, int arg, sdml_range *range) {
   const char *word = sdml_text(L, arg, -1, "isolation");
-  const char *level = strncmp(word, "read_", 5) == 0 ? word + 5 : word;       /* Kafka's names as well */
-  range->flags = strcmp(level, "uncommitted") == 0 ? SDM_READ_UNCOMMITTED : 0;
-  if (range->flags || strcmp(level, "committed") == 0) return 0;
+  const char *level = word;
+  sdm_take_word(&level, "read_");      /* Kafka's names as well */
+  range->flags = sdm_is_word(level, "uncommitted") ? SDM_READ_UNCOMMITTED : 0;
+  if (range->flags || sdm_is_word(level, "committed")) return 0;
   return sdml_refuse(L, arg, "isolation: \"committed\" or \"uncommitted\" expected, got '%.80s'", word);
 }
 

@@ -4,6 +4,9 @@ local unicode = require "sediment.unicode"
 
 local check = {}
 
+local ngx = rawget(_G, "ngx")
+if type(ngx) == "table" and ngx.log then require("sediment.nginx_errors").install(ngx) end
+
 --- Raises, at the caller of the method, unless `store` is a store that is open.
 function check.store(store, method)
   local class = type(store) == "userdata" and getmetatable(store)
@@ -15,6 +18,24 @@ end
 
 --- A whole number that both Luas have exactly.
 function check.whole(value) return type(value) == "number" and value % 1 == 0 and math.abs(value) <= 2 ^ 53 end
+
+--- Converts an offset, partition or time that is a decimal string, as the C binding does. Other values are returned unchanged.
+---@param value any
+---@return any
+function check.position(value)
+  local number = type(value) == "string" and value:find "^%s*[+-]?%d+%s*$" and tonumber(value)
+  return number and number > -2 ^ 53 and number < 2 ^ 53 and number or value
+end
+
+local SYNONYMS = { beginning = "earliest", ["end"] = "latest" }
+
+--- The canonical spelling of a keyword. Other values are returned unchanged.
+---@param value any
+---@return any
+function check.keyword(value)
+  local word = type(value) == "string" and value:lower():match "^%s*([%a_]+)%s*$"
+  return SYNONYMS[word] or word or value
+end
 
 --- Raises at the caller of the method, which is so many functions up.
 function check.refuse(method, number, what, up)

@@ -278,7 +278,7 @@ end
 function Consumer:seek(topic, p, to)
   check_self(self, "seek")
   p = consumer_options.partition("seek", topic, p)
-  consumer_options.target(to)
+  to = consumer_options.target(to)
   local share, message, code = share_now(self, topic, p)
   if not share then return nil, message, code end
   local handle

@@ -32,18 +32,18 @@ function consumer_options.take(options)
   local on_corrupt = options.on_corrupt or "fail"
   if options.group == "" then check.refuse("consumer", 1, "group: a name expected, got ''", 2) end
   if options.group and #options.group > 32767 then check.refuse("consumer", 1, "group: a name of at most 32767 bytes expected", 2) end
-  local reset = options.auto_offset_reset or "earliest"
+  local reset, isolation = check.keyword(options.auto_offset_reset or "earliest"), check.keyword(options.isolation or "committed")
   if not RESETS[reset] then
     check.refuse("consumer", 1, "auto_offset_reset: \"earliest\", \"latest\" or \"none\" expected, got " .. check.shown(reset), 2)
   end
-  if ISOLATIONS[options.isolation or "committed"] == nil then
+  if ISOLATIONS[isolation] == nil then
     check.refuse("consumer", 1, "isolation: \"committed\" or \"uncommitted\" expected, got " .. check.shown(options.isolation), 2)
   end
   if type(on_corrupt) ~= "function" and on_corrupt ~= "fail" and on_corrupt ~= "skip" then
     check.refuse("consumer", 1, "on_corrupt: \"fail\", \"skip\" or a function expected, got " .. check.shown(on_corrupt), 2)
   end
   return {
-    topics = check_topics(options.topics), group = options.group, reset = reset, uncommitted = ISOLATIONS[options.isolation or "committed"],
+    topics = check_topics(options.topics), group = options.group, reset = reset, uncommitted = ISOLATIONS[isolation],
     on_corrupt = on_corrupt ~= "fail" and on_corrupt,
   }
 end
@@ -53,16 +53,19 @@ end
 --- The number of a partition; 0 when it is left out.
 function consumer_options.partition(method, topic, p)
   if type(topic) ~= "string" then check.refuse(method, 1, "topic: string expected, got " .. type(topic), 2) end
+  p = check.position(p)
   if p ~= nil and not check.whole(p) then check.refuse(method, 2, "partition: a whole number expected, got " .. check.shown(p), 2) end
   return p or 0
 end
 
 --- Where a seek is to go.
 function consumer_options.target(to)
-  local is_time = type(to) == "table" and check.whole(to.time) and next(to, next(to)) == nil
+  to = check.position(check.keyword(to))
+  local is_time = type(to) == "table" and check.whole(check.position(to.time)) and next(to, next(to)) == nil
   if to ~= "earliest" and to ~= "latest" and not is_time and not (check.whole(to) and to >= 0) then
     check.refuse("seek", 3, "an offset, \"earliest\", \"latest\" or {time = ms} expected, got " .. check.shown(to), 2)
   end
+  return is_time and { time = check.position(to.time) } or to
 end
 
 --- Why a place, { topic =, partition = }, cannot go on where it stands; offset nil: it stands nowhere.
@@ -73,7 +76,9 @@ function consumer_options.outside(place, offset, start, log_end)
 end
 
 -- A record, as poll gives it.
-local function is_record(what) return type(what.topic) == "string" and check.whole(what.partition) and check.whole(what.offset) end
+local function is_record(what)
+  return type(what.topic) == "string" and check.whole(check.position(what.partition)) and check.whole(check.position(what.offset))
+end
 
 local GIVEN = "a record, or {topic = {[partition] = offset}}, expected"
 
@@ -85,6 +90,7 @@ local function list_given(what, most)
     for p, offset in pairs(partitions) do
       local metadata = type(offset) == "table" and offset.metadata or nil
       if type(offset) == "table" then offset = offset.offset end
+      p, offset = check.position(p), check.position(offset)
       local fits = check.whole(p) and check.whole(offset) and offset >= 0
       if not fits then check.refuse("commit", 1, topic:sub(1, 300) .. ": [partition] = offset expected", 2) end
       if metadata ~= nil and (type(metadata) ~= "string" or #metadata > most) then
@@ -99,7 +105,7 @@ end
 --- What is to be committed: a list of { topic =, partition =, offset =, metadata = }. `most`: bytes of metadata.
 function consumer_options.places(what, most)
   if type(what) ~= "table" then check.refuse("commit", 1, GIVEN .. ", got " .. type(what), 2) end
-  if is_record(what) then return { { topic = what.topic, partition = what.partition, offset = what.offset + 1 } } end
+  if is_record(what) then return { { topic = what.topic, partition = tonumber(what.partition), offset = tonumber(what.offset) + 1 } } end
   return list_given(what, most)
 end
 

@@ -6,7 +6,7 @@ local record_size = require "sediment.record_size"
 -- An iterator over what `next_record` gives, which may be called again when it has given nil. It waits where nothing came since the look
 -- before. log_end(p), wait(offset, timeout_ms, p): topic:latest and topic:wait, which yield. `options` are those of records.
 local function follow(options, next_record, log_end_of, wait)
-  local p, to, timeout_ms = options.partition or 0, options.to or math.huge, options.timeout_ms
+  local p, to, timeout_ms = check.position(options.partition) or 0, check.position(options.to) or math.huge, options.timeout_ms
   local pace, seen = pacer.new()
   return function()
     while true do

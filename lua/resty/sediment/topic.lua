@@ -40,6 +40,7 @@ end
 function Topic:wait(offset, timeout_ms, p)
   local topic, message, code = plain_topic(self, "wait")
   if not topic then return nil, message, code end
+  offset, p = check.position(offset), check.position(p)
   check.timeout("wait", 2, timeout_ms, 2)
   if timeout_ms == 0 or phase.to_wait("wait", 2) == "block" then
     return relay("wait", pcall(core.topic.wait, topic, offset, timeout_ms, p))

@@ -110,7 +110,7 @@ end
 
 function methods:seek(topic, p, to)
   p = consumer_options.partition("seek", topic, p)
-  consumer_options.target(to)
+  to = consumer_options.target(to)
   local place, message, code = place_now(self, topic, p)
   local offset
   if place then offset, message, code = seek_target(self, place, to) end

@@ -42,6 +42,7 @@ end
 --- A partition's number; 0 when it is left out. What is none is raised at the caller of the method.
 function objects.partition(method, argument, p)
   if p == nil then return 0 end
+  p = check.position(p)
   if not check.whole(p) then check.refuse(method, argument, "partition: a whole number expected, got " .. check.shown(p), 2) end
   return p
 end

@@ -192,6 +192,7 @@ local LOOK_MS = 100
 --- topic:wait(offset [, timeout_ms [, p]]); described in sediment/types.lua. It asks the partition's leader ten times a second.
 function topics.wait(topic, offset, timeout_ms, p)
   objects.topic(topic, "wait")
+  offset = check.position(offset)
   if not check.whole(offset) then check.refuse("wait", 1, "offset: a whole number expected, got " .. check.shown(offset), 1) end
   check.timeout("wait", 2, timeout_ms, 2)
   p = objects.partition("wait", 3, p)

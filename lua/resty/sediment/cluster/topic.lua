@@ -75,8 +75,11 @@ local function length(bytes) return type(bytes) == "string" and #bytes or 0 end
 -- The worker's producer must not wait for the topic's limit, so an agent fetches it. Usage errors are left to the append.
 local function is_oversize(errand, name, key, value, options)
   local size, headers = length(key) + length(value), type(options) == "table" and options.headers
-  for i = 1, type(headers) == "table" and #headers or 0 do
-    if type(headers[i]) == "table" then size = size + length(headers[i][1]) + length(headers[i][2]) end
+  if type(headers) == "table" then
+    for header_name, header in pairs(headers) do
+      size = size + length(header_name) + length(header)
+      for i = 1, type(header) == "table" and #header or 0 do size = size + length(header[i]) end
+    end
   end
   return size > LARGE and size > (errand:ask("size_limit", name) or size)
 end
@@ -153,6 +156,7 @@ end
 function Topic:wait(offset, timeout_ms, p)
   local errand, message, code = reachable(self, "wait")
   if not errand then return nil, message, code end
+  offset, p = check.position(offset), check.position(p)
   check.timeout("wait", 2, timeout_ms, 2)
   return relay("wait", pcall(wait, self, offset, timeout_ms, p))
 end

@@ -1,0 +1,36 @@
+-- nginx logs an uncaught error that is not a string as "unknown reason". Iterator errors must stay
+-- objects for programs that catch them, so their message is logged when they are raised.
+local core = require "sediment.core"
+
+local nginx_errors = {}
+
+local ROOT = debug.getinfo(1, "S").source:match "^(.*)sediment/[^/]*$" or "@"
+
+---@param source string
+---@return boolean
+local function is_library(source)
+  if source:sub(1, #ROOT) ~= ROOT then return false end
+  return source:sub(#ROOT + 1):gsub("^resty/", ""):find "^sediment[/.]" ~= nil
+end
+
+--- The library's own protected calls do not count, because they raise the error again.
+---@return boolean
+local function is_caught()
+  local level, protected = 2, false
+  while true do
+    local frame = debug.getinfo(level, "fS")
+    if not frame then return protected end
+    if protected and not is_library(frame.source) then return true end
+    level, protected = level + 1, frame.func == pcall or frame.func == xpcall
+  end
+end
+
+---@param ngx table nginx's Lua API
+function nginx_errors.install(ngx)
+  getmetatable(core.error("", "")).on_raise = function(failure)
+    ngx.log(is_caught() and ngx.INFO or ngx.ERR,
+      "sediment: ", failure.message, " (", failure.code, ")")
+  end
+end
+
+return nginx_errors
