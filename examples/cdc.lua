@@ -6,6 +6,7 @@
 -- Needs lua-cjson (Debian: lua-cjson; LuaRocks: lua-cjson).
 local sediment = require "sediment"
 local cjson = require "cjson"
+cjson.decode_invalid_numbers(false)       -- NaN and Infinity could not be encoded again.
 
 local path = arg[1]
 local events = arg[2] or arg[0]:gsub("[^/]*$", "") .. "data/customers.ndjson"
@@ -21,7 +22,7 @@ local topic = assert(store:topic("customers", { cleanup_policy = "compact", dele
 -- The row that an event leaves: none, for an update without one and for a deletion. Columns that a row does not have yet read as nil.
 local function row_of(value)
   local row = cjson.decode(value).after
-  if row == cjson.null then return nil end
+  if type(row) ~= "table" then return nil end
   for column, cell in pairs(row) do
     if cell == cjson.null then row[column] = nil end
   end
@@ -42,29 +43,64 @@ local function last_lsn()
   return last
 end
 
+local function stop(message)
+  io.stderr:write(message, "\n")
+  customers:close()
+  store:close()
+  os.exit(1)
+end
+
+local function field(object, name) return type(object) == "table" and object[name] or nil end
+
+-- Kafka Connect wraps keys and values in a payload unless schemas.enable is false.
+local function unwrap(object) return field(object, "payload") or object end
+
+-- Returns the key, the change and its log sequence number; of a tombstone only the key.
+local function parse(line, where)
+  local ok, event = pcall(cjson.decode, line)
+  if not ok then stop(where .. ": expected one JSON object per line in UTF-8: " .. event) end
+  local id, change = field(unwrap(field(event, "key")), "id"), unwrap(field(event, "value"))
+  if type(id) == "number" and id % 1 == 0 and math.abs(id) < 2 ^ 53 then id = ("%.0f"):format(id) end
+  if type(id) ~= "string" then stop(where .. ": key.id must be a string or an integer below 2^53") end
+  if change == cjson.null then return id end
+  local lsn = tonumber(field(field(change, "source"), "lsn") or "")
+  if not lsn or lsn % 1 ~= 0 then stop(where .. ": value must be null or have an integer source.lsn") end
+  if change.op ~= "d" and change.after ~= cjson.null and type(change.after) ~= "table" then
+    stop(where .. ": value.after must be an object or null")
+  end
+  return id, change, lsn
+end
+
 local applied, known, last = 0, 0, last_lsn()
 local lsn = 0                             -- of a tombstone: that of the deletion before it, plus one
-local read = 0
-for line in io.lines(events) do
-  read = read + 1
-  if read > lines then break end
-  local event = cjson.decode(line)
-  local is_tombstone = event.value == cjson.null
-  lsn = is_tombstone and lsn + 1 or event.value.source.lsn
-  if lsn <= last then known = known + 1
+
+local function apply(key, change, change_lsn)
+  lsn = change_lsn or lsn + 1
+  -- The rows of an initial snapshot can share one log sequence number.
+  local is_new = lsn > last or lsn == last and change and change.op == "r" and not customers:get(key)
+  if not is_new then known = known + 1
   else
-    -- Number and text of the key come from the source's primary key.
-    local headers = { { "lsn", ("%.0f"):format(lsn) } }
-    local key, value = ("%.0f"):format(event.key.id), not is_tombstone and cjson.encode(event.value) or nil
+    local headers, value = { lsn = lsn }, change and cjson.encode(change)
     if value then assert(customers:put(key, value, { headers = headers })) else assert(customers:delete(key, { headers = headers })) end
     applied, last = applied + 1, lsn
   end
 end
 
+local file, message = io.open(events, "rb")
+if not file then stop(message) end
+local read = 0
+for line in file:lines() do
+  read = read + 1
+  if read > lines then break end
+  line = line:gsub("^\239\187\191", "")   -- byte order mark
+  if line:find "%S" then apply(parse(line, events .. ":" .. read)) end
+end
+file:close()
+
 print(("%d events: %d applied, %d known already"):format(applied + known, applied, known))
 print(("%d customers, %d of them in Portugal:"):format(customers:count(), customers:count("by_country", "PT")))
 local found = {}
-for id, row in customers:lookup("by_country", "PT") do found[#found + 1] = id .. "  " .. row.name .. "  " .. row.email end
+for id, row in customers:lookup("by_country", "PT") do found[#found + 1] = ("%s  %s  %s"):format(id, row.name or "-", row.email or "-") end
 table.sort(found)
 for _, text in ipairs(found) do print("  " .. text) end
 local stats = customers:stats()

@@ -4,37 +4,25 @@
 -- Each run appends to the topic `history` the days that the file has and the topic has not. What it finds in them is kept in the topic
 -- `extremes`, and a later run goes on from there.
 -- Source of the data: European Central Bank (data/README.md).
-local csv = ... or (arg[0]:match "^(.*/)" or "./") .. "data/eurofxref-hist.csv.gz"
+local here = arg[0]:match "^(.*/)" or "./"
+local ecb = dofile(here .. "ecb.lua")
+local csv = ... or here .. "data/eurofxref-hist.csv.gz"
 
-local function noon_ms(day)
-  local y, m, d = day:match "^(%d+)-(%d+)-(%d+)$"
-  return os.time { year = y, month = m, day = d, hour = 12 } * 1000
-end
-
-local function records_of(line, currencies)
-  local day, records, column = line:match "^[^,]+", {}, 0
-  for cell in line:gmatch "[^,]+" do
-    column = column + 1
-    if column > 1 and cell ~= "N/A" then
-      records[#records + 1] = { key = currencies[column], value = cell, timestamp = noon_ms(day) }
-    end
+local function records_of(day, currencies)
+  local records = {}
+  for _, currency in ipairs(currencies) do
+    local rate = day.rates[currency]
+    if rate then records[#records + 1] = { key = currency, value = rate, timestamp = day.ms } end
   end
   return records
 end
 
--- One day is one batch, there whole or not at all; the file has the newest first.
+-- One day is one batch, there whole or not at all.
 local function fill(history)
   local last_ms = -1
   for _, segment in ipairs(assert(history:segments())) do last_ms = math.max(last_ms, segment.max_timestamp) end
-  local file = assert(io.popen("gzip -dcf '" .. csv .. "'"))
-  local head, lines, currencies = assert(file:read "*l", "cannot read " .. csv), {}, {}
-  for code in head:gmatch "[^,]+" do currencies[#currencies + 1] = code end
-  for line in file:lines() do
-    if noon_ms(line:match "^[^,]+") <= last_ms then break end
-    lines[#lines + 1] = line
-  end
-  file:close()
-  for i = #lines, 1, -1 do assert(history:append_batch(records_of(lines[i], currencies))) end
+  local days, currencies = assert(ecb.days(csv, last_ms))
+  for _, day in ipairs(days) do assert(history:append_batch(records_of(day, currencies))) end
 end
 
 local FORMAT = "%s  high %s on %s  low %s on %s"
@@ -56,7 +44,7 @@ return {
   end,
 
   on_record = function(record, state)
-    local day, rate = os.date("%Y-%m-%d", math.floor(record.timestamp / 1000)), record.value
+    local day, rate = ecb.day_of(record.timestamp), record.value
     local e = state[record.key] or { high = rate, high_day = day, low = rate, low_day = day }
     if tonumber(rate) > tonumber(e.high) then e.high, e.high_day = rate, day end
     if tonumber(rate) < tonumber(e.low) then e.low, e.low_day = rate, day end

@@ -65,6 +65,11 @@ state:close()
 -- not so: there the last day is appended again, which changes no state.
 local brokers_compact = select(3, topic:segments()) == "unsupported"
 local days, currencies = ecb.days(csv, brokers_compact and last_ms >= 0 and last_ms - 1 or last_ms)
+if not days then
+  io.stderr:write(currencies, "\n")
+  store:close()
+  os.exit(1)
+end
 
 local function records_of(day)
   local records, tombstones = {}, 0

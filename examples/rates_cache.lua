@@ -26,13 +26,17 @@ local history = assert(store:topic("history", {
 local cache = assert(store:table("latest", { snapshot = true, schema = "rate as text" }))
 print(("cache: %d currencies, from the %s"):format(cache:count(), cache:stats().origin))
 
+-- A day goes into `history` last, so a run that was killed between the two appends repeats that day.
 local last_ms = -1
-for _, topic in ipairs { latest, history } do
-  for _, segment in ipairs(assert(topic:segments())) do last_ms = math.max(last_ms, segment.max_timestamp) end
-end
+for _, segment in ipairs(assert(history:segments())) do last_ms = math.max(last_ms, segment.max_timestamp) end
 
 -- A day is a batch in each topic; a currency that has no rate any more gets a tombstone in the first.
 local days, currencies = ecb.days(csv, last_ms)
+if not days then
+  io.stderr:write(currencies, "\n")
+  store:close()
+  os.exit(1)
+end
 
 local function append_day(day)
   local now, all = {}, {}
@@ -91,9 +95,9 @@ if #days > 0 and last_ms < 0 then
   print(("mirror: read them; SKK is %s"):format(tostring(copy.SKK)))
   print(("%d days more, while mirror is away"):format(append_up_to "9999-12-31"))
   compact()                                  -- the old rates go, and tombstones begin to wait
-  latest:append("EUR", "1")
+  assert(latest:append("EUR", "1"))
   print(("%d tombstones compacted away"):format(compact().tombstones_removed))
-  latest:append "EUR"
+  assert(latest:append "EUR")
   local resyncs = visit(copy)
   print(("mirror: is back, began anew %d time; SKK is %s"):format(resyncs, tostring(copy.SKK)))
   assert(cache:update())
@@ -126,6 +130,6 @@ local _, _, _, first_ms = history:records()()
 print(("history: %d segments deleted, now from %s to %s"):format(gone.segments, ecb.day_of(first_ms), ecb.day_of(newest)))
 local rate, day = rate_on(wanted_day, wanted)
 print(("%s on %s: %s"):format(wanted, wanted_day, rate and rate .. (day ~= wanted_day and " (of " .. day .. ")" or "") or "no rate"))
-print(("cache: %d currencies, USD %s"):format(cache:count(), cache:get "USD"))
+print(("cache: %d currencies, USD %s"):format(cache:count(), cache:get "USD" or "has no rate"))
 assert(cache:close())
 assert(store:close())

@@ -83,6 +83,33 @@ describe("an example for nginx", function()
     no_errors()
   end)
 
+  it("access_log records a malformed request", function()
+    start "access_log"
+    assert.matches("400 Bad Request", ask("--http0.9 -X junk", "/"))
+    stop()
+    local _, _, line = support.open(folder .. "/store"):topic("requests"):records()()
+    assert.matches("^400 %- %- ", line)
+    no_errors()
+  end)
+
+  it("work_queue continues after any job", function()
+    local source = disk.read(scripts.root .. "/examples/nginx/work_queue.lua"):gsub("ngx.sleep%b()", "do return loadstring(text)() end")
+    local path = support.path()
+    disk.write(folder .. ".lua", source)
+    local store = support.open(path)
+    local jobs, results = store:topic("jobs", { max_message_bytes = 1000 }), store:topic("results", { cleanup_policy = "compact" })
+    local texts = { "error {}", "error()", "error(('x'):rep(2e6))", "return ('x'):rep(2e6)", "error()" .. (" "):rep(920),
+      "error(setmetatable({}, { __tostring = error }))" }
+    for i, text in ipairs(texts) do assert(jobs:append(i, text)) end
+    assert(jobs:append(nil, "return nil", { headers = { { "trace" } } }))
+    local nginx = server.start { workers = 1, init_worker = ("dofile(%q).start(%q)"):format(folder .. ".lua", path) }
+    results:wait(#texts, 20000)
+    nginx:stop()
+    local outcomes = store:table "results"
+    for i = 1, #texts do assert.matches("^failed: ", outcomes:get(i)) end
+    assert.equal("done: nil", outcomes:get "unnamed-0-6")
+  end)
+
   it("feature_flags shows every worker the same, also after a restart", function()
     local function checkouts()
       local counts = {}

@@ -10,10 +10,16 @@ function access_log.open(folder)
   requests = assert(store:topic("requests", { retention_ms = "1d", retention_bytes = "1GiB", segment_bytes = "64MiB" }))
 end
 
+-- A malformed request has no method or URI. Control characters would break the lines of the event stream.
+local function field(value)
+  if not value or value == "" then return "-" end
+  return (value:gsub("%c", function(c) return ("\\x%02X"):format(c:byte()) end))
+end
+
 -- In log_by_lua: nobody waits for it, and it waits for nobody.
 function access_log.log()
   local var = ngx.var
-  local line = table.concat({ var.status, var.request_method, var.request_uri, var.request_time }, " ")
+  local line = table.concat({ var.status, field(var.request_method), field(var.request_uri), var.request_time }, " ")
   local offset, message = requests:append(var.remote_addr, line)
   if not offset then ngx.log(ngx.ERR, "access log: ", message) end
 end
@@ -34,7 +40,7 @@ function access_log.tail()
     ngx.print ": here\n\n"
     if not ngx.flush(true) then return end
     for offset, client, line in requests:records { from = from, follow = true, timeout_ms = HEARTBEAT_MS } do
-      ngx.print(("id: %.0f\ndata: %s %s\n\n"):format(offset, client, line))
+      ngx.print(("id: %.0f\ndata: %s %s\n\n"):format(offset, field(client), field(line)))
       if not ngx.flush(true) then return end
       from = offset + 1
     end

@@ -32,8 +32,9 @@ end
 
 -- A flag is durable when the request is answered. Without a value it goes.
 local function set(name, value)
-  local offset, message = flags:append(name, value, { sync = true })
+  local offset, message, code = flags:append(name, value, { sync = true })
   if offset then return ngx.exit(204) end
+  if code == "too_large" then return ngx.exit(413) end
   ngx.log(ngx.ERR, "flag ", name, ": ", message)
   ngx.exit(503)
 end

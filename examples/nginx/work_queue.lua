@@ -20,17 +20,37 @@ local function work(text)
   return ngx.md5(text)
 end
 
-local function finish(name, result) assert(results:append(name, result, { sync = true })) end
+-- Only a failure of the store may raise from here on: the job is then repeated, so one caused by the job would block its partition.
+local function finish(name, result)
+  local offset, message, code = results:append(name, result, { sync = true })
+  if code == "too_large" then offset, message, code = results:append(name, "failed: the result is too large", { sync = true }) end
+  if code == "too_large" then return ngx.log(ngx.ERR, "work queue: job name is too large: ", message) end
+  assert(offset, message)
+end
+
+-- A job can return or raise any value, even one whose __tostring fails.
+local function describe(value)
+  local ok, text = pcall(tostring, value)
+  return ok and type(text) == "string" and text or type(value)
+end
 
 -- A job that fails goes to the end of the queue, until it has been tried often enough.
 local function handle(name, text, attempt)
   local ok, result = pcall(work, text)
-  if ok then return finish(name, "done: " .. result) end
-  if attempt >= ATTEMPTS then return finish(name, "failed: " .. result) end
-  assert(jobs:append(name, text, { sync = true, headers = { { "attempt", attempt + 1 } } }))
+  if ok then return finish(name, "done: " .. describe(result)) end
+  if attempt < ATTEMPTS then
+    local offset, message, code = jobs:append(name, text, { sync = true, headers = { attempt = attempt + 1 } })
+    if code ~= "too_large" then return assert(offset, message) end       -- The header can push a job over the limit.
+  end
+  finish(name, "failed: " .. describe(result):sub(1, 1000))
 end
 
-local function attempt_of(headers) return headers and tonumber(headers[1][2]) or 1 end
+local function attempt_of(headers)
+  for _, header in ipairs(headers or {}) do
+    if header[1] == "attempt" then return tonumber((header[2] or ""):match "^%d+$") or 1 end
+  end
+  return 1
+end
 
 local function first_of(p)
   local noted = assert(work_queue.store:table "positions")
@@ -42,7 +62,7 @@ end
 -- Ends with the worker: the iteration does.
 local function consume(_, p)
   for offset, name, text, _, headers in jobs:records { partition = p, from = first_of(p), follow = true } do
-    handle(name, text, attempt_of(headers))
+    handle(name or ("unnamed-%d-%.0f"):format(p, offset), text, attempt_of(headers))
     assert(positions:append(p, offset + 1))
     if ngx.worker.exiting() then return end
   end
@@ -71,7 +91,8 @@ end
 local METHODS = {
   POST = function(name)
     ngx.req.read_body()
-    local offset, message = jobs:append(name, ngx.req.get_body_data() or "", { sync = true })
+    local offset, message, code = jobs:append(name, ngx.req.get_body_data() or "", { sync = true })
+    if code == "too_large" then return ngx.exit(413) end
     if not offset then
       ngx.log(ngx.ERR, "job ", name, ": ", message)
       return ngx.exit(503)
