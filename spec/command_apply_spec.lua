@@ -184,7 +184,7 @@ describe("sediment apply", function()
     refuses("return { a = {}, b = { partitions = 2 } }",
       "topic 'b' has 3 partitions; their number can grow only, not become 2; nothing was changed")
     refuses("return { a = {}, b = { retention = 5 } }",
-      "topics.lua: topic 'b': config 'retention': there is no topic config of that name; did you mean 'retention.ms'?")
+      "topics.lua: topic 'b': config 'retention': there is no topic config of that name; did you mean 'retention.ms' or 'retention.bytes'?")
     refuses("return { a = {}, b = { min_compaction_lag_ms = 5, max_compaction_lag_ms = 4 } }",
       "topics.lua: topic 'b': config 'min.compaction.lag.ms': 5 is more than max.compaction.lag.ms, 4")
     refuses("return { a = {}, b = 1 }", "topics.lua: topic 'b': a table of configs expected, got number")

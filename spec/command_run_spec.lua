@@ -262,7 +262,7 @@ describe("sediment run", function()
     complains(script "init = 5", "s.lua: init: function expected, got 5")
     complains(script "topics = {}", "s.lua: it reads nothing: topics or from expected, with another one than dead_letter")
     complains(script "topics = { x = { retention = 1 } }",
-      "s.lua: topic 'x': config 'retention': there is no topic config of that name; did you mean 'retention.ms'?")
+      "s.lua: topic 'x': config 'retention': there is no topic config of that name; did you mean 'retention.ms' or 'retention.bytes'?")
     complains(script "topics = { x = 1 }", "s.lua: topic 'x': a table of configs expected, got number")
     complains(script "topics = { 1 }", "s.lua: topics: [1]: a topic's name expected, got 1")
     complains(script "from = { {} }", "s.lua: from: [1]: a topic's name expected, got table")

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "store/config_amount.h"
+#include "store/config_names.h"
 #include "store/config_parse.h"
 
 #define INT(name, unit, initial, min, max) { name, SDM_RULE_INT, unit, initial, min, max, 0, 0, NULL, false }
@@ -84,34 +86,69 @@ static int apply_partitions(const sdm_value *given, int32_t *partitions) {
   return rc;
 }
 
-static int refuse_unknown(const char *name) {
-  const char *nearest = sdm_rule_nearest(RULES, sizeof *RULES, SDM_CONFIGS, name);
-  if (sdm_options_has(name)) return sdm_fail(SDM_MISUSE, "config '%.80s': it is a store option: put it in options= of sediment.open", name);
-  if (!nearest) return sdm_fail(SDM_MISUSE, "config '%.80s': there is no topic config of that name; docs/configs.md has them all", name);
-  return sdm_fail(SDM_MISUSE, "config '%.80s': there is no topic config of that name; did you mean '%s'?", name, nearest);
+/* For retention.hours or segment.mb: the config that measures the same in its own unit. */
+static const sdm_rule *with_other_unit(const char *name) {
+  char other[100];
+  size_t n = strlen(name);
+  while (n > 0 && name[n - 1] != '.' && name[n - 1] != '_') n--;
+  sdm_rule_unit unit = sdm_amount_unit_kind(name + n);
+  if (unit == SDM_UNIT_NONE || n > 80) return NULL;
+  snprintf(other, sizeof other, "%.*s%s", (int)n, name, unit == MS ? "ms" : "bytes");
+  const sdm_synonym *synonym = sdm_synonym_find(other);
+  ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : other);
+  return i < 0 ? NULL : &RULES[i];
 }
 
-bool sdm_config_has(const char *name) { return sdm_rule_find(RULES, SDM_CONFIGS, name) >= 0; }
+/* "retention" fits two configs with different units, so both are named. */
+static void suggest(const char *name, char *out, size_t size) {
+  const char *first = sdm_name_resembles(name, PARTITIONS.name) ? PARTITIONS.name : NULL, *second = NULL;
+  for (size_t i = SDM_CONFIGS; i-- > 0;) {
+    if (sdm_name_resembles(name, RULES[i].name)) *(first ? &second : &first) = RULES[i].name;
+  }
+  if (!first) first = sdm_synonym_nearest(name);
+  const sdm_rule *r = with_other_unit(name);
+  if (second) snprintf(out, size, "did you mean '%s' or '%s'?", first, second);
+  else if (first) snprintf(out, size, "did you mean '%s'?", first);
+  else if (r) snprintf(out, size, "set %s in %s", r->name, r->unit == MS ? "milliseconds or with a unit, such as \"12 hours\"" : "bytes or with a unit, such as \"512MB\"");
+  else snprintf(out, size, "docs/configs.md has them all");
+}
 
-static int apply_one(sdm_config_set *set, bool *seen, const sdm_setting *s) {
-  ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, s->name);
+static int refuse_unknown(const char *name) {
+  char advice[160];
+  if (sdm_config_explain_name("config", name) < 0) return SDM_MISUSE;
+  if (sdm_options_has(name)) return sdm_fail(SDM_MISUSE, "config '%.80s': it is a store option: put it in options= of sediment.open", name);
+  suggest(name, advice, sizeof advice);
+  return sdm_fail(SDM_MISUSE, "config '%.80s': there is no topic config of that name; %s", name, advice);
+}
+
+bool sdm_config_has(const char *name) { return sdm_rule_find(RULES, SDM_CONFIGS, name) >= 0 || sdm_synonym_find(name); }
+
+/* seen[i] has a bit for the rank of each name under which config i was given. A value that is overridden is still checked. */
+static int apply_one(sdm_config_set *set, unsigned *seen, const sdm_setting *s, bool is_default) {
+  const sdm_synonym *synonym = is_default ? sdm_synonym_find(s->name) : NULL;
+  ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : s->name);
   if (i < 0) return refuse_unknown(s->name);
-  if (seen[i]) return sdm_fail(SDM_MISUSE, "config '%s': it is given twice, with dots and with underscores", RULES[i].name);
-  seen[i] = true;
+  sdm_rule rule = RULES[i];
+  if (synonym) rule.name = synonym->name;
+  if (synonym && i == RETENTION_MS) rule.min = INT64_MIN;        /* A broker takes any negative time as unlimited. */
+  unsigned bit = 1u << (synonym ? synonym->rank : 0);
+  if (seen[i] & bit) return sdm_fail(SDM_MISUSE, "config '%s': it is given twice, with dots and with underscores", rule.name);
+  seen[i] |= bit;
   sdm_setting_value v = { 0, 0, NULL };
-  int rc = sdm_rule_parse(&RULES[i], "config", &s->value, &v);
-  if (rc == 0) put(set, (size_t)i, v);
+  int rc = sdm_rule_parse(&rule, "config", &s->value, &v);
+  if (i == RETENTION_MS && v.integer < 0) v.integer = -1;
+  if (rc == 0 && (seen[i] & (bit - 1)) == 0) put(set, (size_t)i, v);
   return rc;
 }
 
 int sdm_config_apply(sdm_config_set *set, const sdm_settings *given, int32_t *partitions) {
   sdm_config_set fresh = *set;
   int32_t count = partitions ? *partitions : 0;
-  bool seen[SDM_CONFIGS] = { false };
+  unsigned seen[SDM_CONFIGS] = { 0 };
   for (size_t i = 0; i < given->count; i++) {
     const sdm_setting *s = &given->items[i];
     bool counts = strcmp(s->name, "partitions") == 0;
-    int rc = counts ? apply_partitions(&s->value, partitions ? &count : NULL) : apply_one(&fresh, seen, s);
+    int rc = counts ? apply_partitions(&s->value, partitions ? &count : NULL) : apply_one(&fresh, seen, s, !partitions);
     if (rc < 0) return rc;
   }
   *set = fresh;
@@ -133,7 +170,8 @@ int sdm_config_refuse_if_set(const sdm_config_set *set, const char *name) {
 }
 
 int sdm_config_reset(sdm_config_set *set, const char *name) {
-  ptrdiff_t i = find(name);
+  const sdm_synonym *synonym = sdm_synonym_find(name);
+  ptrdiff_t i = find(synonym ? synonym->config : name);
   if (i < 0) return SDM_MISUSE;
   set->has[i] = false;
   set->integer[i] = 0;

@@ -22,10 +22,14 @@ typedef struct sdm_config_set {
 } sdm_config_set;                         /* zero-initialised is empty */
 
 /* Parses and checks each setting and puts it into *set. "partitions" is not a config: it is taken out into *partitions (untouched when
-** absent; NULL: it is refused). SDM_MISUSE names the setting, the value, and what is expected; *set is then untouched. */
+** absent; NULL: these are defaults, which reject it and accept broker synonyms).
+** SDM_MISUSE names the setting, the value, and what is expected; *set is then untouched. */
 int sdm_config_apply(sdm_config_set *set, const sdm_settings *given, int32_t *partitions);
 
 bool sdm_config_has(const char *name);    /* there is one; dotted or with underscores */
+
+/* SDM_MISUSE with advice for a broker config or a cluster-only config, otherwise 0. `what` is "config" or "option". */
+int sdm_config_explain_name(const char *what, const char *name);
 
 /* SDM_MISUSE when the set has that config: nobody can want it set and reset at once. */
 int sdm_config_refuse_if_set(const sdm_config_set *set, const char *name);

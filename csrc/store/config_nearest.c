@@ -1,46 +1,50 @@
-/* A setting that does not exist: which one may be meant.
+/* Suggestions for a setting that does not exist.
 **
-** The nearest is the one with the fewest letters to change, add or leave out; what a name has behind what was given counts only among equals, since who
-** writes "cleanup" has not gone wrong, but stopped early. One letter in three may be wrong.
+** Names are compared word by word, and only typos are forgiven: a name that differs by a word (min
+** and max, ms and mb, local and delete) has another meaning or unit.
 */
-#include <string.h>
-
+#include "base/text.h"
 #include "store/config_parse.h"
 
-enum { NAME_MAX_HERE = 80 };
+static const char SEPARATORS[] = "._- ";
 
-typedef struct distance {
-  size_t typed, whole;                    /* to the nearest beginning of the name; to all of it */
-} distance;
+/* Allows two swapped letters, and in words of four or more one wrong, missing or extra letter. */
+static bool is_typo(const char *given, size_t m, const char *word, size_t n) {
+  size_t allowed = n >= 4;
+  for (; m > 0 && n > 0 && sdm_lower(*given) == *word; m--, n--) given++, word++;
+  while (m > 0 && n > 0 && sdm_lower(given[m - 1]) == word[n - 1]) m--, n--;
+  if (m == 2 && n == 2) return sdm_lower(given[0]) == word[1] && sdm_lower(given[1]) == word[0];
+  return m <= allowed && n <= allowed;
+}
 
-static size_t least(size_t a, size_t b) { return a < b ? a : b; }
-
-/* Row by row; row[j]: what the first letters given are away from the first j of the name. */
-static distance distance_of(const char *given, const char *name) {
-  size_t row[NAME_MAX_HERE + 1], n = strlen(name);
-  for (size_t j = 0; j <= n; j++) row[j] = j;
-  for (const char *g = given; *g; g++) {
-    size_t diagonal = row[0]++;
-    for (size_t j = 1; j <= n; j++) {
-      size_t same = diagonal + ((*g == '_' ? '.' : *g) != name[j - 1]);
-      diagonal = row[j];
-      row[j] = least(same, 1 + least(row[j], row[j - 1]));
-    }
+/* As in retentionMs. */
+static bool same_letters(const char *given, const char *name) {
+  for (;; given++, name++) {
+    given += strspn(given, SEPARATORS);
+    name += *name == '.';
+    if (sdm_lower(*given) != *name) return false;
+    if (!*name) return true;
   }
-  distance d = { row[n], row[n] };
-  for (size_t j = 0; j < n; j++) d.typed = least(d.typed, row[j]);
-  return d;
+}
+
+bool sdm_name_resembles(const char *given, const char *name) {
+  if (same_letters(given, name)) return true;
+  do {
+    size_t m = strcspn(given, SEPARATORS), n = strcspn(name, ".");
+    if (!is_typo(given, m, name, n)) return false;
+    given += m + (given[m] != '\0');
+    name += n + (name[n] != '\0');
+  } while (*given && *name);
+  return !*given && !strchr(name, '.');
 }
 
 const char *sdm_rule_nearest(const sdm_rule *first, size_t stride, size_t count, const char *given) {
   const char *nearest = NULL;
-  distance best = { strlen(given) / 3, SIZE_MAX };
-  for (size_t i = 0; i < count && *given && strlen(given) <= NAME_MAX_HERE; i++) {
+  for (size_t i = 0; i < count; i++) {
     const char *name = ((const sdm_rule *)(const void *)((const char *)first + i * stride))->name;
-    distance d = distance_of(given, name);
-    if (d.typed > best.typed || (d.typed == best.typed && d.whole >= best.whole)) continue;
+    if (!sdm_name_resembles(given, name)) continue;
+    if (nearest) return NULL;
     nearest = name;
-    best = d;
   }
   return nearest;
 }

@@ -11,31 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "log/log_config.h"
-
-typedef struct scale {
-  const char *text;
-  int64_t factor;
-  sdm_rule_unit unit;
-} scale;
-
-static const scale SCALES[] = {
-  { "", 1, SDM_UNIT_NONE },
-  { "ms", 1, SDM_UNIT_MS },
-  { "s", 1000, SDM_UNIT_MS },
-  { "m", 60000, SDM_UNIT_MS },
-  { "h", 3600000, SDM_UNIT_MS },
-  { "d", 86400000, SDM_UNIT_MS },
-  { "B", 1, SDM_UNIT_BYTES },
-  { "KB", 1000, SDM_UNIT_BYTES },
-  { "MB", 1000000, SDM_UNIT_BYTES },
-  { "GB", 1000000000, SDM_UNIT_BYTES },
-  { "TB", 1000000000000, SDM_UNIT_BYTES },
-  { "KiB", 1024, SDM_UNIT_BYTES },
-  { "MiB", 1048576, SDM_UNIT_BYTES },
-  { "GiB", 1073741824, SDM_UNIT_BYTES },
-  { "TiB", 1099511627776, SDM_UNIT_BYTES },
-};
+#include "store/config_amount.h"
 
 static const double TWO_63 = 9223372036854775808.0;
 
@@ -54,12 +32,16 @@ ptrdiff_t sdm_rule_find(const sdm_rule *rules, size_t count, const char *given) 
   return -1;
 }
 
+/* The milliseconds in a bare number of a setting that is named after another unit; otherwise 1. */
+static int64_t bare_factor(const sdm_rule *r) { return strstr(r->name, ".hours") ? 3600000 : strstr(r->name, ".minutes") ? 60000 : 1; }
+
 /* ---- messages ---- */
 
 static const char *expectation(const sdm_rule *r) {
   if (r->kind == SDM_RULE_BOOL) return "true or false";
   if (r->kind == SDM_RULE_POLICY) return "a list made of \"compact\" and \"delete\"";
   if (r->kind == SDM_RULE_SCRIPT) return "the name of a policy script in the store, of at most 63 of the characters a-z A-Z 0-9 _ -, or empty";
+  if (bare_factor(r) > 1) return bare_factor(r) == 60000 ? "a number of minutes such as 10080 or \"7d\"" : "a number of hours such as 168 or \"7d\"";
   if (r->unit == SDM_UNIT_MS) return "a number of milliseconds such as 604800000, \"7d\" or \"30s\"";
   if (r->unit == SDM_UNIT_BYTES) return "a number of bytes such as 1073741824, \"512MiB\" or \"64KB\"";
   return r->kind == SDM_RULE_DOUBLE ? "a number" : "an integer";
@@ -93,52 +75,19 @@ static int refuse_word(const sdm_rule *r, const char *what, const sdm_value *v) 
 
 /* ---- numbers ---- */
 
-/* Digits at *p as an integer, 2^63-1 when it is more; *p moves on. */
-static int64_t take_digits(const char **p) {
-  int64_t n = 0;
-  for (; **p >= '0' && **p <= '9'; (*p)++) {
-    int digit = **p - '0';
-    n = n > (INT64_MAX - digit) / 10 ? INT64_MAX : n * 10 + digit;
-  }
-  return n;
-}
-
-static bool take_scale(const char *text, sdm_rule_unit unit, int64_t *factor) {
-  for (size_t i = 0; i < sizeof SCALES / sizeof *SCALES; i++) {
-    if (strcmp(SCALES[i].text, text) != 0) continue;
-    *factor = SCALES[i].factor;
-    return SCALES[i].unit == SDM_UNIT_NONE || SCALES[i].unit == unit;
-  }
-  return false;
-}
-
-/* [-]digits[.digits][unit] that is an integer in the end. */
-static bool parse_amount(const char *text, sdm_rule_unit unit, int64_t *out) {
-  const char *p = text + (*text == '-');
-  const char *digits = p;
-  int64_t whole = take_digits(&p), factor, fraction = 0, power = 1, product;
-  if (p == digits) return false;
-  if (*p == '.') {
-    const char *first = ++p;
-    fraction = take_digits(&p);
-    if (p == first || p - first > 18) return false;
-    for (const char *q = first; q < p; q++) power *= 10;
-  }
-  if (!take_scale(p, unit, &factor)) return false;
-  __int128 part = (__int128)fraction * factor;
-  if (part % power != 0) return false;
-  bool over = __builtin_mul_overflow(whole, factor, &product) || __builtin_add_overflow(product, (int64_t)(part / power), &product);
-  if (over) product = INT64_MAX;
-  *out = *text == '-' ? -product : product;
-  return true;
+static int refuse_amount(const sdm_rule *r, const char *what, const sdm_value *v, const sdm_amount *a) {
+  if (!a->ambiguity) return refuse(r, what, v);
+  return sdm_fail(SDM_MISUSE, "%s '%s': '%.80s' is ambiguous: %s", what, r->name, v->string, a->ambiguity);
 }
 
 /* Decimal notation whatever the program's locale. */
 static bool parse_double(const char *text, double *out) {
   char copy[64];
-  size_t n = strlen(text);
-  if (n == 0 || n >= sizeof copy || strspn(text, "0123456789.+-eE") != n) return false;
-  memcpy(copy, text, n + 1);
+  text = sdm_skip_spaces(text);
+  size_t n = strspn(text, "0123456789.+-eE");
+  if (n == 0 || n >= sizeof copy || *sdm_skip_spaces(text + n)) return false;
+  memcpy(copy, text, n);
+  copy[n] = '\0';
   char *dot = strchr(copy, '.'), *end;
   if (dot) *dot = *localeconv()->decimal_point;
   *out = strtod(copy, &end);
@@ -151,11 +100,32 @@ static bool integral(double d, int64_t *out) {
   return d >= TWO_63 || (double)*out == d;
 }
 
+static bool amount_of_text(const sdm_rule *r, const char *text, sdm_amount *a) {
+  int64_t factor = bare_factor(r);
+  double d;
+  if (sdm_amount_parse(text, factor > 1 ? SDM_UNIT_MS : r->unit, factor, a)) return true;
+  if (strpbrk(text, "eE") && parse_double(text, &d)) return integral(d * (double)factor, &a->value);
+  a->value = r->min < 0 ? -1 : INT64_MAX;
+  return r->max == INT64_MAX && (sdm_is_word(text, "forever") || sdm_is_word(text, "unlimited") || sdm_is_word(text, "infinite"));
+}
+
+/* A rule without a unit keeps the one in its name, as offsets.retention.minutes does; other durations become milliseconds. */
+static bool amount_of(const sdm_rule *r, const sdm_value *v, sdm_amount *a) {
+  int64_t factor = r->unit == SDM_UNIT_MS ? bare_factor(r) : 1, divisor = bare_factor(r) / factor;
+  if (v->type == SDM_VALUE_DOUBLE) return integral(v->number * (double)factor, &a->value);
+  if (v->type == SDM_VALUE_INT) {
+    if (__builtin_mul_overflow(v->integer, factor, &a->value)) a->value = v->integer < 0 ? INT64_MIN : INT64_MAX;
+    return true;
+  }
+  if (v->type != SDM_VALUE_STRING || !amount_of_text(r, v->string, a) || a->value % divisor != 0) return false;
+  a->value /= divisor;
+  return true;
+}
+
 static int parse_int(const sdm_rule *r, const char *what, const sdm_value *v, sdm_setting_value *out) {
-  int64_t n = v->integer;
-  bool good = v->type == SDM_VALUE_INT || (v->type == SDM_VALUE_DOUBLE && integral(v->number, &n)) ||
-              (v->type == SDM_VALUE_STRING && parse_amount(v->string, r->unit, &n));
-  if (!good) return refuse(r, what, v);
+  sdm_amount a = { 0, NULL };
+  if (!amount_of(r, v, &a)) return refuse_amount(r, what, v, &a);
+  int64_t n = a.value;
   if (n < r->min || n > r->max || (n == 0 && r->never_zero)) {
     char text[100];
     show(v, text, sizeof text);
@@ -166,18 +136,32 @@ static int parse_int(const sdm_rule *r, const char *what, const sdm_value *v, sd
   return 0;
 }
 
+/* "50%" or "0,5". */
+static bool parse_ratio(const char *text, double *out) {
+  char copy[64];
+  if (snprintf(copy, sizeof copy, "%s", text) >= (int)sizeof copy) return false;
+  char *comma = strchr(copy, ','), *percent = strchr(copy, '%');
+  if (comma) *comma = '.';
+  if (percent) *percent = ' ';
+  if (percent && *sdm_skip_spaces(percent)) return false;
+  if (!parse_double(copy, out)) return false;
+  if (percent) *out /= 100;
+  return true;
+}
+
 static int parse_number(const sdm_rule *r, const char *what, const sdm_value *v, sdm_setting_value *out) {
   double d = v->number;
-  int64_t n;
+  sdm_amount a = { 0, NULL };
   bool good = v->type == SDM_VALUE_DOUBLE || (v->type == SDM_VALUE_STRING && parse_double(v->string, &d));
   if (v->type == SDM_VALUE_INT) {
     d = (double)v->integer;
     good = true;
-  } else if (!good && v->type == SDM_VALUE_STRING && parse_amount(v->string, r->unit, &n)) {
-    d = (double)n;
-    good = true;
+  } else if (!good && v->type == SDM_VALUE_STRING) {
+    good = sdm_amount_parse(v->string, r->unit, 1, &a);
+    d = (double)a.value;
+    if (!good && r->unit == SDM_UNIT_NONE) good = parse_ratio(v->string, &d);
   }
-  if (!good) return refuse(r, what, v);
+  if (!good) return refuse_amount(r, what, v, &a);
   if (!(d >= 0 && d <= r->max_number)) {
     char text[100];
     show(v, text, sizeof text);
@@ -191,15 +175,15 @@ static int parse_number(const sdm_rule *r, const char *what, const sdm_value *v,
 
 static int parse_bool(const sdm_rule *r, const char *what, const sdm_value *v, sdm_setting_value *out) {
   if (v->type == SDM_VALUE_BOOL) out->integer = v->integer != 0;
-  else if (v->type == SDM_VALUE_STRING && strcmp(v->string, "true") == 0) out->integer = 1;
-  else if (v->type == SDM_VALUE_STRING && strcmp(v->string, "false") == 0) out->integer = 0;
+  else if (v->type == SDM_VALUE_STRING && sdm_is_word(v->string, "true")) out->integer = 1;
+  else if (v->type == SDM_VALUE_STRING && sdm_is_word(v->string, "false")) out->integer = 0;
   else return refuse(r, what, v);
   return 0;
 }
 
 static int parse_word(const sdm_rule *r, const char *what, const sdm_value *v, sdm_setting_value *out) {
   for (const sdm_word *w = r->words; v->type == SDM_VALUE_STRING && w->text; w++) {
-    if (strcmp(v->string, w->text) != 0) continue;
+    if (!sdm_is_word(v->string, w->text)) continue;
     out->integer = w->value;
     return 0;
   }
@@ -210,18 +194,13 @@ static int parse_word(const sdm_rule *r, const char *what, const sdm_value *v, s
 static int parse_policy(const sdm_rule *r, const char *what, const sdm_value *v, sdm_setting_value *out) {
   if (v->type != SDM_VALUE_STRING) return refuse(r, what, v);
   int64_t bits = 0;
-  const char *p = v->string + strspn(v->string, " ");
-  while (*p) {
-    size_t n = strcspn(p, ", ");
-    if (n == 7 && memcmp(p, "compact", n) == 0) bits |= SDM_POLICY_COMPACT;
-    else if (n == 6 && memcmp(p, "delete", n) == 0) bits |= SDM_POLICY_DELETE;
+  const char *p = sdm_skip_spaces(v->string);
+  const char *end = sdm_take_word(&p, "[") ? "]" : "";   /* kafka-configs.sh takes a list in brackets. */
+  while (!sdm_is_word(p, end)) {
+    if (bits != 0 && !sdm_take_word(&p, ",")) return refuse(r, what, v);
+    if (sdm_take_word(&p, "compact")) bits |= SDM_POLICY_COMPACT;
+    else if (sdm_take_word(&p, "delete")) bits |= SDM_POLICY_DELETE;
     else return refuse(r, what, v);
-    p += n;
-    p += strspn(p, " ");
-    if (!*p) break;
-    if (*p++ != ',') return refuse(r, what, v);
-    p += strspn(p, " ");
-    if (!*p) return refuse(r, what, v);
   }
   out->integer = bits;
   return 0;

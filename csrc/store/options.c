@@ -80,6 +80,7 @@ int sdm_options_get(const sdm_options *o, const char *name, int64_t *out) {
 }
 
 static int refuse_unknown(const char *name) {
+  if (sdm_config_explain_name("option", name) < 0) return SDM_MISUSE;
   const char *nearest = sdm_rule_nearest(&OPTIONS[0].rule, sizeof *OPTIONS, COUNT, name);
   if (sdm_config_has(name)) return sdm_fail(SDM_MISUSE, "option '%.80s': it is a topic config: put it in defaults= or in store:topic(name, {...})", name);
   if (!nearest) return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; docs/configs.md has them all", name);

@@ -283,7 +283,7 @@ function consumer:position(topic, p) end
 ---passed it.
 ---@param topic string
 ---@param p integer
----@param to integer|"earliest"|"latest"|{ time: integer }
+---@param to integer|string|"earliest"|"latest"|"beginning"|"end"|{ time: integer }
 ---@return true? done
 ---@return string? message
 ---@return sediment.code? code as position
@@ -340,7 +340,7 @@ local topic = {}
 
 ---@class sediment.append_options
 ---@field timestamp? integer milliseconds since the epoch; default: the store's clock; -1: none
----@field headers? { [1]: string, [2]: string? }[] pairs of name and value
+---@field headers? { [1]: string, [2]: string? }[]|table<string, string|number|(string|number)[]> pairs, or values by name
 ---@field partition? integer default: by the key's murmur2 as Kafka does; in turn for records without key
 ---@field sync? boolean survive the loss of power on return
 
@@ -369,7 +369,7 @@ function topic:append_async(key, value, options) end
 ---@field key? string|number
 ---@field value? string|number
 ---@field timestamp? integer
----@field headers? { [1]: string, [2]: string? }[]
+---@field headers? { [1]: string, [2]: string? }[]|table<string, string|number|(string|number)[]>
 
 ---Appends records as a batch of their own: all or nothing, one partition.
 ---@param records sediment.record[]
@@ -382,8 +382,9 @@ function topic:append_batch(records, options) end
 
 ---@class sediment.records_options
 ---@field partition? integer default 0
----@field from? "earliest"|"latest"|integer|{ time: integer } default "earliest"; {time=ms}: the first record at or after it, else the end
----@field to? integer exclusive; default: the log end at this call
+---@field from? "earliest"|"latest"|"beginning"|"end"|integer|string|{ time: integer } default "earliest";
+---{time=ms}: the first record at or after it, else the end
+---@field to? integer|string exclusive; default: the log end at this call
 ---@field isolation? "committed"|"uncommitted" default "committed": nothing aborted, nothing past the last stable offset; read_committed too
 ---@field on_corrupt? "fail"|"skip"|fun(from: integer, to: integer, message: string) default "fail": damage is raised, with the code
 --- `corrupt`. "skip": what is damaged is left out, and reading goes on with the next batch that is whole. A function is told of each
@@ -431,7 +432,7 @@ function topic:offset_for_time(ms, p) end
 ---Waits until the log end offset is larger than `offset`: a record there, or behind it, can be read. Returns the log end offset; nil alone
 ---when none came in time. Blocks the thread, and no other; what a signal's handler asks of Lua (Ctrl-C) ends it with that error. A wake-up
 ---comes with the append, of whichever process; to ask whether there is news costs no system call.
----@param offset integer
+---@param offset integer|string
 ---@param timeout_ms? integer 0 or more; default: no limit
 ---@param p? integer
 ---@return integer? log_end_offset
@@ -559,7 +560,7 @@ function partition:latest() end
 function partition:offset_for_time(ms) end
 
 ---As topic:wait. Where nobody has the store open, or a broker writes the folder, it looks every 50 ms.
----@param offset integer
+---@param offset integer|string
 ---@param timeout_ms? integer
 ---@return integer? log_end_offset
 ---@return string? message

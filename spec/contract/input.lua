@@ -32,6 +32,14 @@ it("takes a consumer's positions as strings", function()
   consumer:close()
 end)
 
+it("takes configs as they are typed", function()
+  local topic = contract.topic { retention_ms = "1 Week", retention_bytes = "1Gi",
+    cleanup_policy = "[Compact, delete]" }
+  local config = topic:config()
+  assert.same({ 604800000, 2 ^ 30, "compact,delete" },
+    { config["retention.ms"], config["retention.bytes"], config["cleanup.policy"] })
+end)
+
 it("takes headers by name and sorts them", function()
   local topic = contract.topic()
   local headers = { trace = "abc", b = { "z", 1.5 }, ab = "", a = 7 }
