@@ -1,6 +1,7 @@
 -- sediment apply: topics as a Lua file defines them.
 local arguments = require "sediment.command.arguments"
 local impact = require "sediment.command.impact"
+local notices = require "sediment.command.notices"
 local output = require "sediment.command.output"
 local plan = require "sediment.command.plan"
 local script = require "sediment.command.script"
@@ -25,8 +26,8 @@ end
 
 -- Definitions in a field `topics`, as a script for `run` has them: of a topic called so the values would be no tables.
 local function inner(given)
-  for _, value in pairs(type(given.topics) == "table" and given.topics or {}) do
-    if type(value) == "table" then return given.topics end
+  for name, value in pairs(type(given.topics) == "table" and given.topics or {}) do
+    if type(value) == "table" and not (value[1] and tostring(name):find "^cleanup.policy$") then return given.topics end
   end
   return given
 end
@@ -75,6 +76,7 @@ end
 function apply.execute(given)
   local definitions, message = definitions_of(given.file, stores.configs(given))
   if not definitions then return nil, message end
+  notices.topics("sediment apply", definitions)
   local options = { all = true, delete = given.delete, reset = given.reset }
   local function body(store)
     local steps, why, code = plan.make(store, definitions, options)

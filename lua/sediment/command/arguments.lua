@@ -1,4 +1,6 @@
 -- Arguments that several commands have, for argparse.
+local check = require "sediment.check"
+local core = require "sediment.core"
 local text = require "sediment.command.text"
 
 local arguments = {}
@@ -34,6 +36,12 @@ local UNITS = { ms = 1, s = 1000, m = 60 * 1000, h = 3600 * 1000, d = 24 * 3600 
 local function ago(word)
   local number, unit = word:match "^(%d+%.?%d*)(%l+)$"
   local ms = number and UNITS[unit] and tonumber(number) * UNITS[unit]
+  local duration = not ms and word:gsub(" [Aa][Gg][Oo]$", ""):match "^%-?(%d.*%a)$"
+  if duration then
+    local ok, parsed = pcall(core.configs, { ["retention.ms"] = duration })
+    if not ok then return nil, parsed:match "'[^']*' is ambiguous.*" end
+    ms = parsed["retention.ms"]
+  end
   return ms and ms < 2 ^ 52 and math.floor(os.time() * 1000 - ms) or nil
 end
 
@@ -41,11 +49,12 @@ local WORDS = { earliest = "earliest", latest = "latest", committed = "committed
 
 -- What consumer:seek takes, or "committed".
 local function parse_from(word)
-  if WORDS[word] then return word end
-  if word:find "^%d+$" and #word <= 15 then return tonumber(word) end
-  local ms = word:match "^@(%d+)$" and #word <= 16 and tonumber(word:sub(2)) or ago(word)
-  local message
-  if not ms then ms, message = text.parse_time(word) end
+  word = word:match "^%s*(.-)%s*$"
+  local place = WORDS[check.keyword(word)] or arguments.whole(word)
+  if place then return place end
+  local ms, message = word:find "^@" and arguments.whole(word:sub(2)), nil
+  if not ms then ms, message = ago(word) end
+  if not ms and not message then ms, message = text.parse_time(word) end
   if ms then return { time = ms } end
   if message then return nil, message end
   return nil, "'" .. word .. "' is no place to begin: earliest, latest, committed, an offset, a time such as 2026-10-30T12:00 (UTC), " ..
@@ -55,7 +64,8 @@ end
 --- --from PLACE, and --follow. Where something is committed that is a place, too.
 function arguments.reading(command, default)
   local committed = default == "committed" and " committed," or ""
-  local description = "Where to begin: earliest, latest," .. committed .. " an offset, a time such as 2026-10-30T12:00 (UTC), " ..
+  local description = "Where to begin: earliest (or beginning), latest (or end)," ..
+    committed .. " an offset, a time such as 2026-10-30T12:00 (UTC), " ..
     "@MILLISECONDS, or so long ago: 90s, 15m, 2h, 7d. Default: %s."
   command:option("--from", description:format(default)):argname("PLACE"):convert(parse_from)
   command:flag("-f --follow", "Do not end with the log: wait for what is appended.")
@@ -69,7 +79,9 @@ end
 
 --- A whole number of 0 or more, for convert.
 function arguments.whole(word)
-  if word:find "^%d+$" and #word <= 15 then return tonumber(word) end
+  local digits = word:gsub(",", "")
+  local n = digits:find "^%d+$" and #digits <= 15 and tonumber(digits)
+  if n and (digits == word or text.grouped(n) == word) then return n end     -- The command prints 221,702.
   return nil, "'" .. word .. "' is not a whole number"
 end
 

@@ -1,6 +1,7 @@
 -- sediment cat: prints records, one a line.
 local core = require "sediment.core"
 local arguments = require "sediment.command.arguments"
+local notices = require "sediment.command.notices"
 local output = require "sediment.command.output"
 local source = require "sediment.command.source"
 local stores = require "sediment.command.stores"
@@ -50,10 +51,14 @@ end
 
 local function print_all(from, given)
   local show, left = given.json and json or plain, given.max or math.huge
+  local warned = false
   while left > 0 do
     local list, message, code = from:read(math.min(MOST, left), given.follow and SLICE_MS or 0)
     if not list then return nil, message, code end
-    for _, record in ipairs(list) do io.stdout:write(show(record), "\n") end
+    for _, record in ipairs(list) do
+      warned = warned or notices.timestamp("sediment cat", record)
+      io.stdout:write(show(record), "\n")
+    end
     left = left - #list
     local done
     done, message, code = output.flush()
@@ -67,6 +72,7 @@ end
 
 local function perform(from, given)
   if given.from then
+    notices.from("sediment cat", given.from)
     local done, message, code = from:seek(given.from)
     if not done then return nil, message, code end
   end
@@ -94,7 +100,7 @@ end
 
 -- Of a store's topic, or of one of its partitions.
 local function source_of(store, given, options)
-  if given.partition then return source.of_topic_partition(store, given.topic, tonumber(given.partition), options) end
+  if given.partition then return source.of_topic_partition(store, given.topic, arguments.whole(given.partition), options) end
   options.topics = { given.topic }
   return source.of_store(store, options)
 end

@@ -5,6 +5,7 @@
 -- Values may be passwords, and a line that is none of a setting's may be half of one: no message shows either.
 local sediment = require "sediment"
 local input = require "sediment.command.input"
+local notices = require "sediment.command.notices"
 local advice = require "sediment.command.client_advice"
 
 local client = {}
@@ -34,6 +35,7 @@ end
 
 local function take_setting(config, name, value)
   if name == TIMEOUT then return take_timeout(config, value) end
+  if name:find "^sasl[._]mechanisms?$" then value = value:upper() end
   config.settings[name] = value
   return check(name, value)
 end
@@ -51,7 +53,11 @@ local function take_line(config, number, line)
   if config.lines[name] then return nil, ("'%s' is given already, on line %d"):format(name, config.lines[name]) end
   config.lines[name] = number
   local done, message = take_setting(config, name, value)
-  if done then return true end
+  if done then
+    notices.client_setting(("%s:%d"):format(config.path, number), name, value)
+    return true
+  end
+  if value:find "^([\"']).*%1$" then message = message .. "; remove the quotes, which count as part of the value" end
   return nil, ("'%s': %s"):format(name:sub(1, 200), message)
 end
 

@@ -34,4 +34,26 @@ function input.read(path, kind)
   return text:find "^\239\187\191" and text:sub(4) or text
 end
 
+local LOOKALIKES = {
+  { "\194\160", "a no-break space" },
+  { "\226\128[\152-\158]", "typographic quotes" },
+  { "\226\128\139", "a zero-width space" },
+  { "\226\128[\147\148]", "a typographic dash" },
+  { "\27%[", "terminal color codes" },
+  { "^```", "a Markdown code fence" },
+}
+
+--- Adds the cause to a Lua syntax error in pasted text, where Lua names only a byte.
+---@param message string
+---@param source string
+---@return string
+function input.explain_syntax_error(message, source)
+  local lines, line = source:gmatch "([^\n]*)\n?", ""
+  for _ = 1, tonumber(message:match ":(%d+): .* near " or 0) do line = lines() or "" end
+  for _, lookalike in ipairs(LOOKALIKES) do
+    if line:find(lookalike[1]) then return message .. "; the line contains " .. lookalike[2] end
+  end
+  return message
+end
+
 return input

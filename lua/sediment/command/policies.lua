@@ -40,6 +40,7 @@ end
 -- { kind = "put" or "replace" or "same", name=, text=, lines = { text } }, whether it decides of keys; nil, message, code.
 local function step_of(store, script)
   local ok, good, message, code = pcall(core.check_policy, script.name, script.text)
+  if ok and not good then message = input.explain_syntax_error(message, script.text) end
   if not ok or not good then return nil, ("%s: %s; nothing was changed"):format(script.file, ok and message or good), code end
   local old, problem, why
   if store then old, problem, why = store:policy(script.name) end

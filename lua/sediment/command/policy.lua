@@ -55,7 +55,7 @@ local function put(store, name, file)
   if not script then return nil, message end
   local old = store:policy(name)
   local done, why, code = store:policy(name, script)
-  if not done then return nil, why, code end
+  if not done then return nil, input.explain_syntax_error(why, script), code end
   if old and old ~= script then
     text.complain("sediment policy", ("replaced policy script '%s' (%s)"):format(name, text.size(#old)))
     for _, warning in ipairs(impact.policy(store, name)) do text.complain("sediment policy", "warning: " .. warning) end

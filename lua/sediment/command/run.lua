@@ -7,6 +7,7 @@ local arguments = require "sediment.command.arguments"
 local dead_letters = require "sediment.command.dead_letters"
 local impact = require "sediment.command.impact"
 local output = require "sediment.command.output"
+local notices = require "sediment.command.notices"
 local plan = require "sediment.command.plan"
 local Progress = require "sediment.command.progress"
 local script = require "sediment.command.script"
@@ -215,6 +216,7 @@ end
 
 -- Topics that are defined and missing are made. One that is there is never changed from here.
 local function make_topics(self)
+  notices.topics("sediment run", self.script.definitions)
   local steps, message, code = plan.make(self.store, self.script.definitions, { only_tell = true })
   if not steps then return nil, message, code end
   for _, s in ipairs(steps) do
@@ -309,6 +311,7 @@ local function over_partition(self, given)
 end
 
 function run.execute(given)
+  notices.from("sediment run", given.from)
   if given.from == "committed" and (given.partition or given.no_commit) then
     return nil, "--from committed: without a group nothing is committed", "usage"
   end

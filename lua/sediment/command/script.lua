@@ -4,6 +4,7 @@
 -- library answers to a call of the script's, such as `assert(topic:append(...))`.
 local core = require "sediment.core"
 local check = require "sediment.check"
+local cluster_configs = require "sediment.cluster_configs"
 local input = require "sediment.command.input"
 local policies = require "sediment.command.policies"
 local undefined = require "sediment.command.undefined"
@@ -71,7 +72,7 @@ function script.evaluate(path, arguments, print_line)
   arguments = arguments or {}
   local env = environment(path, arguments, print_line or print)
   local f, message = load(source, "@" .. chunk, "t", env)
-  if not f then return nil, message end
+  if not f then return nil, input.explain_syntax_error(message, source) end
   local function handler(raised) return locate(chunk, raised) end
   local unpack = table.unpack or unpack
   local stop_watching = undefined.watch(env, chunk)
@@ -92,9 +93,15 @@ end
 local function definition_of(name, given, path, read_configs)
   local configs, policy = policies.take(given, path)
   if not configs then return nil, policy end
-  local ok, config, partitions, replication = pcall(read_configs or core.configs, configs)
+  read_configs = read_configs or core.configs
+  local ignored
+  local ok, config, partitions, replication = pcall(function()
+    if read_configs == core.configs then configs, ignored = cluster_configs.split(configs) end
+    return read_configs(configs)
+  end)
   if not ok then return nil, check.bare(config) end
-  return { name = name, config = config, partitions = partitions, replication = replication, given = configs, policy = policy }
+  return { name = name, config = config, partitions = partitions, replication = replication, given = configs, policy = policy,
+           ignored = ignored }
 end
 
 --- Checks definitions of topics in the file `path`, { name = {configs}, ... }: each as { name=, config={dotted name = value}, partitions=,

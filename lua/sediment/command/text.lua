@@ -58,7 +58,8 @@ local MINUTE = 60 * 1000
 
 -- How far a zone is ahead of UTC, in milliseconds; nil: it is none; false: there is none like it.
 local function zone_ms(zone)
-  if zone == "" or zone == "Z" then return 0 end
+  zone = zone:gsub("^ ", ""):gsub("^[+-]%d%d$", "%000")
+  if zone == "" or zone == "Z" or zone == "UTC" or zone == "GMT" then return 0 end
   local sign, h, m = zone:match "^([+-])(%d%d):?(%d%d)$"
   if not sign then return nil end
   h, m = tonumber(h), tonumber(m)
@@ -86,7 +87,7 @@ end
 function text.parse_time(s)
   local y, m, d, rest = s:match "^(%d%d%d%d)%-(%d%d)%-(%d%d)(.*)$"
   if not y then return nil end
-  local clock, ms, zone = time_of_day(rest)
+  local clock, ms, zone = time_of_day(rest:upper())
   local ahead = zone_ms(zone)
   if ahead == nil then return nil end
   y, m, d = tonumber(y), tonumber(m), tonumber(d)

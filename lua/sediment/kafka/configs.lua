@@ -1,16 +1,9 @@
 -- Topic configs of a cluster. Those that a topic here has as well are read by the same rules, units and all; Kafka has some more.
 local core = require "sediment.core"
 local check = require "sediment.check"
+local cluster_configs = require "sediment.cluster_configs"
 
 local configs = {}
-
--- What Kafka has beyond, and how a value is read: as another config is, or as what it is.
-local MORE = {
-  ["min.insync.replicas"] = "number", ["unclean.leader.election.enable"] = "preallocate", ["remote.storage.enable"] = "preallocate",
-  ["remote.log.copy.disable"] = "preallocate", ["remote.log.delete.on.disable"] = "preallocate",
-  ["local.retention.ms"] = "retention.bytes ms", ["local.retention.bytes"] = "retention.bytes",
-  ["leader.replication.throttled.replicas"] = "text", ["follower.replication.throttled.replicas"] = "text",
-}
 
 -- What stores in a folder have alone.
 local NOT_THERE = {
@@ -32,42 +25,17 @@ local function text_of(value)
   return (value % 1 == 0 and whole_text(value) or ("%.17g"):format(value))
 end
 
--- What a config that Kafka alone has is given as.
-local function read_more(name, value)
-  local as = MORE[name]
-  if as == "text" then return tostring(value) end
-  if as == "number" then
-    local n = tonumber(value)
-    if not n or n % 1 ~= 0 then error(("config '%s': %s is not an integer"):format(name, tostring(value)), 0) end
-    return n
-  end
-  local like = as:match "%S+"
-  -- A time has no rule of its own that lets -2 through: days and the like are read by one that has, then checked by Kafka.
-  if as:find " ms" and type(value) == "string" and not tonumber(value) then like = "retention.ms" end
-  local ok, read = pcall(core.configs, { [like] = value })
-  if ok then return read[like] end
-  error((tostring(read):gsub("'" .. like .. "'", "'" .. name .. "'")), 0)
-end
-
 local function dotted(name) return type(name) == "string" and (name:gsub("_", ".")) end
-
-local function replication_of(value)
-  if check.whole(value) and value >= 1 and value <= 32767 then return value end
-  error("config 'replication': " .. check.shown(value) .. " is not a number of replicas, from 1 to 32767", 0)
-end
 
 --- What a table of configs means: { dotted name = value }, partitions, replication, each nil when it is not in there. Mistakes are raised.
 function configs.read(given)
-  local ours, values, replication = {}, {}, nil
-  for name, value in pairs(given) do
+  for name in pairs(given) do
     local full = dotted(name)
     if NOT_THERE[full] then error(("config '%s': %s"):format(full, NOT_THERE[full]), 0) end
-    if name == "replication" then replication = replication_of(value)
-    elseif full and MORE[full] then
-      if values[full] ~= nil then error("config '" .. full .. "': it is given twice, with dots and with underscores", 0) end
-      values[full] = read_more(full, value)
-    else ours[name] = value end
   end
+  local ours, values = cluster_configs.split(given)
+  local replication = values.replication
+  values.replication = nil
   local read_ours, partitions = core.configs(ours)
   for name, value in pairs(read_ours) do values[name] = value end
   return values, partitions, replication
@@ -91,7 +59,7 @@ local function value_of(name, text)
   local ok, read_values = pcall(core.configs, { [name] = text })
   if ok and read_values[name] ~= nil then return read_values[name] end
   if text == "true" or text == "false" then return text == "true" end
-  return MORE[name] ~= "text" and tonumber(text) or text
+  return cluster_configs.type(name) ~= "text" and tonumber(text) or text
 end
 
 --- In place: the texts of a description become values.

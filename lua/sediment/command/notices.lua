@@ -1,0 +1,85 @@
+-- Reports input that is valid but may not do what the user expects.
+local text = require "sediment.command.text"
+
+local notices = {}
+
+local LONG_DURATIONS = {
+  ["retention.ms"] = true, ["delete.retention.ms"] = true, ["local.retention.ms"] = true,
+  ["segment.ms"] = true, ["min.compaction.lag.ms"] = true, ["max.compaction.lag.ms"] = true,
+}
+
+--- True for a duration that is round in seconds but not in milliseconds, such as 604800.
+---@param n number
+---@return boolean
+local function is_round_in_seconds(n)
+  return n % 60 == 0 and n % 1000 ~= 0 or n % 86400 == 0 and n % 60000 ~= 0
+end
+
+--- True for the years 1973 to 2286 in seconds, which all fall into early 1970 as milliseconds.
+---@param n number
+---@return boolean
+local function is_epoch_seconds(n) return n >= 1e8 and n < 1e10 end
+
+---@param command string
+---@param definitions { name: string, given: table, ignored?: table<string, any> }[]
+function notices.topics(command, definitions)
+  for _, topic in ipairs(definitions) do
+    local lines = {}
+    for name in pairs(topic.ignored or {}) do
+      lines[#lines + 1] = ("notice: topic '%s': %s is ignored; it applies only to a Kafka cluster")
+        :format(topic.name, name)
+    end
+    for key, value in pairs(topic.given) do
+      local name, n = key:gsub("_", "."), tonumber(value)
+      if LONG_DURATIONS[name] and n and is_round_in_seconds(n) then
+        lines[#lines + 1] = ("warning: topic '%s': %s is in milliseconds, so %.0f is %g seconds; "
+          .. 'write "%.0fs" for seconds or "%.0fms" to confirm')
+          :format(topic.name, name, n, n / 1000, n, n)
+      end
+    end
+    table.sort(lines)
+    for _, line in ipairs(lines) do text.complain(command, line) end
+  end
+end
+
+local CLIENT_UNITS = { ms = "milliseconds", bytes = "bytes", size = "bytes", kbytes = "kilobytes" }
+
+--- librdkafka reads the leading digits of a number and silently drops a unit.
+---@param where string file and line
+---@param name string
+---@param value string
+function notices.client_setting(where, name, value)
+  local unit, digits = CLIENT_UNITS[name:match "[._](%a+)$"], value:match "^%d+"
+  if not unit or not digits or tonumber(value) then return end
+  text.complain("sediment", ("warning: %s: '%s' is read as %s %s; client settings take no units")
+    :format(where, name, digits, unit))
+end
+
+local YEAR = 365 * 86400
+
+---@param command string
+---@param from any the parsed value of --from
+function notices.from(command, from)
+  if type(from) == "table" and is_epoch_seconds(from.time) then
+    text.complain(command, ("warning: --from @%.0f is in milliseconds and means %s; "
+      .. "if it is in seconds, write @%.0f000"):format(from.time, text.time(from.time), from.time))
+  elseif type(from) == "number" then
+    local ms = is_epoch_seconds(from) and from * 1000 or from
+    if math.abs(ms / 1000 - os.time()) > 10 * YEAR then return end
+    text.complain(command, ("warning: --from %.0f is an offset; for the time %s, "
+      .. "write @%.0f (milliseconds)"):format(from, text.time(ms), ms))
+  end
+end
+
+---@param command string
+---@param record { offset: integer, timestamp: integer }
+---@return boolean warned
+function notices.timestamp(command, record)
+  if not is_epoch_seconds(record.timestamp) then return false end
+  text.complain(command, ("warning: timestamp %.0f at offset %.0f looks like seconds; timestamps "
+    .. "are milliseconds, so retention dates the record to 1970")
+    :format(record.timestamp, record.offset))
+  return true
+end
+
+return notices
