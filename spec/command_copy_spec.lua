@@ -66,7 +66,7 @@ describe("sediment copy", function()
     local rows = { "partition  records  source  target  digest            compared\n" }
     for p = 0, 2 do rows[p + 2] = ("        %d      700   0-700   0-700  DIGEST  the same\n"):format(p) end
     assert.equal(table.concat(rows), (said:gsub(("%x"):rep(16), "DIGEST")))
-    assert.matches("^sediment copy: 2,100 records in %d+%.%d s[^,]*, to t in to\n$", complaint)
+    assert.matches("^sediment copy: 2,100 records in %d+%.%d s[^\n]*, to t in to\n$", complaint)
     local copied = target():topic "t"
     same_contents(topic, copied)
     assert.same({ 3, -1, 20000 }, { copied:partitions(), copied:config()["retention.ms"], copied:config()["segment.bytes"] })

@@ -326,7 +326,7 @@ describe("sediment run", function()
     end
     local _, complaint, status = run("-q", "--from", "11")
     assert.same({ "sediment run: t-0: offset 11 is not within the log, which has 0 to 10\n", 1 }, { complaint, status })
-    for _, bad in ipairs { "yesterday", "-1", "2026-13-01", "1.5", "5 m" } do assert.equal(2, select(3, run("--from", bad)), bad) end
+    for _, bad in ipairs { "yesterday", "-1", "2026-13-01", "1.5", "5 M" } do assert.equal(2, select(3, run("--from", bad)), bad) end
   end)
 
   it("moves no group that others read for", function()

@@ -26,7 +26,8 @@ describe("typed configs", function()
     } do
       for i = 3, #case do assert.equal(case[2], parse(case[1], case[i]), case[i]) end
     end
-    local store = support.open(nil, { options = { offsets_retention_minutes = "2 days" } })
+    local store = support.open(nil, { options = { offsets_retention_minutes = "2 days",
+      log_cleaner_io_max_bytes_per_second = "0.4 MB/s" } })
     assert.equal(2880, store:defaults()["offsets.retention.minutes"])
   end)
 

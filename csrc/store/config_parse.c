@@ -149,6 +149,15 @@ static bool parse_ratio(const char *text, double *out) {
   return true;
 }
 
+/* "10MB" or, as the command prints it, "10.0 MB/s". */
+static bool parse_rate(const char *text, sdm_amount *a) {
+  char size[64];
+  size_t n = strcspn(text, "/");
+  if (n >= sizeof size || !sdm_is_word(text + n, "/s")) return sdm_amount_parse(text, SDM_UNIT_BYTES, 1, a);
+  snprintf(size, sizeof size, "%.*s", (int)n, text);
+  return sdm_amount_parse(size, SDM_UNIT_BYTES, 1, a);
+}
+
 static int parse_number(const sdm_rule *r, const char *what, const sdm_value *v, sdm_setting_value *out) {
   double d = v->number;
   sdm_amount a = { 0, NULL };
@@ -157,7 +166,7 @@ static int parse_number(const sdm_rule *r, const char *what, const sdm_value *v,
     d = (double)v->integer;
     good = true;
   } else if (!good && v->type == SDM_VALUE_STRING) {
-    good = sdm_amount_parse(v->string, r->unit, 1, &a);
+    good = r->unit == SDM_UNIT_BYTES ? parse_rate(v->string, &a) : sdm_amount_parse(v->string, r->unit, 1, &a);
     d = (double)a.value;
     if (!good && r->unit == SDM_UNIT_NONE) good = parse_ratio(v->string, &d);
   }
