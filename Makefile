@@ -221,11 +221,14 @@ $(O)/spec/kills/%.o: spec/kills/%.c Makefile
 $(O)/kills: $(KILLS_OBJ) $(O)/spec/command.o $(O)/libsediment.a
 	$(LINK) $(KILLS_WRAP) -o $@ $^ $(LDLIBS)
 
-kills:  ## writers, readers, cleaners, followers and backups on one store, killed or stopped at any moment (SECONDS=60 SEED=1)
-	@$(CHECK_NUMBERS)
-	@sh tools/install-deps.sh build
+kills:  ## writers, readers, cleaners, followers and backups on one store, killed or stopped at any moment (SECONDS=60 or KILLS=10000, SEED=1)
+	@$(CHECK_NUMBERS) KILLS '$(KILLS)'
+	@sh tools/install-deps.sh kills
 	@$(MAKE) -s $(O)/kills
-	@$(O)/kills --seconds $(or $(SECONDS),60) --seed $(SEED)
+	@! command -v musl-gcc > /dev/null || $(MAKE) -s V=musl build/musl/kills
+	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \
+	  $(addprefix --seconds ,$(or $(SECONDS),$(if $(KILLS),,60))) \
+	  $$(command -v musl-gcc > /dev/null && echo --musl build/musl/kills)
 
 .PHONY: nginx
 nginx:  ## a real nginx under load, reloaded, upgraded, its workers killed (SECONDS=60 SEED=1)

@@ -157,6 +157,19 @@ program() {                               # program PART VARIANT NAME ARGUMENT..
     else fail "$part" "does not build"; tail_of "$logs/build/${name##*/}.log"; fi
 }
 
+has_musl() { command -v musl-gcc > /dev/null; }
+
+kills() {                                 # kills PART VARIANT
+    wanted "$1" || return 0
+    musl=
+    if has_musl; then
+        must build/musl-kills make -s -j"$jobs" V=musl build/musl/kills
+        musl='--musl build/musl/kills'
+    fi
+    program "$1" "$2" kills --seconds 6 $musl --folder "${TMPDIR%/*}"    # where a failure's store stays
+    grep -s '^notice: ' "$logs/$1.log"
+}
+
 interrupted() {                           # interrupted PART NAME ARGUMENT...: a program that is to end when it is told to
     wanted "$1" || return 0
     must "build/${2##*/}" make -s "build/$2"
@@ -203,6 +216,7 @@ tidy
 c_tests c ""
 c_tests asan asan
 c_tests tsan tsan
+if has_musl; then c_tests musl musl; elif wanted musl/; then skip musl/ 'musl-gcc is not installed'; fi
 # Threads that have a Lua state each.
 hosted asan agents_spec
 hosted tsan agents_spec
@@ -221,8 +235,8 @@ program sim/syscalls_asan asan syscalls --every 40 --seeds 4
 program memory/lua5.4 "" 5.4/memory --every 8
 program memory/luajit "" luajit/memory --every 8
 # Processes killed at any moment, on real files; make kills goes on.
-program processes/kills "" kills --seconds 6 --folder "${TMPDIR%/*}"          # where a failure's store stays
-program processes/kills_asan asan kills --seconds 6 --folder "${TMPDIR%/*}"
+kills processes/kills ""
+kills processes/kills_asan asan
 # Programs that go on for long leave nothing behind when they are interrupted.
 interrupted processes/interrupted_torture torture --seconds 600 --jobs 3
 interrupted processes/interrupted_kills kills --seconds 600

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "command.h"
-#include "kills/workers.h"
 
 figures the_figures;
 test_random the_random;
@@ -32,6 +31,7 @@ static void print_slot(const slot *s) {
     printf(", stands in %s at %lld%s; its end: %lld", topic_names[follows - 1], (long long)atomic_load(&s->seen), atomic_load(&s->waits) ? ", waits" : "",
            (long long)atomic_load(&the_ledger->topics[follows - 1].end));
   }
+  profile_print(&s->profile);
   printf("\n");
 }
 
@@ -51,7 +51,7 @@ _Noreturn void give_up(const char *format, ...) {
   vprintf(format, args);
   va_end(args);
   printf("\n");
-  for (int i = 0; i < HERD; i++) print_slot(&the_herd->slots[i]);
+  for (int i = 0; i <= SLOT_VERIFIER; i++) print_slot(&the_herd->slots[i]);
   printf("  the store is left in %s\n%llu passed, 1 failed\n", the_herd->store, (unsigned long long)the_figures.verified_kills);
   exit(1);
 }
@@ -90,6 +90,7 @@ static void note_kill(const slot *s) {
   }
   figures *f = &the_figures;
   f->kills[reached ? WAY_CALL : s->way]++;
+  profile_count_kill(&s->profile);
   f->holding += any > 0;
   f->holding_end += end > 0;
   f->killed_waiting += atomic_load(&s->waits);
@@ -99,7 +100,8 @@ static void note_kill(const slot *s) {
 
 /* It was killed, or was to end by itself, or something is wrong. */
 void note_end(slot *s, int status) {
-  bool killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL && (s->doomed || atomic_load(&s->reached));
+  bool by_kill = WIFSIGNALED(status) ? WTERMSIG(status) == SIGKILL : WEXITSTATUS(status) == STATUS_KILLED;
+  bool killed = by_kill && (s->doomed || atomic_load(&s->reached));
   bool ended = WIFEXITED(status) && WEXITSTATUS(status) == 0 && (s->role == ROLE_VERIFIER || s->role == ROLE_ORPHAN);
   s->pid = 0;
   s->stopped = false;
@@ -107,6 +109,7 @@ void note_end(slot *s, int status) {
   futex_wake(&the_herd->deaths);
   if (killed) note_kill(s);
   if (killed || ended) return;
+  if (is_to_leave()) give_way();           /* Ctrl-C also ends the workers that ran an exec. */
   check_failed();
   if (WIFSIGNALED(status)) give_up("%s %d was ended by signal %d", role_name(s->role), (int)(s - the_herd->slots), WTERMSIG(status));
   give_up("%s %d ended by itself, exit status %d", role_name(s->role), (int)(s - the_herd->slots), WEXITSTATUS(status));
@@ -122,6 +125,16 @@ void go_on(slot *s) {
 static void note_stop(slot *s) {
   if (s->to_stop) s->stopped = true;
   else go_on(s);
+}
+
+static void stop_on_request(void) {
+  for (int i = 0; i < HERD; i++) {
+    slot *s = &the_herd->slots[i];
+    if (!lives(s) || !atomic_load(&s->wants_stop)) continue;
+    kill(s->pid, SIGSTOP);
+    atomic_store(&s->wants_stop, 0);
+    futex_wake(&s->wants_stop);
+  }
 }
 
 static void reap(void) {
@@ -156,6 +169,7 @@ void await(bool (*until)(void *context), void *context, int seconds, const char 
   int64_t limit = now_ns() + (int64_t)seconds * 1000000000;
   for (;;) {
     uint32_t news = atomic_load(&the_herd->news);
+    stop_on_request();
     reap();
     check_failed();
     if (is_to_leave()) give_way();
@@ -184,6 +198,7 @@ static void let_go(slot *s) {
     atomic_store(&s->held[i], 0);
   }
   atomic_store(&s->reached, 0);
+  atomic_store(&s->wants_stop, 0);
   atomic_store(&s->forks, false);
   atomic_store(&s->pauses, false);
   atomic_store(&s->goal, UINT64_MAX);
@@ -198,6 +213,7 @@ void spawn(int i, int armed) {
   let_go(s);
   s->signal = SIGKILL;
   s->when = (slot_when)choose(3);
+  s->profile = profile_draw();
   s->life++;
   s->stirred_ns = now_ns();
   s->stirred = atomic_load(&s->progress);
@@ -206,7 +222,7 @@ void spawn(int i, int armed) {
   atomic_store(&s->begun, (uint32_t)s->stirred);
   atomic_store(&s->quota, (uint32_t)s->stirred + QUOTA);
   fflush(stdout);
-  pid_t pid = fork();
+  pid_t pid = profile_fork(&s->profile);
   if (pid < 0) give_up("fork: %s", strerror(errno));
   if (pid > 0) {
     s->pid = pid;
@@ -214,10 +230,8 @@ void spawn(int i, int armed) {
   }
   signal(SIGCHLD, SIG_DFL);
   signal(SIGALRM, SIG_DFL);
-  prctl(PR_SET_PDEATHSIG, SIGKILL);
-  if (getppid() != the_herd->driver) _exit(1);
   me = s;
-  work();
+  profile_run_worker();
 }
 
 void condemn(slot *s, way w) {
@@ -266,8 +280,9 @@ static void look_at_kernel(void) {
 void herd_begin(void) {
   static const slot_role roles[SLOTS] = {[SLOT_READERS] = ROLE_READER, ROLE_READER, ROLE_CLEANER, ROLE_CLEANER, ROLE_KEEPER, ROLE_FOLLOWER, ROLE_FOLLOWER, ROLE_COPIER,
                                           ROLE_VERIFIER, ROLE_ORPHAN};
-  the_herd = share(sizeof *the_herd);
-  the_herd->driver = getpid();
+  int fd;
+  the_herd = share(sizeof *the_herd, &fd);
+  the_herd->herd_fd = fd;
   for (int i = 0; i < SLOTS; i++) the_herd->slots[i].role = roles[i];
   look_at_kernel();
   handle(SIGCHLD, on_child);

@@ -20,6 +20,7 @@ typedef struct figures {
   uint64_t rounds, stores, kills[WAYS], holding, holding_end, sweeps, swept, stops, stops_holding, orphans;
   uint64_t at_call[16];                    /* sweeps: see step.c; swept: the instructions of the longest */
   uint64_t verified_kills, verifications, records;                /* kills that a verification has followed; records acknowledged */
+  uint64_t killed_blocked;                 /* Writers that waited for a stopped process's lock. */
   uint64_t killed_waiting, killed_copying; /* followers as they waited, copiers in the middle of a backup */
   latencies served;                        /* from the kill until every surviving writer had an append acknowledged that it began after it */
   latencies heard;                         /* from an append's return to its writer, in a quiet store, until every follower had read it */

@@ -13,18 +13,36 @@
 
 enum { ROUNDS_OF_STORE = 40 };
 
-static const char usage[] = "kills [--seconds N] [--seed SEED] [--folder PATH]          10 seconds from seed 1; the stores are made below PATH\n";
+static const char usage[] =
+  "kills [OPTION...]\n"
+  "  --seconds N       stop after N seconds (default: 10, or no limit with --kills)\n"
+  "  --kills N         stop after at least N kills\n"
+  "  --seed SEED       default: 1\n"
+  "  --folder PATH     create the stores below PATH\n"
+  "  --musl PROGRAM    run half of the workers with PROGRAM, a musl build of kills\n"
+  "  --one-namespace   run all workers in this PID namespace\n"
+  "  --one-user        run all workers as this user\n";
+
+static uint64_t kills_wanted;
+
+static bool is_done(int64_t until) {
+  return now_ns() >= until || (kills_wanted > 0 && the_figures.verified_kills >= kills_wanted);
+}
 
 static unsigned long long ull(uint64_t n) { return n; }
 
 /* ---- a store's life ---- */
 
 static void begin_store(void) {
-  if (the_ledger) munmap(the_ledger, sizeof *the_ledger);
-  the_ledger = share(sizeof *the_ledger);
+  if (the_ledger) {
+    munmap(the_ledger, sizeof *the_ledger);
+    close(the_herd->ledger_fd);
+  }
+  the_ledger = share(sizeof *the_ledger, &the_herd->ledger_fd);
   the_ledger->salt = test_random_next(&the_random);
   the_herd->seed = test_random_next(&the_random);
   snprintf(the_herd->store, sizeof the_herd->store, "%s/%llu", the_herd->folder, (unsigned long long)++the_figures.stores);
+  profiles_create_directory(the_herd->store);
   verify_still();                          /* makes it */
 }
 
@@ -44,7 +62,7 @@ static void end_store(void) {
 
 static void run_store(int64_t until) {
   begin_store();
-  for (int i = 1; i <= ROUNDS_OF_STORE && now_ns() < until; i++) {
+  for (int i = 1; i <= ROUNDS_OF_STORE && !is_done(until); i++) {
     run_round();
     progress("%llu rounds on %llu stores, %llu kills verified", ull(the_figures.rounds), ull(the_figures.stores), ull(the_figures.verified_kills));
     if (choose(10) == 0) verify_still();
@@ -88,10 +106,12 @@ static void print_figures(double seconds) {
   for (int i = 0; i < LOCKS; i++) inherited += atomic_load(&the_herd->inherited[i]);
   printf("%llu rounds on %llu stores in %.0f s; %llu kills: %llu at a random moment, %llu at a call of the file system, %llu between two instructions\n",
          ull(f->rounds), ull(f->stores), seconds, ull(f->verified_kills), ull(f->kills[WAY_MOMENT]), ull(f->kills[WAY_CALL]), ull(f->kills[WAY_STEPS]));
+  profiles_print_kills();
   print_calls(f);
   print_sweeps(f);
   printf("  %llu died with a shared lock, %llu of them with that of a log's end; %llu times the next to have it was told\n", ull(f->holding), ull(f->holding_end), ull(inherited));
   printf("  %llu stops, %llu with the lock of a log's end; %llu children inherited an open store and lost their parent\n", ull(f->stops), ull(f->stops_holding), ull(f->orphans));
+  printf("  %llu writers died waiting for the lock of a stopped process\n", ull(f->killed_blocked));
   printf("  %llu records acknowledged; %llu read by readers, %llu by %llu verifications\n", ull(f->records), ull(atomic_load(&the_herd->read)),
          ull(atomic_load(&the_herd->verified)), ull(f->verifications));
   printf("  %llu backups checked, %llu that were killed refused; %llu died in the middle of one, %llu as they waited for news\n", ull(atomic_load(&the_herd->copies)),
@@ -112,19 +132,30 @@ static void make_folder(const char *parent) {
 }
 
 int main(int argc, char **argv) {
-  uint64_t seconds = 10, seed = 1;
+  uint64_t seconds = 0, seed = 1;
+  profile_options profiles = {0};
   const char *parent = getenv("TMPDIR");
-  command_line(argc, argv, (command_option[]){{"--seconds", .number = &seconds}, {"--seed", .number = &seed}, {"--folder", .text = &parent}, {NULL}}, usage);
+  const command_option options[] = {
+    {"--seconds", .number = &seconds}, {"--kills", .number = &kills_wanted},
+    {"--seed", .number = &seed}, {"--folder", .text = &parent},
+    {"--musl", .text = &profiles.musl_program},
+    {"--one-namespace", .given = &profiles.one_namespace},
+    {"--one-user", .given = &profiles.one_user}, {NULL}};
+  profile_resume_worker(argc, argv);
+  command_line(argc, argv, options, usage);
+  if (seconds == 0 && kills_wanted == 0) seconds = 10;
   herd_begin();
   make_folder(parent);
   the_random.state = seed;
-  printf("kills: seed %llu, %llu s, %d processes at work, below %s\n", ull(seed), ull(seconds), HERD, the_herd->folder);
+  printf("kills: seed %llu, %llu %s, %d processes at work, below %s\n", ull(seed),
+         ull(seconds ? seconds : kills_wanted), seconds ? "s" : "kills", HERD, the_herd->folder);
+  profiles_begin(&profiles);
   fflush(stdout);
-  int64_t began = now_ns(), until = began + (int64_t)seconds * 1000000000;
-  while (now_ns() < until) run_store(until);
+  int64_t began = now_ns(), until = seconds ? began + (int64_t)seconds * 1000000000 : INT64_MAX;
+  while (!is_done(until)) run_store(until);
   progress_clear();
   print_figures((double)(now_ns() - began) / 1e9);
-  rmdir(the_herd->folder);
+  remove_tree(the_herd->folder);
   printf("%llu passed, 0 failed\n", ull(the_figures.verified_kills));
   return the_figures.verified_kills == 0;
 }

@@ -22,7 +22,7 @@ static void end_here(point_call c) {
   atomic_store(&me->ended_ns, now_ns());
   atomic_store(&me->reached, 1 + (int)c);
   tell_news();
-  kill(getpid(), me->signal);
+  signal_self(me->signal);
 }
 
 /* Whether this call is the one. */

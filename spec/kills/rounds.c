@@ -168,7 +168,9 @@ static bool is_born(void *context) { return atomic_load(&the_herd->orphan) != 0 
 static void leave_orphan(void) {
   slot *s = choose_living(WRITERS), *orphan = &the_herd->slots[SLOT_ORPHAN];
   await_moment(NULL, 200);
-  if (lives(orphan) || !lives(s)) return;
+  /* The children of PID 1 die with it. */
+  for (int i = 0; i < WRITERS && s->profile.namespaced; i++) s = writer(i);
+  if (lives(orphan) || !lives(s) || s->profile.namespaced) return;
   atomic_store(&s->armed, 0);
   atomic_store(&the_herd->orphan, 0);
   atomic_store(&the_herd->release, 0);
@@ -237,12 +239,23 @@ static void check_nothing_stolen(const begun_rows *marks, const slot *stopped) {
 
 static bool is_past(void *context) { return now_ns() > *(int64_t *)context; }
 
+/* The death of a waiter must not release the lock, even if it has the same thread id as the owner. */
+static void kill_waiter(const slot *stopped) {
+  for (int i = 0; i < WRITERS; i++) {
+    if (!works(writer(i)) || !waits_for(writer(i), stopped)) continue;
+    end_one(writer(i), WAY_MOMENT);
+    the_figures.killed_blocked++;
+    return;
+  }
+}
+
 /* How long it stays stopped is nothing that could be waited for: in that time nothing may happen. */
 static void stay_stopped(const slot *s, const begun_rows *marks) {
-  int64_t until = now_ns() + 1000000 * (int64_t)(1 + choose(15));
   set_goals();
   atomic_store(&the_herd->watched, true);
   await(are_served_or_wait, (void *)s, BOUND_S, "while one process is stopped, the writers go on or wait for its lock");
+  if (choose(2)) kill_waiter(s);
+  int64_t until = now_ns() + 1000000 * (int64_t)(1 + choose(15));
   await(is_past, &until, STUCK_S, "time passes");
   atomic_store(&the_herd->watched, false);
   check_nothing_stolen(marks, s);

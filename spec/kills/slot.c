@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <linux/futex.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,11 @@
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
+
+/* Older musl lacks this number. */
+#if !defined SYS_futex_waitv && defined FUTEX_32
+#define SYS_futex_waitv 449
+#endif
 
 herd *the_herd;
 slot *me;
@@ -20,9 +26,16 @@ int64_t now_ns(void) {
   return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
 }
 
-void *share(size_t size) {
-  void *p = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+void *map_shared(int fd, size_t size) {
+  void *p = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
   if (p != MAP_FAILED) return p;
+  perror("shared memory");
+  exit(2);
+}
+
+void *share(size_t size, int *fd) {
+  *fd = memfd_create("kills", 0);
+  if (*fd >= 0 && ftruncate(*fd, (off_t)size) == 0) return map_shared(*fd, size);
   perror("shared memory");
   exit(2);
 }
@@ -56,6 +69,17 @@ void add_progress(uint64_t n) {
   atomic_store(&me->goal, UINT64_MAX);
   atomic_store(&me->goal_ns, now_ns());
   tell_news();
+}
+
+void signal_self(int number) {
+  if (!me->profile.namespaced) {
+    kill(getpid(), number);
+    return;
+  }
+  if (number == SIGKILL) _exit(STATUS_KILLED);
+  atomic_store(&me->wants_stop, 1);
+  tell_news();
+  while (atomic_load(&me->wants_stop)) futex_wait(&me->wants_stop, 1, -1);
 }
 
 _Noreturn void wrong(const char *format, ...) {

@@ -10,6 +10,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "kills/profile.h"
+
 enum { TOPIC_KEPT, TOPIC_COMPACTED, TOPIC_TRIMMED, TOPICS };       /* nothing ever goes; the last of each key stays; the oldest go */
 
 typedef enum slot_role { ROLE_WRITER, ROLE_READER, ROLE_CLEANER, ROLE_KEEPER, ROLE_FOLLOWER, ROLE_COPIER, ROLE_VERIFIER, ROLE_ORPHAN } slot_role;
@@ -25,6 +27,7 @@ typedef enum slot_when { WHEN_BEFORE, WHEN_HALFWAY, WHEN_AFTER } slot_when;     
 
 typedef struct slot {
   slot_role role;
+  profile profile;
   pid_t pid;                               /* 0: there is none */
   bool doomed, to_stop, stopped;           /* it is to die; to stop; it is stopped, and stays so until the driver lets it go on */
   int way;                                 /* how (herd.h) */
@@ -52,6 +55,7 @@ typedef struct slot {
   _Atomic int32_t armed;                   /* changing calls from now to the one where it ends; 0: none */
   int signal;                              /* SIGKILL or SIGSTOP */
   slot_when when;
+  _Atomic uint32_t wants_stop;             /* A futex: it asks the driver for SIGSTOP. */
   _Atomic int32_t reached;                 /* 1 + the call (points.h) where it ended so; 0: it did not */
   _Atomic int64_t ended_ns;                /* when it was killed, by whom ever */
 
@@ -68,7 +72,8 @@ typedef struct herd {
   _Atomic uint32_t deaths;                 /* a futex: that the driver has seen */
   _Atomic uint64_t copies, refused;        /* backups that were done and checked; that were interrupted, and do not open */
   _Atomic uint64_t inherited[LOCKS];       /* locks whose last owner had died, as who got them was told */
-  pid_t driver;
+  int herd_fd, ledger_fd;                  /* Workers map these again after an exec. */
+  int lifeline;                            /* A pipe that hangs up when the driver exits. */
   _Atomic pid_t orphan;                    /* a child that inherited an open store, and is to lose its parent */
   _Atomic uint32_t release;                /* a futex: 1: it may end */
   _Atomic uint64_t read, verified;         /* records that readers have checked, and verifiers */
@@ -79,12 +84,18 @@ extern herd *the_herd;                     /* shared by all */
 extern slot *me;                           /* of this process; the driver has none */
 
 int64_t now_ns(void);                      /* by the monotonic clock */
-void *share(size_t size);                  /* zeroed memory that children have, too; does not return without */
+void *share(size_t size, int *fd);         /* zeroed memory that children have, too; does not return without */
+void *map_shared(int fd, size_t size);
 void tell_news(void);
 void futex_wait(_Atomic uint32_t *word, uint32_t seen, int64_t timeout_ns);        /* -1: for ever */
 int futex_wait_for_either(_Atomic uint32_t *a, uint32_t seen_a, _Atomic uint32_t *b, uint32_t seen_b);       /* 0: a signal; -1: this kernel cannot */
 void futex_wake(_Atomic uint32_t *word);
 void add_progress(uint64_t n);
+
+/* Sends SIGKILL or SIGSTOP to this process. The kernel ignores both when PID 1 sends them to
+** itself, so PID 1 exits with STATUS_KILLED, which runs no cleanup either, or asks the driver. */
+enum { STATUS_KILLED = 137 };
+void signal_self(int number);
 
 /* The first says what it found; the process ends. */
 _Noreturn void wrong(const char *format, ...) __attribute__((format(printf, 1, 2)));

@@ -26,7 +26,7 @@ static _Noreturn void be_orphan(void) {
   tell_news();
   while (atomic_load(&the_herd->release) == 0) {
     futex_wait(&the_herd->release, 0, 1000000000);
-    if (kill(the_herd->driver, 0) < 0) _exit(1);         /* it has nobody left */
+    if (!driver_is_alive()) _exit(1);         /* it has nobody left */
   }
   ledger_make(TOPIC_KEPT, author, RECORDS_MAX, &made);       /* a number that no author begins */
   made.record.timestamp = wall_ms();
