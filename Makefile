@@ -237,6 +237,12 @@ nginx:  ## a real nginx under load, reloaded, upgraded, its workers killed (SECO
 	@$(MAKE) -s all
 	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;$$LUA_PATH" '$(LUA)' spec/nginx/soak.lua '$(or $(SECONDS),60)' '$(SEED)'
 
+.PHONY: deployment
+deployment:  ## all exchange rates through nginx, a sidecar and every command (needs root)
+	@RATES=all $(MAKE) -s test ONLY==lua5.4/deployment/rates_spec
+	@grep 'in both tables' build/test-logs/lua5.4/deployment/rates_spec.log || \
+	  { cat build/test-logs/lua5.4/deployment/rates_spec.log; exit 1; }
+
 # ---- hostile bytes: each of FUZZ_TARGETS is a program of libFuzzer (V=fuzz), and one that replays files ----
 
 FUZZ_TARGETS := batch codecs files config control partition store import
