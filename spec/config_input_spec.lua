@@ -61,6 +61,13 @@ describe("typed configs", function()
     assert.same({ ["segment.bytes"] = 99 }, store:defaults())
   end)
 
+  it("are portable between clusters only if Kafka 4 has them", function()
+    for name, portable in pairs { ["message.timestamp.type"] = true, ["min.insync.replicas"] = true,
+      ["message.format.version"] = false, ["confluent.tier.enable"] = false } do
+      assert.equal(portable, require("sediment.cluster_configs").is_portable(name), name)
+    end
+  end)
+
   it("get no suggestion with another meaning or unit", function()
     for _, name in ipairs { "min.message.bytes", "max.cleanable.dirty.ratio", "retention.days",
       "segment.mb", "compression.snappy.level", "delete.retention.bytes", "retention.s" } do

@@ -9,6 +9,13 @@ describe("opening a cluster", function()
 
   local PATH = "kafka://127.0.0.1:1"
 
+  it("says where a broker config belongs", function()
+    for name, advice in pairs { log_roll_ms = "'segment.ms'", num_partitions = "'partitions'",
+      default_replication_factor = "on the brokers" } do
+      assert.matches(advice, support.raised(kafka.check, PATH, { options = { [name] = 1 } }))
+    end
+  end)
+
   for _, case in ipairs {
     { "retries", 0 },
     { "message.send.max.retries", 0, "retries" },

@@ -27,6 +27,13 @@ local PARSED_LIKE = { boolean = "preallocate", size = "retention.bytes", duratio
 ---@return string? type nil unless only a cluster has the config
 function cluster_configs.type(name) return TYPES[name] or name:find "^confluent%." and "text" end
 
+--- False for a vendor's configs and those that Kafka 4 removed, which another cluster may reject.
+---@param name string dotted
+---@return boolean
+function cluster_configs.is_portable(name)
+  return not (name:find "^confluent%." or TYPES[name] and name:find "^message%.")
+end
+
 ---@param name string
 ---@param value any
 ---@return any

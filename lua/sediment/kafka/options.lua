@@ -40,6 +40,9 @@ local function elsewhere(name)
   end
   local _, why = pcall(configs.read, { [dotted] = "" })
   if tostring(why):find("it is a store option", 1, true) then return "it is for stores in folders; brokers have their own: leave it out" end
+  local advice = tostring(why):match "it is a broker config.*" or tostring(why):match "set 'partitions'.*"
+  if advice then return advice end
+  if tostring(why):find("applies only to a Kafka cluster", 1, true) then return "it is a broker config: set it on the brokers" end
   local is_config = name == "partitions" or name == "replication" or not tostring(why):find("there is no topic config", 1, true)
   return is_config and "it is a topic config: put it in store:topic(name, {...})" or ours and wrong:gsub("^option '[^']*': ", "") or nil
 end

@@ -11,6 +11,7 @@
 local sediment = require "sediment"
 local address = require "sediment.address"
 local client = require "sediment.command.client"
+local cluster_configs = require "sediment.cluster_configs"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -134,7 +135,7 @@ end
 local function fitting(configs, path, tell)
   local read, given = stores.configs { store = path }, {}
   for name, value in pairs(configs) do
-    local known = pcall(read, { [name] = value })
+    local known = cluster_configs.is_portable(name) and pcall(read, { [name] = value })
     -- Kafka has taken nothing below since 4.0, and would refuse the topic.
     if known and address.is_cluster(path) and name == "segment.bytes" and value < 1048576 then known = false end
     if known then given[name] = value else tell(name, value) end
