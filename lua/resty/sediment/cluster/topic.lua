@@ -70,17 +70,18 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ appends
 
-local function length(bytes) return type(bytes) == "string" and #bytes or 0 end
+-- The bytes of all strings in a value, down to `depth` levels of tables.
+local function length(value, depth)
+  if type(value) == "string" then return #value end
+  if type(value) ~= "table" or depth == 0 then return 0 end
+  local sum = 0
+  for k, v in pairs(value) do sum = sum + length(k, 0) + length(v, depth - 1) end
+  return sum
+end
 
 -- The worker's producer must not wait for the topic's limit, so an agent fetches it. Usage errors are left to the append.
 local function is_oversize(errand, name, key, value, options)
-  local size, headers = length(key) + length(value), type(options) == "table" and options.headers
-  if type(headers) == "table" then
-    for header_name, header in pairs(headers) do
-      size = size + length(header_name) + length(header)
-      for i = 1, type(header) == "table" and #header or 0 do size = size + length(header[i]) end
-    end
-  end
+  local size = length(key, 0) + length(value, 0) + length(type(options) == "table" and options.headers, 2)
   return size > LARGE and size > (errand:ask("size_limit", name) or size)
 end
 
