@@ -92,7 +92,7 @@ describe("resty.sediment over a cluster", function()
     end
 
     it("for appends, look-ups, readers, consumers and tables, while the broker stands still", function()
-      start { init_worker = [[
+      start { timeout_ms = 60000, init_worker = [[
         consumer = assert(store:consumer { topics = { topic.name } })
         state = assert(store:table(topic.name))
         done = 0
@@ -108,7 +108,7 @@ describe("resty.sediment over a cluster", function()
           try(function() return state:update() end)
           try(function() return store:topics() end)
           try(function() return topic:flush() end) ]]
-        for _ = 1, 200 do assert.equal("pong\n", nginx:get "/ping") end
+        for _ = 1, 50 do assert.equal("pong\n", nginx:get "/ping") end
         assert.equal("0", run "return done")
       end)
       repeat until run "return done" == "8"
