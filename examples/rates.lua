@@ -31,7 +31,9 @@ local terminal = os.execute "test -t 1"
 terminal = terminal == true or terminal == 0
 
 local function progress(format, ...)         -- a line that overwrites itself, on a terminal only
-  if terminal then io.write("\r", format:format(...)):flush() end
+  if not terminal then return end
+  io.write("\r", format:format(...))
+  io.flush()
 end
 
 local function show_segments(title)

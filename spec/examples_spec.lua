@@ -57,6 +57,12 @@ describe("an example", function()
       says(run(script, "store", "rates.csv"), "29 currencies up to 2026-10-30", "0 new days: ")
     end)
 
+    it("shows its progress on a terminal", function()
+      local script = scripts.root .. "/examples/rates.lua"
+      disk.write(directory .. "/tty.lua", ("os.execute = function() return true end arg[0] = %q dofile(arg[0])"):format(script))
+      says(run("tty.lua", "store"), "\r2000-", "one euro, 29 currencies")
+    end)
+
     it("says that a file is missing", function()
       local said, status = scripts.run(directory, scripts.root .. "/examples/rates.lua", "store", "none.csv")
       assert.equal(1, status)
