@@ -50,7 +50,8 @@ end]]
 FILES["sidecar.lua"] = [[
 local store = assert(require("sediment").open "store")
 local rates = assert(store:table("rates", { snapshot = true, snapshot_every = 1000 }))
-io.write("ready\n"):flush()
+print "ready"
+io.flush()
 repeat
   local running = io.open "running"
   assert(rates:wait(20))
