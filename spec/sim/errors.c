@@ -257,7 +257,7 @@ int main(int argc, char **argv) {
 #endif
   if (seed && run_one(seed, name, call) != 0) return 2;
   if (!seed) printf("errors: calls of the file table and allocations of %llu histories, seeds from %llu on\n", (unsigned long long)seeds, (unsigned long long)first);
-  for (uint64_t s = first; !seed && s < first + seeds; s++) run_all(s);
+  for (uint64_t s = first; !seed && s < first + seeds && !(e.failed && getenv("TEST_FAIL_FAST")); s++) run_all(s);
   progress_clear();
   printf("%llu failures of calls, %llu of them answered by the operation\n", (unsigned long long)e.injected, (unsigned long long)e.answered);
   printf("%llu passed, %llu failed\n", (unsigned long long)(e.injected - e.failed), (unsigned long long)e.failed);
