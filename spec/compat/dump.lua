@@ -1,4 +1,4 @@
--- Describes a store's contents as lines of text. It uses only the API of release 0.1, so that every
+-- Describes a store's contents as lines of text. It needs only the API of release 0.1, so that every
 -- version describes the same store in the same way.
 local function line(...)
   local fields = {}
@@ -39,6 +39,9 @@ return function(store)
         add("commit", name, topic, p, commit.offset, commit.metadata, commit.timestamp)
       end
     end
+  end
+  for name, value in pairs(store.defaults and assert(store:defaults()) or {}) do
+    add("default", name, value)
   end
   table.sort(lines)
   return lines

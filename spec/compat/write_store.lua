@@ -6,10 +6,15 @@ local dump = require "compat.dump"
 
 local directory, ending = arg[1], arg[2]
 local now = 1700000000000 - 60000
-local store = assert(sediment.open(directory .. "/store", {
-  background = false,
-  clock = function() return now end,
-}))
+local options = { background = false, clock = function() return now end }
+local store = assert(sediment.open(directory .. "/store", options))
+
+-- Defaults are part of the store from format version 2 on.
+if store.defaults then
+  options.defaults = { retention_ms = -1, min_cleanable_dirty_ratio = 0.25 }
+  options.options = { ["offsets.retention.minutes"] = 20160 }
+  assert(assert(sediment.open(directory .. "/store", options)):close())
+end
 
 local function compact(topic)
   assert(topic:roll())

@@ -1,0 +1,176 @@
+-- Processes of different format versions never write to a store together, and the upgrade steps of
+-- docs/upgrading.md lose nothing. The old version is built from the git history, if there is one.
+local disk = require "disk"
+local scripts = require "scripts"
+local sediment = require "sediment"
+local server = require "nginx.server"
+local support = require "support"
+
+local RELEASE = "60d653d"
+local VERSION_OFFSET = 8
+
+-- Appends one record and keeps the store open until the process is killed or DIR/hold is removed.
+local WRITER = [[
+  local store, message, code = require("sediment").open(arg[1], { background = false })
+  if not store then return print(code, message) end
+  assert(assert(store:topic("t", { retention_ms = -1 })):append("k", arg[2]))
+  print "open"
+  io.flush()
+  os.execute(("while [ -e '%s/../hold' ]; do sleep 0.01; done > /dev/null 2>&1"):format(arg[1]))
+  assert(store:close())]]
+
+local function build_release()
+  local output = scripts.shell(("sh tools/build-commit.sh %s -O0 2>&1; echo $?"):format(RELEASE))
+  local tree, status = output:match "([^\n]*)\n(%d+)\n$"
+  assert(status == "0" or status == "77", output)
+  return status == "0" and tree
+end
+
+describe("an upgrade", function()
+  local old, new = build_release(), scripts.root
+  local directory, path, nginx
+
+  local function launch(tree, program, argument)
+    local paths = ("package.path, package.cpath = %q, %q\n"):format(
+      tree .. "/lua/?.lua;" .. tree .. "/lua/?/init.lua",
+      tree .. "/build/" .. (jit and "luajit" or "5.4") .. "/?.so")
+    return support.launch(directory .. "program.lua", paths .. program, path, argument)
+  end
+
+  local function start_writer(tree, value)
+    disk.write(directory .. "hold", "")
+    local pipe, pid = launch(tree, WRITER, value)
+    return { first_line = pipe:read "*l", pipe = pipe, pid = pid }
+  end
+
+  local function stop(writer, kill)
+    assert.equal("open", writer.first_line)
+    if kill then disk.run("kill -KILL " .. writer.pid) end
+    os.remove(directory .. "hold")
+    assert.matches(kill and "status 137" or "status 0", writer.pipe:read "*a")
+  end
+
+  local function records(tree)
+    local pipe = launch(tree, [[
+      local store = assert(require("sediment").open(arg[1], { readonly = true }))
+      for offset, _, value in store:topic("t"):records() do io.write(offset, "=", value, " ") end
+    ]])
+    return (pipe:read("*a"):gsub(" status 0\n$", ""))
+  end
+
+  local function with_release(name, test)
+    it(name, function()
+      if not old then return pending("needs commit " .. RELEASE .. " in the git history") end
+      test()
+    end)
+  end
+
+  before_each(function()
+    directory = support.foreign()
+    path = directory .. "store"
+  end)
+
+  after_each(function()
+    os.remove(directory .. "hold")
+    if nginx then nginx:stop() end
+    support.cleanup()
+  end)
+
+  it("is named as the remedy if a live store has another version", function()
+    assert.equal("open", start_writer(new, "first").first_line)
+    local page = assert(io.open(path .. "/sediment.control", "r+b"))
+    assert(page:seek("set", VERSION_OFFSET) and page:write "\2\0\0\0" and page:close())
+    local _, message, code = sediment.open(path)
+    assert.equal("locked", code)
+    assert.matches("stop every process", message)
+  end)
+
+  for _, case in ipairs { { "from", old, new }, { "back to", new, old } } do
+    local direction, first, second = case[1], case[2], case[3]
+    for _, ending in ipairs { "closed", "killed" } do
+      with_release(direction .. " format 1 is locked until the writer is " .. ending, function()
+        local writer = start_writer(first, "first")
+        assert.matches("^locked\t.*version", start_writer(second, "rejected").first_line)
+        assert.equal("0=first", records(second))
+        stop(writer, ending == "killed")
+        stop(start_writer(second, "second"))
+        assert.equal("0=first 1=second", records(second))
+      end)
+    end
+  end
+
+  with_release("can be rolled back once the saved defaults are unset", function()
+    assert(support.open(path, { defaults = { retention_ms = -1 } }):close())
+    assert.matches("^corrupt\t", start_writer(old, "rejected").first_line)
+    local store = support.open(path)
+    assert(store:unset_defaults { "retention.ms" })
+    assert(store:close())
+    stop(start_writer(old, "old"))
+  end)
+
+  describe("of nginx", function()
+    local function install(tree)
+      assert.equal(0, disk.run(("ln -sfn '%s' '%sinstalled'"):format(tree, directory)))
+    end
+
+    local function start_nginx()
+      nginx = server.start {
+        workers = 2,
+        tree = directory .. "installed",
+        store = path,
+        lua = [[lua_package_path "%(tree)/lua/?.lua;%(tree)/lua/?/init.lua;;";
+          lua_package_cpath "%(tree)/build/luajit/?.so;;";]],
+        http = [[init_by_lua_block {
+          local store = assert(require("resty.sediment").open "%(store)")
+          package.loaded.topic = assert(store:topic("t", { retention_ms = -1 }))
+        }]],
+        init_worker = [[local _, _, code = require("topic"):latest()
+          ngx.log(ngx.NOTICE, "first use: ", code or "ok")]],
+        server = [[location / { content_by_lua_block {
+          local offset, _, code = require("topic"):append("k", ngx.var.args)
+          ngx.print(offset or code)
+        } }
+        location /latest { content_by_lua_block { ngx.print(require("topic"):latest()) } }]],
+      }
+    end
+
+    local function upgrade_by(step)
+      if server.missing then return pending(server.missing) end
+      install(old)
+      start_nginx()
+      assert.equal("0", nginx:get "/?old")
+      install(new)
+      step()
+      assert.equal("1", nginx:get "/?new")
+      stop(start_writer(new, "sidecar"))
+      assert.equal("0=old 1=new 2=sidecar", records(new))
+    end
+
+    with_release("by a restart rejects no call", function()
+      upgrade_by(function()
+        nginx:stop()
+        start_nginx()
+        assert.not_matches("locked", nginx:log())
+      end)
+    end)
+
+    with_release("by a reload is rejected, and the old workers keep serving", function()
+      upgrade_by(function()
+        nginx:signal "HUP"
+        local await = [[timeout 60 sh -c 'until grep -q "%s" "$0"; do sleep 0.01; done' '%s']]
+        disk.run(await:format("init_by_lua error", nginx.folder .. "/error.log"))
+        assert.matches("sediment: .*C module", nginx:errors())
+        assert.equal("1", nginx:get "/latest")
+        nginx:stop()
+        start_nginx()
+      end)
+    end)
+
+    with_release("by USR2 is locked until the old workers have exited", function()
+      upgrade_by(function()
+        nginx:upgrade()
+        assert.matches("first use: locked", nginx:log())
+      end)
+    end)
+  end)
+end)
