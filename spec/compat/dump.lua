@@ -1,5 +1,5 @@
--- Describes a store's contents as lines of text. It needs only the API of release 0.1, so that every
--- version describes the same store in the same way.
+-- Describes a store's contents as lines of text. It needs only the API of release 0.1, so that
+-- every version describes the same store in the same way.
 local function line(...)
   local fields = {}
   for i = 1, select("#", ...) do

@@ -30,14 +30,6 @@ local function unpack_fixture(archive, boot_id)
   return path, contents
 end
 
-local function without_buffered(lines)
-  local kept = {}
-  for _, line in ipairs(lines) do
-    if not line:find " buffered " then kept[#kept + 1] = line end
-  end
-  return kept
-end
-
 local function describe_fixture(archive, boot)
   local killed = archive:find "killed" ~= nil
   local path, contents
@@ -45,7 +37,7 @@ local function describe_fixture(archive, boot)
   after_each(function() support.cleanup() end)
 
   it("has its last records in " .. (killed and "the append buffer only" or "segments"), function()
-    assert.equal(3, #contents - #without_buffered(contents))
+    assert.equal(3, select(2, table.concat(contents):gsub(" buffered ", "")))
     assert.equal(killed and 1 or 0, disk.run(("grep -q buffered '%s'/*/*.log"):format(path)))
   end)
 
@@ -61,12 +53,7 @@ local function describe_fixture(archive, boot)
   it("opens read-only without changing a file", function()
     local before = disk.fingerprint(path)
     local store = support.open(path, { readonly = true })
-    if killed and boot == "another boot" then
-      -- After a power failure, unflushed records may be missing until a writer recovers them.
-      assert.same(without_buffered(contents), without_buffered(dump(store)))
-    else
-      assert.same(contents, dump(store))
-    end
+    assert.same(contents, dump(store))
     assert(store:close())
     assert.equal(before, disk.fingerprint(path))
   end)
