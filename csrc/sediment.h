@@ -84,6 +84,9 @@ int sdm_store_close(sdm_store *s, int64_t now);
 
 bool sdm_store_readonly(const sdm_store *s);
 
+/* Reads an integer store option. SDM_NOT_FOUND: there is no such option. */
+int sdm_store_option(sdm_store *s, const char *name, int64_t *out);
+
 /* Names of the topics, sorted; *names is one allocation, to be freed with sdm_names_free. */
 int sdm_store_topics(sdm_store *s, char ***names, size_t *count);
 void sdm_names_free(char **names);
@@ -167,6 +170,9 @@ int sdm_store_verify(sdm_store *s, const char *topic, sdm_verify_report **out);
 void sdm_verify_report_free(sdm_verify_report *r);         /* NULL is fine */
 
 /* ---- topics ---- */
+
+/* 0, or SDM_MISUSE with the rule: 1-249 of [a-zA-Z0-9._-], not "." or "..". */
+int sdm_topic_name_check(const char *name);
 
 /* Opens topic `name`. With `config` (even an empty one) the topic is created when missing ("partitions" sets their number, default 1),
 ** and the configs are applied to an existing one. Without (NULL): SDM_UNKNOWN_TOPIC when it is missing.

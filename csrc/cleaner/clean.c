@@ -16,6 +16,7 @@
 #include "format/batch_records.h"
 #include "log/offsets.h"
 #include "log/swap.h"
+#include "log/write.h"
 
 /* ---- (1) ---- */
 

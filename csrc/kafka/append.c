@@ -216,3 +216,18 @@ void sdk_append_free(sdk_append *a) {
   a->held = false;
   end_if_over(a);
 }
+
+/* An idempotent producer that met what it cannot go on from, such as a log that was cut, is replaced by another. None of these lingers: while
+** the caller waits no other record can come. */
+int sdk_producer(sdk_client *c, int codec, rd_kafka_t **out) {
+  static const sdk_setting at_once[] = { { "linger.ms", "0" }, { NULL, NULL } };
+  char text[8];
+  rd_kafka_t *rk = c->producers[codec];
+  if (rk && rd_kafka_fatal_error(rk, text, sizeof text)) {
+    sdk_producer_stop(rk);
+    c->producers[codec] = rk = NULL;
+  }
+  int rc = rk ? 0 : sdk_producer_new(c, codec, sdk_reported, at_once, &c->producers[codec]);
+  if (rc == 0) *out = c->producers[codec];
+  return rc;
+}

@@ -111,7 +111,8 @@ static int set_defaults(rd_kafka_conf_t *conf, int64_t timeout_ms) {
   return rc;
 }
 
-static int prepare(sdk_client *c, const char *servers, const sdk_setting *settings, size_t count) {
+int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *settings, size_t count, int64_t timeout_ms) {
+  c->timeout_ms = within(SDK_TIMEOUT_MS_MIN, timeout_ms, SDK_TIMEOUT_MS_MAX);
   rd_kafka_conf_t *conf = c->conf = rd_kafka_conf_new();
   if (!conf) return sdm_no_memory();
   int rc = set_defaults(conf, c->timeout_ms);
@@ -148,19 +149,6 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
 }
 
 /* ---- opening ---- */
-
-int sdk_client_new(const char *servers, const sdk_setting *settings, size_t count, int64_t timeout_ms, sdk_client **out) {
-  sdk_client *c = sdm_calloc(1, sizeof *c);
-  if (!c) return sdm_no_memory();
-  c->references = 1;
-  c->timeout_ms = within(SDK_TIMEOUT_MS_MIN, timeout_ms, SDK_TIMEOUT_MS_MAX);
-  int rc = prepare(c, servers, settings, count);
-  const sdk_setting to_the_end[] = { { "isolation.level", "read_uncommitted" }, { NULL, NULL } };     /* of the log, and not to the last stable offset */
-  if (rc == 0) rc = sdk_handle_new(c, RD_KAFKA_CONSUMER, NULL, to_the_end, &c->asking);
-  if (rc < 0) sdk_client_close(c);
-  else *out = c;
-  return rc;
-}
 
 /* Among the addresses one may be another's than a broker's, as a controller's: librdkafka asks any that answers. */
 int sdk_client_probe(sdk_client *c, int timeout_ms, bool *final) {
@@ -222,26 +210,6 @@ void sdk_producer_stop(rd_kafka_t *rk) {
   sdk_handle_end(rk, false);
 }
 
-static void end_handle(rd_kafka_t **rk) {
-  if (*rk) sdk_handle_end(*rk, false);
-  *rk = NULL;
-}
-
-void sdk_client_close(sdk_client *c) {
-  if (c->closed) return;
-  c->closed = true;
-  sdk_pipeline_end(c);
-  for (int i = 0; i < SDK_CODECS; i++) {
-    if (c->producers[i]) sdk_producer_stop(c->producers[i]);
-    c->producers[i] = NULL;
-  }
-  for (int i = 0; i < SDK_READERS * SDK_IDLE_MAX; i++) end_handle(&c->idle[i / SDK_IDLE_MAX][i % SDK_IDLE_MAX]);
-  sdk_requests_end(c);
-  end_handle(&c->asking);
-  end_handle(&c->asking_stable);
-  sdk_client_release(c);
-}
-
 /* ---- producers ---- */
 
 int32_t sdk_next_partition(sdk_client *c, int32_t partitions) {
@@ -296,21 +264,6 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
   return sdk_handle_new(c, RD_KAFKA_PRODUCER, conf, extra, out);
 }
 
-/* An idempotent producer that met what it cannot go on from, such as a log that was cut, is replaced by another. None of these lingers: while
-** the caller waits no other record can come. */
-int sdk_producer(sdk_client *c, int codec, rd_kafka_t **out) {
-  static const sdk_setting at_once[] = { { "linger.ms", "0" }, { NULL, NULL } };
-  char text[8];
-  rd_kafka_t *rk = c->producers[codec];
-  if (rk && rd_kafka_fatal_error(rk, text, sizeof text)) {
-    sdk_producer_stop(rk);
-    c->producers[codec] = rk = NULL;
-  }
-  int rc = rk ? 0 : sdk_producer_new(c, codec, sdk_reported, at_once, &c->producers[codec]);
-  if (rc == 0) *out = c->producers[codec];
-  return rc;
-}
-
 /* ---- checking settings ---- */
 
 static int discard(int rc, rd_kafka_t **rk) {
@@ -321,12 +274,12 @@ static int discard(int rc, rd_kafka_t **rk) {
 /* librdkafka checks combinations of settings only when it creates a handle. These trial handles have
 ** no brokers and no security protocol, so they neither connect nor load credentials. */
 int sdk_check_settings(const sdk_setting *settings, size_t count, int64_t timeout_ms, bool readonly) {
-  sdk_client c = { .timeout_ms = within(SDK_TIMEOUT_MS_MIN, timeout_ms, SDK_TIMEOUT_MS_MAX) };
+  sdk_client c = { 0 };
   rd_kafka_t *rk = NULL;
-  int rc = prepare(&c, "", settings, count);
+  int rc = sdk_client_prepare(&c, "", settings, count, timeout_ms);
   if (rc == 0) rc = set(c.conf, "security.protocol", "plaintext");
   if (rc == 0) rc = discard(sdk_handle_new(&c, RD_KAFKA_CONSUMER, NULL, NULL, &rk), &rk);
-  if (rc == 0 && !readonly) rc = discard(sdk_producer_new(&c, 0, sdk_reported, NULL, &rk), &rk);
+  if (rc == 0 && !readonly) rc = discard(sdk_producer_new(&c, 0, NULL, NULL, &rk), &rk);
   if (c.conf) rd_kafka_conf_destroy(c.conf);
   return rc;
 }
@@ -346,5 +299,5 @@ static int left_until(int64_t until) { return (int)within(0, until - sdm_monoton
 void sdk_refresh_topic(sdk_client *c, const char *topic) {
   int64_t until = sdm_monotonic_ms() + (c->never_waits ? 0 : within(0, c->timeout_ms / 3, 2000));
   for (int i = 0; i < SDK_CODECS; i++) sdk_refresh(c->producers[i], topic, left_until(until));
-  sdk_refresh(sdk_pipeline_producer(c), topic, left_until(until));
+  sdk_refresh(c->pipeline_producer, topic, left_until(until));
 }

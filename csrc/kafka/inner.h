@@ -34,6 +34,7 @@ struct sdk_client {
   rd_kafka_t *producers[SDK_CODECS];      /* by codec, made when they are first needed */
   rd_kafka_t *idle[SDK_READERS][SDK_IDLE_MAX];      /* handles that readers have left, by their flags */
   sdk_pipeline *pipeline;                 /* made when it is first needed */
+  rd_kafka_t *pipeline_producer;
   unsigned next_partition;                /* of records without key; atomic */
   sdk_note note;
   struct sdk_request *requests;           /* that are not freed: they go with `asking` */
@@ -41,6 +42,7 @@ struct sdk_client {
 
 void sdk_requests_end(sdk_client *c);     /* admin.c */
 void sdk_pipeline_end(sdk_client *c);     /* pipeline.c */
+int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *settings, size_t count, int64_t timeout_ms);
 void sdk_client_hold(sdk_client *c);
 void sdk_client_release(sdk_client *c);
 
@@ -90,7 +92,6 @@ typedef void sdk_on_report(rd_kafka_t *rk, const rd_kafka_message_t *message, vo
 int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const sdk_setting *more, rd_kafka_t **out);
 void sdk_producer_stop(rd_kafka_t *rk);
 void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *client);        /* append.c: of those of append */
-rd_kafka_t *sdk_pipeline_producer(const sdk_client *c);      /* NULL: there is none */
 
 /* append.c: hands a record to a producer, for the topic of that name, or of that handle, if there is one. */
 rd_kafka_resp_err_t sdk_produce(rd_kafka_t *producer, const char *topic, rd_kafka_topic_t *handle, const sdk_record *r, void *opaque);

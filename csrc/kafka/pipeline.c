@@ -16,7 +16,7 @@ typedef struct target {
 } target;
 
 struct sdk_pipeline {
-  rd_kafka_t *producer;
+  sdk_client *client;
   target *targets;
   sdk_report *reports;                    /* [first, end) are there */
   size_t first, end, capacity, under_way;
@@ -104,8 +104,6 @@ int sdk_report_fail(sdk_client *c, const sdk_report *r) {
 
 /* ---- the producer ---- */
 
-rd_kafka_t *sdk_pipeline_producer(const sdk_client *c) { return c->pipeline ? c->pipeline->producer : NULL; }
-
 static void drop_handles(sdk_pipeline *p) {
   for (target *t = p->targets; t; t = t->next) {
     if (t->handle) rd_kafka_topic_destroy(t->handle);
@@ -114,10 +112,10 @@ static void drop_handles(sdk_pipeline *p) {
 }
 
 static void stop(sdk_pipeline *p) {
-  if (!p->producer) return;
+  if (!p->client->pipeline_producer) return;
   drop_handles(p);
-  sdk_producer_stop(p->producer);
-  p->producer = NULL;
+  sdk_producer_stop(p->client->pipeline_producer);
+  p->client->pipeline_producer = NULL;
 }
 
 /* As with that of append, one that cannot go on is replaced by another. */
@@ -125,11 +123,12 @@ static int get_ready(sdk_client *c) {
   char text[8];
   if (!c->pipeline && !(c->pipeline = sdm_calloc(1, sizeof *c->pipeline))) return sdm_no_memory();
   sdk_pipeline *p = c->pipeline;
-  if (p->producer && rd_kafka_fatal_error(p->producer, text, sizeof text)) stop(p);
-  if (p->producer) return 0;
+  p->client = c;
+  if (p->client->pipeline_producer && rd_kafka_fatal_error(p->client->pipeline_producer, text, sizeof text)) stop(p);
+  if (p->client->pipeline_producer) return 0;
   p->bytes = 0;
   p->bytes_max = queue_limit(c);
-  return sdk_producer_new(c, 0, reported, NULL, &p->producer);
+  return sdk_producer_new(c, 0, reported, NULL, &p->client->pipeline_producer);
 }
 
 static int add_target(sdk_pipeline *p, const char *topic, target **out) {
@@ -147,7 +146,7 @@ static int find_target(sdk_client *c, const char *topic, target **out) {
   target *t = p->targets;
   while (t && strcmp(t->name, topic) != 0) t = t->next;
   int rc = t ? 0 : add_target(p, topic, &t);
-  if (rc == 0 && !t->handle) t->handle = rd_kafka_topic_new(p->producer, topic, NULL);
+  if (rc == 0 && !t->handle) t->handle = rd_kafka_topic_new(p->client->pipeline_producer, topic, NULL);
   *out = t;
   if (rc < 0 || t->handle) return rc;
   return sdm_fail(SDM_MISUSE, "topic '%.300s': librdkafka refuses its name", topic);
@@ -158,7 +157,7 @@ static int find_target(sdk_client *c, const char *topic, target **out) {
 static rd_kafka_resp_err_t enqueue(sdk_pipeline *p, target *t, const sdk_record *record, void *opaque) {
   uint64_t size = size_of(record);
   if (p->bytes + size > p->bytes_max) return RD_KAFKA_RESP_ERR__QUEUE_FULL;
-  rd_kafka_resp_err_t err = sdk_produce(p->producer, t->name, t->handle, record, opaque);
+  rd_kafka_resp_err_t err = sdk_produce(p->client->pipeline_producer, t->name, t->handle, record, opaque);
   if (!err) p->bytes += size;
   return err;
 }
@@ -168,7 +167,7 @@ static rd_kafka_resp_err_t produce(sdk_pipeline *p, target *t, const sdk_record 
   void *opaque = (void *)(uintptr_t)number;
   rd_kafka_resp_err_t err = enqueue(p, t, record, opaque);
   if (err != RD_KAFKA_RESP_ERR__QUEUE_FULL) return err;
-  rd_kafka_poll(p->producer, 0);
+  rd_kafka_poll(p->client->pipeline_producer, 0);
   return enqueue(p, t, record, opaque);
 }
 
@@ -200,7 +199,7 @@ int sdk_pipeline_add(sdk_client *c, const char *topic, const sdk_record *record,
     return rc;
   }
   c->pipeline->under_way++;
-  if (++c->pipeline->added % LOOK_EVERY == 0) rd_kafka_poll(c->pipeline->producer, 0);
+  if (++c->pipeline->added % LOOK_EVERY == 0) rd_kafka_poll(c->pipeline_producer, 0);
   return 0;
 }
 
@@ -208,9 +207,9 @@ int sdk_pipeline_add(sdk_client *c, const char *topic, const sdk_record *record,
 
 void sdk_pipeline_poll(sdk_client *c, int slice_ms, bool hurry) {
   sdk_pipeline *p = c->pipeline;
-  if (!p || !p->producer || p->under_way == 0) return;
-  if (hurry) rd_kafka_flush(p->producer, slice_ms);         /* which fetches nothing when it is not to wait */
-  rd_kafka_poll(p->producer, hurry || p->first < p->end ? 0 : slice_ms);
+  if (!p || !p->client->pipeline_producer || p->under_way == 0) return;
+  if (hurry) rd_kafka_flush(p->client->pipeline_producer, slice_ms);         /* which fetches nothing when it is not to wait */
+  rd_kafka_poll(p->client->pipeline_producer, hurry || p->first < p->end ? 0 : slice_ms);
 }
 
 void sdk_pipeline_give_up(sdk_client *c) {
@@ -218,7 +217,7 @@ void sdk_pipeline_give_up(sdk_client *c) {
 }
 
 void sdk_pipeline_drain(sdk_client *c) {
-  if (c->pipeline && c->pipeline->under_way > 0) rd_kafka_flush(c->pipeline->producer, (int)c->timeout_ms);
+  if (c->pipeline && c->pipeline->under_way > 0) rd_kafka_flush(c->pipeline_producer, (int)c->timeout_ms);
 }
 
 void sdk_pipeline_end(sdk_client *c) {

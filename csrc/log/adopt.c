@@ -13,6 +13,7 @@
 #include "log/offsets.h"
 #include "log/scanner.h"
 #include "log/state.h"
+#include "log/write.h"
 
 /* ---- a look at the source ---- */
 

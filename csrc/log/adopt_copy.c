@@ -6,6 +6,7 @@
 #include "log/copy.h"
 #include "log/producer_snapshot.h"
 #include "log/swap.h"
+#include "log/swap_note.h"
 
 static int make_empty(sdm_fs *fs, const char *path) {
   sdm_file *f;

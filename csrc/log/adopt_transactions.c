@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "log/adoption.h"
 #include "log/bare.h"
+#include "log/open.h"
 #include "log/transactions.h"
 
 /* ---- .txnindex ---- */

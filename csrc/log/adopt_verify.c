@@ -1,7 +1,8 @@
 /* The copy's segments: every batch is verified, the indexes are made anew. Messages name the source. */
 #include "base/mem.h"
 #include "log/adoption.h"
-#include "log/recover.h"
+#include "log/recover_files.h"
+#include "log/reindex.h"
 #include "log/scanner.h"
 
 static int corrupt_at(const sdm_adoption *a, const sdm_segment *s, int64_t position) {

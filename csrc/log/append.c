@@ -7,6 +7,7 @@
 #include "format/codec.h"
 #include "log/log.h"
 #include "log/stage.h"
+#include "log/write.h"
 
 /* ---- checks, in Kafka's order: size of the batch, then timestamps before keys, then the size of a segment ---- */
 

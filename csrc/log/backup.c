@@ -11,10 +11,11 @@
 #include "log/copy.h"
 #include "log/offsets.h"
 #include "log/producer_snapshot.h"
-#include "log/recover.h"
+#include "log/reindex.h"
 #include "log/segment_digest.h"
 #include "log/stage.h"
 #include "log/state.h"
+#include "log/write.h"
 
 enum { PATIENCE = 8 };
 

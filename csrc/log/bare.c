@@ -6,7 +6,6 @@
 #include "log/attach.h"
 #include "log/lost.h"
 #include "log/offsets.h"
-#include "log/producer_snapshot.h"
 #include "log/state.h"
 
 /* ---- the files ---- */
@@ -60,13 +59,6 @@ static int refresh(sdm_log *l) {
   if (rc < 0) return rc == SDM_NOT_FOUND ? SDM_BUSY : rc;
   set_start(l, start);
   return 0;
-}
-
-void sdm_bare_end(sdm_log *l, sdm_end *out) {
-  sdm_mutex_lock(&l->lock);
-  memcpy(out, &l->bare_end, sizeof *out);
-  if (l->bare_state.clean && l->bare_state.end > out->sealed_end) out->sealed_end = l->bare_state.end;
-  sdm_mutex_unlock(&l->lock);
 }
 
 /* A broker that is cleaning or deleting changes the files between a look at the folder and one at them. */
@@ -131,33 +123,3 @@ int sdm_bare_open(sdm_log *l) {
   rc = sdm_bare_refresh(l);
   return rc == 0 ? check_none_lost(l) : rc;
 }
-
-static sdm_log *new_bare(sdm_fs *fs, const char *given) {
-  char topic[SDM_TOPIC_NAME_MAX + 1] = "", *dir = sdm_absolute_path(given);
-  int32_t partition = -1;                  /* "" and -1 for a folder with a name of another kind: it has no checkpoint */
-  if (!dir) return NULL;
-  const char *slash = strrchr(dir, '/');
-  sdm_partition_name_decode(slash ? slash + 1 : dir, topic, &partition);
-  sdm_log *l = sdm_log_new(fs, dir, topic, partition);
-  sdm_free(dir);
-  return l;
-}
-
-int sdm_bare_open_on(sdm_fs *fs, const char *dir, sdm_log **out) {
-  sdm_log *l = new_bare(fs, dir);
-  sdm_file_info info;
-  if (!l) return sdm_no_memory();
-  int rc = l->fs->path_info(l->fs, l->dir, &info);
-  if (rc == 0 && !info.directory) rc = sdm_no_directory(l->dir);
-  if (rc == 0) rc = sdm_bare_open(l);
-  if (rc < 0) {
-    sdm_log_unref(l);
-    return rc;
-  }
-  *out = l;
-  return 0;
-}
-
-int sdm_log_open_bare(const char *dir, sdm_log **out) { return sdm_bare_open_on(sdm_fs_posix(), dir, out); }
-
-void sdm_log_release(sdm_log *l) { sdm_log_unref(l); }

@@ -6,6 +6,7 @@
 #include "log/offsets.h"
 #include "log/producer_snapshot.h"
 #include "log/state.h"
+#include "log/write.h"
 
 /* What there is to sync, collected under the lock and synced without it. */
 typedef struct sync_job {

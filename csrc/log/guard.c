@@ -1,6 +1,6 @@
 /* Before an operation: may it be done, and the lock under which it is done. */
 #include "log/log.h"
-#include "log/recover.h"
+#include "log/recover_files.h"
 #include "log/stage.h"
 
 int sdm_log_topic_deleted(const sdm_log *l) { return sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted; open it anew", l->topic); }
@@ -105,8 +105,6 @@ int sdm_log_lock(sdm_log *l) {
   if (rc < 0) sdm_log_unlock(l);
   return rc;
 }
-
-void sdm_log_unlock(sdm_log *l) { sdm_shared_mutex_unlock(&l->control->lock); }
 
 int sdm_log_tell_deleted(const sdm_log *l, int rc) {
   int gone = rc == SDM_NOT_FOUND && l->control ? check_deleted(l) : 0;

@@ -4,7 +4,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "format/txn_index.h"
-#include "log/recover.h"
+#include "log/reindex.h"
 
 static const struct {
   sdm_file_kind kind;

@@ -2,13 +2,8 @@
 #include "log/log.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/mem.h"
-#include "base/xxh.h"
-#include "log/bare.h"
-#include "log/recover.h"
-#include "log/state.h"
 #include "log/transactions.h"
 
 sdm_log *sdm_log_ref(sdm_log *l) {
@@ -59,93 +54,6 @@ int sdm_log_in_place(const sdm_log *l) {
   return rc == 0 ? there.inode == l->control_inode : rc == SDM_NOT_FOUND ? 0 : rc;
 }
 
-/* Since the page was mapped the folder may have gone, and another topic's have come in its place. */
-static int check_place(sdm_log *l) {
-  sdm_file_info mapped;
-  int rc = l->fs->info(l->control_file, &mapped);
-  if (rc < 0) return rc;
-  l->control_inode = mapped.inode;
-  rc = sdm_log_in_place(l);
-  return rc == 0 ? sdm_log_topic_deleted(l) : rc < 0 ? rc : 0;
-}
-
-/* Each process that has a partition open holds a byte of the store's lock file. Those of a topic lie together, and take the kernel one entry. */
-static int64_t byte_of(const sdm_log *l) {
-  enum { FIRST = 1024, PARTITION_BITS = 20 };
-  uint64_t topic = sdm_hash64(l->topic, strlen(l->topic)) >> 32;
-  return FIRST + (int64_t)(topic << PARTITION_BITS | ((uint64_t)l->partition & ((1 << PARTITION_BITS) - 1)));
-}
-
-/* The page is not of this incarnation. Somebody has the partition open all the same: then it was removed, or written to, under him, and what it told only he
-** knows. But to a new partition nobody has appended, nor to one that is as it was imported: what he has open is one of that name that was there before. */
-static int check_nobody_has_it(sdm_log *l) {
-  sdm_state_file state;
-  sdm_file *f = l->env->lock_file;
-  int rc = l->fs->lock(f, byte_of(l), SDM_LOCK_EXCLUSIVE, false);
-  if (rc != SDM_LOCKED) return rc;
-  if ((rc = sdm_log_state_read(l->fs, l->dir, &state)) < 0) return rc;
-  if (!state.damaged && (state.sequence == 0 || (state.clean && state.sequence == 1))) return 0;
-  return sdm_fail(SDM_LOCKED, "%s/" SDM_CONTROL_NAME " was removed or damaged while another process has the partition open; close the store there first", l->dir);
-}
-
-/* Before the page is relied on, or made anew. */
-static int claim(sdm_log *l, bool current) {
-  if (!l->env->lock_file) return 0;
-  int rc = current ? 0 : check_nobody_has_it(l);
-  return rc == 0 ? l->fs->lock(l->env->lock_file, byte_of(l), SDM_LOCK_SHARED, true) : rc;
-}
-
-/* Under the lock of the control file only one process at a time looks whether the page is of this incarnation, and makes it so. Who deletes the topic
-** takes this lock before it renames the folder: a recovery never works on another's files.
-*/
-static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
-  sdm_env *env = l->env;
-  int rc = check_place(l);
-  bool current = sdm_control_valid(l->control, env->boot_id) && atomic_load(&l->control->incarnation) == env->incarnation &&
-                 l->control->file_inode == l->control_inode && sdm_control_complete(l->control);
-  if (rc == 0) rc = claim(l, current);
-  if (rc == 0 && !current) rc = sdm_recover(l, cfg, now);
-  l->incarnation = env->incarnation;
-  l->opened = rc == 0;
-  l->fs->lock(l->control_file, 0, SDM_LOCK_NONE, false);
-  return rc;
-}
-
-static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
-  l->owner = sdm_lock_owner_ref(l->env->owner);
-  int rc = sdm_fs_pin(l->fs, l->dir, SDM_PIN_VERIFY, &l->pinned);      /* A store may have more partitions than the process has descriptors. */
-  if (rc == 0) l->fs = l->pinned;
-  if (rc == 0) rc = sdm_control_map_locked(l->fs, l->dir, l->env->incarnation, &l->control_file, &l->control);
-  if (rc == SDM_NOT_FOUND) rc = sdm_log_topic_deleted(l);      /* the folder was there a moment ago */
-  if (rc == 0) rc = take_over(l, cfg, now);
-  if (rc < 0) return rc;
-  l->fs->close(l->control_file);           /* the mapping stays */
-  l->control_file = NULL;
-  if ((rc = sdm_log_lock(l)) < 0) return rc;
-  l->generation = UINT64_MAX;
-  rc = sdm_log_sync_locked(l);
-  sdm_log_unlock(l);
-  return rc;
-}
-
-int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg, int64_t now, sdm_log **out) {
-  char *dir = sdm_format("%s/%s-%d", env->root, topic, partition);
-  sdm_log *l = dir ? sdm_log_new(env->fs, dir, topic, partition) : NULL;
-  sdm_free(dir);
-  if (!l) return sdm_no_memory();
-  l->env = env;
-  l->config = *cfg;
-  l->writable = env->writable;
-  if (!env->writable) l->pinned = sdm_fs_ref(l->fs);
-  int rc = env->writable ? open_writable(l, cfg, now) : sdm_bare_open(l);
-  if (rc < 0) {
-    sdm_log_unref(l);
-    return sdm_fail_within(rc, "partition %s-%d: ", topic, partition);
-  }
-  *out = l;
-  return 0;
-}
-
 void sdm_log_set_config(sdm_log *l, const sdm_log_config *cfg) {
   sdm_mutex_lock(&l->lock);
   l->config = *cfg;
@@ -156,4 +64,100 @@ void sdm_log_get_config(sdm_log *l, sdm_log_config *out) {
   sdm_mutex_lock(&l->lock);
   *out = l->config;
   sdm_mutex_unlock(&l->lock);
+}
+
+int64_t sdm_log_start(sdm_log *l) {
+  return l->control ? atomic_load_explicit(&l->control->log_start, memory_order_acquire) : l->bare_start;
+}
+
+void sdm_log_unlock(sdm_log *l) { sdm_shared_mutex_unlock(&l->control->lock); }
+
+void sdm_transactions_unref(sdm_transactions *t) {
+  if (!t || atomic_fetch_sub_explicit(&t->refs, 1, memory_order_acq_rel) != 1) return;
+  sdm_producers_free(&t->producers);
+  sdm_free(t->aborted);
+  sdm_free(t->uncertain);
+  sdm_free(t);
+}
+
+/* ---- descriptors ---- */
+
+/* Which logs of this process have files of their active segments open, the one used last in front. Those of closed segments are open only while they are read; these
+** stay open, and a process with more partitions than descriptors closes those that it has not used for longest. They are opened again when they are needed.
+**
+** A log's links are guarded by `lock`, which is the last that anybody takes but for that of a segment.
+*/
+static sdm_mutex lock = SDM_MUTEX_INIT;
+static sdm_log *first, *last;
+static size_t count;
+
+static void take_out(sdm_log *l) {
+  if (l->warmer) l->warmer->colder = l->colder;
+  else first = l->colder;
+  if (l->colder) l->colder->warmer = l->warmer;
+  else last = l->warmer;
+  l->warmer = l->colder = NULL;
+  l->warm = false;
+  count--;
+}
+
+static void put_in_front(sdm_log *l) {
+  l->colder = first;
+  if (first) first->warmer = l;
+  else last = l;
+  first = l;
+  l->warm = true;
+  count++;
+}
+
+/* A reference, unless its last one is just going. */
+static bool still_used(sdm_log *l) {
+  int refs = atomic_load(&l->refs);
+  while (refs > 0 && !atomic_compare_exchange_weak(&l->refs, &refs, refs + 1)) {}
+  return refs > 0;
+}
+
+static sdm_log *too_many(const sdm_log *but) {
+  enum { FILES = 4 };                      /* of a segment */
+  if (count <= sdm_descriptors() / 2 / FILES) return NULL;
+  sdm_log *l = last;
+  if (l == but || !still_used(l)) return NULL;
+  take_out(l);
+  return l;
+}
+
+/* Who writes holds control->lock; who reads, a reference on the segment. One that is in use stays as it is, and is noted again when it is used next. */
+static void close_active(sdm_log *l) {
+  bool died;
+  if (l->writable && sdm_shared_mutex_try(&l->control->lock, l->owner, &died) != 1) return;
+  if (l->writable && died) atomic_store(&l->control->unfinished, 1);
+  sdm_mutex_lock(&l->lock);
+  if (l->active) sdm_segment_rest(l->active);
+  sdm_mutex_unlock(&l->lock);
+  if (l->writable) sdm_log_unlock(l);
+}
+
+void sdm_log_warm(sdm_log *l) {
+  if (l->fork_count != sdm_fork_count()) return;
+  sdm_mutex_lock(&lock);
+  if (l->warm) take_out(l);
+  put_in_front(l);
+  sdm_log *cold = too_many(l);
+  sdm_mutex_unlock(&lock);
+  if (!cold) return;
+  close_active(cold);
+  sdm_log_unref(cold);
+}
+
+void sdm_log_cold(sdm_log *l) {
+  if (l->fork_count != sdm_fork_count()) return;
+  sdm_mutex_lock(&lock);
+  if (l->warm) take_out(l);
+  sdm_mutex_unlock(&lock);
+}
+
+void sdm_log_warm_none(void) {
+  sdm_mutex_init(&lock);
+  first = last = NULL;
+  count = 0;
 }

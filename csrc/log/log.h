@@ -39,7 +39,7 @@ struct sdm_transactions;                   /* transactions.h */
 
 struct sdm_log {
   atomic_int refs;
-  bool warm;                               /* warm.c: in the list of logs whose active segment has files open, between these */
+  bool warm;                               /* in the list of logs whose active segment has files open, between these */
   sdm_log *warmer, *colder;
   sdm_env *env;                            /* NULL: a bare directory */
   sdm_fs *fs;
@@ -80,8 +80,7 @@ struct sdm_log {
 
 /* ---- log.c: life ---- */
 
-/* Opens a partition of a store, recovering it if this incarnation has not yet. Its folder must be there. */
-int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg, int64_t now, sdm_log **out);
+sdm_log *sdm_log_new(sdm_fs *fs, const char *dir, const char *topic, int32_t partition);
 sdm_log *sdm_log_ref(sdm_log *l);
 void sdm_log_unref(sdm_log *l);
 
@@ -89,7 +88,7 @@ void sdm_log_unref(sdm_log *l);
 void sdm_log_set_config(sdm_log *l, const sdm_log_config *cfg);
 void sdm_log_get_config(sdm_log *l, sdm_log_config *out);
 
-/* ---- warm.c: descriptors ---- */
+/* ---- log.c: descriptors ---- */
 void sdm_log_warm(sdm_log *l);             /* its active segment's files are about to be used: others' may be closed instead. Holding no lock but control->lock */
 void sdm_log_cold(sdm_log *l);             /* it is about to go */
 void sdm_log_warm_none(void);              /* after a fork: all are the parent's */
@@ -115,7 +114,7 @@ int sdm_log_out_of_range(sdm_log *l, int64_t offset, int64_t end);     /* SDM_OF
 int sdm_log_in_place(const sdm_log *l);                /* 1: the page that is mapped is the one in the partition's folder; 0: it is not */
 bool sdm_log_is_replaced(const sdm_log *l);            /* an import has put another folder in its place: the partition is to be opened anew */
 
-/* ---- segment_list.c ---- */
+/* ---- segment_list.c, refresh.c ---- */
 
 /* The list, brought up to date; holding control->lock. */
 int sdm_log_sync_locked(sdm_log *l);
@@ -148,16 +147,6 @@ void sdm_log_last_end(sdm_log *l, sdm_end *out);       /* the same without a loo
 /* Bytes of the segment that count now. */
 int sdm_log_segment_limit(sdm_log *l, sdm_segment *s, int64_t *limit);
 
-/* ---- write.c, roll.c; holding control->lock ---- */
-int sdm_log_seal_locked(sdm_log *l, const sdm_log_config *cfg);                       /* the stage becomes a batch in the file */
-int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int64_t now);
-int sdm_log_trim_locked(sdm_log *l, const sdm_end *e);                                /* the active files end where e says, the .log's time is the last append's */
-void sdm_log_finish_indexes_locked(sdm_log *l);                                       /* the closing time index entry; l->active is current */
-int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b, int64_t tombstone, int64_t now);
-bool sdm_log_should_roll(const sdm_end *e, const sdm_log_config *cfg, int64_t bytes, int64_t max_timestamp, int64_t last_offset, int64_t now);
-sdm_codec sdm_log_codec_for(const sdm_log_config *cfg, sdm_codec asked);              /* compression.type overrides `asked`, unless it is producer */
-int sdm_log_level_for(const sdm_log_config *cfg, sdm_codec codec);
-
 /* ---- wait.c ---- */
 
 /* Wakes those who wait for records, if there are any. After control->lock was let go, so that they find it free. */
@@ -169,23 +158,7 @@ void sdm_log_wake(_Atomic uint32_t *word, _Atomic uint32_t *awaited);
 /* Waits on `word` until it is woken, unless it has moved from what it was before `done` was asked and denied. false: a signal handler ran. */
 bool sdm_log_sleep(sdm_log *l, _Atomic uint32_t *word, _Atomic uint32_t *awaited, bool (*done)(sdm_log *l, int64_t offset), int64_t offset, int64_t timeout_ms);
 
-/* ---- append.c ---- */
-
-typedef struct sdm_append {
-  const sdm_record *records;
-  size_t count;
-  bool own_batch;                          /* append_batch: not through the stage */
-  sdm_codec codec;
-  unsigned flags;
-  sdm_buf *scratch;                        /* for encoding, reused */
-  const int64_t *only_at;                  /* own_batch alone: the log must end there, else SDM_BUSY and nothing is appended; NULL: anywhere */
-} sdm_append;
-
-int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now, int64_t *first, int64_t *last);
-
-/* ---- flush.c ---- */
-int sdm_log_flush_to_disk(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *durable);
-int sdm_log_flush_closed(sdm_log *l, int64_t below);                                  /* all segments before the one that begins at `below`; no seal */
+/* ---- state.c, segment_list.c ---- */
 
 /* Makes sure that offsets up to `end` are durably reserved and sediment.state says "in use"; holding control->lock. */
 int sdm_log_reserve_locked(sdm_log *l, int64_t end);
@@ -195,14 +168,6 @@ bool sdm_log_is_dense(const sdm_log *l, const sdm_segment *s);                  
 
 /* Runs f again for as long as a segment that it looked at was taken away or replaced meanwhile. */
 int sdm_log_steadily(sdm_log *l, int (*f)(sdm_log *l, void *context), void *context);
-int64_t sdm_draw_jitter(const sdm_log_config *cfg);                                   /* roll.c: once for a segment */
-int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now);          /* seal, flush, mark as closed */
-
-/* ---- start.c ---- */
-int sdm_log_set_start(sdm_log *l, int64_t start);                                     /* raises the log start offset, durable on return */
-
-/* The same when a segment begins there and all before it are about to go: on a disk that has no room for the checkpoint, that is what tells. */
-int sdm_log_set_start_at_segment(sdm_log *l, int64_t start);
 
 /* ---- segment_stats.c: what is known of a segment, looked up when needed ---- */
 int sdm_log_largest_timestamp(sdm_log *l, sdm_segment *s, int64_t *out);              /* max timestamp, else the file's time */

@@ -1,27 +1,7 @@
-/* Where the log begins and ends, and which offset belongs to a time. */
+/* Which offset belongs to a time. */
 #include "log/log.h"
 #include "log/reader.h"
 #include "log/seek.h"
-
-int sdm_log_earliest(sdm_log *l, int64_t *offset) {
-  sdm_end e;
-  int rc = sdm_log_check(l);
-  if (rc == 0) rc = sdm_log_read_end(l, &e, NULL);
-  if (rc == 0) *offset = sdm_log_start(l);
-  return rc;
-}
-
-int sdm_log_latest(sdm_log *l, int64_t *offset) {
-  sdm_end e;
-  int rc = sdm_log_check(l);
-  if (rc < 0) return rc;
-  if (l->writable) {
-    *offset = atomic_load_explicit(&l->control->log_end, memory_order_acquire);
-    return 0;
-  }
-  if ((rc = sdm_log_read_end(l, &e, NULL)) == 0) *offset = sdm_end_offset(&e);
-  return rc;
-}
 
 /* The first record in [from, to) with a timestamp of at least ms. */
 static int first_since(sdm_log *l, int64_t from, int64_t to, int64_t ms, int64_t *offset) {

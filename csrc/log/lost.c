@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "log/segment.h"
-#include "log/swap.h"
+#include "log/swap_note.h"
 
 int sdm_no_directory(const char *path) {
   return sdm_fail(SDM_NOT_FOUND, "%s is no directory; a partition's directory is expected, with its .log files in it", path);

@@ -1,6 +1,7 @@
 /* What the owner of a partition may ask of its log: roll, flush, delete a prefix. */
 #include "log/file_check.h"
 #include "log/log.h"
+#include "log/write.h"
 
 int sdm_log_roll(sdm_log *l, int64_t now, int64_t *base_offset) {
   sdm_log_config cfg;

@@ -20,11 +20,14 @@
 #include "format/state_file.h"
 #include "log/offsets.h"
 #include "log/producer_snapshot.h"
+#include "log/recover_files.h"
+#include "log/reindex.h"
 #include "log/scanner.h"
 #include "log/seek.h"
 #include "log/segment_digest.h"
 #include "log/stage.h"
 #include "log/state.h"
+#include "log/write.h"
 
 enum { UNFINISHED = 2 };                 /* an incarnation that never is: theirs are odd */
 enum { ALL_IS_KNOWN = -1 };              /* to rescan */

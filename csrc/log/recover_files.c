@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "log/recover.h"
+#include "log/recover_files.h"
 #include "log/segment_digest.h"
-#include "log/swap.h"
+#include "log/swap_note.h"
 
 typedef struct folder {
   sdm_fs *fs;

@@ -1,7 +1,7 @@
 /* Making a segment's indexes from its log. The log is the truth; what the indexes said before does not matter. */
 #include "base/mem.h"
 #include "log/index_builder.h"
-#include "log/recover.h"
+#include "log/reindex.h"
 #include "log/segment_digest.h"
 #include "log/walk.h"
 

@@ -5,6 +5,7 @@
 #include "log/log.h"
 #include "log/segment_digest.h"
 #include "log/stage.h"
+#include "log/write.h"
 #include "os/host.h"
 
 /* The rules by which an append rolls: docs/format.md 4 and Kafka's own. */

@@ -364,3 +364,21 @@ int sdm_segment_write_anew(sdm_segment *s) {
   sdm_free(block);
   return rc;
 }
+
+bool sdm_snapshot_name_decode(const char *name, int64_t *offset) {
+  if (strspn(name, "0123456789") != 20 || strcmp(name + 20, ".snapshot") != 0) return false;
+  *offset = strtoll(name, NULL, 10);
+  return true;
+}
+
+int sdm_broker_end(sdm_fs *fs, const char *dir, int64_t *end) {
+  sdm_names names = {0};
+  int64_t offset;
+  *end = -1;
+  int rc = fs->list(fs, dir, &names);
+  for (size_t i = 0; i < names.count; i++) {
+    if (sdm_snapshot_name_decode(names.items[i], &offset) && offset > *end) *end = offset;
+  }
+  sdm_names_clear(&names);
+  return rc;
+}

@@ -112,4 +112,11 @@ int sdm_segment_unshare(sdm_segment *s);
 ** and synced, before anything is said to be durable. */
 int sdm_segment_write_anew(sdm_segment *s);
 
+/* Whether it is the name of a producer snapshot, "00000000000000000042.snapshot", and of which offset. */
+bool sdm_snapshot_name_decode(const char *name, int64_t *offset);
+
+/* The end that the log had when a broker last rolled or closed it: it leaves a .snapshot of that offset then. Segments with a base below may have
+** been cleaned by it. -1: no broker was here. */
+int sdm_broker_end(sdm_fs *fs, const char *dir, int64_t *end);
+
 #endif

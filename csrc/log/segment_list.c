@@ -5,7 +5,8 @@
 #include "log/bare.h"
 #include "log/log.h"
 #include "log/lost.h"
-#include "log/swap.h"
+#include "log/segment_list.h"
+#include "log/swap_note.h"
 
 typedef struct list {
   sdm_segment **items;
@@ -26,7 +27,7 @@ void sdm_segments_unref(sdm_segment **segments, size_t count) {
 }
 
 /* Greatest i with base <= offset, or -1. */
-static ptrdiff_t floor_of(sdm_segment *const *segments, size_t count, int64_t offset) {
+ptrdiff_t sdm_segments_floor(sdm_segment *const *segments, size_t count, int64_t offset) {
   size_t low = 0, high = count;
   while (low < high) {
     size_t middle = low + (high - low) / 2;
@@ -38,7 +39,7 @@ static ptrdiff_t floor_of(sdm_segment *const *segments, size_t count, int64_t of
 
 /* The segment as it is on disk now; the object known so far when it is the same file and was closed then as well. */
 static int look_at(sdm_log *l, int64_t base, const char *suffix, int64_t active_base, sdm_segment **out) {
-  ptrdiff_t i = floor_of(l->segments, l->count, base);
+  ptrdiff_t i = sdm_segments_floor(l->segments, l->count, base);
   sdm_segment *known = i >= 0 && l->segments[i]->base_offset == base ? l->segments[i] : NULL;
   int rc = *suffix ? sdm_segment_open_suffixed(l->fs, l->dir, base, suffix, out) : sdm_segment_open(l->fs, l->dir, base, l->writable, out);
   if (rc < 0 || !known || known->inode != (*out)->inode || strcmp(known->suffix, suffix) != 0) return rc;
@@ -110,7 +111,7 @@ static void install(sdm_log *l, list *fresh) {
   sdm_segments_unref(old.items, old.count);
 }
 
-static int reload(sdm_log *l, int64_t active_base) {
+int sdm_log_reload(sdm_log *l, int64_t active_base) {
   list fresh = {0};
   sdm_mutex_lock(&l->lock);
   int rc = read_list(l, active_base, &fresh);
@@ -124,53 +125,16 @@ int sdm_log_sync_locked(sdm_log *l) {
   sdm_log_warm(l);
   uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
   if (generation == l->generation) return 0;
-  int rc = reload(l, sdm_control_end(l->control)->active_base);
+  int rc = sdm_log_reload(l, sdm_control_end(l->control)->active_base);
   if (rc == 0) l->generation = generation;
   return rc;
 }
 
-/* Without the right to lock: looks again when the set changed while it was looking. */
-static int sync_readonly(sdm_log *l) {
-  enum { TRIES = SDM_AWAIT_MAX };
-  sdm_end end;
-  int rc = 0;
-  for (int i = 0; i < TRIES; i++) {
-    uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
-    if (generation == l->generation) return 0;
-    sdm_control_read(l->control, &end);
-    rc = reload(l, end.active_base);
-    if (atomic_load_explicit(&l->control->generation, memory_order_acquire) != generation) continue;
-    if (rc == SDM_NOT_FOUND && i + 1 < TRIES) {          /* a swap or a deletion is on its way */
-      sdm_log_await_change(l, i);
-      continue;
-    }
-    if (rc == 0) l->generation = generation;
-    return rc;
-  }
-  return rc < 0 ? rc : sdm_fail(SDM_BUSY, "%s: its segments keep changing; try again", l->dir);
-}
+int sdm_log_reload_bare(sdm_log *l) { return sdm_log_reload(l, INT64_MAX); }
 
-static int sync_list(sdm_log *l) {
-  if (!l->control) {
-    atomic_store(&l->bare_stale, false);
-    int rc = sdm_bare_refresh(l);
-    if (rc < 0 || !l->control) return rc;
-  }
-  sdm_log_warm(l);
-  if (!l->writable) return sdm_log_tell_deleted(l, sync_readonly(l));
-  if (atomic_load_explicit(&l->control->generation, memory_order_acquire) == l->generation) return 0;
-  int rc = sdm_log_lock(l);
-  if (rc < 0) return rc;
-  rc = sdm_log_sync_locked(l);
-  sdm_log_unlock(l);
-  return rc;
-}
-
-int sdm_log_reload_bare(sdm_log *l) { return reload(l, INT64_MAX); }
-
-static int refs_below(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {
+int sdm_log_refs_below(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {
   sdm_mutex_lock(&l->lock);
-  size_t n = (size_t)(floor_of(l->segments, l->count, below == INT64_MAX ? below : below - 1) + 1);
+  size_t n = (size_t)(sdm_segments_floor(l->segments, l->count, below == INT64_MAX ? below : below - 1) + 1);
   sdm_segment **refs = sdm_malloc(n * sizeof(*refs));
   for (size_t i = 0; refs && i < n; i++) refs[i] = sdm_segment_ref(l->segments[i]);
   sdm_mutex_unlock(&l->lock);
@@ -180,32 +144,7 @@ static int refs_below(sdm_log *l, int64_t below, sdm_segment ***out, size_t *cou
   return 0;
 }
 
-int sdm_log_list(sdm_log *l, sdm_segment ***out, size_t *count) { return refs_below(l, INT64_MAX, out, count); }
-
-int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {
-  int rc = sync_list(l);
-  return rc < 0 ? rc : refs_below(l, below, out, count);
-}
-
-/* In a bare directory that would be a look at every file, for each segment that a reader comes to. One that is closed is as it was, or its file is gone. */
-static bool list_will_do(sdm_log *l, int64_t offset) {
-  if (l->control || atomic_load(&l->bare_stale)) return false;
-  sdm_mutex_lock(&l->lock);
-  bool closed = l->count > 1 && offset >= l->segments[0]->base_offset && offset < l->segments[l->count - 1]->base_offset;
-  sdm_mutex_unlock(&l->lock);
-  return closed;
-}
-
-int sdm_log_find(sdm_log *l, int64_t offset, sdm_segment **out, int64_t *next_base) {
-  int rc = list_will_do(l, offset) ? 0 : sync_list(l);
-  if (rc < 0) return rc;
-  sdm_mutex_lock(&l->lock);
-  ptrdiff_t i = floor_of(l->segments, l->count, offset);
-  *out = i >= 0 ? sdm_segment_ref(l->segments[i]) : NULL;
-  *next_base = (size_t)(i + 1) < l->count ? l->segments[i + 1]->base_offset : INT64_MAX;
-  sdm_mutex_unlock(&l->lock);
-  return 0;
-}
+int sdm_log_list(sdm_log *l, sdm_segment ***out, size_t *count) { return sdm_log_refs_below(l, INT64_MAX, out, count); }
 
 int sdm_log_steadily(sdm_log *l, int (*f)(sdm_log *l, void *context), void *context) {
   int rc = SDM_NOT_FOUND;
@@ -254,35 +193,9 @@ int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fre
 
 /* ---- where the log begins and ends ---- */
 
-/* Who only reads may find the page just being made anew: it says nothing until that is over. */
-static int read_page(sdm_log *l, sdm_end *out, uint64_t *number) {
-  for (;;) {
-    *number = sdm_control_read(l->control, out);
-    if (l->writable) return sdm_log_check_page(l);
-    if (atomic_load_explicit(&l->control->incarnation, memory_order_acquire) == l->incarnation) return 0;
-    int rc = sdm_log_check(l);
-    if (rc < 0) return rc;
-  }
-}
-
-int sdm_log_read_end(sdm_log *l, sdm_end *out, uint64_t *commit) {
-  uint64_t number = 0;
-  int rc = l->control ? 0 : sdm_bare_refresh(l);
-  bool paged = l->control;                 /* from here on, whatever other threads find */
-  if (rc == 0 && paged) rc = read_page(l, out, &number);
-  if (rc < 0) return rc;
-  if (!paged) sdm_bare_end(l, out);
-  if (commit) *commit = number;
-  return 0;
-}
-
 void sdm_log_last_end(sdm_log *l, sdm_end *out) {
   if (l->control) sdm_control_read(l->control, out);
   else sdm_bare_end(l, out);
-}
-
-int64_t sdm_log_start(sdm_log *l) {
-  return l->control ? atomic_load_explicit(&l->control->log_start, memory_order_acquire) : l->bare_start;
 }
 
 int sdm_log_segment_limit(sdm_log *l, sdm_segment *s, int64_t *limit) {
@@ -298,4 +211,11 @@ int sdm_log_segment_limit(sdm_log *l, sdm_segment *s, int64_t *limit) {
   if ((rc = sdm_segment_file(s, SDM_FILE_LOG, &f)) < 0 || (rc = l->fs->info(f, &info)) < 0) return rc;
   *limit = info.size;
   return 0;
+}
+
+void sdm_bare_end(sdm_log *l, sdm_end *out) {
+  sdm_mutex_lock(&l->lock);
+  memcpy(out, &l->bare_end, sizeof *out);
+  if (l->bare_state.clean && l->bare_state.end > out->sealed_end) out->sealed_end = l->bare_state.end;
+  sdm_mutex_unlock(&l->lock);
 }

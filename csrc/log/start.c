@@ -1,6 +1,7 @@
 /* The log start offset: raised by delete_records and by deletion of segments, never lowered, durable before any file goes. */
 #include "log/log.h"
 #include "log/offsets.h"
+#include "log/write.h"
 
 static void raise(sdm_control *c, int64_t start) {
   int64_t seen = atomic_load(&c->log_start);

@@ -240,14 +240,6 @@ int sdm_transactions_get(sdm_log *l, sdm_transactions **out) {
   return sdm_log_steadily(l, find, out);
 }
 
-void sdm_transactions_unref(sdm_transactions *t) {
-  if (!t || atomic_fetch_sub_explicit(&t->refs, 1, memory_order_acq_rel) != 1) return;
-  sdm_producers_free(&t->producers);
-  sdm_free(t->aborted);
-  sdm_free(t->uncertain);
-  sdm_free(t);
-}
-
 /* ---- asking it ---- */
 
 const sdm_txnindex_entry *sdm_transactions_find(const sdm_transactions *t, const sdm_batch *b) {

@@ -6,6 +6,7 @@
 #include "log/file_check.h"
 #include "log/log.h"
 #include "log/stage.h"
+#include "log/write.h"
 
 /* The index lags behind rather than that an append fails for it: entries are hints and are made anew when they lack. */
 static void add_index_entries(sdm_segment *s, sdm_end *next, const sdm_batch *b, int64_t position) {

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "format/batch_records.h"
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 /* max.message.bytes applies after compression, so with a codec the bound is what a batch of that size may decompress to. */
 static size_t size_limit(void *topic, sdm_codec codec) {

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/xxh.h"
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 enum { DIGITS = 16 };
 

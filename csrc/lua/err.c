@@ -8,6 +8,8 @@
 
 #include "lua/sdml.h"
 
+const char SDML_ERROR[] = "sediment.error";
+
 int sdml_use_after_close(lua_State *L, const char *what) {
   return luaL_error(L, "use after close: the %s is closed", what);
 }
@@ -93,4 +95,11 @@ void sdml_open_error(lua_State *L) {
   lua_pushstring(L, SDML_ERROR);
   lua_setfield(L, -2, "__name");
   lua_pop(L, 1);
+}
+
+void sdml_functions(lua_State *L, const luaL_Reg *functions) {
+  for (; functions->name; functions++) {
+    lua_pushcfunction(L, functions->func);
+    lua_setfield(L, -2, functions->name);
+  }
 }

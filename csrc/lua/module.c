@@ -2,11 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lua/sdml.h"
+#include "lua/local.h"
 #include "os/fs.h"
 #include "os/host.h"
 #include "os/signals.h"
-#include "store/store.h"
 
 /* core.bounds(topic, partition) -> log start offset, log end offset, purge floor, end of what may be rewritten | nil, message, code */
 static int core_bounds(lua_State *L) {

@@ -9,19 +9,12 @@
 #include "lua/sdml.h"
 
 const char SDML_STORE[] = "sediment.store", SDML_TOPIC[] = "sediment.topic", SDML_PARTITION[] = "sediment.partition";
-const char SDML_READER[] = "sediment.reader", SDML_ROSTER[] = "sediment.roster", SDML_ERROR[] = "sediment.error", SDML_HELD[] = "sediment.held";
+const char SDML_READER[] = "sediment.reader", SDML_ROSTER[] = "sediment.roster", SDML_HELD[] = "sediment.held";
 const char SDML_SNAPSHOT[] = "sediment.snapshot", SDML_SNAPSHOT_WRITER[] = "sediment.snapshot_writer";
 
 void sdml_set_int(lua_State *L, const char *name, int64_t value) {
   sdml_pushint(L, value);
   lua_setfield(L, -2, name);
-}
-
-void sdml_functions(lua_State *L, const luaL_Reg *functions) {
-  for (; functions->name; functions++) {
-    lua_pushcfunction(L, functions->func);
-    lua_setfield(L, -2, functions->name);
-  }
 }
 
 void sdml_class(lua_State *L, const char *name, const luaL_Reg *methods, const luaL_Reg *meta) {

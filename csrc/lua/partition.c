@@ -1,6 +1,6 @@
 /* Bare partitions: a Kafka partition directory, read only; and the tables that tell about a partition, which topics use as well. */
 #include "base/clock.h"
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 /* ---- reports ---- */
 

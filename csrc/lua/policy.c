@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "lua/policy_words.h"
 #include "lua/sandbox.h"
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 typedef struct script {
   sdml_sandbox *sandbox;

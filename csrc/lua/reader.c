@@ -5,7 +5,7 @@
 */
 #include <string.h>
 
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 /* ---- pushing records ---- */
 

@@ -1,5 +1,5 @@
 /* The files of consumer groups (store/roster.h), for lua/sediment/group.lua. A roster goes with the store's handle that it came from. */
-#include "lua/sdml.h"
+#include "lua/local.h"
 #include "store/roster.h"
 
 #include "base/bytes.h"

@@ -1,4 +1,4 @@
-/* The Lua binding: what its files share. One file has one userdata; err.c is the only place where errors of the library become Lua's.
+/* What both Lua bindings share. One file has one userdata; err.c is the only place where errors of the library become Lua's.
 **
 ** Rules that hold everywhere here
 **   - A userdata is complete (metatable, companion) and empty before anything that can fail fills it; every finalizer may run twice.
@@ -11,7 +11,6 @@
 #ifndef SDM_LUA_SDML_H
 #define SDM_LUA_SDML_H
 
-#include "format/snapshot.h"
 #include "lua/compat.h"
 #include "sediment.h"
 
@@ -44,35 +43,13 @@ typedef struct sdml_gathered {            /* memory for the records of one call;
   sdm_buf scratch;                        /* encoded headers, and numbers as text */
 } sdml_gathered;
 
-typedef struct sdml_topic {
-  sdml_object object;
-  sdm_topic *topic;                       /* NULL once it is closed */
-  sdml_store *store;                      /* kept alive by the companion */
-  sdml_gathered gathered;
-} sdml_topic;
-
-typedef struct sdml_partition {
-  sdml_object object;
-  bool closed;
-  sdm_log *log;
-} sdml_partition;
-
-typedef struct sdml_reader {
-  sdml_object object;
-  sdm_reader *reader;                     /* NULL after the end, an explicit close, or collection */
-  bool skips;                             /* damage; what is to be told of it, if anything, is in the companion */
-  bool busy;                              /* a record of it is being pushed */
-  bool follows;                           /* waits for more at the end, so long */
-  int64_t timeout_ms;
-  const bool *closed;                     /* of the store or partition, which the companion keeps alive */
-} sdml_reader;
-
 /* ---- err.c ---- */
 int sdml_fail(lua_State *L, int code);    /* nil, message, code of the last failure; raises misuse, use after close, lack of memory */
 int sdml_throw(lua_State *L, int code);   /* raises it as an error object; misuse and the like as sdml_fail does */
 int sdml_error(lua_State *L);             /* core.error(message, code) -> such an object, for iterators that are written in Lua */
 int sdml_use_after_close(lua_State *L, const char *what);
 int sdml_refuse(lua_State *L, int arg, const char *format, ...) __attribute__((format(printf, 3, 4)));   /* a bad argument; raises */
+void sdml_functions(lua_State *L, const luaL_Reg *functions);              /* into the table on top */
 void sdml_open_error(lua_State *L);
 
 /* ---- args.c ---- */
@@ -105,7 +82,6 @@ int sdml_options(lua_State *L, int arg, const char *const *names, sdml_take *tak
 void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_settings *out);
 
 /* ---- object.c ---- */
-void sdml_functions(lua_State *L, const luaL_Reg *functions);              /* into the table on top */
 void sdml_class(lua_State *L, const char *name, const luaL_Reg *methods, const luaL_Reg *meta);    /* pushes the table of methods */
 typedef struct sdml_held {                /* memory of the library that a Lua error must not leak */
   sdml_object object;
@@ -149,69 +125,12 @@ bool sdml_wants_partition(lua_State *L);                                   /* in
 void sdml_gathered_trim(sdml_gathered *t);                                 /* after a batch: much memory is not kept */
 void sdml_gathered_free(sdml_gathered *t);
 
-/* ---- store.c, topic.c, append.c ---- */
-void sdml_open_store(lua_State *L);                                        /* each pushes its table of methods */
-int sdml_store_open(lua_State *L);
-void sdml_open_topic(lua_State *L);
-int sdml_store_life(lua_State *L);                                         /* core.life */
-sdml_store *sdml_store_check(lua_State *L, int arg);                       /* open; for functions that are no methods */
-int sdml_store_topic(lua_State *L);                                        /* store:topic */
-int sdml_store_defaults(lua_State *L);
-int sdml_store_unset_defaults(lua_State *L);
-sdml_topic *sdml_topic_self(lua_State *L, int64_t *now);                   /* open, and the time; raises use after close */
-sdml_topic *sdml_topic_check(lua_State *L, int arg);                       /* open; for functions that are no methods */
-int sdml_configs(lua_State *L);                                            /* core.configs */
-int sdml_check_topic(lua_State *L);                                        /* core.check_topic */
-int sdml_check_topic_name(lua_State *L);                                   /* core.check_topic_name */
-int sdml_push_topic_stats(lua_State *L, sdm_topic *topic, int64_t now);    /* pushes {partitions=}: 0; or a failure's code */
-int sdml_topic_append(lua_State *L);
-int sdml_begin(lua_State *L);                                              /* core.begin */
-int sdml_store_of(lua_State *L);                                           /* core.store_of */
-void sdml_push_append_batch(lua_State *L, bool with_partition);            /* the method; with the partition as its third result: core.append_batch */
-
-/* ---- partition.c ---- */
-void sdml_open_partition(lua_State *L);
-int sdml_partition_open(lua_State *L);
-sdml_held *sdml_hold_segments(lua_State *L);                               /* pushes what sdml_push_segments needs */
-int sdml_push_segments(lua_State *L, sdml_held *held, sdm_log *log);       /* results of segments(): a table, or a failure */
-int sdml_push_log_stats(lua_State *L, sdm_log *log, int64_t now);          /* pushes a table: 0; or a failure's code */
-
-/* ---- roster.c ---- */
-void sdml_open_roster(lua_State *L);
-int sdml_roster_open(lua_State *L);                                        /* core.roster */
-int sdml_roster_scan(lua_State *L);                                        /* core.roster_scan */
-int sdml_roster_probe(lua_State *L);                                       /* core.roster_probe */
-void sdml_rosters_close(sdml_store *s);                                    /* all that came from this handle */
-
 /* ---- slices.c ---- */
 enum { SDML_NO_TIMEOUT = -1 };
 int64_t sdml_timeout(lua_State *L, int arg, int index);                    /* milliseconds, not negative; nil: SDML_NO_TIMEOUT */
 int64_t sdml_until(int64_t timeout_ms);                                    /* by the monotonic clock */
 int64_t sdml_slice(int64_t until);                                         /* a timeout: so long at a time the signals' handlers can wait */
 bool sdml_waits_on(lua_State *L, int rc, int64_t until);                   /* after a slice: whether it is not over. Runs hooks, which may raise or close anything */
-
-/* ---- wait.c ---- */
-int sdml_wait_any(lua_State *L);                                           /* core.wait_any */
-int sdml_flush_begin(lua_State *L);                                        /* core.flush_begin, core.flush_poll */
-int sdml_flush_poll(lua_State *L);
-int sdml_push_waited(lua_State *L, int rc, sdm_log *log);                  /* results of wait() after sdm_log_wait */
-
-/* ---- policy.c ---- */
-int sdml_store_policy(lua_State *L);
-int sdml_check_policy(lua_State *L);                                       /* core.check_policy */
-void sdml_policy_install(void);                                            /* from now on the library has policy scripts run in Lua */
-
-/* ---- snapshot.c, value.c ---- */
-void sdml_open_snapshot(lua_State *L);                                     /* pushes two tables of methods */
-int sdml_snapshot_open(lua_State *L);
-int sdml_snapshot_begin(lua_State *L);
-int sdml_encode_value(lua_State *L, int index, sdm_buf *out);              /* appended; or SDM_UNSUPPORTED, with what cannot be saved */
-void sdml_push_value(lua_State *L, const sdm_snapshot_entry *e);
-
-/* ---- verify.c ---- */
-int sdml_digest(lua_State *L);                                             /* digest.c: core.digest */
-typedef int sdml_verifier(void *of, const char *topic, sdm_verify_report **out);
-int sdml_verify(lua_State *L, sdml_verifier *verify, void *of, const char *topic);         /* results of verify(): a report, or a failure */
 
 /* ---- range.c ---- */
 typedef struct sdml_range {               /* options of records() */
@@ -225,13 +144,5 @@ typedef struct sdml_range {               /* options of records() */
 } sdml_range;
 
 int sdml_range_take(lua_State *L, int arg, sdml_range *out);               /* 0 or SDM_UNKNOWN_PARTITION */
-
-/* ---- reader.c ---- */
-void sdml_open_reader(lua_State *L);
-void sdml_open_held(lua_State *L);
-int sdml_reader_of_topic(lua_State *L);
-int sdml_reader_load(lua_State *L);
-sdml_reader *sdml_new_reader(lua_State *L, const sdml_range *range);       /* pushes it, empty; argument 1 keeps its log alive, 2 are its options */
-int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log *log, const bool *closed);   /* r is on top: results of records() */
 
 #endif

@@ -2,7 +2,7 @@
 #include "base/mem.h"
 #include "store/snapshot.h"
 
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 typedef struct sdml_snapshot {
   sdml_object object;

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "lua/sdml.h"
-#include "store/store.h"
+#include "lua/local.h"
+#include "store/config.h"
 
 /* ---- opening and closing ---- */
 
@@ -107,12 +107,6 @@ int sdml_store_life(lua_State *L) {
   sdml_be_owner(L, SDML_TOPIC);
   const sdml_store *s = sdml_self(L, SDML_STORE);
   return sdml_push_life(L, s->closed);
-}
-
-sdml_store *sdml_store_check(lua_State *L, int arg) {
-  sdml_store *s = luaL_checkudata(L, arg, SDML_STORE);
-  if (s->closed) sdml_use_after_close(L, "store");
-  return s;
 }
 
 static int close_store(lua_State *L, sdml_store *s, int64_t now) {

@@ -1,31 +1,12 @@
 /* Topics: everything but appending (append.c) and iteration (reader.c). */
 #include <string.h>
 
-#include "lua/sdml.h"
+#include "lua/local.h"
 #include "store/config.h"
-#include "store/topics_file.h"
-
-static sdml_topic *require_open(lua_State *L, sdml_topic *t) {
-  if (t->store->closed) sdml_use_after_close(L, "store");
-  if (!t->topic) sdml_use_after_close(L, "topic");
-  return t;
-}
-
-/* The clock is asked first, since it is the caller's function and may do anything, even close the store. */
-sdml_topic *sdml_topic_self(lua_State *L, int64_t *now) {
-  sdml_topic *t = sdml_self(L, SDML_TOPIC);
-  if (t->store->has_clock) require_open(L, t);
-  *now = sdml_now(L, 1, t->store);
-  return require_open(L, t);
-}
 
 /* For what does not depend on the time. */
 static sdml_topic *timeless_self(lua_State *L) {
-  return require_open(L, sdml_self(L, SDML_TOPIC));
-}
-
-sdml_topic *sdml_topic_check(lua_State *L, int arg) {
-  return require_open(L, luaL_checkudata(L, arg, SDML_TOPIC));
+  return sdml_topic_require_open(L, sdml_self(L, SDML_TOPIC));
 }
 
 int sdml_store_topic(lua_State *L) {
@@ -218,10 +199,10 @@ static int topic_stats(lua_State *L) {
 static int topic_retain(lua_State *L) {
   lua_settop(L, 2);
   sdml_topic *t = sdml_self(L, SDML_TOPIC);
-  require_open(L, t);
+  sdml_topic_require_open(L, t);
   sdm_retain_report report;
   int64_t now = sdml_when(L, 2, t->store, NULL);
-  int rc = sdm_topic_retain(require_open(L, t)->topic, now, &report);
+  int rc = sdm_topic_retain(sdml_topic_require_open(L, t)->topic, now, &report);
   if (rc < 0) return sdml_fail(L, rc);
   lua_createtable(L, 0, 2);
   sdml_set_int(L, "segments", report.segments);
@@ -232,11 +213,11 @@ static int topic_retain(lua_State *L) {
 static int topic_compact(lua_State *L) {
   lua_settop(L, 2);
   sdml_topic *t = sdml_self(L, SDML_TOPIC);
-  require_open(L, t);
+  sdml_topic_require_open(L, t);
   bool force = false;
   sdm_compact_report report;
   int64_t now = sdml_when(L, 2, t->store, &force);
-  int rc = sdm_topic_compact(require_open(L, t)->topic, force, now, &report);
+  int rc = sdm_topic_compact(sdml_topic_require_open(L, t)->topic, force, now, &report);
   if (rc < 0) return sdml_fail(L, rc);
   lua_createtable(L, 0, 9);
   sdml_set_int(L, "partitions", report.partitions);
@@ -395,7 +376,7 @@ static int topic_alter(lua_State *L) {
   sdml_topic *t = sdml_topic_self(L, &now);
   sdml_settings(L, 2, 2, "config", &set);
   const char **reset = take_names(L, 3, &count);
-  int rc = sdm_topic_alter(require_open(L, t)->topic, &set, reset, count, now);
+  int rc = sdm_topic_alter(sdml_topic_require_open(L, t)->topic, &set, reset, count, now);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushboolean(L, 1);
   return 1;

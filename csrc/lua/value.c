@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 #include "format/snapshot.h"
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 enum { VALUE_MAX = 1 << 28 };              /* bytes of one value: a table that leads to itself by many ways would have no end */
 

@@ -1,5 +1,5 @@
 /* Reports of verifications, of a store or of a bare partition. */
-#include "lua/sdml.h"
+#include "lua/local.h"
 
 static void push_problem(lua_State *L, const sdm_problem *p) {
   lua_createtable(L, 0, 8);

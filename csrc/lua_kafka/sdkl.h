@@ -44,6 +44,10 @@ int sdkl_never_resend(lua_State *L);
 int sdkl_cluster_id(lua_State *L);
 int sdkl_limit(lua_State *L);                                  /* core.limit, core.patience */
 int sdkl_store_patience(lua_State *L);
+
+/* ---- handles.c ---- */
+sdkl_topic *sdkl_topic_self(lua_State *L);                     /* argument 1, open, and its store */
+sdkl_topic *sdkl_topic_check(lua_State *L, int arg);
 sdkl_store *sdkl_store_self(lua_State *L);                     /* argument 1, open; raises use after close */
 sdkl_store *sdkl_store_check(lua_State *L, int arg);           /* the same, for functions that are no methods */
 void sdkl_require_open(lua_State *L, const sdkl_store *s);
@@ -82,20 +86,22 @@ typedef struct sdkl_held {                /* memory that a Lua error must not le
 void sdkl_open_held(lua_State *L);
 sdkl_held *sdkl_hold(lua_State *L);                            /* pushes it, empty */
 
+/* ---- lookup.c ---- */
+void sdkl_note_count(sdkl_topic *t, int32_t count, bool other);
+void sdkl_recount(sdkl_topic *t);                              /* t->partitions anew, if it may be dated and the cluster answers soon; runs no Lua */
+int sdkl_try_bounds(lua_State *L, sdkl_topic *t, int32_t partition, int64_t until, int64_t *start, int64_t *end);
+int sdkl_try_time(lua_State *L, sdkl_topic *t, int32_t partition, int64_t ms, int64_t until, int64_t *offset);
+int sdkl_out_of_range(const sdkl_topic *t, int32_t partition, int64_t offset, int64_t start, int64_t end);
+
 /* ---- topic.c, append.c, pipeline.c, records.c ---- */
 void sdkl_open_topic(lua_State *L);
 void sdkl_open_append(lua_State *L);
 void sdkl_open_reader(lua_State *L);
-void sdkl_recount(sdkl_topic *t);                              /* t->partitions anew, if it may be dated and the cluster answers soon; runs no Lua */
 int sdkl_topic_open(lua_State *L);                             /* core.topic_of, core.name, core.replicas, core.bounds */
 int sdkl_topic_name(lua_State *L);
 int sdkl_replicas(lua_State *L);
 int sdkl_store_of(lua_State *L);
 int sdkl_bounds(lua_State *L);
-sdkl_topic *sdkl_topic_self(lua_State *L);                     /* argument 1, open, and its store */
-sdkl_topic *sdkl_topic_check(lua_State *L, int arg);
-int sdkl_try_bounds(lua_State *L, sdkl_topic *t, int32_t partition, int64_t until, int64_t *start, int64_t *end);
-int sdkl_try_time(lua_State *L, sdkl_topic *t, int32_t partition, int64_t ms, int64_t until, int64_t *offset);
 int sdkl_topic_append(lua_State *L);
 void sdkl_push_append_batch(lua_State *L);
 sdkl_topic *sdkl_timed_topic(lua_State *L, int64_t *now);      /* argument 1 as it is once the clock, which is the caller's function, was asked */
@@ -109,7 +115,6 @@ int sdkl_reader_open(lua_State *L);                            /* core.reader */
 int sdkl_push_record(lua_State *L, const sdk_record *r);       /* offset, key, value, timestamp, headers */
 
 /* ---- admin.c, groups.c: functions of the module ---- */
-int sdkl_out_of_range(const sdkl_topic *t, int32_t partition, int64_t offset, int64_t start, int64_t end);
 int sdkl_create_topic(lua_State *L);
 int sdkl_grow_topic(lua_State *L);
 int sdkl_describe(lua_State *L);

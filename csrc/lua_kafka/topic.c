@@ -4,17 +4,6 @@
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
 
-/* ---- checks ---- */
-
-static sdkl_topic *require_open(lua_State *L, sdkl_topic *t) {
-  sdkl_require_open(L, t->store);
-  if (!t->name) sdml_use_after_close(L, "topic");
-  return t;
-}
-
-sdkl_topic *sdkl_topic_self(lua_State *L) { return require_open(L, sdml_self(L, SDKL_TOPIC)); }
-sdkl_topic *sdkl_topic_check(lua_State *L, int arg) { return require_open(L, luaL_checkudata(L, arg, SDKL_TOPIC)); }
-
 /* ---- opening and closing ---- */
 
 typedef struct counting {
@@ -31,24 +20,6 @@ static int try_count(sdkl_store *s, void *of, int timeout_ms) {
   int rc = sdk_partitions(s->client, *c->topic, c->fresh, timeout_ms, &c->count);
   c->missing = rc == SDM_UNKNOWN_TOPIC;
   return c->missing && c->fresh ? SDM_TIMEOUT : c->missing && c->quick ? 0 : rc;
-}
-
-/* A key's partition goes by the count: so producers, and the store's other handles, are to hear of another one. */
-static void note_count(sdkl_topic *t, int32_t count, bool other) {
-  if (other) {
-    sdk_refresh_topic(t->store->client, t->name);
-    t->store->reshaped_ms = sdm_monotonic_ms();
-  }
-  t->partitions = count;
-  t->counted_ms = sdm_monotonic_ms();
-}
-
-void sdkl_recount(sdkl_topic *t) {
-  enum { LOOK_MS = 1000 };
-  int32_t count;
-  if (t->counted_ms > t->store->reshaped_ms && sdm_monotonic_ms() - t->counted_ms < SDK_REFRESH_MS) return;
-  int64_t ms = sdkl_timeout_ms(t->store) / 4;
-  if (sdk_partitions(t->store->client, t->name, false, ms < LOOK_MS ? (int)ms : LOOK_MS, &count) == 0) note_count(t, count, count != t->partitions);
 }
 
 /* From the store, argument 1, to the topic on top. */
@@ -77,7 +48,7 @@ int sdkl_topic_open(lua_State *L) {
   t->name = sdm_strdup(name);
   if (!t->name) return sdml_fail(L, sdm_no_memory());
   sdkl_require_open(L, s);                /* behind what may have run a finalizer */
-  note_count(t, c.count, c.fresh);
+  sdkl_note_count(t, c.count, c.fresh);
   return 1;
 }
 
@@ -115,7 +86,7 @@ static int topic_partitions(lua_State *L) {
   int rc = sdkl_usable(t->store);
   if (rc == 0) rc = sdkl_try_for(L, t->store, try_count, &c);
   if (rc < 0) return sdml_fail(L, rc);
-  note_count(t, c.count, c.count != t->partitions);
+  sdkl_note_count(t, c.count, c.count != t->partitions);
   sdml_pushint(L, c.count);
   return 1;
 }
@@ -135,48 +106,6 @@ int sdkl_replicas(lua_State *L) {
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, c.count);
   return 1;
-}
-
-typedef struct looking {
-  sdkl_topic *topic;
-  int32_t partition;
-  int64_t ms, start, end, found;
-} looking;
-
-static int topic_is_open(const looking *l) { return l->topic->name ? 0 : sdm_fail(SDM_CLOSED, "the topic is closed"); }
-
-static int try_bounds(sdkl_store *s, void *of, int timeout_ms) {
-  looking *l = of;
-  int rc = topic_is_open(l);
-  return rc < 0 ? rc : sdk_bounds(s->client, l->topic->name, l->partition, timeout_ms, &l->start, &l->end);
-}
-
-static int try_time(sdkl_store *s, void *of, int timeout_ms) {
-  looking *l = of;
-  int rc = topic_is_open(l);
-  return rc < 0 ? rc : sdk_offset_for_time(s->client, l->topic->name, l->partition, l->ms, timeout_ms, &l->found);
-}
-
-int sdkl_try_bounds(lua_State *L, sdkl_topic *t, int32_t partition, int64_t until, int64_t *start, int64_t *end) {
-  looking l = { .topic = t, .partition = partition };
-  int rc = sdkl_usable(t->store);
-  if (rc == 0) rc = sdkl_try_until(L, t->store, until, try_bounds, &l);
-  *start = l.start;
-  *end = l.end;
-  return rc;
-}
-
-int sdkl_try_time(lua_State *L, sdkl_topic *t, int32_t partition, int64_t ms, int64_t until, int64_t *offset) {
-  looking l = { .topic = t, .partition = partition, .ms = ms };
-  int rc = sdkl_usable(t->store);
-  if (rc == 0) rc = sdkl_try_until(L, t->store, until, try_time, &l);
-  *offset = l.found;
-  return rc;
-}
-
-int sdkl_out_of_range(const sdkl_topic *t, int32_t partition, int64_t offset, int64_t start, int64_t end) {
-  return sdm_fail(SDM_OFFSET_OUT_OF_RANGE, "%s-%d: offset %lld is outside the log, which begins at %lld (log start offset) and ends at %lld (log end offset)",
-                  t->name, (int)partition, (long long)offset, (long long)start, (long long)end);
 }
 
 static int bounds_at(lua_State *L, int index, int64_t *start, int64_t *end) {

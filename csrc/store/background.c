@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "cleaner/retention.h"
+#include "store/background.h"
 #include "store/cleaners.h"
 #include "store/election.h"
 #include "store/restore.h"

@@ -7,6 +7,7 @@
 #include "log/backup.h"
 #include "log/offsets.h"
 #include "os/host.h"
+#include "store/backup.h"
 #include "store/store.h"
 
 #define BACKUP_MARK "sediment.backup"      /* who is filling the folder holds a lock on it */

@@ -333,3 +333,12 @@ int sdm_config_decode_line(sdm_config_set *set, const char *name, const char *va
 }
 
 size_t sdm_config_count(void) { return SDM_CONFIGS; }
+
+int sdm_options_apply(sdm_options *o, const sdm_settings *given) {
+  for (size_t i = 0; i < given->count; i++) {
+    const char *name = given->items[i].name;
+    if (sdm_rule_find(RULES, SDM_CONFIGS, name) < 0) continue;
+    return sdm_fail(SDM_MISUSE, "option '%.80s': it is a topic config: put it in defaults= or in store:topic(name, {...})", name);
+  }
+  return sdm_options_parse(o, given);
+}

@@ -86,5 +86,8 @@ bool sdm_options_is(const char *name, const char *dotted);
 int sdm_options_get(const sdm_options *o, const char *name, int64_t *out);     /* of an option that is a whole number; SDM_NOT_FOUND */
 void sdm_options_default(sdm_options *o);
 int sdm_options_apply(sdm_options *o, const sdm_settings *given);      /* SDM_MISUSE as above */
+int sdm_options_parse(sdm_options *o, const sdm_settings *given);      /* the same, without the advice for topic configs */
+
+bool sdm_store_mode_valid(int64_t mode);
 
 #endif

@@ -113,3 +113,13 @@ int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t coun
   sdm_store_topics_unlock(s);
   return rc;
 }
+
+int sdm_store_option(sdm_store *s, const char *name, int64_t *out) {
+  /* Another process may have changed it. */
+  int rc = sdm_options_is(name, SDM_OFFSETS_RETENTION) ? sdm_store_refresh(s) : 0;
+  if (rc < 0) return rc;
+  sdm_mutex_lock(&s->lock);
+  rc = sdm_options_get(&s->options, name, out);
+  sdm_mutex_unlock(&s->lock);
+  return rc;
+}

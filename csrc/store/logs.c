@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "log/open.h"
 #include "store/store.h"
 
 static int compare(const sdm_open_log *l, const sdm_uuid *id, int32_t partition) {
@@ -94,29 +95,6 @@ int sdm_store_log(sdm_store *s, const sdm_topic_entry *topic, int32_t partition,
   sdm_log_set_config(l, &cfg);
   *out = l;
   return 0;
-}
-
-static bool is_live(const sdm_store *s, const sdm_uuid *topic_id) {
-  for (size_t i = 0; i < s->topics.count; i++) {
-    const sdm_topic_entry *e = s->topics.entries[i];
-    if (memcmp(&e->id, topic_id, sizeof *topic_id) == 0) return e->state == SDM_TOPIC_LIVE;
-  }
-  return false;
-}
-
-/* Handles and readers that have one keep it as long as they are. A topic's stand side by side, and are asked for once. */
-void sdm_store_forget_deleted(sdm_store *s) {
-  size_t kept = 0;
-  bool live = false;
-  sdm_uuid last;
-  for (size_t i = 0; i < s->log_count; i++) {
-    const sdm_uuid *id = &s->logs[i].topic_id;
-    if (i == 0 || memcmp(id, &last, sizeof last) != 0) live = is_live(s, id);
-    last = *id;
-    if (live) s->logs[kept++] = s->logs[i];
-    else sdm_log_unref(s->logs[i].log);
-  }
-  s->log_count = kept;
 }
 
 int sdm_store_log_refs(sdm_store *s, sdm_log ***out, size_t *count) {

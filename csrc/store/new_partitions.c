@@ -1,6 +1,7 @@
 #include "store/new_partitions.h"
 
 #include "base/mem.h"
+#include "log/open.h"
 #include "os/host.h"
 #include "os/mapping.h"
 #include "store/folders.h"

@@ -82,7 +82,6 @@ int sdm_options_get(const sdm_options *o, const char *name, int64_t *out) {
 static int refuse_unknown(const char *name) {
   if (sdm_config_explain_name("option", name) < 0) return SDM_MISUSE;
   const char *nearest = sdm_rule_nearest(&OPTIONS[0].rule, sizeof *OPTIONS, COUNT, name);
-  if (sdm_config_has(name)) return sdm_fail(SDM_MISUSE, "option '%.80s': it is a topic config: put it in defaults= or in store:topic(name, {...})", name);
   if (!nearest) return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; docs/configs.md has them all", name);
   return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; did you mean '%s'?", name, nearest);
 }
@@ -101,7 +100,7 @@ static int check_rate(const sdm_options *o) {
   return sdm_fail(SDM_MISUSE, "option 'log.cleaner.io.max.bytes.per.second': at least 1 is expected; log.cleaner.enable=false keeps the background from cleaning");
 }
 
-int sdm_options_apply(sdm_options *o, const sdm_settings *given) {
+int sdm_options_parse(sdm_options *o, const sdm_settings *given) {
   sdm_options fresh = *o;
   bool seen[COUNT] = { false };
   for (size_t n = 0; n < given->count; n++) {
@@ -121,3 +120,5 @@ int sdm_options_apply(sdm_options *o, const sdm_settings *given) {
   if (rc == 0) *o = fresh;
   return rc;
 }
+
+bool sdm_store_mode_valid(int64_t mode) { return (mode & ~02777) == 0 && (mode & 0600) == 0600; }

@@ -10,7 +10,9 @@
 #define SDM_STORE_ROSTER_H
 
 #include "base/buf.h"
-#include "store/store.h"
+#include "sediment.h"
+
+typedef struct sdm_roster sdm_roster;
 
 enum { SDM_ROSTER_SLOTS = 1024 };
 

@@ -1,4 +1,4 @@
-/* A store as one process has it, private to this layer. All handles on one directory share one sdm_store.
+/* A store as one process has it, private to catalog/ and store/. All handles on one directory share one sdm_store.
 **
 ** Locks, in the order in which they may be taken: the registry's, control->topics_lock (shared by processes), store->lock, and then those of
 ** log/log.h. store->lock is never held while a log is recovered, cleaned or flushed; a new partition, which is empty, is made under it.
@@ -15,7 +15,6 @@
 #include "cleaner/throttle.h"
 #include "log/log.h"
 #include "store/config.h"
-#include "store/flusher.h"
 #include "store/topics_file.h"
 
 #define SDM_TOPICS_NAME "sediment.topics"
@@ -44,7 +43,7 @@ typedef struct sdm_open_log {
 } sdm_open_log;
 
 typedef struct sdm_background sdm_background;
-typedef struct sdm_roster sdm_roster;
+typedef struct sdm_flusher sdm_flusher;
 
 struct sdm_store {
   atomic_int refs;                         /* handles, topics */
@@ -76,16 +75,9 @@ struct sdm_store {
   size_t log_count, log_capacity;
 };
 
-/* A store on a disk of its own, such as a simulated one. It is not shared within the process: closed by sdm_store_close_on, or, as if the process had
-** died, by the last sdm_store_unref. */
-int sdm_store_open_on(sdm_fs *fs, const char *path, const sdm_store_options *options, int64_t now, sdm_store **out);
-int sdm_store_close_on(sdm_store *s, int64_t now);
-
-bool sdm_store_mode_valid(int64_t mode);
 int sdm_store_check(const sdm_store *s);                   /* closed, forked */
 int sdm_store_check_writable(const sdm_store *s);
 void sdm_store_saw(sdm_store *s, int64_t now);             /* remembers the time of a call */
-int sdm_store_option(sdm_store *s, const char *name, int64_t *out);     /* as sdm_options_get */
 int64_t sdm_store_now(sdm_store *s);                       /* for work that no caller gives a time to */
 sdm_options sdm_store_copy_options(sdm_store *s);
 sdm_store *sdm_store_ref(sdm_store *s);
@@ -106,12 +98,12 @@ int sdm_store_topics_save(sdm_store *s);                   /* under both; others
 int sdm_store_topic_deleted(const char *name);             /* SDM_UNKNOWN_TOPIC, with its message */
 int sdm_store_still_lists(sdm_store *s, const char *name, const sdm_uuid *id);         /* 1, 0: the topic was deleted, though there may be another of its name */
 int sdm_store_hand_over(sdm_names *list, int rc, char ***names, size_t *count);          /* to a caller of the API, sorted; or rc, and the list is freed */
-int sdm_store_topics_settle(sdm_store *s);                 /* before one is relied on: after a save that failed, what is listed is made durable */
-
-int sdm_store_finish_deletions(sdm_store *s, int64_t now); /* topic.c: of topics that are marked as deleted */
-
 /* folders.c: partitions' folders */
 int sdm_folders_check_none(sdm_store *s);                  /* SDM_CORRUPT: there are some of ours, so sediment.topics was lost */
+
+void sdm_store_forget_deleted(sdm_store *s);                /* logs of topics that are not live; holding store->lock */
+int sdm_store_topics_settle(sdm_store *s);                 /* before one is relied on: after a save that failed, what is listed is made durable */
+
 int sdm_folder_check_free(sdm_store *s, const char *topic, int32_t from, int32_t to, bool clear);   /* SDM_EXISTS; `clear`, under the topics lock: what is nobody's goes */
 int sdm_folders_check_all_listed(sdm_store *s);             /* SDM_EXISTS: a folder with a partition's name is of no topic */
 int sdm_folders_drop_unlisted(sdm_store *s);                /* leftovers of imports that died; while nobody imports */
@@ -126,22 +118,10 @@ int sdm_folders_unlink(sdm_store *s, int64_t now, int64_t *count);              
 int sdm_store_copy_topics(sdm_store *s, sdm_topic_entry **out, size_t *count);          /* as they are listed now; freed with sdm_free */
 int sdm_store_log(sdm_store *s, const sdm_topic_entry *topic, int32_t partition, int64_t now, sdm_log **out);   /* a reference */
 void sdm_store_add_logs(sdm_store *s, const sdm_uuid *topic_id, sdm_log **logs, size_t count);      /* takes the references; holding store->lock */
-void sdm_store_forget_deleted(sdm_store *s);                /* logs of topics that are not live; holding store->lock */
 int sdm_store_open_all(sdm_store *s, int64_t now, sdm_failure *first, int64_t *failed);       /* opens, and so recovers, every partition; NULLs: who asks
                                                               for one that cannot be opened is told */
 int sdm_store_update_logs(sdm_store *s, int64_t now);       /* opens new partitions and applies changed configs; call it before deleting by them */
 int sdm_store_log_refs(sdm_store *s, sdm_log ***out, size_t *count);
 void sdm_logs_unref(sdm_log **logs, size_t count);
-
-/* backup.c: SDM_CORRUPT: the folder is of a backup that did not end, and no store */
-int sdm_backup_check_ended(sdm_fs *fs, const char *dir);
-
-/* maintain.c */
-int sdm_maintain_log(sdm_store *s, sdm_log *l, int64_t now, sdm_maintain_report *report);
-int sdm_store_checkpoint(sdm_store *s);                    /* recovery points and log starts into their files */
-
-/* background.c */
-int sdm_background_start(sdm_store *s);
-void sdm_background_stop(sdm_store *s);                    /* waits for what is being done */
 
 #endif

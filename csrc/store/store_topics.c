@@ -7,6 +7,51 @@
 
 enum { LIMIT = 64 << 20 };
 
+static bool is_ours(sdm_store *s, const char *name) {
+  char topic[SDM_TOPIC_NAME_MAX + 1];
+  int32_t partition;
+  sdm_file_info info;
+  if (sdm_partition_name_decode(name, topic, &partition) < 0) return false;
+  char *path = sdm_format("%s/%s/%s", s->env.root, name, SDM_CONTROL_NAME);
+  bool there = path && s->env.fs->path_info(s->env.fs, path, &info) == 0;
+  sdm_free(path);
+  return there;
+}
+
+int sdm_folders_check_none(sdm_store *s) {
+  sdm_names names = {0};
+  int rc = s->env.fs->list(s->env.fs, s->env.root, &names);
+  for (size_t i = 0; rc == 0 && i < names.count; i++) {
+    if (!is_ours(s, names.items[i])) continue;
+    rc = sdm_fail(SDM_CORRUPT, "%s is missing, but %s is a partition of a store; restore it from a backup, or move the partitions away", SDM_TOPICS_NAME, names.items[i]);
+  }
+  sdm_names_clear(&names);
+  return rc;
+}
+
+static bool is_live(const sdm_store *s, const sdm_uuid *topic_id) {
+  for (size_t i = 0; i < s->topics.count; i++) {
+    const sdm_topic_entry *e = s->topics.entries[i];
+    if (memcmp(&e->id, topic_id, sizeof *topic_id) == 0) return e->state == SDM_TOPIC_LIVE;
+  }
+  return false;
+}
+
+/* Handles and readers that have one keep it as long as they are. A topic's stand side by side, and are asked for once. */
+void sdm_store_forget_deleted(sdm_store *s) {
+  size_t kept = 0;
+  bool live = false;
+  sdm_uuid last;
+  for (size_t i = 0; i < s->log_count; i++) {
+    const sdm_uuid *id = &s->logs[i].topic_id;
+    if (i == 0 || memcmp(id, &last, sizeof last) != 0) live = is_live(s, id);
+    last = *id;
+    if (live) s->logs[kept++] = s->logs[i];
+    else sdm_log_unref(s->logs[i].log);
+  }
+  s->log_count = kept;
+}
+
 /* A new store has no file yet, and no partitions. Another process may just be making both, the file first: so it is looked for once more. */
 static int read_text(sdm_store *s, const char *path, char **text, size_t *size) {
   int rc = sdm_fs_read_all(s->env.fs, path, LIMIT, text, size);

@@ -22,4 +22,6 @@ int sdm_topic_check(sdm_topic *t);
 /* A new topic's entry, which nothing lists yet; under the topics lock. */
 int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out);
 
+int sdm_store_finish_deletions(sdm_store *s, int64_t now); /* of topics that are marked as deleted */
+
 #endif

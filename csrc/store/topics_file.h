@@ -37,7 +37,4 @@ int sdm_topics_add(sdm_topics_file *f, const sdm_topic_entry *e);              /
 void sdm_topics_remove(sdm_topics_file *f, sdm_topic_entry *e);
 void sdm_topics_free(sdm_topics_file *f);
 
-/* 0, or SDM_MISUSE with the rule: 1-249 of [a-zA-Z0-9._-], not "." or "..". */
-int sdm_topic_name_check(const char *name);
-
 #endif

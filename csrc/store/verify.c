@@ -7,6 +7,7 @@
 #include "log/bare.h"
 #include "log/offsets.h"
 #include "log/verify.h"
+#include "log/open.h"
 #include "store/store.h"
 
 enum { LIMIT = 64 << 20 };

@@ -1,6 +1,7 @@
 /* What a backup shares with its store, where only a loss of power, or another file system, brings it out. On the simulated disk of spec/sim/disk.h. */
 #include "base/mem.h"
 #include "sim/disk.h"
+#include "store/open.h"
 #include "store/store.h"
 #include "test.h"
 

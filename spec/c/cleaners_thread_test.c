@@ -1,4 +1,5 @@
 /* Rounds of background cleaning: who is cleaned in one, who is left out and comes back, and how fast. */
+#include "store/open.h"
 #include "test.h"
 
 #include <fcntl.h>

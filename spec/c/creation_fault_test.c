@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "faults.h"
+#include "store/open.h"
 #include "test.h"
 
 enum { NOW = 1700000000, PARTITIONS = 3, CALLS_MAX = 2000 };

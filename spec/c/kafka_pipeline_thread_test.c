@@ -119,9 +119,9 @@ TEST(its_producer_keeps_the_promises_of_appends) {
   mock_begin(&m, 1);
   mock_topic(&m, "t", 1);
   sdk_client *c = mock_client(&m, NULL, MOCK_TIMEOUT_MS);
-  CHECK(sdk_pipeline_producer(c) == NULL);
+  CHECK(c->pipeline_producer == NULL);
   CHECK_INT(add(c, "t", 0, 7), 0);
-  rd_kafka_t *rk = sdk_pipeline_producer(c);
+  rd_kafka_t *rk = c->pipeline_producer;
   CHECK_STR(mock_setting(rk, "enable.idempotence"), "true");
   CHECK_STR(mock_setting(rk, "acks"), "-1");
   CHECK_STR(mock_setting(rk, "linger.ms"), "5");
@@ -137,7 +137,7 @@ TEST(the_caller_may_say_how_long_records_are_collected) {
   mock_topic(&m, "t", 1);
   sdk_client *c = mock_client(&m, own, MOCK_TIMEOUT_MS);
   CHECK_INT(add(c, "t", 0, 1), 0);
-  CHECK_STR(mock_setting(sdk_pipeline_producer(c), "linger.ms"), "17");
+  CHECK_STR(mock_setting(c->pipeline_producer, "linger.ms"), "17");
   check_delivery(c, 1, 0, 0);
   sdk_client_close(c);
   mock_end(&m);
@@ -233,7 +233,7 @@ TEST(a_producer_that_cannot_go_on_is_replaced) {
   CHECK_INT(add(c, "t", 0, 0), 0);
   check_delivery(c, 0, 0, 0);
   add_while_down(&m, c, 1, 2);
-  CHECK_INT(rd_kafka_test_fatal_error(sdk_pipeline_producer(c), ERR(OUT_OF_ORDER_SEQUENCE_NUMBER), "planted"), 0);
+  CHECK_INT(rd_kafka_test_fatal_error(c->pipeline_producer, ERR(OUT_OF_ORDER_SEQUENCE_NUMBER), "planted"), 0);
   CHECK_INT(add(c, "t", 0, 2), 0);
   mock_up(&m);
   CHECK(next_report(c, &r) && r.number == 1 && r.err != 0);
@@ -252,7 +252,7 @@ TEST(a_linger_beyond_the_timeout_is_shortened) {
   mock_begin(&m, 1);
   mock_topic(&m, "t", 1);
   sdk_client *c = mock_client(&m, slow, MOCK_TIMEOUT_MS);
-  if (CHECK_INT(add(c, "t", 0, 0), 0)) CHECK_STR(mock_setting(sdk_pipeline_producer(c), "linger.ms"), "14000");
+  if (CHECK_INT(add(c, "t", 0, 0), 0)) CHECK_STR(mock_setting(c->pipeline_producer, "linger.ms"), "14000");
   sdk_pipeline_drain(c);
   CHECK(mock_holds(c, "t", 0, 0, 1));
   sdk_client_close(c);

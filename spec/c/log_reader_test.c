@@ -1,4 +1,6 @@
 /* Reading: from every offset, across segments, batches and the stage, and whatever happens to them meanwhile. */
+#include "log/open.h"
+#include "log/write.h"
 #include "log_fixture.h"
 
 #include <stdlib.h>

@@ -1,4 +1,7 @@
 /* Opening after crashes, by files: indexes that are spoilt, swaps that were begun. Reference sections 9 and 10. */
+#include "log/open.h"
+#include "log/recover_files.h"
+#include "log/swap_note.h"
 #include "log_recover.h"
 
 #include <stdlib.h>
@@ -212,9 +215,8 @@ static bool swap_partly(fixture *f, int steps) {
 }
 
 static void write_note(fixture *f, int64_t from, int64_t to) {
-  sdm_log bare = {.fs = &f->fs, .dir = f->dir};
   int64_t a = -1, b = -1;
-  CHECK_INT(sdm_swap_note(&bare, from, to), 0);
+  CHECK_INT(sdm_swap_note(&f->fs, f->dir, from, to), 0);
   CHECK(sdm_swap_read(&f->fs, f->dir, &a, &b));
   CHECK(a == from && b == to);
 }

@@ -1,6 +1,7 @@
 /* Opening after crashes: what is kept, what is cut, what is made anew, and that offsets are not given twice. Damage is in log_recover_damage_test.c, files
 ** are in log_recover_files_test.c. Reference sections 9 and 10.
 */
+#include "log/open.h"
 #include "log_recover.h"
 
 #include <stdlib.h>

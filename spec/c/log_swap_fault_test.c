@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "log/open.h"
 #include "log/swap.h"
 #include "log_fixture.h"
 #include "test.h"

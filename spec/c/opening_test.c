@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "log/offsets.h"
+#include "store/open.h"
 #include "store/store.h"
 #include "test.h"
 

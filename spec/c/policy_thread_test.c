@@ -1,4 +1,5 @@
 /* Policy scripts below Lua: an engine of the test's own decides. What is written while it is asked is not deleted, by whatever thread; when the background asks. */
+#include "store/open.h"
 #include "test.h"
 
 #include <stdatomic.h>

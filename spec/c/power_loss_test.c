@@ -3,6 +3,7 @@
 */
 #include "base/mem.h"
 #include "sim/disk.h"
+#include "store/open.h"
 #include "store/store.h"
 #include "test.h"
 

@@ -8,6 +8,7 @@
 #include "base/xxh.h"
 #include "golden.h"
 #include "sim/disk.h"
+#include "store/open.h"
 #include "store/snapshot.h"
 #include "store/snapshot_file.h"
 #include "store/store.h"

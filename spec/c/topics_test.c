@@ -1,5 +1,6 @@
 /* Topics that others delete, at moments and with numbers that specs cannot reach, where another handle stands for another process's; and changes that are
 ** only checked. */
+#include "store/open.h"
 #include "store/topic.h"
 
 #include <stdlib.h>

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "log/reader.h"
+#include "store/open.h"
 #include "store/store.h"
 #include "test.h"
 

@@ -1,4 +1,5 @@
 #include "fuzz/use.h"
+#include "store/open.h"
 
 #include <string.h>
 

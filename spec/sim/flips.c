@@ -14,6 +14,7 @@
 #include "command.h"
 #include "log/scanner.h"
 #include "sim/world.h"
+#include "store/open.h"
 #include "store/store.h"
 
 static const char usage[] = "flips [--seed SEED] [--every N] [--unclean] [--readonly]      N: only each Nth change\n";

@@ -19,6 +19,7 @@
 
 #include "command.h"
 #include "sim/world.h"
+#include "store/open.h"
 #include "store/store.h"
 
 static const char usage[] =

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "scripted.h"
+#include "store/open.h"
 #include "store/store.h"
 
 static uint64_t below(world *w, uint64_t n) { return test_random_below(&w->random, n); }

@@ -1,0 +1,40 @@
+/* Opens and closes a client. */
+#include "base/mem.h"
+#include "kafka/inner.h"
+
+static void end_handle(rd_kafka_t **rk) {
+  if (*rk) sdk_handle_end(*rk, false);
+  *rk = NULL;
+}
+
+void sdk_client_close(sdk_client *c) {
+  if (c->closed) return;
+  c->closed = true;
+  sdk_pipeline_end(c);
+  for (int i = 0; i < SDK_CODECS; i++) {
+    if (c->producers[i]) sdk_producer_stop(c->producers[i]);
+    c->producers[i] = NULL;
+  }
+  for (int i = 0; i < SDK_READERS * SDK_IDLE_MAX; i++)
+    end_handle(&c->idle[i / SDK_IDLE_MAX][i % SDK_IDLE_MAX]);
+  sdk_requests_end(c);
+  end_handle(&c->asking);
+  end_handle(&c->asking_stable);
+  sdk_client_release(c);
+}
+
+int sdk_client_new(const char *servers, const sdk_setting *settings, size_t count,
+                   int64_t timeout_ms, sdk_client **out) {
+  sdk_client *c = sdm_calloc(1, sizeof *c);
+  if (!c) return sdm_no_memory();
+  c->references = 1;
+  int rc = sdk_client_prepare(c, servers, settings, count, timeout_ms);
+  /* of the log, and not to the last stable offset */
+  const sdk_setting to_the_end[] = {{"isolation.level", "read_uncommitted"}, {NULL, NULL}};
+  if (rc == 0) rc = sdk_handle_new(c, RD_KAFKA_CONSUMER, NULL, to_the_end, &c->asking);
+  if (rc < 0)
+    sdk_client_close(c);
+  else
+    *out = c;
+  return rc;
+}

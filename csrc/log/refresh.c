@@ -1,0 +1,111 @@
+/* Look-ups that first bring the segment list, or the end of the log, up to date. */
+#include "log/bare.h"
+#include "log/segment_list.h"
+
+/* Without the right to lock: looks again when the set changed while it was looking. */
+static int sync_readonly(sdm_log *l) {
+  enum { TRIES = SDM_AWAIT_MAX };
+  sdm_end end;
+  int rc = 0;
+  for (int i = 0; i < TRIES; i++) {
+    uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
+    if (generation == l->generation) return 0;
+    sdm_control_read(l->control, &end);
+    rc = sdm_log_reload(l, end.active_base);
+    if (atomic_load_explicit(&l->control->generation, memory_order_acquire) != generation) continue;
+    if (rc == SDM_NOT_FOUND && i + 1 < TRIES) { /* a swap or a deletion is on its way */
+      sdm_log_await_change(l, i);
+      continue;
+    }
+    if (rc == 0) l->generation = generation;
+    return rc;
+  }
+  return rc < 0 ? rc : sdm_fail(SDM_BUSY, "%s: its segments keep changing; try again", l->dir);
+}
+
+static int sync_list(sdm_log *l) {
+  if (!l->control) {
+    atomic_store(&l->bare_stale, false);
+    int rc = sdm_bare_refresh(l);
+    if (rc < 0 || !l->control) return rc;
+  }
+  sdm_log_warm(l);
+  if (!l->writable) return sdm_log_tell_deleted(l, sync_readonly(l));
+  if (atomic_load_explicit(&l->control->generation, memory_order_acquire) == l->generation)
+    return 0;
+  int rc = sdm_log_lock(l);
+  if (rc < 0) return rc;
+  rc = sdm_log_sync_locked(l);
+  sdm_log_unlock(l);
+  return rc;
+}
+
+int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {
+  int rc = sync_list(l);
+  return rc < 0 ? rc : sdm_log_refs_below(l, below, out, count);
+}
+
+/* In a bare directory that would be a look at every file, for each segment that a reader comes
+** to. One that is closed is as it was, or its file is gone. */
+static bool list_will_do(sdm_log *l, int64_t offset) {
+  if (l->control || atomic_load(&l->bare_stale)) return false;
+  sdm_mutex_lock(&l->lock);
+  bool closed = l->count > 1 && offset >= l->segments[0]->base_offset &&
+                offset < l->segments[l->count - 1]->base_offset;
+  sdm_mutex_unlock(&l->lock);
+  return closed;
+}
+
+int sdm_log_find(sdm_log *l, int64_t offset, sdm_segment **out, int64_t *next_base) {
+  int rc = list_will_do(l, offset) ? 0 : sync_list(l);
+  if (rc < 0) return rc;
+  sdm_mutex_lock(&l->lock);
+  ptrdiff_t i = sdm_segments_floor(l->segments, l->count, offset);
+  *out = i >= 0 ? sdm_segment_ref(l->segments[i]) : NULL;
+  *next_base = (size_t)(i + 1) < l->count ? l->segments[i + 1]->base_offset : INT64_MAX;
+  sdm_mutex_unlock(&l->lock);
+  return 0;
+}
+
+/* Who only reads may find the page just being made anew: it says nothing until that is over. */
+static int read_page(sdm_log *l, sdm_end *out, uint64_t *number) {
+  for (;;) {
+    *number = sdm_control_read(l->control, out);
+    if (l->writable) return sdm_log_check_page(l);
+    if (atomic_load_explicit(&l->control->incarnation, memory_order_acquire) == l->incarnation)
+      return 0;
+    int rc = sdm_log_check(l);
+    if (rc < 0) return rc;
+  }
+}
+
+int sdm_log_read_end(sdm_log *l, sdm_end *out, uint64_t *commit) {
+  uint64_t number = 0;
+  int rc = l->control ? 0 : sdm_bare_refresh(l);
+  bool paged = l->control; /* from here on, whatever other threads find */
+  if (rc == 0 && paged) rc = read_page(l, out, &number);
+  if (rc < 0) return rc;
+  if (!paged) sdm_bare_end(l, out);
+  if (commit) *commit = number;
+  return 0;
+}
+
+int sdm_log_earliest(sdm_log *l, int64_t *offset) {
+  sdm_end e;
+  int rc = sdm_log_check(l);
+  if (rc == 0) rc = sdm_log_read_end(l, &e, NULL);
+  if (rc == 0) *offset = sdm_log_start(l);
+  return rc;
+}
+
+int sdm_log_latest(sdm_log *l, int64_t *offset) {
+  sdm_end e;
+  int rc = sdm_log_check(l);
+  if (rc < 0) return rc;
+  if (l->writable) {
+    *offset = atomic_load_explicit(&l->control->log_end, memory_order_acquire);
+    return 0;
+  }
+  if ((rc = sdm_log_read_end(l, &e, NULL)) == 0) *offset = sdm_end_offset(&e);
+  return rc;
+}

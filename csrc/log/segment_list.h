@@ -1,0 +1,11 @@
+/* The segment list as it stands, for refresh.c. Other callers use log.h. */
+#ifndef SDM_LOG_SEGMENT_LIST_H
+#define SDM_LOG_SEGMENT_LIST_H
+
+#include "log/log.h"
+
+int sdm_log_reload(sdm_log *l, int64_t active_base);
+int sdm_log_refs_below(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count);
+ptrdiff_t sdm_segments_floor(sdm_segment *const *segments, size_t count, int64_t offset);
+
+#endif

@@ -1,0 +1,27 @@
+/* Checks that an argument is an open store or topic. */
+#include "lua/local.h"
+
+sdml_store *sdml_store_check(lua_State *L, int arg) {
+  sdml_store *s = luaL_checkudata(L, arg, SDML_STORE);
+  if (s->closed) sdml_use_after_close(L, "store");
+  return s;
+}
+
+sdml_topic *sdml_topic_require_open(lua_State *L, sdml_topic *t) {
+  if (t->store->closed) sdml_use_after_close(L, "store");
+  if (!t->topic) sdml_use_after_close(L, "topic");
+  return t;
+}
+
+/* The clock is asked first, since it is the caller's function and may do anything, even close
+** the store. */
+sdml_topic *sdml_topic_self(lua_State *L, int64_t *now) {
+  sdml_topic *t = sdml_self(L, SDML_TOPIC);
+  if (t->store->has_clock) sdml_topic_require_open(L, t);
+  *now = sdml_now(L, 1, t->store);
+  return sdml_topic_require_open(L, t);
+}
+
+sdml_topic *sdml_topic_check(lua_State *L, int arg) {
+  return sdml_topic_require_open(L, luaL_checkudata(L, arg, SDML_TOPIC));
+}

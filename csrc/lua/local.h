@@ -1,0 +1,127 @@
+/* The Lua binding of local stores: what its files share. The rules are in sdml.h. */
+#ifndef SDM_LUA_LOCAL_H
+#define SDM_LUA_LOCAL_H
+
+#include "format/snapshot.h"
+#include "lua/sdml.h"
+
+typedef struct sdml_topic {
+  sdml_object object;
+  sdm_topic *topic;  /* NULL once it is closed */
+  sdml_store *store; /* kept alive by the companion */
+  sdml_gathered gathered;
+} sdml_topic;
+
+typedef struct sdml_partition {
+  sdml_object object;
+  bool closed;
+  sdm_log *log;
+} sdml_partition;
+
+typedef struct sdml_reader {
+  sdml_object object;
+  sdm_reader *reader; /* NULL after the end, an explicit close, or collection */
+  bool skips;         /* damage; what is to be told of it, if anything, is in the companion */
+  bool busy;          /* a record of it is being pushed */
+  bool follows;       /* waits for more at the end, so long */
+  int64_t timeout_ms;
+  const bool *closed; /* of the store or partition, which the companion keeps alive */
+} sdml_reader;
+
+/* ---- handles.c ---- */
+
+/* open; for functions that are no methods */
+sdml_store *sdml_store_check(lua_State *L, int arg);
+
+/* open, and the time; raises use after close */
+sdml_topic *sdml_topic_self(lua_State *L, int64_t *now);
+
+/* open; for functions that are no methods */
+sdml_topic *sdml_topic_check(lua_State *L, int arg);
+
+sdml_topic *sdml_topic_require_open(lua_State *L, sdml_topic *t);
+
+/* ---- store.c, topic.c, append.c ---- */
+void sdml_open_store(lua_State *L); /* each pushes its table of methods */
+int sdml_store_open(lua_State *L);
+void sdml_open_topic(lua_State *L);
+int sdml_store_life(lua_State *L);  /* core.life */
+int sdml_store_topic(lua_State *L); /* store:topic */
+int sdml_store_defaults(lua_State *L);
+int sdml_store_unset_defaults(lua_State *L);
+int sdml_configs(lua_State *L);          /* core.configs */
+int sdml_check_topic(lua_State *L);      /* core.check_topic */
+int sdml_check_topic_name(lua_State *L); /* core.check_topic_name */
+
+/* pushes {partitions=}: 0; or a failure's code */
+int sdml_push_topic_stats(lua_State *L, sdm_topic *topic, int64_t now);
+
+int sdml_topic_append(lua_State *L);
+int sdml_begin(lua_State *L);    /* core.begin */
+int sdml_store_of(lua_State *L); /* core.store_of */
+
+/* the method; with the partition as its third result: core.append_batch */
+void sdml_push_append_batch(lua_State *L, bool with_partition);
+
+/* ---- partition.c ---- */
+void sdml_open_partition(lua_State *L);
+int sdml_partition_open(lua_State *L);
+sdml_held *sdml_hold_segments(lua_State *L); /* pushes what sdml_push_segments needs */
+
+/* results of segments(): a table, or a failure */
+int sdml_push_segments(lua_State *L, sdml_held *held, sdm_log *log);
+
+/* pushes a table: 0; or a failure's code */
+int sdml_push_log_stats(lua_State *L, sdm_log *log, int64_t now);
+
+/* ---- roster.c ---- */
+void sdml_open_roster(lua_State *L);
+int sdml_roster_open(lua_State *L);     /* core.roster */
+int sdml_roster_scan(lua_State *L);     /* core.roster_scan */
+int sdml_roster_probe(lua_State *L);    /* core.roster_probe */
+void sdml_rosters_close(sdml_store *s); /* all that came from this handle */
+
+/* ---- wait.c ---- */
+int sdml_wait_any(lua_State *L);    /* core.wait_any */
+int sdml_flush_begin(lua_State *L); /* core.flush_begin, core.flush_poll */
+int sdml_flush_poll(lua_State *L);
+
+/* results of wait() after sdm_log_wait */
+int sdml_push_waited(lua_State *L, int rc, sdm_log *log);
+
+/* ---- policy.c ---- */
+int sdml_store_policy(lua_State *L);
+int sdml_check_policy(lua_State *L); /* core.check_policy */
+void sdml_policy_install(void);      /* from now on the library has policy scripts run in Lua */
+
+/* ---- snapshot.c, value.c ---- */
+void sdml_open_snapshot(lua_State *L); /* pushes two tables of methods */
+int sdml_snapshot_open(lua_State *L);
+int sdml_snapshot_begin(lua_State *L);
+
+/* appended; or SDM_UNSUPPORTED, with what cannot be saved */
+int sdml_encode_value(lua_State *L, int index, sdm_buf *out);
+
+void sdml_push_value(lua_State *L, const sdm_snapshot_entry *e);
+
+/* ---- verify.c ---- */
+int sdml_digest(lua_State *L); /* digest.c: core.digest */
+typedef int sdml_verifier(void *of, const char *topic, sdm_verify_report **out);
+
+/* results of verify(): a report, or a failure */
+int sdml_verify(lua_State *L, sdml_verifier *verify, void *of, const char *topic);
+
+/* ---- reader.c ---- */
+void sdml_open_reader(lua_State *L);
+void sdml_open_held(lua_State *L);
+int sdml_reader_of_topic(lua_State *L);
+int sdml_reader_load(lua_State *L);
+
+/* pushes it, empty; argument 1 keeps its log alive, 2 are its options */
+sdml_reader *sdml_new_reader(lua_State *L, const sdml_range *range);
+
+/* r is on top: results of records() */
+int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log *log,
+                 const bool *closed);
+
+#endif
