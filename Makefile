@@ -42,8 +42,8 @@ LDLIBS      := $(CODEC_LIBS) -lpthread -ldl
 COMPILE = $(CC) -std=gnu11 -D_GNU_SOURCE -Icsrc $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
 LINK    = $(CC) $(CFLAGS) $(SANITIZE) $(LDFLAGS)
 
-CORE_SRC := $(filter-out csrc/lua/% csrc/kafka/% csrc/lua_kafka/%,$(sort $(wildcard csrc/*/*.c)))
-LUA_SRC  := $(sort $(wildcard csrc/lua/*.c))
+CORE_SRC := $(filter-out csrc/lua% csrc/kafka/%,$(sort $(wildcard csrc/*/*.c csrc/*/*/*.c)))
+LUA_SRC  := $(sort $(wildcard csrc/lua/*.c csrc/lua_common/*.c))
 CORE_OBJ := $(CORE_SRC:csrc/%.c=$(O)/obj/%.o)
 MODULES  := $(if $(LUA_SRC),build/5.4/sediment/core.so build/luajit/sediment/core.so)
 
@@ -52,7 +52,7 @@ HAS_KAFKA := $(if $(filter-out clean help deps env,$(or $(MAKECMDGOALS),all)),$(
 KAFKA_CFLAGS = $(shell pkg-config --cflags rdkafka)
 KAFKA_LIBS   = $(shell pkg-config --libs rdkafka)
 KAFKA_OBJ   := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/kafka/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/thread.c csrc/format/record.c)
-KAFKA_LUA   := $(sort $(wildcard csrc/lua_kafka/*.c)) $(addprefix csrc/lua/,args.c err.c gather.c library.c object.c range.c slices.c)
+KAFKA_LUA   := $(sort $(wildcard csrc/lua_kafka/*.c csrc/lua_common/*.c))
 KAFKA_MODULES := $(if $(HAS_KAFKA),build/5.4/sediment/kafka/core.so build/luajit/sediment/kafka/core.so)
 
 KAFKA_TEST_SRC := $(sort $(wildcard spec/c/kafka_*_test.c))
@@ -96,11 +96,11 @@ CFLAGS_5.4    = $(call pkg_config,--cflags,lua5.4 lua-5.4 lua54)
 CFLAGS_luajit = $(call pkg_config,--cflags,luajit)
 
 define module
-$(O)/$(1)/obj/%.o: csrc/lua/%.c Makefile
+$(O)/$(1)/obj/%.o: csrc/%.c Makefile
 	@mkdir -p $$(@D)
 	$$(COMPILE) $$(CFLAGS_$(1)) -c -o $$@ $$<
 
-$(O)/$(1)/sediment/core.so: $$(LUA_SRC:csrc/lua/%.c=$(O)/$(1)/obj/%.o) $$(CORE_OBJ)
+$(O)/$(1)/sediment/core.so: $$(LUA_SRC:csrc/%.c=$(O)/$(1)/obj/%.o) $$(CORE_OBJ)
 	@mkdir -p $$(@D)
 	$$(LINK) -shared -o $$@ $$^ $$(LDLIBS)
 endef
@@ -112,11 +112,7 @@ $(O)/obj/kafka/%.o: csrc/kafka/%.c Makefile
 	$(COMPILE) $(KAFKA_CFLAGS) -c -o $@ $<
 
 define kafka_module
-$(O)/$(1)/obj/lua_kafka/%.o: csrc/lua_kafka/%.c Makefile
-	@mkdir -p $$(@D)
-	$$(COMPILE) $$(CFLAGS_$(1)) -c -o $$@ $$<
-
-$(O)/$(1)/sediment/kafka/core.so: $$(patsubst csrc/%.c,$(O)/$(1)/obj/%.o,$$(KAFKA_LUA:csrc/lua/%=csrc/%)) $$(KAFKA_OBJ)
+$(O)/$(1)/sediment/kafka/core.so: $$(patsubst csrc/%.c,$(O)/$(1)/obj/%.o,$$(KAFKA_LUA)) $$(KAFKA_OBJ)
 	@mkdir -p $$(@D)
 	$$(LINK) -shared -o $$@ $$^ $$(KAFKA_LIBS) -lpthread -ldl
 endef
@@ -194,7 +190,7 @@ LIBS_5.4    = $(call pkg_config,--libs,lua5.4 lua-5.4 lua54)
 LIBS_luajit = $(call pkg_config,--libs,luajit)
 
 define memory
-build/$(1)/memory: spec/memory/memory.c spec/command.c $$(LUA_SRC:csrc/lua/%.c=build/$(1)/obj/%.o) $$(CORE_OBJ) Makefile
+build/$(1)/memory: spec/memory/memory.c spec/command.c $$(LUA_SRC:csrc/%.c=build/$(1)/obj/%.o) $$(CORE_OBJ) Makefile
 	$$(COMPILE) -Ispec $$(CFLAGS_$(1)) -o $$@ $$(filter %.c %.o,$$^) $$(LIBS_$(1)) $$(LDLIBS)
 endef
 $(eval $(call memory,5.4))
@@ -310,6 +306,10 @@ sabotage:  ## plants the bugs of spec/sabotage in a copy, one at a time: the tes
 rockspec:  ## writes the lists of files in the rockspecs anew
 	@$(LUA54) tools/check-rockspec.lua --write
 
+.PHONY: cycles-check
+cycles-check: $(sort $(CORE_OBJ) $(if $(HAS_KAFKA),$(KAFKA_OBJ)) $(patsubst csrc/%.c,$(O)/5.4/obj/%.o,$(LUA_SRC) $(if $(HAS_KAFKA),$(KAFKA_LUA))))
+	@sh tools/check-cycles.sh $^
+
 rockspec-check:  ## the rockspecs against the tree
 	@$(LUA54) tools/check-rockspec.lua
 
@@ -409,4 +409,4 @@ uninstall:  ## removes what install put under PREFIX
 clean:  ## removes build/
 	rm -rf build
 
--include $(wildcard $(O)/obj/*/*.d $(O)/spec/*.d $(O)/spec/obj/*.d $(O)/spec/sim/*.d $(O)/spec/kills/*.d $(O)/spec/fuzz/*.d build/5.4/obj/*.d build/luajit/obj/*.d build/*/obj/lua_kafka/*.d build/*/*/obj/*.d build/*/*/obj/lua_kafka/*.d build/bench/*.d)
+-include $(wildcard $(O)/obj/*/*.d $(O)/obj/*/*/*.d $(O)/spec/*.d $(O)/spec/obj/*.d $(O)/spec/sim/*.d $(O)/spec/kills/*.d $(O)/spec/fuzz/*.d $(O)/5.4/obj/*/*.d $(O)/luajit/obj/*/*.d build/bench/*.d)

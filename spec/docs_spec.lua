@@ -58,7 +58,7 @@ describe("docs/configs.md", function()
   end)
 
   it("lists every store option with its default", function()
-    local source = disk.read(scripts.root .. "/csrc/store/options.c")
+    local source = disk.read(scripts.root .. "/csrc/config/options.c")
     local names = { SDM_STAGE_BYTES = "65536", FLUSH_SCHEDULER_MAX_MS = "60000", DBL_MAX = "1.7976931348623157e308" }
     local found, n = {}, 0
     for kind, name, initial in source:gmatch '(%u+)%("([%l.]+)", [%w_]+, ([%w_.]+),' do found[name], n = kind and initial, n + 1 end

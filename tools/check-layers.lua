@@ -4,7 +4,11 @@
 --     lua tools/check-layers.lua [root]
 local root = arg[1] or "."
 
-local LAYERS = { "base", "os", "format", "log", "cleaner", "store", "lua", "kafka", "lua_kafka" }
+local LAYERS = {
+  "base", "os", "format", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "config", "catalog", "store",
+  "lua_common", "lua", "kafka", "lua_kafka",
+}
+local SOURCES_MAX = 20                    -- in one directory
 local rank = {}
 for i, name in ipairs(LAYERS) do rank[name] = i end
 
@@ -14,12 +18,17 @@ local FROM_PUBLIC = { base = true, format = true }
 -- Stores on a cluster stand beside those in folders: nothing of one knows of the other, but for what the two bindings share.
 local BESIDE = {
   kafka = { base = true, ["os/thread.h"] = true, kafka = true },
-  lua_kafka = { base = true, os = true, lua = true, kafka = true, lua_kafka = true },
+  lua_kafka = { base = true, os = true, lua_common = true, kafka = true, lua_kafka = true },
+  lua_common = { base = true, format = true, lua_common = true },
+  -- The binding reaches the storage engine through sediment.h and these three headers only.
+  lua = {
+    base = true, os = true, format = true, lua_common = true, lua = true,
+    ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true,
+  },
 }
-local TO_PUBLIC = { log = true, cleaner = true, store = true, lua = true }
 
 local LUA_HEADERS = { ["lua.h"] = true, ["lauxlib.h"] = true, ["lualib.h"] = true, ["luaconf.h"] = true, ["luajit.h"] = true }
-local BINDING = { lua = true, lua_kafka = true }
+local BINDING = { lua_common = true, lua = true, lua_kafka = true }
 local SYSTEM = { "^unistd%.h$", "^fcntl%.h$", "^sys/", "^pthread%.h$", "^dirent%.h$", "^linux/", "^sched%.h$", "^poll%.h$", "^signal%.h$",
                  "^threads%.h$", "^semaphore%.h$", "^time%.h$" }
 local EXCEPTIONS = {
@@ -33,7 +42,7 @@ local function offence(...)
   io.write(string.format(...), "\n")
 end
 
-local function layer_of(path) return path:match "^([^/]+)/" end
+local function layer_of(path) return path:match "^(.+)/" end
 
 local function is_system(header)
   for _, pattern in ipairs(SYSTEM) do
@@ -53,7 +62,7 @@ local function check_own(file, at, target)
   if not exists(root .. "/csrc/" .. target) then
     offence("%s: \"%s\" is no file of csrc/ (name it from there)", at, target)
   elseif target == PUBLIC then
-    if not TO_PUBLIC[from] then offence("%s: layer %s may not include sediment.h", at, from) end
+    if rank[from] < rank.log or rank[from] > rank.lua then offence("%s: layer %s may not include sediment.h", at, from) end
   elseif file == PUBLIC then
     if not FROM_PUBLIC[to] then offence("%s: sediment.h may not include layer %s", at, to) end
   elseif not rank[to] then
@@ -117,4 +126,10 @@ local files = {}
 for path in io.popen("cd '" .. root .. "/csrc' && find . -name '*.[ch]' | sort"):lines() do files[#files + 1] = path:gsub("^%./", "") end
 for _, file in ipairs(files) do read(file) end
 for _, file in ipairs(files) do follow(file, {}) end
+local sources = {}
+for _, file in ipairs(files) do
+  local layer = file:find "%.c$" and layer_of(file)
+  if layer then sources[layer] = (sources[layer] or 0) + 1 end
+  if sources[layer] == SOURCES_MAX + 1 then offence("csrc/%s: more than %d C files", layer, SOURCES_MAX) end
+end
 os.exit(offences == 0 and #files > 0 and 0 or 1)

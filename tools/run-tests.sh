@@ -113,6 +113,7 @@ must() {                                  # must PART COMMAND...
 
 tidy() {
     check tidy/layers "$lua54" tools/check-layers.lua
+    check tidy/cycles make -s cycles-check
     check tidy/size "$lua54" tools/check-size.lua
     check tidy/words sh tools/check-words.sh
     [ ! -e tools/check-rockspec.lua ] || check tidy/rockspec "$lua54" tools/check-rockspec.lua

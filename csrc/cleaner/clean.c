@@ -15,8 +15,8 @@
 #include "cleaner/uncleanable.h"
 #include "format/batch_records.h"
 #include "log/offsets.h"
-#include "log/swap.h"
-#include "log/write.h"
+#include "log/write/swap.h"
+#include "log/write/write.h"
 
 /* ---- (1) ---- */
 

@@ -1,7 +1,7 @@
 #include "cleaner/expire.h"
 
 #include "base/mem.h"
-#include "log/write.h"
+#include "log/write/write.h"
 
 /* Bytes of keys that are gathered; bytes of a record around its key, and of the batch around it. */
 enum { AT_ONCE = 1 << 20, MOST_TRIES = 1000, OVERHEAD = 64 };

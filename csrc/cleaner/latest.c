@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "cleaner/cleanable.h"
 #include "cleaner/offset_map.h"
-#include "log/reader.h"
+#include "log/read/reader.h"
 
 typedef struct latest {
   sdm_offset_map map;

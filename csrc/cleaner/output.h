@@ -4,8 +4,8 @@
 
 #include "base/buf.h"
 #include "format/txn_index.h"
-#include "log/index_builder.h"
 #include "log/log.h"
+#include "segment/index_builder.h"
 
 #define SDM_CLEANED ".cleaned"
 

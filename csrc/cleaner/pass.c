@@ -1,7 +1,7 @@
 #include "cleaner/pass.h"
 
 #include "base/clock.h"
-#include "log/segment_digest.h"
+#include "segment/segment_digest.h"
 
 #define LONGEST_NAP 0.1                  /* seconds */
 

@@ -4,7 +4,7 @@
 
 #include "cleaner/rewrite.h"
 #include "cleaner/throttle.h"
-#include "log/scanner.h"
+#include "segment/scanner.h"
 
 typedef struct sdm_pass {
   sdm_log *log;

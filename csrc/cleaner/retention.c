@@ -17,7 +17,7 @@
 #include "cleaner/uncleanable.h"
 #include "log/reserve.h"
 #include "log/retired.h"
-#include "log/write.h"
+#include "log/write/write.h"
 
 typedef struct ruled {                    /* what a script says of a segment */
   int64_t base;

@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 #include "format/batch_records.h"
-#include "log/segment_digest.h"
+#include "segment/segment_digest.h"
 
 int64_t sdm_batch_horizon(const sdm_batch *b) { return sdm_batch_is(b, SDM_ATTR_DELETE_HORIZON) ? b->base_timestamp : SDM_NO_HORIZON; }
 

@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 #include "log/attach.h"
-#include "log/lost.h"
 #include "log/offsets.h"
 #include "log/state.h"
+#include "segment/lost.h"
 
 /* ---- the files ---- */
 

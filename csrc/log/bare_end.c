@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-#include "log/scanner.h"
-#include "log/seek.h"
+#include "segment/scanner.h"
+#include "segment/seek.h"
 
 typedef struct look {
   sdm_log *log;

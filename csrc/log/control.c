@@ -56,6 +56,14 @@ bool sdm_control_valid(const sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID])
          memcmp(c->boot_id, boot_id, SDM_BOOT_ID) == 0;
 }
 
+bool sdm_control_plausible(const sdm_control *c) {
+  const sdm_end *e = &c->slots[atomic_load(&c->commit) & 1];
+  if (atomic_load(&c->incarnation) == 0 || atomic_load(&c->commit) == 0 || e->active_base < 0 || e->position < 0) return false;
+  if (atomic_load(&c->log_start) < 0 || atomic_load(&c->log_start) > atomic_load(&c->log_end)) return false;
+  if (e->position == 0) return e->sealed_end == e->active_base && e->max_timestamp == -1;
+  return e->sealed_end > e->active_base;
+}
+
 void sdm_control_renew(sdm_control *c) {
   sdm_shared_mutex_init(&c->lock);
   sdm_shared_mutex_init(&c->maintenance);

@@ -118,6 +118,9 @@ int sdm_control_corrupted(const char *dir);                /* SDM_CORRUPT, for a
 /* Whether the page was made under this boot by a version we understand. Nothing in it may be believed otherwise. */
 bool sdm_control_valid(const sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]);
 
+/* Whether what the page says of the end can have been written by us: a page that was cut off or never finished is zeros. */
+bool sdm_control_plausible(const sdm_control *c);
+
 /* Makes the page anew for an incarnation; only while nobody else can use it. Its slots are empty; sdm_control_publish comes next. */
 void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]);
 

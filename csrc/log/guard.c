@@ -1,7 +1,7 @@
 /* Before an operation: may it be done, and the lock under which it is done. */
 #include "log/log.h"
-#include "log/recover_files.h"
 #include "log/stage.h"
+#include "segment/recover_files.h"
 
 int sdm_log_topic_deleted(const sdm_log *l) { return sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted; open it anew", l->topic); }
 

@@ -15,8 +15,8 @@
 #include "format/state_file.h"
 #include "log/control.h"
 #include "log/log_config.h"
-#include "log/segment.h"
 #include "sediment.h"
+#include "segment/segment.h"
 
 /* What the logs of a store have in common. */
 typedef struct sdm_env {

@@ -1,4 +1,4 @@
-/* The effective configs of a topic, typed: what the log, the cleaner and retention go by. Names, defaults and ranges are in store/config.c. */
+/* The effective configs of a topic, typed: what the log, the cleaner and retention go by. Names, defaults and ranges are in config/config.c. */
 #ifndef SDM_LOG_LOG_CONFIG_H
 #define SDM_LOG_LOG_CONFIG_H
 

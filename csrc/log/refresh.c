@@ -84,7 +84,7 @@ int sdm_log_read_end(sdm_log *l, sdm_end *out, uint64_t *commit) {
   int rc = l->control ? 0 : sdm_bare_refresh(l);
   bool paged = l->control; /* from here on, whatever other threads find */
   if (rc == 0 && paged) rc = read_page(l, out, &number);
-  if (rc < 0) return rc;
+  if (rc != 0) return rc;
   if (!paged) sdm_bare_end(l, out);
   if (commit) *commit = number;
   return 0;

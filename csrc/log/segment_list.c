@@ -4,9 +4,9 @@
 #include "base/mem.h"
 #include "log/bare.h"
 #include "log/log.h"
-#include "log/lost.h"
 #include "log/segment_list.h"
-#include "log/swap_note.h"
+#include "segment/lost.h"
+#include "segment/swap_note.h"
 
 typedef struct list {
   sdm_segment **items;

@@ -2,7 +2,7 @@
 #include "base/bytes.h"
 #include "format/batch_records.h"
 #include "log/log.h"
-#include "log/segment_digest.h"
+#include "segment/segment_digest.h"
 
 /* Runs over a segment's batches: headers only, or whole when tombstones are wanted. */
 typedef struct summary {

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "format/batch_records.h"
-#include "log/segment_digest.h"
+#include "segment/segment_digest.h"
 
 typedef struct walk {
   sdm_transactions *out;

@@ -3,7 +3,7 @@
 #define SDM_LUA_LOCAL_H
 
 #include "format/snapshot.h"
-#include "lua/sdml.h"
+#include "lua_common/sdml.h"
 
 typedef struct sdml_topic {
   sdml_object object;

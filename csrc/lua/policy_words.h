@@ -4,7 +4,7 @@
 #ifndef SDM_LUA_POLICY_WORDS_H
 #define SDM_LUA_POLICY_WORDS_H
 
-#include "lua/sdml.h"
+#include "lua_common/sdml.h"
 
 /* Call it in the sandbox before the script with this text runs. */
 void sdml_policy_guard_words(lua_State *L, const char *text, size_t size);

@@ -8,7 +8,7 @@
 #define SDM_LUA_SANDBOX_H
 
 #include "base/err.h"
-#include "lua/compat.h"
+#include "lua_common/compat.h"
 
 enum { SDML_SANDBOX_BYTES = 8 << 20, SDML_SANDBOX_STEPS = 1000000, SDML_SANDBOX_MS = 1000 };
 

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "config/config.h"
 #include "lua/local.h"
-#include "store/config.h"
 
 /* ---- opening and closing ---- */
 

@@ -1,8 +1,8 @@
 /* Topics: everything but appending (append.c) and iteration (reader.c). */
 #include <string.h>
 
+#include "config/config.h"
 #include "lua/local.h"
-#include "store/config.h"
 
 /* For what does not depend on the time. */
 static sdml_topic *timeless_self(lua_State *L) {

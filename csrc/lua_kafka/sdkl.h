@@ -1,4 +1,4 @@
-/* The Lua binding of csrc/kafka: what its files share. Arguments, errors and records of a call are those of csrc/lua; so are its rules (lua/sdml.h).
+/* The Lua binding of csrc/kafka: what its files share. Arguments, errors and records of a call are those of csrc/lua; so are its rules (lua_common/sdml.h).
 **
 ** What takes long is waited for in slices. Between two of them hooks run, which may raise, or close anything: so whatever is under way lies
 ** in a userdata, and what it belongs to is asked for again behind each slice.
@@ -12,7 +12,7 @@
 #include "kafka/lookup.h"
 #include "kafka/member.h"
 #include "kafka/reader.h"
-#include "lua/sdml.h"
+#include "lua_common/sdml.h"
 
 extern const char SDKL_STORE[], SDKL_TOPIC[], SDKL_READER[], SDKL_REQUEST[], SDKL_HELD[], SDKL_APPEND[], SDKL_SOURCE[], SDKL_AGENT[], SDKL_TICKET[];
 

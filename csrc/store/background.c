@@ -4,12 +4,12 @@
 */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "catalog/restore.h"
+#include "catalog/store.h"
 #include "cleaner/retention.h"
 #include "store/background.h"
 #include "store/cleaners.h"
 #include "store/election.h"
-#include "store/restore.h"
-#include "store/store.h"
 #include "store/upkeep.h"
 
 enum { TICK_MAX_MS = 500, TICK_MIN_MS = 10 };

@@ -2,7 +2,7 @@
 #ifndef SDM_STORE_BACKGROUND_H
 #define SDM_STORE_BACKGROUND_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 int sdm_background_start(sdm_store *s);
 void sdm_background_stop(sdm_store *s); /* waits for what is being done */

@@ -4,11 +4,11 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "log/backup.h"
+#include "catalog/store.h"
+#include "log/admin/backup.h"
 #include "log/offsets.h"
 #include "os/host.h"
 #include "store/backup.h"
-#include "store/store.h"
 
 #define BACKUP_MARK "sediment.backup"      /* who is filling the folder holds a lock on it */
 

@@ -5,7 +5,7 @@
 #ifndef SDM_STORE_CATCH_UP_H
 #define SDM_STORE_CATCH_UP_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 /* Starts the schedule if there is none. Call it only when a program defines topics or defaults: a
 ** store of format 1 may rely on defaults that its application has not saved yet. */

@@ -2,7 +2,7 @@
 #ifndef SDM_STORE_CLEANERS_H
 #define SDM_STORE_CLEANERS_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 typedef struct sdm_cleaners sdm_cleaners;
 

@@ -3,7 +3,7 @@
 #ifndef SDM_STORE_ELECTION_H
 #define SDM_STORE_ELECTION_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 typedef struct sdm_election {
   uint64_t heartbeat; /* the leader's, as last seen */

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "log/adopt.h"
+#include "catalog/new_partitions.h"
+#include "log/admin/adopt.h"
 #include "log/offsets.h"
-#include "store/new_partitions.h"
 #include "store/staging.h"
 #include "store/topic.h"
 

@@ -2,10 +2,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "catalog/store.h"
 #include "cleaner/cleanable.h"
 #include "log/stage.h"
 #include "log/transactions.h"
-#include "store/store.h"
 
 /* An array and, behind it, the text of its paths: one allocation. */
 static sdm_segment_info *new_infos(sdm_segment *const *segments, size_t count) {

@@ -5,16 +5,16 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "catalog/defaults.h"
+#include "catalog/membership.h"
+#include "catalog/restore.h"
 #include "log/offsets.h"
 #include "log/reserve.h"
-#include "log/write.h"
+#include "log/write/write.h"
 #include "store/background.h"
 #include "store/backup.h"
 #include "store/catch_up.h"
-#include "store/defaults.h"
 #include "store/flusher.h"
-#include "store/membership.h"
-#include "store/restore.h"
 #include "store/snapshot_file.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
@@ -44,7 +44,8 @@ static sdm_store *new_store(sdm_fs *fs, const char *path, bool writable) {
   s->env.writable = writable;
   s->env.restore_metadata = sdm_store_restore_metadata;
   s->fork_count = sdm_fork_count();
-  s->topics_generation = s->logs_generation = UINT64_MAX;
+  s->topics_generation = UINT64_MAX;
+  atomic_init(&s->logs_generation, UINT64_MAX);
   sdm_options_default(&s->options);
   sdm_mutex_init(&s->lock);
   sdm_throttle_init(&s->throttle);

@@ -2,7 +2,7 @@
 #ifndef SDM_STORE_OPEN_H
 #define SDM_STORE_OPEN_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 /* A store on a disk of its own, such as a simulated one. It is not shared within the process:
 ** closed by sdm_store_close_on, or, as if the process had died, by the last sdm_store_unref. */

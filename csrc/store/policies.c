@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "catalog/store.h"
 #include "cleaner/policy.h"
-#include "store/store.h"
 
 static int save(sdm_store *s, const char *name, const char *text, size_t size) {
   sdm_buf bytes = SDM_BUF_INIT;

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/xxh.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 enum { AT_MAGIC = 0, AT_TOKEN = 8, AT_SIZE = 16, AT_HASH = 24, HEADER = 32, MOST = 64 << 20, NO_SLOT = -1, LOCK_BYTE = 0 };
 

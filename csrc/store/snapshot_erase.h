@@ -5,7 +5,7 @@
 #ifndef SDM_STORE_SNAPSHOT_ERASE_H
 #define SDM_STORE_SNAPSHOT_ERASE_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 int sdm_snapshots_erase_stale(sdm_store *s, int64_t now);
 

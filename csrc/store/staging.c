@@ -1,8 +1,8 @@
 #include "store/staging.h"
 
 #include "base/mem.h"
+#include "catalog/folders.h"
 #include "os/host.h"
-#include "store/folders.h"
 
 int sdm_staging_begin(sdm_store *s, const char *topic, int32_t partition, int64_t now, sdm_staging *out) {
   sdm_fs *fs = s->env.fs;

@@ -5,7 +5,7 @@
 #ifndef SDM_STORE_STAGING_H
 #define SDM_STORE_STAGING_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 typedef struct sdm_staging {
   char *dir, *mark_path;

@@ -6,13 +6,13 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/murmur2.h"
+#include "catalog/new_partitions.h"
+#include "catalog/restore.h"
 #include "cleaner/policy.h"
-#include "log/write.h"
+#include "log/write/write.h"
 #include "os/mapping.h"
 #include "store/catch_up.h"
 #include "store/flusher.h"
-#include "store/new_partitions.h"
-#include "store/restore.h"
 #include "store/snapshot_file.h"
 
 /* ---- handles ---- */

@@ -2,7 +2,7 @@
 #ifndef SDM_STORE_TOPIC_H
 #define SDM_STORE_TOPIC_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 struct sdm_topic {
   sdm_store *store;

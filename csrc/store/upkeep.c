@@ -9,7 +9,7 @@
 #include "log/offsets.h"
 #include "log/reserve.h"
 #include "log/stage.h"
-#include "log/write.h"
+#include "log/write/write.h"
 #include "store/snapshot_erase.h"
 #include "store/topic.h"
 

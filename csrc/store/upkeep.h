@@ -2,8 +2,8 @@
 #ifndef SDM_STORE_UPKEEP_H
 #define SDM_STORE_UPKEEP_H
 
+#include "catalog/store.h"
 #include "cleaner/clean.h"
-#include "store/store.h"
 
 /* How a cleaning by this store goes: its share of log.cleaner.dedupe.buffer.size, and as fast as all of them together may. */
 sdm_clean_options sdm_store_clean_options(sdm_store *s, bool force);

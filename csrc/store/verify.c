@@ -4,11 +4,11 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "catalog/store.h"
+#include "log/admin/verify.h"
 #include "log/bare.h"
 #include "log/offsets.h"
-#include "log/verify.h"
-#include "log/open.h"
-#include "store/store.h"
+#include "log/open/open.h"
 
 enum { LIMIT = 64 << 20 };
 

@@ -2,7 +2,7 @@
 #include "base/mem.h"
 #include "sim/disk.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 #include "test.h"
 
 #define T0 1700000000000

@@ -1,5 +1,5 @@
 /* Topic configs and store options: every row's default and range, units, the three layers, the text form. */
-#include "store/config.h"
+#include "config/config.h"
 
 #include <float.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #ifndef SPEC_C_FAULTS_H
 #define SPEC_C_FAULTS_H
 
-#include "store/store.h"
+#include "catalog/store.h"
 
 typedef struct fault_plan {
   int countdown;                           /* calls that succeed before one fails; -1: all do */

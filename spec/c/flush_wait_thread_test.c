@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "os/thread.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 enum { LONG_MS = 20000, WAITERS = 4 };
 

@@ -1,5 +1,5 @@
 /* Flushes in a thread: each ticket comes true, for any number of threads that ask and look; failures are told; a stop loses none. */
-#include "log/write.h"
+#include "log/write/write.h"
 #include "log_fixture.h"
 
 #include <pthread.h>

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "log/reader.h"
+#include "log/read/reader.h"
 #include "faults.h"
 #include "test.h"
 

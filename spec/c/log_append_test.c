@@ -1,5 +1,5 @@
 /* Appending: offsets, the bytes of batches, refusals and their order. Reference section 4. */
-#include "log/write.h"
+#include "log/write/write.h"
 #include "log_fixture.h"
 
 #include "base/mem.h"

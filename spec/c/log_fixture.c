@@ -10,10 +10,10 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/xxh.h"
-#include "log/open.h"
+#include "log/open/open.h"
 #include "log/retired.h"
-#include "log/swap.h"
-#include "log/write.h"
+#include "log/write/swap.h"
+#include "log/write/write.h"
 #include "test.h"
 
 struct fixture_faults fixture_faults;

@@ -6,7 +6,7 @@
 #define SPEC_C_LOG_FIXTURE_H
 
 #include "log/log.h"
-#include "log/reader.h"
+#include "log/read/reader.h"
 
 #define FIXTURE_TOPIC "t"
 #define FIXTURE_T0 1700000000000          /* where the clock begins */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "log/recover.h"
+#include "log/open/recover.h"
 #include "test.h"
 
 enum { HISTORIES = 300, STEPS = 40 };

@@ -1,6 +1,6 @@
 /* Reading: from every offset, across segments, batches and the stage, and whatever happens to them meanwhile. */
-#include "log/open.h"
-#include "log/write.h"
+#include "log/open/open.h"
+#include "log/write/write.h"
 #include "log_fixture.h"
 
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 #include "log/bare.h"
 #include "log/offsets.h"
 #include "log/retired.h"
-#include "log/swap.h"
+#include "log/write/swap.h"
 #include "test.h"
 
 static void mixed(fixture *f, test_random *r, int n) {

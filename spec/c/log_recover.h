@@ -2,7 +2,7 @@
 #ifndef SPEC_C_LOG_RECOVER_H
 #define SPEC_C_LOG_RECOVER_H
 
-#include "log/write.h"
+#include "log/write/write.h"
 #include "log_fixture.h"
 #include "test.h"
 

@@ -1,15 +1,15 @@
 /* Opening after crashes, by files: indexes that are spoilt, swaps that were begun. Reference sections 9 and 10. */
-#include "log/open.h"
-#include "log/recover_files.h"
-#include "log/swap_note.h"
+#include "log/open/open.h"
+#include "segment/recover_files.h"
+#include "segment/swap_note.h"
 #include "log_recover.h"
 
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/mem.h"
-#include "log/recover.h"
-#include "log/swap.h"
+#include "log/open/recover.h"
+#include "log/write/swap.h"
 
 /* ---- indexes ---- */
 

@@ -1,7 +1,7 @@
 /* Opening after crashes: what is kept, what is cut, what is made anew, and that offsets are not given twice. Damage is in log_recover_damage_test.c, files
 ** are in log_recover_files_test.c. Reference sections 9 and 10.
 */
-#include "log/open.h"
+#include "log/open/open.h"
 #include "log_recover.h"
 
 #include <stdlib.h>
@@ -10,8 +10,8 @@
 #include "base/mem.h"
 #include "format/state_file.h"
 #include "log/state.h"
-#include "log/recover.h"
-#include "log/swap.h"
+#include "log/open/recover.h"
+#include "log/write/swap.h"
 #include "test.h"
 
 /* ---- the stage ---- */

@@ -1,5 +1,5 @@
 /* Rolling, by every rule of reference section 5, and what a closed segment looks like. */
-#include "log/open.h"
+#include "log/open/open.h"
 #include "log_fixture.h"
 
 #include "base/mem.h"

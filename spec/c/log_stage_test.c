@@ -1,5 +1,5 @@
 /* The stage: when it is sealed, what the batch in the file is then, and what the death of a writer leaves. */
-#include "log/write.h"
+#include "log/write/write.h"
 #include "log_fixture.h"
 
 #include <signal.h>

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "log/open.h"
-#include "log/swap.h"
+#include "log/open/open.h"
+#include "log/write/swap.h"
 #include "log_fixture.h"
 #include "test.h"
 

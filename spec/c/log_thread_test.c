@@ -1,6 +1,6 @@
 /* Readers and appenders of one log in several threads at once; also run under ThreadSanitizer. */
-#include "log/open.h"
-#include "log/write.h"
+#include "log/open/open.h"
+#include "log/write/write.h"
 #include "log_fixture.h"
 
 #include <pthread.h>

@@ -1,6 +1,6 @@
 /* Waiting for records, in threads and processes; and one flush for all who ask for one at the same time. */
-#include "log/open.h"
-#include "log/write.h"
+#include "log/open/open.h"
+#include "log/write/write.h"
 #include "log_fixture.h"
 
 #include <linux/seccomp.h>

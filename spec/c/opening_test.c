@@ -3,7 +3,7 @@
 
 #include "log/offsets.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 #include "test.h"
 
 enum { NOW = 1700000000, PARTITIONS = 30 };

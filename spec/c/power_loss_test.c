@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "sim/disk.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 #include "test.h"
 
 enum { SEEDS = 3 };                        /* disks that a loss of power may leave, of each kind, at each instant */

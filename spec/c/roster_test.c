@@ -1,5 +1,5 @@
 /* The file of a consumer group: its text, its lock, and who lives, over processes that die and fork. */
-#include "store/store.h"
+#include "catalog/store.h"
 #include "test.h"
 
 #include <signal.h>

@@ -11,7 +11,7 @@
 #include "store/open.h"
 #include "store/snapshot.h"
 #include "store/snapshot_file.h"
-#include "store/store.h"
+#include "catalog/store.h"
 #include "test.h"
 
 #define T0 1700000000000

@@ -1,5 +1,5 @@
 /* sediment.topics: there and back, the entries, and text that is not to be trusted. */
-#include "store/topics_file.h"
+#include "catalog/topics_file.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "log/reader.h"
+#include "log/read/reader.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 #include "test.h"
 
 static const int64_t NOW = 1900000000000;

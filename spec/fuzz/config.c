@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "fuzz/fuzz.h"
-#include "store/config.h"
+#include "config/config.h"
 
 static void apply(sdm_config_set *set, const char *name, const char *value) {
   sdm_setting given[] = {{name, {.type = SDM_VALUE_STRING, .string = value}}, {name, {.type = SDM_VALUE_INT, .integer = atoll(value)}}};

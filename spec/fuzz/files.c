@@ -14,8 +14,8 @@
 #include "format/state_file.h"
 #include "format/txn_index.h"
 #include "fuzz/fuzz.h"
-#include "log/producer_snapshot.h"
-#include "store/topics_file.h"
+#include "log/write/producer_snapshot.h"
+#include "catalog/topics_file.h"
 
 static void checkpoint(const char *text, size_t size) {
   sdm_checkpoint c = {0}, again = {0};

@@ -1,7 +1,7 @@
 /* A bare partition directory, as from a broker that one knows nothing of: opened and asked everything. Files in the root are the checkpoints beside it. */
 #include "fuzz/fuzz.h"
 #include "log/bare.h"
-#include "log/open.h"
+#include "log/open/open.h"
 
 #define DIR SIM_ROOT "/t-0"
 #define NOW 1700000000000

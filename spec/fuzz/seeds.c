@@ -14,7 +14,7 @@
 #include "fuzz/fuzz.h"
 #include "log/log.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 enum { LOG_BYTES = 3000, OTHER_BYTES = 600, BATCHES = 8, BATCH_BYTES = 1200 };       /* at most of each: a fuzzer is quick with small inputs */
 

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "fuzz/use.h"
-#include "store/topics_file.h"
+#include "catalog/topics_file.h"
 
 #define NOW 1700000000000
 enum { PARTITIONS = 2 };

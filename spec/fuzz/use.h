@@ -3,7 +3,7 @@
 #define SPEC_FUZZ_USE_H
 
 #include "fuzz/fuzz.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 enum { FUZZ_LOGS_MAX = 6 };               /* partitions that are looked at */
 

@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "command.h"
 #include "sim/world.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 static const char usage[] =
     "errors [--first SEED] [--seeds N] [--every N]              N: only each Nth failure\n"

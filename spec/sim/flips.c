@@ -12,10 +12,10 @@
 #include <unistd.h>
 
 #include "command.h"
-#include "log/scanner.h"
+#include "segment/scanner.h"
 #include "sim/world.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 static const char usage[] = "flips [--seed SEED] [--every N] [--unclean] [--readonly]      N: only each Nth change\n";
 

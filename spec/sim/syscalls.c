@@ -17,7 +17,7 @@
 
 #include "command.h"
 #include "sim/world.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 static const char usage[] =
     "syscalls [--first SEED] [--seeds N] [--every N]            N: only each Nth failure\n"

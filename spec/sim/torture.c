@@ -20,7 +20,7 @@
 #include "command.h"
 #include "sim/world.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 static const char usage[] =
     "torture [--seconds N] [--histories N] [--first SEED] [--jobs N]     10 seconds in one process, from seed 1 on, when nothing is said\n"

@@ -6,7 +6,7 @@
 
 #include "scripted.h"
 #include "store/open.h"
-#include "store/store.h"
+#include "catalog/store.h"
 
 static uint64_t below(world *w, uint64_t n) { return test_random_below(&w->random, n); }
 

@@ -1,0 +1,125 @@
+#include "catalog/defaults.h"
+
+static bool is_offsets_retention(const char *name) {
+  return sdm_options_is(name, SDM_OFFSETS_RETENTION);
+}
+
+/* Returns 0 if the option is not given. The options were validated before. */
+static int64_t given_offsets_retention(const sdm_settings *options) {
+  sdm_options parsed;
+  sdm_options_default(&parsed);
+  for (size_t i = 0; i < options->count; i++) {
+    if (is_offsets_retention(options->items[i].name) && sdm_options_apply(&parsed, options) == 0) {
+      return parsed.offsets_retention_minutes;
+    }
+  }
+  return 0;
+}
+
+static bool suits_every_topic(const sdm_store *s, const sdm_config_set *defaults) {
+  sdm_log_config effective;
+  for (size_t i = 0; i < s->topics.count; i++) {
+    if (sdm_config_effective(&s->topics.entries[i]->config, defaults, &effective) < 0) return false;
+  }
+  return true;
+}
+
+/* Needs the topics lock. */
+static int save(sdm_store *s, const sdm_saved_defaults *changed) {
+  sdm_saved_defaults before = s->topics.defaults;
+  int rc = 0;
+  if (!sdm_config_equal(&changed->configs, &before.configs) ||
+      changed->offsets_retention_minutes != before.offsets_retention_minutes) {
+    s->topics.defaults = *changed;
+    rc = sdm_store_topics_save(s);
+    if (rc < 0) s->topics.defaults = before;
+  }
+  sdm_store_update_defaults(s);
+  return rc;
+}
+
+static int merge_locked(sdm_store *s, const sdm_settings *configs, int64_t offsets_retention) {
+  sdm_saved_defaults merged = s->topics.defaults;
+  sdm_log_config effective;
+  int rc = sdm_config_apply(&merged.configs, configs, NULL);
+  if (rc == 0) rc = sdm_config_effective(NULL, &merged.configs, &effective);
+  if (rc < 0) return rc;
+  if (offsets_retention > 0) merged.offsets_retention_minutes = offsets_retention;
+  s->local_defaults = (sdm_config_set){0};
+  if (!suits_every_topic(s, &merged.configs)) {
+    /* Only this process gets the error when it opens that topic; the others keep running. */
+    sdm_config_copy_compaction_lags(&s->local_defaults, &merged.configs);
+    sdm_config_copy_compaction_lags(&merged.configs, &s->topics.defaults.configs);
+  }
+  return save(s, &merged);
+}
+
+static int merge_in_memory(sdm_store *s, const sdm_settings *configs) {
+  sdm_mutex_lock(&s->lock);
+  int rc = sdm_config_apply(&s->local_defaults, configs, NULL);
+  sdm_store_update_defaults(s);
+  sdm_mutex_unlock(&s->lock);
+  return rc;
+}
+
+int sdm_defaults_merge(sdm_store *s, const sdm_store_options *given) {
+  int64_t offsets_retention = given_offsets_retention(&given->options);
+  if (given->defaults.count == 0 && offsets_retention == 0) return 0;
+  if (!s->env.writable) return merge_in_memory(s, &given->defaults);
+  int rc = sdm_store_topics_settle(s);
+  if (rc == 0) rc = sdm_store_topics_lock(s);
+  if (rc < 0) return rc;
+  rc = merge_locked(s, &given->defaults, offsets_retention);
+  sdm_store_topics_unlock(s);
+  return rc;
+}
+
+int sdm_store_defaults(sdm_store *s, sdm_described *out, size_t capacity) {
+  size_t count = 0;
+  int rc = sdm_store_check(s);
+  if (rc == 0) rc = sdm_store_refresh(s);
+  if (rc < 0) return rc;
+  sdm_mutex_lock(&s->lock);
+  sdm_saved_defaults saved = s->topics.defaults;
+  sdm_mutex_unlock(&s->lock);
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    if (saved.configs.has[i] && count++ < capacity) {
+      sdm_config_describe(NULL, &saved.configs, i, &out[count - 1]);
+    }
+  }
+  if (saved.offsets_retention_minutes > 0 && count++ < capacity) {
+    sdm_value value = {.type = SDM_VALUE_INT, .integer = saved.offsets_retention_minutes};
+    out[count - 1] = (sdm_described){SDM_OFFSETS_RETENTION, value, SDM_SOURCE_STORE, ""};
+  }
+  return (int)count;
+}
+
+int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count) {
+  int rc = sdm_store_check_writable(s);
+  if (rc == 0) rc = sdm_store_topics_lock(s);
+  if (rc < 0) return rc;
+  sdm_saved_defaults left = s->topics.defaults;
+  sdm_config_set local = s->local_defaults;
+  for (size_t i = 0; rc == 0 && i < count; i++) {
+    if (is_offsets_retention(names[i])) {
+      left.offsets_retention_minutes = 0;
+    } else {
+      sdm_config_reset(&local, names[i]);
+      rc = sdm_config_reset(&left.configs, names[i]);
+    }
+  }
+  if (rc == 0) s->local_defaults = local;
+  if (rc == 0) rc = save(s, &left);
+  sdm_store_topics_unlock(s);
+  return rc;
+}
+
+int sdm_store_option(sdm_store *s, const char *name, int64_t *out) {
+  /* Another process may have changed it. */
+  int rc = sdm_options_is(name, SDM_OFFSETS_RETENTION) ? sdm_store_refresh(s) : 0;
+  if (rc < 0) return rc;
+  sdm_mutex_lock(&s->lock);
+  rc = sdm_options_get(&s->options, name, out);
+  sdm_mutex_unlock(&s->lock);
+  return rc;
+}

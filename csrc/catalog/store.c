@@ -1,0 +1,51 @@
+/* The basic operations of an open store. */
+#include "catalog/store.h"
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "catalog/membership.h"
+
+/* ---- may we? ---- */
+
+int sdm_store_check(const sdm_store *s) {
+  if (s->fork_count != sdm_fork_count()) return sdm_fail(SDM_FORKED, "this store was opened before fork; open it anew in the child");
+  return atomic_load_explicit(&s->closed, memory_order_relaxed) ? sdm_fail(SDM_CLOSED, "the store is closed") : 0;
+}
+
+int sdm_store_check_writable(const sdm_store *s) {
+  int rc = sdm_store_check(s);
+  return rc == 0 && !s->env.writable ? sdm_fail(SDM_READONLY, "the store %s was opened read-only", s->env.root) : rc;
+}
+
+bool sdm_store_readonly(const sdm_store *s) { return !s->env.writable; }
+
+void sdm_store_saw(sdm_store *s, int64_t now) { atomic_store_explicit(&s->last_now, now, memory_order_relaxed); }
+
+int64_t sdm_store_now(sdm_store *s) { return s->wall_clock ? sdm_wall_ms() : atomic_load(&s->last_now); }
+
+sdm_options sdm_store_copy_options(sdm_store *s) {
+  sdm_mutex_lock(&s->lock);
+  sdm_options o = s->options;
+  sdm_mutex_unlock(&s->lock);
+  return o;
+}
+
+/* ---- memory ---- */
+
+sdm_store *sdm_store_ref(sdm_store *s) {
+  atomic_fetch_add_explicit(&s->refs, 1, memory_order_relaxed);
+  return s;
+}
+
+void sdm_store_unref(sdm_store *s) {
+  if (!s || atomic_fetch_sub_explicit(&s->refs, 1, memory_order_acq_rel) != 1) return;
+  for (size_t i = 0; i < s->log_count; i++) sdm_log_unref(s->logs[i].log);
+  sdm_free(s->logs);
+  sdm_topics_free(&s->topics);
+  sdm_membership_free(s);
+  sdm_fs_unref(s->pinned);
+  sdm_mutex_destroy(&s->lock);
+  sdm_throttle_destroy(&s->throttle);
+  sdm_free(s->env.root);
+  sdm_free(s);
+}

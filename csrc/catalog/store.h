@@ -1,0 +1,127 @@
+/* A store as one process has it, private to catalog/ and store/. All handles on one directory share one sdm_store.
+**
+** Locks, in the order in which they may be taken: the registry's, control->topics_lock (shared by processes), store->lock, and then those of
+** log/log.h. store->lock is never held while a log is recovered, cleaned or flushed; a new partition, which is empty, is made under it.
+**
+** Who is alive: every process that has the store open holds a shared lock on byte ALIVE of `sediment.lock`; the kernel releases it when the process
+** ends, however. Who can have it exclusively is alone, and begins a new incarnation: all control pages are taken over and made anew. Byte GATE
+** makes opening one at a time. See membership.h.
+*/
+#ifndef SDM_CATALOG_STORE_H
+#define SDM_CATALOG_STORE_H
+
+#include <stdatomic.h>
+
+#include "catalog/topics_file.h"
+#include "cleaner/throttle.h"
+#include "config/config.h"
+#include "log/log.h"
+
+#define SDM_TOPICS_NAME "sediment.topics"
+#define SDM_STORE_CONTROL_NAME "sediment.control"
+#define SDM_GROUP_PREFIX "sediment.group-"
+#define SDM_CLEAN_SHUTDOWN_NAME ".kafka_cleanshutdown"
+
+typedef struct sdm_store_control {         /* sediment.control in the root */
+  char magic[8];
+  uint32_t version, size;
+  uint8_t boot_id[SDM_BOOT_ID];
+  uint64_t incarnation;
+  sdm_shared_mutex checkpoint_lock;        /* the checkpoint files */
+  sdm_shared_mutex topics_lock;            /* sediment.topics */
+  _Atomic uint64_t topics_generation;      /* of sediment.topics: others look again when it differs from theirs */
+  _Atomic uint32_t topics_doubtful;        /* 1: saving it failed, so what it says may not be durable */
+  _Atomic uint64_t leader, heartbeat;      /* election.h: a ticket and a counter */
+  _Atomic int64_t retained_ms, compacted_ms;       /* catch_up.h; 0: no schedule. They outlast the incarnation */
+  uint64_t file_inode;                     /* distinguishes the page from a copy of it */
+  uint64_t end_marker;                     /* repeats the incarnation, so that truncation is noticed; must stay last */
+} sdm_store_control;
+
+typedef struct sdm_open_log {
+  sdm_uuid topic_id;
+  sdm_log *log;
+} sdm_open_log;
+
+typedef struct sdm_background sdm_background;
+typedef struct sdm_flusher sdm_flusher;
+
+struct sdm_store {
+  atomic_int refs;                         /* handles, topics */
+  int handles;                             /* guarded by the registry's lock, as `next` */
+  sdm_store *next;
+  uint64_t device, inode;
+  sdm_env env;
+  uint32_t fork_count;
+  atomic_bool closed;
+  sdm_fs *pinned;                          /* the reference that keeps env.fs alive */
+  sdm_file *lock_file, *directory_lock, *broker_lock_file;
+  sdm_store_control *control;              /* NULL when read-only */
+  _Atomic int64_t last_now;                /* for a background thread without a clock of its own */
+  bool wall_clock;
+  int64_t opened_ms;
+  _Atomic uint64_t logs_generation;        /* of the topics file at the last sdm_store_update_logs */
+  sdm_background *background;
+  sdm_throttle throttle;                   /* of all its cleanings */
+
+  sdm_mutex lock;                          /* guards what follows */
+  sdm_topics_file topics;
+  uint64_t topics_generation;
+  _Atomic size_t topics_file_size;         /* as last read or written */
+  sdm_config_set defaults;                 /* in effect: the saved ones, with local_defaults on top */
+  sdm_config_set local_defaults;           /* given to an open that could not save them */
+  sdm_options options;
+  sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
+  sdm_open_log *logs;                      /* ascending by topic id, then partition */
+  size_t log_count, log_capacity;
+};
+
+int sdm_store_check(const sdm_store *s);                   /* closed, forked */
+int sdm_store_check_writable(const sdm_store *s);
+void sdm_store_saw(sdm_store *s, int64_t now);             /* remembers the time of a call */
+int64_t sdm_store_now(sdm_store *s);                       /* for work that no caller gives a time to */
+sdm_options sdm_store_copy_options(sdm_store *s);
+sdm_store *sdm_store_ref(sdm_store *s);
+void sdm_store_unref(sdm_store *s);
+
+/* store_topics.c: the topics file */
+static inline uint64_t sdm_store_generation(const sdm_store *s) {          /* one load; changes when topics or configs did; 0 when read-only */
+  return s->control ? atomic_load_explicit(&s->control->topics_generation, memory_order_acquire) : 0;
+}
+int sdm_store_refresh(sdm_store *s);                       /* reads the topics file again if it changed */
+void sdm_store_update_defaults(sdm_store *s);              /* recomputes those in effect; holding store->lock */
+int sdm_store_topics_hold(sdm_store *s);                   /* control->topics_lock: no topic is made, changed or deleted meanwhile */
+void sdm_store_topics_release(sdm_store *s);
+int sdm_store_topics_lock(sdm_store *s);                   /* the same, and then store->lock, the file read */
+void sdm_store_topics_unlock(sdm_store *s);
+int sdm_store_explain(const sdm_store *s, int rc);         /* SDM_NOT_FOUND, where nothing should be missing, is SDM_IO */
+int sdm_store_topics_save(sdm_store *s);                   /* under both; others see the change */
+int sdm_store_topic_deleted(const char *name);             /* SDM_UNKNOWN_TOPIC, with its message */
+int sdm_store_still_lists(sdm_store *s, const char *name, const sdm_uuid *id);         /* 1, 0: the topic was deleted, though there may be another of its name */
+int sdm_store_hand_over(sdm_names *list, int rc, char ***names, size_t *count);          /* to a caller of the API, sorted; or rc, and the list is freed */
+/* folders.c: partitions' folders */
+int sdm_folders_check_none(sdm_store *s);                  /* SDM_CORRUPT: there are some of ours, so sediment.topics was lost */
+
+void sdm_store_forget_deleted(sdm_store *s);                /* logs of topics that are not live; holding store->lock */
+int sdm_store_topics_settle(sdm_store *s);                 /* before one is relied on: after a save that failed, what is listed is made durable */
+
+int sdm_folder_check_free(sdm_store *s, const char *topic, int32_t from, int32_t to, bool clear);   /* SDM_EXISTS; `clear`, under the topics lock: what is nobody's goes */
+int sdm_folders_check_all_listed(sdm_store *s);             /* SDM_EXISTS: a folder with a partition's name is of no topic */
+int sdm_folders_drop_unlisted(sdm_store *s);                /* leftovers of imports that died; while nobody imports */
+int sdm_folder_ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition);
+int sdm_folder_look(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition);       /* 1 there, 0 not made yet; or what is wrong with it */
+int sdm_folder_check_id(sdm_fs *fs, const char *dir, const sdm_uuid *id);               /* SDM_EXISTS: it is another topic's; SDM_NOT_FOUND */
+int sdm_folder_delete(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition, int64_t now, int64_t delay_ms);
+int sdm_folders_forget_offsets(sdm_store *s, const char *topic, int32_t partitions);     /* what the checkpoint files have of a topic that is gone */
+int sdm_folders_unlink(sdm_store *s, int64_t now, int64_t *count);                      /* deleted ones whose time has come */
+
+/* logs.c: the partitions that this process has open */
+int sdm_store_copy_topics(sdm_store *s, sdm_topic_entry **out, size_t *count);          /* as they are listed now; freed with sdm_free */
+int sdm_store_log(sdm_store *s, const sdm_topic_entry *topic, int32_t partition, int64_t now, sdm_log **out);   /* a reference */
+void sdm_store_add_logs(sdm_store *s, const sdm_uuid *topic_id, sdm_log **logs, size_t count);      /* takes the references; holding store->lock */
+int sdm_store_open_all(sdm_store *s, int64_t now, sdm_failure *first, int64_t *failed);       /* opens, and so recovers, every partition; NULLs: who asks
+                                                              for one that cannot be opened is told */
+int sdm_store_update_logs(sdm_store *s, int64_t now);       /* opens new partitions and applies changed configs; call it before deleting by them */
+int sdm_store_log_refs(sdm_store *s, sdm_log ***out, size_t *count);
+void sdm_logs_unref(sdm_log **logs, size_t count);
+
+#endif

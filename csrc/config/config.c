@@ -1,0 +1,344 @@
+/* Topic configs. One table has their names, types, defaults and ranges, as Kafka 4 has them; everything else here goes by its rows.
+**
+** Invariant: rows ascend by name and stand in the order of `enum row`, which indexes the arrays of sdm_config_set.
+*/
+#include "config/config.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "config/config_amount.h"
+#include "config/config_names.h"
+#include "config/config_parse.h"
+
+#define INT(name, unit, initial, min, max) { name, SDM_RULE_INT, unit, initial, min, max, 0, 0, NULL, false }
+#define LEVEL(name, initial, min, max) { name, SDM_RULE_INT, SDM_UNIT_NONE, initial, min, max, 0, 0, NULL, true }
+#define WORD(name, initial, words) { name, SDM_RULE_WORD, SDM_UNIT_NONE, initial, 0, 0, 0, 0, words, false }
+#define MS SDM_UNIT_MS
+#define BYTES SDM_UNIT_BYTES
+#define FOREVER INT64_MAX
+#define DAY INT64_C(86400000)
+
+static const sdm_word COMPRESSION_TYPES[] = {
+  { "uncompressed", SDM_CODEC_NONE }, { "zstd", SDM_CODEC_ZSTD }, { "lz4", SDM_CODEC_LZ4 },
+  { "snappy", SDM_CODEC_SNAPPY }, { "gzip", SDM_CODEC_GZIP }, { "producer", SDM_COMPRESSION_PRODUCER }, { NULL, 0 },
+};
+static const sdm_word TIMESTAMP_TYPES[] = { { "CreateTime", 0 }, { "LogAppendTime", 1 }, { NULL, 0 } };
+
+enum row {
+  CLEANUP_POLICY, COMPRESSION_GZIP_LEVEL, COMPRESSION_LZ4_LEVEL, COMPRESSION_TYPE, COMPRESSION_ZSTD_LEVEL, DELETE_RETENTION_MS,
+  FILE_DELETE_DELAY_MS, FLUSH_MESSAGES, FLUSH_MS, INDEX_INTERVAL_BYTES, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES,
+  MESSAGE_TIMESTAMP_AFTER_MAX_MS, MESSAGE_TIMESTAMP_BEFORE_MAX_MS, MESSAGE_TIMESTAMP_TYPE, MIN_CLEANABLE_DIRTY_RATIO,
+  MIN_COMPACTION_LAG_MS, POLICY_INTERVAL_MS, POLICY_SCRIPT, PREALLOCATE, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_INDEX_BYTES, SEGMENT_JITTER_MS, SEGMENT_MS,
+  ROWS
+};
+
+/* segment.bytes begins at 14 as Kafka's did before 4.0: small segments are for tests. */
+static const sdm_rule RULES[] = {
+  { "cleanup.policy", SDM_RULE_POLICY, SDM_UNIT_NONE, SDM_POLICY_DELETE, 0, 0, 0, 0, NULL, false },
+  LEVEL("compression.gzip.level", -1, -1, 9),
+  LEVEL("compression.lz4.level", 9, 1, 17),
+  WORD("compression.type", SDM_COMPRESSION_PRODUCER, COMPRESSION_TYPES),
+  INT("compression.zstd.level", SDM_UNIT_NONE, 3, -131072, 22),
+  INT("delete.retention.ms", MS, DAY, 0, FOREVER),
+  INT("file.delete.delay.ms", MS, 60000, 0, FOREVER),
+  INT("flush.messages", SDM_UNIT_NONE, FOREVER, 1, FOREVER),
+  INT("flush.ms", MS, FOREVER, 0, FOREVER),
+  INT("index.interval.bytes", BYTES, 4096, 0, INT32_MAX),
+  INT("max.compaction.lag.ms", MS, FOREVER, 1, FOREVER),
+  INT("max.message.bytes", BYTES, 1048588, 0, INT32_MAX),
+  INT("message.timestamp.after.max.ms", MS, 3600000, 0, FOREVER),
+  INT("message.timestamp.before.max.ms", MS, FOREVER, 0, FOREVER),
+  WORD("message.timestamp.type", 0, TIMESTAMP_TYPES),
+  { "min.cleanable.dirty.ratio", SDM_RULE_DOUBLE, SDM_UNIT_NONE, 0, 0, 0, 0.5, 1, NULL, false },
+  INT("min.compaction.lag.ms", MS, 0, 0, FOREVER),
+  INT("policy.interval.ms", MS, 3600000, 1, FOREVER),
+  { "policy.script", SDM_RULE_SCRIPT, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
+  { "preallocate", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
+  INT("retention.bytes", BYTES, -1, INT64_MIN, FOREVER),
+  INT("retention.ms", MS, 7 * DAY, -1, FOREVER),
+  INT("segment.bytes", BYTES, 1073741824, 14, INT32_MAX),
+  INT("segment.index.bytes", BYTES, 10485760, 4, INT32_MAX),
+  INT("segment.jitter.ms", MS, 0, 0, FOREVER),
+  INT("segment.ms", MS, 7 * DAY, 1, FOREVER),
+};
+
+_Static_assert(sizeof RULES / sizeof *RULES == SDM_CONFIGS && ROWS == SDM_CONFIGS, "one row for each config");
+
+static const sdm_rule PARTITIONS = INT("partitions", SDM_UNIT_NONE, 1, 1, SDM_PARTITIONS_MAX);
+
+static void put(sdm_config_set *set, size_t i, sdm_setting_value v) {
+  set->has[i] = true;
+  set->integer[i] = v.integer;
+  set->number[i] = v.number;
+  if (i == POLICY_SCRIPT) snprintf(set->policy_script, sizeof set->policy_script, "%s", v.text);
+}
+
+/* ---- sets ---- */
+
+static int apply_partitions(const sdm_value *given, int32_t *partitions) {
+  sdm_setting_value v = { 0, 0, NULL };
+  if (!partitions) return sdm_fail(SDM_MISUSE, "config 'partitions': it belongs to one topic and has no default here");
+  int rc = sdm_rule_parse(&PARTITIONS, "config", given, &v);
+  if (rc == 0) *partitions = (int32_t)v.integer;
+  return rc;
+}
+
+/* For retention.hours or segment.mb: the config that measures the same in its own unit. */
+static const sdm_rule *with_other_unit(const char *name) {
+  char other[100];
+  size_t n = strlen(name);
+  while (n > 0 && name[n - 1] != '.' && name[n - 1] != '_') n--;
+  sdm_rule_unit unit = sdm_amount_unit_kind(name + n);
+  if (unit == SDM_UNIT_NONE || n > 80) return NULL;
+  snprintf(other, sizeof other, "%.*s%s", (int)n, name, unit == MS ? "ms" : "bytes");
+  const sdm_synonym *synonym = sdm_synonym_find(other);
+  ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : other);
+  return i < 0 ? NULL : &RULES[i];
+}
+
+/* "retention" fits two configs with different units, so both are named. */
+static void suggest(const char *name, char *out, size_t size) {
+  const char *first = sdm_name_resembles(name, PARTITIONS.name) ? PARTITIONS.name : NULL, *second = NULL;
+  for (size_t i = SDM_CONFIGS; i-- > 0;) {
+    if (sdm_name_resembles(name, RULES[i].name)) *(first ? &second : &first) = RULES[i].name;
+  }
+  if (!first) first = sdm_synonym_nearest(name);
+  const sdm_rule *r = with_other_unit(name);
+  if (second) snprintf(out, size, "did you mean '%s' or '%s'?", first, second);
+  else if (first) snprintf(out, size, "did you mean '%s'?", first);
+  else if (r) snprintf(out, size, "set %s in %s", r->name, r->unit == MS ? "milliseconds or with a unit, such as \"12 hours\"" : "bytes or with a unit, such as \"512MB\"");
+  else snprintf(out, size, "docs/configs.md has them all");
+}
+
+static int refuse_unknown(const char *name) {
+  char advice[160];
+  if (sdm_config_explain_name("config", name) < 0) return SDM_MISUSE;
+  if (sdm_options_has(name)) return sdm_fail(SDM_MISUSE, "config '%.80s': it is a store option: put it in options= of sediment.open", name);
+  suggest(name, advice, sizeof advice);
+  return sdm_fail(SDM_MISUSE, "config '%.80s': there is no topic config of that name; %s", name, advice);
+}
+
+bool sdm_config_has(const char *name) { return sdm_rule_find(RULES, SDM_CONFIGS, name) >= 0 || sdm_synonym_find(name); }
+
+/* seen[i] has a bit for the rank of each name under which config i was given. A value that is overridden is still checked. */
+static int apply_one(sdm_config_set *set, unsigned *seen, const sdm_setting *s, bool is_default) {
+  const sdm_synonym *synonym = is_default ? sdm_synonym_find(s->name) : NULL;
+  ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : s->name);
+  if (i < 0) return refuse_unknown(s->name);
+  sdm_rule rule = RULES[i];
+  if (synonym) rule.name = synonym->name;
+  if (synonym && i == RETENTION_MS) rule.min = INT64_MIN;        /* A broker takes any negative time as unlimited. */
+  unsigned bit = 1u << (synonym ? synonym->rank : 0);
+  if (seen[i] & bit) return sdm_fail(SDM_MISUSE, "config '%s': it is given twice, with dots and with underscores", rule.name);
+  seen[i] |= bit;
+  sdm_setting_value v = { 0, 0, NULL };
+  int rc = sdm_rule_parse(&rule, "config", &s->value, &v);
+  if (i == RETENTION_MS && v.integer < 0) v.integer = -1;
+  if (rc == 0 && (seen[i] & (bit - 1)) == 0) put(set, (size_t)i, v);
+  return rc;
+}
+
+int sdm_config_apply(sdm_config_set *set, const sdm_settings *given, int32_t *partitions) {
+  sdm_config_set fresh = *set;
+  int32_t count = partitions ? *partitions : 0;
+  unsigned seen[SDM_CONFIGS] = { 0 };
+  for (size_t i = 0; i < given->count; i++) {
+    const sdm_setting *s = &given->items[i];
+    bool counts = strcmp(s->name, "partitions") == 0;
+    int rc = counts ? apply_partitions(&s->value, partitions ? &count : NULL) : apply_one(&fresh, seen, s, !partitions);
+    if (rc < 0) return rc;
+  }
+  *set = fresh;
+  if (partitions) *partitions = count;
+  return 0;
+}
+
+static ptrdiff_t find(const char *name) {
+  ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, name);
+  if (i < 0 && strcmp(name, "partitions") == 0) sdm_fail(SDM_MISUSE, "config 'partitions': it belongs to one topic and has no default to go back to");
+  else if (i < 0) refuse_unknown(name);
+  return i;
+}
+
+int sdm_config_refuse_if_set(const sdm_config_set *set, const char *name) {
+  ptrdiff_t i = find(name);
+  if (i < 0) return SDM_MISUSE;
+  return set->has[i] ? sdm_fail(SDM_MISUSE, "config '%.80s': it is to be set and to go back to its default; one of them", name) : 0;
+}
+
+int sdm_config_reset(sdm_config_set *set, const char *name) {
+  const sdm_synonym *synonym = sdm_synonym_find(name);
+  ptrdiff_t i = find(synonym ? synonym->config : name);
+  if (i < 0) return SDM_MISUSE;
+  set->has[i] = false;
+  set->integer[i] = 0;
+  set->number[i] = 0;
+  if (i == POLICY_SCRIPT) *set->policy_script = '\0';
+  return 0;
+}
+
+bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b) {
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    if (a->has[i] != b->has[i] || a->integer[i] != b->integer[i] || a->number[i] != b->number[i]) return false;
+  }
+  return strcmp(a->policy_script, b->policy_script) == 0;
+}
+
+static void copy_row(sdm_config_set *to, const sdm_config_set *from, size_t i) {
+  put(to, i, (sdm_setting_value){ from->integer[i], from->number[i], from->policy_script });
+  to->has[i] = from->has[i];
+}
+
+void sdm_config_overlay(sdm_config_set *set, const sdm_config_set *top) {
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    if (top->has[i]) copy_row(set, top, i);
+  }
+}
+
+void sdm_config_copy_compaction_lags(sdm_config_set *to, const sdm_config_set *from) {
+  copy_row(to, from, MIN_COMPACTION_LAG_MS);
+  copy_row(to, from, MAX_COMPACTION_LAG_MS);
+}
+
+/* ---- effective values ---- */
+
+static sdm_source source_of(const sdm_config_set *topic, const sdm_config_set *store, size_t i) {
+  if (topic && topic->has[i]) return SDM_SOURCE_TOPIC;
+  return store && store->has[i] ? SDM_SOURCE_STORE : SDM_SOURCE_DEFAULT;
+}
+
+static sdm_setting_value value_of(const sdm_config_set *topic, const sdm_config_set *store, size_t i) {
+  switch (source_of(topic, store, i)) {
+    case SDM_SOURCE_TOPIC: return (sdm_setting_value){ topic->integer[i], topic->number[i], topic->policy_script };
+    case SDM_SOURCE_STORE: return (sdm_setting_value){ store->integer[i], store->number[i], store->policy_script };
+    default: return (sdm_setting_value){ RULES[i].initial, RULES[i].initial_number, "" };
+  }
+}
+
+static void fill(sdm_log_config *c, const int64_t *v) {
+  c->cleanup_policy = (int)v[CLEANUP_POLICY];
+  c->segment_bytes = v[SEGMENT_BYTES];
+  c->segment_ms = v[SEGMENT_MS];
+  c->segment_jitter_ms = v[SEGMENT_JITTER_MS];
+  c->segment_index_bytes = v[SEGMENT_INDEX_BYTES];
+  c->index_interval_bytes = v[INDEX_INTERVAL_BYTES];
+  c->retention_bytes = v[RETENTION_BYTES];
+  c->retention_ms = v[RETENTION_MS];
+  c->file_delete_delay_ms = v[FILE_DELETE_DELAY_MS];
+  c->delete_retention_ms = v[DELETE_RETENTION_MS];
+  c->min_compaction_lag_ms = v[MIN_COMPACTION_LAG_MS];
+  c->max_compaction_lag_ms = v[MAX_COMPACTION_LAG_MS];
+  c->max_message_bytes = v[MAX_MESSAGE_BYTES];
+  c->log_append_time = v[MESSAGE_TIMESTAMP_TYPE] != 0;
+  c->timestamp_before_max_ms = v[MESSAGE_TIMESTAMP_BEFORE_MAX_MS];
+  c->timestamp_after_max_ms = v[MESSAGE_TIMESTAMP_AFTER_MAX_MS];
+  c->compression_type = (int)v[COMPRESSION_TYPE];
+  c->gzip_level = (int)v[COMPRESSION_GZIP_LEVEL];
+  c->lz4_level = (int)v[COMPRESSION_LZ4_LEVEL];
+  c->zstd_level = (int)v[COMPRESSION_ZSTD_LEVEL];
+  c->flush_messages = v[FLUSH_MESSAGES];
+  c->flush_ms = v[FLUSH_MS];
+  c->preallocate = v[PREALLOCATE] != 0;
+  c->policy_interval_ms = v[POLICY_INTERVAL_MS];
+}
+
+int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *store, sdm_log_config *out) {
+  int64_t v[SDM_CONFIGS];
+  for (size_t i = 0; i < SDM_CONFIGS; i++) v[i] = value_of(topic, store, i).integer;
+  if (v[MIN_COMPACTION_LAG_MS] > v[MAX_COMPACTION_LAG_MS]) {
+    return sdm_fail(SDM_MISUSE, "config 'min.compaction.lag.ms': %" PRId64 " is more than max.compaction.lag.ms, %" PRId64,
+                    v[MIN_COMPACTION_LAG_MS], v[MAX_COMPACTION_LAG_MS]);
+  }
+  memset(out, 0, sizeof *out);
+  fill(out, v);
+  out->min_cleanable_dirty_ratio = value_of(topic, store, MIN_CLEANABLE_DIRTY_RATIO).number;
+  snprintf(out->policy_script, sizeof out->policy_script, "%s", value_of(topic, store, POLICY_SCRIPT).text);
+  return 0;
+}
+
+int64_t sdm_config_file_delete_delay_ms(const sdm_config_set *topic, const sdm_config_set *store) {
+  return value_of(topic, store, FILE_DELETE_DELAY_MS).integer;
+}
+
+static void copy_text(char *to, size_t size, const char *from) {
+  size_t n = strlen(from);
+  if (n >= size) n = size - 1;
+  memcpy(to, from, n);
+  to[n] = '\0';
+}
+
+void sdm_config_describe(const sdm_config_set *topic, const sdm_config_set *store, size_t i, sdm_described *out) {
+  const sdm_rule *r = &RULES[i];
+  sdm_setting_value v = value_of(topic, store, i);
+  memset(out, 0, sizeof *out);
+  out->name = r->name;
+  out->source = source_of(topic, store, i);
+  out->value.integer = v.integer;
+  out->value.number = v.number;
+  switch (r->kind) {
+    case SDM_RULE_INT: out->value.type = SDM_VALUE_INT; break;
+    case SDM_RULE_DOUBLE: out->value.type = SDM_VALUE_DOUBLE; break;
+    case SDM_RULE_BOOL: out->value.type = SDM_VALUE_BOOL; break;
+    default:
+      out->value.type = SDM_VALUE_STRING;
+      copy_text(out->storage, sizeof out->storage, r->kind == SDM_RULE_SCRIPT ? v.text : sdm_rule_word(r, v.integer));
+      out->value.string = out->storage;
+  }
+}
+
+/* ---- text ---- */
+
+/* The decimal point is a dot whatever the program's locale. */
+static int encode_number(sdm_buf *out, double d) {
+  char text[40];
+  int n = snprintf(text, sizeof text, "%.17g", d);
+  for (int i = 0; i < n; i++) {
+    if (text[i] == ',') text[i] = '.';
+  }
+  return sdm_buf_printf(out, "%s\n", text);
+}
+
+static int encode_value(const sdm_rule *r, const sdm_config_set *set, size_t i, sdm_buf *out) {
+  switch (r->kind) {
+    case SDM_RULE_INT: return sdm_buf_printf(out, "%" PRId64 "\n", set->integer[i]);
+    case SDM_RULE_DOUBLE: return encode_number(out, set->number[i]);
+    case SDM_RULE_BOOL: return sdm_buf_printf(out, "%s\n", set->integer[i] ? "true" : "false");
+    case SDM_RULE_SCRIPT: return sdm_buf_printf(out, "%s\n", set->policy_script);
+    default: return sdm_buf_printf(out, "%s\n", sdm_rule_word(r, set->integer[i]));
+  }
+}
+
+int sdm_config_encode(const sdm_config_set *set, sdm_buf *out, const char *indent) {
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    if (!set->has[i]) continue;
+    int rc = sdm_buf_printf(out, "%s%s ", indent, RULES[i].name);
+    if (rc == 0) rc = encode_value(&RULES[i], set, i, out);
+    if (rc < 0) return rc;
+  }
+  return 0;
+}
+
+int sdm_config_decode_line(sdm_config_set *set, const char *name, const char *value) {
+  ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, name);
+  if (i < 0 || strcmp(RULES[i].name, name) != 0) return sdm_fail(SDM_CORRUPT, "there is no topic config '%.80s'", name);
+  if (set->has[i]) return sdm_fail(SDM_CORRUPT, "config '%s' stands there twice", name);
+  sdm_value given = { SDM_VALUE_STRING, value, 0, 0 };
+  sdm_setting_value v = { 0, 0, NULL };
+  if (sdm_rule_parse(&RULES[i], "config", &given, &v) < 0) return sdm_fail_within(SDM_CORRUPT, "%s", "");
+  put(set, (size_t)i, v);
+  return 0;
+}
+
+size_t sdm_config_count(void) { return SDM_CONFIGS; }
+
+int sdm_options_apply(sdm_options *o, const sdm_settings *given) {
+  for (size_t i = 0; i < given->count; i++) {
+    const char *name = given->items[i].name;
+    if (sdm_rule_find(RULES, SDM_CONFIGS, name) < 0) continue;
+    return sdm_fail(SDM_MISUSE, "option '%.80s': it is a topic config: put it in defaults= or in store:topic(name, {...})", name);
+  }
+  return sdm_options_parse(o, given);
+}

@@ -1,0 +1,18 @@
+/* Parses counts, durations and sizes as people type them: "604,800,000", "1h 30min", "1.5 GiB". */
+#ifndef SDM_CONFIG_CONFIG_AMOUNT_H
+#define SDM_CONFIG_CONFIG_AMOUNT_H
+
+#include "config/config_parse.h"
+
+typedef struct sdm_amount {
+  int64_t value;         /* in milliseconds or bytes; saturates at 2^63-1 */
+  const char *ambiguity; /* after a failure: both readings, or NULL if there is none */
+} sdm_amount;
+
+/* A number without a unit is multiplied by `bare_factor`. */
+bool sdm_amount_parse(const char *text, sdm_rule_unit kind, int64_t bare_factor, sdm_amount *out);
+
+/* The kind of quantity that a word such as "hours" or "mb" measures. */
+sdm_rule_unit sdm_amount_unit_kind(const char *word);
+
+#endif

@@ -1,0 +1,15 @@
+/* Opens a partition's log. */
+#ifndef SDM_LOG_OPEN_OPEN_H
+#define SDM_LOG_OPEN_OPEN_H
+
+#include "log/log.h"
+
+/* Opens a partition of a store, recovering it if this incarnation has not yet. Its folder must
+** be there. */
+int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg,
+                 int64_t now, sdm_log **out);
+
+/* Like sdm_log_open_bare, on any disk. */
+int sdm_bare_open_on(sdm_fs *fs, const char *dir, sdm_log **out);
+
+#endif

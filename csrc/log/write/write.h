@@ -1,0 +1,67 @@
+/* Operations that change a log. */
+#ifndef SDM_LOG_WRITE_WRITE_H
+#define SDM_LOG_WRITE_WRITE_H
+
+#include "log/log.h"
+
+/* ---- write.c, roll.c; holding control->lock ---- */
+
+/* the stage becomes a batch in the file */
+int sdm_log_seal_locked(sdm_log *l, const sdm_log_config *cfg);
+
+int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int64_t now);
+
+/* the active files end where e says, the .log's time is the last append's */
+int sdm_log_trim_locked(sdm_log *l, const sdm_end *e);
+
+/* the closing time index entry; l->active is current */
+void sdm_log_finish_indexes_locked(sdm_log *l);
+
+int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b,
+                         int64_t tombstone, int64_t now);
+bool sdm_log_should_roll(const sdm_end *e, const sdm_log_config *cfg, int64_t bytes,
+                         int64_t max_timestamp, int64_t last_offset, int64_t now);
+
+/* compression.type overrides `asked`, unless it is producer */
+sdm_codec sdm_log_codec_for(const sdm_log_config *cfg, sdm_codec asked);
+
+int sdm_log_level_for(const sdm_log_config *cfg, sdm_codec codec);
+
+int64_t sdm_draw_jitter(const sdm_log_config *cfg); /* roll.c: once for a segment */
+
+/* ---- append.c ---- */
+
+typedef struct sdm_append {
+  const sdm_record *records;
+  size_t count;
+  bool own_batch; /* append_batch: not through the stage */
+  sdm_codec codec;
+  unsigned flags;
+  sdm_buf *scratch; /* for encoding, reused */
+  /* own_batch alone: the log must end there, else SDM_BUSY and nothing is appended; NULL:
+  ** anywhere */
+  const int64_t *only_at;
+} sdm_append;
+
+int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now,
+                   int64_t *first, int64_t *last);
+
+/* ---- flush.c ---- */
+int sdm_log_flush_to_disk(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *durable);
+
+/* all segments before the one that begins at `below`; no seal */
+int sdm_log_flush_closed(sdm_log *l, int64_t below);
+
+/* seal, flush, mark as closed */
+int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now);
+
+/* ---- start.c ---- */
+
+/* raises the log start offset, durable on return */
+int sdm_log_set_start(sdm_log *l, int64_t start);
+
+/* The same when a segment begins there and all before it are about to go: on a disk that has no
+** room for the checkpoint, that is what tells. */
+int sdm_log_set_start_at_segment(sdm_log *l, int64_t start);
+
+#endif
