@@ -4,6 +4,16 @@ local support = require "support"
 local disk = require "disk"
 local scripts = require "scripts"
 
+local FOREVER = "9223372036854775807"
+local UNITS = { s = 1e3, m = 6e4, h = 36e5, d = 864e5, KiB = 2 ^ 10, MiB = 2 ^ 20, GiB = 2 ^ 30 }
+local WORDS = { forever = FOREVER }
+
+-- Converts a documented default, such as "7d", without using the parser under test.
+local function plain(default)
+  local count, unit = default:match "^(%d+)(%a+)$"
+  return count and ("%.0f"):format(count * UNITS[unit]) or WORDS[default] or default
+end
+
 -- Rows of the tables whose first cell is `name`: { name, default, range } each, by section title.
 local function tables()
   local sections, rows = {}, {}
@@ -13,14 +23,18 @@ local function tables()
       rows = {}
       sections[title] = rows
     end
-    local name, default, range = line:match "^| `([^`]+)` | `([^`]*)` | ([^|]+) |"
-    if name then table.insert(rows, { name = name, default = default, range = range }) end
+    local name, default, range = line:match "^| `([^`]+)` |[ `]*([^`| ]*)`? | ([^|]+) |"
+    if name then table.insert(rows, { name = name, default = plain(default), range = range }) end
   end
   return sections
 end
 
 -- "a to b" as text: bounds beyond 2^53 stay exact.
-local function bounds(range) return range:match "^(%-?[%d.e]+) to (%-?[%d.e]+)" end
+local function bounds(range)
+  local low = range:match "^≥ (%-?%d+)$"
+  if low then return low, FOREVER end
+  return range:match "^(%-?[%d.e]+) to (%-?[%d.e]+)"
+end
 
 describe("docs/configs.md", function()
   local sections = tables()
@@ -41,7 +55,6 @@ describe("docs/configs.md", function()
 
   local function below(low) return ("%.0f"):format(tonumber(low) - 1) end
   local function above(high) return ("%.0f"):format(tonumber(high) + 1) end
-  local FOREVER = "9223372036854775807"
 
   it("gives the ranges that topic configs have", function()
     local topic = support.topic {}
@@ -202,6 +215,7 @@ describe("docs/policies.md", function()
       said[#said + 1] = "$ " .. command .. "\n" .. scripts.shell(inside)
     end
     assert.equal(commands, table.concat(said))
+    assert.matches(" 0 keys deleted", (scripts.sediment(folder, "maintain", "--store", "users")))
   end)
 
   it("has scripts that hold and delete as it says", function()
@@ -227,18 +241,18 @@ describe("docs/policies.md", function()
   end)
 end)
 
-describe("docs/field-failures-covered.md", function()
+describe("docs/testing.md", function()
   local NUMBERS = "2 4 5 9 10 11 12 13 15 16 17 18 19 20 21 22 23 24 25 26 29 32 33 34 35 36 37 38 39 40 41 43 44 45 46 47 "
     .. "50 51 52 54 55 56 57 59 60 61 62 63 64 65 66 67 68 69 70"
   local root = scripts.root .. "/"
 
-  -- The rows of its tables: { number, what covers it } each.
+  local coverage = disk.read(root .. "spec/data/field-failures.txt")
+
+  -- The rows of its table: { number, what covers it } each.
   local function rows()
     local list = {}
-    for line in disk.read(root .. "docs/field-failures-covered.md"):gmatch "[^\n]+" do
-      local number, covered = line:match "^| (%d+) | [^|]+ | [^|]+ | ([^|]+) |$"
-      if number then list[#list + 1] = { number, covered } end
-      assert(number or not line:find "^| %d", "a row that is none: " .. line)
+    for number in disk.read(root .. "docs/testing.md"):gmatch "\n| (%d+) |" do
+      list[#list + 1] = { number, (coverage .. "\n"):match("\n" .. number .. " (.-)\n\n") or "" }
     end
     return list
   end
@@ -273,23 +287,22 @@ describe("docs/field-failures-covered.md", function()
     assert.equal(NUMBERS, table.concat(list, " "))
   end)
 
-  it("names tests that exist, or says why a failure is impossible", function()
+  it("names tests that exist", function()
     for _, row in ipairs(rows()) do
-      assert(count_tests(row[2]) > 0 or row[2]:find "^impossible: ", row[1] .. " is not covered")
+      assert(count_tests(row[2]) > 0, row[1] .. " is not covered")
     end
   end)
 
   it("names every test of the specs that were written for it", function()
-    local document = disk.read(root .. "docs/field-failures-covered.md")
     for _, spec in ipairs(disk.list(root .. "spec", "field_")) do
       for name in disk.read(root .. "spec/" .. spec):gmatch ' it%("([^"]+)"' do
-        assert(document:find('"' .. name .. '"', 1, true), spec .. ": " .. name .. " is not in the list")
+        assert(coverage:find('"' .. name .. '"', 1, true), spec .. ": " .. name .. " is not in the list")
       end
     end
   end)
 end)
 
-describe("docs/scripts.md", function()
+describe("docs/cli.md", function()
   local root = scripts.root .. "/"
 
   -- Seconds and today's times differ from run to run, and a speed is told only by one that was slow.
@@ -323,7 +336,7 @@ describe("docs/scripts.md", function()
 
   it("has programs that print what it says", function()
     local directory, count = scripts.directory(), 0
-    for kind, body in disk.read(root .. "docs/scripts.md"):gmatch "```(%l+)\n(.-)```" do
+    for kind, body in disk.read(root .. "docs/cli.md"):gmatch "```(%l+)\n(.-)```" do
       local name = body:match "^%-%- (%S+%.lua)\n"
       if name then disk.write(directory .. "/" .. name, body) end
       assert(name or kind == "console", "a block that is neither a file nor a session")
@@ -333,32 +346,30 @@ describe("docs/scripts.md", function()
       end
     end
     scripts.remove(directory)
-    assert.equal(15, count)
+    assert.equal(14, count)
   end)
 
   it("names every field of a script, and every command", function()
-    local text = disk.read(root .. "docs/scripts.md")
+    local text = disk.read(root .. "docs/cli.md")
     local fields = disk.read(root .. "lua/sediment/command/script.lua"):match "local FIELDS = (%b{})"
     local n = 0
     for name in fields:gmatch "([%l_]+) = \"" do
-      assert(text:find("| `" .. name .. "[ `]"), name .. " is not in docs/scripts.md")
+      assert(text:find("| `" .. name .. "[ `]"), name .. " is not in docs/cli.md")
       n = n + 1
     end
     assert.equal(11, n)
     local commands = disk.read(root .. "lua/sediment/command/init.lua"):match "COMMANDS = (%b{})"
-    for name in commands:gmatch '"(%l+)"' do assert(text:find("`sediment " .. name, 1, true), name .. " is not in docs/scripts.md") end
+    for name in commands:gmatch '"(%l+)"' do assert(text:find("`sediment " .. name, 1, true), name .. " is not in docs/cli.md") end
   end)
 end)
 
 describe("the commands for LuaRocks", function()
   it("name a rockspec that is there", function()
-    for _, file in ipairs { "README.md", "docs/openresty.md" } do
-      local count = 0
-      for rest in disk.read(scripts.root .. "/" .. file):gmatch "`luarocks [^`]-%f[%w]make%f[%W]([^`]*)`" do
-        count = count + 1
-        assert.is_true(disk.exists(scripts.root .. "/" .. tostring(rest:match "%S+%.rockspec")), file .. ": make" .. rest)
-      end
-      assert.is_true(count > 0, file)
+    local count = 0
+    for rest in scripts.shell("cat README.md docs/*.md"):gmatch "luarocks [^`\n]-make ([^`\n]*)" do
+      count = count + 1
+      assert.is_true(disk.exists(scripts.root .. "/" .. tostring(rest:match "%S+%.rockspec")), rest)
     end
+    assert.is_true(count > 0)
   end)
 end)

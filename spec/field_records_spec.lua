@@ -1,4 +1,4 @@
--- What went wrong with times, sizes and positions of records in stores in the field, told again: docs/field-failures-covered.md.
+-- What went wrong with times, sizes and positions of records in stores in the field, told again: docs/testing.md.
 local support = require "support"
 local disk = require "disk"
 

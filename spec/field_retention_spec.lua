@@ -1,4 +1,4 @@
--- What went wrong with retention, rolling and the log start in stores in the field, told again: docs/field-failures-covered.md.
+-- What went wrong with retention, rolling and the log start in stores in the field, told again: docs/testing.md.
 local support = require "support"
 local disk = require "disk"
 

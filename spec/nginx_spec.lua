@@ -337,13 +337,15 @@ describe("resty.sediment", function()
     -- The table of docs/openresty.md: what a call does, by call and by the title of a column.
     local function documented()
       local cells, titles = {}, nil
-      for line in disk.read(scripts.root .. "/docs/openresty.md"):match("## Phase by call\n(.-)\n## "):gmatch "\n(|[^\n]+)" do
+      local section = disk.read(scripts.root .. "/docs/openresty.md"):match "## Phase by call\n(.-)\n## "
+      for line in section:gmatch "\n(|[^\n]+)" do
         local row = {}
         for cell in line:gmatch "|([^|]+)" do row[#row + 1] = cell:match "^%s*(.-)%s*$" end
         if not titles then titles = row end
         for call in row[1]:gmatch "`([^`]+)`" do
           for i = 2, #row do
-            for phase in titles[i]:gmatch "`([%w_]+)`" do cells[phase .. " " .. call] = row[i] end
+            local phases = section:match("%*%*" .. titles[i] .. ":%*%*(.-)%.\n")
+            for phase in phases:gmatch "`([%w_]+)`" do cells[phase .. " " .. call] = row[i] end
           end
         end
       end

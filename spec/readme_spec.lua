@@ -1,4 +1,4 @@
--- The README's program, as pasted, prints what the README says; the methods that it lists are there.
+-- The README's program, as pasted, prints what the README says; docs/api.md lists every method and code.
 local sediment = require "sediment"
 local support = require "support"
 local disk = require "disk"
@@ -6,6 +6,7 @@ local scripts = require "scripts"
 
 describe("README.md", function()
   local text = disk.read(scripts.root .. "/README.md")
+  local api = disk.read(scripts.root .. "/docs/api.md")
   local program, output = text:match "```lua\n(.-)```%s*```\n(.-)```"
 
   after_each(support.cleanup)
@@ -20,23 +21,21 @@ describe("README.md", function()
     assert.is_true(select(2, program:gsub("\n", "")) <= 25)
   end)
 
-  it("has a program that reads a partition's folder", function()
+  it("leaves a partition that the example in docs/migration.md reads", function()
     local directory = scripts.directory()
     disk.write(directory .. "/program.lua", program)
     scripts.run(directory, "program.lua")
     scripts.shell("cp -r '" .. directory .. "/price-store/prices-0' '" .. directory .. "'")
-    disk.write(directory .. "/partition.lua", text:match "## From Kafka.-```lua\n(.-)```")
+    disk.write(directory .. "/partition.lua", require("manual").blocks("docs/migration.md", "lua")[1].code)
     local said, status = scripts.run(directory, "partition.lua")
     scripts.remove(directory)
     assert.equal("2\tEUR/USD\t1.0851\n3\tEUR/JPY\tnil\n", said)
     assert.equal(0, status)
   end)
 
-  it("has a script that the command runs, and command lines that it understands", function()
+  it("has command lines that work", function()
     local directory = scripts.directory()
     disk.write(directory .. "/program.lua", program)
-    disk.write(directory .. "/count.lua", text:match "```lua\n(%-%- count.lua\n.-)```")
-    disk.write(directory .. "/topics.lua", "return {}")
     scripts.run(directory, "program.lua")
     local said = {}
     for line in text:gmatch "\n    sediment ([^\n]-)   " do
@@ -47,18 +46,15 @@ describe("README.md", function()
       said[words[1]] = out
     end
     scripts.remove(directory)
-    assert.is_true(said.run == "EUR/USD\t1\nEUR/JPY\t1\n" or said.run == "EUR/JPY\t1\nEUR/USD\t1\n", said.run)
     assert.matches("\tEUR/USD\t1.0851\n", said.cat)
     assert.matches("\nprices +1 ", said.topics)
-    assert.equal("  prices is not in the file\nnothing to change\n", said.apply)
+    assert.matches("\n +0 +2 ", said.copy)
   end)
 
-  -- "object:method(" and "object.function(" in the first column of a table.
+  -- The headings "object:method" and "object.function".
   local function listed(object)
     local names = {}
-    for line in text:gmatch "\n(|[^\n]*)" do
-      for name in (line:match "^| (.-) |" or ""):gmatch("`" .. object .. "[:.]([%w_]+)%(") do names[name] = true end
-    end
+    for name in api:gmatch("\n### " .. object .. "[:.]([%w_]+)\n") do names[name] = true end
     return names
   end
 
@@ -78,13 +74,15 @@ describe("README.md", function()
     assert.same(methods(store), listed "store")
     assert.same(methods(topic), listed "topic")
     assert.same(methods(store:table "t"), listed "table")
+    assert.same(methods(store:consumer { topics = { "t" } }), listed "consumer")
+    assert.same(methods(topic:append_async("k", "v")), listed "pending")
   end)
 
   it("lists the codes that there are", function()
     local codes = {}
     for name in disk.read(scripts.root .. "/csrc/base/err.h"):gmatch 'X%([%u_]+, %-%d+, "([%l_]+)"%)' do codes[name] = true end
     codes.misuse, codes.no_memory = nil, nil
-    local section = text:match "### Codes\n(.-)\n## "
+    local section = api:match "\n## Error codes\n(.*)"
     for line in section:gmatch "\n| (`[^|]+) |" do
       for code in line:gmatch "`([%l_]+)`" do
         assert.is_true(codes[code], code)

@@ -167,7 +167,7 @@ function store:verify(options) end
 ---one by itself; default 100000; math.huge: never
 
 ---Opens a state table over a topic: the last value of every key. When it returns, the topic has been read up to its end. Of a key in
----several partitions, as after their number has grown, the table has what it has read last (README, Caveats). Of a partition that was
+---several partitions, as after their number has grown, the table has what it has read last (docs/concepts.md). Of a partition that was
 ---imported with a transaction that is open it has nothing from there on, and `put` and `delete` say so.
 ---@param topic_name string
 ---@param options? sediment.table_options
@@ -505,7 +505,7 @@ function topic:config() end
 function topic:describe() end
 
 ---Sets configs; those in the second list go back to the store's default; one in both is refused. More `partitions` may be given, never
----fewer; most keys go to another one then, and what they have stays where it is (README, Caveats).
+---fewer; most keys go to another one then, and what they have stays where it is (docs/concepts.md).
 ---@param config table<string, sediment.value>
 ---@param names? string[]
 ---@return true? done

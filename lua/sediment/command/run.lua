@@ -21,7 +21,7 @@ local run = { summary = "Run a Lua script over records." }
 run.description = [[
 Gives each record of the script's topics to its on_record. In a store the script's consumer group commits what was handled, every
 commit_every records and at the end, and the next run goes on there: nothing is left out, and of a run that was killed some records come
-again. docs/scripts.md tells what a script returns.]]
+again. docs/cli.md tells what a script returns.]]
 
 local MOST = 500                          -- records that are read at once
 local SLICE_MS = 200                      -- how long a wait goes on before signals are looked at

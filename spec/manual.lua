@@ -1,0 +1,31 @@
+-- Reads the Markdown pages for the specs that check them.
+local disk = require "disk"
+local scripts = require "scripts"
+
+local manual = {}
+
+function manual.read(page) return disk.read(scripts.root .. "/" .. page) end
+
+--- Returns the paths of all pages, relative to the root.
+function manual.pages()
+  local pages = {}
+  for page in scripts.shell("find *.md docs examples spec -name '*.md' | sort"):gmatch "[^\n]+" do
+    pages[#pages + 1] = page
+  end
+  return pages
+end
+
+--- Returns a page's code blocks in one language, each as { heading =, code = }.
+function manual.blocks(page, language)
+  local blocks, heading = {}, nil
+  for prose, kind, code in manual.read(page):gmatch "(.-)```([^\n]*)\n(.-)```" do
+    heading = ("\n" .. prose):match ".*\n#+ ([^\n]+)" or heading
+    if kind == language then blocks[#blocks + 1] = { heading = heading, code = code } end
+  end
+  return blocks
+end
+
+--- Returns a page without its code blocks.
+function manual.prose(page) return (manual.read(page):gsub("```.-```", "")) end
+
+return manual
