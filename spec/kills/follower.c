@@ -32,6 +32,12 @@ bool __wrap_sdm_futex_wait(uint32_t *word, uint32_t seen, int64_t timeout_ms) {
   return going_on;
 }
 
+/* The real function calls sdm_futex_wait within one object file, which the linker cannot wrap. */
+bool __wrap_sdm_futex_wait_any(const sdm_futex *of, size_t count, int64_t timeout_ms) {
+  if (count != 1) wrong("a follower waits for %zu partitions", count);
+  return __wrap_sdm_futex_wait(of->word, of->seen, timeout_ms);
+}
+
 /* ---- following ---- */
 
 static void close_reader(follower *f) {
