@@ -1,0 +1,53 @@
+-- Checks the links and the layout of every Markdown page.
+local disk = require "disk"
+local manual = require "manual"
+local scripts = require "scripts"
+
+local function anchors(page)
+  local set = {}
+  for heading in ("\n" .. manual.prose(page)):gmatch "\n#+ ([^\n]+)" do
+    set[heading:lower():gsub("[^%w _-]", ""):gsub(" ", "-")] = true
+  end
+  return set
+end
+
+describe("the manual", function()
+  it("has no broken links", function()
+    local broken = {}
+    for _, page in ipairs(manual.pages()) do
+      for file, anchor in manual.prose(page):gmatch "%]%(([^:#)]*)#?([^:)]*)%)" do
+        local target = file == "" and page or (page:match ".*/" or "") .. file
+        local exists = disk.exists(target) or target == "docs/install.md"
+        if not exists or anchor ~= "" and not anchors(target)[anchor] then
+          broken[#broken + 1] = page .. ": " .. file .. "#" .. anchor
+        end
+      end
+    end
+    assert.same({}, broken)
+  end)
+
+  it("has every page that the code mentions", function()
+    local paths = scripts.shell "grep -rhoE 'docs/[a-z-]+\\.md' bin csrc examples lua | sort -u"
+    for path in paths:gmatch "[^\n]+" do assert.is_true(disk.exists(path), path) end
+  end)
+
+  it("lists every page in the README", function()
+    for _, name in ipairs(disk.list("docs", ".md")) do
+      assert.truthy(manual.read("README.md"):find("(docs/" .. name .. ") |", 1, true), name)
+    end
+  end)
+
+  it("keeps the README and the changelog under 8,000 bytes", function()
+    assert.is_true(#manual.read "README.md" < 8000)
+    assert.is_true(#manual.read "CHANGELOG.md" < 8000)
+  end)
+
+  it("wraps prose at 100 columns", function()
+    for page in scripts.shell("ls *.md docs/*.md"):gmatch "[^\n]+" do
+      for line in manual.prose(page):gmatch "[^\n]+" do
+        local columns = #line:gsub("[\128-\191]", "")
+        assert.is_true(columns <= 100 or line:sub(1, 1) == "|", page .. ": " .. line)
+      end
+    end
+  end)
+end)
