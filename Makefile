@@ -123,7 +123,7 @@ $(eval $(call kafka_module,luajit))
 
 $(O)/spec/obj/%.o: spec/c/%.c Makefile
 	@mkdir -p $(@D)
-	$(COMPILE) -Ispec/c -Ispec -c -o $@ $<
+	$(COMPILE) -Ispec/c -Ispec -Ispec/support -c -o $@ $<
 
 $(O)/spec/libhelpers.a: $(HELPER_SRC:spec/c/%.c=$(O)/spec/obj/%.o)
 	@mkdir -p $(@D)
@@ -151,11 +151,11 @@ SIM_OBJ := $(patsubst spec/sim/%.c,$(O)/spec/sim/%.o,$(filter-out $(SIM_MAINS:%=
 
 $(O)/spec/sim/%.o: spec/sim/%.c Makefile
 	@mkdir -p $(@D)
-	$(COMPILE) -Ispec -c -o $@ $<
+	$(COMPILE) -Ispec -Ispec/support -c -o $@ $<
 
-$(O)/spec/command.o: spec/command.c Makefile
+$(O)/spec/command.o: spec/support/command.c Makefile
 	@mkdir -p $(@D)
-	$(COMPILE) -Ispec -c -o $@ $<
+	$(COMPILE) -Ispec -Ispec/support -c -o $@ $<
 
 $(SIM_MAINS:%=$(O)/%): $(O)/%: $(O)/spec/sim/%.o $(SIM_OBJ) $(O)/spec/command.o $(O)/libsediment.a
 	$(LINK) $(SIM_FLAGS) -o $@ $^ $(LDLIBS)
@@ -190,15 +190,15 @@ LIBS_5.4    = $(call pkg_config,--libs,lua5.4 lua-5.4 lua54)
 LIBS_luajit = $(call pkg_config,--libs,luajit)
 
 define memory
-build/$(1)/memory: spec/memory/memory.c spec/command.c $$(LUA_SRC:csrc/%.c=build/$(1)/obj/%.o) $$(CORE_OBJ) Makefile
-	$$(COMPILE) -Ispec $$(CFLAGS_$(1)) -o $$@ $$(filter %.c %.o,$$^) $$(LIBS_$(1)) $$(LDLIBS)
+build/$(1)/memory: spec/memory/memory.c spec/support/command.c $$(LUA_SRC:csrc/%.c=build/$(1)/obj/%.o) $$(CORE_OBJ) Makefile
+	$$(COMPILE) -Ispec -Ispec/support $$(CFLAGS_$(1)) -o $$@ $$(filter %.c %.o,$$^) $$(LIBS_$(1)) $$(LDLIBS)
 endef
 $(eval $(call memory,5.4))
 $(eval $(call memory,luajit))
 
 # ---- an interpreter for modules that are built with a sanitizer: V=asan, V=tsan ----
 
-$(O)/5.4/host: spec/host.c $(if $(filter tsan,$(V)),$(O)/spec/obj/c11_threads.o) Makefile
+$(O)/5.4/host: spec/support/host.c $(if $(filter tsan,$(V)),$(O)/spec/obj/c11_threads.o) Makefile
 	@mkdir -p $(@D)
 	$(COMPILE) $(CFLAGS_5.4) -rdynamic -o $@ $(filter %.c %.o,$^) $(LIBS_5.4) -lpthread
 
@@ -212,7 +212,7 @@ KILLS_WRAP := -Wl,--wrap=sdm_shared_mutex_lock -Wl,--wrap=sdm_shared_mutex_try -
 
 $(O)/spec/kills/%.o: spec/kills/%.c Makefile
 	@mkdir -p $(@D)
-	$(COMPILE) -Ispec -c -o $@ $<
+	$(COMPILE) -Ispec -Ispec/support -c -o $@ $<
 
 $(O)/kills: $(KILLS_OBJ) $(O)/spec/command.o $(O)/libsediment.a
 	$(LINK) $(KILLS_WRAP) -o $@ $^ $(LDLIBS)
@@ -231,7 +231,7 @@ nginx:  ## a real nginx under load, reloaded, upgraded, its workers killed (SECO
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh
 	@$(MAKE) -s all
-	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;$$LUA_PATH" '$(LUA)' spec/nginx/soak.lua '$(or $(SECONDS),60)' '$(SEED)'
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' spec/nginx/soak.lua '$(or $(SECONDS),60)' '$(SEED)'
 
 .PHONY: deployment
 deployment:  ## all exchange rates through nginx, a sidecar and every command (needs root)
@@ -249,7 +249,7 @@ FUZZ_WRAP := -Wl,--wrap=sdm_futex_wait
 
 $(O)/spec/fuzz/%.o: spec/fuzz/%.c Makefile
 	@mkdir -p $(@D)
-	$(COMPILE) -Ispec -c -o $@ $<
+	$(COMPILE) -Ispec -Ispec/support -c -o $@ $<
 
 $(FUZZ_TARGETS:%=$(O)/replay-%): $(O)/replay-%: $(O)/spec/fuzz/%.o $(O)/spec/fuzz/replay.o $(FUZZ_HELPERS) $(O)/libsediment.a
 	$(LINK) $(FUZZ_WRAP) -o $@ $^ $(LDLIBS)
@@ -373,7 +373,7 @@ bench-nginx:  ## requests of a real nginx that keeps a record of each, by Sedime
 	@sh tools/install-deps.sh bench
 	@$(MAKE) -s all
 	@mkdir -p build/bench/data
-	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(SECONDS)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(SECONDS)
 
 .PHONY: bench-kafka
 bench-kafka:  ## appends to a Kafka broker, by Sediment and by kcat (COUNT=1000000 records, ROUNDS=3)

@@ -186,10 +186,11 @@ busted_with() {                           # how to run busted under the interpre
 
 specs() {                                 # specs GROUP INTERPRETER BUILD
     busted=$(busted_with "$2")
-    for spec in spec/*_spec.lua spec/compat/*_spec.lua spec/deployment/*_spec.lua; do
+    for spec in spec/*/*_spec.lua; do
+        case $spec in spec/kafka/*) continue ;; esac
         name=${spec#spec/}; name=${name%.lua}
         [ -e "$spec" ] && wanted "$1/$name" || continue
-        run "$1/$name" env LUA_PATH="$root/lua/?.lua;$root/lua/?/init.lua;$root/spec/?.lua;;" LUA_CPATH="$root/build/$3/?.so;;" \
+        run "$1/$name" env LUA_PATH="$root/lua/?.lua;$root/lua/?/init.lua;$root/spec/?.lua;$root/spec/support/?.lua;;" LUA_CPATH="$root/build/$3/?.so;;" \
             SEDIMENT_LUA="$2" $busted ${TEST_FAIL_FAST:+--no-keep-going} --output=plainTerminal "$spec"
     done
 }
@@ -202,7 +203,7 @@ hosted() {                                # hosted VARIANT SPEC
     mkdir -p "$logs/build"
     launch "$logs/build/$1-host.log" make -s -j"$jobs" hosted V="$1" || { fail "$1/$2" "does not build"; tail_of "$logs/build/$1-host.log"; return; }
     path="$root/build/$1/5.4/?.so"
-    run "$1/$2" $([ "$1" != tsan ] || echo "$steady") env LUA_PATH="$root/lua/?.lua;$root/lua/?/init.lua;$root/spec/?.lua;;" LUA_CPATH="$path;;" \
+    run "$1/$2" $([ "$1" != tsan ] || echo "$steady") env LUA_PATH="$root/lua/?.lua;$root/lua/?/init.lua;$root/spec/?.lua;$root/spec/support/?.lua;;" LUA_CPATH="$path;;" \
         "build/$1/5.4/host" $busted --cpath="$path" --output=plainTerminal "spec/$2.lua"
 }
 
@@ -219,8 +220,8 @@ c_tests asan asan
 c_tests tsan tsan
 if has_musl; then c_tests musl musl; elif wanted musl/; then skip musl/ 'musl-gcc is not installed'; fi
 # Threads that have a Lua state each.
-hosted asan agents_spec
-hosted tsan agents_spec
+hosted asan api/agents_spec
+hosted tsan api/agents_spec
 # Faults: the same seeds each time, so that a run is like the one before. make torture and make flips do more of it.
 program sim/torture "" torture --histories 24
 program sim/torture_asan asan torture --histories 3

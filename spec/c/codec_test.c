@@ -183,7 +183,7 @@ TEST(frames_that_kafka_would_not_read_are_damage) {
   check_foreign(SDM_CODEC_SNAPPY, "82534e4150505900 00000000 00000001", SDM_CORRUPT, "snappy: a version below 1");
 }
 
-/* spec/framings.lua has the other cases of what may follow a stream. */
+/* spec/support/framings.lua has the other cases of what may follow a stream. */
 TEST(the_limit_covers_the_sum_of_concatenated_streams) {
   enum { SIZE = 70 * KIB, STREAMS = 100 };
   for EACH_CODEC(c) {

@@ -1,4 +1,4 @@
-// Checks the verdicts of spec/framings.lua against Kafka's own batch reader.
+// Checks the verdicts of spec/support/framings.lua against Kafka's own batch reader.
 // Input lines: CODEC READABLE HEX NAME. Exits with 1 if a verdict differs or there is no input.
 import java.nio.ByteBuffer;
 import java.util.HexFormat;

@@ -25,7 +25,7 @@ against() {
     export SEDIMENT_CLUSTER SEDIMENT_CLASSPATH
     for lua in ${*:-lua5.4 luajit}; do
         eval "$(sh "$root/tools/env.sh" "$lua")"
-        (cd "$root" && SEDIMENT_LUA=$lua LUA_PATH="$root/spec/?.lua;$LUA_PATH" \
+        (cd "$root" && SEDIMENT_LUA=$lua LUA_PATH="$root/spec/?.lua;$root/spec/support/?.lua;$LUA_PATH" \
             timeout 600 busted --lua="$lua" --output=plainTerminal $specs) > "$work/out" 2>&1
         status=$?
         set -- $(sed -nE 's,^([0-9]+) success(es)? / ([0-9]+) failures? / ([0-9]+) errors? .*$,\1 \3 \4,p' "$work/out" | tail -n 1)

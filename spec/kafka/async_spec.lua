@@ -1,5 +1,5 @@
 -- topic:append_async of a cluster, against a real broker; spec/kafka/cluster starts one and runs this. What it has in common with
--- a store in a folder is in spec/append_async_spec.lua.
+-- a store in a folder is in spec/log/append_async_spec.lua.
 local sediment = require "sediment"
 local support = require "support"
 local real = require "kafka.real"

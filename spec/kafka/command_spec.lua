@@ -1,5 +1,5 @@
 -- The command over a cluster that asks for a login, against a real broker; spec/kafka/cluster starts one and runs this. Its listener knows
--- alice, who may do nothing, and bob, who may do all. What is refused before a cluster is asked: spec/command_client_spec.lua.
+-- alice, who may do nothing, and bob, who may do all. What is refused before a cluster is asked: spec/command/client_spec.lua.
 local sediment = require "sediment"
 local core = require "sediment.core"
 local stores = require "sediment.command.stores"

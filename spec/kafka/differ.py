@@ -3,7 +3,7 @@
 rule explains is shrunk to a short script and printed. Exit 0: agreement, 1: a difference, 2: something did not run.
 
     differ.py --n 500 --codecs                 (make kafka N=500 does it, too)
-    differ.py --model --n 300                  the model that spec/model_spec.lua compares with, in place of the product
+    differ.py --model --n 300                  the model that spec/log/model_spec.lua compares with, in place of the product
     differ.py --script FILE                    one script; prints both outputs
 
 Needs the referee beside this file (or KAFKA_REFEREE) and whatever the referee needs. TMPDIR in memory makes it three

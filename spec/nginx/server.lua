@@ -18,7 +18,8 @@ local has_curl = disk.run "command -v curl > /dev/null" == 0
 server.missing = not binary and "needs nginx with its Lua module" or not has_curl and "needs curl" or nil
 
 -- The module is LuaJIT's whatever runs the spec.
-local LUA = ('lua_package_path "%s/lua/?.lua;%s/lua/?/init.lua;%s/spec/?.lua;;";\n'):format(scripts.root, scripts.root, scripts.root) ..
+local LUA = ('lua_package_path "%s/lua/?.lua;%s/lua/?/init.lua;%s/spec/?.lua;%s/spec/support/?.lua;;";\n')
+  :format(scripts.root, scripts.root, scripts.root, scripts.root) ..
   ('  lua_package_cpath "%s/build/luajit/?.so;;";'):format(scripts.root)
 
 local CONF = [[

@@ -1,6 +1,7 @@
 -- A naive model of Sediment's Lua contract: plain tables, no files, one process, partition 0 unless told otherwise. It says what a log
 -- must contain after every call, segment by segment and byte by byte (uncompressed sizes), so that product and Kafka can be compared.
--- spec/model_spec.lua compares with it; spec/kafka/differ.py --model compares it with Kafka. Where Sediment differs from Kafka on purpose,
+-- spec/log/model_spec.lua compares with it; spec/kafka/differ.py --model compares it with
+-- Kafka. Where Sediment differs from Kafka on purpose,
 -- so does the model ("on purpose" below). It knows nothing of files and processes, the choice of a partition, the stage, compression, full
 -- indexes, jitter, offset maps that are too small, and transactions.
 

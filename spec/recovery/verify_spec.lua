@@ -311,7 +311,7 @@ describe("verifying", function()
   end)
 
   it("finds Kafka's own directories in order", function()
-    local data = debug.getinfo(1, "S").source:gsub("^@", ""):gsub("[^/]*$", "") .. "data/kafka"
+    local data = debug.getinfo(1, "S").source:gsub("^@", ""):gsub("[^/]*$", "") .. "../data/kafka"
     for _, name in ipairs(disk.list(data, ".tar.gz")) do
       local dir = support.kafka_directory((name:gsub("%.tar%.gz$", "")))
       local partition = assert(sediment.open_partition(dir))

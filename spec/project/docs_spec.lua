@@ -294,7 +294,7 @@ describe("docs/testing.md", function()
   end)
 
   it("names every test of the specs that were written for it", function()
-    for _, spec in ipairs(disk.list(root .. "spec", "field_")) do
+    for spec in scripts.shell("ls spec/*/field_*_spec.lua"):gmatch "spec/(%S+)" do
       for name in disk.read(root .. "spec/" .. spec):gmatch ' it%("([^"]+)"' do
         assert(coverage:find('"' .. name .. '"', 1, true), spec .. ": " .. name .. " is not in the list")
       end

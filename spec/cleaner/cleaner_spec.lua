@@ -125,7 +125,7 @@ describe("metrics", function()
     local of = store.metrics
     assert.matches("bad argument #1 to 'metrics' %(sediment.store expected, got nil; call it with ':'%)", support.raised(of))
     store:close()
-    assert.matches("spec/cleaner_spec.lua:%d+: use after close: the store is closed$", support.raised(function() of(store) end))
+    assert.matches("cleaner_spec.lua:%d+: use after close: the store is closed$", support.raised(function() of(store) end))
   end)
 end)
 

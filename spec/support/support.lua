@@ -59,7 +59,7 @@ end
 --- Unpacks one of the directories in spec/data/kafka into a fresh folder; returns it, and the folder with the checkpoints.
 function support.kafka_directory(name)
   local folder = support.foreign()
-  local data = debug.getinfo(1, "S").source:gsub("^@", ""):gsub("[^/]*$", "") .. "data/kafka/"
+  local data = debug.getinfo(1, "S").source:gsub("^@", ""):gsub("[^/]*$", "") .. "../data/kafka/"
   assert(disk.run("tar -xzSf '" .. data .. name .. ".tar.gz' -C '" .. folder .. "'") == 0)
   return folder .. disk.list(folder, "-0")[1], folder
 end

@@ -4,7 +4,7 @@ local support = require "support"
 local disk = require "disk"
 local line_of = require("kafka.listing").record
 
-local DATA = debug.getinfo(1, "S").source:gsub("^@", ""):gsub("[^/]*$", "") .. "data/kafka/"
+local DATA = debug.getinfo(1, "S").source:gsub("^@", ""):gsub("[^/]*$", "") .. "../data/kafka/"
 
 local built = {}                                              -- codecs that are built in
 do
