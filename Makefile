@@ -39,7 +39,7 @@ CODEC_FLAGS := $(if $(filter-out clean help deps env,$(or $(MAKECMDGOALS),all)),
 CODEC_LIBS  := $(if $(CODEC_FLAGS),$(call find_codecs,libs))
 LDLIBS      := $(CODEC_LIBS) -lpthread -ldl
 
-COMPILE = $(CC) -std=gnu11 -D_GNU_SOURCE -Icsrc $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
+COMPILE = $(CC) -std=gnu11 -D_GNU_SOURCE $(if $(V),-DSDM_ASSERTIONS) -Icsrc $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
 LINK    = $(CC) $(CFLAGS) $(SANITIZE) $(LDFLAGS)
 
 CORE_SRC := $(filter-out csrc/lua% csrc/kafka/%,$(sort $(wildcard csrc/*/*.c csrc/*/*/*.c)))
@@ -51,7 +51,7 @@ MODULES  := $(if $(LUA_SRC),build/5.4/sediment/core.so build/luajit/sediment/cor
 HAS_KAFKA := $(if $(filter-out clean help deps env,$(or $(MAKECMDGOALS),all)),$(shell pkg-config --exists rdkafka 2>/dev/null && echo yes))
 KAFKA_CFLAGS = $(shell pkg-config --cflags rdkafka)
 KAFKA_LIBS   = $(shell pkg-config --libs rdkafka)
-KAFKA_OBJ   := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/kafka/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/thread.c csrc/format/record.c)
+KAFKA_OBJ   := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/kafka/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c csrc/format/record.c)
 KAFKA_LUA   := $(sort $(wildcard csrc/lua_kafka/*.c csrc/lua_common/*.c))
 KAFKA_MODULES := $(if $(HAS_KAFKA),build/5.4/sediment/kafka/core.so build/luajit/sediment/kafka/core.so)
 

@@ -69,6 +69,7 @@ build = {
         "csrc/lua_kafka/topic.c",
         "csrc/lua_kafka/waits.c",
         "csrc/os/host.c",
+        "csrc/os/lock_order.c",
         "csrc/os/thread.c",
       },
       incdirs = { "csrc", "$(RDKAFKA_INCDIR)" },

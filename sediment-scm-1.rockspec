@@ -153,6 +153,7 @@ build = {
         "csrc/os/fs.c",
         "csrc/os/fs_posix.c",
         "csrc/os/host.c",
+        "csrc/os/lock_order.c",
         "csrc/os/mapping.c",
         "csrc/os/permissions.c",
         "csrc/os/shared_mutex.c",

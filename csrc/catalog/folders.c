@@ -284,9 +284,9 @@ static int rename_held(sdm_store *s, sdm_control *c, const char *dir, const char
   bool died;
   atomic_store(&c->deleted, SDM_GONE_DELETED);            /* a cleaning that is under way gives up at its next batch */
   sdm_log_wake(&c->news, &c->awaited);
-  int rc = sdm_shared_mutex_lock(&c->maintenance, s->env.owner, &died);
+  int rc = sdm_ranked_lock(&c->maintenance, SDM_RANK_MAINTENANCE, s->env.owner, &died);
   if (rc < 0) return rc;
-  if ((rc = sdm_shared_mutex_lock(&c->lock, s->env.owner, &died)) == 0) {
+  if ((rc = sdm_ranked_lock(&c->lock, SDM_RANK_CONTROL, s->env.owner, &died)) == 0) {
     rc = s->env.fs->rename(s->env.fs, dir, gone);
     sdm_shared_mutex_unlock(&c->lock);
   }

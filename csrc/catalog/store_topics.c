@@ -109,7 +109,7 @@ int sdm_store_refresh(sdm_store *s) {
 int sdm_store_topics_hold(sdm_store *s) {
   bool died;                               /* the file is replaced in one step: a dead owner left the old or the new one */
   int rc = sdm_membership_check(s);
-  if (rc == 0) rc = sdm_shared_mutex_lock(&s->control->topics_lock, s->env.owner, &died);
+  if (rc == 0) rc = sdm_ranked_lock(&s->control->topics_lock, SDM_RANK_TOPICS, s->env.owner, &died);
   if (rc == 0 && died) atomic_fetch_add(&s->control->topics_generation, 1);
   return rc;
 }

@@ -34,14 +34,14 @@ static int settle(sdm_log *l, bool died) {
 int sdm_maintenance_lock(sdm_log *l) {
   bool died;
   int rc = sdm_log_check_writable(l);
-  if (rc == 0) rc = sdm_shared_mutex_lock(&l->control->maintenance, l->owner, &died);
+  if (rc == 0) rc = sdm_ranked_lock(&l->control->maintenance, SDM_RANK_MAINTENANCE, l->owner, &died);
   return rc < 0 ? rc : settle(l, died);
 }
 
 int sdm_maintenance_try(sdm_log *l) {
   bool died;
   int rc = sdm_log_check_writable(l);
-  if (rc == 0) rc = sdm_shared_mutex_try(&l->control->maintenance, l->owner, &died);
+  if (rc == 0) rc = sdm_ranked_try(&l->control->maintenance, SDM_RANK_MAINTENANCE, l->owner, &died);
   if (rc == 1 && (rc = settle(l, died)) == 0) rc = 1;
   return rc;
 }

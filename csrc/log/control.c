@@ -122,6 +122,7 @@ void sdm_control_prepare(sdm_control *c, sdm_end *next) {
 
 /* The fence: who reads the slot of an older commit must see that it is over before he sees its slot or its stage change. */
 void sdm_control_publish(sdm_control *c, const sdm_end *next) {
+  SDM_ASSERT(next->position >= 0 && next->sealed_end >= next->active_base);
   uint64_t commit = atomic_load_explicit(&c->commit, memory_order_relaxed);
   memcpy(&c->slots[(commit + 1) & 1], next, sizeof *next);
   atomic_store_explicit(&c->commit, commit + 1, memory_order_release);

@@ -95,7 +95,7 @@ static int put_right(sdm_log *l) {
 
 int sdm_log_lock(sdm_log *l) {
   bool died;
-  int rc = sdm_shared_mutex_lock(&l->control->lock, l->owner, &died);
+  int rc = sdm_ranked_lock(&l->control->lock, SDM_RANK_CONTROL, l->owner, &died);
   if (rc < 0) return rc;
   if (died) atomic_store(&l->control->unfinished, 1);  /* the next to lock is not told of the death again */
   rc = sdm_log_check_page(l);

@@ -41,8 +41,8 @@ sdm_log *sdm_log_new(sdm_fs *fs, const char *dir, const char *topic, int32_t par
   l->partition = partition;
   l->fork_count = sdm_fork_count();
   snprintf(l->topic, sizeof l->topic, "%s", topic);
-  sdm_mutex_init(&l->lock);
-  sdm_mutex_init(&l->sync_lock);
+  sdm_mutex_init_ranked(&l->lock, SDM_RANK_LOG);
+  sdm_mutex_init_ranked(&l->sync_lock, SDM_RANK_SYNC);
   return l;
 }
 
@@ -129,7 +129,7 @@ static sdm_log *too_many(const sdm_log *but) {
 /* Who writes holds control->lock; who reads, a reference on the segment. One that is in use stays as it is, and is noted again when it is used next. */
 static void close_active(sdm_log *l) {
   bool died;
-  if (l->writable && sdm_shared_mutex_try(&l->control->lock, l->owner, &died) != 1) return;
+  if (l->writable && sdm_ranked_try(&l->control->lock, SDM_RANK_CONTROL, l->owner, &died) != 1) return;
   if (l->writable && died) atomic_store(&l->control->unfinished, 1);
   sdm_mutex_lock(&l->lock);
   if (l->active) sdm_segment_rest(l->active);

@@ -96,7 +96,7 @@ static int replace(sdm_env *env, const char *name, change *f, const void *what) 
   sdm_checkpoint c;
   sdm_buf text = SDM_BUF_INIT;
   bool died;
-  int rc = sdm_shared_mutex_lock(env->checkpoint_lock, env->owner, &died);     /* the file is replaced whole: a dead owner left nothing half-done */
+  int rc = sdm_ranked_lock(env->checkpoint_lock, SDM_RANK_CHECKPOINT, env->owner, &died);     /* the file is replaced whole: a dead owner left nothing half-done */
   if (rc < 0) return rc;
   rc = load(env->fs, env->root, name, &c);
   if (rc == 0) rc = f(&c, what, strcmp(name, SDM_LOG_START_CHECKPOINT) == 0);

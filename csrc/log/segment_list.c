@@ -99,6 +99,9 @@ static int read_list(sdm_log *l, int64_t active_base, list *out) {
 }
 
 static void install(sdm_log *l, list *fresh) {
+  SDM_ASSERT(sdm_lock_is_held(&l->lock));
+  SDM_ASSERT(fresh->count > 0);
+  for (size_t i = 1; i < fresh->count; i++) SDM_ASSERT(fresh->items[i - 1]->base_offset < fresh->items[i]->base_offset);
   list old = {l->segments, l->count, l->capacity};
   sdm_segment *active = l->active;
   for (size_t i = 0; i < old.count; i++) atomic_store_explicit(&old.items[i]->listed, false, memory_order_release);
@@ -122,6 +125,7 @@ int sdm_log_reload(sdm_log *l, int64_t active_base) {
 }
 
 int sdm_log_sync_locked(sdm_log *l) {
+  SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   sdm_log_warm(l);
   uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
   if (generation == l->generation) return 0;
@@ -166,6 +170,7 @@ static void raise_generation(sdm_log *l) {
 }
 
 int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fresh) {
+  SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   list edited = {0};
   int rc = 0;
   sdm_mutex_lock(&l->lock);

@@ -41,12 +41,16 @@ static void account(sdm_end *e, const sdm_record *r, const uint8_t *bytes, size_
 }
 
 void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_t now) {
+  SDM_ASSERT(sdm_lock_is_held(&c->lock));
+  SDM_ASSERT(r->offset == sdm_end_offset(sdm_control_end(c)));
+  SDM_ASSERT(r->offset < atomic_load(&c->reserved_end));
   sdm_end *e = sdm_control_end(c);
   uint32_t count = count_of(e);
   if (count == 0) begin(e, r, append_time, now);
   uint32_t used = bytes_of(e);
   uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER + used;
   size_t size = (size_t)(sdm_record_encode(start, r, e->sealed_end, e->staged_timestamp) - start);
+  SDM_ASSERT(SDM_BATCH_HEADER + used + size <= SDM_STAGE_CAPACITY);
   account(e, r, start, size);
   atomic_store_explicit(&e->staged_bytes, used + (uint32_t)size, memory_order_relaxed);
   atomic_store_explicit(&e->staged_count, count + 1, memory_order_release);

@@ -32,6 +32,7 @@ void sdm_log_state_place(sdm_state_file *s, int64_t base) {
 }
 
 int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean) {
+  SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   sdm_control *c = l->control;
   uint8_t slot[SDM_STATE_SLOT];
   sdm_file *f;

@@ -125,6 +125,7 @@ int sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner
 }
 
 void sdm_shared_mutex_unlock(sdm_shared_mutex *m) {
+  if (SDM_ASSERTING) sdm_lock_released(m);
   if (atomic_exchange(&m->word, 0) & WAITERS) sdm_futex_wake_one(futex_of(m));
 }
 

@@ -11,6 +11,7 @@
 #define SDM_OS_SHARED_MUTEX_H
 
 #include "os/fs.h"
+#include "os/lock_order.h"
 
 /* Format 1 had glibc's pthread_mutex_t here. Keeping its size keeps those pages readable. */
 #ifdef __aarch64__
@@ -49,5 +50,21 @@ int sdm_shared_mutex_lock(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owne
 /* Returns 1 if it locked the mutex, 0 if a live process holds it, or an error. */
 int sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died);
 void sdm_shared_mutex_unlock(sdm_shared_mutex *m);
+
+/* The same, within the lock order. The rank is a parameter because shared pages are untrusted. */
+static inline int sdm_ranked_lock(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_lock_owner *owner,
+                                  bool *owner_died) {
+  SDM_ASSERT(sdm_lock_order_allows(rank));
+  int rc = sdm_shared_mutex_lock(m, owner, owner_died);
+  if (SDM_ASSERTING && rc == 0) sdm_lock_acquired(m, rank);
+  return rc;
+}
+
+static inline int sdm_ranked_try(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_lock_owner *owner,
+                                 bool *owner_died) {
+  int rc = sdm_shared_mutex_try(m, owner, owner_died);
+  if (SDM_ASSERTING && rc == 1) sdm_lock_acquired(m, rank);
+  return rc;
+}
 
 #endif

@@ -10,11 +10,30 @@
 
 #include "base/err.h"
 
-void sdm_mutex_init(sdm_mutex *m) { pthread_mutex_init(&m->m, NULL); }
+void sdm_mutex_init(sdm_mutex *m) { sdm_mutex_init_ranked(m, SDM_RANK_NONE); }
 void sdm_mutex_destroy(sdm_mutex *m) { pthread_mutex_destroy(&m->m); }
-void sdm_mutex_lock(sdm_mutex *m) { pthread_mutex_lock(&m->m); }
-bool sdm_mutex_try(sdm_mutex *m) { return pthread_mutex_trylock(&m->m) == 0; }
-void sdm_mutex_unlock(sdm_mutex *m) { pthread_mutex_unlock(&m->m); }
+
+void sdm_mutex_init_ranked(sdm_mutex *m, sdm_lock_rank rank) {
+  pthread_mutex_init(&m->m, NULL);
+  m->rank = rank;
+}
+
+void sdm_mutex_lock(sdm_mutex *m) {
+  SDM_ASSERT(sdm_lock_order_allows(m->rank));
+  pthread_mutex_lock(&m->m);
+  if (SDM_ASSERTING) sdm_lock_acquired(m, m->rank);
+}
+
+bool sdm_mutex_try(sdm_mutex *m) {
+  bool locked = pthread_mutex_trylock(&m->m) == 0;
+  if (SDM_ASSERTING && locked) sdm_lock_acquired(m, m->rank);
+  return locked;
+}
+
+void sdm_mutex_unlock(sdm_mutex *m) {
+  if (SDM_ASSERTING) sdm_lock_released(m);
+  pthread_mutex_unlock(&m->m);
+}
 
 int sdm_cond_init(sdm_cond *c) {
   pthread_condattr_t a;

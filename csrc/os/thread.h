@@ -7,13 +7,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
-typedef struct sdm_mutex { pthread_mutex_t m; } sdm_mutex;
+#include "os/lock_order.h"
+
+typedef struct sdm_mutex { pthread_mutex_t m; sdm_lock_rank rank; } sdm_mutex;
 typedef struct sdm_cond { pthread_cond_t c; } sdm_cond;      /* waits by the monotonic clock */
 typedef struct sdm_thread { pthread_t t; } sdm_thread;
 
-#define SDM_MUTEX_INIT { PTHREAD_MUTEX_INITIALIZER }
+#define SDM_MUTEX_INIT_RANKED(rank) { PTHREAD_MUTEX_INITIALIZER, rank }
+#define SDM_MUTEX_INIT SDM_MUTEX_INIT_RANKED(SDM_RANK_NONE)
 
 void sdm_mutex_init(sdm_mutex *m);
+void sdm_mutex_init_ranked(sdm_mutex *m, sdm_lock_rank rank);
 void sdm_mutex_destroy(sdm_mutex *m);
 void sdm_mutex_lock(sdm_mutex *m);
 bool sdm_mutex_try(sdm_mutex *m);

@@ -19,13 +19,13 @@
 #include "store/topic.h"
 #include "store/upkeep.h"
 
-static sdm_mutex registry_lock = SDM_MUTEX_INIT;
+static sdm_mutex registry_lock = SDM_MUTEX_INIT_RANKED(SDM_RANK_REGISTRY);
 static sdm_store *registry;
 
 /* In the child of a fork. The parent's threads, and with them whoever held the registry's lock,
 ** are not here. */
 static void reset_after_fork(void) {
-  sdm_mutex_init(&registry_lock);
+  sdm_mutex_init_ranked(&registry_lock, SDM_RANK_REGISTRY);
   sdm_log_warm_none();
 }
 
@@ -47,7 +47,7 @@ static sdm_store *new_store(sdm_fs *fs, const char *path, bool writable) {
   s->topics_generation = UINT64_MAX;
   atomic_init(&s->logs_generation, UINT64_MAX);
   sdm_options_default(&s->options);
-  sdm_mutex_init(&s->lock);
+  sdm_mutex_init_ranked(&s->lock, SDM_RANK_STORE);
   sdm_throttle_init(&s->throttle);
   return s;
 }

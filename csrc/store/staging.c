@@ -81,7 +81,7 @@ static int exchange(sdm_store *s, sdm_staging *g, const char *dir, const char *g
 /* Under both locks of the empty partition's page, so that no record gets into it any more. */
 static int replace_held(sdm_store *s, sdm_control *c, sdm_staging *g, const char *dir, const char *gone, int64_t now) {
   bool died;
-  int rc = sdm_shared_mutex_lock(&c->lock, s->env.owner, &died);
+  int rc = sdm_ranked_lock(&c->lock, SDM_RANK_CONTROL, s->env.owner, &died);
   if (rc < 0) return rc;
   if (died) atomic_store(&c->unfinished, 1);           /* for the next, should it not be replaced */
   if (atomic_load(&c->log_end) > 0) rc = sdm_fail(SDM_EXISTS, "%s has had records; import into a partition that is new", dir);
@@ -97,7 +97,7 @@ static int replace_held(sdm_store *s, sdm_control *c, sdm_staging *g, const char
 
 static int replace_mapped(sdm_store *s, sdm_control *c, sdm_staging *g, const char *dir, const char *gone, int64_t now) {
   bool died;
-  int rc = sdm_shared_mutex_lock(&c->maintenance, s->env.owner, &died);
+  int rc = sdm_ranked_lock(&c->maintenance, SDM_RANK_MAINTENANCE, s->env.owner, &died);
   if (rc < 0) return rc;
   rc = replace_held(s, c, g, dir, gone, now);
   sdm_shared_mutex_unlock(&c->maintenance);

@@ -117,7 +117,7 @@ static int flush_up_to(sdm_log *l, const sdm_log_config *cfg, int64_t target) {
   int rc = 0;
   while (rc == 0 && !is_durable(l, target)) {
     bool died;
-    int got = sdm_shared_mutex_try(&c->syncing, l->owner, &died);
+    int got = sdm_ranked_try(&c->syncing, SDM_RANK_SYNCING, l->owner, &died);
     atomic_store(&l->flusher_stuck, got == 0 && (atomic_load(&l->flusher_stuck) || sdm_monotonic_ms() > until));
     if (got != 0) return got < 0 ? got : lead(l, cfg, target);
     if (sdm_monotonic_ms() > until) return sync_everything(l, cfg, target);

@@ -150,6 +150,7 @@ int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int
   sdm_control_prepare(l->control, &next);
   if ((rc = sdm_log_check_page(l)) < 0) return rc;
   if (l->opened) sdm_control_erase_stage(l->control);
+  SDM_ASSERT(base >= next.sealed_end && sdm_stage_size(sdm_control_end(l->control)) == 0);
   bool empty = next.position == 0;
   int64_t old = next.active_base;
   if (empty && old == base) return renew_empty(l, cfg, &next, now);

@@ -51,6 +51,9 @@ int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, 
   sdm_control_prepare(l->control, &next);
   int64_t position = next.position;
   if ((rc = sdm_log_check_before_write(l, f, position, now)) < 0) return rc;
+  SDM_ASSERT(l->active->base_offset == next.active_base);
+  SDM_ASSERT(b->base_offset == next.sealed_end);
+  SDM_ASSERT(staged || sdm_batch_last_offset(b) < atomic_load(&l->control->reserved_end));
   sdm_batch_set_leader_epoch(batch, atomic_load_explicit(&l->control->leader_epoch, memory_order_relaxed));
   if ((rc = l->fs->write(f, batch, (size_t)b->size, position)) < 0) return rc;
   account(&next, b, staged, tombstone, now);
@@ -90,6 +93,7 @@ static bool pack_stage(sdm_log *l, const sdm_log_config *cfg, sdm_batch *b, sdm_
 }
 
 int sdm_log_seal_locked(sdm_log *l, const sdm_log_config *cfg) {
+  SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   sdm_end *e = sdm_control_end(l->control);
   sdm_buf packed = SDM_BUF_INIT;
   sdm_batch b;

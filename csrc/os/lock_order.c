@@ -1,0 +1,36 @@
+#include "os/lock_order.h"
+
+enum { HELD_MAX = 16 };
+
+static _Thread_local struct {
+  const void *lock;
+  sdm_lock_rank rank;
+} held[HELD_MAX];
+static _Thread_local int count;
+
+bool sdm_lock_order_allows(sdm_lock_rank rank) {
+  for (int i = 0; rank != SDM_RANK_NONE && i < count; i++) {
+    if (held[i].rank >= rank) return false;
+  }
+  return true;
+}
+
+static int find(const void *lock) {
+  int i = count - 1;
+  while (i >= 0 && held[i].lock != lock) i--;
+  return i;
+}
+
+bool sdm_lock_is_held(const void *lock) { return find(lock) >= 0; }
+
+void sdm_lock_acquired(const void *lock, sdm_lock_rank rank) {
+  if (rank == SDM_RANK_NONE) return;
+  SDM_ASSERT(count < HELD_MAX);
+  held[count].lock = lock;
+  held[count++].rank = rank;
+}
+
+void sdm_lock_released(const void *lock) {
+  int i = find(lock);
+  if (i >= 0) held[i] = held[--count];
+}
