@@ -111,6 +111,12 @@ describe("an open store", function()
     end
   end
 
+  it("rejects a partition directory that belongs to another topic", function()
+    assert(store:topic("u", {}))
+    box:sh "cp store/u-0/partition.metadata store/t-0"
+    assert.equal("exists", box:lua(OTHER_WRITER))
+  end)
+
   it("keeps deleted records deleted when their checkpoint is removed", function()
     topic:append("k", "kept")
     topic:delete_records(2)
