@@ -10,9 +10,8 @@
 **   - Handles are reference counted and may be released in any order. A handle may be used by one thread at a time; different handles on
 **     one store, topic or partition may be used by different threads, and by different processes, at once.
 **   - After fork, handles that were opened before refuse work in the child with SDM_FORKED; releasing them there is safe.
-**   - nginx: everything here may block on the disk, and on another process that is inside an append for as long as that lasts (about a
-**     microsecond; the write of one batch at most). Only sdm_topic_compact, sdm_topic_retain, sdm_store_maintain, sdm_store_backup,
-**     sdm_store_verify, sdm_topic_flush and appends with SDM_SYNC take longer.
+**   - Any call may block on the disk, and on another process that is inside an append (about a microsecond; milliseconds if it rolls a
+**     segment). Opening, closing, maintenance, import, backup, verification, flushes, waits and appends with SDM_SYNC can take longer.
 **
 ** Durability: an append has returned when every other process can read it and it survives the death of any process. With SDM_SYNC, or
 ** after sdm_topic_flush, it survives the loss of power.

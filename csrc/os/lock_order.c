@@ -6,10 +6,10 @@ static _Thread_local struct {
   const void *lock;
   sdm_lock_rank rank;
 } held[HELD_MAX];
-static _Thread_local int count;
+static _Thread_local int count, hidden;
 
 bool sdm_lock_order_allows(sdm_lock_rank rank) {
-  for (int i = 0; rank != SDM_RANK_NONE && i < count; i++) {
+  for (int i = hidden; rank != SDM_RANK_NONE && i < count; i++) {
     if (held[i].rank >= rank) return false;
   }
   return true;
@@ -34,3 +34,11 @@ void sdm_lock_released(const void *lock) {
   int i = find(lock);
   if (i >= 0) held[i] = held[--count];
 }
+
+int sdm_lock_order_suspend(void) {
+  int before = hidden;
+  hidden = count;
+  return before;
+}
+
+void sdm_lock_order_resume(int token) { hidden = token; }

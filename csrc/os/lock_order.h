@@ -26,4 +26,8 @@ bool sdm_lock_is_held(const void *lock);
 void sdm_lock_acquired(const void *lock, sdm_lock_rank rank);
 void sdm_lock_released(const void *lock);
 
+/* Ignores the locks held now, for a simulator that opens another store inside a file operation. */
+int sdm_lock_order_suspend(void);
+void sdm_lock_order_resume(int token);
+
 #endif

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/xxh.h"
 #include "os/host.h"
+#include "os/lock_order.h"
 #include "sim/disk_tree.h"
 
 /* ---- memory ---- */
@@ -161,7 +162,10 @@ void sim_node_resize(sim_node *n, size_t size) {
 }
 
 static int call(sim_disk *d, sim_call c, const char *path, size_t *partial) {
-  return d->hook ? d->hook(d->context, c, path, partial) : 0;
+  int token = sdm_lock_order_suspend();
+  int rc = d->hook ? d->hook(d->context, c, path, partial) : 0;
+  sdm_lock_order_resume(token);
+  return rc;
 }
 
 /* ---- the table ---- */
