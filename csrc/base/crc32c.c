@@ -52,9 +52,11 @@ static uint32_t product(uint32_t a, uint32_t b) {
   return sum;
 }
 
+static uint32_t (*fastest_product)(uint32_t a, uint32_t b) = product;
+
 uint32_t sdm_crc32c_join(uint32_t first, uint32_t second, size_t size) {
   for (int k = 0; size != 0; k++, size >>= 1) {
-    if (size & 1) first = product(power[k], first);
+    if (size & 1) first = fastest_product(power[k], first);
   }
   return first ^ second;
 }
@@ -113,6 +115,12 @@ INLINE uint64_t multiply(uint32_t a, uint32_t b) {
 
 #ifdef HAVE_HARDWARE
 
+/* Folding the low half reduces the terms of degree 32 and above. */
+HARDWARE static uint32_t product_hardware(uint32_t a, uint32_t b) {
+  uint64_t wide = multiply(a, b) << 1;
+  return fold32(0, (uint32_t)wide) ^ (uint32_t)(wide >> 32);
+}
+
 /* Three runs of `words` words each, one behind the other at p. */
 INLINE uint32_t fold_runs(uint32_t crc, const uint8_t *p, size_t words) {
   const uint8_t *second = p + 8 * words, *third = second + 8 * words;
@@ -169,7 +177,9 @@ __attribute__((constructor)) static void prepare(void) {
   power[0] = 1u << 23;   /* x^8 */
   for (int k = 1; k < 64; k++) power[k] = product(power[k - 1], power[k - 1]);
 #ifdef HAVE_HARDWARE
-  if (hardware()) implementation = crc32c_hardware;
+  if (!hardware()) return;
+  implementation = crc32c_hardware;
+  fastest_product = product_hardware;
 #endif
 }
 
