@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "segment/copy.h"
 
 static bool retired(const char *name, int64_t *base, sdm_file_kind *kind) {
   const char *suffix;
@@ -80,13 +81,29 @@ static int stamp(sdm_fs *fs, const char *path, int create, int64_t now) {
   return rc < 0 ? rc : info.modified_ms != now;
 }
 
+/* Replaces the file atomically by a copy that this user owns, because its segment may still be
+** live. On a full disk retention must continue, so the approximate time stays. */
+static int stamp_copy(sdm_fs *fs, const char *path, const char *copy, int64_t now) {
+  int rc = fs->unlink(fs, copy);
+  if (rc == 0) rc = sdm_copy_file(fs, path, copy);
+  if (rc == 0) rc = stamp(fs, copy, 0, now);
+  if (rc >= 0) rc = sdm_sync_file(fs, copy);
+  if (rc == 0) rc = fs->rename(fs, copy, path);
+  if (rc < 0) fs->unlink(fs, copy);
+  return rc == SDM_DISK_FULL ? 0 : rc;
+}
+
 /* With a descriptor of its own, which is closed at once: there may be thousands of segments to go. A time index that is missing is made for it, and one
-** of another user is replaced: a retired segment is read without its indexes. */
+** of another user is replaced. */
 static int set_time(sdm_log *l, int64_t base, const char *suffix, int64_t now) {
   int create = is_there(l, base, SDM_FILE_LOG, suffix) ? SDM_OPEN_CREATE : 0;
   char *path = sdm_segment_path(l->dir, base, SDM_FILE_TIMEINDEX, suffix);
   int rc = path ? stamp(l->fs, path, create, now) : sdm_no_memory();
-  if (rc == 1 && (rc = l->fs->unlink(l->fs, path)) == 0) rc = stamp(l->fs, path, SDM_OPEN_CREATE, now);
+  if (rc == 1) {
+    char *copy = sdm_segment_path(l->dir, base, SDM_FILE_TIMEINDEX, ".tmp");
+    rc = copy ? stamp_copy(l->fs, path, copy, now) : sdm_no_memory();
+    sdm_free(copy);
+  }
   sdm_free(path);
   return rc < 0 ? rc : 0;
 }

@@ -49,6 +49,13 @@ describe("permissions", function()
     assert.equal("660,770", modes "store")
   end)
 
+  as_root("let a member retire another's segment without emptying its time index", function()
+    box:sh "install -d -g 61000 -m 770 store"
+    box:lua("t = open():topic('t', {}) t:append('k', 'v', { timestamp = 1 }) t:roll()")
+    assert.equal("", box:lua("assert(open():topic 't':retain())", sandbox.user(61001, 61000)))
+    assert.equal("12 1700000000", box:sh "stat -c '%s %Y' store/t-0/*.timeindex.deleted")
+  end)
+
   as_root("for the store's group are not given to another group", function()
     box:sh "install -d -o 61001 -g 61000 -m 770 store"
     assert.equal("20", box:lua(WORK, sandbox.user(61001)))
