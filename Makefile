@@ -5,7 +5,8 @@
 # V=musl builds them against musl, without the codecs and librdkafka, whose libraries need glibc.
 
 CFLAGS ?= -O3 -g
-WERROR ?= -Werror
+# .ci/run sets WERROR=-Werror. A new warning must not stop a user's build.
+WERROR ?=
 WARN    = -Wall -Wextra -Wshadow -Wconversion $(WERROR) $(if $(SANITIZE),,$(MAYBE))
 PREFIX ?= /usr/local
 V      ?=
@@ -16,6 +17,23 @@ CODECS ?= gzip snappy lz4 zstd
 LUA54  ?= lua5.4
 LUAJIT ?= luajit
 LUA    ?= $(LUA54)
+
+VERSION := $(shell sed -n 's/^.define SDM_VERSION "\(.*\)"/\1/p' csrc/sediment.h)
+GOALS   := $(or $(MAKECMDGOALS),all)
+
+# Builds use every core unless -j is given. Several goals, as in `make clean all`, run in order.
+PARALLEL = $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc 2> /dev/null || echo 2))
+ifeq ($(MAKELEVEL) $(words $(GOALS))$(filter-out all install c-tests build/%,$(GOALS)),0 1)
+MAKEFLAGS += -j$(shell nproc 2> /dev/null || echo 2)
+endif
+
+# One short line per file; VERBOSE=1 shows the commands and -s nothing.
+SILENT := $(findstring s,$(filter-out --%,$(firstword -$(MAKEFLAGS))))
+show = $(if $(VERBOSE)$(SILENT),,@echo '  $(1) $(patsubst $(O)/%,%,$@)';)
+
+# These goals compile nothing themselves, so they leave the record of detected codecs alone.
+PROBE := $(filter-out clean help deps env rock install-rock uninstall torture kills fuzz nginx \
+  kafka bench-nginx bench-kafka,$(GOALS))
 
 O := build$(if $(V),/$(V))
 CODEC_DIR := build/codecs
@@ -35,12 +53,12 @@ SANITIZE_tsan  = -O1 -fsanitize=thread -fno-omit-frame-pointer $(if $(is_clang),
 SANITIZE = $(SANITIZE_$(V))
 
 find_codecs = $(shell CC='$(CC)' CPPFLAGS='$(CPPFLAGS)' CFLAGS='$(CFLAGS)' LDFLAGS='$(LDFLAGS)' sh tools/find-codecs.sh $(1) $(CODEC_DIR) $(CODECS))
-CODEC_FLAGS := $(if $(filter-out clean help deps env,$(or $(MAKECMDGOALS),all)),$(call find_codecs,flags))
+CODEC_FLAGS := $(if $(PROBE),$(call find_codecs,flags))
 CODEC_LIBS  := $(if $(CODEC_FLAGS),$(call find_codecs,libs))
 LDLIBS      := $(CODEC_LIBS) -lpthread -ldl
 
-COMPILE = $(CC) -std=gnu11 -D_GNU_SOURCE $(if $(V),-DSDM_ASSERTIONS) -Icsrc $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
-LINK    = $(CC) $(CFLAGS) $(SANITIZE) $(LDFLAGS)
+COMPILE = $(call show,CC) $(CC) -std=gnu11 -D_GNU_SOURCE $(if $(V),-DSDM_ASSERTIONS) -Icsrc $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
+LINK    = $(call show,LD) $(CC) $(CFLAGS) $(SANITIZE) $(LDFLAGS)
 
 CORE_SRC := $(filter-out csrc/lua% csrc/kafka/%,$(sort $(wildcard csrc/*/*.c csrc/*/*/*.c)))
 LUA_SRC  := $(sort $(wildcard csrc/lua/*.c csrc/lua_common/*.c))
@@ -48,7 +66,7 @@ CORE_OBJ := $(CORE_SRC:csrc/%.c=$(O)/obj/%.o)
 MODULES  := $(if $(LUA_SRC),build/5.4/sediment/core.so build/luajit/sediment/core.so)
 
 # Stores on a Kafka cluster: a module of its own, built where librdkafka is. Of the rest it takes what needs no store.
-HAS_KAFKA := $(if $(filter-out clean help deps env,$(or $(MAKECMDGOALS),all)),$(shell pkg-config --exists rdkafka 2>/dev/null && echo yes))
+HAS_KAFKA := $(if $(PROBE),$(shell pkg-config --exists rdkafka 2>/dev/null && echo yes))
 KAFKA_CFLAGS = $(shell pkg-config --cflags rdkafka)
 KAFKA_LIBS   = $(shell pkg-config --libs rdkafka)
 KAFKA_OBJ   := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/kafka/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c csrc/format/record.c)
@@ -64,12 +82,17 @@ C_TESTS    := $(patsubst spec/c/%.c,$(O)/spec/%,$(if $(filter tsan,$(V)),$(TSAN_
 .DEFAULT_GOAL := all
 .DELETE_ON_ERROR:
 .SECONDARY:
-.PHONY: all help deps torture flips sweeps kills sabotage test tidy rockspec rockspec-check c-tests env demo bench kafka install uninstall clean list-c-tests list-kafka-sources
+.PHONY: all help deps torture flips sweeps kills sabotage test tidy rockspec-check c-tests env demo bench kafka install uninstall clean list-c-tests
 MAKEFLAGS += --no-print-directory
 
-all: build/libsediment.a $(MODULES) $(KAFKA_MODULES)  ## the core and the module for both Luas, in build/ (the default)
+all: build/libsediment.a $(MODULES) $(KAFKA_MODULES)  ## build the library and the modules for both Luas (default; VERBOSE=1)
 
-help:  ## this list
+# The same for other targets to call, without make's "Nothing to be done".
+.PHONY: built
+built: all
+	@:
+
+help:  ## list the targets
 	@sed -n 's/^\([a-z][a-z-]*\):.*  ## /  make \1\t/p' Makefile | expand -t 24 | sort
 
 # ---- the core ----
@@ -87,7 +110,7 @@ $(CODEC_DIR)/flags: ;
 $(O)/libsediment.a: $(CORE_OBJ)
 	@mkdir -p $(@D)
 	@rm -f $@
-	$(AR) rcs $@ $(CORE_OBJ)
+	$(call show,AR) $(AR) rcs $@ $(CORE_OBJ)
 
 # ---- the modules ----
 
@@ -128,7 +151,7 @@ $(O)/spec/obj/%.o: spec/c/%.c Makefile
 $(O)/spec/libhelpers.a: $(HELPER_SRC:spec/c/%.c=$(O)/spec/obj/%.o)
 	@mkdir -p $(@D)
 	@rm -f $@
-	$(AR) rcs $@ $^
+	$(call show,AR) $(AR) rcs $@ $^
 
 $(O)/spec/%_test: $(O)/spec/obj/%_test.o $(O)/spec/libhelpers.a $(O)/libsediment.a
 	$(LINK) $(TEST_WRAP) -o $@ $(filter %.o,$^) $(filter %.a,$^) $(LDLIBS)
@@ -163,22 +186,22 @@ $(SIM_MAINS:%=$(O)/%): $(O)/%: $(O)/spec/sim/%.o $(SIM_OBJ) $(O)/spec/command.o 
 $(O)/syscalls: SIM_FLAGS := $(SYSCALLS:%=-Wl,--wrap=%)
 
 CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'
-torture:  ## crashes at every system call of random histories (SECONDS=1200 SEED=1), on every processor
+torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh build
-	@$(MAKE) -s $(O)/torture
+	@$(MAKE) $(PARALLEL) $(O)/torture
 	@exec $(O)/torture --seconds $(or $(SECONDS),1200) --first $(SEED) --jobs $$(nproc 2> /dev/null || echo 2)
 
-flips:  ## every bit of small stores changed, every file cut at every length (SEEDS="1 2 3")
+flips:  ## flip every bit and truncate every file of small stores (SEEDS="1 2 3")
 	@sh tools/check-numbers.sh $(foreach seed,$(SEEDS),SEEDS '$(seed)')
 	@sh tools/install-deps.sh build
-	@$(MAKE) -s $(O)/flips
+	@$(MAKE) $(PARALLEL) $(O)/flips
 	@for seed in $(or $(SEEDS),1 2 3); do for closed in '' --unclean; do for opened in '' --readonly; do \
 	  $(O)/flips --seed $$seed $$closed $$opened || exit 1; done; done; done
 
 SWEEPS := build/errors build/syscalls build/5.4/memory build/luajit/memory
-sweeps: flips  ## besides flips: every system call and every allocation failed once, each errno, both Luas
-	@$(MAKE) -s $(SWEEPS)
+sweeps: flips  ## run flips, then fail every system call and allocation once
+	@$(MAKE) $(PARALLEL) $(SWEEPS)
 	@build/errors --seeds 7
 	@build/syscalls --seeds 6
 	@build/5.4/memory
@@ -186,7 +209,7 @@ sweeps: flips  ## besides flips: every system call and every allocation failed o
 
 # ---- a Lua program whose memory is short: build/5.4/memory, build/luajit/memory ----
 
-LIBS_5.4    = $(call pkg_config,--libs,lua5.4 lua-5.4 lua54)
+LIBS_5.4    = $(call pkg_config,--libs,lua5.4 lua-5.4 lua54 lua)
 LIBS_luajit = $(call pkg_config,--libs,luajit)
 
 define memory
@@ -208,7 +231,8 @@ hosted: $(O)/5.4/host $(O)/5.4/sediment/core.so $(if $(HAS_KAFKA),$(O)/5.4/sedim
 # ---- processes killed at any moment, on real files ----
 
 KILLS_OBJ := $(patsubst spec/kills/%.c,$(O)/spec/kills/%.o,$(sort $(wildcard spec/kills/*.c)))
-KILLS_WRAP := -Wl,--wrap=sdm_shared_mutex_lock -Wl,--wrap=sdm_shared_mutex_try -Wl,--wrap=sdm_shared_mutex_unlock -Wl,--wrap=sdm_futex_wait
+KILLS_WRAP := -Wl,--wrap=sdm_shared_mutex_lock -Wl,--wrap=sdm_shared_mutex_try -Wl,--wrap=sdm_shared_mutex_unlock -Wl,--wrap=sdm_futex_wait \
+  -Wl,--wrap=sdm_futex_wait_any
 
 $(O)/spec/kills/%.o: spec/kills/%.c Makefile
 	@mkdir -p $(@D)
@@ -217,24 +241,28 @@ $(O)/spec/kills/%.o: spec/kills/%.c Makefile
 $(O)/kills: $(KILLS_OBJ) $(O)/spec/command.o $(O)/libsediment.a
 	$(LINK) $(KILLS_WRAP) -o $@ $^ $(LDLIBS)
 
-kills:  ## writers, readers, cleaners, followers and backups on one store, killed or stopped at any moment (SECONDS=60 or KILLS=10000, SEED=1)
+.PHONY: musl-kills
+musl-kills:
+	@$(MAKE) V=musl build/musl/kills
+
+kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SEED=1)
 	@$(CHECK_NUMBERS) KILLS '$(KILLS)'
 	@sh tools/install-deps.sh kills
-	@$(MAKE) -s $(O)/kills
-	@! command -v musl-gcc > /dev/null || $(MAKE) -s V=musl build/musl/kills
+	@$(MAKE) $(PARALLEL) $(O)/kills
+	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills
 	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \
 	  $(addprefix --seconds ,$(or $(SECONDS),$(if $(KILLS),,60))) \
 	  $$(command -v musl-gcc > /dev/null && echo --musl build/musl/kills)
 
 .PHONY: nginx
-nginx:  ## a real nginx under load, reloaded, upgraded, its workers killed (SECONDS=60 SEED=1)
+nginx:  ## reload, upgrade and kill nginx under load (SECONDS=60 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh
-	@$(MAKE) -s all
+	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' spec/nginx/soak.lua '$(or $(SECONDS),60)' '$(SEED)'
 
 .PHONY: deployment
-deployment:  ## all exchange rates through nginx, a sidecar and every command (needs root)
+deployment:  ## run the rates job with nginx, a sidecar and the command (needs root)
 	@RATES=all $(MAKE) -s test ONLY==lua5.4/deployment/rates_spec
 	@grep 'in both tables' build/test-logs/lua5.4/deployment/rates_spec.log || \
 	  { cat build/test-logs/lua5.4/deployment/rates_spec.log; exit 1; }
@@ -265,16 +293,16 @@ $(O)/fuzz-seeds: $(O)/spec/fuzz/seeds.o $(FUZZ_HELPERS) $(O)/libsediment.a
 .PHONY: fuzz fuzz-programs fuzz-seeds
 fuzz-programs: $(FUZZ_TARGETS:%=$(O)/fuzz-%)
 
-fuzz:  ## hostile files, with libFuzzer of clang (SECONDS=60 over all targets, SEED=random); what it finds is in build/fuzz/
+fuzz:  ## fuzz the parsers with libFuzzer; results in build/fuzz/ (SECONDS=60 SEED=n)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh fuzz
-	@$(MAKE) -s V=fuzz CC=clang WERROR= fuzz-programs
+	@$(MAKE) $(PARALLEL) V=fuzz CC=clang WERROR= fuzz-programs
 	@SEED='$(if $(filter file,$(origin SEED)),,$(SEED))' sh tools/fuzz.sh '$(or $(SECONDS),60)' $(FUZZ_TARGETS)
 
-fuzz-seeds: $(O)/fuzz-seeds  ## writes the seeds in spec/fuzz/corpus/ anew, from spec/data/kafka/
+fuzz-seeds: $(O)/fuzz-seeds  ## regenerate spec/fuzz/corpus/ from spec/data/kafka/
 	@sh spec/fuzz/seeds.sh $<
 
-c-tests: $(C_TESTS)  ## the C test programs (V=asan, V=tsan: with that sanitizer; V=musl)
+c-tests: $(C_TESTS)  ## build the C tests (V=asan, V=tsan or V=musl)
 
 list-c-tests:
 	@printf '%s\n' $(C_TESTS)
@@ -285,54 +313,58 @@ list-libs:
 
 # ---- checks ----
 
-deps:  ## what building and testing needs: installed on Debian as root, listed elsewhere
+deps:  ## list missing packages; as root on Debian, install them
 	@sh tools/install-deps.sh && echo 'nothing is missing'
 
-test:  ## everything: tidy checks, C tests plain and sanitized, specs on both Luas (ONLY=pattern narrows)
-	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-tests.sh '$(ONLY)'
+.PHONY: test-full test-list
+RUN_TESTS = sh tools/check-numbers.sh JOBS '$(JOBS)' && \
+  LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' SUITE=$(1) exec sh tools/run-tests.sh '$(ONLY)'
 
-tidy:  ## the tidy checks alone
+test:  ## run the linters, C tests and specs on both Luas (ONLY=pattern JOBS=n)
+	@$(call RUN_TESTS,quick)
+
+test-full:  ## run the slow tests: sanitizers, musl, simulations, rocks, a Kafka broker
+	@$(call RUN_TESTS,full)
+
+test-list:  ## list the test parts that ONLY= can select
+	@sh tools/test-parts.sh | awk -F '|' '{ print ($$1 == "full" ? "test-full" : "test     "), $$2 }'
+
+tidy:  ## run only the linters and layout checks
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-tests.sh tidy/
 
 .PHONY: format
-format:  ## formats the C files that make tidy checks with clang-format
+format:  ## format the C files that clang-format checks
 	@sh tools/lint.sh format
 
-sabotage:  ## plants the bugs of spec/sabotage in a copy, one at a time: the tests must notice each (ONLY=pattern narrows, JOBS=copies)
+sabotage:  ## check that the tests catch each mutation (ONLY=pattern JOBS=n)
 	@sh tools/check-numbers.sh JOBS '$(JOBS)'
 	@sh tools/install-deps.sh sabotage
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-sabotage.sh '$(ONLY)'
-
-rockspec:  ## writes the lists of files in the rockspecs anew
-	@$(LUA54) tools/check-rockspec.lua --write
 
 .PHONY: cycles-check
 cycles-check: $(sort $(CORE_OBJ) $(if $(HAS_KAFKA),$(KAFKA_OBJ)) $(patsubst csrc/%.c,$(O)/5.4/obj/%.o,$(LUA_SRC) $(if $(HAS_KAFKA),$(KAFKA_LUA))))
 	@sh tools/check-cycles.sh $^
 
-rockspec-check:  ## the rockspecs against the tree
-	@$(LUA54) tools/check-rockspec.lua
-
-list-kafka-sources:
-	@printf '%s\n' $(sort $(KAFKA_OBJ:$(O)/obj/%.o=csrc/%.c) $(KAFKA_LUA))
+rockspec-check:
+	@for file in *.rockspec; do env -u LUA_PATH -u LUA_CPATH luarocks lint $$file || exit 1; done
 
 # Kafka's own code and a broker as the judges (spec/kafka/README.md); needs a JDK 17, Maven, Python, kcat and librdkafka.
 N    ?= 300
 SEED ?= 1
-kafka:  ## random scripts through Kafka and through Sediment, then the broker tests (N=300 SEED=1 LUA=lua5.4: both Luas without it)
+kafka:  ## test against Kafka's own code and real brokers (N=300 SEED=1 LUA=lua5.4)
 	@sh tools/check-numbers.sh N '$(N)' SEED '$(SEED)'
 	@sh tools/install-deps.sh kafka
-	@$(MAKE) -s all
+	@$(MAKE) $(PARALLEL) built
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' LUA='$(if $(findstring command,$(origin LUA)),$(LUA))' sh tools/run-kafka.sh '$(N)' '$(SEED)'
 
 # ---- using it ----
 
-env:  ## shell lines for this tree's module: eval "$(make -s env)" (LUA=luajit for LuaJIT)
+env:  ## print this checkout's Lua paths: eval "$(make -s env)" (LUA=luajit)
 	@sh tools/env.sh '$(LUA)'
 
-demo:  ## installs what is missing, builds, and runs examples/rates.lua
+demo:  ## check dependencies, build, and run examples/rates.lua
 	@sh tools/install-deps.sh build
-	@$(MAKE) -s all
+	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' examples/rates.lua
 
 build/bench/figures build/bench/processes: build/bench/%: bench/%.c bench/workload.c bench/floors.c $(wildcard bench/*.h) build/libsediment.a Makefile
@@ -349,9 +381,9 @@ $(eval $(call bench_module,luajit))
 
 BENCHES := build/bench/figures build/bench/processes build/bench/5.4/floor.so build/bench/luajit/floor.so
 
-bench:  ## the figures beside the machine's limits: make bench ARGS=W2
+bench:  ## measure throughput and latency against the machine's limits (ARGS=W2)
 	@sh tools/install-deps.sh bench
-	@$(MAKE) -s all $(BENCHES)
+	@$(MAKE) $(PARALLEL) built $(BENCHES)
 	@mkdir -p build/bench/data
 	@build/bench/figures $(ARGS)
 	@build/bench/processes
@@ -360,38 +392,42 @@ bench:  ## the figures beside the machine's limits: make bench ARGS=W2
 	@$(MAKE) bench-nginx
 
 .PHONY: bench-compare
-bench-compare:  ## append times against another commit's, as ratios (BASE=60d653d ROUNDS=15)
+bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS=15)
 	@sh tools/check-numbers.sh ROUNDS '$(ROUNDS)'
 	@sh tools/install-deps.sh build
-	@$(MAKE) -s all
+	@$(MAKE) $(PARALLEL) built
 	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
 	  sh bench/compare.sh '$(or $(BASE),60d653d)' $(or $(ROUNDS),15)
 
 .PHONY: bench-nginx
-bench-nginx:  ## requests of a real nginx that keeps a record of each, by Sediment and by other ways (SECONDS=1 a turn)
+bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh bench
-	@$(MAKE) -s all
+	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
 	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(SECONDS)
 
 .PHONY: bench-kafka
-bench-kafka:  ## appends to a Kafka broker, by Sediment and by kcat (COUNT=1000000 records, ROUNDS=3)
+bench-kafka:  ## compare appends to a broker with kcat (COUNT=1000000 ROUNDS=3)
 	@sh tools/check-numbers.sh COUNT '$(COUNT)' ROUNDS '$(ROUNDS)'
 	@sh tools/install-deps.sh kafka
-	@$(MAKE) -s all
+	@$(MAKE) $(PARALLEL) built
 	@bench/kafka $(or $(COUNT),1000000) $(or $(ROUNDS),3)
 
 # ---- installing: for both Luas, or for one with LUA=... on the command line ----
 
-INSTALL_FOR := $(if $(findstring command,$(origin LUA)),$(if $(findstring jit,$(LUA)),luajit,5.4),5.4 luajit)
-INSTALL_LUA = $(if $(filter 5.4,$(INSTALL_FOR)),$(LUA54),$(LUAJIT))
+INSTALL_FOR := 5.4 luajit
+INSTALL_LUA := $(LUA54)
+ifeq ($(filter install,$(GOALS)) $(origin LUA),install command line)
+INSTALL_FOR := $(shell sh tools/lua-kind.sh '$(LUA)' 2>&1)
+INSTALL_LUA := $(LUA)
+$(if $(filter-out 5.4 luajit,$(INSTALL_FOR)),$(error $(INSTALL_FOR)))
+endif
 INCLUDES = $(filter csrc/%,$(shell $(CC) -MM -Icsrc csrc/sediment.h))
 at = $(DESTDIR)$(PREFIX)
 abi = $(if $(filter luajit,$(1)),5.1,$(1))
 
-install: all  ## PREFIX=/usr/local DESTDIR=: module, Lua files and command for both Luas (or LUA=...), C header and library
-	@[ -n '$(MODULES)' ] || { echo 'install: there is no module to install (csrc/lua/ is empty)' >&2; exit 1; }
+install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
 	@set -e; $(foreach v,$(INSTALL_FOR), \
 	  (cd lua && find . -name '*.lua') | while read -r f; do install -D -m 644 "lua/$$f" "$(at)/share/lua/$(call abi,$(v))/$$f"; done; \
 	  install -D -m 755 build/$(v)/sediment/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/core.so'; \
@@ -400,13 +436,28 @@ install: all  ## PREFIX=/usr/local DESTDIR=: module, Lua files and command for b
 	install -D -m 644 build/libsediment.a '$(at)/lib/libsediment.a'; \
 	for f in $(wildcard bin/*); do install -D -m 755 "$$f" "$(at)/$$f"; \
 	  sed -i 's|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$(INSTALL_LUA)|' "$(at)/$$f"; done
+	@for f in LICENSE *.md docs/*.md; do \
+	  install -D -m 644 "$$f" "$(at)/share/doc/sediment/$$f" || exit 1; done
+	@install -D -m 644 tools/sediment.pc.in '$(at)/lib/pkgconfig/sediment.pc'
+	@sed -i -e 's|@PREFIX@|$(PREFIX)|' -e 's|@VERSION@|$(VERSION)|' \
+	  -e 's|@LIBS@|$(strip $(LDFLAGS) $(LDLIBS))|' '$(at)/lib/pkgconfig/sediment.pc'
 	@echo "installed under $(at)"
 
-uninstall:  ## removes what install put under PREFIX
+uninstall:  ## remove the installed files (PREFIX= DESTDIR=)
 	rm -rf $(foreach v,5.4 5.1,'$(at)/share/lua/$(v)/sediment' '$(at)/share/lua/$(v)/resty/sediment.lua' '$(at)/share/lua/$(v)/resty/sediment' '$(at)/lib/lua/$(v)/sediment') \
-	  '$(at)/include/sediment' '$(at)/lib/libsediment.a' $(foreach f,$(wildcard bin/*),'$(at)/$(f)')
+	  '$(at)/include/sediment' '$(at)/lib/libsediment.a' '$(at)/lib/pkgconfig/sediment.pc' \
+	  '$(at)/share/doc/sediment' $(foreach f,$(wildcard bin/*),'$(at)/$(f)')
 
-clean:  ## removes build/
+.PHONY: rock install-rock
+ROCK_DIR ?= build/rocks
+rock:  ## pack versioned source rocks into build/rocks/
+	@sh tools/pack-rocks.sh $(VERSION) '$(ROCK_DIR)'
+
+# LuaRocks calls this with the variables that the rockspec lists.
+install-rock:
+	@sh tools/install-rock.sh $(ROCK)
+
+clean:  ## remove build/
 	rm -rf build
 
 -include $(wildcard $(O)/obj/*/*.d $(O)/obj/*/*/*.d $(O)/spec/*.d $(O)/spec/obj/*.d $(O)/spec/sim/*.d $(O)/spec/kills/*.d $(O)/spec/fuzz/*.d $(O)/5.4/obj/*/*.d $(O)/luajit/obj/*/*.d build/bench/*.d)

@@ -9,7 +9,7 @@ TMPDIR=$here/tmp "$@" > "$here/output" 2>&1 & program=$!
 exec 3< "$here/output"
 read -r first <&3
 kill -TERM "$program"
-timeout 30 cat <&3 > "$here/rest" || { echo "something still runs"; kill -KILL "$program"; exit 1; }
-wait "$program" && { echo "it ended in order: $first"; exit 1; }
+timeout 30 cat <&3 > "$here/rest" || { echo "a process is still running"; kill -KILL "$program"; exit 1; }
+wait "$program" && { echo "the program exited with status 0 despite SIGTERM: $first"; exit 1; }
 left=$(ls -A "$here/tmp")
 [ -z "$left" ] || { echo "left behind: $left"; cat "$here/rest"; exit 1; }

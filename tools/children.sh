@@ -9,6 +9,7 @@ exec 9>&2                                 # the program's own may go to a file
 # Waits until the program has ended; a shell cannot wait for two things at once, so it looks.
 tell_on() {
     if [ -t 9 ]; then every=2; else every=60; fi
+    every=${tell_every:-$every}
     seconds_of_it=0
     while kill -0 "$child" 2> /dev/null; do
         sleep 1 9>&- & nap=$!

@@ -26,7 +26,7 @@ for codec in "$@"; do
     snappy) look snappy snappy-c.h snappy snappy_uncompress SDM_WITH_SNAPPY ;;
     lz4) look lz4 lz4frame.h lz4 LZ4F_decompress SDM_WITH_LZ4 ;;
     zstd) look zstd zstd.h zstd ZSTD_decompressStream SDM_WITH_ZSTD ;;
-    *) echo "find-codecs: there is no codec '$codec' (gzip snappy lz4 zstd)" >&2; exit 2 ;;
+    *) echo "find-codecs: unknown codec '$codec' (gzip snappy lz4 zstd)" >&2; exit 2 ;;
     esac
 done
 [ "$(cat "$dir/flags" 2> /dev/null)" = "$flags" ] || printf '%s\n' "$flags" > "$dir/flags"

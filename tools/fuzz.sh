@@ -32,9 +32,9 @@ for target; do
     case $? in
     0) found='nothing found' ;;
     72) echo "$target: interrupted"; exit 130 ;;
-    126|127) found="it does not start, see build/fuzz/$target.log"; status=1 ;;
-    130|137|143) found='it was killed'; status=1 ;;
-    *) found="FOUND SOMETHING, see build/fuzz/$target.log"; status=1 ;;
+    126|127) found="failed to start, see build/fuzz/$target.log"; status=1 ;;
+    130|137|143) found='killed'; status=1 ;;
+    *) found="FAILED, see build/fuzz/$target.log"; status=1 ;;
     esac
     [ ! -t 2 ] || printf '\r\033[K' >&2
     executed=$(figure number_of_executed_units)

@@ -51,19 +51,21 @@ look() {
     header lz4frame.h || missing wish liblz4-dev 'the codec lz4'
     header zstd.h || missing wish libzstd-dev 'the codec zstd'
     header xxhash.h || missing need libxxhash-dev 'xxhash.h, the hash of keys and segments'
+    has_argparse "${LUA54:-lua5.4}" || [ "$scope" != build ] || missing wish lua-argparse 'parses the arguments of the sediment command'
     have gzip || missing need gzip "unpacks the example's data"
     if [ "$scope" = kafka ]; then look_for_kafka; fi
+    if [ "$scope" = test-full ]; then look_for_full; fi
     if [ "$scope" = fuzz ]; then look_for_clang; fi
     if [ "$scope" = bench ]; then look_for_load; fi
-    case $scope in test | sabotage | kills)
+    case $scope in test | test-full | sabotage | kills)
         have musl-gcc || missing wish musl-tools 'tests the core against a second C library' ;;
     esac
-    case $scope in test | sabotage | kafka) ;; *) return 0 ;; esac
-    have patch || missing need patch 'plants the bugs of make sabotage'
+    case $scope in test | test-full | sabotage | kafka) ;; *) return 0 ;; esac
+    have patch || missing need patch 'applies the mutations of make sabotage'
     have busted || missing need lua-busted 'runs the specs'
     "${LUA54:-lua5.4}" -e 'require "cjson"' > /dev/null 2>&1 || missing need lua-cjson 'reads the change events of an example'
     have luacheck || missing need lua-check 'checks the Lua code'
-    { has_argparse "${LUA54:-lua5.4}" && has_argparse "${LUAJIT:-luajit}"; } || missing need lua-argparse 'the command sediment reads its arguments with it'
+    { has_argparse "${LUA54:-lua5.4}" && has_argparse "${LUAJIT:-luajit}"; } || missing need lua-argparse 'parses the arguments of the sediment command'
     have clang-format || missing wish clang-format 'checks the layout of the C code'
     have clang-tidy || missing wish clang-tidy 'checks the C code'
     have luarocks || missing need luarocks 'checks the rockspec'
@@ -74,12 +76,20 @@ look() {
 
 look_for_nginx() {
     nginx_lua || missing wish 'nginx-light libnginx-mod-http-lua' 'nginx with the Lua module (or OpenResty), for the nginx specs'
-    have curl || missing wish curl 'asks nginx, for the same'
+    have curl || missing wish curl 'sends requests in the nginx specs'
+}
+
+look_for_full() {
+    have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
+    have mvn || missing wish maven "fetches Kafka's jars"
+    have python3 || missing need python3 "checks the broker's ports"
+    have git || missing wish git 'installs the rock from a repository'
+    { have zip && have unzip; } || missing need 'zip unzip' 'packs and unpacks rocks'
 }
 
 look_for_load() {
     look_for_nginx
-    have wrk || missing wish wrk 'the load of nginx in make bench'
+    have wrk || missing wish wrk 'generates nginx load in make bench'
 }
 
 # Kafka's jars themselves come from Maven's repository (spec/kafka/referee).
@@ -92,7 +102,7 @@ look_for_kafka() {
 
 # The runtime has packages by clang's version; clang itself recommends the one that fits.
 look_for_clang() {
-    have clang || missing need clang 'the compiler that libFuzzer belongs to'
+    have clang || missing need clang 'the compiler for libFuzzer'
     version=$(clang -dumpversion 2> /dev/null || apt-cache depends clang 2> /dev/null | sed -n 's/.*Depends: clang-\([0-9]*\)$/\1/p')
     if echo 'int LLVMFuzzerTestOneInput(void) { return 0; }' | clang -fsanitize=fuzzer,address -x c -o /dev/null - > /dev/null 2>&1; then return; fi
     missing need "libclang-rt-${version%%.*}-dev" 'libFuzzer and the sanitizers of clang'
@@ -101,7 +111,7 @@ look_for_clang() {
 # policy-rc.d keeps nginx from being started by its installation.
 install() {
     export DEBIAN_FRONTEND=noninteractive
-    apt-get -q update > "$log" 2>&1 || echo "apt-get update failed; going on with the package lists that are here" >&2
+    apt-get -q update > "$log" 2>&1 || echo "apt-get update failed; using the existing package lists" >&2
     look
     case "$wish $need" in
     *luajit2*) ;;

@@ -10,42 +10,60 @@ luas=${LUA:-$lua54 $luajit}
 TMPDIR=$(mktemp -d "${TMPDIR:-/tmp}/sediment-kafka.XXXXXX") || exit 1
 export TMPDIR
 trap 'rm -rf "$TMPDIR"' EXIT
-passed=0 failed=0
+: > "$TMPDIR/results"
 
 # A part's own closing line counts; one without, or that fails although its line says that all passed, is one failure.
 part() {                                  # part NAME COMMAND...
     name=$1; shift
-    echo "== $name"
-    attend "$@" > "$TMPDIR/out" 2>&1 < /dev/null
+    out=$TMPDIR/$lane.out began=$(date +%s)
+    attend "$@" > "$out" 2>&1 < /dev/null
     status=$?
-    set -- $(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed$/\1 \2/p' "$TMPDIR/out" | tail -n 1)
-    grep -vE '^[0-9]+ passed, [0-9]+ failed$' "$TMPDIR/out"
+    set -- $(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed$/\1 \2/p' "$out" | tail -n 1)
     if [ $# -ne 2 ] || { [ "$status" -ne 0 ] && [ "$2" -eq 0 ]; }; then
-        echo "$name: exit status $status"
-        failed=$((failed + 1))
-        return
+        echo "$name: exit status $status" >> "$out"
+        set -- 0 1
     fi
-    passed=$((passed + $1)) failed=$((failed + $2))
+    echo "$1 $2" >> "$TMPDIR/results"
+    printf '%s\n' "$(echo "== $name: $1 passed, $2 failed ($(($(date +%s) - began)) s)"
+        grep -vE '^[0-9]+ passed, [0-9]+ failed$' "$out")"
 }
 
 # Fetches the jars and compiles once, so that nothing below waits for it.
 spec/kafka/referee classpath > "$TMPDIR/classpath" || exit 1
 
-part "differential test" python3 spec/kafka/differ.py --codecs --n "$n" --seed "$seed" --lua "$(echo "$luas" | tr ' ' ,)"
-part "model" python3 spec/kafka/differ.py --model --n $(((n + 2) / 3)) --seed "$seed" --lua "${luas%% *}"
-part "bugs planted" python3 spec/kafka/selftest.py --lua "${luas%% *}"
-for lua in $luas; do
-    part "codecs, $lua" env LUA="$lua" sh -c 'eval "$(sh tools/env.sh "$LUA")"; exec spec/kafka/codecs "$LUA"'
-    part "groups, $lua" env LUA="$lua" sh -c 'eval "$(sh tools/env.sh "$LUA")"; exec spec/kafka/groups "$LUA"'
-    part "survivors, $lua" env LUA="$lua" SEED="$seed" sh -c 'eval "$(sh tools/env.sh "$LUA")"; exec spec/kafka/survivors --lua "$LUA" --n 30 --seed "$SEED"'
-    part "brokers, $lua" spec/kafka/brokers "$lua"
-    part "contract, $lua" spec/kafka/contract "$lua"
-    part "cluster, $lua" spec/kafka/cluster "$lua"
-    part "copying, $lua" spec/kafka/copying "$lua"
-    part "nginx, $lua" spec/kafka/nginx "$lua"
-    part "replicated, $lua" spec/kafka/replicated "$lua"
-done
-part "stores of the specs" spec/kafka/leftovers $luas
+without_brokers() {
+    part "differential test" python3 spec/kafka/differ.py --codecs --n "$n" --seed "$seed" --lua "$(echo "$luas" | tr ' ' ,)"
+    part "model" python3 spec/kafka/differ.py --model --n $(((n + 2) / 3)) --seed "$seed" --lua "${luas%% *}"
+    part "bugs planted" python3 spec/kafka/selftest.py --lua "${luas%% *}"
+    for lua in $luas; do
+        part "codecs, $lua" env LUA="$lua" sh -c 'eval "$(sh tools/env.sh "$LUA")"; exec spec/kafka/codecs "$LUA"'
+        part "groups, $lua" env LUA="$lua" sh -c 'eval "$(sh tools/env.sh "$LUA")"; exec spec/kafka/groups "$LUA"'
+        part "survivors, $lua" env LUA="$lua" SEED="$seed" sh -c 'eval "$(sh tools/env.sh "$LUA")"; exec spec/kafka/survivors --lua "$LUA" --n 30 --seed "$SEED"'
+    done
+    part "stores of the specs" spec/kafka/leftovers $luas
+}
 
-echo "$passed passed, $failed failed"
-[ "$failed" -eq 0 ]
+# These run one at a time, so that their brokers never compete for a port.
+with_brokers() {
+    for lua in $luas; do
+        part "brokers, $lua" spec/kafka/brokers "$lua"
+        part "contract, $lua" spec/kafka/contract "$lua"
+        part "cluster, $lua" spec/kafka/cluster "$lua"
+        part "copying, $lua" spec/kafka/copying "$lua"
+        part "nginx, $lua" spec/kafka/nginx "$lua"
+        part "replicated, $lua" spec/kafka/replicated "$lua"
+    done
+}
+
+echo 'kafka: each part prints its result when it ends'
+for lane in with_brokers without_brokers; do
+    (. tools/children.sh; $lane; : > "$TMPDIR/$lane.done") & child="$child $!"
+    [ "${JOBS:-$(nproc)}" -gt 1 ] || { wait; child=''; }
+done
+wait
+child=''
+for lane in with_brokers without_brokers; do
+    [ -e "$TMPDIR/$lane.done" ] || { echo "$lane: did not finish"; echo 0 1 >> "$TMPDIR/results"; }
+done
+awk '{ passed += $1; failed += $2 }
+    END { printf "%d passed, %d failed\n", passed, failed; exit failed > 0 }' "$TMPDIR/results"

@@ -68,8 +68,8 @@ said() {
 why() {                                   # why STATUS
     case $1 in
     2) echo 'does not compile' ;;
-    3) echo 'there is no such part' ;;
-    4) echo 'it hangs' ;;
+    3) echo 'unknown part' ;;
+    4) echo 'timed out' ;;
     *) said ;;
     esac
 }
@@ -82,7 +82,7 @@ is_sound() {
     status=$?
     if [ $status -eq 0 ]; then sound="$sound $1 "; return 0; fi
     unsound="$unsound $1 "
-    echo "$1 fails without a bug: $(why $status)"
+    echo "$1 fails without a mutation: $(why $status)"
     return 1
 }
 
@@ -90,7 +90,7 @@ is_sound() {
 
 report() {                                # report VERDICT SECONDS TEXT
     [ "$1" != caught ] || echo "$name" >> "$shared/caught"
-    printf '%-34s %-24s %-7s %3d s  %s\n' "$name" "$part" "$1" "$2" "$3"
+    printf '%-34s %-36s %-7s %3d s  %s\n' "$name" "$part" "$1" "$2" "$3"
 }
 
 plant() {                                 # plant PATCH
@@ -125,7 +125,7 @@ run_job() {                               # run_job NUMBER
         part_of "$file"
         mkdir "$shared/claim-$(echo "$part" | tr / -)" 2> /dev/null && claimed="$claimed $part "
         case $claimed in *" $part "*) ;; *) continue ;; esac
-        if is_sound "$part"; then plant "$file"; else report BROKEN 0 'its part fails without it'; fi
+        if is_sound "$part"; then plant "$file"; else report BROKEN 0 'the part also fails without the mutation'; fi
     done
 }
 

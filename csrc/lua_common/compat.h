@@ -6,13 +6,14 @@
 #include <lua.h>
 #include <stdint.h>
 
+#if LUA_VERSION_NUM != 501 && LUA_VERSION_NUM != 504
+#error "Sediment needs Lua 5.4 or LuaJIT; these headers belong to another Lua version"
+#endif
+
 /* A userdata's companion table: what it keeps alive. Pushes it, or pops it off. */
 #if LUA_VERSION_NUM >= 504
 #define sdml_getcompanion(L, index) lua_getiuservalue(L, index, 1)
 #define sdml_setcompanion(L, index) lua_setiuservalue(L, index, 1)
-#elif LUA_VERSION_NUM >= 502
-#define sdml_getcompanion(L, index) lua_getuservalue(L, index)
-#define sdml_setcompanion(L, index) lua_setuservalue(L, index)
 #else
 #define sdml_getcompanion(L, index) lua_getfenv(L, index)
 #define sdml_setcompanion(L, index) lua_setfenv(L, index)

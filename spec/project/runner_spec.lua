@@ -1,0 +1,69 @@
+-- The test runner, on lists of stand-in parts: what it selects, counts and treats as a failure.
+local disk = require "disk"
+local scripts = require "scripts"
+
+describe("the test runner", function()
+  local tree
+
+  before_each(function()
+    tree = scripts.directory()
+    scripts.shell(("cp -R tools '%s' && rm '%s/tools/install-deps.sh'"):format(tree, tree))
+    disk.write(tree .. "/Makefile", "all:\nbroken:\n\tfalse\n")
+    disk.write(tree .. "/tools/test-parts.sh", "cat parts")
+  end)
+  after_each(function() scripts.remove(tree) end)
+
+  -- Returns the closing line with the exit status, and the whole output.
+  local function run(parts, suite, only)
+    disk.write(tree .. "/parts", table.concat(parts, "\n") .. "\n")
+    local output = scripts.shell(("SUITE=%s JOBS=2 sh '%s/tools/run-tests.sh' '%s' 2>&1; echo $?")
+      :format(suite or "quick", tree, only or ""))
+    return ("%s; exit %s"):format(output:match "([^\n]*)\n(%d+)\n$"), output
+  end
+
+  it("counts test cases and skips, and reports faults separately", function()
+    local total, output = run {
+      "quick|c/a|cases|||echo 3 passed, 0 failed",
+      "quick|lua/b|cases|||echo 2 successes / 0 failures / 0 errors / 8 pending : 1 seconds",
+      "quick|tidy/c|status|||echo no linter; exit 77",
+      "quick|sim/d|faults|||echo 900 passed, 0 failed",
+    }
+    assert.equal("6 passed, 0 failed, 9 skipped; exit 0", total)
+    assert.matches("injected faults[^\n]*: 900\n", output)
+    assert.matches("skipped tidy/c: no linter", output)
+  end)
+
+  for problem, part in pairs {
+    ["a missing closing line"] = "cases|||true",
+    ["a crash after the closing line"] = "cases|||echo 0 passed, 0 failed; exit 3",
+    ["an error in a spec"] = "cases|||echo 0 successes / 0 failures / 1 error / 0 pending",
+    ["a failed check"] = "status|||false",
+    ["a mishandled fault"] = "faults|||echo 90 passed, 4 failed",
+  } do
+    it("fails on " .. problem, function()
+      local total = run { "quick|a/bad|" .. part, "quick|a/good|status|||true" }
+      assert.equal("1 passed, 1 failed; exit 1", total)
+    end)
+  end
+
+  it("does not run a stale program after a failed build", function()
+    assert.equal("0 passed, 2 failed; exit 1", (run { "quick|c/a|status||broken|true" }))
+  end)
+
+  it("selects by suite, or by name from both suites", function()
+    local parts = { "quick|c/a|status|||true", "full|c/ab|cases|||echo 2 passed, 0 failed" }
+    assert.equal("1 passed, 0 failed; exit 0", (run(parts)))
+    assert.equal("2 passed, 0 failed; exit 0", (run(parts, "full")))
+    assert.equal("3 passed, 0 failed; exit 0", (run(parts, "all")))
+    assert.equal("3 passed, 0 failed; exit 0", (run(parts, "quick", "c/a")))
+    assert.equal("1 passed, 0 failed; exit 0", (run(parts, "quick", "=c/a")))
+    assert.equal("0 passed, 0 failed; exit 1", (run(parts, "quick", "unknown")))
+  end)
+
+  it("stops its parts and removes their files when it is interrupted", function()
+    disk.write(tree .. "/parts", "quick|c/slow|status|||touch started; sleep 600\n" ..
+      "quick|c/first|status|||until [ -e started ]; do sleep 0.1; done\n")
+    local command = "JOBS=2 sh tools/check-interrupt.sh sh '%s/tools/run-tests.sh' c/ 2>&1; echo $?"
+    assert.equal("0\n", scripts.shell(command:format(tree)))
+  end)
+end)

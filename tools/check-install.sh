@@ -1,0 +1,94 @@
+#!/bin/sh
+# Installs Sediment into a temporary prefix and uses it from outside the checkout.
+#     tools/check-install.sh make|rock|git LUA
+set -eu
+root=$(cd "$(dirname "$0")/.." && pwd) method=$1 lua=$2
+unset LUA_PATH LUA_CPATH LUA_PATH_5_4 LUA_CPATH_5_4 SEDIMENT_LUA MAKEFLAGS
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+trap 'exit 130' INT TERM HUP
+cd "$work"
+prefix=$work/prefix abi=$("$lua" -e 'print(_VERSION:match "%d%.%d")')
+rocks=sediment
+if pkg-config --exists rdkafka; then rocks='sediment sediment-kafka'; fi
+
+fail() { echo "$*"; exit 1; }
+
+# argparse comes from the system, so that the check needs no network.
+install_rock() { luarocks --lua-version "$abi" --tree "$prefix" install --deps-mode=none "$@"; }
+
+install_from_rock() {
+    make -s -C "$root" rock ROCK_DIR="$work/rocks"
+    mv rocks/*.src.rock .
+    rm -r rocks
+    for rock in $rocks; do install_rock ./$rock-[0-9]*.src.rock; done
+}
+
+# A new repository includes uncommitted changes. The rock method covers the optimized build.
+install_from_git() {
+    command -v git > /dev/null || { echo 'git is not installed'; exit 77; }
+    mkdir repository
+    (cd "$root" && cp -R LICENSE Makefile ./*.md ./*.rockspec bin csrc docs lua tools \
+        "$work/repository")
+    git -C repository init -q
+    git -C repository add .
+    git -C repository -c user.name=test -c user.email=test@example.invalid commit -qm test
+    make -s -C repository rock
+    for rock in $rocks; do
+        install_rock "repository/build/rocks/git/$rock-scm-1.rockspec" CFLAGS=-O0
+    done
+    rm -rf repository
+}
+
+install_from_make() { make -s -C "$root" install PREFIX="$prefix" LUA="$lua"; }
+
+run_lua() {
+    LUA_PATH="$prefix/share/lua/$abi/?.lua;$prefix/share/lua/$abi/?/init.lua" \
+        LUA_CPATH="$prefix/lib/lua/$abi/?.so" "$lua" "$@"
+}
+
+check_modules() {
+    awk '/^```lua/ { inside = 1; next } inside && /^```/ { exit } inside' "$root/README.md" \
+        > example.lua
+    run_lua example.lua > example.out
+    [ -s example.out ] || fail "the README's example printed nothing"
+    [ "$rocks" = sediment ] || run_lua -e 'require "sediment.kafka"'
+}
+
+# Kafka wrote these 31 records, using all four codecs.
+check_command() {
+    "$prefix/bin/sediment" --version
+    if [ "$(sh "$root/tools/find-codecs.sh" libs probe gzip snappy lz4 zstd | wc -w)" -ne 4 ] ||
+        [ -n "${CODECS+set}" ]; then
+        echo 'notice: not all codecs are built, so compressed data is not checked'
+        return
+    fi
+    tar -xzf "$root/spec/data/kafka/codecs.tar.gz"
+    count=$("$prefix/bin/sediment" cat --partition codecs-0 | wc -l)
+    [ "$count" -eq 31 ] || fail "the command read $count of 31 records"
+}
+
+check_docs() {
+    for page in $(grep -rhoE 'docs/[a-z-]+\.md' "$root/csrc" "$root/lua" | sort -u); do
+        [ -n "$(find "$prefix" -path "*/$page")" ] || fail "$page is not installed"
+    done
+}
+
+check_c_library() {
+    flags=$(PKG_CONFIG_PATH="$prefix/lib/pkgconfig" pkg-config --cflags --libs sediment)
+    ${CC:-cc} -o api "$root/spec/compat/v0.1/api.c" $flags
+}
+
+check_uninstall() {
+    make -s -C "$root" uninstall PREFIX="$prefix"
+    [ -z "$(find "$prefix" -type f)" ] || fail "make uninstall left $(find "$prefix" -type f)"
+}
+
+"install_from_$method"
+check_modules
+check_command
+check_docs
+if [ "$method" = make ]; then
+    check_c_library
+    check_uninstall
+fi

@@ -1,0 +1,63 @@
+# Sourced by run-tests.sh: runs one part and records its result. Uses $logs and $results.
+#
+# A part's KIND says how it is counted:
+#     status    one test case, decided by the exit status
+#     cases     the program's closing line, "N passed, N failed" or busted's summary
+#     faults    one test case; the closing line counts injected faults, reported separately
+# A missing closing line or a nonzero exit status is a failure, so that a crash never looks like a
+# shorter list of tests. Exit status 77 skips the part; its last line of output is the reason.
+
+record() {                                # record PART PASSED FAILED SKIPPED SECONDS FAULTS
+    echo "${1%%/*} $2 $3 $4 $5 $6" >> "$results"
+    if [ "$3" -gt 0 ]; then
+        report="FAILED $1: $2 passed, $3 failed ($logs/$1.log)
+$(tail -n 25 "$logs/$1.log" | sed 's/^/    | /')"
+    elif [ "$2" -eq 0 ] && [ "$4" -gt 0 ]; then
+        report="skipped $1: $(tail -n 1 "$logs/$1.log")"
+    else
+        report="ok     $1: $2 passed"
+        [ "$4" -eq 0 ] || report="$report, $4 skipped"
+        report=$(echo "$report ($5 s)"; grep -a '^notice: ' "$logs/$1.log")
+    fi
+    printf '%s\n' "$report"               # One write keeps parallel reports apart.
+}
+
+# Sets passed, failed and skipped from the log's closing line; fails if there is none.
+count() {
+    n='([0-9]+)'
+    set -- $(sed -nE -e 's/\x1b\[[0-9;]*m//g' \
+        -e "s/^([A-Za-z_]+: )?$n passed, $n failed(, $n skipped)?\.?\$/\2 \3 0 \5/p" \
+        -e "s,^$n success(es)? / $n failures? / $n errors? / $n pending.*,\1 \3 \4 \5,p" "$log" |
+        tail -n 1)
+    [ $# -ge 3 ] && passed=$1 failed=$(($2 + $3)) skipped=${4:-0}
+}
+
+run_part() {                              # run_part PART KIND VARIANT COMMAND
+    log=$logs/$1.log began=$(date +%s) passed=0 failed=0 skipped=0 faults=0 wrapper=''
+    # ThreadSanitizer aborts at startup under wide address space randomization.
+    if [ "$3" = tsan ] && setarch "$(uname -m)" -R true 2> /dev/null; then
+        wrapper="setarch $(uname -m) -R"
+    fi
+    # The trap makes the shell wait until an interrupted command has cleaned up.
+    attend timeout -k 10 "${TEST_SECONDS_MAX:-900}" $wrapper sh -c "trap 'exit 143' TERM; $4" \
+        > "$log" 2>&1 < /dev/null
+    status=$?
+    if [ $status -eq 77 ]; then
+        skipped=1
+    elif [ "$2" = status ]; then
+        passed=$((status == 0)) failed=$((status != 0))
+    elif ! count; then
+        echo "no closing line; exit status $status" >> "$log"
+        failed=1
+    elif [ $status -ne 0 ] && [ "$failed" -eq 0 ]; then
+        echo "exit status $status although all tests passed" >> "$log"
+        failed=1
+    fi
+    if [ "$2" = faults ] && [ $status -ne 77 ]; then
+        # The crash simulator's closing line counts histories, each with many crash states.
+        faults=$(sed -n 's/.* calls, \([0-9]*\) crash states.*/\1/p' "$log")
+        faults=${faults:-$((passed + failed))}
+        passed=$((failed == 0)) failed=$((failed != 0))
+    fi
+    record "$1" "$passed" "$failed" "$skipped" $(($(date +%s) - began)) "$faults"
+}

@@ -1,0 +1,20 @@
+#!/bin/sh
+# Runs one spec file against the modules in build/.
+#     tools/run-spec.sh lua5.4|luajit|asan|tsan FILE
+cd "$(dirname "$0")/.." || exit 1
+group=$1 file=$2
+busted=$(command -v busted) || { echo 'busted is not installed'; exit 1; }
+lua=${LUA54:-lua5.4} build=5.4
+[ "$group" != luajit ] || lua=${LUAJIT:-luajit} build=luajit
+export LUA_PATH="$PWD/lua/?.lua;$PWD/lua/?/init.lua;$PWD/spec/?.lua;$PWD/spec/support/?.lua;;"
+export LUA_CPATH="$PWD/build/$build/?.so;;" SEDIMENT_LUA="$lua"
+set -- ${TEST_FAIL_FAST:+--no-keep-going} --output=plainTerminal "$file"
+
+# Debian installs busted as a Lua script, LuaRocks as a shell wrapper. A sanitizer must be linked
+# into the interpreter; child processes use the plain interpreter and LUA_CPATH.
+case $group:$(head -n 1 "$busted") in
+?san:*lua*) exec "build/$group/5.4/host" "$busted" --cpath="$PWD/build/$group/5.4/?.so" "$@" ;;
+?san:*) echo 'needs busted as a Lua script, not a shell wrapper'; exit 77 ;;
+*:*lua*) exec "$lua" "$busted" "$@" ;;
+*) exec "$busted" --lua="$lua" "$@" ;;
+esac

@@ -1,0 +1,107 @@
+#!/bin/sh
+# Lists the parts of the test suites, one per line: SUITE|PART|KIND|VARIANT|TARGETS|COMMAND.
+#     SUITE     quick (make test) or full (make test-full)
+#     KIND      how tools/run-part.sh counts the result
+#     TARGETS   what `make V=VARIANT` builds first
+# Parts start in this order. Long ones come first, so that no core idles at the end.
+cd "$(dirname "$0")/.." || exit 1
+lua54=${LUA54:-lua5.4} luajit=${LUAJIT:-luajit}
+
+part() { echo "$suite|$1|$2|$3|$4|$5"; }
+check() { part "$1" status '' '' "$2"; }
+
+faults() {                                # faults PART VARIANT PROGRAM ARGUMENTS
+    program=build/${2:+$2/}$3
+    part "$1" faults "$2" "$program" "$program $4"
+}
+
+interrupted() {                           # interrupted PROGRAM ARGUMENTS
+    part "processes/interrupted_${1##*/}" status '' "build/$1" \
+        "sh tools/check-interrupt.sh build/$1 $2"
+}
+
+c_tests() {                               # c_tests GROUP VARIANT
+    programs=$(make -s list-c-tests V="$2") || exit 1
+    for program in $programs; do part "$1/${program##*/}" cases "$2" "$program" "$program"; done
+}
+
+specs() {                                 # specs GROUP VARIANT FILE...
+    group=$1 variant=$2
+    shift 2
+    for file; do
+        case $file in spec/kafka/*) continue ;; esac    # These need brokers: make kafka.
+        name=${file#spec/}
+        part "$group/${name%.lua}" cases "$variant" "${variant:+hosted}" \
+            "sh tools/run-spec.sh $group $file"
+    done
+}
+
+# The store of a failed run is kept outside the runner's temporary directory.
+kills='--seconds 6 --folder "$KEEP_DIR"'
+
+suite=full
+check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
+check install/rock_luajit "sh tools/check-install.sh rock $luajit"
+check install/git_lua5.4 "sh tools/check-install.sh git $lua54"
+check install/git_luajit "sh tools/check-install.sh git $luajit"
+if command -v javac > /dev/null && command -v mvn > /dev/null && pkg-config --exists rdkafka; then
+    part broker/contract cases '' '' "spec/kafka/contract $lua54 $luajit"
+else
+    check broker/contract "echo 'needs a JDK, Maven and librdkafka'; exit 77"
+fi
+# Fixed seeds make every run inject the same faults.
+faults sim/torture '' torture '--histories 24'
+faults sim/torture_asan asan torture '--histories 3'
+faults memory/lua5.4 '' 5.4/memory '--every 8'
+faults memory/luajit '' luajit/memory '--every 8'
+faults sim/syscalls '' syscalls '--every 8 --seeds 4'
+faults sim/syscalls_asan asan syscalls '--every 40 --seeds 4'
+faults sim/flips '' flips '--every 20'
+faults sim/flips_unclean '' flips '--every 80 --seed 2 --unclean'
+faults sim/flips_readonly '' flips '--every 40 --seed 3 --readonly'
+faults sim/errors '' errors '--every 8 --seeds 12'
+faults sim/errors_asan asan errors '--every 40 --seeds 4'
+c_tests tsan tsan
+specs tsan tsan spec/api/agents_spec.lua
+c_tests asan asan
+# The other directories run the binding in child processes, which have no sanitizer.
+for feature in log recovery cleaner interop store table consumer api; do
+    specs asan asan spec/$feature/*_spec.lua
+done
+if command -v musl-gcc > /dev/null; then
+    c_tests musl musl
+    musl_target=musl-kills musl_option='--musl build/musl/kills'
+else
+    check musl/all "echo 'musl-gcc is not installed'; exit 77"
+    musl_target='' musl_option=''
+fi
+part processes/kills faults '' "build/kills $musl_target" "build/kills $kills $musl_option"
+part processes/kills_asan faults asan "build/asan/kills $musl_target" \
+    "build/asan/kills $kills $musl_option"
+for target in batch codecs files config control partition store import; do
+    faults fuzz/$target asan replay-$target "spec/fuzz/corpus/$target spec/fuzz/findings/$target"
+done
+interrupted torture '--seconds 600 --jobs 3'
+interrupted kills '--seconds 600'
+interrupted syscalls '--seeds 600'
+interrupted 5.4/memory ''
+
+suite=quick
+for linter in clang-tidy lua-language-server clang-format luacheck; do
+    check tidy/lint-$linter "sh tools/lint.sh $linter"
+done
+check tidy/luacheck 'env -u LUA_PATH -u LUA_CPATH luacheck --quiet --no-color . bin/sediment'
+check tidy/layers "$lua54 tools/check-layers.lua"
+check tidy/cycles 'make -s cycles-check'
+check tidy/size "$lua54 tools/check-size.lua"
+check tidy/words 'sh tools/check-words.sh'
+check tidy/rockspec 'make -s rockspec-check'
+check tidy/exports 'sh tools/check-exports.sh'
+check tidy/sabotage 'sh tools/run-sabotage.sh --check'
+check install/make_lua5.4 "sh tools/check-install.sh make $lua54"
+check install/make_luajit "sh tools/check-install.sh make $luajit"
+faults sim/torture_short '' torture '--histories 1'
+faults sim/flips_readonly_unclean '' flips '--every 160 --seed 4 --unclean --readonly'
+c_tests c ''
+specs lua5.4 '' spec/*/*_spec.lua
+specs luajit '' spec/*/*_spec.lua
