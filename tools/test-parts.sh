@@ -103,5 +103,5 @@ check install/make_luajit "sh tools/check-install.sh make $luajit"
 faults sim/torture_short '' torture '--histories 1'
 faults sim/flips_readonly_unclean '' flips '--every 160 --seed 4 --unclean --readonly'
 c_tests c ''
-specs lua5.4 '' spec/*/*_spec.lua
-specs luajit '' spec/*/*_spec.lua
+specs lua5.4 '' $(find spec -name '*_spec.lua' | sort)
+specs luajit '' $(find spec -name '*_spec.lua' | sort)

@@ -17,7 +17,7 @@ describe("the manual", function()
     for _, page in ipairs(manual.pages()) do
       for file, anchor in manual.prose(page):gmatch "%]%(([^:#)]*)#?([^:)]*)%)" do
         local target = file == "" and page or (page:match ".*/" or "") .. file
-        local exists = disk.exists(target) or target == "docs/install.md"
+        local exists = disk.exists(target)
         if not exists or anchor ~= "" and not anchors(target)[anchor] then
           broken[#broken + 1] = page .. ": " .. file .. "#" .. anchor
         end
