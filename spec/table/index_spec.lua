@@ -139,9 +139,9 @@ describe("an index of a state table", function()
 
   it("checks its arguments", function()
     local state = store:table("t", { index = { letter = first_letter } })
-    assert.matches("table_index_spec.lua:%d+: bad argument #1 to 'lookup' %(there is no index 'size'",
+    assert.matches("table/index_spec.lua:%d+: bad argument #1 to 'lookup' %(there is no index 'size'",
                    raised(function() state:lookup("size", 1) end))
-    assert.matches("table_index_spec.lua:%d+: bad argument #1 to 'count' %(there is no index 'size'",
+    assert.matches("table/index_spec.lua:%d+: bad argument #1 to 'count' %(there is no index 'size'",
                    raised(function() state:count("size", 1) end))
     assert.matches("there is no index 'letter'", raised(function() store:table("t"):lookup("letter", 1) end))
     for expected, index in pairs {

@@ -140,7 +140,7 @@ describe("the snapshot of a state table", function()
   it("is not written of a table without it", function()
     put(topic, "a=1")
     local state = store:table "t"
-    assert.matches("table_snapshot_spec.lua:%d+: snapshot: the table was opened without the option snapshot",
+    assert.matches("table/snapshot_spec.lua:%d+: snapshot: the table was opened without the option snapshot",
                    raised(function() state:snapshot() end))
     state:close()
     state = store:table("t", { snapshot = false })
@@ -473,7 +473,7 @@ describe("the snapshot of a state table", function()
       ["snapshot_every: number expected, got string"] = { snapshot = true, snapshot_every = "5" },
       ["schema and snapshot_every: only with snapshot"] = { schema = "1" },
     } do
-      assert.matches("table_snapshot_spec.lua:%d+: bad argument #2 to 'table' %(" .. expected .. "%)",
+      assert.matches("table/snapshot_spec.lua:%d+: bad argument #2 to 'table' %(" .. expected .. "%)",
                      raised(function() store:table("t", options) end))
     end
   end)

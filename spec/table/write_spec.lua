@@ -136,7 +136,7 @@ describe("a state table", function()
         ["bad argument to 'put' %(unknown option 'x'.*%)"] = function() state:put("a", "1", { x = 1 }) end,
         ["bad argument to 'delete' %(sync: boolean expected, got number%)"] = function() state:delete("a", { sync = 1 }) end,
       } do
-        assert.matches("^%S*table_write_spec.lua:%d+: " .. expected .. "$", raised(f))
+        assert.matches("^%S*table/write_spec.lua:%d+: " .. expected .. "$", raised(f))
       end
       assert.equal(0, topic:latest())
       state:close()
@@ -206,7 +206,7 @@ describe("a state table", function()
 
     it("checks its argument", function()
       local state = store:table "t"
-      assert.matches("table_write_spec.lua:%d+: bad argument #1 to 'wait' %(timeout_ms: 0 or more expected, got %-1%)",
+      assert.matches("table/write_spec.lua:%d+: bad argument #1 to 'wait' %(timeout_ms: 0 or more expected, got %-1%)",
                      raised(function() state:wait(-1) end))
       assert.matches("timeout_ms: a whole number", raised(function() state:wait "soon" end))
     end)
