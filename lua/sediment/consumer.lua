@@ -4,11 +4,11 @@
 -- position says has been delivered; what is committed is up to the program.
 local core = require "sediment.core"
 local check = require "sediment.check"
-local consumer_options = require "sediment.consumer_options"
-local group = require "sediment.group"
-local groups = require "sediment.groups"
+local consumer_options = require "sediment.consumer.options"
+local group = require "sediment.consumer.group"
+local groups = require "sediment.consumer.groups"
 local offsets = require "sediment.offsets"
-local Share = require "sediment.share"
+local Share = require "sediment.consumer.share"
 
 local Consumer = {}
 Consumer.__index = Consumer

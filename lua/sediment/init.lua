@@ -7,7 +7,7 @@
 ---     for offset, key, value, timestamp in topic:records() do print(offset, key, value, timestamp) end
 ---
 --- A runtime failure is returned as `nil, message, code`; misuse (a wrong type, an unknown option, use after close) is raised. Every
---- method is described in sediment/types.lua and sediment/policy_types.lua. The module has no state of its own and sets no globals; load
+--- method is described in sediment/types.lua and sediment/types/policy.lua. The module has no state of its own and sets no globals; load
 --- it in any process, but open stores after the last fork: handles from before it answer `forked` in the child.
 
 -- The two Lua ABIs differ: a C module for the other one is found and cannot be loaded.
@@ -30,7 +30,7 @@ local address = require "sediment.address"
 local append_async = require "sediment.append_async"
 local check = require "sediment.check"
 local consumer = require "sediment.consumer"
-local groups = require "sediment.groups"
+local groups = require "sediment.consumer.groups"
 local metrics = require "sediment.metrics"
 local pending = require "sediment.pending"
 local state_table = require "sediment.table"

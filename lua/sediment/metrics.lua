@@ -3,7 +3,7 @@
 --- A series a partition, named after the field of its stats; `uncleanable` and `cleaned` follow what Kafka's log cleaner reports
 --- (uncleanable-partitions-count, uncleanable-bytes, time-since-last-run-ms).
 local check_store = require("sediment.check").store
-local group_status = require "sediment.group_status"
+local group_status = require "sediment.consumer.group_status"
 local unicode = require "sediment.unicode"
 
 local metrics = {}

@@ -22,14 +22,14 @@
 --      record after the record's value was set and before `on_change` hears of it; what was cut short is done again from there.
 --   6. One update at a time: another one, from a callback or from a coroutine that runs while a callback yields, is refused, so that what
 --      was read before it is never applied after it, and `on_change` hears of the changes one after the other.
---   7. A key's value may still lie in the snapshot that the table began with (sediment/table_snapshot.lua). Who looks at `values` for more
+--   7. A key's value may still lie in the snapshot that the table began with (sediment/table/snapshot.lua). Who looks at `values` for more
 --      than one key, or starts over, takes over all of it first.
 local core = require "sediment.core"
 local check = require "sediment.check"
 local record_size = require "sediment.record_size"
-local table_index = require "sediment.table_index"
-local table_options = require "sediment.table_options"
-local table_snapshot = require "sediment.table_snapshot"
+local table_index = require "sediment.table.index"
+local table_options = require "sediment.table.options"
+local table_snapshot = require "sediment.table.snapshot"
 
 ---@class sediment.table
 local Table = {}

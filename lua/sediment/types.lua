@@ -1,6 +1,6 @@
 ---@meta
--- Annotations (LuaCATS) and reference of what the C module offers; report_types.lua has what maintenance and verification report,
--- pending_types.lua appends that are not waited for. Nothing requires this file.
+-- Annotations (LuaCATS) and reference of what the C module offers; types/report.lua has what maintenance and verification report,
+-- types/pending.lua appends that are not waited for. Nothing requires this file.
 --
 -- Common to all methods
 --   * A runtime failure is returned as nil, message, code. `code` is one of sediment.code and part of the contract; the text is not.

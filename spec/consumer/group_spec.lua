@@ -2,7 +2,7 @@
 local support = require "support"
 local disk = require "disk"
 local members = require "members"
-local group = require "sediment.group"
+local group = require "sediment.consumer.group"
 
 local places = members.places
 

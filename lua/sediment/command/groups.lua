@@ -3,7 +3,7 @@ local arguments = require "sediment.command.arguments"
 local impact = require "sediment.command.impact"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
-local group_status = require "sediment.group_status"
+local group_status = require "sediment.consumer.group_status"
 
 local groups = { summary = "List consumer groups, describe or delete one." }
 

@@ -1,9 +1,9 @@
 -- Consumers of a cluster: the methods of sediment/consumer.lua over Kafka's group protocol; described in sediment/types.lua.
 local core = require "sediment.kafka.core"
 local check = require "sediment.check"
-local consumer_options = require "sediment.consumer_options"
+local consumer_options = require "sediment.consumer.options"
 local objects = require "sediment.kafka.objects"
-local Feed = require "sediment.kafka.feed"
+local Feed = require "sediment.kafka.consumer.feed"
 
 local Consumer, methods = {}, {}
 Consumer.__index = Consumer

@@ -3,11 +3,11 @@
 -- A cluster keeps no purge floor; when a tombstone may have gone unseen is known by the time (deletions.lua), and the table starts over
 -- then. What a table that stays open cannot see is a topic that was deleted and made anew under the same name, unless that is shorter.
 local core = require "sediment.kafka.core"
-local deletions = require "sediment.kafka.deletions"
+local deletions = require "sediment.kafka.table.deletions"
 local objects = require "sediment.kafka.objects"
-local snapshots = require "sediment.kafka.snapshots"
+local snapshots = require "sediment.kafka.table.snapshots"
 local state_table = require "sediment.table"
-local table_options = require "sediment.table_options"
+local table_options = require "sediment.table.options"
 
 local log = {
   life = core.life,

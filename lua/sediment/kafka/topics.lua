@@ -2,7 +2,7 @@
 local core = require "sediment.kafka.core"
 local check = require "sediment.check"
 local configs = require "sediment.kafka.configs"
-local Feed = require "sediment.kafka.feed"
+local Feed = require "sediment.kafka.consumer.feed"
 local objects = require "sediment.kafka.objects"
 
 local topics = {}

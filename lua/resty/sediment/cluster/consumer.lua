@@ -1,8 +1,8 @@
 -- Consumers of a cluster in nginx. The consumer itself is an agent's; each group that this worker has a member of has an agent of its own,
 -- so that a poll that waits holds up nobody else's.
 local check = require "sediment.check"
-local consumer_options = require "sediment.consumer_options"
-local Feed = require "sediment.kafka.feed"
+local consumer_options = require "sediment.consumer.options"
+local Feed = require "sediment.kafka.consumer.feed"
 local phase = require "resty.sediment.phase"
 local agents = require "resty.sediment.cluster.agents"
 

@@ -1,7 +1,7 @@
 -- State tables of a cluster's topics in nginx: sediment/table.lua over a log that agents read.
 local check = require "sediment.check"
-local table_options = require "sediment.table_options"
-local deletions = require "sediment.kafka.deletions"
+local table_options = require "sediment.table.options"
+local deletions = require "sediment.kafka.table.deletions"
 local paced_table = require "resty.sediment.table"
 local reading = require "resty.sediment.cluster.reading"
 local watch = require "resty.sediment.cluster.watch"

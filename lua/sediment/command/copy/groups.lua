@@ -1,7 +1,7 @@
 -- Consumer groups whose commits are carried over with a topic.
 local compare = require "sediment.command.copy.compare"
 local text = require "sediment.command.text"
-local group_status = require "sediment.group_status"
+local group_status = require "sediment.consumer.group_status"
 
 local groups = {}
 

@@ -1,8 +1,8 @@
 -- Members, commits and subscriptions of consumer groups, for monitoring. It takes no group lock and
 -- creates no file, so read access is enough and a frozen member cannot block it.
 local core = require "sediment.core"
-local group = require "sediment.group"
-local groups = require "sediment.groups"
+local group = require "sediment.consumer.group"
+local groups = require "sediment.consumer.groups"
 
 local group_status = {}
 

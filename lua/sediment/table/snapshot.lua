@@ -6,7 +6,7 @@
 -- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the invariants of sediment/table.lua are
 -- asked of it, with the positions that it was written with. It comes to its place after all that it tells of is durable, so a loss of power
 -- leaves none that is ahead of the log.
-local table_index = require "sediment.table_index"
+local table_index = require "sediment.table.index"
 
 local table_snapshot = {}
 
@@ -62,7 +62,7 @@ local function tell_all(self)
   let_go(self)
 end
 
--- A log may know more of a snapshot than the file's format has; that stands in front of the schema then (sediment/kafka/snapshots.lua).
+-- A log may know more of a snapshot than the file's format has; that stands in front of the schema then (sediment/kafka/table/snapshots.lua).
 local plain = {
   seal = function(self) return self.schema end,
   unseal = function(_, _, schema) return schema end,

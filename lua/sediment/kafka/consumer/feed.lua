@@ -4,7 +4,7 @@
 -- is read up to its end, so that a loop over poll ends where the logs end, as it does on a store in a folder; what does not tell within the
 -- store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
-local Places = require "sediment.kafka.places"
+local Places = require "sediment.kafka.consumer.places"
 local record_size = require "sediment.record_size"
 
 local Feed = setmetatable({}, Places)

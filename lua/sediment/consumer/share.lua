@@ -9,12 +9,12 @@
 -- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, and `taken`: where the shares stood
 -- that a call has read. They answer nil, message, code when they fail.
 local core = require "sediment.core"
-local consumer_options = require "sediment.consumer_options"
+local consumer_options = require "sediment.consumer.options"
 local record_size = require "sediment.record_size"
 
 local Share = {}
 
---- Of a partition that the consumer has by this number (sediment/group.lua).
+--- Of a partition that the consumer has by this number (sediment/consumer/group.lua).
 function Share.new(topic, p, number) return { topic = topic, partition = p, number = number, paused = false } end
 
 --- The handle of a topic; opened anew when the topic has been deleted, for it may have been made anew.

@@ -3,7 +3,7 @@
 -- There is a *place* for each partition that is the consumer's: the position, which is behind what was given to the program; `at_end`,
 -- where the partition ends, once all that was in it has come; and what keeps it from being read. Every record that waits has a place.
 local core = require "sediment.kafka.core"
-local consumer_options = require "sediment.consumer_options"
+local consumer_options = require "sediment.consumer.options"
 
 local Places = {}
 Places.__index = Places

@@ -4,7 +4,7 @@
 -- leaves no note; so the first look that finds a group without members and without a note writes one, and the time runs from there.
 local core = require "sediment.core"
 local check = require "sediment.check"
-local group = require "sediment.group"
+local group = require "sediment.consumer.group"
 local offsets = require "sediment.offsets"
 
 local groups = {}
