@@ -18,6 +18,7 @@ local address = require "sediment.address"
 local core = require "sediment.core"
 local sediment = require "sediment"
 local check = require "sediment.check"
+local deferred = require "resty.sediment.deferred"
 local handle = require "resty.sediment.handle"
 local phase = require "resty.sediment.phase"
 local topic = require "resty.sediment.topic"
@@ -42,7 +43,7 @@ end
 
 -- Tables and consumers look for topics by their names: those that init_by_lua* asked for are made before.
 local function open_topics(self, store)
-  local done, message, code = handle.open_remembered(self)
+  local done, message, code = deferred.drain(self, handle.plain_topic, "topic")
   return done and store, message, code
 end
 
@@ -61,7 +62,7 @@ function Store:consumer(options)
 end
 
 function Store:close()
-  handle.check_self(self, Store, "close", 2)
+  check.receiver(self, Store, "close", 2)
   phase.refuse_init("close", 2)
   if not self.plain then self.closed = true end
   if self.closed or core.life(self.plain).closed then return true end

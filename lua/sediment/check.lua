@@ -7,11 +7,29 @@ local check = {}
 local ngx = rawget(_G, "ngx")
 if type(ngx) == "table" and ngx.log then require("sediment.nginx_errors").install(ngx) end
 
+--- Raises the error for a method that was called on the wrong object.
+---@param self any
+---@param expected string the name of the class
+---@param method string
+---@param level integer as the caller would pass it to `error`
+function check.bad_receiver(self, expected, method, level)
+  error(("bad argument #1 to '%s' (%s expected, got %s; call it with ':')"):format(method, expected, type(self)), level + 1)
+end
+
+--- Raises unless `self` is an instance of `class`.
+---@param self any
+---@param class table a metatable with a __name
+---@param method string
+---@param level integer as the caller would pass it to `error`
+function check.receiver(self, class, method, level)
+  if getmetatable(self) ~= class then check.bad_receiver(self, class.__name, method, level + 1) end
+end
+
 --- Raises, at the caller of the method, unless `store` is a store that is open.
 function check.store(store, method)
   local class = type(store) == "userdata" and getmetatable(store)
   if not class or class.__name ~= "sediment.store" then
-    error("bad argument #1 to '" .. method .. "' (sediment.store expected, got " .. type(store) .. "; call it with ':')", 3)
+    check.bad_receiver(store, "sediment.store", method, 3)
   end
   if core.life(store).closed then error("use after close: the store is closed", 3) end
 end

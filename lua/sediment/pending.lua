@@ -159,19 +159,14 @@ function pending.new(reports, options, quiet)
   return setmetatable({ false, false, reports = reports, is_done = false, under_way = false, on_done = on_done, quiet = quiet }, Pending)
 end
 
-local function check_self(self, method)
-  if getmetatable(self) == Pending then return end
-  error(("bad argument #1 to '%s' (sediment.pending expected, got %s; call it with ':')"):format(method, type(self)), 3)
-end
-
 function Pending:done()
-  check_self(self, "done")
+  check.receiver(self, Pending, "done", 2)
   if not self.is_done then fetch(self.reports, 0) end
   return self.is_done
 end
 
 function Pending:wait(timeout_ms)
-  check_self(self, "wait")
+  check.receiver(self, Pending, "wait", 2)
   check.timeout("wait", 1, timeout_ms, 2)
   local until_ms, more, message, code = until_of(timeout_ms), true, nil, nil
   if not self.is_done and timeout_ms ~= 0 and self.reports.to_wait then self.reports.to_wait("wait", 2) end

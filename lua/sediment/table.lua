@@ -211,11 +211,6 @@ local function update(self, only)
   return self.changes - before
 end
 
-local function check_self(self, method, level)
-  if getmetatable(self) == Table then return end
-  error("bad argument #1 to '" .. method .. "' (sediment.table expected, got " .. type(self) .. "; call it with ':')", level + 1)
-end
-
 -- Which tables are being updated: table -> a token that nothing but the update's own stack holds. So a coroutine that is dropped while a
 -- callback yields lets go of its table when it is collected.
 local updating = setmetatable({}, { __mode = "kv" })
@@ -238,7 +233,7 @@ end
 -- Raises at the caller of the method unless self is a table, and open.
 local function check_open(self, method, level)
   level = level or 3
-  check_self(self, method, level)
+  check.receiver(self, Table, method, level)
   if self.closed then error("use after close: the table is closed", level) end
   if self.life.closed then error("use after close: the store is closed", level) end
 end
@@ -471,7 +466,7 @@ end
 ---@return string? message why no snapshot was written
 ---@return sediment.code? code as snapshot's
 function Table:close()
-  check_self(self, "close", 2)
+  check.receiver(self, Table, "close", 2)
   local ok, saved, message, code = pcall(save_at_close, self)
   self.closed = true
   if self.saved then self.saved:close() end

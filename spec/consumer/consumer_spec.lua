@@ -43,8 +43,8 @@ describe("a consumer", function()
       assert(store:import("open", dir))
       local c = assert(store:consumer { topics = { "open" } })
       while #c:poll() > 0 do end
-      local waits, wait_any = 0, c.wait_any
-      c.wait_any = function(...)
+      local waits, wait_any = 0, c.backend.wait_any
+      c.backend.wait_any = function(...)
         waits = waits + 1
         return wait_any(...)
       end

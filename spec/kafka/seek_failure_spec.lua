@@ -63,7 +63,7 @@ describe("a consumer of a cluster", function()
       local topic, store, name = real.topic_of()
       append(topic, 3)
       local consumer = assert(store:consumer { topics = { name }, group = grouped and name or nil })
-      assert(real.await(30, function() return consumer:lag() and consumer.feed.ready end))
+      assert(real.await(30, function() return consumer:lag() and consumer.backend.feed.ready end))
       failing = method
       real.fails("timeout", consumer:seek(name, 0, 2))
       failing = nil

@@ -46,10 +46,10 @@ describe("on a cluster", function()
     local store, name = with_large_headers(70)
     local consumer = assert(store:consumer { topics = { name } })
     -- Waiting for each record makes the result independent of how much has been prefetched.
-    local source = consumer.feed.source
-    consumer.feed.source = { next = function() return source:next(5000) end }
+    local source = consumer.backend.feed.source
+    consumer.backend.feed.source = { next = function() return source:next(5000) end }
     local records = consumer:poll()
-    consumer.feed.source = source
+    consumer.backend.feed.source = source
     assert.equal(math.ceil(50 * MIB / 900000), #records)
   end)
 

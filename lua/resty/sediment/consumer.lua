@@ -1,6 +1,6 @@
 -- Consumers whose polls let other requests run while they wait.
 local core = require "sediment.core"
-local plain_consumer = require "sediment.consumer"
+local plain_consumer = require "sediment.consumer.backend"
 local phase = require "resty.sediment.phase"
 local topic = require "resty.sediment.topic"
 
@@ -45,11 +45,12 @@ end
 local function open(store, plain, options)
   local consumer, message, code = plain_consumer.open(plain, options)
   if not consumer then return nil, message, code end
-  consumer.wait_any = wait
+  local backend = consumer.backend
+  backend.wait_any = wait
   consumer.poll = guarded(consumer.poll, "poll{timeout_ms=}", "timeout_ms")
   consumer.records = guarded(consumer.records, "records{follow=true}", "follow")
   consumer.commit = guarded(consumer.commit, "commit{sync=true}", "sync")
-  if consumer.commits then consumer.commits.flush = flushing(store) end
+  if backend.commits then backend.commits.flush = flushing(store) end
   return consumer
 end
 

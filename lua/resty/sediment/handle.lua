@@ -23,11 +23,6 @@ handle.Topic.__index = handle.Topic
 -- The results of a pcall of a plain method, as the last thing that a method of ours does: that leaves its caller the nearest.
 function handle.relay(call, ...) return check.relay_to(2, call, ...) end
 
-function handle.check_self(self, class, call, level)
-  if getmetatable(self) == class then return end
-  error(("bad argument #1 to '%s' (%s expected, got %s; call it with ':')"):format(call, class.__name, type(self)), level + 1)
-end
-
 -- A table's fields, but for one.
 function handle.copy_with(options, name, value)
   local copy = {}
@@ -57,7 +52,7 @@ end
 -- The plain store behind a handle; nil, message, code when it cannot be opened. Raises in the master, `level` above.
 function handle.plain_store(self, call, level)
   level = level or 3
-  handle.check_self(self, handle.Store, call, level)
+  check.receiver(self, handle.Store, call, level)
   if self.plain then return self.plain end
   phase.refuse_init(call, level)
   if self.closed then error("use after close: the store is closed", level) end
@@ -66,27 +61,9 @@ function handle.plain_store(self, call, level)
   return store, message, code
 end
 
--- A topic that was asked for in init_by_lua*: with the store's first use in a worker it is opened, and so made, since tables and
--- consumers find it by its name.
-function handle.remember(store, topic)
-  store.remembered = store.remembered or {}
-  table.insert(store.remembered, topic)
-end
-
--- nil, message, code when one cannot be opened.
-function handle.open_remembered(store)
-  local topics = store.remembered
-  while topics and #topics > 0 do
-    local opened, message, code = handle.plain_topic(topics[#topics], "topic")
-    if not opened then return nil, message, code end
-    topics[#topics] = nil
-  end
-  return true
-end
-
 -- The same of a topic.
 function handle.plain_topic(self, call)
-  handle.check_self(self, handle.Topic, call, 3)
+  check.receiver(self, handle.Topic, call, 3)
   if self.plain then return self.plain end
   local store, message, code = handle.plain_store(self.store, call, 4)
   if not store then return nil, message, code end

@@ -3,6 +3,7 @@ local append_async = require "sediment.append_async"
 local check = require "sediment.check"
 local follow = require "resty.sediment.follow"
 local core = require "sediment.core"
+local deferred = require "resty.sediment.deferred"
 local handle = require "resty.sediment.handle"
 local phase = require "resty.sediment.phase"
 local poller = require "resty.sediment.poller"
@@ -16,7 +17,7 @@ local function new(store, name, config, plain)
     store = store, name = name, given = config, plain = plain,
     flush_pollers = {},                   -- partition -> its poller
   }, Topic)
-  if not plain then handle.remember(store, topic) end
+  if not plain then deferred.add(store, topic, 1) end
   return topic
 end
 

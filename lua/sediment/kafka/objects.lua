@@ -15,17 +15,13 @@ end
 
 --- Raises unless `store` is a cluster's store that is open.
 function objects.store(store, method)
-  if not is(store, "sediment.kafka.store") then
-    error(("bad argument #1 to '%s' (sediment.store expected, got %s; call it with ':')"):format(method, type(store)), 3)
-  end
+  if not is(store, "sediment.kafka.store") then check.bad_receiver(store, "sediment.store", method, 3) end
   if core.life(store).closed then error("use after close: the store is closed", 3) end
 end
 
 --- The same of a topic; its name.
 function objects.topic(topic, method)
-  if not is(topic, "sediment.kafka.topic") then
-    error(("bad argument #1 to '%s' (sediment.topic expected, got %s; call it with ':')"):format(method, type(topic)), 3)
-  end
+  if not is(topic, "sediment.kafka.topic") then check.bad_receiver(topic, "sediment.topic", method, 3) end
   local open, name = pcall(core.name, topic)
   if not open then error((tostring(name):gsub("^.-(use after close)", "%1")), 3) end
   return name

@@ -62,7 +62,7 @@ local function tell_all(self)
   let_go(self)
 end
 
--- A log may know more of a snapshot than the file's format has; that stands in front of the schema then (sediment/kafka/table/snapshots.lua).
+-- A log may know more of a snapshot than the file's format has; that stands in front of the schema then (kafka/table/snapshots.lua).
 local plain = {
   seal = function(self) return self.schema end,
   unseal = function(_, _, schema) return schema end,

@@ -15,9 +15,7 @@ local SLICE_MS = 200                      -- of a poll: after that an exiting wo
 local POLL = { max = "count", timeout_ms = "count" }
 
 local function check_self(self, method, level)
-  if getmetatable(self) ~= Consumer then
-    error("bad argument #1 to '" .. method .. "' (sediment.consumer expected, got " .. type(self) .. "; call it with ':')", level + 1)
-  end
+  check.receiver(self, Consumer, method, level + 1)
   if self.closed then error("use after close: the consumer is closed", level + 1) end
   if self.store.closed then error("use after close: the store is closed", level + 1) end
 end
@@ -108,7 +106,7 @@ end
 
 -- It is gone for us in any case.
 function Consumer:close()
-  if getmetatable(self) ~= Consumer then check_self(self, "close", 2) end
+  check.receiver(self, Consumer, "close", 2)
   if self.closed or self.store.closed then
     self.closed = true
     return true

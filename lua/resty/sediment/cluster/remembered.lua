@@ -5,6 +5,7 @@
 -- One that cannot be is told where its handle is used, with its name, and once in nginx's log; the calls of others go on.
 local kafka_configs = require "sediment.kafka.configs"
 local check = require "sediment.check"
+local deferred = require "resty.sediment.deferred"
 
 local remembered = {}
 
@@ -20,20 +21,14 @@ end
 --- A topic of resty.sediment's is to be opened.
 function remembered.add(store, topic)
   topic.is_owed = true
-  table.insert(store.remembered, topic)
-end
-
-local function settle(store, topic)
-  for i, other in ipairs(store.remembered) do
-    if other == topic then table.remove(store.remembered, i) end
-  end
+  deferred.add(store, topic)
 end
 
 local function named(topic, what) return ("topic '%s', which init_by_lua* asked for: %s"):format(topic.name, what) end
 
 -- It is not tried any more but for its own sake.
 local function leave(store, topic, what)
-  settle(store, topic)
+  deferred.remove(store, topic)
   if not topic.is_told then ngx.log(ngx.ERR, named(topic, what)) end
   topic.is_told = true
 end
@@ -44,7 +39,7 @@ local function open_one(errand, store, topic)
   if ok and not partitions and PASSES[code] then return nil, message, code end
   if ok and partitions then
     topic.is_owed = false
-    settle(store, topic)
+    deferred.remove(store, topic)
     return true
   end
   if not ok then message = check.bare(partitions) end
@@ -53,14 +48,14 @@ local function open_one(errand, store, topic)
   return nil, named(topic, message), code
 end
 
---- Opens those that are still to be; nil, message, code: the cluster does not answer.
-function remembered.open(errand, store)
-  while store.remembered[1] do
-    local done, message, code = open_one(errand, store, store.remembered[1])
-    if not done and PASSES[code] then return nil, message, code end
-  end
-  return true
+-- Only an unreachable cluster stops the queue: a rejected topic must not block the others.
+local function open_or_skip(topic, errand)
+  local done, message, code = open_one(errand, topic.store, topic)
+  return done or not PASSES[code], message, code
 end
+
+--- Opens those that are still to be; nil, message, code: the cluster does not answer.
+function remembered.open(errand, store) return deferred.drain(store, open_or_skip, errand) end
 
 --- Raises, `level` above, the mistake that a handle was made with.
 function remembered.raise_mistake(topic, level)
@@ -81,7 +76,7 @@ local function try(premature, store)
   while not (premature or ngx.worker.exiting() or store.closed) do
     local done, message = remembered.open(store.agents:errand(), store)
     if done then return end
-    if not told then ngx.log(ngx.ERR, named(store.remembered[1], message), "; it is tried again") end
+    if not told then ngx.log(ngx.ERR, named(deferred.first(store), message), "; it is tried again") end
     told = true
     ngx.sleep(PAUSE)
   end
@@ -89,7 +84,7 @@ end
 
 --- Begins to. Where there is no timer left it is done by the first call that may wait.
 function remembered.begin(store)
-  if store.remembered[1] and ngx.get_phase() ~= "exit_worker" then ngx.timer.at(0, try, store) end
+  if deferred.first(store) and ngx.get_phase() ~= "exit_worker" then ngx.timer.at(0, try, store) end
 end
 
 return remembered

@@ -9,6 +9,7 @@ local append_async = require "sediment.kafka.append_async"
 local check = require "sediment.check"
 local kafka_core = require "sediment.kafka.core"
 local handle = require "resty.sediment.handle"
+local deferred = require "resty.sediment.deferred"
 local phase = require "resty.sediment.phase"
 local agents = require "resty.sediment.cluster.agents"
 local appends = require "resty.sediment.cluster.appends"
@@ -32,7 +33,7 @@ local PATIENCE = "topic.metadata.propagation.max.ms"
 local function writers_options(self)
   local options = type(self.options or {}) == "table" and self.options or {}
   local settings = options.options or {}
-  if not self.remembered[1] or type(settings) ~= "table" or settings[PATIENCE] ~= nil then return self.options end
+  if not deferred.first(self) or type(settings) ~= "table" or settings[PATIENCE] ~= nil then return self.options end
   local timeout_ms = tonumber(options.timeout_ms) or kafka.TIMEOUT_MS
   return handle.copy_with(options, "options", handle.copy_with(settings, PATIENCE, math.floor(math.max(timeout_ms / 2, timeout_ms - 3000))))
 end
@@ -56,7 +57,7 @@ end
 
 --- The store itself, if it can be used: open, or opened now. `level` above is whose fault it is otherwise.
 function Store:usable(call, level)
-  handle.check_self(self, Store, call, level + 1)
+  check.receiver(self, Store, call, level + 1)
   phase.refuse_init(call, level + 1)
   if self.closed then error("use after close: the store is closed", level + 1) end
   if self.writer then return self end
@@ -132,7 +133,7 @@ end
 
 --- What append_async has begun is waited for, as everywhere.
 function Store:close()
-  handle.check_self(self, Store, "close", 2)
+  check.receiver(self, Store, "close", 2)
   phase.refuse_init("close", 2)
   if self.closed or not self.writer then
     self.closed = true
@@ -148,7 +149,7 @@ function Store:__tostring() return Store.__name .. " (" .. self.path .. ")" end
 
 --- Opens it; in init_by_lua* gives a handle that is opened in each worker.
 local function open(path, options)
-  local self = setmetatable({ path = path, options = options, closed = false, remembered = {} }, Store)
+  local self = setmetatable({ path = path, options = options, closed = false }, Store)
   if phase.is_init() then
     kafka.check(path, options)
     return self

@@ -40,7 +40,7 @@ end
 
 -- For what waits: what it asks by. nil, message, code: the store, or the topic, cannot be opened.
 local function reachable(self, call, instead)
-  handle.check_self(self, Topic, call, 3)
+  check.receiver(self, Topic, call, 3)
   local errand, message, code = self.store:reachable(call, 4, instead)
   if not errand then return nil, message, code end
   local opened
@@ -50,7 +50,7 @@ end
 
 -- What records are handed over to. That waits for nothing.
 local function writer_of(self, call)
-  handle.check_self(self, Topic, call, 3)
+  check.receiver(self, Topic, call, 3)
   local store, message, code = self.store:usable(call, 4)
   if not store then return nil, message, code end
   remembered.raise_mistake(self, 3)

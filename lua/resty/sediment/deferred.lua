@@ -1,0 +1,43 @@
+-- The queue of topics that init_by_lua* declared. Nothing can be opened before the fork, so a
+-- worker opens them before a table or a consumer looks one up by name.
+local deferred = {}
+
+---@param store table a store handle
+---@param topic table a topic handle
+---@param position? integer the default is the end of the queue
+function deferred.add(store, topic, position)
+  store.deferred = store.deferred or {}
+  table.insert(store.deferred, position or #store.deferred + 1, topic)
+end
+
+---@param store table
+---@return table? topic
+function deferred.first(store) return store.deferred and store.deferred[1] end
+
+--- Searches by identity, because other requests can change the queue while an open yields.
+---@param store table
+---@param topic table
+function deferred.remove(store, topic)
+  for i, other in ipairs(store.deferred) do
+    if other == topic then
+      table.remove(store.deferred, i)
+      return
+    end
+  end
+end
+
+--- Opens the queued topics. Stops at the first failure and leaves that topic in the queue.
+---@param store table
+---@param open fun(topic: table, context: any): any, string?, string?
+---@param context any
+---@return true? done, string? message, string? code
+function deferred.drain(store, open, context)
+  for topic in deferred.first, store do
+    local done, message, code = open(topic, context)
+    if not done then return nil, message, code end
+    deferred.remove(store, topic)
+  end
+  return true
+end
+
+return deferred

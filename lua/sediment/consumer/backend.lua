@@ -1,0 +1,311 @@
+-- The local backend of sediment/consumer.lua: reading topics together with the other members of a group, or alone.
+--
+-- A consumer has a *share* for each partition that it reads: where it stands, and a reader that stays open between polls. What the
+-- position says has been delivered; what is committed is up to the program.
+local core = require "sediment.core"
+local check = require "sediment.check"
+local consumer = require "sediment.consumer"
+local consumer_options = require "sediment.consumer.options"
+local group = require "sediment.consumer.group"
+local groups = require "sediment.consumer.groups"
+local offsets = require "sediment.offsets"
+local Share = require "sediment.consumer.share"
+
+local Backend = {}
+Backend.__index = Backend
+
+local MAX_BYTES = 50 * 1024 * 1024                       -- Kafka's fetch.max.bytes
+local SLICE, LONE_SLICE = 50, 500                        -- milliseconds between looks for members; for new partitions alone
+
+-- Local calls need no deadline.
+function Backend:call(_, _, f, ...) return f(self, ...) end
+
+-- ------------------------------------------------------------------------------------------------------------------------------ shares
+
+-- Shares for what is assigned: those that stay keep where they stand. In the order of topics as they were given, and of partitions.
+local function reshare(self, assignment)
+  local shares, by_topic = {}, {}
+  for _, topic in ipairs(self.topics) do
+    local numbers, before, mine = assignment[topic] or {}, self.by_topic[topic] or {}, {}
+    for p = 0, (self.counts[topic] or 0) - 1 do
+      if numbers[p] then
+        local share = before[p]
+        if not share or share.number ~= numbers[p] then share = Share.new(topic, p, numbers[p]) end
+        before[p] = before[p] ~= share and before[p] or nil
+        mine[p], shares[#shares + 1] = share, share
+      end
+    end
+    for _, share in pairs(before) do Share.drop_reader(share) end
+    by_topic[topic] = mine
+  end
+  self.shares, self.by_topic = shares, by_topic
+  if self.cursor > #shares then self.cursor = 1 end
+end
+
+-- All partitions of all topics, for one without a group.
+local function everything(self)
+  local assignment, changed = {}, false
+  for _, topic in ipairs(self.topics) do
+    local count, message, code = Share.count_of(self, topic)
+    if not count then return nil, message, code end
+    changed = changed or self.counts[topic] ~= count
+    self.counts[topic], assignment[topic] = count, {}
+    for p = 0, count - 1 do assignment[topic][p] = 0 end
+  end
+  if changed then reshare(self, assignment) end
+  return true
+end
+
+-- Takes over what has changed in the group or in the topics.
+function Backend:refresh()
+  if not self.member then return everything(self) end
+  local changed, message, code = self.member:refresh()
+  if changed == nil then return nil, message, code end
+  if changed or self.fresh then
+    self.fresh, self.counts = false, self.member.counts
+    reshare(self, self.member.assignment)
+  end
+  return true
+end
+
+-- Records of all shares in turn, beginning behind the one that was read last. A failure of the first of them is told at once; the next
+-- call begins behind it, so that it keeps nobody from the others.
+local function fetch(self, max)
+  local list, bytes_left, count = {}, MAX_BYTES, #self.shares
+  local message, code
+  for _ = 1, count do
+    local share = self.shares[self.cursor]
+    if not share.paused and #list < max and bytes_left > 0 then
+      local bytes, why, what = Share.read(self, share, list, max - #list, bytes_left)
+      if bytes then bytes_left = bytes_left - bytes elseif not message then message, code = why, what end
+    end
+    if #list >= max or bytes_left <= 0 or (message and #list == 0) then
+      self.cursor = self.cursor % count + 1
+      break
+    end
+    self.cursor = self.cursor % count + 1
+  end
+  if message and #list == 0 then return nil, message, code end
+  return list
+end
+
+-- What can be waited for: { topic, partition, offset, ... }. What was there at the last look and was not given, of an open transaction,
+-- is not news.
+local function awaited(self)
+  local list = {}
+  for _, share in ipairs(self.shares) do
+    local topic = not share.paused and share.position and self.handles[share.topic]
+    if topic then
+      list[#list + 1], list[#list + 2], list[#list + 3] = topic, share.partition, math.max(share.position, share.seen or 0)
+    end
+  end
+  return list
+end
+
+-- Until a share may have more, the members have changed, or the time is over.
+local function wait(self, left)
+  local list = awaited(self)
+  return self.wait_any(list, math.min(left, self.member and SLICE or LONE_SLICE))
+end
+
+-- A missing topic is told of, and the others go on.
+local function missing(self)
+  for _, name in ipairs(self.topics) do
+    if (self.counts[name] or 0) == 0 then return name end
+  end
+end
+
+local function poll(self, max, timeout_ms)
+  local until_ms = timeout_ms > 0 and core.monotonic_ms() + timeout_ms
+  while true do
+    local done, message, code = self:refresh()
+    if not done then return nil, message, code end
+    local list
+    list, message, code = fetch(self, max)
+    if not list or #list > 0 then return list, message, code end
+    local name = missing(self)
+    if name then return nil, "there is no topic '" .. name .. "' (any more)", "unknown_topic" end
+    local left = until_ms and until_ms - core.monotonic_ms() or 0
+    if left <= 0 then return list end
+    done, message, code = wait(self, left)
+    if done == nil then return nil, message, code end
+    if done == "over" then return list end
+  end
+end
+
+-- What a call that raises has taken it has not given: it is taken back.
+local function finish(self, ok, ...)
+  local taken = self.taken
+  for share, position in pairs(taken) do
+    taken[share] = nil
+    if not ok then
+      Share.drop_reader(share)
+      share.position = position
+    end
+  end
+  if not ok then error(..., 0) end
+  return ...
+end
+
+function Backend:poll(max, timeout_ms) return finish(self, pcall(poll, self, max, timeout_ms)) end
+
+-- -------------------------------------------------------------------------------------------------------------------------- commits
+
+local function share_of(self, topic, p) return self.by_topic[topic] and self.by_topic[topic][p] end
+
+-- The positions that have moved since they were committed, in the topic of commits that is there now.
+function Backend:moved()
+  local list, place = {}, self.commits:place()
+  for _, share in ipairs(self.shares) do
+    local is_committed = share.position == share.committed and place and share.committed_in == place
+    if share.position and not is_committed and not share.wants_resync then
+      list[#list + 1] = { topic = share.topic, partition = share.partition, offset = share.position }
+    end
+  end
+  return list
+end
+
+function Backend:metadata_limit() return core.option(self.store, "offset.metadata.max.bytes") end
+
+-- The share of a partition, and why there is none.
+function Backend:place(topic, p)
+  local share = share_of(self, topic, p)
+  if share then return share end
+  local count = self.counts[topic]
+  if not count then return nil, ("the consumer does not read topic %s"):format(check.shown(topic)), "unknown_topic" end
+  if p >= count or p < 0 then
+    return nil, ("topic '%s' has no partition %.0f; it has %d, counted from 0"):format(topic, p, count), "unknown_partition"
+  end
+  return nil, ("group '%s': %s-%.0f is another member's; poll again, and go on with what it gives"):format(self.group, topic, p), "fenced"
+end
+
+-- Completes a list of commits: by which number each partition is this consumer's, and of which topic it is.
+local function number(self, list)
+  for _, c in ipairs(list) do
+    local share, topic, message, code
+    share, message, code = self:place(c.topic, c.partition)
+    if share then topic, message, code = Share.topic_of(self, c.topic) end
+    if not topic then return nil, message, code end
+    c.number, c.topic_id = share.number, core.topic_id(topic)
+    if share.topic_id and share.topic_id ~= c.topic_id then
+      return nil, ("topic '%s' was deleted and made anew; poll again"):format(c.topic), "unknown_topic"
+    end
+  end
+  return true
+end
+
+function Backend:commit(list, sync)
+  list = list or self:moved()
+  if #list == 0 and not sync then return true end
+  local done, message, code = number(self, list)
+  if done then done, message, code = self.member:while_owned(list, function() return self.commits:put(list) end) end
+  if done and sync then done, message, code = self.commits:flush() end
+  if not done then return nil, message, code end
+  for _, c in ipairs(list) do
+    local share = share_of(self, c.topic, c.partition)
+    if share then share.committed, share.committed_in = c.offset, self.commits:place() end
+  end
+  return true
+end
+
+function Backend:committed(topic, p)
+  local handle = Share.topic_of(self, topic)
+  local found, message, code = self.commits:get(topic, p, handle and core.topic_id(handle))
+  if not found then return nil, message, code end
+  return found.offset, found.metadata
+end
+
+-- ------------------------------------------------------------------------------------------------------------------------- positions
+
+Backend.topic = Share.topic_of
+
+function Backend:assigned() return self.shares end
+
+function Backend:position(share)
+  local done, message, code = Share.locate(self, share)
+  if not done then return nil, message, code end
+  return share.position
+end
+
+function Backend:bounds(share)
+  local topic, message, code = self:topic(share.topic)
+  if not topic then return nil, message, code end
+  return core.bounds(topic, share.partition)
+end
+
+function Backend:seek(share, offset)
+  local topic, message, code = self:topic(share.topic)
+  if not topic then return nil, message, code end
+  local start, log_end, floor = core.bounds(topic, share.partition)
+  if not start then return nil, log_end, floor end
+  share.topic_id = core.topic_id(topic)
+  return Share.stand(share, offset, floor)
+end
+
+function Backend.pause(_, share, paused)
+  share.paused = paused
+  return true
+end
+
+-- ------------------------------------------------------------------------------------------------------------------- opening and closing
+
+function Backend:close()
+  for _, share in ipairs(self.shares) do Share.drop_reader(share) end
+  if not self.member or self.life.closed then return true end
+  local done, message, code = self.member:leave()
+  if not done then return nil, message, code end
+  return true
+end
+
+-- Where "latest" is for a group is decided once, when it begins: it is committed at once, or the next owner of a partition would find a
+-- later end.
+local function begin(self)
+  local done, message, code = self:refresh()
+  if not done or self.reset ~= "latest" then return done, message, code end
+  for _, share in ipairs(self.shares) do
+    done, message, code = Share.locate(self, share)
+    if not done and code ~= "resync" then return nil, message, code end
+  end
+  done, message, code = self:commit()
+  return done or code == "fenced" or nil, message, code
+end
+
+-- store:consumer{...}; described in sediment/types.lua.
+local function open(store, options)
+  check.store(store, "consumer")
+  local given = consumer_options.take(options)
+  local self = setmetatable({
+    store = store, life = core.life(store), topics = given.topics, group = given.group, handles = {},
+    reset = given.reset, uncommitted = given.uncommitted, on_corrupt = given.on_corrupt,
+    shares = {}, by_topic = {},           -- in their order; topic -> partition -> share
+    counts = {},                          -- topic -> partitions, 0 when it is missing
+    cursor = 1,                           -- which share is read next
+    taken = {}, opened = {},              -- share -> its position before the call that is under way; shares whose readers were opened
+    fresh = true,                         -- the member's assignment is not taken over yet
+    wait_any = core.wait_any,
+  }, Backend)
+  for _, name in ipairs(given.topics) do
+    local topic, message, code = Share.topic_of(self, name)
+    if not topic then return nil, message, code end
+  end
+  if not self.group then
+    everything(self)
+    return consumer.new(self)
+  end
+  groups.expire_now_and_then(store)
+  self.commits = offsets.of_group(store, self.group)
+  local message, code
+  self.member, message, code = group.join(store, self.group, given.topics, {
+    count_of = function(name) return Share.count_of(self, name) end,
+    joined = function() return self.commits:note_empty(false) end,
+    emptied = function() return self.commits:note_empty(true) end,
+  })
+  if not self.member then return nil, message, code end
+  local done
+  done, message, code = begin(self)
+  if done then return consumer.new(self) end
+  self:close()
+  return nil, message, code
+end
+
+return { open = open }
