@@ -99,7 +99,7 @@ end
 local ingest_seconds = os.clock() - began
 if terminal and #days > 0 then print() end
 print(("%s new days: %s rates and %d tombstones appended"):format(grouped(#days), grouped(appended), removed))
-if brokers_compact and last_ms >= 0 then print "(the last day that was there is among them: a batch may have come in part)" end
+if brokers_compact and last_ms >= 0 then print "(including the last stored day, whose batch may have been incomplete)" end
 
 -- -------------------------------------------------------------------------------------------------------------------------------- compact
 
@@ -118,7 +118,7 @@ local function compact()
 end
 
 local compact_seconds = 0
-if brokers_compact then print "\ncompaction is the brokers' affair" else compact_seconds = compact() end
+if brokers_compact then print "\nthe brokers run compaction" else compact_seconds = compact() end
 
 -- -------------------------------------------------------------------------------------------------------------------------------- rebuild
 
@@ -141,5 +141,5 @@ for row = 1, rows do
 end
 
 print(("\ntime: ingest %.2f s, compaction %.2f s, rebuild %.4f s"):format(ingest_seconds, compact_seconds, rebuild_seconds))
-if brokers_compact then print "(of the processor: waiting for the cluster comes on top)" end
+if brokers_compact then print "(CPU time, excluding waits for the cluster)" end
 assert(store:close())

@@ -99,7 +99,7 @@ if #days > 0 and last_ms < 0 then
   print(("%d tombstones compacted away"):format(compact().tombstones_removed))
   assert(latest:append "EUR")
   local resyncs = visit(copy)
-  print(("mirror: is back, began anew %d time; SKK is %s"):format(resyncs, tostring(copy.SKK)))
+  print(("mirror: is back, rebuilt %d time; SKK is %s"):format(resyncs, tostring(copy.SKK)))
   assert(cache:update())
   for currency, rate in cache:pairs() do assert(copy[currency] == rate) end
 else

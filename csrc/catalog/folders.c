@@ -44,7 +44,7 @@ static int remove_files(sdm_fs *fs, const char *dir, const sdm_names *names) {
     if (strcmp(names->items[i], SDM_DELETED_MARK) == 0) continue;
     char *path = sdm_format("%s/%s", dir, names->items[i]);
     rc = path ? remove_file(fs, path, names->items[i]) : sdm_no_memory();
-    if (rc == 1) sdm_failure_note(&stays, sdm_fail(SDM_EXISTS, "%s is none of a partition's files and stays where it is, and so does the folder", path));
+    if (rc == 1) sdm_failure_note(&stays, sdm_fail(SDM_EXISTS, "cannot remove partition directory: unexpected file %s", path));
     sdm_free(path);
   }
   return rc < 0 ? rc : sdm_failure_tell(&stays);
@@ -108,7 +108,7 @@ int sdm_folder_check_free(sdm_store *s, const char *topic, int32_t from, int32_t
     sdm_file_info info;
     char *path = sdm_folder_path(s, topic, p);
     rc = path ? s->env.fs->path_info(s->env.fs, path, &info) : sdm_no_memory();
-    if (rc == 0 && (rc = find_unlisted(s, path, clear)) == SDM_NOT_FOUND) rc = sdm_fail(SDM_EXISTS, "%s is there and belongs to no topic of this store; move it away, or give the topic another name", path);
+    if (rc == 0 && (rc = find_unlisted(s, path, clear)) == SDM_NOT_FOUND) rc = sdm_fail(SDM_EXISTS, "%s exists but belongs to no topic of this store; move it away, or give the topic another name", path);
     else if (rc == SDM_NOT_FOUND) rc = 0;
     sdm_free(path);
   }
@@ -136,11 +136,11 @@ static int check_id(const char *path, const char *text, size_t size, const sdm_u
   char ours[SDM_UUID_TEXT + 1], theirs[SDM_UUID_TEXT + 1];
   int rc = sdm_metadata_decode(&found, text, size);
   sdm_uuid_encode(id, ours);
-  if (rc < 0) return sdm_fail_within(rc, "%s is damaged; its two lines should be \"version: 0\" and \"topic_id: %s\": ", path, ours);
+  if (rc < 0) return sdm_fail_within(rc, "%s is corrupt; its two lines should be \"version: 0\" and \"topic_id: %s\": ", path, ours);
   if (memcmp(&found, id, sizeof found) == 0) return 0;
   sdm_uuid_encode(&found, theirs);
-  return sdm_fail(SDM_EXISTS, "%s has the topic id %s, and %s says %s; if a broker has served the folder, put that id back into the file, else move the folder "
-                  "away: it is another topic's", path, theirs, SDM_TOPICS_NAME, ours);
+  return sdm_fail(SDM_EXISTS, "%s has the topic id %s, but %s says %s; if a broker has used the directory, restore that id in the file; "
+      "otherwise it belongs to another topic: move it away", path, theirs, SDM_TOPICS_NAME, ours);
 }
 
 /* A mark in the folder of a partition that is listed is what an import left that died as it was done. */
@@ -176,7 +176,7 @@ static int check_never_made(sdm_store *s, const char *topic, int32_t partition) 
   }
   sdm_names_clear(&names);
   if (rc < 0 || !had) return rc;
-  return sdm_fail(SDM_NOT_FOUND, "%s/%s-%d is missing, and has had records; put it back, or delete the topic", s->env.root, topic, partition);
+  return sdm_fail(SDM_NOT_FOUND, "%s/%s-%d is missing, but it held records; restore it, or delete the topic", s->env.root, topic, partition);
 }
 
 /* The folder with its metadata counts as made, also for who finds it after this has failed: its name is durable before. */
@@ -439,7 +439,7 @@ int sdm_folders_drop_unlisted(sdm_store *s) { return each_unlisted(s, drop_unlis
 
 static int refuse(sdm_store *s, const char *dir) {
   (void)s;
-  return sdm_fail(SDM_EXISTS, "%s is of no topic of this store", dir);
+  return sdm_fail(SDM_EXISTS, "%s belongs to no topic of this store", dir);
 }
 
 int sdm_folders_check_all_listed(sdm_store *s) { return each_unlisted(s, refuse); }

@@ -8,7 +8,7 @@
 /* ---- may we? ---- */
 
 int sdm_store_check(const sdm_store *s) {
-  if (s->fork_count != sdm_fork_count()) return sdm_fail(SDM_FORKED, "this store was opened before fork; open it anew in the child");
+  if (s->fork_count != sdm_fork_count()) return sdm_fail(SDM_FORKED, "the store was opened before fork; reopen it in the child process");
   return atomic_load_explicit(&s->closed, memory_order_relaxed) ? sdm_fail(SDM_CLOSED, "the store is closed") : 0;
 }
 

@@ -130,7 +130,7 @@ void sdm_store_topics_unlock(sdm_store *s) {
 }
 
 int sdm_store_explain(const sdm_store *s, int rc) {
-  return rc == SDM_NOT_FOUND ? sdm_fail_within(SDM_IO, "the store %s is open, and a file of it is gone: ", s->env.root) : rc;
+  return rc == SDM_NOT_FOUND ? sdm_fail_within(SDM_IO, "a file of the open store %s is missing: ", s->env.root) : rc;
 }
 
 int sdm_store_topics_save(sdm_store *s) {
@@ -149,7 +149,7 @@ int sdm_store_topics_save(sdm_store *s) {
   return 0;
 }
 
-int sdm_store_topic_deleted(const char *name) { return sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted; open it anew", name); }
+int sdm_store_topic_deleted(const char *name) { return sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted; reopen it", name); }
 
 int sdm_store_still_lists(sdm_store *s, const char *name, const sdm_uuid *id) {
   int rc = sdm_store_refresh(s);

@@ -41,10 +41,10 @@ static int take_line(parser *p) {
   p->line++;
   p->start = p->next;
   const char *newline = memchr(p->next, '\n', (size_t)(p->end - p->next));
-  if (!newline) return bad(p, "it is cut off");
+  if (!newline) return bad(p, "the line is truncated");
   size_t n = (size_t)(newline - p->start);
-  if (n >= LINE_MAX_BYTES) return bad(p, "it is too long");
-  if (memchr(p->start, '\0', n)) return bad(p, "it has a NUL");
+  if (n >= LINE_MAX_BYTES) return bad(p, "the line is too long");
+  if (memchr(p->start, '\0', n)) return bad(p, "the line contains a NUL");
   memcpy(p->copy, p->start, n);
   p->copy[n] = '\0';
   p->next = newline + 1;
@@ -80,21 +80,21 @@ static int take_topic(parser *p, char *rest) {
   sdm_topic_entry e;
   memset(&e, 0, sizeof e);
   const char *name = take_word(&rest), *id = take_word(&rest), *count = take_word(&rest), *state = take_word(&rest);
-  if (!state || rest) return bad(p, "a topic has four fields: name, id, partitions, live or deleted");
-  if (sdm_topic_name_check(name) < 0) return bad(p, "it has a bad topic name");
-  if (sdm_uuid_decode(&e.id, id, strlen(id)) < 0) return bad(p, "it has a bad topic id");
-  if (!parse_count(count, &e.partitions)) return bad(p, "it has a bad number of partitions");
-  if (strcmp(state, "live") != 0 && strcmp(state, "deleted") != 0) return bad(p, "a topic is live or deleted");
+  if (!state || rest) return bad(p, "a topic needs four fields: name, id, partitions, live or deleted");
+  if (sdm_topic_name_check(name) < 0) return bad(p, "bad topic name");
+  if (sdm_uuid_decode(&e.id, id, strlen(id)) < 0) return bad(p, "bad topic id");
+  if (!parse_count(count, &e.partitions)) return bad(p, "bad number of partitions");
+  if (strcmp(state, "live") != 0 && strcmp(state, "deleted") != 0) return bad(p, "the topic state must be live or deleted");
   e.state = strcmp(state, "live") == 0 ? SDM_TOPIC_LIVE : SDM_TOPIC_DELETED;
   memcpy(e.name, name, strlen(name) + 1);
-  if (clashes(&p->file, &e)) return bad(p, "the topic stands there twice");
+  if (clashes(&p->file, &e)) return bad(p, "the topic is listed twice");
   return sdm_topics_add(&p->file, &e);
 }
 
 static int take_config(parser *p, char *rest) {
   const char *name = take_word(&rest);
-  if (p->file.count == 0) return bad(p, "a config stands before the first topic");
-  if (!rest) return bad(p, "a config has a name and a value");
+  if (p->file.count == 0) return bad(p, "a config appears before the first topic");
+  if (!rest) return bad(p, "a config needs a name and a value");
   int rc = sdm_config_decode_line(&p->file.entries[p->file.count - 1]->config, name, rest);
   return rc < 0 ? sdm_fail_within(rc, "sediment.topics: line %d: ", p->line) : 0;
 }
@@ -128,14 +128,14 @@ static int take_checksum(parser *p, const char *rest) {
 }
 
 static int take_any(parser *p) {
-  if (p->summed) return bad(p, "it follows the checksum");
+  if (p->summed) return bad(p, "unexpected text after the checksum");
   if (p->line == 1) p->has_defaults = strcmp(p->copy, HEAD_WITH_DEFAULTS) == 0;
   if (p->line == 1) return p->has_defaults || strcmp(p->copy, HEAD) == 0 ? 0 : bad(p, "it is not \"" HEAD "\"");
   if (p->has_defaults && strncmp(p->copy, "default ", 8) == 0) return take_default(p, p->copy + 8);
   if (strncmp(p->copy, "topic ", 6) == 0) return take_topic(p, p->copy + 6);
   if (strncmp(p->copy, "  ", 2) == 0) return take_config(p, p->copy + 2);
   if (strncmp(p->copy, "checksum ", 9) == 0) return take_checksum(p, p->copy + 9);
-  return bad(p, "it is neither a topic, nor a config, nor the checksum");
+  return bad(p, "expected a topic, a config or the checksum");
 }
 
 int sdm_topics_decode(sdm_topics_file *f, const char *text, size_t size) {
@@ -228,7 +228,7 @@ void sdm_topics_free(sdm_topics_file *f) {
 int sdm_topic_name_check(const char *name) {
   static const char legal[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
   size_t n = strlen(name);
-  if (n > SDM_TOPIC_NAME_MAX) return sdm_fail(SDM_MISUSE, "topic name '%.80s...': it has %zu characters; %d are the most", name, n, SDM_TOPIC_NAME_MAX);
+  if (n > SDM_TOPIC_NAME_MAX) return sdm_fail(SDM_MISUSE, "topic name '%.80s...': it has %zu characters; the limit is %d", name, n, SDM_TOPIC_NAME_MAX);
   if (n == 0 || strspn(name, legal) != n || strcmp(name, ".") == 0 || strcmp(name, "..") == 0) {
     return sdm_fail(SDM_MISUSE, "topic name '%.80s': 1 to %d of the characters a-z A-Z 0-9 . _ - are expected, not \".\" or \"..\"", name,
                     SDM_TOPIC_NAME_MAX);

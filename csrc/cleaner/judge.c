@@ -19,7 +19,7 @@ typedef struct judging {
 
 /* Records were deleted under it: what was found may be of others. */
 static int overtaken(const sdm_log *l, int rc) {
-  return rc == SDM_OFFSET_OUT_OF_RANGE ? sdm_fail(SDM_BUSY, "%s changed while its policy script was asked", l->dir) : rc;
+  return rc == SDM_OFFSET_OUT_OF_RANGE ? sdm_fail(SDM_BUSY, "%s changed while its policy script was running", l->dir) : rc;
 }
 
 /* What a walk does with a record: `b` is its batch, NULL behind the pass's bound. */

@@ -30,7 +30,7 @@ static int check_place(sdm_pass *p, const sdm_batch *b) {
   bool fits = sdm_segment_places(p->scanned, b, p->expected, p->dense);
   p->expected = sdm_batch_last_offset(b) + 1;
   if (fits) return 1;
-  return sdm_fail(SDM_CORRUPT, "%s: the batch before position %lld claims the offsets %lld to %lld, which do not fit there: a base offset is damaged",
+  return sdm_fail(SDM_CORRUPT, "%s: the batch before position %lld claims the offsets %lld to %lld, which are out of sequence: a base offset is corrupt",
                   p->scan.file->path, (long long)p->scan.position, (long long)b->base_offset, (long long)sdm_batch_last_offset(b));
 }
 
@@ -39,7 +39,7 @@ int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes) {
   if (rc == 0) rc = sdm_scan_batch(&p->scan, b, bytes);
   if (rc == 1) rc = check_place(p, b);
   if (rc == 1) p->moved += b->size;
-  if (rc == 0 && p->scan.torn) rc = sdm_fail(SDM_CORRUPT, "%s is cut off in the batch at position %lld", p->scan.file->path, (long long)p->scan.position);
+  if (rc == 0 && p->scan.torn) rc = sdm_fail(SDM_CORRUPT, "%s is truncated in the batch at position %lld", p->scan.file->path, (long long)p->scan.position);
   if (rc == SDM_CORRUPT) p->report->corrupt++;
   return rc;
 }

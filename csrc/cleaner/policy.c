@@ -25,12 +25,12 @@ void sdm_policy_engine_set(const sdm_policy_engine *engine) { atomic_store(&the_
 static int start(const char *name, const char *text, size_t size, const sdm_policy_engine **engine, void **script, unsigned *asks) {
   *engine = atomic_load(&the_engine);
   if (*engine) return (*engine)->open(name, text, size, script, asks);
-  return sdm_fail(SDM_POLICY, "policy script '%s': nothing is here that runs scripts; open the store with the Lua module", name);
+  return sdm_fail(SDM_POLICY, "policy script '%s': this process cannot run scripts; open the store with the Lua module", name);
 }
 
 int sdm_policy_fits(const char *name, unsigned asks, const char *topic, bool compacted) {
   if (compacted || !(asks & SDM_POLICY_ASKS_KEYS)) return 0;
-  return sdm_fail(SDM_POLICY, "policy script '%s' decides of keys, and topic '%s' is not compacted; its cleanup.policy would have to include compact", name, topic);
+  return sdm_fail(SDM_POLICY, "policy script '%s' has a key function, but topic '%s' is not compacted; add compact to its cleanup.policy", name, topic);
 }
 
 int sdm_policy_check(const char *name, const char *text, size_t size, unsigned *asks) {
@@ -46,7 +46,7 @@ int sdm_policy_read(sdm_fs *fs, const char *root, const char *name, char **bytes
   char *path = sdm_policy_path(root, name);
   *bytes = NULL;
   int rc = path ? sdm_fs_read_all(fs, path, LIMIT, bytes, size) : sdm_no_memory();
-  if (rc == SDM_NOT_FOUND) rc = sdm_fail(rc, "there is no policy script '%s' in %s; store:policy puts one there", name, root);
+  if (rc == SDM_NOT_FOUND) rc = sdm_fail(rc, "there is no policy script '%s' in %s; add it with store:policy", name, root);
   else if (rc == 0 && (rc = sdm_policy_decode(*bytes, *size, text, size)) < 0) rc = sdm_fail_within(rc, "%s: ", path);
   sdm_free(path);
   if (rc == 0) return 0;
@@ -86,7 +86,7 @@ void sdm_policy_close(sdm_policy *p) {
 bool sdm_policy_asks(const sdm_policy *p, unsigned what) { return p && (p->asks & what); }
 
 static int refuse_compact(const sdm_policy *p) {
-  return sdm_fail(SDM_POLICY, "policy script '%s' says \"compact\", and topic '%s' is not compacted; its cleanup.policy would have to include compact", p->name,
+  return sdm_fail(SDM_POLICY, "policy script '%s' returned \"compact\", but topic '%s' is not compacted; add compact to its cleanup.policy", p->name,
                   p->log->topic);
 }
 

@@ -19,7 +19,7 @@ void sdm_versions_free(sdm_versions *v) {
 }
 
 static int too_many(const sdm_versions *v) {
-  return sdm_fail(SDM_POLICY, "there are more than %zu keys; where a policy script is asked, log.cleaner.dedupe.buffer.size has no room for them: raise it", v->count);
+  return sdm_fail(SDM_POLICY, "there are more than %zu keys, and a policy script needs all of them in memory; raise log.cleaner.dedupe.buffer.size", v->count);
 }
 
 static struct sdm_hash128 hash_of(const sdm_record *r) { return sdm_hash128(r->key, (size_t)r->key_size); }

@@ -80,7 +80,7 @@ static void put(sdm_config_set *set, size_t i, sdm_setting_value v) {
 
 static int apply_partitions(const sdm_value *given, int32_t *partitions) {
   sdm_setting_value v = { 0, 0, NULL };
-  if (!partitions) return sdm_fail(SDM_MISUSE, "config 'partitions': it belongs to one topic and has no default here");
+  if (!partitions) return sdm_fail(SDM_MISUSE, "config 'partitions': it has no default; set it for each topic");
   int rc = sdm_rule_parse(&PARTITIONS, "config", given, &v);
   if (rc == 0) *partitions = (int32_t)v.integer;
   return rc;
@@ -110,7 +110,7 @@ static void suggest(const char *name, char *out, size_t size) {
   if (second) snprintf(out, size, "did you mean '%s' or '%s'?", first, second);
   else if (first) snprintf(out, size, "did you mean '%s'?", first);
   else if (r) snprintf(out, size, "set %s in %s", r->name, r->unit == MS ? "milliseconds or with a unit, such as \"12 hours\"" : "bytes or with a unit, such as \"512MB\"");
-  else snprintf(out, size, "docs/configs.md has them all");
+  else snprintf(out, size, "see docs/configs.md");
 }
 
 static int refuse_unknown(const char *name) {
@@ -158,7 +158,7 @@ int sdm_config_apply(sdm_config_set *set, const sdm_settings *given, int32_t *pa
 
 static ptrdiff_t find(const char *name) {
   ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, name);
-  if (i < 0 && strcmp(name, "partitions") == 0) sdm_fail(SDM_MISUSE, "config 'partitions': it belongs to one topic and has no default to go back to");
+  if (i < 0 && strcmp(name, "partitions") == 0) sdm_fail(SDM_MISUSE, "config 'partitions': it has no default and cannot be reset");
   else if (i < 0) refuse_unknown(name);
   return i;
 }
@@ -166,7 +166,7 @@ static ptrdiff_t find(const char *name) {
 int sdm_config_refuse_if_set(const sdm_config_set *set, const char *name) {
   ptrdiff_t i = find(name);
   if (i < 0) return SDM_MISUSE;
-  return set->has[i] ? sdm_fail(SDM_MISUSE, "config '%.80s': it is to be set and to go back to its default; one of them", name) : 0;
+  return set->has[i] ? sdm_fail(SDM_MISUSE, "config '%.80s': cannot be both set and reset to its default", name) : 0;
 }
 
 int sdm_config_reset(sdm_config_set *set, const char *name) {
@@ -324,7 +324,7 @@ int sdm_config_encode(const sdm_config_set *set, sdm_buf *out, const char *inden
 int sdm_config_decode_line(sdm_config_set *set, const char *name, const char *value) {
   ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, name);
   if (i < 0 || strcmp(RULES[i].name, name) != 0) return sdm_fail(SDM_CORRUPT, "there is no topic config '%.80s'", name);
-  if (set->has[i]) return sdm_fail(SDM_CORRUPT, "config '%s' stands there twice", name);
+  if (set->has[i]) return sdm_fail(SDM_CORRUPT, "config '%s' is listed twice", name);
   sdm_value given = { SDM_VALUE_STRING, value, 0, 0 };
   sdm_setting_value v = { 0, 0, NULL };
   if (sdm_rule_parse(&RULES[i], "config", &given, &v) < 0) return sdm_fail_within(SDM_CORRUPT, "%s", "");

@@ -82,7 +82,7 @@ int sdm_options_get(const sdm_options *o, const char *name, int64_t *out) {
 static int refuse_unknown(const char *name) {
   if (sdm_config_explain_name("option", name) < 0) return SDM_MISUSE;
   const char *nearest = sdm_rule_nearest(&OPTIONS[0].rule, sizeof *OPTIONS, COUNT, name);
-  if (!nearest) return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; docs/configs.md has them all", name);
+  if (!nearest) return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; see docs/configs.md", name);
   return sdm_fail(SDM_MISUSE, "option '%.80s': there is no store option of that name; did you mean '%s'?", name, nearest);
 }
 
@@ -90,14 +90,14 @@ static int refuse_unknown(const char *name) {
 static int check_room(const sdm_options *o) {
   int64_t threads = o->cleaner_threads > 0 ? o->cleaner_threads : 1, share = o->cleaner_dedupe_buffer_size / threads;
   if (share >= SDM_OFFSET_MAP_LEAST) return 0;
-  return sdm_fail(SDM_MISUSE, "option 'log.cleaner.dedupe.buffer.size': %lld bytes for each of log.cleaner.threads=%lld have no room for a key; %d are expected at least",
+  return sdm_fail(SDM_MISUSE, "option 'log.cleaner.dedupe.buffer.size': %lld bytes for each of log.cleaner.threads=%lld have no room for a key; the minimum is %d",
                   (long long)share, (long long)threads, SDM_OFFSET_MAP_LEAST);
 }
 
 /* At 0 a cleaning would rest for ever. */
 static int check_rate(const sdm_options *o) {
   if (o->cleaner_io_max_bytes_per_second >= 1) return 0;
-  return sdm_fail(SDM_MISUSE, "option 'log.cleaner.io.max.bytes.per.second': at least 1 is expected; log.cleaner.enable=false keeps the background from cleaning");
+  return sdm_fail(SDM_MISUSE, "option 'log.cleaner.io.max.bytes.per.second': must be at least 1; log.cleaner.enable=false disables background compaction");
 }
 
 int sdm_options_parse(sdm_options *o, const sdm_settings *given) {

@@ -34,8 +34,8 @@ __attribute__((cold, noinline)) static int refuse(const uint8_t *p, const sdm_ba
   if (length < OLDEST_LENGTH) return sdm_fail(SDM_CORRUPT, "batch at offset %lld: length field is %d, not a batch", base, length);
   if (p[AT_MAGIC] < MAGIC) {
     return sdm_fail(SDM_UNSUPPORTED,
-                    "batch at offset %lld: message format %d, from before Kafka 0.11; let Kafka 0.11 to 3.9 copy the topic into a new one "
-                    "(MirrorMaker does), and take that", base, p[AT_MAGIC]);
+                    "batch at offset %lld: message format %d, from before Kafka 0.11; copy the topic to a new one with Kafka 0.11 to 3.9 (for "
+                    "example with MirrorMaker) and use the copy", base, p[AT_MAGIC]);
   }
   if (p[AT_MAGIC] != MAGIC) return sdm_fail(SDM_CORRUPT, "batch at offset %lld: magic is %d instead of 2", base, p[AT_MAGIC]);
   if (length < SDM_BATCH_HEADER - SDM_BATCH_PREFIX || length > INT32_MAX - SDM_BATCH_PREFIX) {

@@ -22,7 +22,7 @@ int sdm_batch_begin(sdm_batch_writer *w, sdm_buf *out) {
 }
 
 static int refuse_size(const sdm_batch_writer *w) {
-  return sdm_fail(SDM_TOO_LARGE, "batch at offset %lld would pass 2^31-1 bytes; write smaller batches", (long long)w->batch.base_offset);
+  return sdm_fail(SDM_TOO_LARGE, "batch at offset %lld would exceed 2^31-1 bytes; write smaller batches", (long long)w->batch.base_offset);
 }
 
 int sdm_batch_add(sdm_batch_writer *w, const sdm_record *r) {

@@ -146,11 +146,11 @@ static int decode_entry(sdm_checkpoint *c, const lines *in, span *line) {
   if (!take_word(line, &name) || name.size > SDM_TOPIC_NAME_MAX) return refuse(in, "no topic name");
   if (!take_number(line, INT32_MAX, &partition)) return refuse(in, "no partition number");
   if (!take_number(line, INT64_MAX, &offset)) return refuse(in, "no offset");
-  if (!at_end(line)) return refuse(in, "more than topic, partition and offset");
+  if (!at_end(line)) return refuse(in, "unexpected text after the offset");
   memcpy(topic, name.text, name.size);
   topic[name.size] = 0;
   size_t i = locate(c, topic, (int32_t)partition, &found);
-  if (found) return refuse(in, "a partition for the second time");
+  if (found) return refuse(in, "duplicate partition");
   return insert(c, i, topic, (int32_t)partition, offset);
 }
 
@@ -159,7 +159,7 @@ static int decode(sdm_checkpoint *c, lines *in) {
   int64_t version = 0, count = 0;
   int rc = decode_number_line(in, 0, "the version is not 0", &version);
   if (rc < 0) return rc;
-  rc = decode_number_line(in, INT64_MAX, "not a number of entries", &count);
+  rc = decode_number_line(in, INT64_MAX, "invalid number of entries", &count);
   while (rc == 0 && take_line(in, &line)) rc = decode_entry(c, in, &line);
   if (rc < 0) return rc;
   if ((uint64_t)count == c->count) return 0;

@@ -22,12 +22,13 @@ static void release(void *context, void *p) {
 }
 
 static int start_failed(int rc) {
-  return rc == Z_MEM_ERROR ? sdm_no_memory() : sdm_fail(SDM_UNSUPPORTED, "gzip: the zlib found at run time does not fit the one built with (%d)", rc);
+  return rc == Z_MEM_ERROR ? sdm_no_memory() : sdm_fail(SDM_UNSUPPORTED, "gzip: the zlib loaded at run time is incompatible with the one used for the "
+      "build (%d)", rc);
 }
 
 /* avail_in is an unsigned int; batches are below 2^31 bytes. */
 static int set_input(z_stream *z, const uint8_t *in, size_t size) {
-  if (size > UINT_MAX) return sdm_fail(SDM_TOO_LARGE, "gzip: %zu bytes at once are too many", size);
+  if (size > UINT_MAX) return sdm_fail(SDM_TOO_LARGE, "gzip: an input of %zu bytes is too large", size);
   z->next_in = (Bytef *)(uintptr_t)in;
   z->avail_in = (uInt)size;
   return 0;
@@ -63,7 +64,7 @@ static int inflate_step(z_stream *z, size_t start, size_t limit, sdm_buf *out) {
   if (rc == Z_STREAM_END) return 1;
   if (rc == Z_MEM_ERROR) return sdm_no_memory();
   if (rc != Z_OK && rc != Z_BUF_ERROR) return sdm_codec_corrupt(&sdm_codec_gzip, z->msg ? z->msg : "not a gzip member");
-  if (z->avail_in == 0 && z->avail_out > 0) return sdm_codec_corrupt(&sdm_codec_gzip, "cut off");
+  if (z->avail_in == 0 && z->avail_out > 0) return sdm_codec_corrupt(&sdm_codec_gzip, "truncated");
   return 0;
 }
 

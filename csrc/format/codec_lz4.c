@@ -57,7 +57,7 @@ static int read_frame(LZ4F_dctx *d, const uint8_t *in, size_t size, size_t limit
     if (LZ4F_isError(rest)) return bad_frame(rest);
     used += taken;
     out->size += put;
-    if (rest > 0 && used == size && put < room) return sdm_codec_corrupt(&sdm_codec_lz4, "cut off");
+    if (rest > 0 && used == size && put < room) return sdm_codec_corrupt(&sdm_codec_lz4, "truncated");
   }
   return rc < 0 ? rc : sdm_codec_finish(&sdm_codec_lz4, out->size - start, limit);
 }

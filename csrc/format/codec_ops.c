@@ -4,10 +4,9 @@
 #include "base/err.h"
 
 static int too_much(const sdm_codec_ops *c, size_t limit) {
-  return sdm_fail(
-      SDM_CORRUPT,
-      "%s: more than %zu bytes come out, which is more than a batch of its size may hold", c->name,
-      limit);
+  return sdm_fail(SDM_CORRUPT,
+                  "%s: decompresses to more than %zu bytes, the limit for a batch of its size",
+                  c->name, limit);
 }
 
 int sdm_codec_room(const sdm_codec_ops *c, sdm_buf *out, size_t start, size_t limit, size_t *room) {

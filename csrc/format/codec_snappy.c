@@ -46,7 +46,7 @@ static int get_block(const uint8_t *in, size_t size, size_t start, size_t limit,
   if (claimed / AT_BEST > size) return sdm_codec_corrupt(&sdm_codec_snappy, "a block claims more than it can hold");
   if ((rc = sdm_buf_reserve(out, claimed)) < 0) return rc;
   if (snappy_uncompress((const char *)in, size, (char *)out->data + out->size, &claimed) != SNAPPY_OK) {
-    return sdm_codec_corrupt(&sdm_codec_snappy, "a block is malformed or cut off");
+    return sdm_codec_corrupt(&sdm_codec_snappy, "a block is malformed or truncated");
   }
   out->size += claimed;
   return 0;
@@ -59,14 +59,14 @@ static int decompress_snappy(const uint8_t *in, size_t size, size_t limit, sdm_b
   /* As in snappy-java, another header may follow any block, and a partial length ends the input. */
   while (end - in >= LENGTH) {
     if (end - in >= MAGIC_BYTES && memcmp(in, HEADER_BYTES, MAGIC_BYTES) == 0) {
-      if (end - in < HEADER) return sdm_codec_corrupt(&sdm_codec_snappy, "cut off in its header");
+      if (end - in < HEADER) return sdm_codec_corrupt(&sdm_codec_snappy, "truncated header");
       if ((int32_t)sdm_get32(in + MAGIC_BYTES) < 1) return sdm_codec_corrupt(&sdm_codec_snappy, "a version below 1");
       in += HEADER;
       continue;
     }
     uint32_t packed = sdm_get32(in);
     in += LENGTH;
-    if (packed > (size_t)(end - in)) return sdm_codec_corrupt(&sdm_codec_snappy, "cut off in a block");
+    if (packed > (size_t)(end - in)) return sdm_codec_corrupt(&sdm_codec_snappy, "truncated block");
     int rc = get_block(in, packed, start, limit, out);
     if (rc < 0) return rc;
     in += packed;

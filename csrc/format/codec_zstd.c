@@ -31,7 +31,7 @@ static int read_frame(ZSTD_DCtx *d, ZSTD_inBuffer *from, size_t start, size_t li
   unsigned long long claimed = ZSTD_getFrameContentSize((const uint8_t *)from->src + from->pos, from->size - from->pos);
   bool claims = claimed != ZSTD_CONTENTSIZE_UNKNOWN;
   size_t before = out->size, rest = 1;
-  if (claimed == ZSTD_CONTENTSIZE_ERROR) return sdm_codec_corrupt(&sdm_codec_zstd, "no frame begins here, or it is cut off");
+  if (claimed == ZSTD_CONTENTSIZE_ERROR) return sdm_codec_corrupt(&sdm_codec_zstd, "the frame is missing or truncated");
   int rc = claims ? sdm_codec_check_claim(&sdm_codec_zstd, claimed, limit) : 0;
   if (rc < 0) return rc;
   while (rest > 0) {
@@ -41,7 +41,7 @@ static int read_frame(ZSTD_DCtx *d, ZSTD_inBuffer *from, size_t start, size_t li
     rest = ZSTD_decompressStream(d, &to, from);
     if (ZSTD_isError(rest)) return bad_frame(rest);
     out->size += to.pos;
-    if (rest > 0 && from->pos == from->size && to.pos < to.size) return sdm_codec_corrupt(&sdm_codec_zstd, "cut off");
+    if (rest > 0 && from->pos == from->size && to.pos < to.size) return sdm_codec_corrupt(&sdm_codec_zstd, "truncated");
   }
   if (claims && out->size - before != claimed) return sdm_codec_corrupt(&sdm_codec_zstd, "holds less than it claims");
   return sdm_codec_finish(&sdm_codec_zstd, out->size - start, limit);

@@ -67,7 +67,7 @@ static bool sound(const uint8_t *p, size_t size) {
 }
 
 int sdm_digest_decode(sdm_digest *out, const uint8_t *p, size_t size) {
-  if (!sound(p, size)) return sdm_fail(SDM_CORRUPT, "no digest of a segment, or a damaged one");
+  if (!sound(p, size)) return sdm_fail(SDM_CORRUPT, "the segment digest is corrupt");
   *out = (sdm_digest){.size = (int64_t)sdm_get64(p + 16), .next_offset = (int64_t)sdm_get64(p + 24), .inode = sdm_get64(p + 32), .count = sdm_get32(p + 12)};
   out->entries = sdm_malloc((out->count + 1) * sizeof *out->entries);
   if (!out->entries) return sdm_no_memory();

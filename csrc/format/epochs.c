@@ -32,7 +32,8 @@ static bool take(const char **p, int64_t max, char after, int64_t *out) {
 
 static int decode(sdm_epochs *e, const char *p) {
   int64_t version, count, epoch, offset, before = -1;
-  if (!take(&p, 0, '\n', &version) || !take(&p, INT32_MAX, '\n', &count)) return sdm_fail(SDM_CORRUPT, SDM_EPOCHS_NAME " has no version 0 and number of entries");
+  if (!take(&p, 0, '\n', &version) || !take(&p, INT32_MAX, '\n', &count)) return sdm_fail(SDM_CORRUPT, SDM_EPOCHS_NAME " must begin with version 0 and the number "
+      "of entries");
   while (*p) {
     size_t n = e->count;
     if (!take(&p, INT32_MAX, ' ', &epoch) || !take(&p, INT64_MAX, '\n', &offset)) return sdm_fail(SDM_CORRUPT, SDM_EPOCHS_NAME ", entry %zu: not two numbers", n + 1);
@@ -47,7 +48,7 @@ static int decode(sdm_epochs *e, const char *p) {
 
 int sdm_epochs_decode(sdm_epochs *e, const char *text, size_t size) {
   sdm_epochs fresh = {0};
-  if (strlen(text) != size) return sdm_fail(SDM_CORRUPT, SDM_EPOCHS_NAME " has a NUL in it");
+  if (strlen(text) != size) return sdm_fail(SDM_CORRUPT, SDM_EPOCHS_NAME " contains a NUL");
   int rc = size > 0 ? decode(&fresh, text) : 0;
   if (rc < 0) {
     sdm_epochs_free(&fresh);

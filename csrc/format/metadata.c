@@ -42,7 +42,7 @@ int sdm_uuid_decode(sdm_uuid *id, const char *text, size_t size) {
       result.bytes[n++] = (uint8_t)(bits >> held);
     }
   }
-  if (bits & 15) return sdm_fail(SDM_CORRUPT, "topic id: its last character stands for more than 128 bits");
+  if (bits & 15) return sdm_fail(SDM_CORRUPT, "topic id: its last character encodes more than 128 bits");
   if (memcmp(&result, &zero, sizeof zero) == 0) return sdm_fail(SDM_CORRUPT, "topic id is all zero");
   *id = result;
   return 0;
@@ -101,7 +101,7 @@ int sdm_partition_name_decode(const char *name, char *topic, int32_t *partition)
   size_t size = dash ? (size_t)(dash - name) : 0;
   int64_t value = dash ? partition_value(dash + 1) : -1;
   if (size == 0 || size > SDM_TOPIC_NAME_MAX || value < 0) {
-    return sdm_fail(SDM_MISUSE, "'%s' is not the name of a partition's folder (topic-number)", name);
+    return sdm_fail(SDM_MISUSE, "'%s' is not a partition directory name (topic-number)", name);
   }
   memcpy(topic, name, size);
   topic[size] = 0;

@@ -15,7 +15,7 @@ int sdm_policy_name_check(const char *name) {
   static const char legal[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
   size_t n = strlen(name);
   if (n > 0 && n <= SDM_POLICY_NAME_MAX && strspn(name, legal) == n) return 0;
-  return sdm_fail(SDM_MISUSE, "policy script '%.80s': its name is 1 to %d of the characters a-z A-Z 0-9 _ -", name, SDM_POLICY_NAME_MAX);
+  return sdm_fail(SDM_MISUSE, "policy script '%.80s': its name must be 1 to %d of the characters a-z A-Z 0-9 _ -", name, SDM_POLICY_NAME_MAX);
 }
 
 char *sdm_policy_path(const char *root, const char *name) { return sdm_format("%s/" SDM_POLICY_PREFIX "%s", root, name); }
@@ -39,9 +39,9 @@ int sdm_policy_encode(const char *text, size_t size, sdm_buf *out) {
 
 int sdm_policy_decode(const char *bytes, size_t size, const char **text, size_t *text_size) {
   char line[LINE + 1];
-  if (size < LINE || memcmp(bytes, HEAD, HEAD_SIZE) != 0) return sdm_fail(SDM_CORRUPT, "it does not begin as a policy script does; put it there with store:policy");
+  if (size < LINE || memcmp(bytes, HEAD, HEAD_SIZE) != 0) return sdm_fail(SDM_CORRUPT, "the policy script header is missing; save the script with store:policy");
   first_line(bytes + LINE, size - LINE, line);
-  if (memcmp(bytes, line, LINE) != 0) return sdm_fail(SDM_CORRUPT, "its checksum does not match; put the script there anew, with store:policy");
+  if (memcmp(bytes, line, LINE) != 0) return sdm_fail(SDM_CORRUPT, "its checksum does not match; save the script again with store:policy");
   *text = bytes + LINE;
   *text_size = size - LINE;
   return 0;

@@ -78,17 +78,17 @@ static int next_slow(sdm_record_iter *it, sdm_record *out) {
   int64_t timestamp_delta;
   const uint8_t *p = sdm_get_varint(it->p, it->end, &length);
   if (!p) return refuse(it, "missing");
-  if (length < 1 || length > it->end - p) return refuse(it, "its length leaves the batch");
+  if (length < 1 || length > it->end - p) return refuse(it, "its length exceeds the batch");
   const uint8_t *end = p + length;
   p = sdm_get_varlong(p + 1, end, &timestamp_delta);   /* after the attributes, which mean nothing yet */
   if (p) p = sdm_get_varint(p, end, &offset_delta);
-  if (!p) return refuse(it, "cut off in its deltas");
+  if (!p) return refuse(it, "its deltas are truncated");
   if (offset_delta < 0 || offset_delta > it->batch.last_offset_delta) return refuse(it, "its offset is outside the batch");
   if (it->batch.base_offset + offset_delta <= it->last_offset) return refuse(it, "its offset does not ascend");
   p = get_bytes(p, end, &r.key, &r.key_size);
-  if (!p) return refuse(it, "its key leaves the record");
+  if (!p) return refuse(it, "its key extends past the record");
   p = get_bytes(p, end, &r.value, &r.value_size);
-  if (!p) return refuse(it, "its value leaves the record");
+  if (!p) return refuse(it, "its value extends past the record");
   p = sdm_get_varint(p, end, &r.header_count);
   if (p && r.header_count > SDM_HEADERS_MAX) return refuse(it, "it has more than 100000 headers");
   if (!p || !headers_ok(p, end, r.header_count)) return refuse(it, "its headers do not add up to its length");

@@ -32,8 +32,8 @@ int sdm_snapshot_head_encode(const sdm_snapshot_head *h, const sdm_snapshot_plac
 }
 
 int sdm_snapshot_head_peek(const uint8_t *bytes, size_t size, uint64_t *head_size, uint64_t *count) {
-  if (size < FIXED || memcmp(bytes, MAGIC, MAGIC_SIZE) != 0) return sdm_fail(SDM_CORRUPT, "it is no snapshot of a table");
-  if (sdm_get32(bytes + 8) != VERSION) return sdm_fail(SDM_UNSUPPORTED, "it has version %u, and not %d", sdm_get32(bytes + 8), VERSION);
+  if (size < FIXED || memcmp(bytes, MAGIC, MAGIC_SIZE) != 0) return sdm_fail(SDM_CORRUPT, "it is not a table snapshot");
+  if (sdm_get32(bytes + 8) != VERSION) return sdm_fail(SDM_UNSUPPORTED, "it has version %u, expected %d", sdm_get32(bytes + 8), VERSION);
   *head_size = FIXED + (uint64_t)sdm_get32(bytes + 40) + (uint64_t)sdm_get32(bytes + 28) * PLACE;
   *count = sdm_get64(bytes + 32);
   return 0;
@@ -43,7 +43,7 @@ int sdm_snapshot_head_decode(const uint8_t *bytes, size_t size, sdm_snapshot_hea
   uint64_t whole;
   int rc = sdm_snapshot_head_peek(bytes, size, &whole, &out->count);
   if (rc < 0) return rc;
-  if (whole > size) return sdm_fail(SDM_CORRUPT, "it is cut");
+  if (whole > size) return sdm_fail(SDM_CORRUPT, "it is truncated");
   memcpy(out->topic_id.bytes, bytes + 12, sizeof out->topic_id.bytes);
   out->partitions = sdm_get32(bytes + 28);
   out->schema_size = sdm_get32(bytes + 40);

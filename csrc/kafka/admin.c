@@ -81,7 +81,7 @@ static void only_check(sdk_request *r, bool dry) {
 /* ---- topics ---- */
 
 static int judge_topics(sdk_request *r, const rd_kafka_topic_result_t **results, size_t count) {
-  if (count < 1) return sdm_fail(SDM_IO, "%s: an answer without the topic", r->what);
+  if (count < 1) return sdm_fail(SDM_IO, "%s: the broker's response omits the topic", r->what);
   rd_kafka_resp_err_t err = rd_kafka_topic_result_error(results[0]);
   return err ? sdk_fail(r->client, err, rd_kafka_topic_result_error_string(results[0]), "%s", r->what) : 0;
 }
@@ -108,9 +108,9 @@ int sdk_create_topic(sdk_client *c, const char *topic, int32_t partitions, int32
   char text[TEXT];
   sdk_request *r;
   rd_kafka_NewTopic_t *wanted = rd_kafka_NewTopic_new(topic, partitions, replication, text, sizeof text);
-  if (!wanted) return sdm_fail(SDM_MISUSE, "make topic '%.250s': %s", topic, text);
+  if (!wanted) return sdm_fail(SDM_MISUSE, "create topic '%.250s': %s", topic, text);
   for (size_t i = 0; i < count; i++) rd_kafka_NewTopic_set_config(wanted, configs[i].name, configs[i].value);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATETOPICS, judge_creation, "make topic", topic, &r);
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATETOPICS, judge_creation, "create topic", topic, &r);
   if (rc == 0) {
     only_check(r, dry);
     rd_kafka_CreateTopics(c->asking, &wanted, 1, r->options, r->queue);
@@ -136,8 +136,8 @@ int sdk_grow_topic(sdk_client *c, const char *topic, int32_t partitions, bool dr
   char text[TEXT];
   sdk_request *r;
   rd_kafka_NewPartitions_t *more = rd_kafka_NewPartitions_new(topic, (size_t)partitions, text, sizeof text);
-  if (!more) return sdm_fail(SDM_MISUSE, "more partitions for topic '%.250s': %s", topic, text);
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATEPARTITIONS, judge_growth, "more partitions for topic", topic, &r);
+  if (!more) return sdm_fail(SDM_MISUSE, "add partitions to topic '%.250s': %s", topic, text);
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_CREATEPARTITIONS, judge_growth, "add partitions to topic", topic, &r);
   if (rc == 0) {
     only_check(r, dry);
     rd_kafka_CreatePartitions(c->asking, &more, 1, r->options, r->queue);
@@ -156,8 +156,8 @@ static const rd_kafka_topic_partition_t *deleted_from(const sdk_request *r) {
 
 static int judge_records(sdk_request *r) {
   const rd_kafka_topic_partition_t *of = deleted_from(r);
-  if (!of) return sdm_fail(SDM_IO, "%s: an answer without the partition", r->what);
-  const char *why = of->err == RD_KAFKA_RESP_ERR_POLICY_VIOLATION ? "those of a topic with cleanup.policy=compact are deleted by tombstones only; add delete to the policy" : NULL;
+  if (!of) return sdm_fail(SDM_IO, "%s: the broker's response omits the partition", r->what);
+  const char *why = of->err == RD_KAFKA_RESP_ERR_POLICY_VIOLATION ? "records of a topic with cleanup.policy=compact are deleted by tombstones only; add delete to the policy" : NULL;
   return of->err ? sdk_fail(r->client, of->err, why, "%s", r->what) : 0;
 }
 
@@ -193,7 +193,7 @@ static const rd_kafka_ConfigResource_t *described(const sdk_request *r) {
 
 static int judge_description(sdk_request *r) {
   const rd_kafka_ConfigResource_t *of = described(r);
-  return of ? judge_resource(r, of) : sdm_fail(SDM_IO, "%s: an answer without the topic", r->what);
+  return of ? judge_resource(r, of) : sdm_fail(SDM_IO, "%s: the broker's response omits the topic", r->what);
 }
 
 int sdk_describe_topic(sdk_client *c, const char *topic, sdk_request **out) {
@@ -230,7 +230,7 @@ bool sdk_config_at(const sdk_request *r, size_t i, sdk_config *out) {
 static int judge_alteration(sdk_request *r) {
   size_t n;
   const rd_kafka_ConfigResource_t **list = rd_kafka_AlterConfigs_result_resources(rd_kafka_event_AlterConfigs_result(r->event), &n);
-  return n > 0 ? judge_resource(r, list[0]) : sdm_fail(SDM_IO, "%s: an answer without the topic", r->what);
+  return n > 0 ? judge_resource(r, list[0]) : sdm_fail(SDM_IO, "%s: the broker's response omits the topic", r->what);
 }
 
 int sdk_set_configs(sdk_client *c, const char *topic, const sdk_setting *configs, size_t count, bool dry, sdk_request **out) {

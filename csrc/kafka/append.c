@@ -130,8 +130,8 @@ static int refresh_producer(sdk_append *a) {
 }
 
 int sdk_check_timestamp(int64_t ms) {
-  if (ms == 0) return sdm_fail(SDM_UNSUPPORTED, "a timestamp of 0 cannot be sent: librdkafka takes it for the time it is");
-  if (ms < -1) return sdm_fail(SDM_INVALID_TIMESTAMP, "timestamp %lld: -1, which means none, or more expected", (long long)ms);
+  if (ms == 0) return sdm_fail(SDM_UNSUPPORTED, "a timestamp of 0 cannot be sent: librdkafka replaces it with the current time");
+  if (ms < -1) return sdm_fail(SDM_INVALID_TIMESTAMP, "timestamp %lld: must be 0 or more, or -1 for none", (long long)ms);
   return 0;
 }
 
@@ -159,7 +159,7 @@ int sdk_append_add(sdk_append *a, const sdk_record *record) {
 
 /* ---- waiting ---- */
 
-int sdk_fail_uncertain(int code) { return sdm_fail_within(code, "the record may be in the log, or not: "); }
+int sdk_fail_uncertain(int code) { return sdm_fail_within(code, "the record may be in the log: "); }
 
 /* The code does not decide: a broker can reject the retry of a record that it has already written. */
 static int may_be_there(int code, bool maybe) { return maybe ? sdk_fail_uncertain(code) : code; }

@@ -29,9 +29,9 @@ static void silent(const rd_kafka_t *rk, int level, const char *facility, const 
 
 /* Who speaks TLS to a listener that does not hears only that it hangs up; what is no broker is taken for an old one. */
 static const char *hint(const char *reason) {
-  if (strstr(reason, "api.version.request")) return "; perhaps it is no Kafka broker's port";
+  if (strstr(reason, "api.version.request")) return "; the port may not belong to a Kafka broker";
   bool ends = strstr(reason, "unexpected eof") || strstr(reason, "wrong version number") || strstr(reason, "packet length too long");
-  return ends && (strstr(reason, "SSL handshake failed") || strstr(reason, "state SSL_HANDSHAKE")) ? "; perhaps the listener is one without TLS: verify security.protocol" : "";
+  return ends && (strstr(reason, "SSL handshake failed") || strstr(reason, "state SSL_HANDSHAKE")) ? "; the listener may not use TLS: verify security.protocol" : "";
 }
 
 static void note_text(sdk_client *c, const char *reason) { snprintf(c->note.text, sizeof c->note.text, "%s%s", reason, hint(reason)); }
@@ -59,7 +59,7 @@ static void note_error(rd_kafka_t *rk, int err, const char *reason, void *opaque
 
 static int refuse_ours(const char *name) {
   for (const char *const *p = OURS; *p; p++) {
-    if (strcmp(*p, name) == 0) return sdm_fail(SDM_MISUSE, "option '%s': it is not to be chosen: what the calls promise rests on it; leave it out", name);
+    if (strcmp(*p, name) == 0) return sdm_fail(SDM_MISUSE, "option '%s': cannot be changed, because Sediment's guarantees depend on it; leave it out", name);
   }
   return 0;
 }
@@ -68,7 +68,7 @@ static int set(rd_kafka_conf_t *conf, const char *name, const char *value) {
   char text[300];
   switch (rd_kafka_conf_set(conf, name, value, text, sizeof text)) {
     case RD_KAFKA_CONF_OK: return 0;
-    case RD_KAFKA_CONF_UNKNOWN: return sdm_fail(SDM_MISUSE, "option '%.80s': librdkafka has none of that name; its CONFIGURATION.md lists them", name);
+    case RD_KAFKA_CONF_UNKNOWN: return sdm_fail(SDM_MISUSE, "option '%.80s': unknown librdkafka setting; see librdkafka's CONFIGURATION.md", name);
     default: return sdm_fail(SDM_MISUSE, "option '%.80s': %s", name, text);
   }
 }
@@ -127,7 +127,7 @@ int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *se
 
 /* librdkafka's default is Kerberos, which then lacks what nobody has heard of. */
 static const char *mechanism_hint(const char *text) {
-  return strstr(text, "sasl.kerberos") ? "; without sasl.mechanism it is GSSAPI, Kerberos: for a name and a password give PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512" : "";
+  return strstr(text, "sasl.kerberos") ? "; sasl.mechanism defaults to GSSAPI (Kerberos): for a user name and password, set it to PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512" : "";
 }
 
 /* librdkafka's message may name a setting that the caller cannot set. */

@@ -81,13 +81,13 @@ int sdk_code(rd_kafka_resp_err_t err) {
 static const char *words_of(rd_kafka_resp_err_t err) {
   if (is_old_member_epoch(err)) return "the member epoch is out of date; call poll() to refresh the assignment";
   switch (err) {
-    case E(INVALID_RECORD): return "the broker refuses the record: a compacted topic takes none without a key";
+    case E(INVALID_RECORD): return "the broker rejected the record: a compacted topic requires a key";
     case E(INVALID_TIMESTAMP): return "the timestamp is too far from the broker's clock for the topic's message.timestamp.before.max.ms or message.timestamp.after.max.ms";
     case E(MSG_SIZE_TOO_LARGE): return "it is larger than the topic's max.message.bytes";
     case E(UNKNOWN_TOPIC_OR_PART): case E(_UNKNOWN_TOPIC): return "there is no topic of that name";
-    case E(_UNSUPPORTED_FEATURE): return "one of the addresses is no broker's port for clients (perhaps a controller's), or the broker is too old";
+    case E(_UNSUPPORTED_FEATURE): return "one of the addresses is not a broker's client port (perhaps a controller's), or the broker is too old";
     case E(GROUP_ID_NOT_FOUND): return "there is no consumer group of that name";
-    case E(NON_EMPTY_GROUP): return "it has members; it can be deleted when they have closed";
+    case E(NON_EMPTY_GROUP): return "it has members; close them before deleting the group";
     default: return rd_kafka_err2str(err);
   }
 }

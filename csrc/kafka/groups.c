@@ -45,7 +45,7 @@ static const rd_kafka_ConsumerGroupDescription_t *described(const sdk_request *r
 
 static int judge_description(sdk_request *r) {
   const rd_kafka_ConsumerGroupDescription_t *of = described(r);
-  return of ? sdk_judge_error(r, rd_kafka_ConsumerGroupDescription_error(of)) : sdm_fail(SDM_IO, "%s: an answer without the group", r->what);
+  return of ? sdk_judge_error(r, rd_kafka_ConsumerGroupDescription_error(of)) : sdm_fail(SDM_IO, "%s: the broker's response omits the group", r->what);
 }
 
 int sdk_describe_group(sdk_client *c, const char *group, sdk_request **out) {
@@ -75,7 +75,7 @@ static const rd_kafka_group_result_t *committed(const sdk_request *r) {
 
 static int judge_commits(sdk_request *r) {
   const rd_kafka_group_result_t *of = committed(r);
-  return of ? sdk_judge_error(r, rd_kafka_group_result_error(of)) : sdm_fail(SDM_IO, "%s: an answer without the group", r->what);
+  return of ? sdk_judge_error(r, rd_kafka_group_result_error(of)) : sdm_fail(SDM_IO, "%s: the broker's response omits the group", r->what);
 }
 
 int sdk_group_commits(sdk_client *c, const char *group, sdk_request **out) {

@@ -11,7 +11,7 @@
 int sdk_cluster_id(sdk_client *c, int timeout_ms, char **out) {
   char *id = rd_kafka_clusterid(c->asking, timeout_ms);
   rd_kafka_poll(c->asking, 0);
-  if (!id) return sdk_fail(c, RD_KAFKA_RESP_ERR__TIMED_OUT, NULL, "ask for the cluster's id");
+  if (!id) return sdk_fail(c, RD_KAFKA_RESP_ERR__TIMED_OUT, NULL, "fetch the cluster id");
   *out = sdm_strdup(id);
   rd_kafka_mem_free(c->asking, id);
   return *out ? sdk_well(c) : sdm_no_memory();
@@ -57,7 +57,8 @@ static int count_partitions(sdk_client *c, const char *topic, bool led, const st
   if (m->topic_cnt < 1) return unknown_topic(topic);
   const struct rd_kafka_metadata_topic *t = &m->topics[0];
   if (t->err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) return unknown_topic(topic);
-  if (t->err == RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name has 1 to 249 of a-z A-Z 0-9 . _ -", topic);
+  if (t->err == RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name must be 1 to 249 of the characters a-z A-Z "
+      "0-9 . _ -", topic);
   if (t->err && t->err != RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE) return sdk_fail(c, t->err, NULL, "topic '%s'", topic);
   for (int i = 0; led && i < t->partition_cnt; i++) {
     if (t->partitions[i].leader < 0) return sdk_fail(c, RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE, NULL, "%s-%d", topic, (int)t->partitions[i].id);
@@ -73,7 +74,7 @@ static int judge_replicas(const char *what, const char *topic, int32_t partition
     if (p->id != partition) continue;
     if (p->leader < 0) return sdm_fail(SDM_UNAVAILABLE, "%s%s-%d: it has no leader", what, topic, (int)partition);
     if (p->isr_cnt >= p->replica_cnt) return 0;
-    return sdm_fail(SDM_UNAVAILABLE, "%s%s-%d: not taken in time; %d of %d replicas are in sync", what, topic, (int)partition, p->isr_cnt, p->replica_cnt);
+    return sdm_fail(SDM_UNAVAILABLE, "%s%s-%d: not acknowledged in time; %d of %d replicas are in sync", what, topic, (int)partition, p->isr_cnt, p->replica_cnt);
   }
   return 0;
 }
@@ -92,7 +93,7 @@ int sdk_fail_by_replicas(sdk_client *c, const char *what, const char *topic, int
 
 static int ask_topic(sdk_client *c, const char *topic, int timeout_ms, const struct rd_kafka_metadata **m) {
   rd_kafka_topic_t *rkt = rd_kafka_topic_new(c->asking, topic, NULL);
-  if (!rkt) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name has 1 to 249 of a-z A-Z 0-9 . _ -", topic);
+  if (!rkt) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name must be 1 to 249 of the characters a-z A-Z 0-9 . _ -", topic);
   rd_kafka_resp_err_t err = rd_kafka_metadata(c->asking, 0, rkt, m, timeout_ms);
   rd_kafka_topic_destroy(rkt);
   rd_kafka_poll(c->asking, 0);
@@ -136,7 +137,7 @@ int sdk_fail_at(sdk_client *c, rd_kafka_resp_err_t err, const char *what, const 
   }
   int rc = sdk_partitions(c, topic, false, timeout_ms, &count);
   if (rc < 0) return rc;
-  if (partition < count) return sdm_fail(SDM_UNAVAILABLE, "%stopic '%s': it is just being made or changed; try again", what, topic);
+  if (partition < count) return sdm_fail(SDM_UNAVAILABLE, "%stopic '%s': it is being created or changed; try again", what, topic);
   return sdm_fail(SDM_UNKNOWN_PARTITION, "topic '%s' has no partition %d; it has %d, counted from 0", topic, (int)partition, (int)count);
 }
 

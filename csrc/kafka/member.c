@@ -168,7 +168,7 @@ int sdk_member_look(sdk_member *m, int timeout_ms) {
 /* ---- where it stands ---- */
 
 static int not_own(const char *topic, int32_t partition) {
-  return sdm_fail(SDM_FENCED, "%s-%d is another member's; poll again, and go on with what it gives", topic, (int)partition);
+  return sdm_fail(SDM_FENCED, "partition %s-%d is not assigned to this consumer; call poll() to refresh the assignment", topic, (int)partition);
 }
 
 static rd_kafka_topic_partition_list_t *one(const char *topic, int32_t partition, int64_t offset) {
@@ -271,7 +271,7 @@ int sdk_member_committed(sdk_member *m, sdk_place *place, int timeout_ms) {
 /* librdkafka frees the metadata with free(). */
 static int add_place(rd_kafka_topic_partition_list_t *list, const sdk_place *place) {
   if (place->metadata && memchr(place->metadata, '\0', place->metadata_size)) {
-    return sdm_fail(SDM_UNSUPPORTED, "commit of %s-%d: metadata with a zero byte, which librdkafka reads as its end", place->topic, (int)place->partition);
+    return sdm_fail(SDM_UNSUPPORTED, "commit of %s-%d: librdkafka does not support metadata with a zero byte", place->topic, (int)place->partition);
   }
   rd_kafka_topic_partition_t *of = rd_kafka_topic_partition_list_add(list, place->topic, place->partition);
   of->offset = place->offset;

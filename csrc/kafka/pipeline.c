@@ -97,8 +97,8 @@ bool sdk_pipeline_next(sdk_client *c, sdk_report *out) {
 /* Brokers take or refuse what travels together as a whole. */
 int sdk_report_fail(sdk_client *c, const sdk_report *r) {
   int code = sdk_fail_delivery(c, r->err, r->topic, r->partition, r->maybe);
-  if (code == SDM_TOO_LARGE) return sdm_fail_within(code, "the record, or its batch (batch.size among the options of open limits that): ");
-  if (code == SDM_INVALID_RECORD || code == SDM_INVALID_TIMESTAMP) return sdm_fail_within(code, "the record, or another of its batch: ");
+  if (code == SDM_TOO_LARGE) return sdm_fail_within(code, "the record or its batch (limited by the option batch.size): ");
+  if (code == SDM_INVALID_RECORD || code == SDM_INVALID_TIMESTAMP) return sdm_fail_within(code, "the record or another in its batch: ");
   return code;
 }
 
@@ -149,7 +149,7 @@ static int find_target(sdk_client *c, const char *topic, target **out) {
   if (rc == 0 && !t->handle) t->handle = rd_kafka_topic_new(p->client->pipeline_producer, topic, NULL);
   *out = t;
   if (rc < 0 || t->handle) return rc;
-  return sdm_fail(SDM_MISUSE, "topic '%.300s': librdkafka refuses its name", topic);
+  return sdm_fail(SDM_MISUSE, "topic '%.300s': librdkafka rejects its name", topic);
 }
 
 /* ---- handing over ---- */
@@ -182,7 +182,7 @@ static int hand_over(sdk_client *c, target *t, const sdk_record *record, uint32_
   if (size_of(record) > c->pipeline->bytes_max) {
     return sdm_fail(SDM_TOO_LARGE, "append to %s: the record is larger than queue.buffering.max.kbytes", t->name);
   }
-  if (err == RD_KAFKA_RESP_ERR__QUEUE_FULL) return sdm_fail(SDM_BUSY, "append to %s: too much is under way; take reports, then try again", t->name);
+  if (err == RD_KAFKA_RESP_ERR__QUEUE_FULL) return sdm_fail(SDM_BUSY, "append to %s: producer queue is full; call store:deliver() and retry", t->name);
   return sdk_fail_at(c, err, "append to ", t->name, record->partition, LOOK_MS);
 }
 

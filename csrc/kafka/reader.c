@@ -104,7 +104,7 @@ static int add(sdk_reader *r, const char *topic, int32_t partition, part **out) 
   if (!grown) return sdm_no_memory();
   r->parts = grown;
   rd_kafka_topic_t *rkt = rd_kafka_topic_new(r->rk, topic, NULL);
-  if (!rkt) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name has 1 to 249 of a-z A-Z 0-9 . _ -", topic);
+  if (!rkt) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name must be 1 to 249 of the characters a-z A-Z 0-9 . _ -", topic);
   r->parts[r->count] = (part){ rkt, partition, false };
   *out = &r->parts[r->count++];
   return 0;

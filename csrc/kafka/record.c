@@ -30,7 +30,7 @@ void sdk_headers_free(sdk_headers *headers) {
 
 /* Whoever reads them by librdkafka is given no sizes of names. */
 int sdk_headers_add(sdk_headers *headers, const void *name, int32_t name_size, const void *value, int32_t value_size) {
-  if (name_size > 0 && memchr(name, 0, (size_t)name_size)) return sdm_fail(SDM_UNSUPPORTED, "headers: a name has a zero byte, which librdkafka takes for its end");
+  if (name_size > 0 && memchr(name, 0, (size_t)name_size)) return sdm_fail(SDM_UNSUPPORTED, "headers: librdkafka does not support a name with a zero byte");
   const void *bytes = value_size < 0 ? NULL : value_size == 0 ? "" : value;
   rd_kafka_resp_err_t err = rd_kafka_header_add((rd_kafka_headers_t *)headers, name_size ? name : "", name_size, bytes, value_size < 0 ? 0 : value_size);
   return err ? sdm_no_memory() : 0;

@@ -97,8 +97,9 @@ int sdm_bare_check_end(sdm_log *l, sdm_end *out) {
   sdm_mutex_unlock(&l->lock);
   if (out) memcpy(out, &e, sizeof e);
   if (e.sealed_end >= told) return 0;
-  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log has its last whole batch end at position %lld and offset %lld, but " SDM_STATE_NAME " tells of records up to "
-                  "offset %lld: it was cut, or is damaged", l->dir, (long long)e.active_base, (long long)e.position, (long long)e.sealed_end, (long long)told);
+  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log: the last intact batch ends at position %lld and offset %lld, but " SDM_STATE_NAME " lists "
+      "records up to offset %lld: "
+      "the segment is truncated or corrupt", l->dir, (long long)e.active_base, (long long)e.position, (long long)e.sealed_end, (long long)told);
 }
 
 int sdm_bare_check_cut(sdm_log *l, sdm_segment *s, int64_t size, int64_t next_offset) {
@@ -110,7 +111,7 @@ int sdm_bare_check_cut(sdm_log *l, sdm_segment *s, int64_t size, int64_t next_of
     int rc = told.latest.offset >= next_offset ? sdm_log_max_timestamp(l, s, &max_timestamp) : 0;
     if (rc < 0 || !sdm_told_more(&told, size, next_offset, max_timestamp)) return rc;
   }
-  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log%s ends at position %lld, but its indexes tell of more behind that: it was cut", l->dir,
+  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log%s is truncated: it ends at byte %lld, but its indexes point past the end", l->dir,
                   (long long)s->base_offset, s->suffix, (long long)size);
 }
 

@@ -42,7 +42,7 @@ static int stop_here(look *k) {
   int rc = left_out < 0 ? (int)left_out : 0;
   bool nothing = k->end.position == 0 && k->only && left_out > 0;
   if (rc == 0 && nothing && (rc = sdm_scan_unfinished(&k->scan, k->last->base_offset)) == 0) {
-    rc = sdm_fail(SDM_CORRUPT, "%s has no valid batch: it is damaged, or no segment of a log", k->scan.file->path);
+    rc = sdm_fail(SDM_CORRUPT, "%s has no valid batch: it is corrupt or not a log segment", k->scan.file->path);
   }
   if (rc < 0) return rc;
   l->bare_stop = k->scan.position;

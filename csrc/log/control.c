@@ -48,7 +48,7 @@ void sdm_control_unmap(sdm_fs *fs, sdm_file *file, sdm_control *c) {
 }
 
 int sdm_control_corrupted(const char *dir) {
-  return sdm_fail(SDM_CORRUPT, "%s/" SDM_CONTROL_NAME " was damaged while it was in use; close the store in every process and open it again", dir);
+  return sdm_fail(SDM_CORRUPT, "%s/" SDM_CONTROL_NAME " was corrupted while it was in use; close the store in every process and open it again", dir);
 }
 
 bool sdm_control_valid(const sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {

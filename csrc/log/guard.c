@@ -3,7 +3,7 @@
 #include "log/stage.h"
 #include "segment/recover_files.h"
 
-int sdm_log_topic_deleted(const sdm_log *l) { return sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted; open it anew", l->topic); }
+int sdm_log_topic_deleted(const sdm_log *l) { return sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted; reopen it", l->topic); }
 
 int sdm_log_out_of_range(sdm_log *l, int64_t offset, int64_t end) {
   int rc = sdm_fail(SDM_OFFSET_OUT_OF_RANGE, "offset %lld is outside the log, which begins at %lld (log start offset) and ends at %lld (log end offset)",
@@ -55,7 +55,7 @@ static int follow_incarnation(sdm_log *l) {
 }
 
 int sdm_log_check(sdm_log *l) {
-  if (l->fork_count != sdm_fork_count()) return sdm_fail(SDM_FORKED, "this handle was opened before fork; open the store anew in the child");
+  if (l->fork_count != sdm_fork_count()) return sdm_fail(SDM_FORKED, "the store was opened before fork; reopen it in the child process");
   if (atomic_load_explicit(&l->closed, memory_order_relaxed)) return sdm_fail(SDM_CLOSED, "the store is closed");
   if (!l->control) return 0;
   int rc = check_deleted(l);
@@ -72,7 +72,7 @@ int sdm_log_check_writable(sdm_log *l) {
   if (failed == SDM_NOT_FOUND) {
     return sdm_fail(SDM_IO, "%s: the active segment was removed, replaced or truncated while in use; close the store in every process and open it again", l->dir);
   }
-  return sdm_fail(SDM_IO, "%s is read-only since a flush failed; what it holds past the durable offset may be lost. Close the store in every process and open it again", l->dir);
+  return sdm_fail(SDM_IO, "%s is read-only because a flush failed; records past the durable offset may be lost. Close the store in every process and open it again", l->dir);
 }
 
 int sdm_log_check_going(sdm_log *l) {
@@ -113,7 +113,7 @@ int sdm_log_tell_deleted(const sdm_log *l, int rc) {
 
 int sdm_log_explain(const sdm_log *l, int rc) {
   if (rc != SDM_NOT_FOUND || !l->control || (rc = sdm_log_tell_deleted(l, rc)) != SDM_NOT_FOUND) return rc;
-  return sdm_fail_within(SDM_IO, "partition %s-%d is open, and a file of it is gone: ", l->topic, l->partition);
+  return sdm_fail_within(SDM_IO, "a file of the open partition %s-%d is missing: ", l->topic, l->partition);
 }
 
 /* Who may not lock has nothing to wait on; a swap takes two syncs of the folder. */

@@ -93,7 +93,7 @@ static int read_list(sdm_log *l, int64_t active_base, list *out) {
   if (rc == SDM_NOT_FOUND && bare) rc = SDM_BUSY;          /* a file that was listed is gone */
   sdm_names_clear(&names);
   if (rc < 0) return rc;
-  if (bare) return out->count > 0 ? 0 : sdm_fail(SDM_NOT_FOUND, "%s has no segments (no .log files): it is no partition directory", l->dir);
+  if (bare) return out->count > 0 ? 0 : sdm_fail(SDM_NOT_FOUND, "%s has no segments (no .log files): it is not a partition directory", l->dir);
   if (out->count > 0 && out->items[out->count - 1]->base_offset == active_base) return 0;
   return sdm_fail(SDM_CORRUPT, "%s: the active segment %020lld.log is missing; close the store in every process and open it again", l->dir, (long long)active_base);
 }

@@ -74,7 +74,7 @@ static int summarize(sdm_control *c, uint32_t count, sdm_end *e) {
   sdm_record_iter it;
   sdm_record r;
   memcpy(e, sdm_control_end(c), sizeof *e);
-  if (count > SDM_STAGE_BYTES) return sdm_fail(SDM_CORRUPT, "the stage claims %u records", count);
+  if (count > SDM_STAGE_BYTES) return sdm_fail(SDM_CORRUPT, "the shared append buffer claims %u records", count);
   atomic_store_explicit(&e->staged_count, count, memory_order_relaxed);
   atomic_store_explicit(&e->staged_bytes, SDM_STAGE_BYTES - SDM_BATCH_HEADER, memory_order_relaxed);
   sdm_stage_header(e, &b);
@@ -85,7 +85,7 @@ static int summarize(sdm_control *c, uint32_t count, sdm_end *e) {
   for (uint32_t i = 0; i < count; i++) {
     it.left = 2;                             /* what follows the published records is nobody's: no claim that they fill the stage */
     int rc = sdm_record_next(&it, &r);
-    if (rc <= 0) return sdm_fail(SDM_CORRUPT, "record %u of the stage cannot be read", i);
+    if (rc <= 0) return sdm_fail(SDM_CORRUPT, "record %u of the shared append buffer cannot be read", i);
     account(e, &r, p, (size_t)(it.p - p));
     p = it.p;
   }

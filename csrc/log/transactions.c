@@ -263,8 +263,9 @@ int sdm_transactions_check(const sdm_transactions *t, const sdm_batch *b, const 
   for (size_t i = 0; i < t->uncertain_count; i++) {
     const sdm_uncertain *u = &t->uncertain[i];
     if (u->producer_id != b->producer_id || b->base_offset < u->first || b->base_offset > u->last) continue;
-    return sdm_fail(SDM_CORRUPT, "%s: whether the transaction of producer %lld that begins at offset %lld was committed cannot be told: %020lld.log is damaged at "
-                    "position %lld (isolation \"uncommitted\" reads on)", dir, (long long)u->producer_id, (long long)u->first, (long long)u->segment_base,
+    return sdm_fail(SDM_CORRUPT, "%s: the outcome of the transaction of producer %lld that begins at offset %lld is unknown: "
+        "%020lld.log is corrupt at position %lld (use isolation \"uncommitted\" to "
+        "continue)", dir, (long long)u->producer_id, (long long)u->first, (long long)u->segment_base,
                     (long long)u->position);
   }
   return 0;

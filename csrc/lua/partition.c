@@ -102,7 +102,7 @@ static int partition_tostring(lua_State *L) {
 /* A partition argument may say 0: the same script then runs over a topic and over a bare partition. */
 static int check_number(lua_State *L, int32_t n) {
   (void)L;
-  return n == 0 ? 0 : sdm_fail(SDM_UNKNOWN_PARTITION, "there is no partition %d: a bare partition is number 0", (int)n);
+  return n == 0 ? 0 : sdm_fail(SDM_UNKNOWN_PARTITION, "there is no partition %d: a standalone partition directory is partition 0", (int)n);
 }
 
 static int take_number(lua_State *L, int index) {

@@ -52,7 +52,7 @@ static void check_fields(lua_State *L) {
     lua_pop(L, 1);
     const char *field = sdml_word(L, -1);
     if (strcmp(field, SEGMENT) != 0 && strcmp(field, KEY) != 0) {
-      luaL_error(L, "the table that it returns has segment = function, key = function, or both; got %s", *field ? field : luaL_typename(L, -1));
+      luaL_error(L, "the returned table may only have segment = function and key = function; got %s", *field ? field : luaL_typename(L, -1));
     }
   }
 }
@@ -61,7 +61,7 @@ static void check_fields(lua_State *L) {
 static int load_text(lua_State *L, const char *text, size_t size, const char *chunk) {
   bool foreign = size > 0 && (text[0] == LUA_SIGNATURE[0] || text[0] == '#' || text[0] == '\xef');
   if (!foreign) return luaL_loadbuffer(L, text, size, chunk);
-  lua_pushliteral(L, "Lua text expected, without a byte order mark or a line that begins with #, and nothing compiled");
+  lua_pushliteral(L, "Lua source expected: no bytecode, byte order mark or first line that begins with #");
   return LUA_ERRSYNTAX;
 }
 
@@ -123,7 +123,7 @@ static sdm_verdict verdict_at(lua_State *L, int index) {
   for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
     if (lua_type(L, index) == LUA_TSTRING && strcmp(word, words[i].word) == 0) return words[i].verdict;
   }
-  luaL_error(L, "it says '%s'; \"keep\", \"delete\", \"compact\" or nil expected", word);
+  luaL_error(L, "it returned '%s'; \"keep\", \"delete\", \"compact\" or nil expected", word);
   return SDM_VERDICT_NONE;
 }
 
@@ -131,7 +131,7 @@ static int64_t versions_at(lua_State *L, int index) {
   int64_t n;
   if (lua_isnil(L, index)) return INT64_MAX;
   if (lua_type(L, index) == LUA_TNUMBER && lua_tonumber(L, index) >= 9007199254740992.0) return INT64_MAX;
-  if (!sdml_whole(L, index, &n) || n < 1) luaL_error(L, "it keeps no number of records that is whole and at least 1");
+  if (!sdml_whole(L, index, &n) || n < 1) luaL_error(L, "the count returned with \"keep\" must be an integer >= 1");
   return n;
 }
 
@@ -141,7 +141,7 @@ static void rule(lua_State *L, const char *name, sdm_ruling *out) {
   lua_insert(L, -2);
   lua_call(L, 1, 2);
   out->verdict = verdict_at(L, -2);
-  if (out->verdict != SDM_VERDICT_KEEP && !lua_isnil(L, -1)) luaL_error(L, "only \"keep\" is followed by a number of records");
+  if (out->verdict != SDM_VERDICT_KEEP && !lua_isnil(L, -1)) luaL_error(L, "only \"keep\" can be returned with a count");
   out->versions = out->verdict == SDM_VERDICT_KEEP ? versions_at(L, -1) : 1;
 }
 
@@ -253,7 +253,7 @@ int sdml_store_policy(lua_State *L) {
     rc = sdm_store_policy_remove(s->store, name);
   } else {
     size_t size;
-    if (lua_type(L, 3) != LUA_TSTRING) return sdml_refuse(L, 3, "script: a string, or false to remove it, expected, got %s", sdml_type(L, 3));
+    if (lua_type(L, 3) != LUA_TSTRING) return sdml_refuse(L, 3, "script: string expected (or false to remove the script), got %s", sdml_type(L, 3));
     const char *text = lua_tolstring(L, 3, &size);
     rc = sdm_store_policy_set(s->store, name, text, size);
     if (rc == SDM_POLICY && is_file_name(text, size)) rc = sdm_fail(rc, "policy script '%s': the script itself is expected, not the name of its file", name);

@@ -115,7 +115,7 @@ static int give(lua_State *L, sdml_reader *r, const sdm_record *record) {
 static int iterate(lua_State *L) {
   sdm_record record;
   sdml_reader *r = lua_touserdata(L, lua_upvalueindex(1));
-  if (r->busy) return luaL_error(L, "this iterator was called by a finalizer as it gave a record, or memory had run out; open another");
+  if (r->busy) return luaL_error(L, "this iterator was re-entered by a finalizer or ran out of memory; open another");
   int rc = advance(L, r, &record);
   while (rc == SDM_CORRUPT && r->skips && (rc = step_over(L, r)) == 0) rc = advance(L, r, &record);
   if (rc == 1) return give(L, r, &record);

@@ -72,13 +72,13 @@ static sdml_sandbox *sandbox_of(lua_State *L) {
 }
 
 static void check_time(lua_State *L) {
-  if (sdm_monotonic_ms() > sandbox_of(L)->until_ms) luaL_error(L, "it runs for more than %d ms", SDML_SANDBOX_MS);
+  if (sdm_monotonic_ms() > sandbox_of(L)->until_ms) luaL_error(L, "it ran for more than %d ms", SDML_SANDBOX_MS);
 }
 
 static void count_steps(lua_State *L, lua_Debug *unused) {
   (void)unused;
   sdml_sandbox *s = sandbox_of(L);
-  if ((s->steps -= LOOK) < 0) luaL_error(L, "it runs for more than %d instructions", SDML_SANDBOX_STEPS);
+  if ((s->steps -= LOOK) < 0) luaL_error(L, "it ran for more than %d instructions", SDML_SANDBOX_STEPS);
   check_time(L);
 }
 
@@ -118,7 +118,7 @@ static int match_in_time(lua_State *L) {
   sdml_sandbox *s = sandbox_of(L);
   check_match(L, (matcher)lua_tointeger(L, lua_upvalueindex(2)));
   check_time(L);
-  if (s->nested >= NESTED) return luaL_error(L, "matches within matches, more than %d", NESTED);
+  if (s->nested >= NESTED) return luaL_error(L, "pattern matches are nested more than %d deep", NESTED);
   lua_pushvalue(L, lua_upvalueindex(1));
   lua_insert(L, 1);
   s->nested++;
@@ -274,7 +274,7 @@ static void flatten(char *text) {
 static void take_message(sdml_sandbox *s, int rc) {
   const char *text = lua_type(s->L, -1) == LUA_TSTRING ? lua_tostring(s->L, -1) : "an error that is not a string";
   if (rc != LUA_ERRMEM && strcmp(text, "not enough memory") != 0) snprintf(s->message, sizeof s->message, "%s", text);
-  else snprintf(s->message, sizeof s->message, "it needs more than the %d MiB of memory that it may have", SDML_SANDBOX_BYTES >> 20);
+  else snprintf(s->message, sizeof s->message, "it exceeded its limit of %d MiB of memory", SDML_SANDBOX_BYTES >> 20);
   flatten(s->message);
 }
 
@@ -294,7 +294,7 @@ int sdml_sandbox_run(sdml_sandbox *s, lua_CFunction f, void *argument, const cha
 }
 
 static int no_state(const sdml_sandbox *s) {
-  return s->starved ? sdm_no_memory() : sdm_fail(SDM_UNSUPPORTED, "this Lua makes no state with memory of its own");
+  return s->starved ? sdm_no_memory() : sdm_fail(SDM_UNSUPPORTED, "this Lua cannot create a state with a custom allocator");
 }
 
 int sdml_sandbox_open(sdml_sandbox **out) {

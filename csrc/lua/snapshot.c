@@ -29,7 +29,7 @@ static sdml_snapshot *self(lua_State *L) {
 /* For what moves the window of the file that the entry lies in. */
 static sdml_snapshot *idle_self(lua_State *L) {
   sdml_snapshot *s = self(L);
-  if (s->busy) luaL_error(L, "a state table was asked by a finalizer as it gave a value of its snapshot, or memory had run out; open it anew");
+  if (s->busy) luaL_error(L, "this state table was re-entered by a finalizer or ran out of memory while reading its snapshot; reopen it");
   return s;
 }
 
@@ -39,7 +39,7 @@ int sdml_snapshot_open(lua_State *L) {
   sdml_snapshot *s = sdml_new(L, sizeof *s, SDML_SNAPSHOT, 0);
   int rc = sdm_snapshot_open(sdml_topic_check(L, 1)->topic, name, &s->snapshot);
 #if LUA_VERSION_NUM < 503
-  if (rc == 0 && sdm_snapshot_is_wide(s->snapshot)) rc = sdm_fail(SDM_UNSUPPORTED, "it has a whole number beyond 2^53, which this Lua does not");
+  if (rc == 0 && sdm_snapshot_is_wide(s->snapshot)) rc = sdm_fail(SDM_UNSUPPORTED, "it contains an integer beyond 2^53, which this Lua cannot represent");
 #endif
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }
@@ -227,7 +227,7 @@ static int writer_add(lua_State *L) {
 static int writer_add_rest(lua_State *L) {
   sdml_snapshot_writer *w = writer_self(L);
   sdml_snapshot *s = luaL_checkudata(L, 2, SDML_SNAPSHOT);
-  if (s->busy) return luaL_error(L, "the snapshot is just being read");
+  if (s->busy) return luaL_error(L, "the snapshot is being read");
   return push_done(L, s->snapshot ? sdm_snapshot_add_rest(w->writer, s->snapshot) : 0);
 }
 

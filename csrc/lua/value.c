@@ -45,7 +45,7 @@ static int encode_array(lua_State *L, int table, sdm_buf *out, int depth, int64_
 }
 
 static int encode_pair(lua_State *L, int key, sdm_buf *out, int depth) {
-  if (lua_istable(L, key)) return refuse_value("a table that is a key");
+  if (lua_istable(L, key)) return refuse_value("a table used as a key");
   int rc = encode(L, key, out, depth);
   return rc == 0 ? encode(L, key + 1, out, depth) : rc;
 }
@@ -64,7 +64,7 @@ static int encode_others(lua_State *L, int table, sdm_buf *out, int depth, int64
 
 static int encode_table(lua_State *L, int index, sdm_buf *out, int depth) {
   int64_t n;
-  if (depth == 0) return refuse_value("a table that is 100 tables deep, or in itself,");
+  if (depth == 0) return refuse_value("a table that is cyclic or nested 100 deep");
   if (lua_getmetatable(L, index)) return refuse_value("a table with a metatable");
   luaL_checkstack(L, 6, "a value for a snapshot");
   int rc = sdm_saved_put(out, SDM_SAVED_TABLE);

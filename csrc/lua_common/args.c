@@ -59,7 +59,7 @@ int64_t sdml_int(lua_State *L, int arg, int index, const char *name) {
   char shown[SDML_NUMBER_ROOM];
   if (sdml_whole(L, index, &n) || position_from_string(L, index, name, &n)) return n;
   sdml_show_number(L, index, shown);
-  sdml_refuse(L, arg, "%s: a whole number within 2^53 expected, got %s", name, shown);
+  sdml_refuse(L, arg, "%s: an integer within 2^53 expected, got %s", name, shown);
   return 0;
 }
 
@@ -136,7 +136,7 @@ int sdml_key(lua_State *L) {
   char text[SDML_NUMBER_ROOM];
   if (lua_type(L, 1) != LUA_TNUMBER) {
     lua_pushnil(L);
-    lua_pushfstring(L, "string or whole number expected, got %s", sdml_type(L, 1));
+    lua_pushfstring(L, "string or integer expected, got %s", sdml_type(L, 1));
     return 2;
   }
   sdml_number kind = sdml_number_text(L, 1, text);
@@ -145,7 +145,7 @@ int sdml_key(lua_State *L) {
     return 1;
   }
   lua_pushnil(L);
-  lua_pushfstring(L, "string or whole number expected, got %s%s", text, kind == SDML_BEYOND ? ", beyond 2^53" : "");
+  lua_pushfstring(L, "string or integer expected, got %s%s", text, kind == SDML_BEYOND ? ", beyond 2^53" : "");
   return 2;
 }
 
@@ -181,7 +181,7 @@ int sdml_options(lua_State *L, int arg, const char *const *names, sdml_take *tak
   int rc = 0;
   lua_pushnil(L);
   while (rc == 0 && lua_next(L, arg)) {
-    if (lua_type(L, -2) != LUA_TSTRING) return sdml_refuse(L, arg, "options have names, got a field whose key is a %s", sdml_type(L, -2));
+    if (lua_type(L, -2) != LUA_TSTRING) return sdml_refuse(L, arg, "option names must be strings, got a %s", sdml_type(L, -2));
     const char *name = sdml_text(L, arg, -2, "options: a name");
     int which = which_option(names, name);
     if (which < 0) return refuse_option(L, arg, names, name);
@@ -249,7 +249,7 @@ void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_setti
   lua_pushnil(L);
   while (out->count < room && lua_next(L, index)) {
     sdm_setting *s = &items[out->count++];
-    if (lua_type(L, -2) != LUA_TSTRING) sdml_refuse(L, arg, "%s: names of settings are strings, got a %s", what, sdml_type(L, -2));
+    if (lua_type(L, -2) != LUA_TSTRING) sdml_refuse(L, arg, "%s: names of settings must be strings, got a %s", what, sdml_type(L, -2));
     s->name = lua_tostring(L, -2);
     if (strlen(s->name) != lua_rawlen(L, -2)) sdml_refuse(L, arg, "%s: a name has a NUL", what);
     if (lua_istable(L, -1) && (strstr(s->name, "cleanup.policy") || strstr(s->name, "cleanup_policy"))) join_policies(L);

@@ -68,8 +68,8 @@ typedef struct part {
 
 static int refuse_part(lua_State *L, const gathering *g, const part *p, const char *got) {
   char where[40];
-  return sdml_refuse(L, g->arg, "%s%s: string or %s number%s expected, got %s", place(g, where, sizeof where), p->name,
-                     p->is_name ? "whole" : "finite", p->suffix, got);
+  return sdml_refuse(L, g->arg, "%s%s: string or %s%s expected, got %s", place(g, where, sizeof where), p->name,
+                     p->is_name ? "integer" : "finite number", p->suffix, got);
 }
 
 static void refuse_number(lua_State *L, const gathering *g, const part *p, const char *text, sdml_number kind) {
@@ -90,7 +90,7 @@ static const char *bytes_of(lua_State *L, const gathering *g, const part *p, int
 
 static int too_large(const gathering *g, const char *name, size_t size) {
   char where[40];
-  return sdm_fail(SDM_TOO_LARGE, "%s%s: %zu bytes, 2147483647 are the most", place(g, where, sizeof where), name, size);
+  return sdm_fail(SDM_TOO_LARGE, "%s%s: %zu bytes; the limit is 2147483647", place(g, where, sizeof where), name, size);
 }
 
 /* One of key and value. 0, or SDM_TOO_LARGE. */

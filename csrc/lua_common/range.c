@@ -75,6 +75,6 @@ int sdml_range_take(lua_State *L, int arg, sdml_range *out) {
   static const char *const names[] = { "partition", "from", "to", "isolation", "on_corrupt", "follow", "timeout_ms", NULL };
   *out = (sdml_range){ .kind = SDML_FROM_EARLIEST, .to = SDM_TO_END, .timeout_ms = SDML_NO_TIMEOUT };
   int rc = sdml_options(L, arg, names, take_range, out);
-  if (out->timeout_ms != SDML_NO_TIMEOUT && !out->follows) sdml_refuse(L, arg, "timeout_ms: only with follow = true");
+  if (out->timeout_ms != SDML_NO_TIMEOUT && !out->follows) sdml_refuse(L, arg, "timeout_ms: requires follow = true");
   return rc;
 }

@@ -13,7 +13,7 @@ sdk_setting *sdkl_settings(lua_State *L, int index, size_t *count) {
   sdk_setting *list = lua_newuserdata(L, (n + 1) * sizeof *list);
   lua_pushnil(L);
   for (*count = 0; *count < n && lua_next(L, index); (*count)++) {
-    if (lua_type(L, -2) != LUA_TSTRING || lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "settings: names and texts expected");
+    if (lua_type(L, -2) != LUA_TSTRING || lua_type(L, -1) != LUA_TSTRING) luaL_error(L, "settings: names and values must be strings");
     list[*count] = (sdk_setting){ lua_tostring(L, -2), lua_tostring(L, -1) };
     if (strlen(list[*count].name) != lua_rawlen(L, -2)) luaL_error(L, "'%s': the name has a NUL", list[*count].name);
     if (strlen(list[*count].value) != lua_rawlen(L, -1)) luaL_error(L, "'%s': a value without NUL expected", list[*count].name);
@@ -119,7 +119,7 @@ static int try_gone(sdkl_store *s, void *of, int timeout_ms) {
   int rc = SDM_UNKNOWN_TOPIC, turns = sdk_client_brokers(s->client) > 1 ? TURNS * sdk_client_brokers(s->client) : 1;
   for (int i = 0; i < turns && rc == SDM_UNKNOWN_TOPIC; i++) rc = sdk_partitions(s->client, of, false, timeout_ms, &count);
   if (rc == SDM_UNKNOWN_TOPIC) return 0;
-  return rc == 0 ? sdm_fail(SDM_TIMEOUT, "delete topic '%s': it is still there", (const char *)of) : rc;
+  return rc == 0 ? sdm_fail(SDM_TIMEOUT, "delete topic '%s': the cluster still lists it", (const char *)of) : rc;
 }
 
 int sdkl_store_delete_topic(lua_State *L) {

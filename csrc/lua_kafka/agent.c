@@ -194,7 +194,7 @@ static int perform(lua_State *L) {
 /* What was raised, on top, becomes the answer. A lack of memory leaves it empty, which is told then. */
 static void answer_raised(lua_State *L, job *j) {
   sdm_buf_free(&j->bytes);
-  if (lua_type(L, -1) != LUA_TSTRING) lua_pushliteral(L, "an error that is no text");
+  if (lua_type(L, -1) != LUA_TSTRING) lua_pushliteral(L, "an error that is not a string");
   if (sdkl_pack(L, lua_gettop(L), lua_gettop(L), &j->bytes) < 0) sdm_buf_free(&j->bytes);
 }
 
@@ -330,7 +330,7 @@ static int enqueue(lua_State *L, agent *a, sdkl_ticket *t, int64_t until) {
 ** while its work goes on ends by then; it is not begun if nobody has its ticket any more. ms nil: it is done in any case. Raises what cannot be handed over. */
 int sdkl_ask(lua_State *L) {
   sdkl_agent *o = self(L);
-  if (o->forks != sdm_fork_count()) return sdml_fail(L, sdm_fail(SDM_FORKED, "the store was opened before a fork; open it anew in this process"));
+  if (o->forks != sdm_fork_count()) return sdml_fail(L, sdm_fail(SDM_FORKED, "the store was opened before fork; reopen it in the child process"));
   int64_t until = deadline(L);
   sdkl_ticket *t = sdml_new(L, sizeof *t, SDKL_TICKET, 1);
   t->forks = o->forks;
@@ -377,7 +377,7 @@ static bool is_done(sdkl_ticket *t, int64_t ms) {
 
 static sdkl_ticket *ticket_self(lua_State *L) {
   sdkl_ticket *t = luaL_checkudata(L, 1, SDKL_TICKET);
-  if (!t->job || t->forks != sdm_fork_count()) luaL_error(L, "an answer is given once, and to the process that asked");
+  if (!t->job || t->forks != sdm_fork_count()) luaL_error(L, "a response can be taken only once, by the process that sent the request");
   return t;
 }
 
@@ -394,20 +394,20 @@ int sdkl_answered(lua_State *L) {
 static int push_expired(lua_State *L, sdkl_ticket *t) {
   drop_ticket(t);
   lua_pushboolean(L, 1);
-  return 1 + sdml_fail(L, sdm_fail(SDM_TIMEOUT, "no answer in time: other questions to the cluster were not answered before; this one was not asked"));
+  return 1 + sdml_fail(L, sdm_fail(SDM_TIMEOUT, "timed out waiting for earlier requests to the cluster; this request was not sent"));
 }
 
 /* core.answer(ticket) -> true, results | false, what was raised. There must be one. */
 int sdkl_answer(lua_State *L) {
   sdkl_ticket *t = ticket_self(L);
   lua_settop(L, 1);
-  if (!is_done(t, 0)) return luaL_error(L, "there is no answer yet");
+  if (!is_done(t, 0)) return luaL_error(L, "there is no response yet");
   if (t->job->ending == EXPIRED) return push_expired(L, t);
   bool raised = t->job->ending == RAISED;
   lua_pushboolean(L, !raised);
   int count = sdkl_unpack(L, &t->job->bytes);
   drop_ticket(t);
-  if (raised && count == 0) lua_pushliteral(L, "use after close: the store is closed, or its agent had no memory");
+  if (raised && count == 0) lua_pushliteral(L, "use after close: the store is closed, or its worker thread ran out of memory");
   return lua_gettop(L) - 1;
 }
 

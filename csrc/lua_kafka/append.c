@@ -77,7 +77,7 @@ static int add(sdk_append *a, const sdm_record *r, int32_t partition) {
 static int wait_for_reports(lua_State *L, sdkl_store *s, sdkl_append *a, sdk_appended *out) {
   int rc;
   do rc = sdk_append_poll(a->append, (int)sdml_slice(a->until), out); while (sdkl_goes_on(L, s, rc, a->until));
-  if (rc == 0) rc = sdk_client_no_answer(s->client, "append", "no answer in time; the record may be in the log, or not, or come to it later");
+  if (rc == 0) rc = sdk_client_no_answer(s->client, "append", "timed out; the record may be in the log, or may reach it later");
   return rc;
 }
 

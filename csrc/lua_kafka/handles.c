@@ -29,7 +29,7 @@ int sdkl_usable(const sdkl_store *s) {
   return sdkl_is_here(s)
              ? 0
              : sdm_fail(SDM_FORKED,
-                        "the store was opened before a fork; open it anew in this process");
+                        "the store was opened before fork; reopen it in the child process");
 }
 
 int sdkl_writable(const sdkl_store *s) {

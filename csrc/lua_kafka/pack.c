@@ -33,7 +33,7 @@ static int put_string(lua_State *L, int index, sdm_buf *b) {
 static int put_value(lua_State *L, int index, int depth, sdm_buf *b);
 
 static int put_table(lua_State *L, int index, int depth, sdm_buf *b) {
-  if (depth == 0 || !lua_checkstack(L, 4)) return sdm_fail(SDM_MISUSE, "a table that lies deeper than %d tables", DEPTH_MAX);
+  if (depth == 0 || !lua_checkstack(L, 4)) return sdm_fail(SDM_MISUSE, "a table nested more than %d deep", DEPTH_MAX);
   int rc = put(b, 't', NULL, 0);
   lua_pushnil(L);
   while (rc == 0 && lua_next(L, index)) {
@@ -52,7 +52,7 @@ static int put_value(lua_State *L, int index, int depth, sdm_buf *b) {
     case LUA_TNUMBER: return put_number(L, index, b);
     case LUA_TSTRING: return put_string(L, index, b);
     case LUA_TTABLE: return put_table(L, index, depth, b);
-    default: return sdm_fail(SDM_MISUSE, "a %s, where only nil, booleans, numbers, strings and tables of these can be taken", luaL_typename(L, index));
+    default: return sdm_fail(SDM_MISUSE, "a %s, where only nil, booleans, numbers, strings and tables of these are supported", luaL_typename(L, index));
   }
 }
 

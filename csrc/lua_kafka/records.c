@@ -141,7 +141,7 @@ static int64_t limit(const sdkl_reader *r) {
 static int no_answer(const sdkl_reader *r) {
   int64_t start, end;
   int rc = sdk_bounds(r->store->client, r->topic->name ? r->topic->name : "", r->partition, 1, &start, &end);
-  return rc < 0 ? rc : sdm_fail(SDM_TIMEOUT, "read partition %d: no answer in time", (int)r->partition);
+  return rc < 0 ? rc : sdm_fail(SDM_TIMEOUT, "read partition %d: timed out", (int)r->partition);
 }
 
 /* Nothing comes also from a topic that is gone, and from a cluster that is: who follows for long looks now and then. 0, or the failure. */
@@ -239,7 +239,7 @@ static int give(lua_State *L, sdkl_reader *r, const sdk_record *record) {
 static int iterate(lua_State *L) {
   sdk_record record;
   sdkl_reader *r = lua_touserdata(L, lua_upvalueindex(1));
-  if (r->busy) return luaL_error(L, "this iterator was called by a finalizer as it gave a record, or memory had run out; open another");
+  if (r->busy) return luaL_error(L, "this iterator was re-entered by a finalizer or ran out of memory; open another");
   sdkl_require_open(L, r->store);
   int rc = sdkl_usable(r->store);
   if (rc == 0) rc = advance(L, r, &record);
@@ -303,7 +303,7 @@ int sdkl_reader_open(lua_State *L) {
 static int reader_next(lua_State *L) {
   sdk_record record;
   sdkl_reader *r = sdml_self(L, SDKL_READER);
-  if (r->busy) return luaL_error(L, "this reader was asked by a finalizer as it gave a record, or memory had run out; open another");
+  if (r->busy) return luaL_error(L, "this iterator was re-entered by a finalizer or ran out of memory; open another");
   sdkl_require_open(L, r->store);
   int rc = sdkl_usable(r->store);
   if (rc == 0) rc = advance(L, r, &record);
@@ -329,7 +329,7 @@ void sdkl_open_reader(lua_State *L) {
 /* ---- the method ---- */
 
 static int check_range(const sdml_range *range) {
-  return range->skips ? sdm_fail(SDM_UNSUPPORTED, "on_corrupt: what is damaged in a cluster's log is the broker's affair; only \"fail\" is there") : 0;
+  return range->skips ? sdm_fail(SDM_UNSUPPORTED, "on_corrupt: only \"fail\" is supported on a Kafka cluster") : 0;
 }
 
 int sdkl_topic_records(lua_State *L) {

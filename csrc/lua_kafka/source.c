@@ -96,7 +96,7 @@ static int source_close(lua_State *L) {
     do rc = sdk_member_leave(o->member, (int)sdml_slice(until)); while (rc == 0 && o->store->client && sdkl_goes_on(L, o->store, rc, until) && o->member);
   }
   let_go(o);
-  if (rc == 0) rc = sdm_fail(SDM_TIMEOUT, "leave the group: no answer in time; it will miss this member by itself");
+  if (rc == 0) rc = sdm_fail(SDM_TIMEOUT, "leave the group: timed out; the broker removes this member when its session expires");
   return push_true(L, rc);
 }
 
@@ -146,7 +146,7 @@ static int source_next(lua_State *L) {
   sdk_record r;
   sdkl_source *o = self(L);
   int wait_ms = (int)sdml_int(L, 2, 2, "wait_ms"), rc = sdkl_usable(o->store);
-  if (o->busy) return luaL_error(L, "this consumer was asked by a finalizer as it gave a record, or memory had run out; open another");
+  if (o->busy) return luaL_error(L, "this consumer was re-entered by a finalizer or ran out of memory; open another");
   r.topic = NULL;
   if (rc == 0) rc = o->member ? sdk_member_next(o->member, wait_ms, &r) : sdk_reader_next(o->reader, wait_ms, &r);
   if (rc < 0) return push_failure(L, rc, &r);
@@ -345,7 +345,7 @@ static int source_commit(lua_State *L) {
   if (rc == 0) rc = sdk_member_commit(o->member, places, count);
   if (rc < 0) return sdml_fail(L, rc);
   while (sdkl_goes_on(L, o->store, rc = sdk_member_commit_poll(o->member, (int)sdml_slice(until)), until)) self(L);
-  if (rc == 0) rc = sdk_client_no_answer(o->store->client, "commit", "no answer in time; it may be noted, or not");
+  if (rc == 0) rc = sdk_client_no_answer(o->store->client, "commit", "timed out; the commit may or may not have been applied");
   return push_true(L, rc);
 }
 

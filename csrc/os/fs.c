@@ -40,7 +40,7 @@ int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, si
   int rc = fs->open(fs, path, SDM_OPEN_READ, &f);
   if (rc < 0) return rc;
   rc = fs->info(f, &info);
-  if (rc == 0 && (uint64_t)info.size > limit) rc = sdm_fail(SDM_CORRUPT, "%s has %lld bytes, more than the %zu it may have", path, (long long)info.size, limit);
+  if (rc == 0 && (uint64_t)info.size > limit) rc = sdm_fail(SDM_CORRUPT, "%s has %lld bytes; the limit is %zu", path, (long long)info.size, limit);
   if (rc < 0) goto out;
   data = sdm_malloc((size_t)info.size + 1);
   rc = data ? fs->read(f, data, (size_t)info.size, 0, &got) : sdm_no_memory();

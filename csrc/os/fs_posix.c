@@ -31,7 +31,7 @@ static int fd_of(const sdm_file *f) { return ((const posix_file *)f)->descriptor
 static int check_regular(int fd, const char *path) {
   struct stat st;
   if (fstat(fd, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
-  return S_ISREG(st.st_mode) ? 0 : sdm_fail(SDM_IO, "%s is no regular file; move it away", path);
+  return S_ISREG(st.st_mode) ? 0 : sdm_fail(SDM_IO, "%s is not a regular file; move it away", path);
 }
 
 static int open_or_create(sdm_fs *fs, const sdm_location *at, int mode) {
@@ -56,7 +56,7 @@ static int open_path(sdm_fs *fs, const char *path, int mode) {
 static int open_fd(sdm_fs *fs, const char *path, int flags) {
   int mode = O_NONBLOCK | (flags & SDM_OPEN_WRITE ? O_RDWR | O_NOFOLLOW : O_RDONLY) | (flags & SDM_OPEN_CREATE ? O_CREAT : 0), emptied = 0;
   int fd = open_path(fs, path, mode);
-  if (fd < 0 && errno == ELOOP) return sdm_fail(SDM_IO, "%s is a symbolic link, through which nothing is written; put a file in its place", path);
+  if (fd < 0 && errno == ELOOP) return sdm_fail(SDM_IO, "%s is a symbolic link, which Sediment does not write through; replace it with a regular file", path);
   if (fd < 0) return sdm_fail_errno(errno, "open %s", path);
   int rc = flags & SDM_OPEN_DIRECTORY ? 0 : check_regular(fd, path);
   if (rc == 0 && flags & SDM_OPEN_FRESH) UNINTERRUPTED(emptied, ftruncate(fd, 0));
@@ -201,7 +201,7 @@ static int posix_lock(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait) 
   UNINTERRUPTED(rc, fcntl(fd_of(f), wait ? F_OFD_SETLKW : F_OFD_SETLK, &l));
   if (rc == 0) return 0;
   if (errno == EAGAIN || errno == EACCES) return sdm_fail(SDM_LOCKED, "%s is locked by another process", f->path);
-  return sdm_fail_errno(errno, "lock %s, for which a store needs a file system with OFD locks, such as ext4, XFS, Btrfs or tmpfs", f->path);
+  return sdm_fail_errno(errno, "lock %s (a store needs a file system with OFD locks, such as ext4, XFS, Btrfs or tmpfs)", f->path);
 }
 
 static int posix_probe_lock(sdm_file *f, int64_t first, int64_t count) {
@@ -293,7 +293,7 @@ static int posix_make_dir(sdm_fs *fs, const char *path) {
   if (mkdir_path(fs, path) == 0) return 0;
   int error = errno;
   if (error == EEXIST && stat_path(fs, path, &st) == 0 && S_ISDIR(st.st_mode)) return 0;
-  return sdm_fail_errno(error, "make the directory %s", path);
+  return sdm_fail_errno(error, "create the directory %s", path);
 }
 
 /* Of a link to a folder the link goes; what it leads to is none of ours. */

@@ -7,7 +7,7 @@
 #include "segment/swap_note.h"
 
 int sdm_no_directory(const char *path) {
-  return sdm_fail(SDM_NOT_FOUND, "%s is no directory; a partition's directory is expected, with its .log files in it", path);
+  return sdm_fail(SDM_NOT_FOUND, "%s is not a directory; expected a partition directory with .log files", path);
 }
 
 /* A preallocated index without entries is all zeros. */
@@ -58,8 +58,8 @@ static int check(sdm_fs *fs, const char *dir, const sdm_names *names) {
     begun = begun || kind == SDM_FILE_LOG;
     if (!begun || (kind != SDM_FILE_INDEX && kind != SDM_FILE_TIMEINDEX) || (base >= swap_from && base < swap_to) || has_log(names, i, base)) continue;
     if ((rc = has_entries(fs, dir, names->items[i])) <= 0) continue;
-    rc = sdm_fail(SDM_CORRUPT, "%s/%020lld.log is missing, though its index is there: records are lost; take the directory from another replica, or remove "
-                  "the index to go on with what is left", dir, (long long)base);
+    rc = sdm_fail(SDM_CORRUPT, "%s/%020lld.log is missing, though its index exists: records are lost; take the directory from another replica, "
+        "or remove the index to continue without them", dir, (long long)base);
   }
   return rc;
 }

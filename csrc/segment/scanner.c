@@ -83,7 +83,7 @@ static int refuse_old(sdm_scanner *s, int rc) {
   int have = size <= CRC_FROM ? 0 : look(s, size, size);
   if (have < 0) return have;
   if (have == 1 && sdm_get32(here(s) + CRC) == crc32_of(here(s) + CRC_FROM, (size_t)size - CRC_FROM)) return rc;
-  return sdm_fail(SDM_CORRUPT, "neither a batch nor a whole message of an old format");
+  return sdm_fail(SDM_CORRUPT, "neither a batch nor an intact message of an old format");
 }
 
 static int at_position(const sdm_scanner *s, int rc) { return sdm_fail_within(rc, "%s at position %lld: ", s->file->path, (long long)s->position); }
@@ -217,7 +217,7 @@ static int check_chunk(sdm_scanner *s) {
 static int check_digest(sdm_scanner *s) {
   int rc = s->position >= s->checked_from && s->position < s->checked_to ? 0 : check_chunk(s);
   if (rc < 0 || s->position < s->bad_from || s->position >= s->bad_to) return rc;
-  return sdm_fail(SDM_CORRUPT, "%s at position %lld: the base offset of a batch is not what it was when the segment was closed", s->file->path,
+  return sdm_fail(SDM_CORRUPT, "%s at position %lld: the base offset of a batch has changed since the segment was closed", s->file->path,
                   (long long)s->position);
 }
 

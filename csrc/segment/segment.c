@@ -176,7 +176,7 @@ static int open_file(sdm_segment *s, sdm_file_kind kind) {
   return rc;
 }
 
-static int replaced(const sdm_segment *s) { return sdm_fail(SDM_NOT_FOUND, "the segment at offset %lld was replaced meanwhile", (long long)s->base_offset); }
+static int replaced(const sdm_segment *s) { return sdm_fail(SDM_NOT_FOUND, "the segment at offset %lld was replaced during verification", (long long)s->base_offset); }
 
 int sdm_segment_check_name(const sdm_segment *s, const char *path) {
   sdm_file_info info;
@@ -237,7 +237,7 @@ enum { LOOKUP_ENTRIES = 64 };
 static int read_key(sdm_file *f, size_t entry_size, int64_t base_offset, int64_t i, uint8_t *entry, int64_t *key) {
   size_t got;
   int rc = f->fs->read(f, entry, entry_size, i * (int64_t)entry_size, &got);
-  if (rc < 0 || got < entry_size) return rc < 0 ? rc : sdm_fail(SDM_CORRUPT, "%s is cut off", f->path);
+  if (rc < 0 || got < entry_size) return rc < 0 ? rc : sdm_fail(SDM_CORRUPT, "%s is truncated", f->path);
   if (entry_size == SDM_INDEX_ENTRY) *key = base_offset + (int32_t)sdm_get32(entry);
   else *key = (int64_t)sdm_get64(entry);
   return 0;
@@ -357,7 +357,7 @@ int sdm_segment_write_anew(sdm_segment *s) {
   for (int64_t at = 0; rc == 0 && at < s->size; at += (int64_t)got) {
     int64_t left = s->size - at;
     rc = s->fs->read(f, block, left < BLOCK ? (size_t)left : BLOCK, at, &got);
-    if (rc == 0 && got == 0) rc = sdm_fail(SDM_IO, "%s ends before its size", f->path);
+    if (rc == 0 && got == 0) rc = sdm_fail(SDM_IO, "%s is shorter than its reported size", f->path);
     if (rc == 0) rc = s->fs->write(f, block, got, at);
   }
   if (rc == 0) rc = s->fs->sync(f);

@@ -32,8 +32,8 @@ static int in_place(sdm_walk *w, const sdm_batch *b, const uint8_t **bytes) {
 }
 
 static void misplaced(sdm_walk *w, const sdm_batch *b) {
-  sdm_failure_note(&w->why, sdm_fail(SDM_CORRUPT, "%s: the batch at position %lld claims the offsets %lld to %lld, which do not fit those around it (from %lld "
-                                     "on): a base offset is damaged", w->scan.file->path, (long long)w->at, (long long)b->base_offset,
+  sdm_failure_note(&w->why, sdm_fail(SDM_CORRUPT, "%s: the batch at position %lld claims the offsets %lld to %lld, "
+      "which are out of sequence (expected %lld or later): a base offset is corrupt", w->scan.file->path, (long long)w->at, (long long)b->base_offset,
                                      (long long)sdm_batch_last_offset(b), (long long)w->next_offset));
 }
 
@@ -68,7 +68,7 @@ int sdm_walk_next(sdm_walk *w, sdm_batch *b, const uint8_t **bytes) {
   w->at = w->scan.position;
   w->begins = w->next_offset;
   int rc = sdm_scan_batch(&w->scan, b, bytes);
-  if (rc == 0 && w->scan.torn) rc = sdm_fail(SDM_CORRUPT, "%s is cut off in the batch at position %lld", w->scan.file->path, (long long)w->at);
+  if (rc == 0 && w->scan.torn) rc = sdm_fail(SDM_CORRUPT, "%s is truncated in the batch at position %lld", w->scan.file->path, (long long)w->at);
   if (rc == SDM_CORRUPT) return pass_damage(w);
   if (rc <= 0) return rc;
   if ((rc = check(w, b, bytes)) < 0) return rc;

@@ -31,7 +31,7 @@ int sdm_backup_check_ended(sdm_fs *fs, const char *dir) {
   char *mark = sdm_format("%s/%s", dir, BACKUP_MARK), *topics = sdm_format("%s/%s", dir, SDM_TOPICS_NAME);
   int rc = mark && topics ? fs->path_info(fs, mark, &info) : sdm_no_memory();
   if (rc == 0 && (rc = fs->path_info(fs, topics, &info)) == SDM_NOT_FOUND) {
-    rc = sdm_fail(SDM_CORRUPT, "%s is of a backup that was not finished, and no store; remove it", dir);
+    rc = sdm_fail(SDM_CORRUPT, "%s is an incomplete backup and cannot be opened; remove it", dir);
   } else if (rc == SDM_NOT_FOUND) {
     rc = 0;
   }
@@ -54,7 +54,7 @@ static int look_at_target(backup *b) {
   sdm_names names = {0};
   int rc = b->fs->path_info(b->fs, b->to, &info);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
-  if (!info.directory) return sdm_fail(SDM_EXISTS, "%s is there, and no folder", b->to);
+  if (!info.directory) return sdm_fail(SDM_EXISTS, "%s is not a directory", b->to);
   if ((rc = sdm_backup_check_ended(b->fs, b->to)) < 0) return rc == SDM_CORRUPT ? SDM_EXISTS : rc;
   rc = b->fs->list(b->fs, b->to, &names);
   const char *entry = first_unexpected(&names, "");
@@ -72,7 +72,7 @@ static int open_mark(backup *b) {
   if (rc == 0) return 0;
   b->fs->close(b->mark);
   b->mark = NULL;
-  return rc == SDM_LOCKED ? sdm_fail(SDM_EXISTS, "%s is just being filled by another backup", b->to) : rc;
+  return rc == SDM_LOCKED ? sdm_fail(SDM_EXISTS, "%s is being written by another backup", b->to) : rc;
 }
 
 static bool lies_in(const char *path, const char *root) {
@@ -91,7 +91,7 @@ static int check_outside(const backup *b) {
   sdm_free(parent);
   sdm_free(in);
   sdm_free(real);
-  return inside ? sdm_fail(SDM_MISUSE, "%s lies in the store %s; a backup needs a folder outside", b->to, root) : 0;
+  return inside ? sdm_fail(SDM_MISUSE, "%s is inside the store %s; a backup needs a directory outside it", b->to, root) : 0;
 }
 
 /* Since the folder was looked at, and before the mark was in it, it may have become a store, or another backup that is done by now. From here on nobody
@@ -100,7 +100,7 @@ static int check_alone(backup *b) {
   sdm_names names = {0};
   int rc = b->fs->list(b->fs, b->to, &names);
   bool others = names.count == 0 || first_unexpected(&names, BACKUP_MARK);
-  if (rc == 0 && others) rc = sdm_fail(SDM_EXISTS, "%s is not empty any more; a backup needs a folder of its own", b->to);
+  if (rc == 0 && others) rc = sdm_fail(SDM_EXISTS, "%s is not empty any more; a backup needs a directory of its own", b->to);
   sdm_names_clear(&names);
   return rc;
 }
@@ -129,7 +129,7 @@ static int begin(backup *b) {
   if (rc == 0 && (rc = look_at_target(b)) == 0) {
     b->made = true;
     rc = b->fs->make_dir(b->fs, b->to);
-    if (rc == SDM_NOT_FOUND) rc = sdm_fail(rc, "%s cannot be made, for the folder that it would be in is missing; make that first", b->to);
+    if (rc == SDM_NOT_FOUND) rc = sdm_fail(rc, "cannot create %s: its parent directory is missing; create that first", b->to);
   }
   if (rc >= 0 && (rc = sdm_fs_pin(b->fs, b->to, SDM_PIN_HOLD, &b->pinned)) == 0) b->fs = b->pinned;
   if (rc == 0) rc = open_mark(b);
@@ -205,7 +205,7 @@ static int fill(backup *b, const sdm_topic_entry *topic, int32_t partition, cons
   if (rc == 0) rc = sdm_backup_log(l, b->fs, dir, b->now, &done);
   sdm_log_unref(l);
   if (rc == 0) rc = sdm_folder_check_id(b->fs, dir, &topic->id);
-  if (rc == SDM_EXISTS) rc = sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted meanwhile", topic->name);
+  if (rc == SDM_EXISTS) rc = sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted during the backup", topic->name);
   return rc == 0 ? note(b, topic->name, partition, &done) : rc;
 }
 

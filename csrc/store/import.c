@@ -44,7 +44,7 @@ static int check_empty(import *m, const sdm_topic_entry *e) {
   rc = sdm_log_latest(l, &end);
   sdm_log_unref(l);
   if (rc < 0 || end == 0) return rc;
-  return sdm_fail(SDM_EXISTS, "partition %s-%d has records, or had: its log end offset is %lld; import into a partition that is new", m->topic, m->partition, (long long)end);
+  return sdm_fail(SDM_EXISTS, "partition %s-%d has already been written to: its log end offset is %lld; import into a new partition", m->topic, m->partition, (long long)end);
 }
 
 static int look(import *m) {
@@ -124,7 +124,7 @@ static int look_and_commit(import *m) {
     rc = look(m);
     if (rc == 0) rc = commit(m);
   }
-  return rc == 1 ? sdm_fail(SDM_BUSY, "partition %s-%d is made and deleted again and again; try again", m->topic, m->partition) : rc;
+  return rc == 1 ? sdm_fail(SDM_BUSY, "partition %s-%d keeps being created and deleted; try again", m->topic, m->partition) : rc;
 }
 
 /* What can be told only now that the partition is there. Without the cleaner's checkpoint the next cleaning does again what a broker's had done. */
@@ -157,7 +157,7 @@ int sdm_store_import(sdm_store *s, const char *topic, const char *dir, const sdm
   int rc = sdm_store_check_writable(s);
   if (rc == 0) rc = sdm_topic_name_check(topic);
   if (rc == 0 && (partition < 0 || partition >= SDM_PARTITIONS_MAX)) {
-    rc = sdm_fail(SDM_UNKNOWN_PARTITION, "there can be no partition %d; a topic has at most %d, counted from 0", partition, SDM_PARTITIONS_MAX);
+    rc = sdm_fail(SDM_UNKNOWN_PARTITION, "partition %d is out of range; a topic has at most %d, counted from 0", partition, SDM_PARTITIONS_MAX);
   }
   if (rc < 0) return rc;
   sdm_store_saw(s, now);

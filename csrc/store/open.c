@@ -124,7 +124,7 @@ static int has_file(sdm_fs *fs, const char *path, const char *name) {
 static int check_store(sdm_fs *fs, const char *path) {
   int rc = has_file(fs, path, SDM_LOCK_NAME);
   if (rc == 0) rc = has_file(fs, path, SDM_TOPICS_NAME);
-  return rc == 0  ? sdm_fail(SDM_NOT_FOUND, "%s is a folder, but no store: it has no %s", path,
+  return rc == 0  ? sdm_fail(SDM_NOT_FOUND, "directory %s is not a store: it has no %s", path,
                              SDM_LOCK_NAME)
          : rc < 0 ? rc
                   : 0;
@@ -133,14 +133,12 @@ static int check_store(sdm_fs *fs, const char *path) {
 static int find_root(sdm_fs *fs, const char *path, bool create, sdm_file_info *info) {
   int rc = fs->path_info(fs, path, info);
   if (rc == SDM_NOT_FOUND && !create)
-    return sdm_fail(SDM_NOT_FOUND, "there is no store %s, and it is not to be created", path);
+    return sdm_fail(SDM_NOT_FOUND, "store %s does not exist and creation is disabled", path);
   if (rc == SDM_NOT_FOUND) {
     rc = fs->make_dir(fs, path);
     if (rc == SDM_NOT_FOUND)
-      return sdm_fail(
-          SDM_NOT_FOUND,
-          "%s cannot be made, for the folder that it would be in is missing; make that first",
-          path);
+      return sdm_fail(SDM_NOT_FOUND,
+                      "cannot create %s: its parent directory is missing; create that first", path);
     if (rc == 0) rc = fs->path_info(fs, path, info);
   }
   if (rc == 0 && !info->directory) rc = sdm_fail(SDM_IO, "%s is not a directory", path);

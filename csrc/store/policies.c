@@ -18,7 +18,7 @@ static int save(sdm_store *s, const char *name, const char *text, size_t size) {
 int sdm_store_policy_check(const char *name, const char *text, size_t size, unsigned *asks) {
   int rc = sdm_policy_name_check(name);
   if (rc < 0) return rc;
-  if (size > SDM_POLICY_TEXT_MAX) return sdm_fail(SDM_TOO_LARGE, "policy script '%s' has %zu bytes; %d are the most", name, size, SDM_POLICY_TEXT_MAX);
+  if (size > SDM_POLICY_TEXT_MAX) return sdm_fail(SDM_TOO_LARGE, "policy script '%s' has %zu bytes; the limit is %d", name, size, SDM_POLICY_TEXT_MAX);
   return sdm_policy_check(name, text, size, asks);
 }
 
@@ -54,7 +54,7 @@ static int check_unused(const sdm_store *s, const char *name) {
   for (size_t i = 0; i < s->topics.count; i++) {
     const sdm_topic_entry *e = s->topics.entries[i];
     if (e->state != SDM_TOPIC_LIVE || strcmp(e->config.policy_script, name) != 0) continue;
-    return sdm_fail(SDM_POLICY, "policy script '%s' is that of topic '%s'; set its policy.script to another or to '' first", name, e->name);
+    return sdm_fail(SDM_POLICY, "policy script '%s' is used by topic '%s'; change or clear its policy.script first", name, e->name);
   }
   return 0;
 }

@@ -42,7 +42,7 @@ static int look_at(sdm_snapshot *s, uint64_t from, uint64_t to) {
   for (uint64_t p = at; p < end; p += BLOCK) {
     uint64_t hash = sdm_hash64(s->window.data + (p - at), (size_t)least(BLOCK, end - p));
     if (got == size && __builtin_bswap64(hash) == s->blocks[p / BLOCK]) continue;
-    return sdm_fail(SDM_CORRUPT, "%s was damaged at position %llu since it was opened; open the table anew", s->file->path, (unsigned long long)p);
+    return sdm_fail(SDM_CORRUPT, "%s was corrupted at position %llu after it was opened; reopen the table", s->file->path, (unsigned long long)p);
   }
   s->window.size = size;
   s->window_at = at;
@@ -50,7 +50,7 @@ static int look_at(sdm_snapshot *s, uint64_t from, uint64_t to) {
 }
 
 static int no_entry(const sdm_snapshot *s, uint64_t position) {
-  return sdm_fail(SDM_CORRUPT, "%s: the checksum is right, and there is no entry at position %llu", s->file->path, (unsigned long long)position);
+  return sdm_fail(SDM_CORRUPT, "%s: the checksum is valid, but there is no entry at position %llu", s->file->path, (unsigned long long)position);
 }
 
 /* How much of what is at the position the window has. */
@@ -87,7 +87,7 @@ static int scan(sdm_snapshot *s, uint8_t *piece) {
     size_t size = (size_t)least(PIECE, s->summed - at), got;
     int rc = s->file->fs->read(s->file, piece, size, (int64_t)at, &got);
     if (rc < 0) return rc;
-    if (got < size) return sdm_fail(SDM_CORRUPT, "it is cut");
+    if (got < size) return sdm_fail(SDM_CORRUPT, "it is truncated");
     for (size_t p = 0; p < size; p += BLOCK) {
       s->blocks[(at + p) / BLOCK] = __builtin_bswap64(sdm_hash64(piece + p, (size_t)least(BLOCK, size - p)));
     }
@@ -115,7 +115,7 @@ static int measure(sdm_snapshot *s, uint64_t size) {
   if (rc == 0) rc = sdm_snapshot_head_peek(fixed, got, &head_size, &count);
   if (rc < 0) return rc;
   s->capacity = count < size ? sdm_snapshot_slots(count) : size;
-  if (head_size + SDM_SNAPSHOT_TAIL > size || s->capacity > (size - head_size - SDM_SNAPSHOT_TAIL) / sizeof *s->slots) return sdm_fail(SDM_CORRUPT, "it is cut");
+  if (head_size + SDM_SNAPSHOT_TAIL > size || s->capacity > (size - head_size - SDM_SNAPSHOT_TAIL) / sizeof *s->slots) return sdm_fail(SDM_CORRUPT, "it is truncated");
   s->summed = size - 8;
   s->entries_end = size - SDM_SNAPSHOT_TAIL - s->capacity * sizeof *s->slots;
   s->block_count = (s->summed + BLOCK - 1) / BLOCK;
@@ -132,7 +132,7 @@ static int check_slots(const sdm_snapshot *s) {
     marks |= s->slots[i];
   }
   if (taken == s->left && !(__builtin_bswap64(marks) & DROPPED)) return 0;
-  return sdm_fail(SDM_CORRUPT, "its checksum is right, and its index is not");
+  return sdm_fail(SDM_CORRUPT, "its checksum is valid, but its index is corrupt");
 }
 
 static int check_all(sdm_snapshot *s) {
@@ -152,8 +152,8 @@ static int take_head(sdm_snapshot *s, const sdm_uuid *topic_id) {
   if (!(s->head_bytes = sdm_malloc(size))) return sdm_no_memory();
   memcpy(s->head_bytes, s->window.data, size);
   rc = sdm_snapshot_head_decode(s->head_bytes, size, &s->head);
-  if (rc == 0 && (s->head.size != size || s->head.count != s->left)) rc = sdm_fail(SDM_CORRUPT, "it has been changed as it was read");
-  if (rc == 0 && memcmp(&s->head.topic_id, topic_id, sizeof *topic_id) != 0) rc = sdm_fail(SDM_CORRUPT, "it is of another topic");
+  if (rc == 0 && (s->head.size != size || s->head.count != s->left)) rc = sdm_fail(SDM_CORRUPT, "it changed while it was being read");
+  if (rc == 0 && memcmp(&s->head.topic_id, topic_id, sizeof *topic_id) != 0) rc = sdm_fail(SDM_CORRUPT, "it belongs to another topic");
   return rc;
 }
 
@@ -218,7 +218,7 @@ static int slot_of(const sdm_snapshot *s, uint64_t position, const sdm_snapshot_
     *slot = i;
     if ((slot_at(s, i) & ~DROPPED) == sdm_snapshot_slot(position, hash)) return 0;
   }
-  return sdm_fail(SDM_CORRUPT, "%s: the checksum is right, and the entry at position %llu is not in the index", s->file->path, (unsigned long long)position);
+  return sdm_fail(SDM_CORRUPT, "%s: the checksum is valid, but the entry at position %llu is not in the index", s->file->path, (unsigned long long)position);
 }
 
 int sdm_snapshot_next(sdm_snapshot *s, uint64_t *cursor, sdm_snapshot_entry *out, uint64_t *slot) {

@@ -12,7 +12,7 @@ enum { PREFIX_SIZE = sizeof PREFIX - 1 };
 int sdm_snapshot_name_check(const char *name) {
   static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
   if (strlen(name) <= SDM_SNAPSHOT_NAME_MAX && name[strspn(name, allowed)] == '\0') return 0;
-  return sdm_fail(SDM_MISUSE, "a snapshot's name is up to %d of a-z A-Z 0-9 _ -, got '%.80s'", SDM_SNAPSHOT_NAME_MAX, name);
+  return sdm_fail(SDM_MISUSE, "a snapshot name must be at most %d of the characters a-z A-Z 0-9 _ -, got '%.80s'", SDM_SNAPSHOT_NAME_MAX, name);
 }
 
 char *sdm_snapshot_path(const sdm_topic *t, const char *name, const char *suffix) {

@@ -70,7 +70,7 @@ static int take_file(sdm_snapshot_writer *w) {
   if (rc < 0) return rc;
   rc = w->fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, false);
   if (rc == 0) rc = is_ours(w, f);
-  if (rc == 0 || rc == SDM_LOCKED) rc = sdm_fail(SDM_BUSY, "%s is just being written, by another table", w->path);
+  if (rc == 0 || rc == SDM_LOCKED) rc = sdm_fail(SDM_BUSY, "%s is being written by another table", w->path);
   if (rc == 1) w->file = f;
   else w->fs->close(f);
   return rc == 1 ? w->fs->truncate(f, 0) : rc;
@@ -138,7 +138,7 @@ static int miscounted(const sdm_snapshot_writer *w) {
 int sdm_snapshot_add(sdm_snapshot_writer *w, const void *entry, size_t size) {
   sdm_snapshot_entry e;
   if (++w->added > w->promised) return miscounted(w);
-  if (!sdm_snapshot_entry_decode(entry, (const uint8_t *)entry + size, &e)) return sdm_fail(SDM_MISUSE, "no entry of a snapshot");
+  if (!sdm_snapshot_entry_decode(entry, (const uint8_t *)entry + size, &e)) return sdm_fail(SDM_MISUSE, "invalid snapshot entry");
   index_entry(w, &e);
   w->wide = w->wide || e.wide;
   return put(w, entry, size);

@@ -84,7 +84,7 @@ static int replace_held(sdm_store *s, sdm_control *c, sdm_staging *g, const char
   int rc = sdm_ranked_lock(&c->lock, SDM_RANK_CONTROL, s->env.owner, &died);
   if (rc < 0) return rc;
   if (died) atomic_store(&c->unfinished, 1);           /* for the next, should it not be replaced */
-  if (atomic_load(&c->log_end) > 0) rc = sdm_fail(SDM_EXISTS, "%s has had records; import into a partition that is new", dir);
+  if (atomic_load(&c->log_end) > 0) rc = sdm_fail(SDM_EXISTS, "%s has already been written to; import into a new partition", dir);
   if (rc == 0) {
     atomic_store(&c->deleted, SDM_GONE_REPLACING);
     rc = exchange(s, g, dir, gone, now);

@@ -242,7 +242,7 @@ static int create_locked(sdm_topic *t, const char *name, const sdm_settings *con
 static int change_entry(sdm_store *s, const sdm_topic_entry *e, sdm_topic_entry *to, const sdm_settings *given, const char *const *reset, size_t reset_count) {
   int rc = change_config(s, to->name, &to->config, given, reset, reset_count, &to->partitions);
   if (rc < 0 || to->partitions >= e->partitions) return rc;
-  return sdm_fail(SDM_POLICY, "topic '%s' has %d partitions; their number can grow only, not become %d", e->name, e->partitions, to->partitions);
+  return sdm_fail(SDM_POLICY, "topic '%s' has %d partitions; the count cannot be reduced to %d", e->name, e->partitions, to->partitions);
 }
 
 static int change_locked(sdm_topic *t, sdm_topic_entry *e, const sdm_settings *given, const char *const *reset, size_t reset_count, int64_t now) {

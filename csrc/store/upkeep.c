@@ -45,7 +45,7 @@ int sdm_topic_compact(sdm_topic *t, bool force, int64_t now, sdm_compact_report 
   if (rc == 0) rc = sdm_store_check_writable(t->store);
   if (rc < 0) return rc;
   if (!(t->config.cleanup_policy & SDM_POLICY_COMPACT)) {
-    return sdm_fail(SDM_POLICY, "topic '%s' is not compacted; its cleanup.policy would have to include compact", t->entry.name);
+    return sdm_fail(SDM_POLICY, "topic '%s' is not compacted; add compact to its cleanup.policy", t->entry.name);
   }
   sdm_clean_options o = sdm_store_clean_options(t->store, force);
   for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) {

@@ -111,7 +111,7 @@ static int verify_script(sdm_store *s, const sdm_topic_entry *topic, sdm_verify_
   char *path = *name ? sdm_policy_path(s->env.root, name) : NULL;
   if (!path) return *name ? sdm_no_memory() : 0;
   int rc = s->env.fs->path_info(s->env.fs, path, &info);
-  if (rc == SDM_NOT_FOUND) rc = own_problem(r, path, sdm_fail(rc, "policy script '%s', which topic '%s' names, is missing", name, topic->name), SDM_HARM_DATA);
+  if (rc == SDM_NOT_FOUND) rc = own_problem(r, path, sdm_fail(rc, "policy script '%s', which topic '%s' uses, is missing", name, topic->name), SDM_HARM_DATA);
   sdm_free(path);
   return rc;
 }

@@ -5,8 +5,8 @@ local address = {}
 
 local ENOENT, ENOTDIR = 2, 20
 local PATH_MAX, ADDRESS_MAX = 4096, 65536
-local LOGIN = "kafka://host:port[,host:port...] expected, without a login: that is given by options = { [\"sasl.username\"] = ..., "
-  .. "[\"sasl.password\"] = ... }, and to the command by --command-config FILE"
+local LOGIN = "kafka://host:port[,host:port...] expected, without credentials: pass them in options = { [\"sasl.username\"] = ..., " ..
+  "[\"sasl.password\"] = ... }, or to the command with --command-config FILE"
 
 function address.is_cluster(path) return type(path) == "string" and path:find "^kafka://" ~= nil end
 
@@ -48,7 +48,7 @@ end
 local function mistaken(path)
   local servers = #path < PATH_MAX and meant(path)
   if not servers or not is_missing(path) then return nil end
-  return ("'%s' looks like an address, and is no folder that is there: a cluster is 'kafka://%s', a folder of that name './%s'"):format(
+  return ("'%s' looks like an address and is not an existing directory: write 'kafka://%s' for a cluster or './%s' for a directory"):format(
     path:sub(1, 200), servers ~= "" and servers or "host:port", path:sub(1, 200))
 end
 

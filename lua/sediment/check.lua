@@ -85,7 +85,7 @@ function check.options(method, number, given, known, below)
     if not is then check.refuse(method, number, check.unknown_option(name, known), up) end
     if is == "count" then
       local fits = check.whole(value) and value >= 0
-      if not fits then check.refuse(method, number, name .. ": a whole number of 0 or more expected, got " .. check.shown(value), up) end
+      if not fits then check.refuse(method, number, name .. ": an integer of 0 or more expected, got " .. check.shown(value), up) end
     elseif type(value) ~= is then check.refuse(method, number, name .. ": " .. is .. " expected, got " .. type(value), up) end
   end
   return given
@@ -126,7 +126,7 @@ function check.timeout(method, argument, timeout_ms, level)
   if timeout_ms == nil then return end
   local whole = type(timeout_ms) == "number" and timeout_ms % 1 == 0
   if whole and timeout_ms >= 0 then return end
-  local wanted = whole and "0 or more" or "a whole number within 2^53"
+  local wanted = whole and "0 or more" or "an integer within 2^53"
   local got = unicode.abbreviate(tostring(timeout_ms), 300)
   error(("bad argument #%d to '%s' (timeout_ms: %s expected, got %s)"):format(argument, method, wanted, got), level + 1)
 end

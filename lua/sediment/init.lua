@@ -14,7 +14,7 @@
 local found, core = pcall(require, "sediment.core")
 if not found then
   local other = tostring(core):find("undefined symbol: lua", 1, true) and
-    "sediment: the C module that package.cpath leads to is for another Lua than " .. (rawget(_G, "jit") and "LuaJIT" or _VERSION) .. ": "
+    "sediment: the C module on package.cpath was built for a Lua other than " .. (rawget(_G, "jit") and "LuaJIT" or _VERSION) .. ": "
   error((other or "") .. tostring(core), 2)
 end
 
@@ -51,8 +51,9 @@ local function open_cluster(path, options)
   local there, kafka = pcall(require, "sediment.kafka")
   if there then return kafka.open(path, options) end
   local why = tostring(kafka):gsub("not found:.*", "not found"):gsub("%s+", " ")
-  return nil, ("%s: stores on a Kafka cluster need the module sediment.kafka, which is not there or does not load: install librdkafka "
-    .. "(Debian: librdkafka1), and build with librdkafka-dev, or take the rock sediment-kafka (%s)"):format(path, why), "unsupported"
+  return nil, ("%s: stores on a Kafka cluster need the module sediment.kafka, which is missing or does not load: " ..
+    "install librdkafka (Debian: librdkafka1), and build with librdkafka-dev, " ..
+    "or install the rock sediment-kafka (%s)"):format(path, why), "unsupported"
 end
 
 local function opened(ok, ...)

@@ -13,18 +13,20 @@ local function flag(value) return value and 1 or 0 end
 -- { name, type, help, value of a partition's stats; nil: none }
 local PARTITION = {
   { "log_start_offset", "gauge", "First offset that can be read.", function(s) return s.log_start_offset end },
-  { "log_end_offset", "gauge", "Offset that the next record gets.", function(s) return s.log_end_offset end },
-  { "durable_offset", "gauge", "Everything below survives a loss of power.", function(s) return s.durable_offset end },
-  { "size_bytes", "gauge", "Bytes of all segments, and of what is still in memory.", function(s) return s.size end },
+  { "log_end_offset", "gauge", "Offset of the next record to be appended.", function(s) return s.log_end_offset end },
+  { "durable_offset", "gauge", "Records below this offset survive a power failure.", function(s) return s.durable_offset end },
+  { "size_bytes", "gauge", "Bytes in all segments and in the shared append buffer.", function(s) return s.size end },
   { "segments", "gauge", "Segments, the active one included.", function(s) return s.segments end },
-  { "clean_offset", "gauge", "Where the next cleaning begins.", function(s) return s.clean_offset end },
-  { "dirty_ratio", "gauge", "Share of bytes that cleaning has not seen; 0 without compaction.", function(s) return s.dirty_ratio end },
-  { "uncleanable", "gauge", "1: the last cleaning failed.", function(s) return flag(s.uncleanable) end },
-  { "cleaned_timestamp_seconds", "gauge", "When a cleaning ended well last.",
+  { "clean_offset", "gauge", "Offset at which the next compaction begins.", function(s) return s.clean_offset end },
+  { "dirty_ratio", "gauge", "Fraction of bytes not yet compacted; 0 without compaction.", function(s) return s.dirty_ratio end },
+  { "uncleanable", "gauge", "1 if the last compaction failed.", function(s) return flag(s.uncleanable) end },
+  { "cleaned_timestamp_seconds", "gauge", "Time of the last successful compaction.",
     function(s) return s.cleaned_ms >= 0 and s.cleaned_ms / 1000 or nil end },
-  { "truncated_bytes", "gauge", "Cut from the tail at the last opening.", function(s) return s.truncated_bytes end },
-  { "corrupt_batches_total", "counter", "Times that recovery or cleaning met a damaged batch.", function(s) return s.corrupt_batches end },
-  { "keyless_dropped_total", "counter", "Records without a key that cleaning dropped.", function(s) return s.keyless_dropped end },
+  { "truncated_bytes", "gauge", "Bytes truncated from the end of the log when it was " ..
+    "last opened.", function(s) return s.truncated_bytes end },
+  { "corrupt_batches_total", "counter", "Times that recovery or compaction found a " ..
+    "corrupt batch.", function(s) return s.corrupt_batches end },
+  { "keyless_dropped_total", "counter", "Records without a key that compaction dropped.", function(s) return s.keyless_dropped end },
 }
 
 local function number(value)
@@ -83,7 +85,7 @@ end
 local function add_groups(lines, found, topics)
   local rows = commits(found, topics)
   if #rows == 0 then return end
-  head(lines, "consumer_group_offset", "gauge", "What the group has committed.")
+  head(lines, "consumer_group_offset", "gauge", "Offset committed by the group.")
   for _, row in ipairs(rows) do
     if row[2] then lines[#lines + 1] = ("sediment_consumer_group_offset%s %s"):format(row[1], number(row[2])) end
   end
@@ -110,8 +112,8 @@ local function text_of(stats, found)
   add_groups(lines, found, stats.topics)
   gauge(lines, "topics", "Topics.", topics)
   gauge(lines, "partitions", "Partitions.", #list)
-  gauge(lines, "uncleanable_partitions", "Partitions whose last cleaning failed.", uncleanable)
-  gauge(lines, "uncleanable_bytes", "Bytes of those.", bytes)
+  gauge(lines, "uncleanable_partitions", "Partitions whose last compaction failed.", uncleanable)
+  gauge(lines, "uncleanable_bytes", "Bytes in partitions whose last compaction failed.", bytes)
   gauge(lines, "unretained_partitions", "Partitions whose last retention failed.", unretained)
   return table.concat(lines, "\n") .. "\n"
 end

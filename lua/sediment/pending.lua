@@ -49,7 +49,7 @@ function Reports:is_here() return self.forks == core.forks() end
 --- Whether so many reports wait for a deliver that no more are taken; then also what to answer.
 function Reports:is_busy()
   if self.last - self.first + 1 < DUE_MAX then return false end
-  return true, ("append_async: %d reports wait to be told to on_done: call store:deliver()"):format(DUE_MAX), "busy"
+  return true, ("append_async: %d delivery reports are waiting for on_done: call store:deliver()"):format(DUE_MAX), "busy"
 end
 
 --- A place, p.place, for one whose append is about to begin.
@@ -116,7 +116,7 @@ end
 -- By `pull`, but in a forked child: there everything is the parent's.
 local function fetch(self, ms, hurry)
   if self:is_here() then return self:pull(ms, hurry) end
-  return nil, "the store was opened before a fork; open it anew in this process", "forked"
+  return nil, "the store was opened before fork; reopen it in the child process", "forked"
 end
 
 -- One slice of waiting. False: the time is over.
@@ -143,7 +143,7 @@ local function finish(self, timeout_ms, until_ms)
   local more, message, code = true, nil, nil
   for _, p in ipairs(open_ones(self)) do
     while not p.is_done and more do more, message, code = step(self, until_ms, true) end
-    if not p.is_done then return nil, message or ("appends are still under way after %d ms"):format(timeout_ms), code or "timeout" end
+    if not p.is_done then return nil, message or ("appends are still in flight after %d ms"):format(timeout_ms), code or "timeout" end
   end
   return true
 end
@@ -180,7 +180,7 @@ function Pending:wait(timeout_ms)
 end
 
 function Pending:__tostring()
-  local state = not self.is_done and "under way" or self[1] and ("offset %.0f, partition %d"):format(self[1], self[2]) or self[2]
+  local state = not self.is_done and "in flight" or self[1] and ("offset %.0f, partition %d"):format(self[1], self[2]) or self[2]
   return ("%s (%s)"):format(Pending.__name, state)
 end
 

@@ -170,7 +170,7 @@ local function update_partition(self, p)
     elseif code == "offset_out_of_range" then self.starts[p] = nil
     else return nil, message, code end
   end
-  return nil, "partition " .. p .. " is compacted or deleted again and again before it is read; try again", "busy"
+  return nil, "partition " .. p .. " keeps being compacted or deleted before it can be read; try again", "busy"
 end
 
 local function fail(self, message, code)
@@ -224,7 +224,8 @@ end
 
 -- Does f(self, ...) as the one who changes the table, or writes it down.
 local function alone(self, f, ...)
-  if updating[self] then return nil, "the table is just being updated, by the caller of this callback or in another coroutine", "busy" end
+  if updating[self] then return nil, "the table is already being updated, by the caller of this callback or in another " ..
+    "coroutine", "busy" end
   local token = {}
   updating[self] = token
   return leave(self, token, pcall(f, self, ...))
@@ -310,7 +311,7 @@ end
 
 -- All of them; while a snapshot is written nothing may move, and only a finalizer could ask.
 local function all_values(self)
-  if self.saving then error("the table's snapshot is just being written", 2) end
+  if self.saving then error("the table's snapshot is being written", 2) end
   if self.saved then table_snapshot.recall_all(self) end
   return pairs(self.values)
 end
@@ -330,7 +331,8 @@ end
 local function group_of(self, method, name, index_key)
   local group, size = table_index.at(self.indexes, name, index_key)
   if group then return group, size end
-  error("bad argument #1 to '" .. method .. "' (there is no index '" .. tostring(name) .. "'; the option index of store:table makes it)", 3)
+  error("bad argument #1 to '" .. method .. "' (there is no index '" .. tostring(name) .. "'; " ..
+    "define it with the index option of store:table)", 3)
 end
 
 --- Iterates over the keys, and their values, for which the function of an index gave `index_key`, in no order. Update the table after the
@@ -382,7 +384,7 @@ local function read_up_to(self, p, offset)
   local changes, message, code = self.read_on(self, p)
   if not changes then return nil, message, code end
   if self.positions[p] > offset or self.closed then return true end
-  return nil, ("a transaction that is open begins at offset %.0f"):format(self.positions[p]), "busy"
+  return nil, ("an open transaction begins at offset %.0f"):format(self.positions[p]), "busy"
 end
 
 -- What came before the record is applied before it.
@@ -393,7 +395,7 @@ local function write(self, method, key, value, options)
   if not offset then return nil, p, why end
   local done, message, code = read_up_to(self, p, offset)
   if done then return offset, p end
-  return nil, ("offset %.0f was appended, but the table could not read on to it: %s"):format(offset, message), code
+  return nil, ("offset %.0f was appended, but the table could not catch up to it: %s"):format(offset, message), code
 end
 
 --- Appends a record to the topic and reads on until it is applied, so that `get` has it, and before it what others have written. What the
@@ -408,7 +410,8 @@ end
 function Table:put(key, value, options)
   check_open(self, "put")
   key = to_key(key, "put")
-  if value == nil then error("bad argument #2 to 'put' (value: string or finite number expected, got nil; delete takes a key out)", 2) end
+  if value == nil then error("bad argument #2 to 'put' (value: string or finite number expected, got nil; " ..
+    "use delete to remove a key)", 2) end
   return write(self, "put", key, value, options)
 end
 
@@ -479,7 +482,7 @@ Table.__close = Table.close
 
 --- A state is what its topic says: it changes by put, delete and topic:append alone.
 function Table:__newindex(key)
-  error("the table " .. self.name .. " has no field '" .. tostring(key) .. "' to set; topic:append gives a key its value", 2)
+  error("the table " .. self.name .. " has no field '" .. tostring(key) .. "' to set; use topic:append to write a key", 2)
 end
 
 function Table:__tostring()
@@ -530,7 +533,7 @@ end
 -- Opens one, once arguments are checked; of a store whose log is read by other functions than `core`'s.
 local function open_over(log, pace, store, name, options)
   local topic, message, code = store:topic(name)
-  if code == "unknown_topic" then message = "there is no topic '" .. name .. "'; make it with store:topic(name, {})" end
+  if code == "unknown_topic" then message = "there is no topic '" .. name .. "'; create it with store:topic(name, {})" end
   if not topic then return nil, message, code end
   local self = new(log, store, topic, name, options, pace)
   local changes, why, its_code = begin(self)

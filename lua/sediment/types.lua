@@ -324,7 +324,8 @@ function consumer:close() end
 
 -- ---- closing a store ----
 
----Seals and checkpoints; what was appended is in its file on return, though not synced. Topics, iterators and tables of the store raise
+---Seals and checkpoints; what was appended is in its file on return, and the last close syncs it.
+---Topics, iterators and tables of the store raise
 ---"use after close" from then on. What append_async has begun is waited for, and told, before, also what an on_done begins in here; results
 ---stay. May be called again. When the `clock` raises, the store closes with the last time that it told, and then what it raised is raised.
 ---@return true? done the store is closed in any case

@@ -22,7 +22,7 @@ describe("an address that is not written as one", function()
 
   local function is_refused(message, path, cluster)
     assert.matches(("'%s' looks like an address"):format(path), message, 1, true)
-    assert.matches(("a cluster is '%s', a folder of that name './%s'"):format(cluster, path), message, 1, true)
+    assert.matches(("write '%s' for a cluster or './%s'"):format(cluster, path), message, 1, true)
   end
 
   it("is told, with what to write", function()
@@ -52,7 +52,7 @@ describe("an address that is not written as one", function()
   it("is refused with a login in it, which no message shows", function()
     for _, path in ipairs { "kafka://bob:geheim@a:1", "kafka://geheim@a" } do
       local wrong = address.wrong(path)
-      assert.matches('without a login: that is given by options = { ["sasl.username"] = ..., ["sasl.password"] = ... }', wrong, 1, true)
+      assert.matches('without credentials: pass them in options = { ["sasl.username"] = ..., ["sasl.password"] = ... }', wrong, 1, true)
       assert.is_nil(wrong:find "geheim")
     end
   end)
@@ -94,6 +94,6 @@ describe("an address that is not written as one", function()
     support.open(directory .. "/here"):close()
     local said, complaint, status = scripts.sediment(directory, "backup", "kafka://127.0.0.1:1", "--store", "here")
     assert.same({ "", 2 }, { said, status })
-    assert.equal("sediment backup: a backup goes to a folder; `sediment copy` copies topics to a cluster\n", complaint)
+    assert.equal("sediment backup: a backup needs a local directory; `sediment copy` copies topics to a cluster\n", complaint)
   end)
 end)

@@ -70,9 +70,9 @@ TEST(malformed_files_are_refused) {
   CHECK_REFUSED("-0\n0\n", "1: the version is not 0");
   CHECK_REFUSED("0 0\n0\n", "1: the version is not 0");
   CHECK_REFUSED("0", "2: missing");
-  CHECK_REFUSED("0\nx\n", "2: not a number of entries");
-  CHECK_REFUSED("0\n-1\n", "2: not a number of entries");
-  CHECK_REFUSED("0\n9223372036854775808\na 0 0\n", "2: not a number of entries");
+  CHECK_REFUSED("0\nx\n", "2: invalid number of entries");
+  CHECK_REFUSED("0\n-1\n", "2: invalid number of entries");
+  CHECK_REFUSED("0\n9223372036854775808\na 0 0\n", "2: invalid number of entries");
   CHECK_REFUSED("0\n1\n", "2: it says 1 entries and there are 0");
   CHECK_REFUSED("0\n1\na 0 0\nb 0 0\n", "2: it says 1 entries and there are 2");
   CHECK_REFUSED("0\n2\na 0 0\n", "2: it says 2 entries and there are 1");
@@ -86,8 +86,8 @@ TEST(malformed_files_are_refused) {
   CHECK_REFUSED("0\n1\na 0 99999999999999999999999\n", "3: no offset");
   CHECK_REFUSED("0\n1\na 0 -5\n", "3: no offset");
   CHECK_REFUSED("0\n1\na 0 0x\n", "3: no offset");
-  CHECK_REFUSED("0\n1\na 0 0 0\n", "3: more than topic, partition and offset");
-  CHECK_REFUSED("0\n2\na 0 0\na 0 0\n", "4: a partition for the second time");
+  CHECK_REFUSED("0\n1\na 0 0 0\n", "3: unexpected text after the offset");
+  CHECK_REFUSED("0\n2\na 0 0\na 0 0\n", "4: duplicate partition");
   CHECK_REFUSED("0\n1\na\0 0 0\n", "3: a NUL");
   memset(longest, 'x', sizeof longest);
   memcpy(longest, "0\n1\n", 4);

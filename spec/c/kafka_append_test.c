@@ -324,7 +324,7 @@ TEST(an_answer_that_does_not_come_is_told_as_open) {
   mock_stall(&m, MOCK_PRODUCE);
   int rc = mock_append(c, "t", 0, "b", &done);
   CHECK(rc == SDM_TIMEOUT || rc == SDM_UNAVAILABLE);
-  CHECK(mock_says("the record may be in the log, or not: "));
+  CHECK(mock_says("the record may be in the log: "));
   sdk_client_close(c);
   c = mock_client(&m, NULL, MOCK_TIMEOUT_MS);
   CHECK_STR(mock_values(c, "t", 0, 0), "a b");               /* as here it is */
@@ -348,7 +348,7 @@ TEST(who_never_resends_is_told_of_a_lost_connection_and_has_nothing_twice) {
   CHECK(mock_met(&m, MOCK_PRODUCE));
   mock_down(&m);
   CHECK_INT(sdk_append_poll(a, MOCK_LONG_MS, &done), SDM_UNAVAILABLE);
-  CHECK(mock_says("the record may be in the log, or not: "));
+  CHECK(mock_says("the record may be in the log: "));
   sdk_append_free(a);
   mock_up(&m);
   CHECK_INT(mock_append(c, "t", 0, "c", &done), 1);
@@ -471,7 +471,7 @@ TEST(an_append_outlives_its_client_and_tells_that_it_was_given_up) {
     sdk_client_close(c);
     int rc = sdk_append_poll(a, 0, &done);
     CHECK(rc == SDM_TIMEOUT || rc == SDM_UNAVAILABLE);
-    CHECK(down || mock_says("the record may be in the log, or not: "));
+    CHECK(down || mock_says("the record may be in the log: "));
     sdk_record more = mock_record(0, "b");
     CHECK_INT(sdk_append_add(a, &more), SDM_CLOSED);
     sdk_append_free(a);

@@ -31,13 +31,13 @@ TEST(settings_that_the_promises_rest_on_are_not_the_callers) {
   };
   for (size_t i = 0; i < sizeof ours / sizeof *ours; i++) {
     CHECK_INT(client_with(ours[i], "1"), SDM_MISUSE);
-    CHECK(mock_says(ours[i]) && mock_says("not to be chosen"));
+    CHECK(mock_says(ours[i]) && mock_says("cannot be changed, because"));
   }
 }
 
 TEST(settings_that_librdkafka_does_not_take_are_refused) {
   CHECK_INT(client_with("no.such.thing", "1"), SDM_MISUSE);
-  CHECK(mock_says("option 'no.such.thing': librdkafka has none of that name"));
+  CHECK(mock_says("option 'no.such.thing': unknown librdkafka setting"));
   CHECK_INT(client_with("linger.ms", "soon"), SDM_MISUSE);
   CHECK(mock_says("option 'linger.ms': "));
   CHECK_INT(client_with("security.protocol", "sasl_plaintext"), SDM_MISUSE);       /* by itself it is taken, but not without a mechanism that it knows */
@@ -114,7 +114,7 @@ TEST(the_persistence_status_decides_what_may_be_in_the_log) {
   sdk_client *c = plain_client();
   sdk_client_never_waits(c);
   CHECK_INT(sdk_fail_delivery(c, ERR(_MSG_TIMED_OUT), "t", 0, true), SDM_TIMEOUT);
-  CHECK(mock_says("the record may be in the log, or not: append to t-0"));
+  CHECK(mock_says("the record may be in the log: append to t-0"));
   CHECK_INT(sdk_fail_delivery(c, ERR(_TRANSPORT), "t", 0, true), SDM_UNAVAILABLE);
   CHECK(mock_says("the record may be in the log"));
   CHECK_INT(sdk_fail_delivery(c, ERR(KAFKA_STORAGE_ERROR), "t", 0, true), SDM_IO);
@@ -122,7 +122,7 @@ TEST(the_persistence_status_decides_what_may_be_in_the_log) {
   CHECK_INT(sdk_fail_delivery(c, ERR(_MSG_TIMED_OUT), "t", 0, false), SDM_TIMEOUT);
   CHECK(strstr(sdm_errmsg(), "may be") == NULL);
   CHECK_INT(sdk_fail_delivery(c, ERR(MSG_SIZE_TOO_LARGE), "t", -1, true), SDM_TOO_LARGE);
-  CHECK(mock_says("the record may be in the log, or not: append to topic 't'"));
+  CHECK(mock_says("the record may be in the log: append to topic 't'"));
   sdk_client_close(c);
 }
 
@@ -172,7 +172,7 @@ TEST(a_topic_that_cannot_be_is_refused) {
   sdk_request *r = NULL;
   sdk_client *c = plain_client();
   CHECK_INT(sdk_create_topic(c, "t", -7, 1, NULL, 0, false, &r), SDM_MISUSE);
-  CHECK(mock_says("make topic 't': ") && r == NULL);
+  CHECK(mock_says("create topic 't': ") && r == NULL);
   sdk_client_close(c);
 }
 

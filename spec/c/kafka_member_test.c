@@ -194,7 +194,7 @@ TEST(commits_are_kept_as_they_were_given) {
   /* all of them or none: one is not its own */
   const sdk_place others[] = { { e->topic, NULL, 0, 0, 9 }, { "other", NULL, 0, 0, 9 } };
   CHECK_INT(sdk_member_commit(e->m, others, 2), SDM_FENCED);
-  CHECK(mock_says("other-0 is another member's"));
+  CHECK(mock_says("other-0 is not assigned to this consumer"));
   CHECK_INT(committed(e, 0), 4);
   /* one that is begun gives up on another: its answer is not the next one's */
   mock_stall(&yard.m, MOCK_COMMIT);

@@ -172,7 +172,7 @@ TEST(tells_when_it_takes_no_more_and_has_room_afterwards) {
   watch();
   CHECK_INT(sdk_pipeline_add(c, "t", &record, 99), SDM_BUSY);
   CHECK(waited_never());
-  CHECK(mock_says("append to t: too much is under way"));
+  CHECK(mock_says("append to t: producer queue is full"));
   CHECK_INT(sdk_pipeline_reports(c), 0);
   for (uint32_t i = 0; i < 10; i++) check_delivery(c, i, 0, i);
   CHECK_INT(add(c, "t", 0, 10), 0);
@@ -335,7 +335,7 @@ TEST(an_answer_that_does_not_come_is_told_as_open) {
   int rc = failure(c, &r);
   CHECK(rc == SDM_TIMEOUT || rc == SDM_UNAVAILABLE);
   CHECK(r.number == 1 && r.maybe);
-  CHECK(mock_says("the record may be in the log, or not: "));
+  CHECK(mock_says("the record may be in the log: "));
   sdk_client_close(c);
   mock_end(&m);
 }
@@ -358,7 +358,7 @@ TEST(a_topic_or_partition_that_is_missing_is_told) {
   char name[600] = "";
   memset(name, 'x', sizeof name - 1);
   CHECK_INT(add(c, name, 0, 5), SDM_MISUSE);
-  CHECK(mock_says("librdkafka refuses its name"));
+  CHECK(mock_says("librdkafka rejects its name"));
   sdk_client_close(c);
   mock_end(&m);
 }

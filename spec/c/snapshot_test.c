@@ -307,7 +307,7 @@ TEST(what_becomes_of_the_file_is_noticed) {
     if (i == 2) CHECK_INT(sim_fs(d)->unlink(sim_fs(d), path), 0);
     sim_fs(d)->close(f);
     CHECK_INT(sdm_snapshot_find(s, "far", 3, &e, &slot), i == 2 ? 1 : SDM_CORRUPT);
-    if (i < 2) CHECK(strstr(sdm_errmsg(), "was damaged at position") != NULL);
+    if (i < 2) CHECK(strstr(sdm_errmsg(), "was corrupted at position") != NULL);
     sdm_snapshot_free(s);
   }
   sdm_free(path);

@@ -188,6 +188,6 @@ describe("log.cleaner.io.max.bytes.per.second", function()
 
   it("is at least 1", function()
     local message = support.raised(sediment.open, support.path(), { options = { ["log.cleaner.io.max.bytes.per.second"] = 0 } })
-    assert.matches("at least 1 is expected; log.cleaner.enable=false keeps the background from cleaning", message, 1, true)
+    assert.matches("must be at least 1; log.cleaner.enable=false disables background compaction", message, 1, true)
   end)
 end)

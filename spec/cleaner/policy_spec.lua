@@ -92,13 +92,13 @@ describe("a policy script", function()
       refused("error({})", "an error that is not a string")
       refused(string.dump(assert(loadstring or load)(good)), "policy script")
       assert.equal(good, store:policy "p")
-      refused("#!/usr/bin/lua\n" .. good, "without a byte order mark")
-      refused("\239\187\191" .. good, "without a byte order mark")
+      refused("#!/usr/bin/lua\n" .. good, "no bytecode, byte order mark")
+      refused("\239\187\191" .. good, "no bytecode, byte order mark")
       assert.same("too_large", (select(3, store:policy("p", good .. (" "):rep(65536)))))
       for _, name in ipairs { "", "a.b", "a/b", ("x"):rep(64) } do
-        assert.truthy(support.raised(store.policy, store, name, good):find("its name is 1 to 63", 1, true))
+        assert.truthy(support.raised(store.policy, store, name, good):find("its name must be 1 to 63", 1, true))
       end
-      assert.truthy(support.raised(store.policy, store, "p", true):find("script: a string", 1, true))
+      assert.truthy(support.raised(store.policy, store, "p", true):find("script: string expected", 1, true))
       assert.truthy(support.raised(store.policy, store, 1):find("name: string expected", 1, true))
     end)
 
@@ -340,7 +340,7 @@ describe("a policy script", function()
       assert.equal("a=2", words(topic))
       assert(topic:alter { cleanup_policy = "delete" })
       local _, message, code = topic:retain()
-      assert.same({ "policy", true }, { code, message:find('says "compact"', 1, true) ~= nil })
+      assert.same({ "policy", true }, { code, message:find('returned "compact"', 1, true) ~= nil })
     end)
 
     it("is told what is known of each", function()
@@ -396,9 +396,9 @@ describe("a policy script", function()
       ["begins anew for ever"] = {
         "for _ in string.format('%99s', ''):gsub(' ', '%%0%%0%%0'):gmatch('^.-.-.-x') do end", "may take too long",
       },
-      ["matches within matches"] = { "local function f(s) return (s:gsub('.', f)) end f 'ab'", "matches within matches" },
+      ["matches within matches"] = { "local function f(s) return (s:gsub('.', f)) end f 'ab'", "pattern matches are nested" },
       ["sorts long strings"] = { [[local s = "a" for _ = 1, 20 do s = s .. s end local t, other = {}, s .. "b"
-        for i = 1, 20000 do t[i] = i % 2 == 0 and s or other end table.sort(t)]], "it runs for more than" },
+        for i = 1, 20000 do t[i] = i % 2 == 0 and s or other end table.sort(t)]], "it ran for more than" },
       ["has lines in its message"] = { "error('one\\ntwo', 0)", "one two" },
       ["says another word"] = { "return 'remove'", "it says 'remove'" },
       ["says no word"] = { "return 3", "it says 'number'" },
@@ -474,7 +474,7 @@ describe("a policy script", function()
       end
       local topic = scripted "return { key = function() return 'delete', 2 end }"
       segment(topic, "a=1 a=2")
-      assert.truthy(select(2, topic:compact { force = true }):find('only "keep" is followed', 1, true))
+      assert.truthy(select(2, topic:compact { force = true }):find('only "keep" can be returned with a count', 1, true))
     end)
 
     it("is damaged or missing on the disk: everything stays", function()
@@ -505,7 +505,7 @@ describe("a policy script", function()
       local topic, store = scripted("return { segment = function() end }", { cleanup_policy = "delete", retention_ms = 10 })
       local function refused(made, message, code)
         assert.same({ nil, "policy" }, { made, code })
-        assert.truthy(message:find("decides of keys, and topic", 1, true), message)
+        assert.truthy(message:find("has a key function, but topic", 1, true), message)
       end
       assert(store:policy("keys", "return { key = function() return 'delete' end }"))
       refused(store:topic("u", { policy_script = "keys" }))

@@ -135,9 +135,9 @@ describe("sediment apply", function()
     disk.write(directory .. "/bad.lua", "return {")
     refused("there is no policy script 'nothing' yet", 'return { a = { policy_script = "nothing" } }')
     refused("bad.lua: policy script bad:1:", 'return { a = { policy_script = "bad.lua" } }')
-    refused("topic 'a': policy script 'keys' decides of keys, and the topic is not compacted",
+    refused("topic 'a': policy script 'keys' has a key function, but the topic is not compacted",
             'return { a = { policy_script = "keys.lua" } }')
-    refused("topic '__consumer_offsets': it is the store's own", "return { __consumer_offsets = { partitions = 3 } }")
+    refused("topic '__consumer_offsets': the name is reserved for internal use", "return { __consumer_offsets = { partitions = 3 } }")
     open():topic("a", {})
     write 'return { a = { policy_script = "keys.lua" } }'
     assert.matches("the topic is not compacted", (select(2, apply())))
@@ -182,13 +182,13 @@ describe("sediment apply", function()
       assert.same({ "b" }, store:topics())
     end
     refuses("return { a = {}, b = { partitions = 2 } }",
-      "topic 'b' has 3 partitions; their number can grow only, not become 2; nothing was changed")
+      "topic 'b' has 3 partitions; the count cannot be reduced to 2; nothing was changed")
     refuses("return { a = {}, b = { retention = 5 } }",
       "topics.lua: topic 'b': config 'retention': there is no topic config of that name; did you mean 'retention.ms' or 'retention.bytes'?")
     refuses("return { a = {}, b = { min_compaction_lag_ms = 5, max_compaction_lag_ms = 4 } }",
       "topics.lua: topic 'b': config 'min.compaction.lag.ms': 5 is more than max.compaction.lag.ms, 4")
     refuses("return { a = {}, b = 1 }", "topics.lua: topic 'b': a table of configs expected, got number")
-    refuses("return { a = {}, 'b' }", "topics.lua: names of topics are strings, got a number")
+    refuses("return { a = {}, 'b' }", "topics.lua: topic names must be strings, got a number")
     refuses("return", "topics.lua: it returns a nil; a table expected")
     refuses("\nerror 'no'", "topics.lua:2: no")
     refuses("return { a = { partitions = 0 } }",
@@ -209,7 +209,7 @@ describe("sediment apply", function()
       refuses("return { a = {}, b = { min_compaction_lag_ms = 5 } }",
         "topic 'b': config 'min.compaction.lag.ms': 5 is more than max.compaction.lag.ms, 4", option)
       refuses("return { a = {}, c = { partitions = 2 } }",
-        "store/c-1 is there and belongs to no topic of this store; move it away, or give the topic another name", option)
+        "store/c-1 exists but belongs to no topic of this store; move it away, or give the topic another name", option)
     end
     refuses("return { a = {}, b = { min_compaction_lag_ms = 5, segment_bytes = 10000 } }", "5 is more than max.compaction.lag.ms, 4")
     write "return { a = {}, b = { min_compaction_lag_ms = 5 } }"

@@ -53,44 +53,45 @@ describe("a file of a client's settings", function()
     local config = assert(read "default.api.timeout.ms=90000\n")
     assert.same({ 90000, {} }, { config.timeout_ms, config.settings })
     for _, value in ipairs { "99", "3600001", "1e3", "-1", "", "5 s" } do
-      refuses("\ndefault.api.timeout.ms=" .. value, ":2: 'default.api.timeout.ms': a whole number from 100 to 3600000 expected")
+      refuses("\ndefault.api.timeout.ms=" .. value, ":2: 'default.api.timeout.ms': an integer from 100 to 3600000 expected")
     end
   end)
 
   it("is refused with the line of what is no setting, which is not shown", function()
-    local NONE = "name=value expected; a comment is a line of its own, and begins with #"
-    local HALF = "what is before the = is no name of a setting; a value is on one line with its name"
+    local NONE = "name=value expected; a comment must be on its own line and begin with #"
+    local HALF = "invalid setting name before the =; a value must be on the same line as its name"
     refuses("client.id=x\n\ngeheim\n", ":3: " .. NONE, "geheim")
     refuses("sasl.password geheim", ":1: " .. NONE, "geheim")
     refuses("sasl.password: geheim", ":1: " .. NONE, "geheim")
     refuses("=geheim", ":1: " .. HALF, "geheim")
     refuses("# the key\nMIIEvGeheim+/x==", ":2: " .. HALF, "Geheim")
     refuses("org.x.PlainLoginModule required password=\"geheim\" \\", ":1: " .. HALF, "geheim")
-    refuses("sasl.password=geheim\nclient.id=x\nsasl.password=geheim2", ":3: 'sasl.password' is given already, on line 1", "geheim")
+    refuses("sasl.password=geheim\nclient.id=x\nsasl.password=geheim2", ":3: 'sasl.password' is already set on line 1", "geheim")
   end)
 
   it("is refused with the line of a setting that librdkafka does not take", function()
     if not BUILT then return pending "needs the module for clusters" end
-    local NONE = "librdkafka has none of that name; its CONFIGURATION.md lists them"
+    local NONE = "unknown librdkafka setting; see librdkafka's CONFIGURATION.md"
     refuses("client.id=x\nsasl.pasword=geheim", ":2: 'sasl.pasword': " .. NONE, "geheim")
     refuses("foo=1\nbar=2", ":1: 'foo': " .. NONE)
     refuses("socket.timeout.ms=1",
       [[:1: 'socket.timeout.ms': Configuration property "socket.timeout.ms" value 1 is outside allowed range 10..300000]])
-    refuses("acks=1", ":1: 'acks': it is not to be chosen: what the calls promise rests on it; leave it out")
+    refuses("acks=1", ":1: 'acks': cannot be changed, because Sediment's guarantees depend on it; leave it out")
     refuses("security.protocol=SASL", ":1: 'security.protocol': plaintext, ssl, sasl_plaintext or sasl_ssl expected")
   end)
 
   it("tells what to do about settings of Kafka's Java clients", function()
     if not BUILT then return pending "needs the module for clusters" end
     local JAVA = {
-      ["sasl.jaas.config"] = "sasl.mechanism, sasl.username and sasl.password", ["ssl.truststore.location"] = "give ssl.ca.location",
+      ["sasl.jaas.config"] = "sasl.mechanism, sasl.username and sasl.password", ["ssl.truststore.location"] = "set ssl.ca.location",
       ["ssl.truststore.password"] = "leave it out", ["ssl.truststore.type"] = "leave it out",
-      ["ssl.truststore.certificates"] = "give ssl.ca.location", ["ssl.keystore.type"] = "ssl.certificate.location and ssl.key.location",
-      ["ssl.keystore.key"] = "give ssl.key.location", ["ssl.keystore.certificate.chain"] = "give ssl.certificate.location",
-      ["ssl.enabled.protocols"] = "OpenSSL sees to it", ["ssl.trustmanager.algorithm"] = "OpenSSL sees to it",
-      ["ssl.endpoint.identification.algorithm"] = "https or none expected", ["bootstrap.servers"] = "that kafka://... names; leave it out",
+      ["ssl.truststore.certificates"] = "set ssl.ca.location", ["ssl.keystore.type"] = "ssl.certificate.location and ssl.key.location",
+      ["ssl.keystore.key"] = "set ssl.key.location", ["ssl.keystore.certificate.chain"] = "set ssl.certificate.location",
+      ["ssl.enabled.protocols"] = "OpenSSL handles this", ["ssl.trustmanager.algorithm"] = "OpenSSL handles this",
+      ["ssl.endpoint.identification.algorithm"] = "https or none expected",
+        ["bootstrap.servers"] = "the kafka://... address lists the brokers; leave it out",
       ["key.serializer"] = "bytes here; leave it out", ["value.deserializer"] = "bytes here; leave it out", ["group.id"] = "--group",
-      ["auto.offset.reset"] = "--from", ["sasl.login.callback.handler.class"] = "Java's clients; leave it out",
+      ["auto.offset.reset"] = "--from", ["sasl.login.callback.handler.class"] = "Java clients; leave it out",
       ["interceptor.classes"] = "leave it out", ["metric.reporters"] = "leave it out", ["max.poll.records"] = "leave it out",
       ["partitioner.class"] = "leave it out", ["max.request.size"] = "max.message.bytes",
       ["delivery.timeout.ms"] = "default.api.timeout.ms", ["receive.buffer.bytes"] = "socket.receive.buffer.bytes",
@@ -125,7 +126,7 @@ describe("a file of a client's settings", function()
     assert.equal("SEDIMENT_COMMAND_CONFIG: " .. directory .. ": Is a directory", message)
     none, message = read "client.id=x\nsasl.password=gehe\0im"
     assert.is_nil(none)
-    assert.equal("--command-config: " .. path .. ": it is no text; lines name=value expected", message)
+    assert.equal("--command-config: " .. path .. ": not a text file; name=value lines expected", message)
   end)
 
   -- ------------------------------------------------------------------------------------------------------------------- of the command
@@ -146,15 +147,15 @@ describe("a file of a client's settings", function()
     disk.write(path, "client.id=x\n")
     of.write(of.COUNT)
     disk.write(directory .. "/topics.lua", "return {}")
-    local WRONG = "--command-config is for a cluster, and "
+    local WRONG = "--command-config is for a cluster, but "
     local lines = { { "topics" }, { "groups" }, { "cat", "t" }, { "run", "s.lua" }, { "apply", "topics.lua" } }
     for _, words in ipairs(lines) do
       local n = #words
       for i, word in ipairs { "--command-config", path, "--store", "store" } do words[n + i] = word end
-      misused(WRONG .. "the store is a folder, store", unpack(words))
+      misused(WRONG .. "the store is a directory, store", unpack(words))
     end
-    misused(WRONG .. "--partition is a folder", "cat", "--partition", "store/t-0", "--command-config", path)
-    misused(WRONG .. "--partition is a folder", "run", "s.lua", "--partition", "store/t-0", "--command-config", path)
+    misused(WRONG .. "--partition is a directory", "cat", "--partition", "store/t-0", "--command-config", path)
+    misused(WRONG .. "--partition is a directory", "run", "s.lua", "--partition", "store/t-0", "--command-config", path)
     assert.same({ "", 0 }, { run_with("none", "topics", "--store", "store") })
   end)
 
@@ -162,7 +163,7 @@ describe("a file of a client's settings", function()
     if not BUILT then return pending "needs the module for clusters" end
     disk.write(path, "client.id=x\n")
     disk.write(directory .. "/wrong", "foo=1\n")
-    local FOO = "wrong:1: 'foo': librdkafka has none of that name; its CONFIGURATION.md lists them\n"
+    local FOO = "wrong:1: 'foo': unknown librdkafka setting; see librdkafka's CONFIGURATION.md\n"
     assert.same({ "", "sediment topics: " .. FOO, 1 }, { run("topics", "--store", NOBODY, "--command-config", "wrong") })
     assert.same({ "sediment groups: " .. FOO, 1 }, { run_with("wrong", "groups", "--store", NOBODY) })
     assert.same({ "sediment verify: " .. FOO, 1 }, { run_with("wrong", "verify", "--store", NOBODY) })
@@ -223,10 +224,10 @@ describe("a file of a client's settings", function()
   it("and a number of replicas, are for the cluster that a copy has", function()
     disk.write(path, "client.id=x\n")
     local function wrong(expected, source, target, ...) misused(expected, "copy", source, "t", target, ...) end
-    wrong("--command-config is for a cluster, and neither SOURCE nor TARGET is one", "store", "to", "--command-config", path)
-    wrong("--source-config is for a cluster, and SOURCE is a folder, store", "store", NOBODY, "--source-config", path)
-    wrong("--target-config is for a cluster, and TARGET is a folder, to", NOBODY, "to", "--target-config", path)
-    wrong("--replication is for a cluster, and TARGET is a folder, to: its topics have no replicas", NOBODY, "to", "--replication", "2")
+    wrong("--command-config is for a cluster, but neither SOURCE nor TARGET is one", "store", "to", "--command-config", path)
+    wrong("--source-config is for a cluster, but SOURCE is a directory, store", "store", NOBODY, "--source-config", path)
+    wrong("--target-config is for a cluster, but TARGET is a directory, to", NOBODY, "to", "--target-config", path)
+    wrong("--replication is for a cluster, but TARGET is a directory, to: its topics have no replicas", NOBODY, "to", "--replication", "2")
     assert.is_false(disk.exists(directory .. "/to"))
     for _, word in ipairs { "0", "x", "1.5", "32768" } do
       local _, complaint, status = run("copy", "store", "t", NOBODY, "--replication", word)

@@ -65,12 +65,12 @@ describe("the command sediment", function()
       assert.truthy(complaint:find(part, 1, true), complaint)
       return status
     end
-    assert.equal(1, fails("that of topic 'a'", "two", "--delete"))
+    assert.equal(1, fails("used by topic 'a'", "two", "--delete"))
     assert.equal(1, fails("there is no policy script 'three'", "three"))
     assert.equal(1, fails("No such file", "three", "three.lua"))
     disk.write(directory .. "/three.lua", "return {")
     assert.equal(1, fails("policy script three:1:", "three", "three.lua"))
-    assert.equal(2, fails("--delete: it goes with NAME alone", "--delete"))
+    assert.equal(2, fails("--delete requires NAME and takes no FILE", "--delete"))
     for _, name in ipairs { "a", "b" } do store:topic(name):alter { policy_script = "" } end
     assert.same({ "", "sediment policy: deleted policy script 'two'\n", 0 }, { policy("two", "--delete") })
     assert.same({}, store:policies())
@@ -83,10 +83,10 @@ describe("the command sediment", function()
       assert.truthy(complaint:find(expected, 1, true), complaint)
       assert.falsy(complaint:find("command/", 1, true), complaint)
     end
-    complains("there is no topic 'jbos'; `sediment topics` lists those that there are\n", "topics", "jbos", "--store", "store")
-    complains("`sediment policy NAME FILE` puts one there\n", "policy", "nope", "--store", "store")
-    complains("give another with --store\n", "topics", "--store", "nope")
-    complains("lies in the store", "backup", "store/x", "--store", "store")
+    complains("there is no topic 'jbos'; `sediment topics` lists the topics\n", "topics", "jbos", "--store", "store")
+    complains("add it with `sediment policy NAME FILE`\n", "policy", "nope", "--store", "store")
+    complains("choose another with --store\n", "topics", "--store", "nope")
+    complains("is inside the store", "backup", "store/x", "--store", "store")
     assert.matches("missing argument 'DIR'", (select(2, run("backup", "--store", "store"))))
     assert.falsy((run("cat", "--help")):find("latest, committed", 1, true))
   end)
@@ -123,16 +123,16 @@ describe("the command sediment", function()
     assert.matches("\nt ", (run("topics", "--store", "store")))
     local said, complaint, status = run "topics"
     assert.same({ "", 2 }, { said, status })
-    assert.equal("sediment topics: which store? Give --store DIR or set SEDIMENT_STORE; the working directory is none\n", complaint)
+    assert.equal("sediment topics: the working directory is not a store; pass --store DIR or set SEDIMENT_STORE\n", complaint)
     assert.matches("\nt ", (scripts.sediment(directory .. "/store", "topics")))
     local command = scripts.sediment_command(directory, "topics"):gsub("&& exec", "&& export SEDIMENT_STORE=store && exec")
     assert.matches("\nt ", (shell(command)))
     said, complaint, status = run("topics", "--store", "nowhere")
     assert.equal("", said)
     assert.equal(1, status)
-    assert.matches("there is no store", complaint)
+    assert.matches("store .* does not exist", complaint)
     complaint = select(2, run("topics", "--store", "store/t-0"))
-    assert.equal("sediment topics: store/t-0 is a partition's folder, not a store; give it with --partition\n", complaint)
+    assert.equal("sediment topics: store/t-0 is a partition directory, not a store; pass it with --partition\n", complaint)
   end)
 
   -- -------------------------------------------------------------------------------------------------------------------------- topics
@@ -178,8 +178,8 @@ describe("the command sediment", function()
     assert.equal(2, select(3, cat("t", "--from", "committed")))
     for from, why in pairs {
       ["2023-02-31"] = "there is no day 2023-02-31", ["2023-11-14T24:61"] = "there is no time of day 24:61",
-      tomorrow = "'tomorrow' is no place", ["99999999999999d"] = "'99999999999999d' is no place",
-      ["2023-11-14T10"] = "'2023-11-14T10' is no place",
+      tomorrow = "'tomorrow' is not a start position", ["99999999999999d"] = "'99999999999999d' is not a start position",
+      ["2023-11-14T10"] = "'2023-11-14T10' is not a start position",
     } do
       local said, complaint, status = cat("t", "--from", from)
       assert.same({ "", 2 }, { said, status })
@@ -221,13 +221,13 @@ describe("the command sediment", function()
     assert.equal(own, (cat("t", "--partition", "1")))
     assert.equal(own:match "\n([^\n]*\n)$", (cat("t", "--partition", "1", "--from", tostring(topic:latest(1) - 1))))
     assert.same({ "", "sediment cat: topic 't' has no partition 3; it has 3, counted from 0\n", 1 }, { cat("t", "--partition", "3") })
-    local wrong = "sediment cat: --partition of a topic: its number expected; of a folder: no topic\n"
+    local wrong = "sediment cat: --partition takes a number with a topic, or a directory without a topic\n"
     assert.same({ "", wrong, 2 }, { cat("t", "--partition", "x") })
   end)
 
   it("deletes a topic", function()
     for _, name in ipairs { "t", "u" } do store:topic(name, {}):append("k", "v") end
-    assert.same({ "", "sediment topics: --delete: which topic?\n", 2 }, { run("topics", "--delete", "--store", "store") })
+    assert.same({ "", "sediment topics: --delete requires a topic name\n", 2 }, { run("topics", "--delete", "--store", "store") })
     assert.same({ "", "sediment topics: deleted topic 't' (1 record, 70 B, 1 partition)\n", 0 },
       { run("topics", "t", "--delete", "--store", "store") })
     assert.same({ "u" }, store:topics())
@@ -284,7 +284,7 @@ describe("the command sediment", function()
       said, complaint, status = run("cat", "--skip-corrupt", first, second, third)
       assert.equal(0, status)
       assert.matches("value 1\n[^\n]*value 3\n[^\n]*last\n$", said)
-      assert.matches("^sediment cat: t%-0: offsets 1 to 1 are left out: ", complaint)
+      assert.matches("^sediment cat: t%-0: offsets 1 to 1 were skipped: ", complaint)
     end
     local said, _, status = run("verify", "--store", "store")
     assert.equal(1, status)
@@ -392,7 +392,7 @@ describe("the command's texts", function()
       { "2023-11-14T24:61", "time of day 24:61" }, { "2023-11-14T24:01", "time of day 24:01" }, { "2023-11-14 22:61", "time of day 22:61" },
       { "2023-11-14T24:00:00.5Z", "time of day 24:00:00.5" }, { "2023-11-14T10:00:60", "time of day 10:00:60" },
       { "2023-11-14T10:00+02:60", "zone +02:60" }, { "2023-11-14T10:00-2400", "zone -2400" },
-    } do assert.same({ nil, ("'%s' is no time: there is no %s"):format(case[1], case[2]) }, { text.parse_time(case[1]) }) end
+    } do assert.same({ nil, ("'%s' is not a valid time: there is no %s"):format(case[1], case[2]) }, { text.parse_time(case[1]) }) end
   end)
 
   it("show numbers and durations", function()

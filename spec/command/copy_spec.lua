@@ -97,14 +97,14 @@ describe("sediment copy", function()
     copies "other"
     assert.equal(2, target():topic("other"):partitions())
     assert.equal("unknown_topic", select(3, target():topic "t"))
-    assert.matches("there is neither a store nor", select(2, scripts.sediment(directory, "copy", "nothing", "t", "to")))
+    assert.matches("not a store or a partition directory", select(2, scripts.sediment(directory, "copy", "nothing", "t", "to")))
   end)
 
   it("copies within a store, and never a topic onto itself", function()
     local topic = fill(20)
     assert.equal(0, select(3, scripts.sediment(directory, "copy", "from", "t", "from", "u")))
     same_contents(topic, store:topic "u")
-    assert.matches("has records that are no copy's", select(2, scripts.sediment(directory, "copy", "from", "t", "from")))
+    assert.matches("has records that were not copied there", select(2, scripts.sediment(directory, "copy", "from", "t", "from")))
   end)
 
   it("copies a partition's folder to the partition of its number", function()
@@ -121,16 +121,16 @@ describe("sediment copy", function()
       assert.matches(expected, why, 1, true)
     end
     usage("from/t-1 is a partition of 't', not of 'u'", "from/t-1", "u", "to")
-    usage("--group: a partition's folder has no groups", "from/t-1", "t", "to", "--group", "g")
+    usage("--group: a partition directory has no groups", "from/t-1", "t", "to", "--group", "g")
     disk.run("mkdir '" .. directory .. "/plain'")
-    usage("tells its number, as t-0 does", "plain", "t", "to")
+    usage("must end in its number, as t-0 does", "plain", "t", "to")
   end)
 
   it("leaves out times where the target makes its own", function()
     fill(50)
     target():topic("t", { message_timestamp_type = "LogAppendTime" })
     local said, complaint = copies()
-    assert.matches("its own %(LogAppendTime%): times are not compared\n", complaint)
+    assert.matches("its own timestamps %(LogAppendTime%): timestamps are not compared\n", complaint)
     assert.matches("the same\n$", said)
     target():topic("t"):alter { message_timestamp_type = "CreateTime" }
     fails "message.timestamp.type was changed since the copy began"
@@ -141,11 +141,11 @@ describe("sediment copy", function()
   it("refuses a target with records that are none of its own, at first and later", function()
     fill(20)
     target():topic("t", {}):append("k", "somebody's")
-    fails "partition 0 of 't' in the target has records that are no copy's: it must be empty"
+    fails "partition 0 of 't' in the target has records that were not copied there: copy to an empty topic"
     assert.equal(1, target():topic("t"):latest())
     copies "u"
     target():topic("u"):append("k", "somebody's")
-    fails("that are no copy's: somebody else writes to it", "u")
+    fails("that were not copied there: another producer writes to it", "u")
   end)
 
   it("refuses fewer partitions, a copy of another topic, and a second copy at the same time", function()
@@ -155,7 +155,7 @@ describe("sediment copy", function()
     target():topic("wide", { partitions = 3 })
     copies "wide"
     local other = target():consumer { group = "sediment-copy.wide", topics = { "wide" } }
-    fails("somebody else is copying to the topic now", "wide")
+    fails("another process is copying to the topic now", "wide")
     other:close()
     store:topic("other", { partitions = 2 })
     local _, complaint = scripts.sediment(directory, "copy", "from", "other", "to", "wide")
@@ -183,7 +183,7 @@ describe("sediment copy", function()
     disk.write(segment.path, bytes:sub(1, 100) .. ("\255"):rep(20) .. bytes:sub(121))
     local complaint = fails "t-0: "
     assert.matches(segment.path:match "[^/]*$", complaint, 1, true)
-    assert.matches("what came before is copied; the next run goes on there", complaint)
+    assert.matches("earlier records are copied; the next run resumes there", complaint)
     assert.equal(segment.base_offset, target():topic("t"):latest())
     fails "t-0: "
     assert.equal(segment.base_offset, target():topic("t"):latest())
@@ -194,10 +194,10 @@ describe("sediment copy", function()
     copies()
     for _ = 1, 10 do topic:append("k", "v") end
     topic:delete_records(25)
-    fails "t-0: it is copied up to offset 20, and the source has only those from 25 on now: what was between is lost"
+    fails "t-0: it is copied up to offset 20, but the source now starts at 25: the records in between are lost"
     store:delete_topic "t"
     store:topic("t", {})
-    fails "it is copied up to offset 20, and the source ends at 0: it is not what was copied"
+    fails "it is copied up to offset 20, but the source ends at 0: the source was replaced or truncated"
   end)
 
   -- -------------------------------------------------------------------------------------------------------------------------- comparing
@@ -219,7 +219,7 @@ describe("sediment copy", function()
     local forger = target():consumer { group = "sediment-copy.forged", topics = { "forged" } }
     forger:commit { forged = { [0] = { offset = 2000, metadata = noted } } }
     forger:close()
-    fails("partition 0: the target's offset 1233 is not what the source has at 1233", "forged")
+    fails("partition 0: the target's offset 1233 differs from the source at 1233", "forged")
     copies("forged", "--no-verify")
   end)
 
@@ -231,7 +231,7 @@ describe("sediment copy", function()
     assert.is_true(#contents(copied, 0) < 250)
     assert.matches("the same; %d+ records cleaned away there\n$", (copies()))
     topic:compact { force = true }
-    fails "cannot be compared: the source has not all records any more that were copied, nor has the target"
+    fails "cannot be compared: both the source and the target have deleted some of the copied records"
     copies "--no-verify"
   end)
 
@@ -242,7 +242,7 @@ describe("sediment copy", function()
     copied:alter { cleanup_policy = "compact" }
     copied:compact { force = true }
     copied:alter { cleanup_policy = "delete" }
-    fails(("partition 0: 300 records were copied, and the target has %d; the first that is missing has its offset 0"):format(
+    fails(("partition 0: 300 records were copied, but the target has %d; the first missing record is at target offset 0"):format(
       #contents(copied, 0)))
     copied:delete_records(290)
     assert.matches("the same; 290 records cleaned away there\n$", (copies()))
@@ -367,7 +367,7 @@ describe("sediment copy", function()
     as_soon_as_it_copies("INT", pid)
     local said = pipe:read "*a"
     pipe:close()
-    assert.matches("; the next run goes on there\nstatus 130\n$", said)
+    assert.matches("; the next run resumes there\nstatus 130\n$", said)
     assert.is_true(target():topic("t"):latest() < 200000)
     copies()
     assert.equal(200000, target():topic("t"):latest())
@@ -454,7 +454,7 @@ describe("sediment copy", function()
     assert.same({ 398, 30 }, { committed "late", (committed "early") })
     topic:compact { force = true }
     copies("--no-verify", "--group", "late")
-    fails("group 'early': partition 0: which offset of the target is the source's", "--no-verify", "--group", "early")
+    fails("group 'early': partition 0: cannot map source offset", "--no-verify", "--group", "early")
   end)
 
   it("does not send a group back that has gone on in the target", function()
@@ -477,7 +477,7 @@ describe("sediment copy", function()
   it("refuses to carry them over while the group has members, or has nothing", function()
     fill(20)
     commit("g", 7)
-    fails("group 'none' has committed nothing of 't'", "--group", "none")
+    fails("group 'none' has no committed offsets for 't'", "--group", "none")
     assert.is_nil(io.open(directory .. "/to"))
     local member = store:consumer { group = "g", topics = { "t" } }
     fails("group 'g' has 1 member in from", "--group", "g")

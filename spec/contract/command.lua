@@ -48,7 +48,7 @@ it("run ends at a record that the script fails on, or puts it aside", function()
   for _ = 1, 2 do
     local _, complaint, status = run "-q"
     assert.equal(1, status)
-    assert.matches("in record " .. name .. "-0@5, key \"k\"\n  what came before is committed", complaint, 1, true)
+    assert.matches("in record " .. name .. "-0@5, key \"k\"\n  earlier records are committed", complaint, 1, true)
   end
   write((picky:gsub("OTHER", ('dead_letter = "%s",'):format(dead))))
   local _, complaint, status = run()

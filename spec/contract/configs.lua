@@ -44,7 +44,7 @@ it("are refused with the same words", function()
   refuses("config 'cleanup.policy'", topic.alter, topic, { cleanup_policy = "sometimes" })
   refuses("config 'retention.ms': it is given twice", topic.alter, topic, { retention_ms = 5, ["retention.ms"] = 5 })
   refuses("config 'foo': there is no topic config", topic.alter, topic, {}, { "foo" })
-  refuses("config 'retention.ms': it is to be set and to go back to its default", topic.alter, topic, { retention_ms = 1 },
+  refuses("config 'retention.ms': cannot be both set and reset to its default", topic.alter, topic, { retention_ms = 1 },
     { "retention.ms" })
   refuses("config: table expected, got nil", topic.alter, topic)
   refuses("names: string expected, got number", topic.alter, topic, {}, { 5 })

@@ -13,7 +13,7 @@ it("tell the bounds of each partition", function()
   for _, method in ipairs { "earliest", "latest" } do
     fails("unknown_partition", topic[method](topic, 2))
     fails("unknown_partition", topic[method](topic, -1))
-    assert.matches("partition: a whole number within 2^53 expected", raised(topic[method], topic, "x"))
+    assert.matches("partition: an integer within 2^53 expected", raised(topic[method], topic, "x"))
     assert.matches("call it with ':'", raised(topic[method]))
   end
 end)
@@ -31,5 +31,5 @@ it("find the first record of a time or a later one", function()
   for ms, offset in pairs { [1] = 3, [300] = 3, [301] = 4 } do assert.equal(offset, (topic:offset_for_time(ms, 1)), ms) end
   assert.is_nil((topic:offset_for_time(501, 1)))
   fails("unknown_partition", topic:offset_for_time(1, 5))
-  assert.matches("time: a whole number within 2^53 expected", raised(topic.offset_for_time, topic, "x"))
+  assert.matches("time: an integer within 2^53 expected", raised(topic.offset_for_time, topic, "x"))
 end)

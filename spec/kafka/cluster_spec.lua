@@ -28,19 +28,20 @@ describe("a cluster", function()
         assert.matches("path: kafka://host:port", support.raised(sediment.open, path))
       end
       assert.matches("unknown option 'foo'", support.raised(sediment.open, PATH, { foo = 1 }))
-      assert.matches("option 'foo': librdkafka has none", support.raised(sediment.open, PATH, { options = { foo = 1 } }))
-      assert.matches("option 'acks': it is not to be chosen", support.raised(sediment.open, PATH, { options = { acks = 1 } }))
-      assert.matches("timeout_ms: a whole number from 100", support.raised(sediment.open, PATH, { timeout_ms = 1 }))
+      assert.matches("option 'foo': unknown librdkafka setting", support.raised(sediment.open, PATH, { options = { foo = 1 } }))
+      assert.matches("option 'acks': cannot be changed, because", support.raised(sediment.open, PATH, { options = { acks = 1 } }))
+      assert.matches("timeout_ms: an integer from 100", support.raised(sediment.open, PATH, { timeout_ms = 1 }))
       fails("unsupported", sediment.open(PATH, { defaults = {} }))
       assert(open { options = { ["client.id"] = "x", ["linger.ms"] = 5 } })
     end)
 
     it("tells an option of stores in folders from a topic's config", function()
-      assert.matches("it is for stores in folders", support.raised(sediment.open, PATH, { options = { ["log.cleaner.threads"] = 2 } }))
+      assert.matches("it applies only to local stores", support.raised(sediment.open, PATH, { options = { ["log.cleaner.threads"] = 2 } }))
     end)
 
     it("does not let reports of delivery be switched off", function()
-      assert.matches("not to be chosen", support.raised(sediment.open, PATH, { options = { ["delivery.report.only.error"] = true } }))
+      assert.matches("cannot be changed, because",
+        support.raised(sediment.open, PATH, { options = { ["delivery.report.only.error"] = true } }))
     end)
 
     it("does not let an append that is waited for linger", function()

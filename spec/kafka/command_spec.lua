@@ -140,14 +140,14 @@ describe("the command and a cluster that asks for a login", function()
     disk.write(directory .. "/hasty", "default.api.timeout.ms=2000\n")
     local _, complaint, status = run("run", "s.lua", "--store", OPEN, "--command-config", "hasty")
     assert.equal(0, status, complaint)
-    assert.matches(("group '%s' waits for its members; one that was killed is missed"):format(name), complaint, 1, true)
+    assert.matches(("group '%s' is waiting for its members; a killed member is removed"):format(name), complaint, 1, true)
     assert.equal(3, cluster:group(name).offsets[name][0].offset)
   end)
 
   it("ends at a signal also while the group still waits for one that was killed", function()
     kill_a_run(30000)
     local pipe, pid = scripts.start_sediment(directory, "run", "s.lua", "--store", OPEN, "-q")
-    assert.matches("waits for its members", pipe:read "*l")
+    assert.matches("is waiting for its members", pipe:read "*l")
     local began = core.monotonic_ms()
     disk.run("kill " .. pid)
     assert.matches("status 143\n$", pipe:read "*a")
@@ -168,7 +168,7 @@ describe("the command and a cluster that asks for a login", function()
     local bad = {
       ["{ A = {}, C = { segment_bytes = '100KiB' } }"] = "Invalid value 102400 for configuration segment.bytes",
       ["{ A = {}, B = { retention_ms = 5, segment_bytes = '100KiB' } }"] = "Invalid value 102400 for configuration segment.bytes",
-      ["{ A = {}, B = { partitions = 1 } }"] = "fewer, 1, cannot be made of them",
+      ["{ A = {}, B = { partitions = 1 } }"] = "fewer, 1",
       ["{ A = {}, C = { replication = 2 } }"] = "replication factor",
       ["{ A = {}, B = { replication = 2 } }"] = "topic '" .. b .. "' has 1 replica, not 2: ",
       ["{ A = {}, B = { policy_script = 'sessions' } }"] = "policy.script",
@@ -246,7 +246,7 @@ describe("the command and a cluster that asks for a login", function()
     copies("a", OPEN, "--replication", "1")
     copies("a", OPEN, "--replication", "1")                                 -- and the same command goes on
     same_contents(topic, cluster:topic(name))
-    fails(("topic '%s' of the target is there, and has 1 replica, not 2: "):format(name), copy("a", OPEN, "--replication", "2"))
+    fails(("topic '%s' of the target already has 1 replica, not 2: "):format(name), copy("a", OPEN, "--replication", "2"))
     copies("a", OPEN)
   end)
 end)

@@ -136,12 +136,12 @@ describe("sediment copy and a cluster", function()
   it("refuses records that are none of its own, and fewer partitions", function()
     fill(folder "a", 20, { partitions = 2 }, 2)
     cluster():topic(name, { partitions = 2 }):append("k", "somebody's", { partition = 1 })
-    fails("partition 1 of '" .. name .. "' in the target has records that are no copy's", "a", PATH)
+    fails("partition 1 of '" .. name .. "' in the target has records that were not copied there", "a", PATH)
     cluster():topic(name .. "-1", {})
     fails("has 1 partitions, the source has 2", "a", PATH, name .. "-1")
     copies("a", PATH, name .. "-2")
     cluster():topic(name .. "-2"):append("k", "somebody's", { partition = 0 })
-    fails("somebody else writes to it", "a", PATH, name .. "-2")
+    fails("another producer writes to it", "a", PATH, name .. "-2")
   end)
 
   it("copies to a topic that takes small batches only", function()
@@ -176,7 +176,7 @@ describe("sediment copy and a cluster", function()
     local group = "sediment-copy." .. name
     local other = assert(cluster():consumer { group = group, topics = { name } })
     local before = other:assignment()
-    fails(("somebody else is copying to the topic now: group '%s' has 1 member"):format(group), "a", PATH)
+    fails(("another process is copying to the topic now: group '%s' has 1 member"):format(group), "a", PATH)
     assert.same(before, other:assignment())
     assert(other:commit { [name] = { [0] = { offset = 20, metadata = (select(2, other:committed(name, 0))) } } })
     other:close()
@@ -192,7 +192,7 @@ describe("sediment copy and a cluster", function()
       local said = pipe:read "*a"
       pipe:close()
       if said:find "status 0\n$" then well = well + 1
-      else assert.matches("somebody else is copying to the topic now", said, 1, true) end
+      else assert.matches("another process is copying to the topic now", said, 1, true) end
     end
     assert.is_true(well >= 1)
     same_contents(topic, cluster():topic(name))
@@ -213,7 +213,7 @@ describe("sediment copy and a cluster", function()
   it("leaves out the configs that a cluster does not have, and names them", function()
     folder "a":topic(name, { retention_ms = -1, policy_interval_ms = "10m" }):append("k", "v")
     local _, complaint = copies("a", PATH)
-    local told = "sediment copy: the target cannot have the source's policy.interval.ms 600000; it is left out\n"
+    local told = "sediment copy: the target does not accept the source's policy.interval.ms 600000; it is left out\n"
     assert.equal(told, complaint:match "^[^\n]*\n")
     assert.equal(-1, cluster():topic(name):config()["retention.ms"])
   end)
@@ -222,7 +222,7 @@ describe("sediment copy and a cluster", function()
     local topic = folder "a":topic(name, { retention_ms = -1 })
     for i = 1, 30 do topic:append("k", "v" .. i, { timestamp = i % 12 == 0 and 0 or T }) end
     local _, complaint = copies("a", PATH)
-    local told = "sediment copy: records with a time of 0, the beginning of 1970, get one of 1 ms: librdkafka cannot send that\n"
+    local told = "sediment copy: timestamps of 0 are copied as 1 ms, because librdkafka cannot send 0\n"
     assert.equal(told, complaint:match "^[^\n]*\n")
     assert.equal(2, select(2, complaint:gsub("\n", "")))
     for i = 31, 40 do topic:append("k", "v" .. i, { timestamp = 0 }) end
@@ -251,10 +251,10 @@ describe("sediment copy and a cluster", function()
     fill(folder "a", 20, { segment_bytes = 5000 }, 1)
     cluster():topic(name, { message_timestamp_type = "LogAppendTime" })
     local said, complaint = copies("a", PATH)
-    assert.matches("times are not compared", complaint)
+    assert.matches("timestamps are not compared", complaint)
     assert.matches("the same\n$", said)
     complaint = select(2, copies("a", PATH, name .. "-2"))
-    assert.matches("the target cannot have the source's segment.bytes 5000; it is left out", complaint, 1, true)
+    assert.matches("the target does not accept the source's segment.bytes 5000; it is left out", complaint, 1, true)
   end)
 
   it("tells what compaction there has left", function()

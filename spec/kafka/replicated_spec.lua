@@ -339,7 +339,7 @@ describe("three brokers", function()
     assert.equal(0, (copy(name .. "-2", NODES - 1)))
     local status, complaint = copy(name .. "-2", NODES)
     assert.equal(1, status)
-    assert.matches("is there, and has 2 replicas, not 3", complaint, 1, true)
+    assert.matches("already has 2 replicas, not 3", complaint, 1, true)
   end)
 
   it("of which too few are in sync take nothing, and say so", function()

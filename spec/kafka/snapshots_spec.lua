@@ -116,14 +116,14 @@ describe("a snapshot of a cluster's table", function()
   end)
 
   it("is none where nobody knows a folder; the table says so, and is there", function()
-    local why = "snapshot: there is no folder for it: give state_dir to sediment.open"
+    local why = "snapshot: no directory for snapshots; pass state_dir to sediment.open"
     assert.equal(("log\t4\t%s\n%s\n"):format(why, why), elsewhere "HOME=")
-    assert.matches("^log\t4\tmake the directory /proc/x/.cache: ", elsewhere "HOME=/proc/x")
+    assert.matches("^log\t4\tcreate the directory /proc/x/.cache: ", elsewhere "HOME=/proc/x")
   end)
 
   it("needs one that can be used, and says so at once", function()
     disk.write(dir .. "-file", "")
-    local bad = { [dir .. "-file"] = "state_dir: ", [dir .. "-none/a/b"] = "state_dir: " .. dir .. "-none/a/b cannot be made" }
+    local bad = { [dir .. "-file"] = "state_dir: ", [dir .. "-none/a/b"] = "state_dir: cannot create " .. dir .. "-none/a/b" }
     for given, expected in pairs(bad) do
       local nothing, message = sediment.open(PATH, { state_dir = given })
       assert.is_nil(nothing)

@@ -152,7 +152,7 @@ static const char *run_history(lua_State *L) {
   lua_setallocf(L, t.alloc, t.context);
   bool short_of = status != 0 && lua_isstring(L, -1) && strstr(lua_tostring(L, -1), "not enough memory");       /* the handler itself had none */
   t.told += short_of || (status == 0 && lua_isstring(L, -1));
-  return status == 0 || short_of ? NULL : lua_isstring(L, -1) ? lua_tostring(L, -1) : "an error that is no text";
+  return status == 0 || short_of ? NULL : lua_isstring(L, -1) ? lua_tostring(L, -1) : "an error that is not a string";
 }
 
 static const char *check_store(lua_State *L, lua_State *fresh) {

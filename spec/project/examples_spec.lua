@@ -74,7 +74,7 @@ describe("an example", function()
     local script, csv = scripts.root .. "/examples/rates_cache.lua", scripts.root .. "/examples/data/eurofxref-hist.csv.gz"
     local first = run(script, "store")
     says(first, "cache: 0 currencies, from the log\n", "2560 days up to 2008\n", "mirror: read them; SKK is 30.126\n",
-      "4566 days more, while mirror is away\n", "12 tombstones compacted away\n", "mirror: is back, began anew 1 time; SKK is nil\n",
+      "4566 days more, while mirror is away\n", "12 tombstones compacted away\n", "mirror: is back, rebuilt 1 time; SKK is nil\n",
       "history: 9 segments deleted, now from 2015-06-05 to 2026-10-30\n", "RUB on 2022-02-24: 95.7175\n",
       "cache: 29 currencies, USD 1.1172\n")
     local second = run(script, "store", csv, "2024-12-25", "USD")

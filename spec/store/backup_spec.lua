@@ -91,11 +91,11 @@ describe("a backup", function()
     assert.equal("exists", select(3, store:backup(copy)))
     assert.equal("exists", select(3, store:backup(copy .. "/something")))
     assert.equal("not_found", select(3, store:backup(path .. ".no/folder")))
-    assert.truthy(support.raised(store.backup, store, path .. "/inside"):find "lies in the store")
-    assert.truthy(support.raised(store.backup, store, path):find "lies in the store")
+    assert.truthy(support.raised(store.backup, store, path .. "/inside"):find "is inside the store")
+    assert.truthy(support.raised(store.backup, store, path):find "is inside the store")
     disk.run(("ln -s '%s' '%s.link'"):format(path, path))
     for _, inside in ipairs { path .. "/./inside", path .. ".link/inside", path .. "/t-0/../inside", path .. ".link" } do
-      assert.truthy(support.raised(store.backup, store, inside):find "lies in the store")
+      assert.truthy(support.raised(store.backup, store, inside):find "is inside the store")
     end
     assert.truthy(support.raised(store.backup, store):find "path")
     store:close()
@@ -205,11 +205,11 @@ describe("a backup", function()
     for _, options in ipairs { {}, { readonly = true }, { create = false } } do
       local none, message, code = sediment.open(copy, options)
       assert.same({ nil, "corrupt" }, { none, code })
-      assert.truthy(message:find "not finished")
+      assert.truthy(message:find "is an incomplete backup")
     end
     local none, message, code = store:backup(copy)
     assert.same({ nil, "exists" }, { none, code })
-    assert.truthy(message:find "not finished")
+    assert.truthy(message:find "is an incomplete backup")
     assert.falsy(disk.exists(copy .. "/sediment.lock"))
   end)
 

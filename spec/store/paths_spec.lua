@@ -41,6 +41,6 @@ describe("a C module for the other Lua", function()
     local program = ("package.path = %q package.cpath = %q require 'sediment'"):format(scripts.root .. "/lua/?.lua;" .. scripts.root ..
       "/lua/?/init.lua", scripts.root .. "/build/" .. other .. "/?.so")
     local said = scripts.shell(("%s -e \"%s\" 2>&1"):format(disk.lua(), (program:gsub('"', "'"))))
-    assert.matches("sediment: the C module that package.cpath leads to is for another Lua than Lua", said, 1, true)
+    assert.matches("sediment: the C module on package.cpath was built for a Lua other than Lua", said, 1, true)
   end)
 end)

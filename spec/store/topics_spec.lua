@@ -44,7 +44,7 @@ describe("topics", function()
       assert.matches("topic name", raised(function() store:delete_topic(name) end))
     end
     assert.equal(6, #store:topics())
-    assert.matches("it has 250 characters; 249 are the most", raised(function() store:topic(("x"):rep(250), {}) end))
+    assert.matches("it has 250 characters; the limit is 249", raised(function() store:topic(("x"):rep(250), {}) end))
   end)
 
   it("have folders like a broker's", function()
@@ -172,7 +172,7 @@ describe("topics", function()
     support.now = support.now + 3600000
     local report = store:maintain()
     assert.equal(1, report.failed)
-    assert.matches("/sub is none of a partition's files", report.reason)
+    assert.matches("unexpected file .*/sub", report.reason)
     assert.equal(0, store:maintain().failed)
     local left = disk.list(path, "-delete")
     assert.equal(1, #left)

@@ -103,7 +103,7 @@ describe("an index of a state table", function()
   it("takes no nan", function()
     put(topic, "a=x")
     local options = { index = { letter = function() return 0 / 0 end } }
-    assert.equal("index 'letter': nan is no key", raised(function() store:table("t", options) end))
+    assert.equal("index 'letter': index key must not be NaN", raised(function() store:table("t", options) end))
   end)
 
   it("does not depend on values that the program changes", function()

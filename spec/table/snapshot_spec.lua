@@ -193,8 +193,8 @@ describe("the snapshot of a state table", function()
     local bad = {
       ["a function"] = print, ["a thread"] = coroutine.create(print), ["a userdata"] = io.stdout,
       ["a table with a metatable"] = setmetatable({}, {}),
-      ["a table that is 100 tables deep, or in itself,"] = loop, ["a table that is a key"] = { [{}] = 1 }, ["a function "] = { { print } },
-      ["a table that is 100 tables deep, or in itself, "] = deep,
+      ["a table that is cyclic or nested 100 deep"] = loop, ["a table used as a key"] = { [{}] = 1 }, ["a function "] = { { print } },
+      ["a table that is cyclic or nested 100 deep "] = deep,
     }
     put(topic, "key=1")
     for what, value in pairs(bad) do
@@ -332,7 +332,7 @@ describe("the snapshot of a state table", function()
     local bytes, message, code = state:snapshot()
     assert.is_nil(bytes)
     assert.equal("busy", code)
-    assert.matches("just being written", message)
+    assert.matches("is being written", message)
     writer:close()
     assert(state:snapshot())
   end)
@@ -422,7 +422,7 @@ describe("the snapshot of a state table", function()
     f:close()
     local failure = raised(function() return state:pairs() end)
     assert.equal("corrupt", failure.code)
-    assert.matches("was damaged at position 8192 since it was opened; open the table anew", failure.message)
+    assert.matches("was corrupted at position 8192 after it was opened; reopen the table", failure.message)
     local fresh = open()
     assert.equal("corrupt", fresh:stats().note_code)
     assert.equal(200, fresh:count())
@@ -471,7 +471,7 @@ describe("the snapshot of a state table", function()
       ["schema: at most 1000 bytes expected, got 1001"] = { snapshot = true, schema = ("s"):rep(1001) },
       ["snapshot_every: 1 or more records expected, got 0"] = { snapshot = true, snapshot_every = 0 },
       ["snapshot_every: number expected, got string"] = { snapshot = true, snapshot_every = "5" },
-      ["schema and snapshot_every: only with snapshot"] = { schema = "1" },
+      ["schema and snapshot_every require the snapshot option"] = { schema = "1" },
     } do
       assert.matches("table/snapshot_spec.lua:%d+: bad argument #2 to 'table' %(" .. expected .. "%)",
                      raised(function() store:table("t", options) end))

@@ -57,11 +57,11 @@ describe("a state table", function()
     assert.equal("2", state:get(2 ^ 53))
     assert.is_nil(state:get(25))
     for shown, bad in pairs { ["2.5"] = 2.5, inf = 1 / 0, ["1.152921504606847e%+18, beyond 2^53"] = 2 ^ 60 } do
-      assert.matches("table_spec.lua:%d+: bad argument #1 to 'get' %(key: string or whole number expected, got " .. shown .. "%)",
+      assert.matches("table_spec.lua:%d+: bad argument #1 to 'get' %(key: string or integer expected, got " .. shown .. "%)",
                      raised(function() state:get(bad) end))
     end
-    assert.matches("key: string or whole number expected, got nil", raised(function() state:get() end))
-    assert.matches("key: string or whole number expected, got table", raised(function() state:get {} end))
+    assert.matches("key: string or integer expected, got nil", raised(function() state:get() end))
+    assert.matches("key: string or integer expected, got table", raised(function() state:get {} end))
   end)
 
   it("may be given to pairs where Lua lets it", function()
@@ -131,7 +131,7 @@ describe("a state table", function()
     local function busy(state)
       local changes, message, code = state:update()
       assert.is_nil(changes)
-      assert.matches("the table is just being updated", message)
+      assert.matches("the table is already being updated", message)
       assert.equal("busy", code)
     end
 
@@ -307,7 +307,7 @@ describe("a state table", function()
 
   it("is not assigned to", function()
     local state = store:table "t"
-    assert.matches("table_spec%.lua:%d+: the table t has no field 'a' to set; topic:append gives a key its value",
+    assert.matches("table_spec%.lua:%d+: the table t has no field 'a' to set; use topic:append to write a key",
                    raised(function() state.a = 1 end))
     assert.is_nil(state.a)
     assert.matches("'5' to set", raised(function() state[5] = 1 end))
@@ -325,7 +325,7 @@ describe("a state table", function()
   it("checks its arguments", function()
     local _, message, code = store:table "none"
     assert.equal("unknown_topic", code)
-    assert.equal("there is no topic 'none'; make it with store:topic(name, {})", message)
+    assert.equal("there is no topic 'none'; create it with store:topic(name, {})", message)
     assert.matches("unknown option 'decoder'", raised(function() store:table("t", { decoder = print }) end))
     assert.matches("decode: function expected, got string", raised(function() store:table("t", { decode = "json" }) end))
     assert.matches("table_spec.lua:%d+: bad argument #1 to 'table' %(name: string expected, got nil", raised(function() store:table() end))

@@ -108,7 +108,7 @@ describe("a state table", function()
       local offset, message, code = state:put("d", "1")
       assert.is_nil(offset)
       assert.equal("corrupt", code)
-      assert.matches("^offset 3 was appended, but the table could not read on to it: ", message)
+      assert.matches("^offset 3 was appended, but the table could not catch up to it: ", message)
     end)
 
     it("tells of a transaction that is open, behind which nobody reads", function()
@@ -117,7 +117,7 @@ describe("a state table", function()
       assert(store:import("open", dir))
       local state, log_end = store:table "open", imported:latest()
       for i, result in ipairs { { state:put("x", "1") }, { state:delete "x" } } do
-        local why = "offset %d was appended, but the table could not read on to it: a transaction that is open begins at offset 9"
+        local why = "offset %d was appended, but the table could not catch up to it: an open transaction begins at offset 9"
         assert.same({ nil, why:format(log_end + i - 1), "busy" }, result)
       end
       assert.is_nil(state:get "x")
@@ -128,10 +128,10 @@ describe("a state table", function()
     it("refuses what is no key and no value", function()
       local state = store:table "t"
       for expected, f in pairs {
-        ["bad argument #2 to 'put' %(value: string or finite number expected, got nil; delete takes a key out%)"] =
+        ["bad argument #2 to 'put' %(value: string or finite number expected, got nil; use delete to remove a key%)"] =
           function() state:put("a") end,
-        ["bad argument #1 to 'put' %(key: string or whole number expected, got nil%)"] = function() state:put(nil, "1") end,
-        ["bad argument #1 to 'delete' %(key: string or whole number expected, got 0.5%)"] = function() state:delete(0.5) end,
+        ["bad argument #1 to 'put' %(key: string or integer expected, got nil%)"] = function() state:put(nil, "1") end,
+        ["bad argument #1 to 'delete' %(key: string or integer expected, got 0.5%)"] = function() state:delete(0.5) end,
         ["bad argument to 'put' %(value: string or finite number expected, got table%)"] = function() state:put("a", {}) end,
         ["bad argument to 'put' %(unknown option 'x'.*%)"] = function() state:put("a", "1", { x = 1 }) end,
         ["bad argument to 'delete' %(sync: boolean expected, got number%)"] = function() state:delete("a", { sync = 1 }) end,

@@ -26,7 +26,7 @@ static int check_closed(sdm_adoption *a) {
   rc = control ? a->fs->path_info(a->fs, control, &info) : sdm_no_memory();
   sdm_free(control);
   if (rc == SDM_NOT_FOUND) return 0;
-  return rc < 0 ? rc : sdm_fail(SDM_BUSY, "%s is in use by a store, or was not closed in order: close the store in every process; after a crash open and close it once", a->from);
+  return rc < 0 ? rc : sdm_fail(SDM_BUSY, "%s is in use by a store, or was not shut down cleanly: close the store in every process; after a crash open and close it once", a->from);
 }
 
 /* Old formats and codecs that are not built in are found here. Damage is found, and told better, when the copy is verified. */
@@ -71,7 +71,7 @@ static int glance(sdm_adoption *a) {
     rc = glance_at_log(a, names.items[i]);
   }
   sdm_names_clear(&names);
-  if (rc == 0 && !any) return sdm_fail(SDM_NOT_FOUND, "%s has no segments (no .log files): it is no partition directory", a->from);
+  if (rc == 0 && !any) return sdm_fail(SDM_NOT_FOUND, "%s has no segments (no .log files): it is not a partition directory", a->from);
   return rc == 0 ? sdm_check_none_lost(a->fs, a->from) : rc;
 }
 
@@ -142,8 +142,8 @@ static int take_checkpoints(sdm_adoption *a, sdm_adopted *out) {
   if (start > a->log_start) a->log_start = start;
   if (clean >= a->log_start && clean <= a->log_end) out->clean_offset = clean;
   if (a->log_start <= a->log_end) return 0;
-  return sdm_fail(SDM_CORRUPT, "%s ends at offset %lld, but the " SDM_LOG_START_CHECKPOINT " beside it has it start at %lld; nothing was imported: one of the "
-                  "two is of another time or damaged", a->from, (long long)a->log_end, (long long)start);
+  return sdm_fail(SDM_CORRUPT, "%s ends at offset %lld, but the " SDM_LOG_START_CHECKPOINT " beside it has the start offset %lld; "
+      "nothing was imported: one of the two is stale or corrupt", a->from, (long long)a->log_end, (long long)start);
 }
 
 /* ---- the whole ---- */

@@ -6,8 +6,8 @@
 #include "segment/scanner.h"
 
 static int corrupt_at(const sdm_adoption *a, const sdm_segment *s, int64_t position) {
-  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is damaged at position %lld, and nothing was imported; take the directory from another replica, or read what "
-                  "is left of it with open_partition", a->from, (long long)s->base_offset, (long long)position);
+  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is corrupt at position %lld, and nothing was imported; take the directory from another replica, "
+      "or read the intact records with open_partition", a->from, (long long)s->base_offset, (long long)position);
 }
 
 /* What stands behind the last valid batch. *left_out: bytes of it; -1: it is the padding of a preallocated file. */
@@ -44,8 +44,8 @@ static int overlaps(const sdm_adoption *a, const sdm_segment *s, int64_t end, in
 }
 
 static int was_cut(const sdm_adoption *a, const sdm_segment *s, int64_t position) {
-  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log ends at position %lld, but its indexes tell of more behind that: it was cut, and nothing was imported; take the "
-                  "directory from another replica", a->from, (long long)s->base_offset, (long long)position);
+  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is truncated: it ends at byte %lld, but its indexes point past the end; nothing was imported; "
+      "take the directory from another replica", a->from, (long long)s->base_offset, (long long)position);
 }
 
 static int verify(sdm_adoption *a, sdm_segment *s, size_t i) {
@@ -79,7 +79,7 @@ int sdm_adopt_verify_segment(sdm_adoption *a, size_t i) {
 
 int sdm_adopt_verify(sdm_adoption *a) {
   int rc = sdm_recover_files(a->fs, a->to, 0, 0, &a->bases, &a->count);
-  if (rc == 0 && a->count == 0) rc = sdm_fail(SDM_NOT_FOUND, "%s has no segments but those of an unfinished cleaning", a->from);
+  if (rc == 0 && a->count == 0) rc = sdm_fail(SDM_NOT_FOUND, "%s has only the segments of an unfinished compaction", a->from);
   for (size_t i = 0; rc == 0 && i < a->count; i++) rc = sdm_adopt_verify_segment(a, i);
   return rc;
 }

@@ -207,7 +207,7 @@ static int seal_copy(backup *b, uint32_t bytes) {
   sdm_record_iter_init(&it, &batch, b->stage + SDM_BATCH_HEADER, bytes);
   for (int32_t i = 0; i < batch.count; i++) {
     it.left = 2;                         /* no claim that they fill it */
-    if (sdm_record_next(&it, &r) != 1) return sdm_fail(SDM_CORRUPT, "%s: record %d of the stage cannot be read", b->log->dir, i);
+    if (sdm_record_next(&it, &r) != 1) return sdm_fail(SDM_CORRUPT, "%s: record %d of the shared append buffer cannot be read", b->log->dir, i);
     if (r.timestamp > batch.max_timestamp) batch.max_timestamp = r.timestamp;
   }
   b->staged = it.p - b->stage;
@@ -232,8 +232,8 @@ static int read_end(backup *b) {
 
 /* Somebody may have opened and closed the store since the list was taken. */
 static int in_disorder(backup *b) {
-  if (b->attempts++ < PATIENCE) return sdm_fail(SDM_NOT_FOUND, "%s does not end where its state says", b->log->dir);
-  return sdm_fail(SDM_BUSY, "%s was not closed in order; open the store and close it once, or back up while it is open", b->log->dir);
+  if (b->attempts++ < PATIENCE) return sdm_fail(SDM_NOT_FOUND, "%s does not end at the position recorded in the partition state", b->log->dir);
+  return sdm_fail(SDM_BUSY, "%s was not shut down cleanly; open the store and close it once, or back up while it is open", b->log->dir);
 }
 
 /* Where no process has it open the state file tells the end. */
@@ -259,7 +259,7 @@ static int read_open(backup *b) {
   if (rc < 0) return rc;
   look_after(b);
   if (b->end.active_base == b->segments[b->count - 1]->base_offset) return 0;
-  return sdm_fail(SDM_NOT_FOUND, "%s has been rolled meanwhile", b->log->dir);
+  return sdm_fail(SDM_NOT_FOUND, "%s was rolled during the backup", b->log->dir);
 }
 
 /* ---- the whole ---- */

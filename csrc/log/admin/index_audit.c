@@ -58,8 +58,8 @@ static int hold_offset(sdm_index_audit *x, const uint8_t *entry, const sdm_batch
   sdm_index_decode(entry, x->segment->base_offset, &e);
   if (e.position > position) return 0;
   if (e.position < position && lost && e.position > 0) return 1;
-  if (e.position < position || position == 0) return wrong(x, OFFSETS, "names a position at which no batch begins");
-  if (e.offset < last || (x->ours && e.offset != last)) return wrong(x, OFFSETS, "names another offset than that of the batch there");
+  if (e.position < position || position == 0) return wrong(x, OFFSETS, "points to a position at which no batch begins");
+  if (e.offset < last || (x->ours && e.offset != last)) return wrong(x, OFFSETS, "does not match the offset of its batch");
   return 1;
 }
 
@@ -69,15 +69,15 @@ static int hold_time(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *
   sdm_timeindex_decode(entry, x->segment->base_offset, &e);
   if (e.offset > last) return 0;
   if (e.offset < b->base_offset && lost) return 1;
-  if (e.offset < b->base_offset || (x->ours && e.offset != last)) return wrong(x, TIMES, "names an offset with which no batch ends");
-  if (e.timestamp != b->max_timestamp) return wrong(x, TIMES, "has another timestamp than the batch that it names");
-  if (e.timestamp < x->max_timestamp) return wrong(x, TIMES, "has a timestamp that older batches are beyond");
+  if (e.offset < b->base_offset || (x->ours && e.offset != last)) return wrong(x, TIMES, "points to an offset at which no batch ends");
+  if (e.timestamp != b->max_timestamp) return wrong(x, TIMES, "does not match the timestamp of its batch");
+  if (e.timestamp < x->max_timestamp) return wrong(x, TIMES, "has a timestamp below that of an earlier batch");
   return 1;
 }
 
 static int hold_transaction(sdm_index_audit *x, const uint8_t *entry, const sdm_batch *b, bool lost) {
   sdm_txnindex_entry e;
-  if (!sdm_txnindex_decode(entry, &e)) return wrong(x, TRANSACTIONS, "is of an unknown version");
+  if (!sdm_txnindex_decode(entry, &e)) return wrong(x, TRANSACTIONS, "has an unknown version");
   if (e.last > sdm_batch_last_offset(b)) return 0;
   if (e.last < b->base_offset && lost) return 1;
   if (e.last < b->base_offset || !sdm_batch_is(b, SDM_ATTR_CONTROL) || e.producer_id != b->producer_id || e.first > e.last) {
@@ -144,7 +144,7 @@ static int check_rest(sdm_index_audit *x, int i) {
   if (c->missing) return open_failed(x, i, sdm_fail(SDM_NOT_FOUND, "the %s of %s/%020lld.log is missing", kinds[i].name, x->segment->dir, (long long)x->segment->base_offset));
   if (!c->file || !x->closed || x->damaged) return 0;
   int rc = peek(x, i, &entry);
-  if (rc == 1) return wrong(x, i, "names what is not in the segment");
+  if (rc == 1) return wrong(x, i, "points outside the segment");
   if (rc < 0 || !c->file || c->size % kinds[i].entry == 0) return rc;
   return give_up(x, i, c->position, sdm_fail(SDM_CORRUPT, "%s: %lld bytes are not a whole number of entries", c->file->path, (long long)c->size));
 }
@@ -158,7 +158,7 @@ static int check_enough(sdm_index_audit *x, int64_t size) {
   sdm_index_cursor *offsets = &x->cursors[OFFSETS], *times = &x->cursors[TIMES];
   int rc = 0;
   if (!x->closed || x->damaged) return 0;
-  if (offsets->file && offsets->size == 0 && size - x->first_size >= SDM_SURELY_INDEXED) rc = lacks(x, OFFSETS, "what is in the segment");
+  if (offsets->file && offsets->size == 0 && size - x->first_size >= SDM_SURELY_INDEXED) rc = lacks(x, OFFSETS, "data in the segment");
   if (rc < 0 || !times->file || x->max_timestamp < 0) return rc;
   int64_t newest = -1;
   if (times->size > 0) {

@@ -111,14 +111,14 @@ static int check_cut(verification *x, const sdm_walk *w) {
   sdm_segment_told(x->segment, &told);
   bool vouched = state == SDM_DIGEST_FITS || state == SDM_DIGEST_OWN;
   if (vouched || (state != SDM_DIGEST_CUT && !sdm_told_more(&told, w->position, w->next_offset, x->indexes.max_timestamp))) return 0;
-  return problem(x, w->position, w->next_offset, sdm_fail(SDM_CORRUPT, "%s ends at position %lld, but its %s more behind that: it was cut", w->scan.file->path,
-                 (long long)w->position, state == SDM_DIGEST_CUT ? "digest tells of" : "indexes tell of"), SDM_HARM_DATA);
+  return problem(x, w->position, w->next_offset, sdm_fail(SDM_CORRUPT, "%s is truncated: it ends at byte %lld, but its %s past the end", w->scan.file->path,
+                 (long long)w->position, state == SDM_DIGEST_CUT ? "digest points" : "indexes point"), SDM_HARM_DATA);
 }
 
 /* The page says where the active segment ends; damage may have hidden that. */
 static int check_end(verification *x, const sdm_walk *w) {
   if (!active(x) || !x->log->control || x->damaged || w->next_offset == x->end.sealed_end) return 0;
-  return problem(x, w->position, w->next_offset, sdm_fail(SDM_CORRUPT, "%s ends with offset %lld, but the log has sealed records up to %lld", w->scan.file->path,
+  return problem(x, w->position, w->next_offset, sdm_fail(SDM_CORRUPT, "%s ends with offset %lld, but the log has written records up to %lld", w->scan.file->path,
                  (long long)w->next_offset - 1, (long long)x->end.sealed_end - 1), SDM_HARM_DATA);
 }
 
@@ -173,7 +173,7 @@ static int check_digest(verification *x) {
   int rc = sdm_segment_file(x->segment, SDM_FILE_DIGEST, &f);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
   if ((rc = look_again(x)) < 0) return rc;
-  rc = sdm_fail(SDM_CORRUPT, "%s is %s", f->path, state == SDM_DIGEST_NONE ? "damaged" : "of another .log");
+  rc = sdm_fail(SDM_CORRUPT, "%s is %s", f->path, state == SDM_DIGEST_NONE ? "corrupt" : "for a different .log file");
   return sdm_report_problem(x->v, f->path, -1, -1, rc, SDM_HARM_DERIVED);
 }
 
@@ -209,14 +209,14 @@ static int read_end(verification *x) {
 static int open_segment(verification *x, const sdm_segment *listed) {
   int rc = sdm_segment_open_suffixed(x->log->fs, x->log->dir, listed->base_offset, listed->suffix, &x->segment);
   if (rc < 0) return rc;
-  if (x->segment->inode != listed->inode) return sdm_fail(SDM_NOT_FOUND, "the segment at offset %lld was replaced meanwhile", (long long)listed->base_offset);
+  if (x->segment->inode != listed->inode) return sdm_fail(SDM_NOT_FOUND, "the segment at offset %lld was replaced during verification", (long long)listed->base_offset);
   if (!active(x)) {
     x->limit = x->segment->size;
     return 0;
   }
   if ((rc = read_end(x)) < 0) return rc;
   x->limit = x->end.position;
-  return x->end.active_base == listed->base_offset ? 0 : sdm_fail(SDM_NOT_FOUND, "%s has been rolled meanwhile", x->log->dir);
+  return x->end.active_base == listed->base_offset ? 0 : sdm_fail(SDM_NOT_FOUND, "%s was rolled during the backup", x->log->dir);
 }
 
 /* The one that has the offset x->from, or the first behind it. */
@@ -253,7 +253,7 @@ static int verify_stage(verification *x) {
   }
   if (rc == 1) return 0;
   char *path = sdm_format("%s/%s", x->log->dir, SDM_CONTROL_NAME);
-  if (path) sdm_fail(SDM_CORRUPT, "%s: a record of the stage cannot be read", path);
+  if (path) sdm_fail(SDM_CORRUPT, "%s: a record of the shared append buffer cannot be read", path);
   rc = path ? sdm_report_problem(x->v, path, -1, it.last_offset + 1, SDM_CORRUPT, SDM_HARM_DATA) : sdm_no_memory();
   sdm_free(path);
   return rc;
@@ -299,7 +299,7 @@ static int read_state(verification *x) {
     rc = sdm_log_state_read(x->log->fs, x->log->dir, &x->state);
     if (!x->state.damaged) break;
   }
-  if (rc == 0 && x->state.damaged) rc = sdm_fail(SDM_CORRUPT, "a slot of it is damaged, which may have been the newer one");
+  if (rc == 0 && x->state.damaged) rc = sdm_fail(SDM_CORRUPT, "one of its slots is corrupt, possibly the newer one");
   return rc < 0 && sdm_is_finding(rc) ? small_problem(x, SDM_STATE_NAME, rc) : rc;
 }
 
@@ -334,7 +334,7 @@ static int read_start(verification *x, int64_t *start) {
 
 /* An opening would put aside all that is there. */
 static int starts_behind(verification *x, int64_t start, const sdm_end *end) {
-  int rc = sdm_fail(SDM_CORRUPT, SDM_LOG_START_CHECKPOINT " has %s-%d start at offset %lld, but it ends at %lld", x->log->topic, x->log->partition,
+  int rc = sdm_fail(SDM_CORRUPT, SDM_LOG_START_CHECKPOINT " says that %s-%d starts at offset %lld, but the log ends at %lld", x->log->topic, x->log->partition,
                     (long long)start, (long long)end->sealed_end);
   char *root = root_of(x), *path = root ? sdm_format("%s/" SDM_LOG_START_CHECKPOINT, root) : NULL;
   rc = path ? sdm_report_problem(x->v, path, -1, start, rc, SDM_HARM_DATA) : sdm_no_memory();

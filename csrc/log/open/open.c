@@ -42,8 +42,8 @@ static int check_nobody_has_it(sdm_log *l) {
   if ((rc = sdm_log_state_read(l->fs, l->dir, &state)) < 0) return rc;
   if (!state.damaged && (state.sequence == 0 || (state.clean && state.sequence == 1))) return 0;
   return sdm_fail(SDM_LOCKED,
-                  "%s/" SDM_CONTROL_NAME " was removed or damaged while another process has the "
-                  "partition open; close the store there first",
+                  "%s/" SDM_CONTROL_NAME " was removed or corrupted while another process has the "
+                                         "partition open; close the store there first",
                   l->dir);
 }
 

@@ -193,8 +193,9 @@ static int open_records(sdm_reader *r, const sdm_batch *b, const uint8_t *bytes)
 
 static int misplaced(sdm_reader *r, const sdm_batch *b, int64_t expected) {
   r->scan.position -= b->size;
-  return sdm_fail(SDM_CORRUPT, "%s: the batch at position %lld claims the offsets %lld to %lld, which do not fit those around it (from %lld on): a base "
-                  "offset is damaged", r->scan.file->path, (long long)r->scan.position, (long long)b->base_offset, (long long)sdm_batch_last_offset(b),
+  return sdm_fail(SDM_CORRUPT, "%s: the batch at position %lld claims the offsets %lld to %lld, which are out of sequence (expected %lld or "
+      "later): "
+      "a base offset is corrupt", r->scan.file->path, (long long)r->scan.position, (long long)b->base_offset, (long long)sdm_batch_last_offset(b),
                   (long long)expected);
 }
 
@@ -219,7 +220,7 @@ static int no_batch(sdm_reader *r, int rc) {
     if (padding == 1) r->scan.torn = false;
     if (padding != 0) rc = padding < 0 ? padding : 0;
   }
-  if (rc == 0 && r->scan.torn) return sdm_fail(SDM_CORRUPT, "%s is cut off in the batch at position %lld", r->scan.file->path, (long long)r->scan.position);
+  if (rc == 0 && r->scan.torn) return sdm_fail(SDM_CORRUPT, "%s is truncated in the batch at position %lld", r->scan.file->path, (long long)r->scan.position);
   if (rc == 0 && r->active && !r->log->control) return sdm_bare_check_end(r->log, NULL);
   if (rc < 0 || !foreign) return rc;
   int64_t next_offset = r->scanned_end >= 0 ? r->scanned_end : r->scan.position == 0 ? r->segment->base_offset : INT64_MAX;

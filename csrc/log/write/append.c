@@ -14,7 +14,7 @@
 static int check_timestamp(const sdm_log_config *cfg, const sdm_record *r, size_t i, int64_t now) {
   int64_t t = r->timestamp;
   if (t < SDM_NO_TIMESTAMP) {
-    return sdm_fail(SDM_INVALID_TIMESTAMP, "record %zu: timestamp %lld is negative; leave it out for the clock's, or give -1 for none", i + 1, (long long)t);
+    return sdm_fail(SDM_INVALID_TIMESTAMP, "record %zu: timestamp %lld is negative; leave it out for the current time, or give -1 for none", i + 1, (long long)t);
   }
   if (t == SDM_NO_TIMESTAMP || cfg->log_append_time) return 0;
   if (sdm_sub_sat(now, t) > cfg->timestamp_before_max_ms) {
@@ -29,7 +29,7 @@ static int check_timestamp(const sdm_log_config *cfg, const sdm_record *r, size_
 }
 
 __attribute__((cold)) static int too_many_headers(size_t i, int32_t count) {
-  return sdm_fail(SDM_TOO_LARGE, "record %zu has %d headers; %d are the most", i + 1, count, SDM_HEADERS_MAX);
+  return sdm_fail(SDM_TOO_LARGE, "record %zu has %d headers; the limit is %d", i + 1, count, SDM_HEADERS_MAX);
 }
 
 static int check_records(const sdm_log_config *cfg, const sdm_record *records, size_t count, int64_t now) {
@@ -113,7 +113,7 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
 
 static int batch_locked(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, sdm_batch *b, int64_t tombstone, int64_t now) {
   uint8_t *bytes = a->scratch->data;
-  if (a->only_at && atomic_load(&l->control->log_end) != *a->only_at) return sdm_fail(SDM_BUSY, "%s has grown meanwhile", l->dir);
+  if (a->only_at && atomic_load(&l->control->log_end) != *a->only_at) return sdm_fail(SDM_BUSY, "%s has received a concurrent append", l->dir);
   int rc = sdm_log_seal_locked(l, cfg);
   if (rc < 0) return rc;
   int64_t end = atomic_load_explicit(&l->control->log_end, memory_order_relaxed);
@@ -161,7 +161,7 @@ static int check_payload_size(const sdm_log_config *cfg, const sdm_append *a) {
 static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now, int64_t *first, int64_t *last) {
   sdm_batch b;
   int64_t tombstone = -1;
-  if (a->count > INT32_MAX) return sdm_fail(SDM_TOO_LARGE, "a batch of %zu records; 2147483647 is the most", a->count);
+  if (a->count > INT32_MAX) return sdm_fail(SDM_TOO_LARGE, "a batch of %zu records; the limit is 2147483647", a->count);
   int rc = check_payload_size(cfg, a);
   if (rc == 0) rc = encode(a, cfg, now, &b, &tombstone);
   if (rc == 0) rc = check_batch_size(cfg, b.size);

@@ -8,20 +8,21 @@ local script = require "sediment.command.script"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
-local apply = { summary = "Make and change topics as a file defines them." }
+local apply = { summary = "Create and alter topics from a definitions file." }
 
 apply.description = [[
-Shows the difference between the topics that FILE defines and those of the store, and makes it. FILE is Lua and returns
-{ name = { partitions = 4, retention_ms = "7d", ... }, ... }, or is a script for `sediment run`, whose topics are taken. A policy_script
-that ends in .lua is a file beside it, and goes into the store too. What the store has and the file does not name is left alone. The
-whole file is checked before anything is changed.]]
+Compares the topics defined in FILE with those in the store, prints the differences and applies
+them. FILE is Lua that returns { name = { partitions = 4, retention_ms = "7d", ... }, ... }, or a
+script for `sediment run`, whose topics field is used. A policy_script that ends in .lua names a
+file next to FILE, which is saved in the store too. Topics and configs that FILE does not mention
+are left unchanged. The whole file is checked before anything is changed.]]
 
 function apply.define(command)
-  command:argument("FILE", "The definitions."):target "file"
+  command:argument("FILE", "The topic definitions."):target "file"
   arguments.any_store(command)
-  command:flag("-n --dry-run", "Show the difference only.")
+  command:flag("-n --dry-run", "Show the changes without applying them.")
   command:flag("--delete", "Delete topics that the file does not name, with their records.")
-  command:flag("--reset", "Let configs that the file does not name go back to the store's default.")
+  command:flag("--reset", "Reset configs that the file does not set to the store's defaults.")
 end
 
 -- Definitions in a field `topics`, as a script for `run` has them: of a topic called so the values would be no tables.

@@ -7,15 +7,14 @@ local arguments = {}
 
 --- --store DIR
 function arguments.store(command)
-  command:option("--store", "The store's folder. Default: $SEDIMENT_STORE, else the working directory if it is one."):argname "DIR"
+  command:option("--store", "The store directory. Default: $SEDIMENT_STORE, or the working directory if it is a store."):argname "DIR"
 end
 
 --- --store DIR, where it may be a cluster as well, and --command-config FILE
 function arguments.any_store(command)
-  local description = "The store's folder, or a cluster, kafka://HOST:PORT. Default: $SEDIMENT_STORE, else the working directory if it " ..
-    "is one."
+  local description = "The store directory, or kafka://HOST:PORT. Default: $SEDIMENT_STORE, or the working directory if it is a store."
   command:option("--store", description):argname "DIR"
-  arguments.command_config(command, "the cluster's client")
+  arguments.command_config(command, "the Kafka client")
 end
 
 --- --command-config FILE
@@ -27,7 +26,7 @@ end
 
 --- --partition DIR
 function arguments.partition(command, what)
-  command:option("--partition", what .. " the folder of one partition, a Kafka broker's or a store's, which is only read."):argname "DIR"
+  command:option("--partition", what .. " a partition directory of a Kafka broker or a store, opened read-only."):argname "DIR"
 end
 
 local UNITS = { ms = 1, s = 1000, m = 60 * 1000, h = 3600 * 1000, d = 24 * 3600 * 1000 }
@@ -57,18 +56,17 @@ local function parse_from(word)
   if not ms and not message then ms, message = text.parse_time(word) end
   if ms then return { time = ms } end
   if message then return nil, message end
-  return nil, "'" .. word .. "' is no place to begin: earliest, latest, committed, an offset, a time such as 2026-10-30T12:00 (UTC), " ..
-    "@1793361600000 (milliseconds), or 2h (so long ago) expected"
+  return nil, "'" .. word .. "' is not a start position: earliest, latest, committed, an offset, " ..
+    "a time such as 2026-10-30T12:00 (UTC), @1793361600000 (milliseconds), or 2h (2 hours ago) expected"
 end
 
 --- --from PLACE, and --follow. Where something is committed that is a place, too.
 function arguments.reading(command, default)
   local committed = default == "committed" and " committed," or ""
   local description = "Where to begin: earliest (or beginning), latest (or end)," ..
-    committed .. " an offset, a time such as 2026-10-30T12:00 (UTC), " ..
-    "@MILLISECONDS, or so long ago: 90s, 15m, 2h, 7d. Default: %s."
+    committed .. " an offset, a time such as 2026-10-30T12:00 (UTC), @MILLISECONDS, or an age: 90s, 15m, 2h, 7d. Default: %s."
   command:option("--from", description:format(default)):argname("PLACE"):convert(parse_from)
-  command:flag("-f --follow", "Do not end with the log: wait for what is appended.")
+  command:flag("-f --follow", "Wait for new records at the end of the log.")
 end
 
 --- A text that is not empty, for convert.
@@ -82,7 +80,7 @@ function arguments.whole(word)
   local digits = word:gsub(",", "")
   local n = digits:find "^%d+$" and #digits <= 15 and tonumber(digits)
   if n and (digits == word or text.grouped(n) == word) then return n end     -- The command prints 221,702.
-  return nil, "'" .. word .. "' is not a whole number"
+  return nil, "'" .. word .. "' is not an integer"
 end
 
 return arguments

@@ -3,19 +3,21 @@ local address = require "sediment.address"
 local arguments = require "sediment.command.arguments"
 local stores = require "sediment.command.stores"
 
-local backup = { summary = "Copy a store that is in use." }
+local backup = { summary = "Back up a store, even while it is in use." }
 
 backup.description = [[
-Makes the folder DIR, missing or empty, into a store of its own: a copy with all that was acknowledged before, durable when this is done.
-On the same file system closed segments are hard links.]]
+Copies the store to DIR, which must be missing or empty. The backup is itself a store. It contains
+every record acknowledged before it began, and is durable when the command exits. On the same file
+system, closed segments are hard links.]]
 
 function backup.define(command)
-  command:argument("DIR", "The folder for the copy."):target "to"
+  command:argument("DIR", "The backup directory."):target "to"
   arguments.store(command)
 end
 
 function backup.execute(given)
-  if address.is_cluster(given.to) then return nil, "a backup goes to a folder; `sediment copy` copies topics to a cluster", "usage" end
+  if address.is_cluster(given.to) then return nil, "a backup needs a local directory; " ..
+    "`sediment copy` copies topics to a cluster", "usage" end
   local place, wrong, usage = stores.place(given.to)
   if not place then return nil, wrong, usage end
   return stores.with(given, { readonly = true }, function(store)

@@ -10,21 +10,21 @@ local text = require "sediment.command.text"
 local cat = { summary = "Print records." }
 
 cat.description = [[
-Prints the records of a topic, each on a line: partition, offset, time, key and value, with tabs between. Control characters and bytes that
-are no UTF-8 are escaped (\n, \x1b); null for no key, and for the value of a tombstone. Records of several partitions come in turns.
-Nothing is committed.]]
+Prints one record per line: partition, offset, time, key and value, separated by tabs. Control
+characters and invalid UTF-8 are escaped (\n, \x1b). A missing key and the value of a tombstone
+print as null. Records from several partitions are interleaved. No offsets are committed.]]
 
 local MOST, SLICE_MS = 500, 200
 
 function cat.define(command)
   command:argument("topic", "The topic."):argname("TOPIC"):args "?"
   arguments.any_store(command)
-  arguments.partition(command, "Of a topic the number of one partition. Instead of a topic:")
+  arguments.partition(command, "With a topic: a partition number. Without a topic:")
   arguments.reading(command, "earliest")
-  command:option("--max", "End after so many records."):argname("N"):convert(arguments.whole)
-  command:flag("--json", "A JSON object a line. Keys and values that are no UTF-8 are key_base64 and value_base64.")
-  command:flag("--uncommitted", "Records of aborted and open transactions as well.")
-  command:flag("--skip-corrupt", "Go on behind damage, and tell of it on stderr.")
+  command:option("--max", "Stop after this many records."):argname("N"):convert(arguments.whole)
+  command:flag("--json", "Print one JSON object per line. Keys and values that are not UTF-8 become key_base64 and value_base64.")
+  command:flag("--uncommitted", "Include records of aborted and open transactions.")
+  command:flag("--skip-corrupt", "Skip corrupt batches and report them on stderr.")
 end
 
 local function plain(r)
@@ -83,7 +83,7 @@ local function perform(from, given)
 end
 
 local function tell(topic, p, from, to, message)
-  text.complain("sediment cat", ("%s-%d: offsets %.0f to %.0f are left out: %s"):format(topic, p, from, to - 1, message))
+  text.complain("sediment cat", ("%s-%d: offsets %.0f to %.0f were skipped: %s"):format(topic, p, from, to - 1, message))
 end
 
 local function options_of(given)
@@ -108,10 +108,11 @@ end
 function cat.execute(given)
   if not given.topic and not given.partition then return nil, "a topic, or --partition DIR, expected", "usage" end
   if given.topic and given.partition and not arguments.whole(given.partition) then
-    return nil, "--partition of a topic: its number expected; of a folder: no topic", "usage"
+    return nil, "--partition takes a number with a topic, or a directory without a topic", "usage"
   end
-  if given.from == "committed" then return nil, "--from committed: nothing is committed here", "usage" end
-  if not given.topic and given.command_config then return nil, "--command-config is for a cluster, and --partition is a folder", "usage" end
+  if given.from == "committed" then return nil, "--from committed: cat does not use a consumer group", "usage" end
+  if not given.topic and given.command_config then return nil, "--command-config is for a cluster, " ..
+    "but --partition is a directory", "usage" end
   local options = options_of(given)
   if not given.topic then
     local from, message, code = source.of_partition(given.partition, options)

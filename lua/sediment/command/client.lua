@@ -18,7 +18,7 @@ local TIMEOUT, TIMEOUT_MIN, TIMEOUT_MAX = "default.api.timeout.ms", 100, 3600000
 local function take_timeout(config, value)
   local ms = value:find "^%d+$" and tonumber(value)
   if not ms or ms < TIMEOUT_MIN or ms > TIMEOUT_MAX then
-    return nil, ("a whole number from %d to %d expected"):format(TIMEOUT_MIN, TIMEOUT_MAX)
+    return nil, ("an integer from %d to %d expected"):format(TIMEOUT_MIN, TIMEOUT_MAX)
   end
   config.timeout_ms = ms
   return true
@@ -47,10 +47,10 @@ local function trim(s) return s:match("^.*%S", s:find "%S" or #s + 1) or "" end
 
 local function take_line(config, number, line)
   local name, value = line:match "^([^=]*)=%s*(.*)$"
-  if not name then return nil, "name=value expected; a comment is a line of its own, and begins with #" end
+  if not name then return nil, "name=value expected; a comment must be on its own line and begin with #" end
   name = trim(name)
-  if not name:find(NAME) then return nil, "what is before the = is no name of a setting; a value is on one line with its name" end
-  if config.lines[name] then return nil, ("'%s' is given already, on line %d"):format(name, config.lines[name]) end
+  if not name:find(NAME) then return nil, "invalid setting name before the =; a value must be on the same line as its name" end
+  if config.lines[name] then return nil, ("'%s' is already set on line %d"):format(name, config.lines[name]) end
   config.lines[name] = number
   local done, message = take_setting(config, name, value)
   if done then
@@ -76,7 +76,7 @@ end
 local function contents(path)
   local all, message = input.read(path, "client config")
   if not all then return nil, message end
-  if all:find("\0", 1, true) then return nil, path .. ": it is no text; lines name=value expected" end
+  if all:find("\0", 1, true) then return nil, path .. ": not a text file; name=value lines expected" end
   return all
 end
 

@@ -5,12 +5,12 @@ local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 local group_status = require "sediment.consumer.group_status"
 
-local groups = { summary = "List consumer groups, describe or delete one." }
+local groups = { summary = "List, describe or delete consumer groups." }
 
 function groups.define(command)
   command:argument("group", "The group to describe: its members, its commits, its lag."):argname("GROUP"):args "?"
   arguments.any_store(command)
-  command:flag("--delete", "Forget what the group has committed. It may have no members.")
+  command:flag("--delete", "Delete the group's committed offsets. The group must have no members.")
 end
 
 local function sorted(set)
@@ -77,7 +77,7 @@ local function describe(store, name)
 end
 
 function groups.execute(given)
-  if given.delete and not given.group then return nil, "--delete: which group?", "usage" end
+  if given.delete and not given.group then return nil, "--delete requires a group name", "usage" end
   return stores.with(given, { readonly = not given.delete }, function(store)
     if not given.group then return list(store) end
     if not given.delete then return describe(store, given.group) end

@@ -6,10 +6,12 @@
 local COMMANDS = { "run", "apply", "topics", "cat", "groups", "policy", "verify", "maintain", "backup", "copy" }
 
 local DESCRIPTION = [[
-An embedded log store with Apache Kafka's semantics and bytes on disk. `sediment COMMAND --help` tells more.]]
+An embedded log store with Apache Kafka's semantics and on-disk format.
+Run `sediment COMMAND --help` for details.]]
 
 local EPILOG = [[
-Exit status: 0 done; 1 failed, or verify found damage; 2 wrong usage; 128 + N ended in order by signal N (130: Ctrl-C).]]
+Exit status: 0 success; 1 failure, or verify found corruption; 2 usage error; 128 + N clean shutdown
+on signal N (130: Ctrl-C).]]
 
 local output = require "sediment.command.output"
 local text = require "sediment.command.text"
@@ -41,11 +43,11 @@ end
 
 -- What the library advises is for programs; here there are other ways.
 local ADVICE = {
-  ["; give a config, even {}, to create it"] = "; `sediment topics` lists those that there are",
-  [", and it is not to be created"] = "; give another with --store",
+  ["; give a config, even {}, to create it"] = "; `sediment topics` lists the topics",
+  [" and creation is disabled"] = "; choose another with --store",
   ["verify that security.protocol is correctly configured"] = "verify that security.protocol is correctly configured, in a file that " ..
     "--command-config names",
-  ["; store:policy puts one there"] = "; `sediment policy NAME FILE` puts one there",
+  ["; add it with store:policy"] = "; add it with `sediment policy NAME FILE`",
 }
 
 local function advised(message)

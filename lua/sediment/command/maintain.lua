@@ -3,11 +3,11 @@ local arguments = require "sediment.command.arguments"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
-local maintain = { summary = "Do what is due: roll, retention, compaction, deletion, flush." }
+local maintain = { summary = "Run pending maintenance: roll, retention, compaction, deletion, flush." }
 
 maintain.description = [[
-Does at once what a store's programs do in the background, by the configs that the topics have in the store. The `defaults` saved in the
-store apply to topics that do not set a config.]]
+Runs the maintenance that applications normally run in the background, using the topic configs saved
+in the store. The `defaults` saved in the store apply to topics that do not set a config.]]
 
 function maintain.define(command) arguments.store(command) end
 
@@ -25,7 +25,8 @@ function maintain.execute(given)
     tell(report)
     if report.failed > 0 then return nil, ("%s failed: %s"):format(text.count(report.failed, "partition"), report.reason) end
     if report.uncleanable == 0 then return 0 end
-    return nil, ("%s cannot be compacted for damage; `sediment verify` says where"):format(text.count(report.uncleanable, "partition"))
+    return nil, ("%s cannot be compacted because of corruption; " ..
+      "run `sediment verify` to locate it"):format(text.count(report.uncleanable, "partition"))
   end)
 end
 

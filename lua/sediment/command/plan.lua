@@ -34,7 +34,7 @@ end
 local function check_known(definition, described)
   for _, config in ipairs(sorted(definition.config)) do
     if not described[config] then
-      return nil, ("topic '%s': config '%s': the cluster has none of that name"):format(definition.name, config), "unsupported"
+      return nil, ("topic '%s': config '%s': the cluster has no config of that name"):format(definition.name, config), "unsupported"
     end
   end
   return true
@@ -116,8 +116,8 @@ local function fits(definition, topic)
   local config = definition.config["cleanup.policy"]
   if config == nil and topic then config = topic:config()["cleanup.policy"] end
   if not definition.policy or not definition.policy.of_keys or (config or ""):find "compact" then return true end
-  local wrong = "topic '%s': policy script '%s' decides of keys, and the topic is not compacted; its cleanup.policy would have to " ..
-    "include compact; nothing was changed"
+  local wrong = "topic '%s': policy script '%s' has a key function, but the topic is not compacted; add compact to its cleanup.policy; " ..
+    "nothing was changed"
   return nil, wrong:format(definition.name, definition.policy.name), "policy"
 end
 

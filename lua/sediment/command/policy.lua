@@ -5,17 +5,18 @@ local input = require "sediment.command.input"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
-local policy = { summary = "List policy scripts, show, put or remove one." }
+local policy = { summary = "List, show, save or delete policy scripts." }
 
 policy.description = [[
-Policy scripts say what retention and compaction keep; a topic names one in its config policy.script. With FILE the script is checked and
-put into the store as NAME, from its next retention and compaction on; without, it is printed.]]
+Policy scripts decide what retention and compaction keep; a topic selects one with policy.script.
+With FILE, checks the script and saves it as NAME; it takes effect at the next retention or
+compaction. With NAME alone, prints the script.]]
 
 function policy.define(command)
   command:argument("name", "The script's name in the store."):argname("NAME"):args "?"
-  command:argument("file", "The Lua file to put there."):argname("FILE"):args "?"
+  command:argument("file", "The Lua file to save as NAME."):argname("FILE"):args "?"
   arguments.store(command)
-  command:flag("--delete", "Remove the script. No topic may name it.")
+  command:flag("--delete", "Delete the script. No topic may be using it.")
 end
 
 -- Names of the topics that have each script.
@@ -71,7 +72,7 @@ local function remove(store, name)
 end
 
 function policy.execute(given)
-  if given.delete and (not given.name or given.file) then return nil, "--delete: it goes with NAME alone", "usage" end
+  if given.delete and (not given.name or given.file) then return nil, "--delete requires NAME and takes no FILE", "usage" end
   local changes = given.delete or given.file
   return stores.with(given, { readonly = not changes }, function(store)
     if not given.name then return list(store) end

@@ -19,9 +19,10 @@ local unicode = require "sediment.unicode"
 local run = { summary = "Run a Lua script over records." }
 
 run.description = [[
-Gives each record of the script's topics to its on_record. In a store the script's consumer group commits what was handled, every
-commit_every records and at the end, and the next run goes on there: nothing is left out, and of a run that was killed some records come
-again. docs/cli.md tells what a script returns.]]
+Calls the script's on_record for each record of its topics. In a store, the script's consumer group
+commits every commit_every records and at the end, and the next run resumes there. Delivery is at
+least once: if a run is killed, uncommitted records are redelivered. See docs/cli.md for the script
+format.]]
 
 local MOST = 500                          -- records that are read at once
 local SLICE_MS = 200                      -- how long a wait goes on before signals are looked at
@@ -29,13 +30,14 @@ local KEY_SHOWN, MESSAGE_SHOWN = 256, 4096  -- bytes of each in the report of a 
 
 function run.define(command)
   command:argument("SCRIPT", "The script."):target "script"
-  command:argument("arguments", "What the script has as `...`."):argname("ARGUMENT"):args "*"
+  command:argument("arguments", "Arguments passed to the script as `...`."):argname("ARGUMENT"):args "*"
   arguments.any_store(command)
   arguments.partition(command, "Instead of a store:")
-  arguments.reading(command, "committed, and what was never committed from the earliest on; of a partition's folder: earliest")
-  command:option("--group", "The consumer group. Default: the script's own, else its file's name."):argname("NAME"):convert(arguments.name)
-  command:flag("--no-commit", "Without a group: begin anew, and commit nothing.")
-  command:flag("-q --quiet", "No progress, only what is wrong.")
+  arguments.reading(command, "committed, or earliest if there is no commit")
+  command:option("--group", "The consumer group. Default: the script's group field, " ..
+    "or its file name."):argname("NAME"):convert(arguments.name)
+  command:flag("--no-commit", "Run without a group: ignore committed offsets and commit nothing.")
+  command:flag("-q --quiet", "Do not show progress.")
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------- one record
@@ -88,7 +90,7 @@ local function attempt(self, record)
   local why, code
   done, why, code = self.dead:append(record, message)
   if not done then
-    local also = ("\n  and it cannot be put aside in %s: %s"):format(self.script.dead_letter, why)
+    local also = ("\n  and it cannot be written to the dead-letter topic %s: %s"):format(self.script.dead_letter, why)
     return nil, described(record, brief .. also), code
   end
   self.put_aside = self.put_aside + 1
@@ -183,7 +185,7 @@ local function end_well(self)
   if self.script.on_done then
     self.progress:erase()
     local done, message = self.script:call(self.script.on_done, self.states, self.store)
-    local undone = self.source.group and "; what came since the last commit is not committed" or ""
+    local undone = self.source.group and "; records since the last commit are not committed" or ""
     if not done then return nil, message .. "\n  in on_done" .. undone end
   end
   local done, message, code = commit(self)
@@ -198,11 +200,11 @@ local AGAIN = { resync = true, offset_out_of_range = true }
 -- Something failed: what was handled before it is committed, unless the script has not made anything of it yet (commit_every = false).
 local function end_badly(self, message, code)
   self.progress:erase()
-  if AGAIN[code] then message = message .. "\n  (--from earliest begins anew)" end
+  if AGAIN[code] then message = message .. "\n  (--from earliest starts over)" end
   if not self.source.group or not self.script.commit_every then return nil, message, code end
   local done, why = commit(self)
   if why == message then why = "the records since the last commit are delivered again by the next run" end
-  return nil, message .. (done and "\n  what came before is committed; the next run goes on there" or "\n  " .. why), code
+  return nil, message .. (done and "\n  earlier records are committed; the next run resumes there" or "\n  " .. why), code
 end
 
 local function work(self)
@@ -225,7 +227,7 @@ local function make_topics(self)
       done, message, code = plan.perform(self.store, s)
       if not done then return nil, message, code end
     elseif s.kind == "alter" or s.kind == "replace" then
-      local differs = "%s '%s' is not as the script defines it; `sediment apply --dry-run %s` tells how"
+      local differs = "%s '%s' differs from the script's definition; see `sediment apply --dry-run %s`"
       text.complain("sediment run", differs:format(s.text and "policy script" or "topic", s.name, self.script.path))
     end
   end
@@ -252,7 +254,7 @@ local function begin_at(self, from)
     if done then report_move(self, known.offsets) end
     return done, message, code
   end
-  return nil, ("group '%s' has other members now; --from moves it when they have ended"):format(group), "busy"
+  return nil, ("group '%s' has other members; stop them before using --from"):format(group), "busy"
 end
 
 local function init(self)
@@ -281,7 +283,7 @@ end
 local function over_store(self, store, given)
   self.store = store
   if #self.script.reads == 0 then
-    return nil, self.script.chunk .. ": it reads nothing: topics or from expected, with another one than dead_letter"
+    return nil, self.script.chunk .. ": no input topic: set topics or from to a topic other than dead_letter"
   end
   local done, message, code = make_topics(self)
   if not done then return nil, message, code end
@@ -302,8 +304,8 @@ local function over_store(self, store, given)
 end
 
 local function over_partition(self, given)
-  if given.store or given.group then return nil, "--partition is read without a store or a group", "usage" end
-  if given.command_config then return nil, "--command-config is for a cluster, and --partition is a folder", "usage" end
+  if given.store or given.group then return nil, "--partition cannot be combined with a store or a group", "usage" end
+  if given.command_config then return nil, "--command-config is for a cluster, but --partition is a directory", "usage" end
   local message, code
   self.source, message, code = source.of_partition(given.partition, self.script)
   if not self.source then return nil, message, code end
@@ -313,7 +315,7 @@ end
 function run.execute(given)
   notices.from("sediment run", given.from)
   if given.from == "committed" and (given.partition or given.no_commit) then
-    return nil, "--from committed: without a group nothing is committed", "usage"
+    return nil, "--from committed requires a consumer group", "usage"
   end
   local self = { follow = given.follow, quiet = given.quiet, states = {}, handled = {}, since = 0, put_aside = 0, in_hand = false }
   local message

@@ -109,9 +109,9 @@ end
 function script.definitions(topics, path, read_configs)
   local list = {}
   for name, given in pairs(topics) do
-    if type(name) ~= "string" then return nil, ("names of topics are strings, got a %s"):format(type(name)) end
+    if type(name) ~= "string" then return nil, ("topic names must be strings, got a %s"):format(type(name)) end
     if type(given) ~= "table" then return nil, ("topic '%s': a table of configs expected, got %s"):format(name, type(given)) end
-    if name == offsets.TOPIC then return nil, ("topic '%s': it is the store's own"):format(name) end
+    if name == offsets.TOPIC then return nil, ("topic '%s': the name is reserved for internal use"):format(name) end
     local legal, why = core.check_topic_name(name)
     if not legal then return nil, why end
     local definition, message = definition_of(name, given, path, read_configs)
@@ -157,7 +157,7 @@ local function check_fields(given)
   end
   if not given.on_record then return nil, "on_record: function expected, got nil" end
   local every = given.commit_every
-  if every and (every < 1 or every % 1 ~= 0) then return nil, "commit_every: a whole number of 1 or more, or false, expected" end
+  if every and (every < 1 or every % 1 ~= 0) then return nil, "commit_every: an integer of 1 or more, or false, expected" end
   return true
 end
 
@@ -195,8 +195,8 @@ local function to_read(given, names, definitions)
   for _, d in ipairs(given.from and {} or definitions) do
     if d.name ~= given.dead_letter then add(d.name) end
   end
-  if seen[given.dead_letter] then return nil, "dead_letter: it is a topic that is read" end
-  if given.dead_letter == offsets.TOPIC then return nil, "dead_letter: it is the topic of commits" end
+  if seen[given.dead_letter] then return nil, "dead_letter: must not be an input topic" end
+  if given.dead_letter == offsets.TOPIC then return nil, "dead_letter: must not be the consumer offsets topic" end
   return list
 end
 

@@ -15,7 +15,7 @@ local record_size = require "sediment.record_size"
 local source = {}
 
 local function outside(topic, p, from, start, log_end)
-  local message = "%s-%d: offset %.0f is not within the log, which has %.0f to %.0f"
+  local message = "%s-%d: offset %.0f is outside the log, which spans %.0f to %.0f"
   return nil, message:format(topic, p, from, start, log_end), "offset_out_of_range"
 end
 
@@ -40,7 +40,7 @@ end
 
 local QUIET_MS = 5000
 local ENDED = {}                          -- by a signal
-local WAITS = "group '%s' waits for its members; one that was killed is missed after its session.timeout.ms, 45 s by default"
+local WAITS = "group '%s' is waiting for its members; a killed member is removed after its session.timeout.ms, 45 s by default"
 
 -- Opens a consumer. On a cluster a group waits for a member that was killed until its session is over; `tell` hears of that. What waits
 -- runs Lua now and then, where a hook sees signals.

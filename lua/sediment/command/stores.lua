@@ -28,7 +28,7 @@ function stores.path(given)
   local path = given.store or os.getenv "SEDIMENT_STORE"
   if path and path ~= "" then return stores.place(path) end
   if stores.exists "sediment.topics" then return "." end
-  return nil, "which store? Give --store DIR or set SEDIMENT_STORE; the working directory is none", "usage"
+  return nil, "the working directory is not a store; pass --store DIR or set SEDIMENT_STORE", "usage"
 end
 
 --- Whether the folder that it would be is there and not empty.
@@ -48,7 +48,7 @@ end
 -- A partition's folder is taken for a store now and then.
 local function explain(path, message, code)
   if code == "not_found" and stores.exists(path .. "/00000000000000000000.log") then
-    message = path .. " is a partition's folder, not a store; give it with --partition"
+    message = path .. " is a partition directory, not a store; pass it with --partition"
   end
   return nil, message, code
 end
@@ -62,7 +62,7 @@ local function open_cluster(path, given, options)
 end
 
 local function open_folder(path, given, options)
-  if given.command_config then return nil, "--command-config is for a cluster, and the store is a folder, " .. path, "usage" end
+  if given.command_config then return nil, "--command-config is for a cluster, but the store is a directory, " .. path, "usage" end
   return sediment.open(path, options)
 end
 

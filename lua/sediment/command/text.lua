@@ -92,7 +92,7 @@ function text.parse_time(s)
   if ahead == nil then return nil end
   y, m, d = tonumber(y), tonumber(m), tonumber(d)
   local missing = not is_day(y, m, d) and "day " .. s:sub(1, 10) or not ms and "time of day " .. clock or not ahead and "zone " .. zone
-  if missing then return nil, ("'%s' is no time: there is no %s"):format(s, missing) end
+  if missing then return nil, ("'%s' is not a valid time: there is no %s"):format(s, missing) end
   return math.floor(days(y, m, d) * 24 * 60 * MINUTE + ms - ahead + 0.5)
 end
 

@@ -4,10 +4,10 @@ local impact = require "sediment.command.impact"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
-local topics = { summary = "List topics, describe or delete one." }
+local topics = { summary = "List, describe or delete topics." }
 
 function topics.define(command)
-  command:argument("topic", "The topic to describe: its partitions, and every config with where it comes from."):argname("TOPIC"):args "?"
+  command:argument("topic", "The topic to describe: its partitions, and each config with its source."):argname("TOPIC"):args "?"
   arguments.any_store(command)
   command:flag("--delete", "Delete the topic, with its records.")
 end
@@ -82,7 +82,7 @@ local function delete(store, name)
 end
 
 function topics.execute(given)
-  if given.delete and not given.topic then return nil, "--delete: which topic?", "usage" end
+  if given.delete and not given.topic then return nil, "--delete requires a topic name", "usage" end
   return stores.with(given, { readonly = not given.delete }, function(store)
     if given.delete then return delete(store, given.topic) end
     if given.topic then return describe(store, given.topic) end

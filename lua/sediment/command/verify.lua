@@ -4,11 +4,12 @@ local arguments = require "sediment.command.arguments"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
-local verify = { summary = "Read everything and tell what is damaged." }
+local verify = { summary = "Check a store for corruption." }
 
 verify.description = [[
-Reads every record and every side file of a store, beside those who use it, and changes nothing. Harm is "data" where records are lost or
-cannot be read, "derived" where it is an index or the like, which the next opening makes anew. Exit status 1: there are problems.]]
+Reads every record, index and metadata file. It changes nothing, and the store may be in use. The
+harm column is "data" if records are lost or unreadable, and "derived" for a file such as an index,
+which is rebuilt at the next open. Exits with status 1 if it finds problems.]]
 
 function verify.define(command)
   command:argument("topic", "This topic only."):argname("TOPIC"):args "?"
@@ -35,7 +36,7 @@ end
 
 function verify.execute(given)
   if given.partition then
-    if given.topic or given.store then return nil, "--partition is verified without a store or a topic", "usage" end
+    if given.topic or given.store then return nil, "--partition cannot be combined with a store or a topic", "usage" end
     local partition, message, code = sediment.open_partition(given.partition)
     if not partition then return nil, message, code end
     local status

@@ -176,7 +176,8 @@ function Backend:place(topic, p)
   if p >= count or p < 0 then
     return nil, ("topic '%s' has no partition %.0f; it has %d, counted from 0"):format(topic, p, count), "unknown_partition"
   end
-  return nil, ("group '%s': %s-%.0f is another member's; poll again, and go on with what it gives"):format(self.group, topic, p), "fenced"
+  return nil, ("group '%s': partition %s-%.0f is not assigned to this consumer; " ..
+    "call poll() to refresh the assignment"):format(self.group, topic, p), "fenced"
 end
 
 -- Completes a list of commits: by which number each partition is this consumer's, and of which topic it is.
@@ -188,7 +189,7 @@ local function number(self, list)
     if not topic then return nil, message, code end
     c.number, c.topic_id = share.number, core.topic_id(topic)
     if share.topic_id and share.topic_id ~= c.topic_id then
-      return nil, ("topic '%s' was deleted and made anew; poll again"):format(c.topic), "unknown_topic"
+      return nil, ("topic '%s' was deleted and recreated; poll again"):format(c.topic), "unknown_topic"
     end
   end
   return true

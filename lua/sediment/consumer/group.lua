@@ -189,7 +189,7 @@ local function join(self, roster, members)
       return true
     end
   end
-  return nil, ("the consumer group '%s' has %d members, and has room for no more"):format(self.name, group.MOST), "busy"
+  return nil, ("consumer group '%s' has reached the limit of %d members"):format(self.name, group.MOST), "busy"
 end
 
 -- What this one has of a division: { topic = { [p] = number } }.
@@ -313,7 +313,7 @@ function Member:while_owned(list, write)
     if not assignment then return nil, message, code end
     local lost = foreign(assignment, list)
     if not lost then return write() end
-    message = "group '%s': %s went to another member meanwhile; poll again, and go on with what it gives"
+    message = "group '%s': %s was reassigned to another member; call poll() to refresh the assignment"
     return nil, message:format(self.name, lost), "fenced"
   end)
 end

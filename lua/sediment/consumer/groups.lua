@@ -91,7 +91,7 @@ function groups.delete(store, name)
   if #name > NAME_MAX then return groups.not_found(name) end
   return group.alone(store, name, function(members)
     if members > 0 then
-      return nil, ("consumer group '%s' has %d member%s; it can be deleted when they have closed"):format(name, members,
+      return nil, ("consumer group '%s' has %d member%s; close them before deleting the group"):format(name, members,
         members == 1 and "" or "s"), "busy"
     end
     local commits = offsets.of_group(store, name)

@@ -54,7 +54,7 @@ end
 function consumer_options.partition(method, topic, p)
   if type(topic) ~= "string" then check.refuse(method, 1, "topic: string expected, got " .. type(topic), 2) end
   p = check.position(p)
-  if p ~= nil and not check.whole(p) then check.refuse(method, 2, "partition: a whole number expected, got " .. check.shown(p), 2) end
+  if p ~= nil and not check.whole(p) then check.refuse(method, 2, "partition: an integer expected, got " .. check.shown(p), 2) end
   return p or 0
 end
 
@@ -70,8 +70,8 @@ end
 
 --- Why a place, { topic =, partition = }, cannot go on where it stands; offset nil: it stands nowhere.
 function consumer_options.outside(place, offset, start, log_end)
-  local what = offset and ("offset %.0f is not"):format(offset) or "nothing is committed, and auto_offset_reset is \"none\": no offset is"
-  return ("%s-%d: %s within the log, which has %.0f to %.0f; seek to where it should go on"):format(
+  local what = offset and ("offset %.0f is out of range"):format(offset) or "nothing is committed, and auto_offset_reset is \"none\""
+  return ("%s-%d: %s; the log spans %.0f to %.0f; call seek() to choose a position"):format(
     place.topic, place.partition, what, start, log_end)
 end
 

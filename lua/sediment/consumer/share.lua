@@ -71,7 +71,7 @@ local function is_compacted(topic)
   return config and config["cleanup.policy"]:find("compact", 1, true) ~= nil
 end
 
-local RESYNC = "%s-%d: %s; forget what was made of this partition, and seek to \"earliest\"; or seek to where it should go on"
+local RESYNC = "%s-%d: %s; discard the state built from this partition and seek to \"earliest\", or seek to another offset"
 
 -- What a state that was made of the records below the position may have missed, or have too much; nil: nothing.
 local function missed_at(position, start, log_end, floor)
@@ -105,7 +105,7 @@ function Share.locate(self, share)
   if share.topic_id ~= id then
     Share.stand(share, nil, nil)
     share.topic_id, share.committed = id, nil
-    local made_anew = "topic '%s' was deleted and made anew; the next call begins with the new one"
+    local made_anew = "topic '%s' was deleted and recreated; the next call begins with the new one"
     if had then return nil, made_anew:format(share.topic), "unknown_topic" end
   end
   if share.wants_resync then return want_resync(share, share.wants_resync) end

@@ -189,7 +189,7 @@ local function take_back(consumer, had)
   given.is_lost = given.is_lost or given.call > had
   while given.is_lost and given.firsts[1] do
     local done, message, code = go_back(consumer, given.firsts[1])
-    if not done then return nil, "records that were given to nobody cannot be taken back: " .. message, code end
+    if not done then return nil, "cannot rewind to redeliver the records of an abandoned poll: " .. message, code end
     table.remove(given.firsts, 1)
   end
   given_by[consumer] = nil

@@ -7,7 +7,7 @@ local configs = {}
 
 -- What stores in a folder have alone.
 local NOT_THERE = {
-  ["policy.script"] = "a cluster has no policy scripts: cleanup.policy and retention.* say what brokers keep; leave it out",
+  ["policy.script"] = "a cluster has no policy scripts: cleanup.policy and retention.* control retention; leave it out",
   ["policy.interval.ms"] = "a cluster has no policy scripts; leave it out",
 }
 

@@ -57,7 +57,7 @@ local function commit(self, list)
   return true
 end
 
-local DIVIDED = "group '%s' has divided its partitions anew: what was not committed comes again; poll again, and go on with what it gives"
+local DIVIDED = "group '%s' has rebalanced: uncommitted records will be redelivered; call poll() to refresh the assignment"
 
 function Backend:commit(list)
   if not list and self.feed:take_loss() then return nil, DIVIDED:format(self.group), "fenced" end
@@ -87,11 +87,11 @@ local function open(store, options)
   objects.store(store, "consumer")
   local given = consumer_options.take(options)
   if given.group and given.group:find("\0", 1, true) then
-    check.refuse("consumer", 1, "group: a name without NUL expected, which librdkafka takes for its end", 1)
+    check.refuse("consumer", 1, "group: a name without NUL expected; librdkafka would truncate it", 1)
   end
   for _, name in ipairs(given.topics) do objects.topic_name("consumer", name) end
   if given.on_corrupt then
-    return nil, "on_corrupt: what is damaged in a cluster's log is the brokers' affair; only \"fail\" is there", "unsupported"
+    return nil, "on_corrupt: only \"fail\" is supported on a Kafka cluster", "unsupported"
   end
   local feed, message, code = objects.in_time(store, given.group and Feed.JOIN_MS or 0, Feed.open, store, given)
   if not feed then return nil, message, code end

@@ -41,10 +41,10 @@ core.topic.wait = method("wait", topics.wait)
 core.topic.append_async = function(topic, key, value, options) return append_async.append(topic, key, value, options) end
 core.topic.flush = method("flush", timed(pending.flushing(core.life, core.topic.flush, core.timeout_ms)))
 core.store.close = pending.closing(core.life, close, core.timeout_ms, append_async.give_up)
-core.topic.roll = unsupported("topic", "roll", "when a segment is rolled is the brokers' affair (segment.ms, segment.bytes)")
-core.topic.retain = unsupported("topic", "retain", "brokers do it, every log.retention.check.interval.ms")
-core.topic.compact = unsupported("topic", "compact", "brokers do it, when min.cleanable.dirty.ratio or max.compaction.lag.ms says so")
-core.topic.segments = unsupported("topic", "segments", "files are the brokers' affair")
+core.topic.roll = unsupported("topic", "roll", "the brokers roll segments (segment.ms, segment.bytes)")
+core.topic.retain = unsupported("topic", "retain", "the brokers apply retention every log.retention.check.interval.ms")
+core.topic.compact = unsupported("topic", "compact", "the brokers compact according to min.cleanable.dirty.ratio and max.compaction.lag.ms")
+core.topic.segments = unsupported("topic", "segments", "the brokers manage the files")
 
 local function of_store(name, f)
   return method(name, function(store, ...)
@@ -60,21 +60,22 @@ for name, f in pairs { topic = topics.open, delete_topic = topics.delete, stats 
 end
 core.store.consumer = method("consumer", consumer.open)
 core.store.table = method("table", state_table.open)
-core.store.maintain = unsupported("store", "maintain", "brokers do what is due by themselves")
-core.store.policy = unsupported("store", "policy", "what is kept of a topic is the brokers' affair")
-core.store.policies = unsupported("store", "policies", "what is kept of a topic is the brokers' affair")
-core.store.import = unsupported("store", "import", "files are the brokers' affair")
-core.store.backup = unsupported("store", "backup", "files are the brokers' affair")
-core.store.verify = unsupported("store", "verify", "files are the brokers' affair; what is read is checked as it comes")
+core.store.maintain = unsupported("store", "maintain", "the brokers run maintenance")
+core.store.policy = unsupported("store", "policy", "the brokers control retention and compaction")
+core.store.policies = unsupported("store", "policies", "the brokers control retention and compaction")
+core.store.import = unsupported("store", "import", "the brokers manage the files")
+core.store.backup = unsupported("store", "backup", "the brokers manage the files")
+core.store.verify = unsupported("store", "verify", "the brokers manage the files; records are checked as they are read")
 core.store.defaults = unsupported("store", "defaults", "topic defaults are broker configs; see topic:describe()")
 core.store.unset_defaults = unsupported("store", "unset_defaults", "topic defaults are broker configs")
-core.store.metrics = unsupported("store", "metrics", "brokers have their own; store:stats() and consumer:lag() have the offsets")
+core.store.metrics = unsupported("store", "metrics", "the brokers export their own metrics; " ..
+  "store:stats() and consumer:lag() return the offsets")
 
 -- A store, and those of its options that the Lua side keeps. `writes`: as core.open has it. Mistakes are raised.
 local function open_core(path, given, writes)
   local servers = open_options.servers(path)
   local settings, timeout_ms, readonly, clock, defaults, state_dir, mode = open_options.take(given)
-  if defaults then return nil, "defaults: the topics of a cluster have their configs there; give them to store:topic", "unsupported" end
+  if defaults then return nil, "defaults: not supported on a Kafka cluster; pass the configs to store:topic", "unsupported" end
   if state_dir then
     local usable, message, code = snapshots.check_dir(state_dir, readonly, mode)
     if not usable then return nil, message, code end

@@ -39,7 +39,7 @@ end
 function objects.partition(method, argument, p)
   if p == nil then return 0 end
   p = check.position(p)
-  if not check.whole(p) then check.refuse(method, argument, "partition: a whole number expected, got " .. check.shown(p), 2) end
+  if not check.whole(p) then check.refuse(method, argument, "partition: an integer expected, got " .. check.shown(p), 2) end
   return p
 end
 
@@ -84,7 +84,7 @@ end
 function objects.unsupported(what, name, why)
   return objects.method(name, function(self)
     objects[what](self, name)
-    return nil, ("a cluster has no %s: %s"):format(name, why), "unsupported"
+    return nil, ("%s is not supported on a Kafka cluster: %s"):format(name, why), "unsupported"
   end)
 end
 

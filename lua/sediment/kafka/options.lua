@@ -34,12 +34,12 @@ end
 local function elsewhere(name)
   local dotted = tostring(name):gsub("_", ".")
   local _, wrong = kafka_core.check_setting(dotted, "")
-  local ours = wrong and wrong:find("not to be chosen", 1, true)
-  if not ours and not (wrong and wrong:find("has none of that name", 1, true)) then
-    return ("it is a setting of librdkafka's: options = { [%q] = ... }"):format(dotted)
+  local ours = wrong and wrong:find("guarantees depend on it", 1, true)
+  if not ours and not (wrong and wrong:find("unknown librdkafka setting", 1, true)) then
+    return ("it is a librdkafka setting: options = { [%q] = ... }"):format(dotted)
   end
   local _, why = pcall(configs.read, { [dotted] = "" })
-  if tostring(why):find("it is a store option", 1, true) then return "it is for stores in folders; brokers have their own: leave it out" end
+  if tostring(why):find("it is a store option", 1, true) then return "it applies only to local stores; leave it out" end
   local advice = tostring(why):match "it is a broker config.*" or tostring(why):match "set 'partitions'.*"
   if advice then return advice end
   if tostring(why):find("applies only to a Kafka cluster", 1, true) then return "it is a broker config: set it on the brokers" end
@@ -50,8 +50,8 @@ end
 -- A name among librdkafka's settings that is none of theirs.
 local function check_setting(name)
   local _, unknown = kafka_core.check_setting(name, "")
-  if not unknown or not unknown:find("has none of that name", 1, true) then return end
-  local where = KNOWN[name] and "it stands beside options, not in it" or elsewhere(name)
+  if not unknown or not unknown:find("unknown librdkafka setting", 1, true) then return end
+  local where = KNOWN[name] and "it belongs next to options, not inside it" or elsewhere(name)
   if where then check.refuse("open", 2, ("options '%s': %s"):format(name, where), UP + 1) end
 end
 
@@ -59,7 +59,7 @@ end
 local function settings_of(given)
   local settings = {}
   for name, value in pairs(given) do
-    if type(name) ~= "string" then check.refuse("open", 2, "options: names of settings are strings, got a " .. type(name), UP) end
+    if type(name) ~= "string" then check.refuse("open", 2, "options: names of settings must be strings, got a " .. type(name), UP) end
     check_setting(name)
     settings[name] = text_of(name, value)
   end
@@ -75,14 +75,14 @@ local function check_values(given)
     end
     local fits = type(value) == is or (is == "count" and check.whole(value) and value >= MS_MIN and value <= MS_MAX)
     fits = fits or (name == "mode" and type(value) == "number")
-    local wanted = is == "count" and ("a whole number from %d to %d"):format(MS_MIN, MS_MAX) or is
+    local wanted = is == "count" and ("an integer from %d to %d"):format(MS_MIN, MS_MAX) or is
     if not fits then check.refuse("open", 2, name .. ": " .. wanted .. " expected, got " .. check.shown(value), UP) end
   end
 end
 
 local function check_dir(dir)
   if dir == "" or dir:find("\0", 1, true) or address.is_cluster(dir) then
-    check.refuse("open", 2, ("state_dir: a folder's name expected, got '%s'"):format((dir:gsub("%z.*", "\\0..."))), UP)
+    check.refuse("open", 2, ("state_dir: a directory name expected, got '%s'"):format((dir:gsub("%z.*", "\\0..."))), UP)
   end
   local wrong = address.wrong(dir)
   if wrong then check.refuse("open", 2, "state_dir: " .. wrong, UP) end

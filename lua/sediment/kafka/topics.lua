@@ -48,7 +48,7 @@ local function merge(described, set, reset)
 end
 
 local function refuse_growth(topic, count, partitions)
-  return nil, ("topic '%s' has %d partitions: fewer, %d, cannot be made of them"):format(core.name(topic), count, partitions), "policy"
+  return nil, ("topic '%s' has %d partitions; the count cannot be reduced to %d"):format(core.name(topic), count, partitions), "policy"
 end
 
 local function same(a, b)
@@ -103,7 +103,7 @@ end
 -- Raises at the caller of alter.
 local function check_names(described, set, reset)
   for _, name in ipairs(reset) do
-    if set[name] ~= nil then error(("config '%s': it is to be set and to go back to its default; one of them"):format(name), 3) end
+    if set[name] ~= nil then error(("config '%s': cannot be both set and reset to its default"):format(name), 3) end
     if not described[name] then error(("config '%s': there is no topic config of that name"):format(name), 3) end
   end
 end
@@ -112,7 +112,7 @@ end
 function topics.alter(topic, config, names)
   objects.topic(topic, "alter")
   local set, partitions, replication = configs.take("alter", config)
-  if replication then error("config 'replication': how many replicas a topic has is chosen when it is made", 2) end
+  if replication then error("config 'replication': it can be set only when the topic is created", 2) end
   local reset = configs.names("alter", names)
   if #reset > 0 then
     local described, message, code = describe(topic)
@@ -128,7 +128,7 @@ end
 function topics.replicas(topic, wanted)
   local has, message, code = core.replicas(topic)
   if not has or has >= wanted then return has, message, code end
-  return nil, ("topic '%s' has %d replica%s, not %d: how many is chosen when it is made; kafka-reassign-partitions gives it more"):format(
+  return nil, ("topic '%s' has %d replica%s, not %d: change that with kafka-reassign-partitions"):format(
     core.name(topic), has, has == 1 and "" or "s", wanted), "policy"
 end
 
@@ -193,7 +193,7 @@ local LOOK_MS = 100
 function topics.wait(topic, offset, timeout_ms, p)
   objects.topic(topic, "wait")
   offset = check.position(offset)
-  if not check.whole(offset) then check.refuse("wait", 1, "offset: a whole number expected, got " .. check.shown(offset), 1) end
+  if not check.whole(offset) then check.refuse("wait", 1, "offset: an integer expected, got " .. check.shown(offset), 1) end
   check.timeout("wait", 2, timeout_ms, 2)
   p = objects.partition("wait", 3, p)
   if p < 0 then return nil, ("there is no partition %.0f"):format(p), "unknown_partition" end

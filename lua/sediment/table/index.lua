@@ -24,7 +24,7 @@ function table_index.look(indexes, key, value)
   for name, index in pairs(indexes) do
     local place = nil
     if value ~= nil then place = index.of(value, key) end
-    if place ~= place then error("index '" .. name .. "': nan is no key", 0) end
+    if place ~= place then error("index '" .. name .. "': index key must not be NaN", 0) end
     index.coming = place
   end
 end

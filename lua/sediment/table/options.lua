@@ -51,7 +51,7 @@ local function problem(given)
     local wrong = check(name, value)
     if wrong then return wrong end
   end
-  if not given.snapshot and (given.schema or given.snapshot_every) then return "schema and snapshot_every: only with snapshot" end
+  if not given.snapshot and (given.schema or given.snapshot_every) then return "schema and snapshot_every require the snapshot option" end
 end
 
 --- The options, checked, and with what was left out. What is wrong is raised at the caller of the caller.

@@ -67,7 +67,7 @@ local plain = {
   seal = function(self) return self.schema end,
   unseal = function(_, _, schema) return schema end,
   overtaken = function(checked, floor)
-    return ("ends at %.0f, below the purge floor: a deletion up to %.0f was cleaned away unseen"):format(checked, floor)
+    return ("ends at %.0f, below the purge floor: compaction has removed tombstones up to %.0f"):format(checked, floor)
   end,
 }
 local function log_function(self, name) return self.log[name] or plain[name] end
@@ -76,7 +76,7 @@ local function log_function(self, name) return self.log[name] or plain[name] end
 local function obstacle_in(self, p, position, checked, start)
   local log_start, log_end, floor = self.log.bounds(self.topic, p, self.read_at[p])
   if not log_start then return log_end, floor end
-  if position > log_end then return "is ahead of the log, which was put back to an older state", "corrupt" end
+  if position > log_end then return "is ahead of the log, which was restored to an older state", "corrupt" end
   if start ~= log_start then
     return ("is older than the log start, which has moved from %.0f to %.0f"):format(start, log_start), "resync"
   end
@@ -145,7 +145,7 @@ local function places_of(self, partitions)
   for p = 0, partitions - 1 do
     local position = self.positions[p]
     if position and (self.seen[p] or not self.starts[p]) then
-      return nil, "the last update has not come to its end in partition " .. p .. "; update the table first", "busy"
+      return nil, "the last update did not finish in partition " .. p .. "; update the table first", "busy"
     end
     places[3 * p + 1], places[3 * p + 2], places[3 * p + 3] = position or -1, self.checked[p] or -1, self.starts[p] or -1
   end
@@ -168,7 +168,7 @@ end
 --- A cluster's topic is known by its name alone. One that was found deleted, or has fewer partitions than were read, is another.
 function table_snapshot.is_of_other_topic(self, partitions) return self.was_deleted or self.positions[partitions] ~= nil end
 
-local OTHER_TOPIC = "no snapshot was written: the topic was deleted and made anew since the last update"
+local OTHER_TOPIC = "no snapshot was written: the topic was deleted and recreated since the last update"
 
 local function write(self)
   local partitions, message, code = self.topic:partitions()

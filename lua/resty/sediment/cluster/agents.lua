@@ -17,7 +17,7 @@ Agents.__index = Agents
 local MOST = 4                            -- for what is short
 local SLICE_MS = 200
 local SLACK_MS = 300                      -- an agent that is at it answers in time, but for what librdkafka does in one piece
-local LATE = "no answer in time; what was asked may have been done, or not, or come to be done later"
+local LATE = "timed out; the request may have been applied, or may be applied later"
 
 -- `timeout_ms`: of a question that has no time of its own.
 local function new(path, options, timeout_ms)

@@ -12,7 +12,7 @@ local appends = {}
 local STEP = 0.001                        -- seconds
 local SETTLE_MS = 1000                    -- how long a topic that the producer does not know is asked for
 
-appends.LATE = "append: no answer in time; the record may be in the log, or not, or come to it later"
+appends.LATE = "append: timed out; the record may be in the log, or may reach it later"
 
 --- Readies a store whose producer is its `writer`: waiting for its reports yields, where that is possible.
 function appends.begin(store)

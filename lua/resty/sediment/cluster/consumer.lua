@@ -54,7 +54,7 @@ local function ask_for(self, ms, method, ...)
   local now, message, code, number = begin(self, ms, method, ...)
   if not now then return nil, message, code end
   now:wait()
-  if self.now ~= now then return nil, "the consumer was used by somebody else meanwhile; call again", "busy" end
+  if self.now ~= now then return nil, "the consumer was used concurrently by another request; call again", "busy" end
   self.now = nil
   if now:is_answered() then self.had = number end
   return now:take()

@@ -24,7 +24,7 @@ function remembered.add(store, topic)
   deferred.add(store, topic)
 end
 
-local function named(topic, what) return ("topic '%s', which init_by_lua* asked for: %s"):format(topic.name, what) end
+local function named(topic, what) return ("topic '%s', declared in init_by_lua*: %s"):format(topic.name, what) end
 
 -- It is not tried any more but for its own sake.
 local function leave(store, topic, what)
@@ -76,7 +76,7 @@ local function try(premature, store)
   while not (premature or ngx.worker.exiting() or store.closed) do
     local done, message = remembered.open(store.agents:errand(), store)
     if done then return end
-    if not told then ngx.log(ngx.ERR, named(deferred.first(store), message), "; it is tried again") end
+    if not told then ngx.log(ngx.ERR, named(deferred.first(store), message), "; retrying") end
     told = true
     ngx.sleep(PAUSE)
   end

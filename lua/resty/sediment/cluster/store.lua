@@ -39,7 +39,7 @@ local function writers_options(self)
 end
 
 local function refuse_state_dir()
-  return nil, "state_dir: state tables of a cluster's topics are not saved in nginx; leave it out", "unsupported"
+  return nil, "state_dir: snapshots of cluster topics are not supported in nginx; leave it out", "unsupported"
 end
 
 -- What a store has once it is open in this process. Appends are no affair of agents, and so no clock is. nil, message, code.

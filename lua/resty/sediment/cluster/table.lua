@@ -32,7 +32,7 @@ function log.wait_any(list, timeout_ms)
   return came ~= nil
 end
 
-local NOT_SAVED = "snapshot: a state table of a cluster's topic is not saved in nginx; it reads the topic each time"
+local NOT_SAVED = "snapshot: snapshots of cluster topics are not supported in nginx; leave it out"
 
 -- One that was to have a snapshot works without.
 local function without_snapshot(state)

@@ -15,14 +15,14 @@ local function refuse(given)
   local clusters = { source = address.is_cluster(given.source), target = address.is_cluster(given.target) }
   for _, side in ipairs(SIDES) do
     if given[side .. "_config"] and not clusters[side] then
-      return ("--%s-config is for a cluster, and %s is a folder, %s"):format(side, side:upper(), given[side])
+      return ("--%s-config is for a cluster, but %s is a directory, %s"):format(side, side:upper(), given[side])
     end
   end
   if given.command_config and not (clusters.source or clusters.target) then
-    return "--command-config is for a cluster, and neither SOURCE nor TARGET is one"
+    return "--command-config is for a cluster, but neither SOURCE nor TARGET is one"
   end
   if given.replication and not clusters.target then
-    return "--replication is for a cluster, and TARGET is a folder, " .. given.target .. ": its topics have no replicas"
+    return "--replication is for a cluster, but TARGET is a directory, " .. given.target .. ": its topics have no replicas"
   end
 end
 

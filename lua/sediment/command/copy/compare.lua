@@ -69,7 +69,7 @@ local function difference(self, start)
     expected, seen = expected and at + 1, seen + 1
     while n and n < number do n, record, offset = take() end
     if not n or differs(self.times, record, copied) then
-      return ("the target's offset %.0f is not what the source has at %s"):format(at, n and ("%.0f"):format(offset) or "its end")
+      return ("the target's offset %.0f differs from the source at %s"):format(at, n and ("%.0f"):format(offset) or "its end")
     end
   end)
   return found, seen, missing or expected
@@ -92,7 +92,7 @@ end
 local function look_closer(self, start, count)
   local s = self.state
   if self.source_start > s.first or count_source(self) ~= s.count then
-    local message = "partition %d cannot be compared: the source has not all records any more that were copied, nor has the target"
+    local message = "partition %d cannot be compared: both the source and the target have deleted some of the copied records"
     return nil, message:format(self.p), "corrupt"
   end
   local found, left, missing = difference(self, start)
@@ -100,7 +100,7 @@ local function look_closer(self, start, count)
   local cleaned, message, code = may_be_cleaned(self, start)
   if cleaned == nil then return nil, message, code end
   if left < s.count and cleaned then return { count = count, cleaned = s.count - left } end
-  return nil, ("partition %d: %.0f records were copied, and the target has %.0f; the first that is missing has its offset %.0f"):format(
+  return nil, ("partition %d: %.0f records were copied, but the target has %.0f; the first missing record is at target offset %.0f"):format(
     self.p, s.count, left, missing or s.base + left), "corrupt"
 end
 
@@ -112,7 +112,7 @@ local function verify(self, tick)
   if start then self.source_start, message, code = self.source:earliest(self.p) end
   if not self.source_start or not start then return nil, message, code end
   if log_end ~= s.at then
-    local what = "partition %d: the target ends at offset %.0f, the copy at %.0f: somebody else writes to it"
+    local what = "partition %d: the target ends at offset %.0f, the copy at %.0f: another producer writes to it"
     return nil, what:format(self.p, log_end, s.at), "corrupt"
   end
   local count, digest = target_digest(self, start, tick)
@@ -127,7 +127,7 @@ function compare.verify(partition, tick) return Partition.guarded(verify, partit
 -- ---------------------------------------------------------------------------------------------------------------------------- offsets
 
 local function cannot_tell(self, offset)
-  local message = "partition %d: which offset of the target is the source's %.0f cannot be told any more: both have been cleaned since"
+  local message = "partition %d: cannot map source offset %.0f to the target: both have deleted records since the copy"
   return nil, message:format(self.p, offset), "corrupt"
 end
 

@@ -107,7 +107,7 @@ function Bare.configs() return { ["retention.ms"] = -1 } end
 local function open_folder(path, name)
   local last = path:gsub("/+$", ""):match "[^/]*$"
   local topic, number = last:match "^(.+)%-(%d+)$"
-  if not topic then return nil, path .. ": the name of a partition's folder tells its number, as " .. name .. "-0 does", "usage" end
+  if not topic then return nil, path .. ": the name of a partition directory must end in its number, as " .. name .. "-0 does", "usage" end
   if topic ~= name then return nil, ("%s is a partition of '%s', not of '%s'"):format(path, topic, name), "usage" end
   local partition, message, code = sediment.open_partition(path)
   if not partition then return nil, message, code end
@@ -120,7 +120,7 @@ end
 function ends.source(path, name, config)
   if not address.is_cluster(path) and not stores.exists(path .. "/sediment.topics") then
     if stores.exists(path) then return open_folder(path, name) end
-    return nil, path .. ": there is neither a store nor a partition's folder", "not_found"
+    return nil, path .. ": not a store or a partition directory", "not_found"
   end
   local store, message, code = open_store(path, true, false, config)
   if not store then return nil, message, code end
@@ -160,7 +160,7 @@ local function check_count(topic, source, name)
   if has then wants, message, code = source:count() end
   if not wants then return nil, message, code end
   if has >= wants then return true end
-  return nil, ("topic '%s' of the target has %d partitions, the source has %d: a record keeps the number of its partition"):format(
+  return nil, ("topic '%s' of the target has %d partitions, the source has %d: records must keep their partition numbers"):format(
     name, has, wants), "policy"
 end
 
@@ -170,8 +170,7 @@ local function check_replicas(topic, name, wants)
   local has, message, code = require "sediment.kafka.core".replicas(topic)
   if not has then return nil, message, code end
   if has >= wants then return true end
-  local fewer = "topic '%s' of the target is there, and has %s, not %d: kafka-reassign-partitions gives it more; without "
-    .. "--replication it is taken as it is"
+  local fewer = "topic '%s' of the target already has %s, not %d: change that with kafka-reassign-partitions, or omit --replication"
   return nil, fewer:format(name, text.count(has, "replica"), wants), "policy"
 end
 

@@ -10,7 +10,7 @@ local function without_members(store, name, where)
   if code == "not_found" then return { members = 0, offsets = {} } end
   if not known then return nil, message, code end
   if known.members == 0 then return known end
-  return nil, ("group '%s' has %s in %s: its offsets can be carried over when they have ended"):format(
+  return nil, ("group '%s' has %s in %s: stop them before copying its offsets"):format(
     name, text.count(known.members, "member"), where), "busy"
 end
 
@@ -30,7 +30,7 @@ function groups.to_carry(names, source)
   local found, message, code = groups.look(names, source)
   if not found then return nil, message, code end
   for _, name in ipairs(names) do
-    if not next(found[name]) then return nil, ("group '%s' has committed nothing of '%s'"):format(name, source.name), "not_found" end
+    if not next(found[name]) then return nil, ("group '%s' has no committed offsets for '%s'"):format(name, source.name), "not_found" end
   end
   return found
 end

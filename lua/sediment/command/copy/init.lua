@@ -13,10 +13,10 @@ local text = require "sediment.command.text"
 local copy = { summary = "Copy a topic to another store, or to a Kafka cluster and back." }
 
 copy.description = [[
-Copies the committed records of a topic, with keys, values, headers and timestamps, each to the partition of the same number. After a run
-that was ended in the middle, however, the same command goes on: nothing is left out, nothing is there twice. Then the copy is read once
-more and compared with what was read. The target's topic is made when it is missing; it must be empty at first, and nobody else may write
-to it.]]
+Copies the committed records of a topic, keeping keys, values, headers, timestamps and partition
+numbers, then reads the copy back to verify it. After an interruption, the same command resumes
+without gaps or duplicates. The target topic is created if it is missing. It must be empty at the
+start, and no other producer may write to it.]]
 
 local REPLICAS_MOST = 32767                -- a topic's, in Kafka's protocol
 
@@ -27,19 +27,19 @@ local function replicas(word)
 end
 
 function copy.define(command)
-  command:argument("source", "A store's folder, a partition's folder, or a cluster, kafka://HOST:PORT."):argname "SOURCE"
+  command:argument("source", "A store directory, a partition directory, or kafka://HOST:PORT."):argname "SOURCE"
   command:argument("topic", "The topic."):argname("TOPIC"):convert(arguments.name)
-  command:argument("target", "A store's folder, which is made when it is missing, or a cluster."):argname "TARGET"
-  command:argument("target_topic", "The topic's name there. Default: TOPIC."):argname("TOPIC"):args("?"):convert(arguments.name)
-  command:option("--group", "Carry over what this group has committed. May be given more than once."):argname("NAME"):count("*")
+  command:argument("target", "A store directory (created if missing), or kafka://HOST:PORT."):argname "TARGET"
+  command:argument("target_topic", "The topic's name in the target. Default: TOPIC."):argname("TOPIC"):args("?"):convert(arguments.name)
+  command:option("--group", "Also copy this group's committed offsets. May be repeated."):argname("NAME"):count("*")
     :convert(arguments.name)
-  command:option("--replication", "How many replicas the target's topic is made with. On a cluster."):argname("N")
+  command:option("--replication", "The replication factor of a new target topic on a cluster."):argname("N")
     :convert(replicas)
-  arguments.command_config(command, "the clients of both sides, where they are clusters")
-  command:option("--source-config", "Those of SOURCE's client, in place of that."):argname "FILE"
-  command:option("--target-config", "Those of TARGET's client, in place of that."):argname "FILE"
-  command:flag("--no-verify", "Do not read the copy once more.")
-  command:flag("-q --quiet", "No progress, only what is wrong.")
+  arguments.command_config(command, "the Kafka clients of both sides")
+  command:option("--source-config", "Client settings for SOURCE, instead of --command-config."):argname "FILE"
+  command:option("--target-config", "Client settings for TARGET, instead of --command-config."):argname "FILE"
+  command:flag("--no-verify", "Do not read the copy back to verify it.")
+  command:flag("-q --quiet", "Do not show progress.")
 end
 
 local NAME = "sediment copy"
@@ -52,8 +52,8 @@ local function total(self, f)
   return sum
 end
 
-local EXPIRED = "%s: warning: records are older than the target's retention.ms, %.0f: it will delete them soon. To keep them, make its "
-  .. "topic with a longer one (-1: for ever) and copy again, before the source goes\n"
+local EXPIRED = "%s: warning: records are older than the target's retention.ms, %.0f: it will delete them soon. To keep them, " ..
+  "create the topic with a longer retention (-1: unlimited) and copy again before you delete the source\n"
 
 -- A copy that compares well invites to delete the source. Told once.
 local function mind_retention(self, timestamp)
@@ -83,10 +83,10 @@ local function copy_all(self)
     local done, message, code = copy_partition(self, partition)
     if done == nil then
       self.progress:erase()
-      return nil, message .. (code == "exists" and "" or "\n  what came before is copied; the next run goes on there"), code
+      return nil, message .. (code == "exists" and "" or "\n  earlier records are copied; the next run resumes there"), code
     end
     if not done then
-      self.progress:finish "; the next run goes on there"
+      self.progress:finish "; the next run resumes there"
       return false
     end
   end
@@ -101,7 +101,7 @@ local ENDED = { message = "a signal", code = "signal" }
 -- The progress of reading again.
 local function reader_of(self)
   local left = total(self, function(partition) return partition.state.at - partition.state.base end)
-  local progress = Progress.new(NAME .. ", reading again", function() return math.max(0, left) end, self.quiet)
+  local progress = Progress.new(NAME .. ", verifying", function() return math.max(0, left) end, self.quiet)
   return progress, function(record)
     left = left - 1
     progress:add(record)
@@ -180,7 +180,7 @@ end
 -- Where the target gives the records times of its own, those tell nothing.
 local function keeps_times(config)
   if config["message.timestamp.type"] ~= "LogAppendTime" then return true end
-  io.stderr:write(NAME, ": the target gives the records times of its own (LogAppendTime): times are not compared\n")
+  io.stderr:write(NAME, ": the target assigns its own timestamps (LogAppendTime): timestamps are not compared\n")
   return false
 end
 
@@ -222,15 +222,15 @@ local function using(it, body)
 end
 
 local function tell_left_out(name, value)
-  io.stderr:write(NAME, ": the target cannot have the source's ", name, " ", text.value(value), "; it is left out\n")
+  io.stderr:write(NAME, ": the target does not accept the source's ", name, " ", text.value(value), "; it is left out\n")
 end
 
 local function tell_zero()
-  io.stderr:write(NAME, ": records with a time of 0, the beginning of 1970, get one of 1 ms: librdkafka cannot send that\n")
+  io.stderr:write(NAME, ": timestamps of 0 are copied as 1 ms, because librdkafka cannot send 0\n")
 end
 
 local function tell_wait(group, ms)
-  io.stderr:write(NAME, ": group '", group, "' has members: waiting for those that were killed to be missed, ", ms / 1000, " s\n")
+  io.stderr:write(NAME, ": group '", group, "' has members: waiting for the sessions of killed members to expire, ", ms / 1000, " s\n")
 end
 
 local function with_target(self, given, target)
@@ -252,7 +252,7 @@ function copy.execute(given)
   if not source then return nil, message, code end
   self.source = source
   return using(source, function()
-    if #self.groups > 0 and not source.store then return nil, "--group: a partition's folder has no groups", "usage" end
+    if #self.groups > 0 and not source.store then return nil, "--group: a partition directory has no groups", "usage" end
     local known, reason, because = groups.to_carry(self.groups, source)
     if not known then return nil, reason, because end
     local wants = { tell = tell_left_out, tell_zero = tell_zero, replication = given.replication, config = configs.target }

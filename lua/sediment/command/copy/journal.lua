@@ -61,7 +61,7 @@ local SETTLE_MS = 4000                    -- in which a cluster has noticed and 
 local function only(expected, group, members, message, code)
   if not members then return nil, message, code end
   if members == expected then return true end
-  return nil, ("somebody else is copying to the topic now: group '%s' has %s"):format(group, text.count(members, "member")), "busy"
+  return nil, ("another process is copying to the topic now: group '%s' has %s"):format(group, text.count(members, "member")), "busy"
 end
 
 -- How many members the group has; on a cluster asked for until that satisfies `enough`, a signal comes or the time is over.
@@ -134,7 +134,7 @@ function Journal:read(p)
   if not at then return nil, metadata, code end
   local state = decode(at, metadata or "")
   if state then return state end
-  return nil, ("group '%s': what it has committed for partition %d is not a copy's"):format(self.group, p), "invalid_record"
+  return nil, ("group '%s': its commit for partition %d was not written by sediment copy"):format(self.group, p), "invalid_record"
 end
 
 --- Durable when it returns, as is all that the target had before.
@@ -145,7 +145,7 @@ function Journal:write(p, state)
   local what = { [self.topic] = { [p] = { offset = state.at, metadata = encode(state) } } }
   local done
   done, message, code = self.consumer:commit(what, { sync = true })
-  if code == "fenced" then message = "the cluster was out of reach for too long, or somebody else has begun to copy: " .. message end
+  if code == "fenced" then message = "the cluster was unreachable for too long, or another process has begun to copy: " .. message end
   return done, message, code
 end
 

@@ -24,7 +24,7 @@ local function begin_anew(self)
   if log_end then first, message, code = self.source:earliest(self.p) end
   if not first then return nil, message, code end
   if start ~= log_end then
-    return nil, ("partition %d of '%s' in the target has records that are no copy's: it must be empty, or another topic"):format(
+    return nil, ("partition %d of '%s' in the target has records that were not copied there: copy to an empty topic"):format(
       self.p, self.target.name), "exists"
   end
   self.state = { topic = self.source.name, first = first, base = log_end, from = first, at = log_end, count = 0, digest = ("0"):rep(16),
@@ -38,14 +38,14 @@ local function length(runs)
   return n
 end
 
-local SOMEBODY = ": somebody else writes to it; delete the topic and copy anew, or copy to one of another name"
+local SOMEBODY = ": another producer writes to it; delete the topic and copy again, or copy to another topic"
 
 local function foreign(self, log_end)
   if log_end < self.state.at then
     return nil, ("partition %d of '%s' in the target ends at offset %.0f, the copy at %.0f: it has lost records"):format(
       self.p, self.target.name, log_end, self.state.at), "exists"
   end
-  return nil, ("partition %d of '%s' in the target has records up to offset %.0f that are no copy's"):format(
+  return nil, ("partition %d of '%s' in the target has records up to offset %.0f that were not copied there"):format(
     self.p, self.target.name, log_end) .. SOMEBODY, "exists"
 end
 
@@ -113,11 +113,11 @@ local function check_source(self)
   if start then log_end, message, code = self.source:latest(self.p, from) end
   if not log_end then return nil, message, code end
   if start > from then
-    return nil, ("%s: it is copied up to offset %.0f, and the source has only those from %.0f on now: what was between is lost"):format(
+    return nil, ("%s: it is copied up to offset %.0f, but the source now starts at %.0f: the records in between are lost"):format(
       named(self), from, start), "offset_out_of_range"
   end
   if log_end < from then
-    return nil, ("%s: it is copied up to offset %.0f, and the source ends at %.0f: it is not what was copied"):format(
+    return nil, ("%s: it is copied up to offset %.0f, but the source ends at %.0f: the source was replaced or truncated"):format(
       named(self), from, log_end), "offset_out_of_range"
   end
   return true
@@ -243,14 +243,14 @@ local function check_gaps(self, chunk)
   local first = chunk.runs[1]
   local end_of_it = first and first[1] == self.state.from and first[1] + first[2] or self.state.from
   if start <= end_of_it then return true end
-  return nil, ("%s: the source has let go of records up to offset %.0f, and only those up to %.0f are copied"):format(
+  return nil, ("%s: the source has deleted records up to offset %.0f, but only those up to %.0f are copied"):format(
     named(self), start, end_of_it), "offset_out_of_range"
 end
 
 -- -------------------------------------------------------------------------------------------------------------------------- appending
 
 local function unexpected(self, first)
-  return nil, ("partition %d of '%s' in the target: a record went to offset %.0f where another was due"):format(
+  return nil, ("partition %d of '%s' in the target: a record was written at the unexpected offset %.0f"):format(
     self.p, self.target.name, first) .. SOMEBODY, "exists"
 end
 
@@ -265,8 +265,8 @@ local function append_one(self, record, offset, at)
   return true
 end
 
-local IN_PART = "partition %d of '%s' in the target has refused records and taken others, as when its configs change during a copy, or "
-  .. "somebody else writes to it: delete the topic and copy anew"
+local IN_PART = "partition %d of '%s' in the target rejected some records and accepted others; its configs may have changed, " ..
+  "or another producer writes to it: delete the topic and copy again"
 
 -- A batch that was refused, one record after the other: those before the one that is the reason are copied, and it is named.
 local function append_each(self, chunk, from, to)

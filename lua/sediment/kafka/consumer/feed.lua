@@ -185,7 +185,8 @@ end
 local function no_answer(self, place)
   local start, message, code = self:bounds(place.topic, place.partition, 1)
   if not start then return nil, message, code end
-  return nil, ("%s-%d: no records, and no end, within timeout_ms"):format(place.topic, place.partition), "timeout"
+  return nil, ("%s-%d: received neither records nor the end of the partition within " ..
+    "timeout_ms"):format(place.topic, place.partition), "timeout"
 end
 
 local function new_source(self)
@@ -292,7 +293,7 @@ local function answers(self)
   return start and true, message, code
 end
 
-local NOT_JOINED = "group '%s': not joined in %d s: it waits for a member that does not answer until its session.timeout.ms is over"
+local NOT_JOINED = "group '%s': not joined in %d s: an unresponsive member blocks the rebalance until its session.timeout.ms expires"
 
 -- Until the group has told what is ours. It waits for its members: for one that was killed until its session is over, which may take longer
 -- than the store's timeout_ms.

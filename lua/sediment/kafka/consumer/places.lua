@@ -9,7 +9,7 @@ local Places = {}
 Places.__index = Places
 
 local MISSING = { unknown_topic = true, unknown_partition = true }
-local DELETED = "topic '%s' was deleted; when it is made anew, polls go on by auto_offset_reset"
+local DELETED = "topic '%s' was deleted; if it is recreated, polling resumes according to auto_offset_reset"
 
 -- ------------------------------------------------------------------------------------------------------------------------------ places
 
@@ -136,7 +136,7 @@ local function added_place(self, topic, p)
   if not done then return nil, message, code end
   local place = place_at(self, topic, p)
   if place then return place end
-  return nil, ("%s-%.0f is just being made; try again"):format(topic, p), "unavailable"
+  return nil, ("%s-%.0f is being created; try again"):format(topic, p), "unavailable"
 end
 
 --- The place of a partition; nil, message, code: why there is none.
@@ -148,7 +148,7 @@ function Places:place(topic, p)
   if not log_start then return nil, message, code end
   if self.deleted[topic] then return nil, DELETED:format(topic), "unknown_topic" end
   if not self.group then return added_place(self, topic, p) end
-  local other = "group '%s': %s-%.0f is another member's; poll again, and go on with what it gives"
+  local other = "group '%s': partition %s-%.0f is not assigned to this consumer; call poll() to refresh the assignment"
   return nil, other:format(self.group, topic, p), "fenced"
 end
 
@@ -197,7 +197,7 @@ local function is_dated(place, offset) return offset >= 0 and place.sought ~= ni
 -- Behind a batch whose checksum is wrong librdkafka reads on from somewhere, and takes what it finds for offsets. So the place stays in
 -- front of it, and nothing that comes counts until it is sought.
 local function note_damage(self, place, message)
-  place.damage = message .. "; seek behind it to go on"
+  place.damage = message .. "; seek past it to continue"
   if self.group then return hold(self, place, true) end
   return self.source:stop(place.topic, place.partition)
 end

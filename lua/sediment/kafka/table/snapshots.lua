@@ -23,7 +23,7 @@ end
 local function usual_dir(readonly)
   local cache, home = os.getenv "XDG_CACHE_HOME", os.getenv "HOME"
   if not (cache and cache:find "^/") then cache = home and home:find "^/" and home .. "/.cache" end
-  if not cache then return nil, "snapshot: there is no folder for it: give state_dir to sediment.open", "unsupported" end
+  if not cache then return nil, "snapshot: no directory for snapshots; pass state_dir to sediment.open", "unsupported" end
   if readonly then return cache .. "/sediment" end
   local made, message, code = core.make_folder(cache)
   return made and cache .. "/sediment", message, code == "not_found" and "io" or code     -- which would say that there is no snapshot yet
@@ -128,7 +128,7 @@ local function changed(self, saved, marks)
     if mark ~= "-" and position then
       local now, message, code = mark_of(self.topic, p, position - 1)
       if not now then return message, code end
-      if now ~= mark and now ~= "-" then return "is of a topic of that name that was deleted since", "resync" end
+      if now ~= mark and now ~= "-" then return "belongs to a deleted topic of the same name", "resync" end
     end
     p = p + 1
   end
@@ -138,9 +138,9 @@ end
 function snapshots.unseal(self, saved, sealed)
   local kind, rest = sealed:sub(1, #KIND), sealed:sub(#KIND + 1)
   local when, marks, schema = rest:match "^(%d+) ([^\n]*)\n(.*)$"
-  if kind ~= KIND or not when then return nil, "is none of a cluster's", "unsupported" end
+  if kind ~= KIND or not when then return nil, "was not taken from a cluster", "unsupported" end
   local age = wall_ms(kafka_core.store_of(self.topic)) - tonumber(when)
-  if age < 0 then return nil, "is from a time that is to come: the clock was put back", "resync" end
+  if age < 0 then return nil, "is dated in the future: the clock was set back", "resync" end
   local _, count = saved:head()
   for p = 0, count - 1 do self.read_at[p] = core.monotonic_ms() - age end
   local why, code = changed(self, saved, marks)
@@ -150,7 +150,7 @@ end
 
 --- Why one with that purge floor cannot be gone on from.
 function snapshots.overtaken()
-  return "is too old: what was deleted since may have been cleaned away unseen (delete.retention.ms)"
+  return "is too old: compaction may have removed newer tombstones (delete.retention.ms)"
 end
 
 return snapshots
