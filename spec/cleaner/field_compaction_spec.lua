@@ -94,8 +94,7 @@ describe("compaction, where others have failed,", function()
 
   it("puts a checkpoint right that is beyond the log or below its start (KAFKA-1641, KAFKA-3330)", function()
     for _, checkpoint in ipairs { 1000000000, 101, 2 } do
-      local path = support.path()
-      local store = support.open(path)
+      local path, store = support.begin()
       local topic = store:topic("t", { cleanup_policy = "compact,delete", retention_ms = -1 })
       for i = 1, 100 do topic:append("k" .. i % 5, tostring(i)) end
       topic:roll()

@@ -52,8 +52,7 @@ describe("retention, where others have failed,", function()
   end)
 
   it("unlinks a deleted segment's files, and none of a new one with its name (KAFKA-5752, KAFKA-636)", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { cleanup_policy = "compact,delete", retention_ms = -1, file_delete_delay_ms = 60000,
                                      index_interval_bytes = 0, min_cleanable_dirty_ratio = 1 })
     local dir = path .. "/t-0/"
@@ -95,8 +94,7 @@ describe("retention, where others have failed,", function()
   end)
 
   it("keeps a log start in the middle of a batch (KAFKA-6975)", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { retention_ms = -1 })
     local batch, words = {}, {}
     for i = 1, 10 do

@@ -174,8 +174,7 @@ describe("retention", function()
 
   it("never gives back what it took, over reopenings", function()
     math.randomseed(5)
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic, start = store:topic("t", { retention_ms = 2000, segment_bytes = 300 }), 0
     for _ = 1, 200 do
       local kind = math.random(10)

@@ -10,9 +10,7 @@ describe("compaction of a broker's transactions", function()
   local topic, store, path
 
   local function import(name)
-    path = support.path()
-    store = support.open(path)
-    topic = store:topic("t", { cleanup_policy = "compact", delete_retention_ms = 1000 })
+    path, store, topic = support.begin({ cleanup_policy = "compact", delete_retention_ms = 1000 })
     assert(store:import("t", (support.kafka_directory(name))))
   end
 

@@ -24,11 +24,7 @@ describe("sediment copy", function()
 
   local function copy(...) return scripts.sediment(directory, "copy", "from", "t", "to", ...) end
 
-  local function copies(...)
-    local said, complaint, status = copy(...)
-    assert.equal(0, status, complaint)
-    return said, complaint
-  end
+  local function copies(...) return support.succeeded(copy(...)) end
 
   local function fails(expected, ...)
     local said, complaint, status = copy(...)
@@ -54,9 +50,7 @@ describe("sediment copy", function()
     return topic
   end
 
-  local function same_contents(from, to)
-    for p = 0, from:partitions() - 1 do assert.same(contents(from, p), contents(to, p)) end
-  end
+  local same_contents = support.same_contents
 
   -- ---------------------------------------------------------------------------------------------------------------------- what is copied
 

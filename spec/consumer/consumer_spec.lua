@@ -8,11 +8,7 @@ local raised, places = support.raised, members.places
 describe("a consumer", function()
   local path, store, topic
 
-  before_each(function()
-    path = support.path()
-    store = support.open(path)
-    topic = store:topic("t", { partitions = 2 })
-  end)
+  before_each(function() path, store, topic = support.begin({ partitions = 2 }) end)
   after_each(support.cleanup)
 
   local function fill(from, to) members.fill(topic, from, to) end

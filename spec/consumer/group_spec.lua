@@ -74,9 +74,7 @@ describe("a consumer group", function()
   local path, store, topic
 
   before_each(function()
-    path = support.path()
-    store = support.open(path)
-    topic = store:topic("t", { partitions = 4 })
+    path, store, topic = support.begin({ partitions = 4 })
     store:topic("said", {})
   end)
   after_each(support.cleanup)

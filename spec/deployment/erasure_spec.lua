@@ -15,8 +15,7 @@ describe("a deleted value", function()
   end
 
   before_each(function()
-    path = support.path()
-    store = support.open(path)
+    path, store = support.begin()
     topic = store:topic("t",
       { cleanup_policy = "compact,delete", retention_ms = -1, max_compaction_lag_ms = "1h" })
     topic:append("kept", ("v"):rep(500))

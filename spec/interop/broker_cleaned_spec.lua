@@ -8,8 +8,7 @@ describe("a partition that a broker has cleaned", function()
 
   -- Offsets 0 to 3 in batches of one, 0 and 1 in the first segment; closed; the batch of offset 0 is taken out.
   local function cleaned_by_another()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { cleanup_policy = "compact" })
     topic:append_batch { { key = "a", value = "0" } }
     topic:append_batch { { key = "a", value = "1" } }

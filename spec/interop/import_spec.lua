@@ -34,10 +34,7 @@ end
 
 describe("import", function()
   local path, store
-  before_each(function()
-    path = support.path()
-    store = support.open(path)
-  end)
+  before_each(function() path, store = support.begin() end)
   after_each(support.cleanup)
 
   local function fails(code, topic, dir, options)
@@ -385,8 +382,7 @@ describe("import beside other processes", function()
   end)
 
   it("replaces an empty partition under a topic that is open elsewhere", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", KEEP)
     assert.equal(0, topic:latest())
     local dir = support.kafka_directory "spanning"

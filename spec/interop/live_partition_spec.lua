@@ -14,8 +14,7 @@ describe("open_partition", function()
   end
 
   it("of a store that is open sees records that were just appended, and those that come", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { segment_bytes = 200 })
     topic:append("a", "1")
     local partition = look(path, "a=1", 1)
@@ -57,8 +56,7 @@ os.execute "kill -9 $PPID"
   end)
 
   it("of a closed store goes by the files, which somebody else may have continued", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", {})
     topic:append("k", "v")
     store:close()

@@ -8,7 +8,6 @@ local real = require "kafka.real"
 local scripts = require "scripts"
 local support = require "support"
 
-local contents = support.contents
 
 local OPEN, DIR = real.PATH, real.DIR
 local LOGIN = "kafka://" .. assert(os.getenv "SEDIMENT_LOGIN", "run spec/kafka/cluster")
@@ -200,15 +199,11 @@ describe("the command and a cluster that asks for a login", function()
 
   local function copy(from, to, ...) return run("copy", from, name, to, ...) end
 
-  local function copies(...)
-    local said, complaint, status = copy(...)
-    assert.equal(0, status, complaint)
-    return said, complaint
-  end
+  local function copies(...) return support.succeeded(copy(...)) end
 
   local function same_contents(from, to)
     assert.equal(from:partitions(), to:partitions())
-    for p = 0, from:partitions() - 1 do assert.same(contents(from, p), contents(to, p)) end
+    support.same_contents(from, to)
   end
 
   it("copies with one login for each side, or for both", function()

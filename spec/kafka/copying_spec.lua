@@ -32,11 +32,7 @@ describe("sediment copy and a cluster", function()
 
   local function copy(from, to, ...) return scripts.sediment(directory, "copy", from, name, to, ...) end
 
-  local function copies(from, to, ...)
-    local said, complaint, status = copy(from, to, ...)
-    assert.equal(0, status, complaint)
-    return said, complaint
-  end
+  local function copies(from, to, ...) return support.succeeded(copy(from, to, ...)) end
 
   local function fails(expected, from, to, ...)
     local said, complaint, status = copy(from, to, ...)
@@ -66,9 +62,7 @@ describe("sediment copy and a cluster", function()
     return topic
   end
 
-  local function same_contents(from, to)
-    for p = 0, from:partitions() - 1 do assert.same(contents(from, p), contents(to, p)) end
-  end
+  local same_contents = support.same_contents
 
   local CONFIG = { partitions = 3, cleanup_policy = "compact", delete_retention_ms = 5000, segment_bytes = 2 ^ 21 }
 

@@ -100,8 +100,7 @@ describe("append", function()
   end)
 
   it("gathers records into batches", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", {})
     for i = 1, 100 do topic:append("k" .. i, "v", { timestamp = support.now - i }) end
     assert.equal(0, #disk.read(topic:segments()[1].path))     -- still in the stage, and read all the same
@@ -180,8 +179,7 @@ describe("append", function()
   end)
 
   it("is refused by a read-only store", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     store:topic("t", {}):append("k", "v")
     local reader = support.open(path, { readonly = true })
     local topic = reader:topic "t"

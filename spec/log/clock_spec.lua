@@ -32,10 +32,7 @@ end)
 describe("after the clock was set right", function()
   local path, store
 
-  before_each(function()
-    path = support.path()
-    store = support.open(path)
-  end)
+  before_each(function() path, store = support.begin() end)
   after_each(support.cleanup)
 
   local function waiting(folder, part) return #disk.list(path .. folder, part) end

@@ -40,8 +40,7 @@ describe("compression", function()
 
   for _, codec in ipairs(codecs) do
     it("is what append_batch asks for: " .. codec, function()
-      local path = support.path()
-      local store = support.open(path)
+      local path, store = support.begin()
       local topic = store:topic("t", {})
       local records = { { key = "a", value = ("x"):rep(500), timestamp = 5, headers = { { "h", "v" }, { "h" } } }, { key = "b" },
                         { value = "", timestamp = -1 } }
@@ -131,8 +130,7 @@ describe("compression", function()
 
     it("hides no tombstone from the purge floor, reopened or not: " .. codec, function()
       for _, reopened in ipairs { false, true } do
-        local path = support.path()
-        local store = support.open(path)
+        local path, store = support.begin()
         local topic = store:topic("t", { cleanup_policy = "compact,delete", retention_ms = 1000 })
         topic:append_batch({ { key = "a", value = "1" }, { key = "b" }, { key = "c", value = "1" } }, { compression = codec })
         topic:roll()
@@ -148,8 +146,7 @@ describe("compression", function()
     end)
 
     it("is in state tables and in recovered logs: " .. codec, function()
-      local path = support.path()
-      local store = support.open(path)
+      local path, store = support.begin()
       local topic = store:topic("t", { cleanup_policy = "compact" })
       topic:append_batch(many(50), { compression = codec })
       topic:append_batch({ { key = "key7" }, { key = "key8", value = "new" } }, { compression = codec })

@@ -32,8 +32,7 @@ describe("look-ups by time, where others have failed,", function()
 
   it("find the first record with the largest time of a batch (KAFKA-16310, KAFKA-16342, KAFKA-12981)", function()
     for _, codec in ipairs { "none", "gzip", "snappy", "lz4", "zstd" } do
-      local path = support.path()
-      local store = support.open(path)
+      local path, store = support.begin()
       local topic = store:topic("t", { retention_ms = -1 })
       local batch = {}
       for i, ms in ipairs { 5, 9, 9, 1 } do batch[i] = { key = "k" .. i, value = ("v"):rep(100), timestamp = ms } end
@@ -125,8 +124,7 @@ describe("consumers, where others have failed,", function()
 
   -- What a group's log of committed offsets will be: of each key the latest counts, a tombstone is no commit.
   it("find the latest value of a key in a compacted log, and none behind a tombstone (librdkafka 1442, 1372)", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { cleanup_policy = "compact", delete_retention_ms = 1000 })
     local function commit(group, offset) topic:append(group, offset) end
     for i = 1, 5 do

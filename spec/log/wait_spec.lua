@@ -16,8 +16,7 @@ describe("waiting", function()
   local path, store, topic, said
 
   before_each(function()
-    path = support.path()
-    store = support.open(path)
+    path, store = support.begin()
     topic, said = store:topic("t", {}), store:topic("said", {})
   end)
   after_each(support.cleanup)

@@ -11,8 +11,7 @@ describe("a consumer in each worker", function()
   local nginx, topic, handled
 
   before_each(function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     topic, handled = store:topic("t", { partitions = 4 }), store:topic("handled", {})
     nginx = server.start {
       workers = 2,

@@ -14,11 +14,7 @@ end
 describe("resty.sediment", function()
   local nginx, path, store, topic
 
-  before_each(function()
-    path = support.path()
-    store = support.open(path)
-    topic = store:topic("t", { segment_bytes = 20000 })
-  end)
+  before_each(function() path, store, topic = support.begin({ segment_bytes = 20000 }) end)
   after_each(function()
     if nginx then nginx:stop() end
     nginx = nil

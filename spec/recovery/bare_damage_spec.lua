@@ -9,8 +9,7 @@ describe("open_partition of a damaged directory", function()
 
   -- Two segments of three batches with three records each; a log of one segment with three batches.
   local function make(segments)
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { index_interval_bytes = 100 })
     for s = 1, segments do
       for b = 1, 3 do

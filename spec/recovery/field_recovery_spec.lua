@@ -56,8 +56,7 @@ describe("opening, where others have failed,", function()
 
   it("takes an empty last segment without an index for what it is (KAFKA-13603)", function()
     for _, missing in ipairs { {}, { ".index" }, { ".timeindex" }, { ".index", ".timeindex" } } do
-      local path = support.path()
-      local store = support.open(path)
+      local path, store = support.begin()
       local topic = store:topic("t", {})
       topic:append("a", "1")
       assert.equal(1, topic:roll())
@@ -71,8 +70,7 @@ describe("opening, where others have failed,", function()
   end)
 
   it("does without checkpoints that are empty, cut or garbage (KAFKA-1758, KAFKA-1539)", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { cleanup_policy = "compact,delete", retention_ms = -1 })
     for i = 1, 6 do topic:append("k" .. i % 2, tostring(i)) end
     topic:roll()
@@ -196,8 +194,7 @@ describe("opening, where others have failed,", function()
   it("makes an empty log of one whose end is below its start (KAFKA-10101)", function()
     for _, lost_power in ipairs { false, true } do
       for _, left in ipairs { 0, 1, 2 } do
-        local path = support.path()
-        local store = support.open(path)
+        local path, store = support.begin()
         local topic = store:topic("t", { segment_bytes = 1000, retention_ms = -1 })
         for i = 0, 599 do topic:append_batch { { key = "k", value = tostring(i) } } end
         topic:delete_records(500)

@@ -6,8 +6,7 @@ describe("a store opened again", function()
   after_each(support.cleanup)
 
   it("has everything after close", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { partitions = 2, segment_bytes = 500, cleanup_policy = "compact,delete" })
     local before, segments = {}, {}
     for i = 1, 100 do
@@ -31,8 +30,7 @@ describe("a store opened again", function()
   end)
 
   it("has proper batches in its files after close", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", {})
     for i = 1, 10 do topic:append("k", tostring(i)) end
     store:close()
@@ -73,8 +71,7 @@ describe("a store opened again", function()
 
   it("cuts a torn tail and says how much", function()
     for _, tail in ipairs { "x", ("\0"):rep(500), ("\255"):rep(70), "TORN" } do
-      local path = support.path()
-      local store = support.open(path)
+      local path, store = support.begin()
       local topic = store:topic("t", {})
       topic:append_batch { { key = "a", value = "1" } }
       topic:append_batch { { key = "b", value = "1" } }
@@ -96,8 +93,7 @@ describe("a store opened again", function()
     local function roll_it(store) store:topic("t"):roll() end
     local function maintain(store) store:maintain { now = support.now + 10 ^ 10 } end
     for _, roll in ipairs { roll_it, maintain } do
-      local path = support.path()
-      local store = support.open(path)
+      local path, store = support.begin()
       store:topic("t", { segment_ms = 1000, retention_ms = -1 }):append("k", "v")
       store:close()
       for _ = 1, 3 do
@@ -112,8 +108,7 @@ describe("a store opened again", function()
 
   it("reports damage in the middle instead of cutting", function()
     support.damaged()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", {})
     for i = 1, 5 do topic:append_batch { { key = "k", value = "value " .. i } } end
     store:close()
@@ -135,8 +130,7 @@ describe("a store opened again", function()
   end)
 
   it("makes lost and damaged indexes anew", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { index_interval_bytes = 0 })
     for i = 0, 99 do
       topic:append_batch { { key = "k", value = tostring(i), timestamp = support.now + i } }
@@ -164,8 +158,7 @@ describe("a store opened again", function()
   end)
 
   it("copes with checkpoints that are no checkpoints", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local topic = store:topic("t", { cleanup_policy = "compact,delete" })
     for i = 1, 6 do topic:append("k" .. i % 2, tostring(i)) end
     topic:roll()

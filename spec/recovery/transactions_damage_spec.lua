@@ -75,8 +75,7 @@ describe("damage among transactions", function()
   end
 
   it("is told by a topic that was imported, and its compaction touches nothing", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     store:topic("t", { cleanup_policy = "compact" })
     assert(store:import("t", (support.kafka_directory "transactions"), { abort_open = true }))
     local topic = store:topic "t"
@@ -106,8 +105,7 @@ describe("damage among transactions", function()
   end)
 
   it("is told where a marker was cut off at the end of a closed segment", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     store:topic("t", { retention_ms = -1 })
     assert(store:import("t", (support.kafka_directory "transactions"), { abort_open = true }))
     store:close()

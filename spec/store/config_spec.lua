@@ -29,8 +29,7 @@ describe("the configs of a topic", function()
   local topic, store, path
 
   before_each(function()
-    path = support.path()
-    store = support.open(path)
+    path, store = support.begin()
     assert(store:policy("p", "return { segment = function() end }"))
     topic = store:topic("t", {})
   end)

@@ -6,8 +6,7 @@ describe("a topic that is deleted and created anew", function()
   after_each(support.cleanup)
 
   it("never shows old bytes", function()
-    local path = support.path()
-    local store = support.open(path)
+    local path, store = support.begin()
     local old = store:topic("t", { partitions = 2, cleanup_policy = "compact" })
     for i = 1, 50 do old:append("k" .. i, "old") end
     old:roll()

@@ -7,10 +7,7 @@ local raised = support.raised
 describe("topics", function()
   local store, path
 
-  before_each(function()
-    path = support.path()
-    store = support.open(path)
-  end)
+  before_each(function() path, store = support.begin() end)
   after_each(support.cleanup)
 
   it("are created by a config, even an empty one", function()

@@ -36,11 +36,7 @@ end
 state.CONFIG = { cleanup_policy = "compact", delete_retention_ms = 0, segment_bytes = 1048576 }
 
 --- For before_each: a fresh store's path, the store, and its topic t, which is compacted.
-function state.begin()
-  local path = support.path()
-  local store = support.open(path)
-  return path, store, store:topic("t", state.CONFIG)
-end
+function state.begin() return support.begin(state.CONFIG) end
 
 --- The store and the topic after a restart.
 function state.reopen(path, store)

@@ -31,6 +31,13 @@ function support.topic(config, options)
   return assert(store:topic("t", config or {})), store
 end
 
+--- Returns a fresh store's path, the store and, if `config` is given, its topic t.
+function support.begin(config)
+  local path = support.path()
+  local store = support.open(path)
+  return path, store, config and assert(store:topic("t", config))
+end
+
 -- SEDIMENT_KEEP names a folder that is given the directories instead: spec/kafka/leftovers shows them to Kafka.
 local KEEP = os.getenv "SEDIMENT_KEEP"
 local keep = KEEP
@@ -144,6 +151,17 @@ function support.bases(topic)
   local list = {}
   for i, s in ipairs(topic:segments()) do list[i] = s.base_offset end
   return table.concat(list, " ")
+end
+
+--- Asserts that each partition of `from` has the same records in `to`.
+function support.same_contents(from, to)
+  for p = 0, from:partitions() - 1 do require("luassert").same(support.contents(from, p), support.contents(to, p)) end
+end
+
+--- Asserts that a command exited with status 0, and returns its output.
+function support.succeeded(stdout, stderr, status)
+  assert(status == 0, ("exit status %s: %s"):format(status, stderr))
+  return stdout, stderr
 end
 
 return support

@@ -10,9 +10,7 @@ local contents, listener, put = state_spec.contents, state_spec.listener, state_
 describe("a state table", function()
   local topic, store
 
-  before_each(function()
-    topic, store = support.topic { cleanup_policy = "compact", segment_bytes = 1048576, delete_retention_ms = 0 }
-  end)
+  before_each(function() topic, store = support.topic(state_spec.CONFIG) end)
   after_each(support.cleanup)
 
   describe("that missed a deletion", function()

@@ -131,8 +131,7 @@ end
 local function history(seed, origins)
   local draw = generator(seed)
   local policy = ({ "compact", "compact,delete", "delete" })[draw(3) + 1]
-  local path = support.path()
-  local store = support.open(path)
+  local path, store = support.begin()
   local topic = store:topic("t", {
     cleanup_policy = policy, segment_bytes = 300, retention_ms = draw(2) > 0 and 100 or -1, delete_retention_ms = draw(3) * 20,
     min_compaction_lag_ms = 0, file_delete_delay_ms = 0, partitions = draw(2) + 1,

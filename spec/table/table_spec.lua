@@ -9,9 +9,7 @@ local contents, listener, put = state_spec.contents, state_spec.listener, state_
 describe("a state table", function()
   local topic, store
 
-  before_each(function()
-    topic, store = support.topic { cleanup_policy = "compact", segment_bytes = 1048576, delete_retention_ms = 0 }
-  end)
+  before_each(function() topic, store = support.topic(state_spec.CONFIG) end)
   after_each(support.cleanup)
 
   it("has the last value of every key when it opens", function()

@@ -9,11 +9,7 @@ local raised, contents, listener, put = support.raised, of.contents, of.listener
 describe("a state table", function()
   local path, topic, store
 
-  before_each(function()
-    path = support.path()
-    store = support.open(path)
-    topic = store:topic("t", { cleanup_policy = "compact" })
-  end)
+  before_each(function() path, store, topic = support.begin({ cleanup_policy = "compact" }) end)
   after_each(support.cleanup)
 
   describe("that is written through", function()
