@@ -97,7 +97,7 @@ int sdm_bare_check_end(sdm_log *l, sdm_end *out) {
   sdm_mutex_unlock(&l->lock);
   if (out) memcpy(out, &e, sizeof e);
   if (e.sealed_end >= told) return 0;
-  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log: the last intact batch ends at position %lld and offset %lld, but " SDM_STATE_NAME " lists "
+  return sdm_fail(SDM_CORRUPT, "%s/%020lld.log is intact up to position %lld and offset %lld, but " SDM_STATE_NAME " lists "
       "records up to offset %lld: "
       "the segment is truncated or corrupt", l->dir, (long long)e.active_base, (long long)e.position, (long long)e.sealed_end, (long long)told);
 }

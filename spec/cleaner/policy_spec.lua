@@ -400,8 +400,8 @@ describe("a policy script", function()
       ["sorts long strings"] = { [[local s = "a" for _ = 1, 20 do s = s .. s end local t, other = {}, s .. "b"
         for i = 1, 20000 do t[i] = i % 2 == 0 and s or other end table.sort(t)]], "it ran for more than" },
       ["has lines in its message"] = { "error('one\\ntwo', 0)", "one two" },
-      ["says another word"] = { "return 'remove'", "it says 'remove'" },
-      ["says no word"] = { "return 3", "it says 'number'" },
+      ["says another word"] = { "return 'remove'", "it returned 'remove'" },
+      ["says no word"] = { "return 3", "it returned 'number'" },
       ["looks for files"] = { "return io.open('/etc/passwd')", "attempt to" },
       ["looks for code"] = { "return require 'sediment'", "attempt to" },
       ["catches errors"] = { "pcall(error)", "attempt to" },

@@ -325,7 +325,7 @@ describe("sediment run", function()
       assert.equal("0\tnil\n", (run()))
     end
     local _, complaint, status = run("-q", "--from", "11")
-    assert.same({ "sediment run: t-0: offset 11 is outside the log, which spans 0 to 10\n", 1 }, { complaint, status })
+    assert.same({ "sediment run: t-0: offset 11 is out of range; the log spans 0 to 10\n", 1 }, { complaint, status })
     for _, bad in ipairs { "yesterday", "-1", "2026-13-01", "1.5", "5 M" } do assert.equal(2, select(3, run("--from", bad)), bad) end
   end)
 

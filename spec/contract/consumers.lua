@@ -214,7 +214,7 @@ describe("begin", function()
       for p = 0, 1 do assert.is_true(consumer:seek(name, p, "earliest")) end
       assert.equal(30, #drain(consumer))
       assert.is_true(consumer:seek(name, 0, 1000))
-      assert.matches("offset 1000 is outside the log, which spans 0 to 15", contract.await(function()
+      assert.matches("offset 1000 is out of range; the log spans 0 to 15", contract.await(function()
         local _, message, code = consumer:poll()
         return code == "offset_out_of_range" and message
       end))

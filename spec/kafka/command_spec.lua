@@ -167,7 +167,7 @@ describe("the command and a cluster that asks for a login", function()
     local bad = {
       ["{ A = {}, C = { segment_bytes = '100KiB' } }"] = "Invalid value 102400 for configuration segment.bytes",
       ["{ A = {}, B = { retention_ms = 5, segment_bytes = '100KiB' } }"] = "Invalid value 102400 for configuration segment.bytes",
-      ["{ A = {}, B = { partitions = 1 } }"] = "fewer, 1",
+      ["{ A = {}, B = { partitions = 1 } }"] = "the count cannot be reduced to 1",
       ["{ A = {}, C = { replication = 2 } }"] = "replication factor",
       ["{ A = {}, B = { replication = 2 } }"] = "topic '" .. b .. "' has 1 replica, not 2: ",
       ["{ A = {}, B = { policy_script = 'sessions' } }"] = "policy.script",

@@ -97,7 +97,7 @@ describe("waiting", function()
     it("refuses what is no offset or no time", function()
       assert.matches("offset: an integer", raised(function() topic:wait() end))
       assert.matches("timeout_ms: 0 or more expected, got %-1", raised(function() topic:wait(0, -1) end))
-      assert.matches("timeout_ms: a whole number", raised(function() topic:wait(0, "soon") end))
+      assert.matches("timeout_ms: an integer", raised(function() topic:wait(0, "soon") end))
     end)
   end)
 

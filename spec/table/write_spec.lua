@@ -204,7 +204,7 @@ describe("a state table", function()
       local state = store:table "t"
       assert.matches("table/write_spec.lua:%d+: bad argument #1 to 'wait' %(timeout_ms: 0 or more expected, got %-1%)",
                      raised(function() state:wait(-1) end))
-      assert.matches("timeout_ms: a whole number", raised(function() state:wait "soon" end))
+      assert.matches("timeout_ms: an integer", raised(function() state:wait "soon" end))
     end)
   end)
 end)

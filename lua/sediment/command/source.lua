@@ -15,7 +15,7 @@ local record_size = require "sediment.record_size"
 local source = {}
 
 local function outside(topic, p, from, start, log_end)
-  local message = "%s-%d: offset %.0f is outside the log, which spans %.0f to %.0f"
+  local message = "%s-%d: offset %.0f is out of range; the log spans %.0f to %.0f"
   return nil, message:format(topic, p, from, start, log_end), "offset_out_of_range"
 end
 
