@@ -237,7 +237,7 @@ describe("compaction", function()
 
   it("leaves a corrupt batch, tells, and goes on elsewhere", function()
     support.damaged()
-    local path, store = support.begin()
+    local store = support.open()
     local topic = store:topic("t", { cleanup_policy = "compact", partitions = 2 })
     for p = 0, 1 do
       for i = 1, 3 do topic:append("a", "value " .. i, { partition = p }) end

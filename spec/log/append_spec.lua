@@ -100,7 +100,7 @@ describe("append", function()
   end)
 
   it("gathers records into batches", function()
-    local path, store = support.begin()
+    local store = support.open()
     local topic = store:topic("t", {})
     for i = 1, 100 do topic:append("k" .. i, "v", { timestamp = support.now - i }) end
     assert.equal(0, #disk.read(topic:segments()[1].path))     -- still in the stage, and read all the same

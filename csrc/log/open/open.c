@@ -43,7 +43,7 @@ static int check_nobody_has_it(sdm_log *l) {
   if (!state.damaged && (state.sequence == 0 || (state.clean && state.sequence == 1))) return 0;
   return sdm_fail(SDM_LOCKED,
                   "%s/" SDM_CONTROL_NAME " was removed or corrupted while another process has the "
-                                         "partition open; close the store there first",
+                  "partition open; close the store there first",
                   l->dir);
 }
 

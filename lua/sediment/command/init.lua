@@ -69,10 +69,6 @@ end
 
 --- Runs the command with these arguments: its exit status.
 return function(arguments)
-  if _VERSION == "Lua 5.1" and not rawget(_G, "jit") then
-    text.complain("sediment", "this is Lua 5.1; the command needs Lua 5.4 or LuaJIT")
-    return 1
-  end
   output.install()
   require "sediment"
   require "sediment.core".let_interrupt()                -- until a run asks for it
