@@ -340,7 +340,7 @@ describe("resty.sediment over a cluster", function()
       said = run [[ return table.concat({ tostring(select(1, none:latest())), select(2, none:latest()) }, " ") ]]
       assert.truthy(said:find("^nil topic 'none'"), said)
       assert.equal("unknown_topic", run [[ return (select(3, none:append("k", "v"))) ]])
-      assert.equal(1, select(2, nginx:errors():gsub("topic 'none', which", "")))
+      assert.equal(1, select(2, nginx:errors():gsub("topic 'none', declared in", "")))
     end)
   end)
 

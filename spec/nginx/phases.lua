@@ -3,6 +3,9 @@ local sediment = require "resty.sediment"
 
 local phases = { outcomes = {} }
 
+-- A cluster has no saved defaults; any other failure is an error.
+local function unless_unsupported(result, message, code) return code == "unsupported" or assert(result, message) end
+
 local store, topic, state, saved, extra
 local consumers = {}                      -- phase -> its consumer: some phases yield to others
 
@@ -34,8 +37,8 @@ local CALLS = {
   { "stats", function() return store:stats() and topic:stats() end },
   { "metrics", function() return store:metrics() end },
   { "topics", function() return store:topics() end },
-  { "defaults", function() return assert(store:defaults()) end },
-  { "unset_defaults", function() return assert(store:unset_defaults { "retention.ms" }) end },
+  { "defaults", function() return unless_unsupported(store:defaults()) end },
+  { "unset_defaults", function() return unless_unsupported(store:unset_defaults { "retention.ms" }) end },
   { "policies", function() return store:policies() end },
   { "policy", function() return store:policy("p", "return { key = function() end }") end },
   { "alter", function() return topic:alter { retention_ms = -1 } end },
