@@ -464,7 +464,7 @@ describe("resty.sediment over a cluster", function()
         if message ~= "" then assert.matches(": not in ", message) end
         count = count + 1
       end
-      assert.equal(12 * 65, count)
+      assert.equal(12 * 67, count)
     end)
   end)
 
