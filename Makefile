@@ -144,9 +144,10 @@ $(eval $(call kafka_module,luajit))
 
 # ---- C tests: each spec/c/*_test.c is a program; what else is in spec/c/ is linked in where it is used ----
 
+# The tests' own code compiles faster at -O1; the library under test keeps CFLAGS.
 $(O)/spec/obj/%.o: spec/c/%.c Makefile
 	@mkdir -p $(@D)
-	$(COMPILE) -Ispec/c -Ispec -Ispec/support -c -o $@ $<
+	$(COMPILE) -O1 -Ispec/c -Ispec -Ispec/support -c -o $@ $<
 
 $(O)/spec/libhelpers.a: $(HELPER_SRC:spec/c/%.c=$(O)/spec/obj/%.o)
 	@mkdir -p $(@D)

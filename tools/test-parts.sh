@@ -22,7 +22,11 @@ interrupted() {                           # interrupted PROGRAM ARGUMENTS
 
 c_tests() {                               # c_tests GROUP VARIANT
     programs=$(make -s list-c-tests V="$2") || exit 1
-    for program in $programs; do part "$1/${program##*/}" cases "$2" "$program" "$program"; done
+    for program in $programs; do (
+        # These two fail every file operation in turn, which makes them long simulations.
+        case $program in */creation_fault_test | */import_fault_test) suite=full ;; esac
+        part "$1/${program##*/}" cases "$2" "$program" "$program"
+    ); done
 }
 
 specs() {                                 # specs GROUP VARIANT FILE...

@@ -1,4 +1,4 @@
--- sediment run: what a script is given and what is committed. How a run is ended: command_run_signals_spec.
+-- sediment run: what a script is given and what is committed. How a run is ended: run_signals_spec.
 local sediment = require "sediment"
 local core = require "sediment.core"
 local source = require "sediment.command.source"

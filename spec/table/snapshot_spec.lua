@@ -1,4 +1,4 @@
--- Snapshots of state tables: a restart goes on from one as if the table had stayed open. From which it does not: table_snapshot_stale_spec.
+-- Snapshots of state tables: a restart goes on from one as if the table had stayed open. From which it does not: snapshot_stale_spec.
 local core = require "sediment.core"
 local support = require "support"
 local disk = require "disk"
