@@ -15,7 +15,7 @@ describe("the numbers that make is given", function()
     assert.same({ "", 0 }, { check "999999999" })
     for _, bad in ipairs { "abc", "0", "-1", "1.5", "1e3", "1 2", "1000000000", "007" } do
       local said, status = check(bad)
-      assert.equal("SEED: a whole number from 1 to 999999999 expected, got '" .. bad .. "'\n", said)
+      assert.equal("SEED: an integer from 1 to 999999999 expected, got '" .. bad .. "'\n", said)
       assert.equal(2, status)
     end
   end)
@@ -25,7 +25,7 @@ describe("the numbers that make is given", function()
                       ["bench-kafka"] = "COUNT" }
     for target, name in pairs(numbers) do
       local said = run(("make -s -B %s %s=abc CC=false"):format(target, name))
-      assert.equal(name .. ": a whole number from 1 to 999999999 expected, got 'abc'", said:match "^[^\n]*")
+      assert.equal(name .. ": an integer from 1 to 999999999 expected, got 'abc'", said:match "^[^\n]*")
     end
   end)
 end)

@@ -17,7 +17,7 @@ static uint64_t number_of(const char *name, const char *text) {
   size_t n = strspn(text, "0123456789");
   uint64_t value = n <= DIGITS_MAX && text[n] == '\0' ? strtoull(text, NULL, 10) : 0;
   if (value > 0) return value;
-  fprintf(stderr, "%s: a whole number from 1 to 999999999 expected, got '%s'\n", name, text);
+  fprintf(stderr, "%s: an integer from 1 to 999999999 expected, got '%s'\n", name, text);
   exit(2);
 }
 
