@@ -38,6 +38,22 @@ describe("a container", function()
       assert.equal("container\tcontainer", box:lua(READ, container))
       assert.equal("container", box:lua("print(values(open():topic 't'))", container))
     end)
+
+    as_root("with " .. kind .. " boot id loses nothing in repeated crashes", function()
+      for _, where in ipairs { container, container, "", "", container, container } do
+        assert.equal("", box:lua(APPEND_AND_CRASH, where))
+      end
+      assert.equal(("container"):rep(6, " "), box:lua("print(values(open():topic 't'))", container))
+    end)
+
+    as_root("with " .. kind .. " boot id loses nothing in a crash after compaction", function()
+      box:lua([[
+        local topic = open():topic("t", { cleanup_policy = "compact", segment_bytes = 80 })
+        for i = 1, 4 do topic:append("k", i) end
+        topic:compact { force = true }
+        os.exit()]], container)
+      assert.equal("3 4", box:lua("print(values(open():topic 't'))", container))
+    end)
   end
 
   as_root("without fallocate does not write to live control files when it opens", function()

@@ -186,7 +186,7 @@ static int recover_closed(recovery *r, int64_t base, int64_t next_base) {
   rc = look_at_digest(r, s, believed, &anew);
   if (rc == 0 && (anew || !believed || !sdm_indexes_sound(s, s->size, next_base, true))) {
     rc = rescan_closed(r, s, believed, anew, &found);
-    r->hole = r->hole || (!believed && found.next_offset < next_base);
+    r->hole = r->hole || (!believed && found.next_offset < next_base && next_base > atomic_load(&r->before->durable_end));
   }
   if (rc == 0 && sync_failed(r) && next_base > atomic_load(&r->before->durable_end)) rc = sdm_segment_write_anew(s);
   sdm_segment_unref(s);
@@ -570,8 +570,10 @@ static int go_on(recovery *r) {
     int64_t end = atomic_load(&l->control->log_end), next = next_free_offset(r, end);
     if (next > end || r->damaged_end || sync_failed(r)) rc = sdm_log_roll_locked(l, r->cfg, next, r->now);
   }
+  int64_t base = sdm_control_end(l->control)->position == 0 ? sdm_control_end(l->control)->active_base : 0;
   sdm_log_unlock(l);
-  return rc;
+  /* A gap below the durable end is deliberate. The next recovery would take any other for a loss, and drop the stage after it. */
+  return rc == 0 ? sdm_log_flush_closed(l, base) : rc;
 }
 
 int sdm_recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
