@@ -75,7 +75,7 @@ static int add_segments(sdm_log *l, const choice *c, const sdm_names *names, lis
     int64_t base;
     const char *suffix = chosen(c, names->items[i], &base);
     if (suffix) rc = look_at(l, base, suffix, c->active_base, &s);
-    else if (l->control && out->count > 0 && sdm_segment_is_lost(names, i, &base) && base < c->active_base) rc = sdm_segment_missing(l->fs, l->dir, base, &s);
+    else if (l->control && sdm_segment_is_lost(names, i, &base) && base >= sdm_log_start(l) && base < c->active_base) rc = sdm_segment_missing(l->fs, l->dir, base, &s);
     else continue;
     if (rc == 0 && (rc = list_add(out, s)) < 0) sdm_segment_unref(s);
   }

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 #include "base/mem.h"
 #include "os/descriptor.h"
@@ -166,6 +167,11 @@ static int inherited_permissions(sdm_directory *d, sdm_permissions *out) {
   while (store->base) store = store->base;
   if (stat_path(store, store->path, &st) < 0) return -1;
   *out = (sdm_permissions){st.st_uid, st.st_gid, st.st_mode & ~d->denied};
+  /* In a sticky directory only a file's owner may replace it, so follow the store's first file. */
+  if ((st.st_mode & S_ISVTX) && st.st_uid == 0 && borrow_descriptor(store)) {
+    if (fstatat(store->fd, ".lock", &st, AT_SYMLINK_NOFOLLOW) == 0) out->owner = st.st_uid;
+    return_descriptor(store);
+  }
   return 0;
 }
 
@@ -190,7 +196,13 @@ int sdm_fs_restrict_like(sdm_fs *fs, const char *path) {
   if (stat_path(d, path, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
   mode_t access = S_ISDIR(st.st_mode) ? S_IXOTH : S_IROTH;
   if (!(st.st_mode & access << 3)) d->denied |= S_IRWXG;
-  if (!(st.st_mode & access)) d->denied |= S_IRWXO;
+  if (st.st_mode & access) return 0;
+  d->denied |= S_IRWXO;
+  /* The group bits may be meant for another group, or be the mask of an ACL. */
+  sdm_permissions p;
+  if (inherited_permissions(d, &p) < 0 || p.group != st.st_gid ||
+      getxattr(path, "system.posix_acl_access", NULL, 0) > 0)
+    d->denied |= S_IRWXG;
   return 0;
 }
 

@@ -115,12 +115,23 @@ static void drop_mark(backup *b) {
   sdm_failure_tell(&why);
 }
 
+/* A private parent directory protects the store, but not a backup outside it. */
+static int restrict_like_parents(backup *b) {
+  char *source = sdm_real_path(b->store->env.root), *target = sdm_real_path(b->to);
+  int rc = 0;
+  for (; rc == 0 && source && target && !lies_in(target, source); *strrchr(source, '/') = 0) rc = sdm_fs_restrict_like(b->fs, source);
+  sdm_free(source);
+  sdm_free(target);
+  return rc;
+}
+
 /* The store's files, or a target that the user prepared, may be more private than the store's directory. */
 static int protect_target(backup *b) {
   char *topics = sdm_format("%s/%s", b->store->env.root, SDM_TOPICS_NAME);
   int rc = topics ? sdm_fs_restrict_like(b->fs, topics) : sdm_no_memory();
   sdm_free(topics);
   if (rc == 0 || rc == SDM_NOT_FOUND) rc = sdm_fs_restrict_like(b->fs, b->to);
+  if (rc == 0) rc = restrict_like_parents(b);
   return rc == 0 ? sdm_fs_inherit_permissions(b->fs) : rc;
 }
 

@@ -305,6 +305,12 @@ static int open_defined(sdm_topic *t, const char *name, const sdm_settings *conf
   }
 }
 
+/* A program that only consumes is not taken for the store's application. */
+static void enable_catch_up(sdm_topic *t, int64_t now) {
+  t->catch_up_enabled = true;
+  if (t->store->control && strcmp(t->entry.name, "__consumer_offsets") != 0) sdm_catch_up_enable(t->store, now);
+}
+
 int sdm_topic_open(sdm_store *s, const char *name, const sdm_settings *config, int64_t now, sdm_topic **out) {
   int rc = config ? sdm_store_check_writable(s) : sdm_store_check(s);
   if (rc == 0) rc = sdm_topic_name_check(name);
@@ -318,7 +324,7 @@ int sdm_topic_open(sdm_store *s, const char *name, const sdm_settings *config, i
     sdm_topic_release(t);
     return rc;
   }
-  if (config && strcmp(name, "__consumer_offsets") != 0) sdm_catch_up_enable(s, now);
+  if (config) enable_catch_up(t, now);
   *out = t;
   return 0;
 }
@@ -478,6 +484,7 @@ int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsig
   int rc = sdm_topic_check(t);
   if (rc < 0) return rc;
   if (partition == SDM_ANY_PARTITION) partition = choose(t, r);
+  if (!t->catch_up_enabled) enable_catch_up(t, now);
   sdm_append a = {.records = r, .count = 1, .flags = flags, .scratch = &t->scratch};
   do {
     if ((rc = partition_log(t, partition, now, &l)) < 0) return rc;
@@ -494,6 +501,7 @@ int sdm_topic_append_batch(sdm_topic *t, const sdm_record *records, size_t count
   int rc = sdm_topic_check(t);
   if (rc == 0 && partition == SDM_ANY_PARTITION) rc = choose_for_batch(t, records, count, &partition);
   if (rc < 0) return rc;
+  if (!t->catch_up_enabled) enable_catch_up(t, now);
   sdm_append a = {.records = records, .count = count, .own_batch = true, .codec = codec, .flags = flags, .scratch = &t->scratch};
   do {
     if ((rc = partition_log(t, partition, now, &l)) < 0) return rc;

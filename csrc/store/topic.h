@@ -14,6 +14,7 @@ struct sdm_topic {
   uint32_t round_robin;
   sdm_buf scratch;
   int64_t metadata_checked_ms;
+  bool catch_up_enabled;
 };
 
 /* Before each operation: closed, forked, deleted; configs that others changed are taken over. */

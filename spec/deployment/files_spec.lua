@@ -132,6 +132,11 @@ describe("an open store", function()
     assert.is_false((pcall(function() support.words(topic:records()) end)))
   end)
 
+  it("reports a removed first segment to readers", function()
+    box:sh("rm store/t-0/" .. disk.log(0))
+    assert.equal("io", box:lua "print(select(2, pcall(values, open():topic 't')).code)")
+  end)
+
   it("does not expire a segment early when its time index is truncated", function()
     for _, days in ipairs { 0, 6 } do
       support.now = support.now + days * 86400000

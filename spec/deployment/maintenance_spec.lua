@@ -49,6 +49,8 @@ describe("retention and compaction", function()
     box:sh "rm store/sediment.control"
     for day = 10, 20, 10 do run_on(day, "store:topic 't'") end
     assert.equal("0", contents "t")
+    for day = 30, 40, 10 do run_on(day, "store:topic 't':append('k', day)") end
+    assert.equal("40", contents "t")
   end)
 
   it("move to another process when the elected one is frozen", function()

@@ -77,6 +77,20 @@ describe("permissions", function()
     assert.equal("600,700", modes "copy")
   end)
 
+  it("of a backup are private if only a parent directory protects the source", function()
+    box:sh "install -d -m 700 private; install -d -m 755 private/store; ln -s private/store"
+    assert.equal("20", box:lua(WORK))
+    assert.equal("true", box:lua(BACKUP))
+    assert.equal("700", modes "copy -type d")
+  end)
+
+  as_root("in a sticky directory let the service replace root's files", function()
+    box:sh "install -d -m 1777 store"
+    for turn, user in ipairs { sandbox.user(61001), "", sandbox.user(61001) } do
+      assert.equal(tostring(20 * turn), box:lua(WORK, user))
+    end
+  end)
+
   for _, mode in ipairs { "'0750'", "'640'", "tonumber('750', 8)" } do
     it("of a new store follow mode = " .. mode .. ", and stay", function()
       box:lua("open { mode = " .. mode .. " }:close() open { mode = '0777' }", "umask 077;")
