@@ -204,10 +204,11 @@ static int run_pass(sdm_pass *p, const sdm_clean_options *o, int64_t *cleaned_to
   return rc;
 }
 
-static int run_purge(sdm_pass *p) {
+static int run_purge(sdm_pass *p, int64_t erase_below) {
   int rc = sdm_pass_begin(p);
   if (rc == 0) {
     p->rewrite = (sdm_rewrite){.cfg = p->cfg, .transactions = &p->transactions, .mapped_end = p->bound, .bound = p->bound, .now = p->now};
+    p->rewrite.erase_below = erase_below;
     rc = rewrite_all(p, p->bound, true);
   }
   sdm_pass_end(p);
@@ -227,7 +228,14 @@ static int purge(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options 
   if ((rc = sdm_tombstones_due(l, bound, now)) <= 0) return rc;
   report->partitions++;
   sdm_pass p = new_pass(l, cfg, o, 0, bound, now, report);
-  return run_purge(&p);
+  return run_purge(&p, 0);
+}
+
+int sdm_clean_prefix(sdm_log *l, const sdm_log_config *cfg, int64_t start, int64_t bound, int64_t now) {
+  sdm_compact_report report = {0};
+  sdm_pass p = new_pass(l, cfg, &(sdm_clean_options){0}, 0, bound, now, &report);
+  int rc = sdm_log_flush_closed(l, bound);
+  return rc < 0 ? rc : run_purge(&p, start);
 }
 
 static int clean_by_map(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t now, sdm_compact_report *report) {

@@ -20,4 +20,7 @@ typedef struct sdm_clean_options {
 ** SDM_CLOSED or SDM_UNKNOWN_TOPIC when that happened meanwhile, SDM_DISK_FULL, SDM_IO: what was swapped stays, the rest is as it was. */
 int sdm_clean(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t now, sdm_compact_report *report);
 
+/* Rewrites the closed segments below `bound` without the values before `start`. Holds control->maintenance. */
+int sdm_clean_prefix(sdm_log *l, const sdm_log_config *cfg, int64_t start, int64_t bound, int64_t now);
+
 #endif

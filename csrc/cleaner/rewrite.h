@@ -17,6 +17,7 @@ typedef struct sdm_rewrite {
   sdm_txn_pass *transactions;
   int64_t mapped_end;                    /* records from here on stay as they are */
   int64_t bound;                         /* a batch that ends right before it stays even when it is empty */
+  int64_t erase_below;                   /* if above 0, the pass only drops the values before this offset (erase.h) */
   int64_t now;
   int64_t records_read, records_written, tombstones_removed, keyless_dropped;
   int64_t floor;                         /* highest offset of a tombstone removed, -1 */
@@ -26,6 +27,11 @@ typedef struct sdm_rewrite {
   size_t capacity;
   sdm_buf plain;                         /* its bytes, when it is compressed */
 } sdm_rewrite;
+
+/* Tombstones hold no value, and imported transactions must stay complete. */
+static inline bool sdm_is_erasable(const sdm_batch *b, const sdm_record *r, int64_t below) {
+  return r->offset < below && r->value_size >= 0 && !sdm_batch_is(b, SDM_ATTR_TRANSACTIONAL) && !sdm_batch_is(b, SDM_ATTR_CONTROL);
+}
 
 void sdm_rewrite_free(sdm_rewrite *w);
 

@@ -74,6 +74,7 @@ struct sdm_log {
   sdm_state_file bare_state;               /* what sediment.state said at that look; all zero: there is none */
   _Atomic int64_t bare_cleaned_end;        /* as the page's, from that file; INT64_MAX: nothing tells where there are no gaps */
   uint64_t incarnation;                    /* of the page */
+  int64_t prefix_erased_ms;                /* cleaner/erase.h; under control->maintenance */
   int64_t files_checked_ms;                /* file_check.h; under control->lock */
   bool opened;                             /* by a writer: the page was made, or found, to be of the store's incarnation */
 };

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "catalog/restore.h"
 #include "catalog/store.h"
+#include "cleaner/erase.h"
 #include "cleaner/retention.h"
 #include "store/background.h"
 #include "store/cleaners.h"
@@ -56,6 +57,7 @@ static void flush_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64
 static void retain_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   (void)s;
   sdm_retain_unless_busy(l, cfg, now);
+  sdm_erase_deleted_prefix(l, cfg, now);
 }
 
 static void each_log(sdm_background *b, log_job *job) {

@@ -1,6 +1,7 @@
 #include "store/catch_up.h"
 
 #include "base/clock.h"
+#include "cleaner/erase.h"
 #include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
 #include "store/upkeep.h"
@@ -33,6 +34,7 @@ static void catch_up_log(sdm_store *s, sdm_log *l, const sdm_options *o, int64_t
     sdm_clean(l, &cfg, &cleaning, now, &(sdm_compact_report){0});
   }
   sdm_retain_unless_busy(l, &cfg, now);
+  sdm_erase_deleted_prefix(l, &cfg, now);
 }
 
 void sdm_catch_up(sdm_store *s, int64_t now) {

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "cleaner/erase.h"
 #include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
 #include "log/offsets.h"
@@ -125,6 +126,7 @@ static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int
   int after = sdm_retain(l, cfg, now, &gone);        /* a log that cannot be cleaned is still retained */
   if (after == 0) after = sdm_retention_unlink(l, cfg, now, &report->files_deleted);
   if (after == 0) after = sdm_log_flush_if_due(l, cfg, now, report);
+  if (after == 0) after = sdm_erase_deleted_prefix(l, cfg, now);
   count_cleaning(&cleaned, report);
   report->segments += gone.segments;
   report->bytes += gone.bytes;

@@ -32,6 +32,10 @@ describe("a deleted value", function()
       return topic:append "gone" and topic:append("gone", "new")
     end,
     delete_records = function() return topic:delete_records(2) end,
+    ["delete_records within a segment"] = function()
+      topic:alter { cleanup_policy = "delete", segment_ms = 1 }
+      return topic:append("later", "v") and topic:delete_records(2)
+    end,
     retention = function() return topic:alter { retention_ms = "1h" } end,
     delete_topic = function() return store:delete_topic "t" end,
   } do
@@ -41,6 +45,18 @@ describe("a deleted value", function()
       assert.equal("", files_with_it())
     end)
   end
+
+  it("is erased from a segment once, and the rest is unchanged", function()
+    topic:alter { cleanup_policy = "delete", segment_ms = 1 }
+    assert(topic:append(nil, "keyless") and topic:append "kept" and topic:delete_records(2))
+    maintain_for_days()
+    local erased = disk.fingerprint(path .. "/t-0", "sediment.control")
+    maintain_for_days()
+    assert.equal(erased, disk.fingerprint(path .. "/t-0", "sediment.control"))
+    assert.equal("nil=keyless kept-", support.words(topic:records()))
+    assert.is_nil(disk.batches(disk.read(topic:segments()[1].path))[1].horizon)
+    assert.same({}, store:verify().problems)
+  end)
 
   it("does not stay in an unfinished or corrupt snapshot", function()
     local file = path .. "/" .. disk.list(path, "sediment.table")[1]

@@ -1,0 +1,58 @@
+#include "cleaner/erase.h"
+
+#include "base/clock.h"
+#include "cleaner/clean.h"
+#include "cleaner/maintenance.h"
+#include "cleaner/rewrite.h"
+#include "format/batch_records.h"
+#include "segment/segment_digest.h"
+
+static bool within_a_day(int64_t a, int64_t b) {
+  enum { DAY_MS = 86400000 };
+  return sdm_sub_sat(a, b) <= DAY_MS && sdm_sub_sat(b, a) <= DAY_MS;
+}
+
+static int batch_has_erasable(const sdm_batch *b, const uint8_t *bytes, int64_t start) {
+  sdm_buf plain = SDM_BUF_INIT;
+  sdm_record_iter it;
+  sdm_record r;
+  int rc = sdm_record_iter_open(&it, b, bytes, &plain);
+  while (rc == 0 && sdm_record_next(&it, &r) == 1) rc = sdm_is_erasable(b, &r, start);
+  sdm_buf_free(&plain);
+  return rc;
+}
+
+static int has_erasable(sdm_segment *s, int64_t start) {
+  sdm_scanner scan = {0};
+  sdm_batch b;
+  const uint8_t *bytes;
+  int rc = sdm_segment_scan(s, &scan, 0, s->size);
+  while (rc == 0 && (rc = sdm_scan_batch(&scan, &b, &bytes)) == 1) {
+    rc = batch_has_erasable(&b, bytes, start);
+    if (sdm_batch_last_offset(&b) >= start) break;
+  }
+  sdm_scanner_free(&scan);
+  return rc;
+}
+
+static int erase_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+  sdm_segment *s = NULL;
+  int64_t start = sdm_log_start(l), next_base = INT64_MAX;
+  if (within_a_day(l->prefix_erased_ms, now)) return 0;
+  int rc = sdm_log_find(l, start, &s, &next_base);
+  if (s && next_base != INT64_MAX && s->base_offset < start && !within_a_day(s->modified_ms, now)) {
+    rc = has_erasable(s, start);
+  }
+  sdm_segment_unref(s);
+  if (rc != 1) return rc;
+  l->prefix_erased_ms = now;
+  return sdm_clean_prefix(l, cfg, start, next_base, now);
+}
+
+int sdm_erase_deleted_prefix(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+  int rc = sdm_log_start(l) > 0 ? sdm_maintenance_try(l) : 0;
+  if (rc <= 0) return rc;
+  rc = erase_locked(l, cfg, now);
+  sdm_maintenance_unlock(l);
+  return sdm_log_explain(l, rc);
+}

@@ -1,0 +1,12 @@
+/* Erases values before the log start offset from the segment that contains it. Retention deletes
+** only whole segments, so with unlimited retention they would stay on disk for ever. */
+#ifndef SDM_CLEANER_ERASE_H
+#define SDM_CLEANER_ERASE_H
+
+#include "log/log.h"
+
+/* Rewrites only a segment that was closed a day ago, and at most daily, since the log start of a
+** work queue moves all the time. Skips a partition that is being maintained. */
+int sdm_erase_deleted_prefix(sdm_log *l, const sdm_log_config *cfg, int64_t now);
+
+#endif
