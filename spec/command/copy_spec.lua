@@ -54,6 +54,14 @@ describe("sediment copy", function()
 
   -- ---------------------------------------------------------------------------------------------------------------------- what is copied
 
+  it("gives the target the saved defaults that decide about deletion", function()
+    support.open(directory .. "/from", { defaults = { cleanup_policy = "compact", retention_ms = -1, segment_ms = 5 } })
+    store:topic("t", {}):append("k", "v")
+    copies()
+    local config = target():topic("t"):describe()
+    assert.same({ "compact", -1, "default" }, { config["cleanup.policy"].value, config["retention.ms"].value, config["segment.ms"].source })
+  end)
+
   it("copies keys, values, headers and times to the partitions of the same number", function()
     local topic = fill(700, { partitions = 3, retention_ms = -1, segment_bytes = 20000 })
     local said, complaint = copies()

@@ -48,7 +48,7 @@ describe("a container", function()
 
     as_root("with " .. kind .. " boot id loses nothing in a crash after compaction", function()
       box:lua([[
-        local topic = open():topic("t", { cleanup_policy = "compact", segment_bytes = 80 })
+        local topic = open():topic("t", { cleanup_policy = "compact", segment_bytes = 70 })
         for i = 1, 4 do topic:append("k", i) end
         topic:compact { force = true }
         os.exit()]], container)

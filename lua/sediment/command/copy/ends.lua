@@ -72,13 +72,19 @@ end
 
 function Stored:records(p, from, to) return self.topic:records { partition = p, from = from, to = to } end
 
---- The topic's own configs, by dotted names.
+-- Without these saved defaults, the target could delete records that the source keeps.
+local DECIDES_DELETION = {
+  ["cleanup.policy"] = true, ["retention.ms"] = true, ["retention.bytes"] = true, ["delete.retention.ms"] = true,
+  ["min.compaction.lag.ms"] = true,
+}
+
+--- The topic's own configs and the saved defaults that decide about deletion, by dotted names.
 function Stored:configs()
   local described, message, code = self.topic:describe()
   if not described then return nil, message, code end
-  local own = {}
+  local own, saved = {}, self.store:defaults() or {}
   for name, config in pairs(described) do
-    if config.source == "topic" then own[name] = config.value end
+    if config.source == "topic" or DECIDES_DELETION[name] and saved[name] then own[name] = config.value end
   end
   return own
 end
