@@ -12,7 +12,7 @@ if arg[1] == "--store" then table.remove(arg, 1) end
 local folder = arg[1] or here .. "data/rates-store"
 local csv = arg[2] or here .. "data/eurofxref-hist.csv.gz"
 
-local store = assert(sediment.open(folder))
+local store = assert(sediment.open(folder, { background = false }))
 local topic = assert(store:topic("rates", {
   cleanup_policy = "compact",                -- of each currency the last record stays
   segment_bytes = "1MiB",                    -- small, so that there are several segments to look at

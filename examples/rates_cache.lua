@@ -11,7 +11,7 @@ local folder = arg[1] or here .. "data/rates-cache-store"
 local csv = arg[2] or here .. "data/eurofxref-hist.csv.gz"
 local wanted_day, wanted = arg[3] or "2022-02-24", arg[4] or "RUB"
 
-local store = assert(sediment.open(folder))
+local store = assert(sediment.open(folder, { background = false }))
 local LONG = "36500d"                        -- the records' times are those of the rates, decades from the clock's
 local latest = assert(store:topic("latest", {
   cleanup_policy = "compact", segment_bytes = "1MiB", segment_ms = LONG, message_timestamp_after_max_ms = LONG,
