@@ -6,6 +6,10 @@ local pending = require "sediment.pending"
 
 local async = {}
 
+-- A finalizer must not interrupt a queue update; see pending.lua.
+local jit = package.loaded.jit
+if jit then jit.off(true, true) end
+
 local relay_to = check.relay_to
 
 --- What an append answers that is in the log and could not be flushed.

@@ -11,6 +11,11 @@ local core = require "sediment.core"
 
 local pending = {}
 
+-- Compiled LuaJIT code runs finalizers at any trace exit, even between two assignments, and a
+-- finalizer may append. The interpreter runs them only when it allocates.
+local jit = package.loaded.jit
+if jit then jit.off(true, true) end
+
 local DUE_MAX = 100000                    -- calls of on_done that may wait for a deliver
 local SLICE_MS = 200                      -- between two of them the signals' handlers have their turn
 local ROUNDS = 10                         -- of close: so often what on_done begins is waited for as well

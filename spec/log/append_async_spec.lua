@@ -105,7 +105,7 @@ describe("append_async", function()
     assert.equal("2 appends failed; the last: topic 't' has no partition 6; it has 1, counted from 0", select(2, store:close()))
   end)
 
-  it("may be begun by the clock and by finalizers, in the middle of others", function()
+  local function append_from_clock_and_finalizers()
     local topic, results, count, inside = nil, {}, 0, false
     local function append(name)
       if not topic then return end
@@ -136,6 +136,17 @@ describe("append_async", function()
     assert.equal(count, topic:latest())
     assert.equal(0, store:pending())
     assert.is_true(store:close())
+  end
+
+  it("may be begun by the clock and by finalizers, in the middle of others", function()
+    local jit, pause = package.loaded.jit, collectgarbage("setpause", 200)
+    finally(function() collectgarbage("setpause", pause) end)
+    -- Each round moves the trace exits at which LuaJIT runs the finalizers.
+    for round = 1, jit and 40 or 1 do
+      if jit then jit.flush() end
+      collectgarbage("setpause", 100 + round)
+      append_from_clock_and_finalizers()
+    end
   end)
 
   it("is refused when the store only reads", function()

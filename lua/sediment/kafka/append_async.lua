@@ -6,6 +6,10 @@ local pending = require "sediment.pending"
 
 local async = {}
 
+-- A finalizer must not interrupt a queue update; see pending.lua.
+local jit = package.loaded.jit
+if jit then jit.off(true, true) end
+
 local relay_to = check.relay_to
 
 local FIELDS, LIST_MAX = 3, 3 * 1024      -- of core.reports
