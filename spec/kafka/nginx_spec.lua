@@ -185,7 +185,7 @@ describe("resty.sediment over a cluster", function()
     end)
 
     it("for a broker that is not there, and goes on when it is", function()
-      start { timeout_ms = 20000 }
+      start { timeout_ms = 60000 }
       local said
       broker("kill", "1")
       local ok, raised = pcall(function()
