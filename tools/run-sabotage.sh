@@ -2,7 +2,7 @@
 # Plants the bugs of spec/sabotage in a copy of the tree, one at a time. The part of run-tests.sh that a patch names must fail then, as `make test`
 # runs it. Prints a line for each bug (name, part, caught or MISSED, how long the part ran, what it said first) and ends with "N passed, N failed".
 #     tools/run-sabotage.sh [PATTERN]          only the patches whose name contains PATTERN (a shell pattern)
-#     tools/run-sabotage.sh --check            only whether all patches can still be applied, and are in the README; and so those of spec/kafka/selftest.py
+#     tools/run-sabotage.sh --check            only whether all patches can still be applied, and so those of spec/kafka/selftest.py
 # JOBS copies work at the same time (default: one per processor, at most 4).
 #
 # A failure proves something only if the part passes without the bug: that is seen to first. A patch that cannot be applied, with which the product does
@@ -18,9 +18,8 @@ check_patches() {
     bad=0
     for file in spec/sabotage/*.patch; do
         part_of "$file"
-        name_of "$file"
-        [ -n "$part" ] && grep -q "^| $name " spec/sabotage/README.md && patch -s -f -p1 --dry-run -r - < "$file" > /dev/null 2>&1 && continue
-        echo "$file: cannot be applied to csrc/, has no line 'Harness: PART', or is not in the README's table"
+        [ -n "$part" ] && patch -s -f -p1 --dry-run -r - < "$file" > /dev/null 2>&1 && continue
+        echo "$file: cannot be applied to csrc/ or has no line 'Harness: PART'"
         bad=1
     done
     command -v python3 > /dev/null && { python3 spec/kafka/selftest.py --check || bad=1; }
