@@ -14,6 +14,8 @@
 ---
 --- In init_by_lua* nothing is opened: `open` and `topic` give handles there that open in each worker, when they are first used. So a store
 --- is never open across a fork, and never by the master, whose user is another.
+if not ngx then error('resty.sediment works only in nginx; use require "sediment"', 2) end
+
 local address = require "sediment.address"
 local core = require "sediment.core"
 local sediment = require "sediment"

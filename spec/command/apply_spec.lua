@@ -189,7 +189,7 @@ describe("sediment apply", function()
       "topics.lua: topic 'b': config 'min.compaction.lag.ms': 5 is more than max.compaction.lag.ms, 4")
     refuses("return { a = {}, b = 1 }", "topics.lua: topic 'b': a table of configs expected, got number")
     refuses("return { a = {}, 'b' }", "topics.lua: topic names must be strings, got a number")
-    refuses("return", "topics.lua: it returns a nil; a table expected")
+    refuses("return", "topics.lua: must return a table, got nil")
     refuses("\nerror 'no'", "topics.lua:2: no")
     refuses("return { a = { partitions = 0 } }",
       "topics.lua: topic 'a': config 'partitions': 0 is outside [1, 100000]")

@@ -251,8 +251,8 @@ describe("sediment run", function()
       "  in record t-0@0, key \"k1\"\n  earlier records are committed; the next run resumes there")
     complains("error 'no'", "s.lua:1: no")
     complains("\nreturn {", jit and "s.lua:2: unexpected symbol near '<eof>'" or "s.lua:2: unexpected symbol near <eof>")
-    complains("return 1", "s.lua: it returns a number; a table expected")
-    complains(script "on_recrod = 1", "s.lua: there is no field 'on_recrod'; there are commit_every, dead_letter, from, group, init, " ..
+    complains("return 1", "s.lua: must return a table, got number")
+    complains(script "on_recrod = 1", "s.lua: unknown field 'on_recrod'; the fields are commit_every, dead_letter, from, group, init, " ..
       "isolation, key, on_corrupt, on_done, on_record, topics")
     complains("return {}", "s.lua: on_record: function expected, got nil")
     complains(script "commit_every = 0", "s.lua: commit_every: an integer of 1 or more, or false, expected")

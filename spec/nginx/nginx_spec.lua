@@ -333,7 +333,7 @@ describe("resty.sediment", function()
     -- The table of docs/openresty.md: what a call does, by call and by the title of a column.
     local function documented()
       local cells, titles = {}, nil
-      local section = disk.read(scripts.root .. "/docs/openresty.md"):match "## Phase by call\n(.-)\n## "
+      local section = disk.read(scripts.root .. "/docs/openresty.md"):match "## Calls allowed in each phase\n(.-)\n## "
       for line in section:gmatch "\n(|[^\n]+)" do
         local row = {}
         for cell in line:gmatch "|([^|]+)" do row[#row + 1] = cell:match "^%s*(.-)%s*$" end

@@ -345,7 +345,7 @@ describe("docs/cli.md", function()
       end
     end
     scripts.remove(directory)
-    assert.equal(14, count)
+    assert.equal(15, count)
   end)
 
   it("names every field of a script, and every command", function()

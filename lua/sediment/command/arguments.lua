@@ -56,16 +56,17 @@ local function parse_from(word)
   if not ms and not message then ms, message = text.parse_time(word) end
   if ms then return { time = ms } end
   if message then return nil, message end
-  return nil, "'" .. word .. "' is not a start position: earliest, latest, committed, an offset, " ..
-    "a time such as 2026-10-30T12:00 (UTC), @1793361600000 (milliseconds), or 2h (2 hours ago) expected"
+  return nil, "'" .. word .. "' is not a start position; use earliest, latest, committed, an offset, " ..
+    "a time such as 2026-10-30T12:00 (UTC), @1793361600000 (milliseconds), or 2h (2 hours ago)"
 end
 
---- --from PLACE, and --follow. Where something is committed that is a place, too.
+--- --from POSITION, and --follow. Where something is committed that is a place, too.
 function arguments.reading(command, default)
   local committed = default == "committed" and " committed," or ""
   local description = "Where to begin: earliest (or beginning), latest (or end)," ..
     committed .. " an offset, a time such as 2026-10-30T12:00 (UTC), @MILLISECONDS, or an age: 90s, 15m, 2h, 7d. Default: %s."
-  command:option("--from", description:format(default)):argname("PLACE"):convert(parse_from)
+  if default == "committed" then description = description .. " Any other value overwrites the group's offsets, unless you pass --no-commit." end
+  command:option("--from", description:format(default)):argname("POSITION"):convert(parse_from)
   command:flag("-f --follow", "Wait for new records at the end of the log.")
 end
 

@@ -106,7 +106,7 @@ local function source_of(store, given, options)
 end
 
 function cat.execute(given)
-  if not given.topic and not given.partition then return nil, "a topic, or --partition DIR, expected", "usage" end
+  if not given.topic and not given.partition then return nil, "specify a topic or --partition DIR", "usage" end
   if given.topic and given.partition and not arguments.whole(given.partition) then
     return nil, "--partition takes a number with a topic, or a directory without a topic", "usage"
   end

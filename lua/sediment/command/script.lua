@@ -79,7 +79,7 @@ function script.evaluate(path, arguments, print_line)
   local ok, result = xpcall(function() return f(unpack(arguments)) end, handler)
   local reads = stop_watching()
   if not ok then return nil, result end
-  if type(result) ~= "table" then return nil, ("%s: it returns a %s; a table expected"):format(chunk, type(result)) end
+  if type(result) ~= "table" then return nil, ("%s: must return a table, got %s"):format(chunk, type(result)) end
   local word = undefined.find(reads, source, type(result.on_record) == "function")
   if word then
     local advice = word.name:find "^math%." and " in this Lua" or "; a string needs quotes"
@@ -142,7 +142,7 @@ end
 
 local function check_field(name, value)
   local is, words = FIELDS[name], WORDS[name]
-  if not is then return nil, ("there is no field '%s'; there are %s"):format(tostring(name), table.concat(field_names(), ", ")) end
+  if not is then return nil, ("unknown field '%s'; the fields are %s"):format(tostring(name), table.concat(field_names(), ", ")) end
   if type(value) == is or words and words[value] then return true end
   local may = { is ~= "word" and is or nil }
   for _, word in pairs(words or {}) do may[#may + 1] = word end
