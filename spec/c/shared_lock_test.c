@@ -56,7 +56,7 @@ static bool sleeps(pid_t pid) {
     if (fscanf(f, "%*d %*s %c", &state) != 1) state = 0;
     fclose(f);
   }
-  return state == 'S';
+  return state == 'S' || state == 'Z';     /* A waiter that wrongly got the lock has already exited. */
 }
 
 /* A process that takes the lock, gives it back and ends; it waits for the lock when this returns. `idle`: it runs when nobody else wants the processor. */
