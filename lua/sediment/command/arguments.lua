@@ -65,7 +65,9 @@ function arguments.reading(command, default)
   local committed = default == "committed" and " committed," or ""
   local description = "Where to begin: earliest (or beginning), latest (or end)," ..
     committed .. " an offset, a time such as 2026-10-30T12:00 (UTC), @MILLISECONDS, or an age: 90s, 15m, 2h, 7d. Default: %s."
-  if default == "committed" then description = description .. " Any other value overwrites the group's offsets, unless you pass --no-commit." end
+  if default == "committed" then
+    description = description .. " Any other value overwrites the group's offsets, unless you pass --no-commit."
+  end
   command:option("--from", description:format(default)):argname("POSITION"):convert(parse_from)
   command:flag("-f --follow", "Wait for new records at the end of the log.")
 end

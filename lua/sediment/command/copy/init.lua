@@ -30,7 +30,8 @@ function copy.define(command)
   command:argument("source", "A store directory, a partition directory, or kafka://HOST:PORT."):argname "SOURCE"
   command:argument("topic", "The topic."):argname("TOPIC"):convert(arguments.name)
   command:argument("target", "A store directory (created if missing), or kafka://HOST:PORT."):argname "TARGET"
-  command:argument("target_topic", "The topic's name in the target. Default: TOPIC."):argname("TARGET_TOPIC"):args("?"):convert(arguments.name)
+  command:argument("target_topic", "The topic's name in the target. Default: TOPIC."):argname("TARGET_TOPIC"):args("?")
+    :convert(arguments.name)
   command:option("--group", "Also copy this group's committed offsets. May be repeated."):argname("NAME"):count("*")
     :convert(arguments.name)
   command:option("--replication", "The replication factor of a new target topic on a cluster."):argname("N")
