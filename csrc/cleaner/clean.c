@@ -14,6 +14,7 @@
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
 #include "format/batch_records.h"
+#include "log/counters.h"
 #include "log/offsets.h"
 #include "log/write/swap.h"
 #include "log/write/write.h"
@@ -193,6 +194,7 @@ static int run_pass(sdm_pass *p, const sdm_clean_options *o, int64_t *cleaned_to
   int rc = sdm_pass_begin(p);
   if (rc == 0) rc = sdm_offset_map_init(&p->map, o->map_bytes, o->load_factor);
   if (rc == 0) rc = build_map(p, cleaned_to);
+  if (rc == 0) sdm_count_dedupe(p->log, (double)(p->map.count * sizeof *p->map.slots) / (double)o->map_bytes);
   if (rc == 0) rc = sdm_log_flush_closed(p->log, p->bound);        /* what supersedes a record must not be lost after it */
   if (rc == 0) {
     p->rewrite = (sdm_rewrite){.cfg = p->cfg, .map = &p->map, .transactions = &p->transactions, .mapped_end = *cleaned_to, .bound = p->bound, .now = p->now};
@@ -263,6 +265,7 @@ static int rewrite_judged(sdm_pass *p, sdm_judgement *j) {
   int rc = sdm_log_flush_closed(p->log, p->bound);
   if (rc < 0) return rc;
   p->held = j->held;
+  if (j->versions.limit > 0) sdm_count_dedupe(p->log, (double)j->versions.count / (double)j->versions.limit);
   p->rewrite = (sdm_rewrite){.cfg = p->cfg, .versions = &j->versions, .start = j->start, .transactions = &p->transactions, .mapped_end = p->bound,
                              .bound = p->bound, .now = p->now};
   return rewrite_all(p, p->bound, false);
@@ -311,6 +314,7 @@ int sdm_clean(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o,
   if (o->unless_busy && rc == 0) return 0;
   if (rc < 0) return sdm_cleaning_ended(l, now, rc);
   rc = sdm_cleaning_ended(l, now, clean_as_configured(l, cfg, o, now, report));
+  if (rc == 0 && report->partitions > partitions) sdm_count_clean(l, sdm_monotonic_seconds() - began);
   sdm_maintenance_unlock(l);
   report->seconds += sdm_monotonic_seconds() - began;
   if (rc != SDM_CORRUPT) return sdm_log_explain(l, rc);

@@ -10,9 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-
-#define LIKELY(x) __builtin_expect(!!(x), 1)
-#define UNLIKELY(x) __builtin_expect(!!(x), 0)
+#include "format/short_record.h"
 
 /* Timestamp deltas wrap, on both ways, as Kafka's do: a horizon of 2^63-1 must not make a batch unreadable. */
 static inline int64_t add_wrapping(int64_t a, int64_t b) { return (int64_t)((uint64_t)a + (uint64_t)b); }
@@ -72,7 +70,7 @@ static void deliver(sdm_record_iter *it, const uint8_t *end, int32_t offset_delt
   it->left--;
 }
 
-static int next_slow(sdm_record_iter *it, sdm_record *out) {
+__attribute__((noinline)) static int next_slow(sdm_record_iter *it, sdm_record *out) {
   sdm_record r;
   int32_t length, offset_delta;
   int64_t timestamp_delta;
@@ -100,67 +98,9 @@ static int next_slow(sdm_record_iter *it, sdm_record *out) {
   return 1;
 }
 
-/* Takes a varint of one or two bytes, still zigzagged; else leaves for the slow way. Two bytes at p must be readable. */
-#define TAKE_SHORT(z)                                        \
-  do {                                                       \
-    uint32_t low_ = p[0];                                    \
-    if (LIKELY(low_ < 128)) {                                \
-      p++;                                                   \
-    } else {                                                 \
-      if (UNLIKELY(p[1] > 127)) return next_slow(it, out);   \
-      low_ = (low_ & 127) | (uint32_t)p[1] << 7;             \
-      p += 2;                                                \
-    }                                                        \
-    (z) = low_;                                              \
-  } while (0)
-
-/* What may be read before a length is checked: length, attributes, timestamp, offset and key size; a value size and a header count. */
-enum { HEAD_MAX = 2 + 1 + SDM_VARLONG_MAX + 2 + 2, MIDDLE_MAX = 3 };
-
 int sdm_record_next(sdm_record_iter *it, sdm_record *out) {
-  const uint8_t *p = it->p, *limit = it->end;
-  if (it->left == 0) return 0;
-  if (UNLIKELY(limit - p < HEAD_MAX + MIDDLE_MAX)) return next_slow(it, out);
-  uint32_t length, offset_delta, key, value;
-  int64_t timestamp_delta;
-  TAKE_SHORT(length);
-  if (UNLIKELY((ptrdiff_t)(length >> 1) > limit - p)) return next_slow(it, out);
-  const uint8_t *end = p + (length >> 1);
-  p++;
-  if (LIKELY(p[0] < 128)) {
-    timestamp_delta = sdm_unzigzag(*p++);
-  } else if (p[1] < 128) {
-    timestamp_delta = sdm_unzigzag((p[0] & 127) | (uint64_t)p[1] << 7);
-    p += 2;
-  } else {
-    p = sdm_get_varlong_slow(p, limit, &timestamp_delta);
-    if (!p) return next_slow(it, out);
-  }
-  TAKE_SHORT(offset_delta);
-  TAKE_SHORT(key);
-  /* Odd zigzags are negative: -1 (1) means none for key and value; all others are the slow way's. */
-  uint32_t odd = (length | offset_delta) & 1;
-  uint32_t key_size = key == 1 ? 0 : key >> 1;
-  odd |= (key & 1) & (key != 1);
-  if (UNLIKELY(odd || limit - p - MIDDLE_MAX < (ptrdiff_t)key_size)) return next_slow(it, out);
-  const uint8_t *key_at = p;
-  p += key_size;
-  TAKE_SHORT(value);
-  uint32_t value_size = value == 1 ? 0 : value >> 1;
-  odd = (value & 1) & (value != 1);
-  if (UNLIKELY(odd || end - p - 1 != (ptrdiff_t)value_size || end[-1] != 0)) return next_slow(it, out);
-  int32_t delta = (int32_t)(offset_delta >> 1);
-  if (UNLIKELY(delta > it->batch.last_offset_delta || it->batch.base_offset + delta <= it->last_offset)) return next_slow(it, out);
-  if (UNLIKELY(it->left == 1 && end != limit)) return next_slow(it, out);
-  *out = (sdm_record){
-    .key = key == 1 ? NULL : key_at,
-    .value = value == 1 ? NULL : p,
-    .headers = end,
-    .key_size = key == 1 ? -1 : (int32_t)key_size,
-    .value_size = value == 1 ? -1 : (int32_t)value_size,
-  };
-  deliver(it, end, delta, timestamp_delta, out);
-  return 1;
+  if (sdm_short_record_next(it, out)) return 1;
+  return it->left == 0 ? 0 : next_slow(it, out);
 }
 
 /* ---- writing ---- */
@@ -173,10 +113,6 @@ typedef struct shape {
 
 enum { SHORT = 1 << 14 };                   /* zigzags below it take one or two bytes */
 
-static inline bool shape_is_short(const shape *s, const sdm_record *r) {
-  return (s->timestamp | s->offset | s->key | s->value) < SHORT && r->header_count == 0 && s->body < SHORT / 2;
-}
-
 static inline shape measure(const sdm_record *r, int64_t base_offset, int64_t base_timestamp) {
   int64_t timestamp = sub_wrapping(r->timestamp, base_timestamp), offset = sub_wrapping(r->offset, base_offset);
   shape s = {
@@ -186,7 +122,7 @@ static inline shape measure(const sdm_record *r, int64_t base_offset, int64_t ba
     .value = sdm_zigzag(r->value_size),
     .bytes = (size_t)(r->key_size < 0 ? 0 : r->key_size) + (size_t)(r->value_size < 0 ? 0 : r->value_size) + (size_t)r->headers_size,
   };
-  if (LIKELY((s.timestamp | s.offset | s.key | s.value) < SHORT && r->header_count == 0)) {
+  if (SDM_LIKELY((s.timestamp | s.offset | s.key | s.value) < SHORT && r->header_count == 0)) {
     s.body = 6 + (size_t)((s.timestamp > 127) + (s.offset > 127) + (s.key > 127) + (s.value > 127)) + s.bytes;
   } else {
     s.body = 1 + sdm_varlong_size(timestamp) + sdm_varlong_size(offset) + sdm_varlong_size(r->key_size) +
@@ -200,60 +136,25 @@ size_t sdm_record_size(const sdm_record *r, int64_t base_offset, int64_t base_ti
   return (s.body < SHORT / 2 ? 1 + (s.body > 63) : sdm_varlong_size((int64_t)s.body)) + s.body;
 }
 
-/* Keys and small values are copied in line; the two halves of a copy may overlap. */
-static inline uint8_t *put_bytes(uint8_t *p, const void *bytes, size_t n) {
-  const uint8_t *from = bytes;
-  if (n > 32) {
-    memcpy(p, from, n);
-  } else if (n >= 16) {
-    memcpy(p, from, 16);
-    memcpy(p + n - 16, from + n - 16, 16);
-  } else if (n >= 8) {
-    memcpy(p, from, 8);
-    memcpy(p + n - 8, from + n - 8, 8);
-  } else if (n >= 4) {
-    memcpy(p, from, 4);
-    memcpy(p + n - 4, from + n - 4, 4);
-  } else {
-    for (size_t i = 0; i < n; i++) p[i] = from[i];
-  }
-  return p + n;
-}
-
-/* Writes two bytes and keeps one or two: something always follows a varint of a record. */
-static inline uint8_t *put_short(uint8_t *p, uint64_t z) {
-  uint16_t v = (uint16_t)(z < 128 ? z : (z & 127) | 128 | z >> 7 << 8);
-  memcpy(p, &v, 2);
-  return p + 1 + (z > 127);
-}
-
 static uint8_t *encode_slow(uint8_t *p, const sdm_record *r, const shape *s) {
   p = sdm_put_varlong(p, (int64_t)s->body);
   *p++ = 0;
   p = sdm_put_varlong(p, sdm_unzigzag(s->timestamp));
   p = sdm_put_varlong(p, sdm_unzigzag(s->offset));
   p = sdm_put_varlong(p, r->key_size);
-  if (r->key_size > 0) p = put_bytes(p, r->key, (size_t)r->key_size);
+  if (r->key_size > 0) p = sdm_put_bytes(p, r->key, (size_t)r->key_size);
   p = sdm_put_varlong(p, r->value_size);
-  if (r->value_size > 0) p = put_bytes(p, r->value, (size_t)r->value_size);
+  if (r->value_size > 0) p = sdm_put_bytes(p, r->value, (size_t)r->value_size);
   p = sdm_put_varlong(p, r->header_count);
-  if (r->headers_size > 0) p = put_bytes(p, r->headers, (size_t)r->headers_size);
+  if (r->headers_size > 0) p = sdm_put_bytes(p, r->headers, (size_t)r->headers_size);
   return p;
 }
 
 uint8_t *sdm_record_encode(uint8_t *p, const sdm_record *r, int64_t base_offset, int64_t base_timestamp) {
+  uint8_t *end = sdm_short_record_encode(p, r, (uint64_t)sub_wrapping(r->offset, base_offset), sub_wrapping(r->timestamp, base_timestamp));
+  if (end) return end;
   shape s = measure(r, base_offset, base_timestamp);
-  if (UNLIKELY(!shape_is_short(&s, r))) return encode_slow(p, r, &s);
-  p = put_short(p, s.body << 1);
-  *p++ = 0;
-  p = put_short(p, s.timestamp);
-  p = put_short(p, s.offset);
-  p = put_short(p, s.key);
-  if (r->key_size > 0) p = put_bytes(p, r->key, (size_t)r->key_size);
-  p = put_short(p, s.value);
-  if (r->value_size > 0) p = put_bytes(p, r->value, (size_t)r->value_size);
-  *p++ = 0;
-  return p;
+  return encode_slow(p, r, &s);
 }
 
 int sdm_header_encode(sdm_buf *out, const sdm_header *h) {
@@ -261,9 +162,9 @@ int sdm_header_encode(sdm_buf *out, const sdm_header *h) {
   int rc = sdm_buf_reserve(out, 2 * SDM_VARINT_MAX + name_size + value_size);
   if (rc < 0) return rc;
   uint8_t *p = sdm_put_varlong(out->data + out->size, h->name_size);
-  if (name_size > 0) p = put_bytes(p, h->name, name_size);
+  if (name_size > 0) p = sdm_put_bytes(p, h->name, name_size);
   p = sdm_put_varlong(p, h->value_size);
-  if (value_size > 0) p = put_bytes(p, h->value, value_size);
+  if (value_size > 0) p = sdm_put_bytes(p, h->value, value_size);
   out->size = (size_t)(p - out->data);
   return 0;
 }

@@ -83,7 +83,9 @@ void sdm_control_renew(sdm_control *c) {
 }
 
 void sdm_control_reset(sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
-  memset(c, 0, sizeof *c);
+  c->counters.records_appended[0] = c->counters.records_appended[c->commit & 1];
+  c->counters.bytes_appended[0] = c->counters.bytes_appended[c->commit & 1];
+  memset(c, 0, sdm_control_valid(c, c->boot_id) ? offsetof(sdm_control, counters) : sizeof *c);
   sdm_control_renew(c);
   c->version = VERSION;
   c->size = SDM_CONTROL_BYTES;
@@ -120,10 +122,18 @@ void sdm_control_prepare(sdm_control *c, sdm_end *next) {
   next->staged_timestamp = next->staged_max_timestamp = next->staged_tombstone = next->staged_since_ms = -1;
 }
 
+static void carry(_Atomic uint64_t counter[2], uint64_t commit, int64_t added) {
+  atomic_store_explicit(&counter[(commit + 1) & 1], counter[commit & 1] + (uint64_t)added, memory_order_release);
+}
+
+void sdm_control_publish(sdm_control *c, const sdm_end *next) { sdm_control_publish_batch(c, next, 0, 0); }
+
 /* The fence: who reads the slot of an older commit must see that it is over before he sees its slot or its stage change. */
-void sdm_control_publish(sdm_control *c, const sdm_end *next) {
+void sdm_control_publish_batch(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes) {
   SDM_ASSERT(next->position >= 0 && next->sealed_end >= next->active_base);
   uint64_t commit = atomic_load_explicit(&c->commit, memory_order_relaxed);
+  carry(c->counters.records_appended, commit, records);
+  carry(c->counters.bytes_appended, commit, bytes);
   memcpy(&c->slots[(commit + 1) & 1], next, sizeof *next);
   atomic_store_explicit(&c->commit, commit + 1, memory_order_release);
   atomic_thread_fence(memory_order_release);   /* who reads the old slot or the stage while they are written anew must see that it moved */

@@ -56,6 +56,12 @@ typedef struct sdm_end {                 /* where the log ends, and what the act
 /* With its topic; by an import, which has put another folder in its place, or is just at it under `lock`, unless it has died: then the folders tell. */
 enum { SDM_GONE_NOT, SDM_GONE_DELETED, SDM_GONE_REPLACED, SDM_GONE_REPLACING };
 
+typedef struct sdm_shared_counters {     /* counters.h */
+  _Atomic uint64_t records_appended[2], bytes_appended[2];     /* without the stage; one for each slot, published with it */
+  _Atomic uint64_t bytes_deleted, bytes_compacted, flushes, flush_us;
+  _Atomic uint64_t cleans, last_clean_us, longest_clean_us, dedupe_ppm, maintained_ms;
+} sdm_shared_counters;
+
 typedef struct sdm_control {
   char magic[8];
   uint32_t version, size;
@@ -98,6 +104,7 @@ typedef struct sdm_control {
   int64_t least_end;                     /* the log goes on here at least: what an unfinished recovery knew and had not done yet */
   uint64_t file_inode;                   /* distinguishes the page from a copy of it; 0 in format 1 */
   _Atomic uint32_t unlinked;             /* 1: the file was removed or replaced, so appends bypass the stage */
+  sdm_shared_counters counters;          /* must stay last: a reset keeps them */
 } sdm_control;
 
 /* The store's own page, `sediment.control` in its root, begins with the same fields and this magic. Its incarnation is that of all pages that count. */
@@ -151,6 +158,7 @@ void sdm_control_prepare(sdm_control *c, sdm_end *next);
 
 /* Publishes it: one atomic step empties the stage and moves the end. Holds the lock. */
 void sdm_control_publish(sdm_control *c, const sdm_end *next);
+void sdm_control_publish_batch(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes);     /* and counts them as appended */
 
 /* For readers without the lock: a consistent copy of the end, and the number of the commit it belongs to. */
 uint64_t sdm_control_read(sdm_control *c, sdm_end *out);

@@ -172,10 +172,13 @@ static void raise_generation(sdm_log *l) {
 int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fresh) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   list edited = {0};
+  _Atomic uint64_t *counter = fresh ? &l->control->counters.bytes_compacted : &l->control->counters.bytes_deleted;
+  int64_t removed = fresh ? -fresh->size : 0;
   int rc = 0;
   sdm_mutex_lock(&l->lock);
   for (size_t i = 0; rc == 0 && i < l->count; i++) {
     sdm_segment *s = l->segments[i];
+    if (s->base_offset >= from && s->base_offset < to && s != l->active) removed += s->size;
     if (fresh && s->base_offset >= to) {
       rc = list_add(&edited, fresh);
       fresh = NULL;
@@ -192,6 +195,7 @@ int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fre
     sdm_free(edited.items);
     return rc;
   }
+  if (removed > 0) *counter += (uint64_t)removed;
   raise_generation(l);
   return 0;
 }

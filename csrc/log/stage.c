@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/crc32c.h"
 
 static uint32_t count_of(const sdm_end *e) { return atomic_load_explicit(&e->staged_count, memory_order_relaxed); }
 static uint32_t bytes_of(const sdm_end *e) { return atomic_load_explicit(&e->staged_bytes, memory_order_relaxed); }
@@ -34,12 +33,6 @@ static void begin(sdm_end *e, const sdm_record *r, bool append_time, int64_t now
   atomic_store_explicit(&e->staged_bytes, 0, memory_order_relaxed);
 }
 
-static void account(sdm_end *e, const sdm_record *r, const uint8_t *bytes, size_t size) {
-  e->staged_crc = sdm_crc32c(e->staged_crc, bytes, size);
-  if (e->staged_append_time == 0 && r->timestamp > e->staged_max_timestamp) e->staged_max_timestamp = r->timestamp;
-  if (r->value_size < 0) e->staged_tombstone = r->offset;
-}
-
 void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_t now) {
   SDM_ASSERT(sdm_lock_is_held(&c->lock));
   SDM_ASSERT(r->offset == sdm_end_offset(sdm_control_end(c)));
@@ -51,10 +44,7 @@ void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_
   uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER + used;
   size_t size = (size_t)(sdm_record_encode(start, r, e->sealed_end, e->staged_timestamp) - start);
   SDM_ASSERT(SDM_BATCH_HEADER + used + size <= SDM_STAGE_CAPACITY);
-  account(e, r, start, size);
-  atomic_store_explicit(&e->staged_bytes, used + (uint32_t)size, memory_order_relaxed);
-  atomic_store_explicit(&e->staged_count, count + 1, memory_order_release);
-  atomic_store_explicit(&c->log_end, r->offset + 1, memory_order_release);
+  sdm_stage_publish(c, e, r, r->offset, start, size);
 }
 
 void sdm_stage_header(const sdm_end *e, sdm_batch *out) {
@@ -86,7 +76,7 @@ static int summarize(sdm_control *c, uint32_t count, sdm_end *e) {
     it.left = 2;                             /* what follows the published records is nobody's: no claim that they fill the stage */
     int rc = sdm_record_next(&it, &r);
     if (rc <= 0) return sdm_fail(SDM_CORRUPT, "record %u of the shared append buffer cannot be read", i);
-    account(e, &r, p, (size_t)(it.p - p));
+    sdm_stage_account(e, &r, r.offset, p, (size_t)(it.p - p));
     p = it.p;
   }
   atomic_store_explicit(&e->staged_bytes, (uint32_t)(p - start), memory_order_relaxed);

@@ -2,6 +2,7 @@
 #ifndef SDM_LOG_STAGE_H
 #define SDM_LOG_STAGE_H
 
+#include "base/crc32c.h"
 #include "log/control.h"
 
 /* Bytes of the batch that sealing would write; 0 when empty. */
@@ -12,6 +13,20 @@ static inline int64_t sdm_stage_size(const sdm_end *e) {
 
 /* Whether the record, which takes `most` bytes at most, may join the records that are there (the stage is not empty). `capacity`: of a batch. */
 bool sdm_stage_fits(const sdm_end *e, const sdm_record *r, int64_t most, bool append_time, int64_t capacity, int64_t now, int64_t linger_ms);
+
+static inline void sdm_stage_account(sdm_end *e, const sdm_record *r, int64_t offset, const uint8_t *bytes, size_t size) {
+  if (r->timestamp > e->staged_max_timestamp && e->staged_append_time == 0) e->staged_max_timestamp = r->timestamp;
+  if (r->value_size < 0) e->staged_tombstone = offset;
+  e->staged_crc = sdm_crc32c(e->staged_crc, bytes, size);
+}
+
+/* Publishes the record that was just encoded after the others. */
+static inline void sdm_stage_publish(sdm_control *c, sdm_end *e, const sdm_record *r, int64_t offset, const uint8_t *bytes, size_t size) {
+  sdm_stage_account(e, r, offset, bytes, size);
+  atomic_store_explicit(&e->staged_bytes, atomic_load_explicit(&e->staged_bytes, memory_order_relaxed) + (uint32_t)size, memory_order_relaxed);
+  atomic_store_explicit(&e->staged_count, atomic_load_explicit(&e->staged_count, memory_order_relaxed) + 1, memory_order_release);
+  atomic_store_explicit(&c->log_end, offset + 1, memory_order_release);
+}
 
 /* Adds a record that fits; its offset is the end of the log. Other processes read it from then on. */
 void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_t now);

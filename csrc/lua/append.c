@@ -1,6 +1,7 @@
 /* topic:append and topic:append_batch; gather.c makes records out of their arguments. */
 #include <string.h>
 
+#include "base/clock.h"
 #include "format/batch_records.h"
 #include "lua/local.h"
 
@@ -31,7 +32,37 @@ static int append_one(lua_State *L, bool async) {
   return 2;
 }
 
-int sdml_topic_append(lua_State *L) { return append_one(L, false); }
+/* Larger strings go through gather.c, which rejects oversize ones early. */
+enum { PLAIN_BYTES_MAX = 1 << 20 };
+
+static bool takes_plain_appends(const sdml_topic *t) { return t->topic && !t->store->closed && !t->store->has_clock; }
+
+/* Returns the offset or an error. */
+static inline int64_t append_plain(sdml_topic *t, const char *key, int32_t key_size, const char *value, int32_t value_size, int32_t *where) {
+  int64_t offset;
+  sdm_record r = { .key = key, .value = value, .key_size = key_size, .value_size = value_size, .timestamp = sdm_wall_ms() };
+  int rc = sdm_topic_append(t->topic, &r, SDM_ANY_PARTITION, 0, r.timestamp, &offset, where);
+  return rc < 0 ? rc : offset;
+}
+
+int sdml_topic_append(lua_State *L) {
+  size_t key_size, value_size;
+  int32_t where = 0;
+  sdml_topic *t = sdml_self(L, SDML_TOPIC);
+  if (lua_gettop(L) != 3 || lua_type(L, 2) != LUA_TSTRING || lua_type(L, 3) != LUA_TSTRING || !takes_plain_appends(t)) return append_one(L, false);
+  const char *key = lua_tolstring(L, 2, &key_size), *value = lua_tolstring(L, 3, &value_size);
+  if ((key_size | value_size) >= PLAIN_BYTES_MAX) return append_one(L, false);
+  int64_t offset = append_plain(t, key, (int32_t)key_size, value, (int32_t)value_size, &where);
+  if (offset < 0) return sdml_fail(L, (int)offset);
+  sdml_pushint(L, offset);
+  sdml_pushint(L, where);
+  return 2;
+}
+
+double sdml_ffi_append(sdml_topic *t, const char *key, int32_t key_size, const char *value, int32_t value_size, int32_t *where) {
+  if (t->object.class != SDML_TOPIC || !takes_plain_appends(t) || key_size >= PLAIN_BYTES_MAX || value_size >= PLAIN_BYTES_MAX) return SDML_FFI_DECLINED;
+  return (double)append_plain(t, key, key_size, value, value_size, where);
+}
 
 /* core.begin(topic, key, value, options) -> offset, partition | nil, message, code: append that leaves sync and on_done to the caller */
 int sdml_begin(lua_State *L) { return append_one(L, true); }

@@ -20,9 +20,11 @@ typedef struct sdml_partition {
 
 typedef struct sdml_reader {
   sdml_object object;
+  sdm_record record;  /* lua/sediment/compiled.lua declares the fields up to `busy` too */
+  bool busy;          /* a record of it is being pushed */
+  int pending;        /* a result of sdml_ffi_step that the iterator has yet to return, or 0 */
   sdm_reader *reader; /* NULL after the end, an explicit close, or collection */
   bool skips;         /* damage; what is to be told of it, if anything, is in the companion */
-  bool busy;          /* a record of it is being pushed */
   bool follows;       /* waits for more at the end, so long */
   int64_t timeout_ms;
   const bool *closed; /* of the store or partition, which the companion keeps alive */
@@ -62,6 +64,19 @@ int sdml_store_of(lua_State *L); /* core.store_of */
 
 /* the method; with the partition as its third result: core.append_batch */
 void sdml_push_append_batch(lua_State *L, bool with_partition);
+
+/* ---- ffi.c, and what lua/sediment/compiled.lua calls without a lua_State ---- */
+#define SDML_FFI_DECLINED (-0.5)
+#define SDML_ITERATOR_WRAPPER "sediment.iterator_wrapper" /* a key of the registry */
+
+void sdml_open_ffi(lua_State *L); /* adds to the module on top */
+
+/* Returns the offset, an error code or SDML_FFI_DECLINED. */
+double sdml_ffi_append(sdml_topic *t, const char *key, int32_t key_size, const char *value,
+                       int32_t value_size, int32_t *where);
+
+/* Returns 1 and sets `record` and `busy`, or 0 if the ordinary iterator must be called. */
+int sdml_ffi_step(sdml_reader *r);
 
 /* ---- partition.c ---- */
 void sdml_open_partition(lua_State *L);

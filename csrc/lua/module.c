@@ -147,6 +147,7 @@ int luaopen_sediment_core(lua_State *L) {
   sdml_open_snapshot(L);
   lua_pop(L, 5);
   add_functions(L);
+  sdml_open_ffi(L);
   lua_pushliteral(L, SDM_VERSION);
   lua_setfield(L, -2, "_VERSION");
   lua_pushinteger(L, 2);                  /* Raise it, here and in init.lua, when the Lua files need something new from this module. */

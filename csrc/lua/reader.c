@@ -113,15 +113,24 @@ static int give(lua_State *L, sdml_reader *r, const sdm_record *record) {
 
 /* The function that a generic `for` calls. */
 static int iterate(lua_State *L) {
-  sdm_record record;
   sdml_reader *r = lua_touserdata(L, lua_upvalueindex(1));
   if (r->busy) return luaL_error(L, "this iterator was re-entered by a finalizer or ran out of memory; open another");
-  int rc = advance(L, r, &record);
-  while (rc == SDM_CORRUPT && r->skips && (rc = step_over(L, r)) == 0) rc = advance(L, r, &record);
-  if (rc == 1) return give(L, r, &record);
+  int rc = r->pending;
+  r->pending = 0;
+  if (rc == 0) rc = advance(L, r, &r->record);
+  while (rc == SDM_CORRUPT && r->skips && (rc = step_over(L, r)) == 0) rc = advance(L, r, &r->record);
+  if (rc == 1) return give(L, r, &r->record);
   if (rc < 0) return sdml_throw(L, rc);
   lua_pushnil(L);
   return 1;
+}
+
+int sdml_ffi_step(sdml_reader *r) {
+  if (r->busy || r->pending || *r->closed || !r->reader) return 0;
+  int rc = sdm_reader_next(r->reader, &r->record);
+  r->busy = rc == 1 && r->record.header_count == 0;
+  if (!r->busy) r->pending = rc;
+  return r->busy;
 }
 
 /* ---- records{} ---- */
@@ -182,6 +191,11 @@ int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log 
   lua_pushvalue(L, reader);
   return 4;
 #else
+  lua_getfield(L, LUA_REGISTRYINDEX, SDML_ITERATOR_WRAPPER);
+  lua_insert(L, -2);
+  if (lua_isnil(L, -2)) return 1;
+  lua_pushvalue(L, reader);
+  lua_call(L, 2, 1);
   return 1;
 #endif
 }

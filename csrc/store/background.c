@@ -8,6 +8,7 @@
 #include "catalog/store.h"
 #include "cleaner/erase.h"
 #include "cleaner/retention.h"
+#include "log/counters.h"
 #include "store/background.h"
 #include "store/cleaners.h"
 #include "store/election.h"
@@ -58,6 +59,7 @@ static void retain_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int6
   (void)s;
   sdm_retain_unless_busy(l, cfg, now);
   sdm_erase_deleted_prefix(l, cfg, now);
+  sdm_count_maintenance(l, now);
 }
 
 static void each_log(sdm_background *b, log_job *job) {

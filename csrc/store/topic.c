@@ -35,6 +35,7 @@ static int take_entry(sdm_topic *t, const sdm_topic_entry *e) {
   if (rc < 0) return rc;
   t->entry = *e;
   t->config = cfg;
+  t->append_cache.log = NULL;
   t->generation = t->store->topics_generation;
   for (int32_t i = 0; i < t->log_count; i++) {
     if (t->logs[i]) sdm_log_set_config(t->logs[i], &cfg);
@@ -102,6 +103,7 @@ static int partition_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log *
     t->logs[partition] = NULL;
   }
   if (!t->logs[partition]) {
+    t->append_cache.log = NULL;
     int rc = sdm_store_log(t->store, &t->entry, partition, now, &t->logs[partition]);
     if (rc < 0) return rc;
   }
@@ -478,14 +480,15 @@ static void restore_metadata(sdm_topic *t, const sdm_log *l, int64_t now) {
   t->metadata_checked_ms = now;
 }
 
-int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsigned flags, int64_t now, int64_t *offset, int32_t *where) {
+__attribute__((noinline)) static int append_one(sdm_topic *t, const sdm_record *r, int32_t partition, const int64_t *only_at, unsigned flags, int64_t now,
+                                                int64_t *offset, int32_t *where) {
   sdm_log *l;
   int64_t last;
   int rc = sdm_topic_check(t);
   if (rc < 0) return rc;
   if (partition == SDM_ANY_PARTITION) partition = choose(t, r);
   if (!t->catch_up_enabled) enable_catch_up(t, now);
-  sdm_append a = {.records = r, .count = 1, .flags = flags, .scratch = &t->scratch};
+  sdm_append a = {.records = r, .count = 1, .flags = flags, .scratch = &t->scratch, .only_at = only_at};
   do {
     if ((rc = partition_log(t, partition, now, &l)) < 0) return rc;
     rc = sdm_log_append(l, &t->config, &a, now, offset, &last);
@@ -493,6 +496,33 @@ int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsig
   if (rc == 0) *where = partition;
   if (rc == 0 && flags & SDM_SYNC) restore_metadata(t, l, now);
   return rc;
+}
+
+/* As sdm_log_append_short, for a handle that is up to date. It may choose the partition even if it declines. */
+static inline int64_t append_short(sdm_topic *t, const sdm_record *r, int32_t *partition, int64_t only_at, int64_t now) {
+  sdm_store *s = t->store;
+  if (s->fork_count != sdm_fork_count() || atomic_load_explicit(&s->closed, memory_order_relaxed)) return SDM_DECLINED;
+  if (!s->env.writable || !t->catch_up_enabled || t->generation != sdm_store_generation(s)) return SDM_DECLINED;
+  if (*partition == SDM_ANY_PARTITION) *partition = choose(t, r);
+  if ((uint32_t)*partition >= (uint32_t)t->entry.partitions || !t->logs[*partition]) return SDM_DECLINED;
+  atomic_store_explicit(&s->last_now, now, memory_order_relaxed);
+  return sdm_log_append_short(t->logs[*partition], &t->config, r, only_at, now, &t->append_cache);
+}
+
+int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsigned flags, int64_t now, int64_t *offset, int32_t *where) {
+  int64_t at = flags ? SDM_DECLINED : append_short(t, r, &partition, SDM_ANY_END, now);
+  if (at < 0) return at == SDM_DECLINED ? append_one(t, r, partition, NULL, flags, now, offset, where) : (int)at;
+  *offset = at;
+  *where = partition;
+  return 0;
+}
+
+int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t end, unsigned flags, int64_t now, int64_t *timestamp) {
+  int64_t rc = flags || end < 0 ? SDM_DECLINED : append_short(t, r, &partition, end, now);
+  if (rc == SDM_DECLINED) rc = append_one(t, r, partition, &end, flags, now, &(int64_t){0}, &partition);
+  if (rc < 0) return rc == SDM_BUSY ? 0 : (int)rc;
+  *timestamp = t->config.log_append_time ? now : r->timestamp;
+  return 1;
 }
 
 int sdm_topic_append_batch(sdm_topic *t, const sdm_record *records, size_t count, int32_t partition, sdm_codec codec, unsigned flags, int64_t now,

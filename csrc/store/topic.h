@@ -3,6 +3,7 @@
 #define SDM_STORE_TOPIC_H
 
 #include "catalog/store.h"
+#include "log/write/write.h"
 
 struct sdm_topic {
   sdm_store *store;
@@ -13,12 +14,17 @@ struct sdm_topic {
   int32_t log_count;
   uint32_t round_robin;
   sdm_buf scratch;
+  sdm_append_cache append_cache;
   int64_t metadata_checked_ms;
   bool catch_up_enabled;
 };
 
 /* Before each operation: closed, forked, deleted; configs that others changed are taken over. */
 int sdm_topic_check(sdm_topic *t);
+
+/* Appends at offset `end` if the partition still ends there, which is checked under the append lock. Returns 1 and the timestamp that readers
+** will see, 0 if the end has moved and nothing was appended, or an error. */
+int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t end, unsigned flags, int64_t now, int64_t *timestamp);
 
 /* A new topic's entry, which nothing lists yet; under the topics lock. */
 int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out);

@@ -7,6 +7,7 @@
 #include "cleaner/erase.h"
 #include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
+#include "log/counters.h"
 #include "log/offsets.h"
 #include "log/reserve.h"
 #include "log/stage.h"
@@ -127,6 +128,7 @@ static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int
   if (after == 0) after = sdm_retention_unlink(l, cfg, now, &report->files_deleted);
   if (after == 0) after = sdm_log_flush_if_due(l, cfg, now, report);
   if (after == 0) after = sdm_erase_deleted_prefix(l, cfg, now);
+  sdm_count_maintenance(l, now);
   count_cleaning(&cleaned, report);
   report->segments += gone.segments;
   report->bytes += gone.bytes;

@@ -28,6 +28,7 @@ if core._VERSION ~= VERSION or core.interface ~= INTERFACE then
         ": they come from different installations (a running nginx keeps the old C module until a full restart)")
 end
 
+require "sediment.compiled"
 local address = require "sediment.address"
 local append_async = require "sediment.append_async"
 local check = require "sediment.check"

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "format/batch_records.h"
+#include "format/short_record.h"
 #include "log/bare.h"
 #include "log/retired.h"
 #include "log/stage.h"
@@ -29,6 +30,7 @@ struct sdm_reader {
   int64_t bound;                         /* its batches end below, INT64_MAX: not known, as of a deleted segment */
   sdm_scanner scan;
   bool in_batch, staged;                 /* there is one; it is a copy of the stage */
+  bool streaming;                        /* all its remaining records are to be returned */
   sdm_record_iter records;
   sdm_buf plain;                         /* its records, when it is compressed */
   int64_t batch_end;                     /* offset after the batch in hand */
@@ -365,6 +367,7 @@ static int skip_segment(sdm_reader *r) {
 int sdm_reader_skip(sdm_reader *r, int64_t *from, int64_t *to) {
   int rc = 0;
   *from = r->next;
+  r->streaming = false;
   if (r->in_batch) {
     r->in_batch = false;
     if (r->next < r->batch_end) r->next = r->batch_end < r->end ? r->batch_end : r->end;
@@ -375,7 +378,8 @@ int sdm_reader_skip(sdm_reader *r, int64_t *from, int64_t *to) {
   return rc;
 }
 
-int sdm_reader_next(sdm_reader *r, sdm_record *out) {
+__attribute__((noinline)) static int next_record(sdm_reader *r, sdm_record *out) {
+  r->streaming = false;
   for (;;) {
     if (!r->in_batch) {
       int rc = sdm_log_check(r->log);
@@ -399,8 +403,18 @@ int sdm_reader_next(sdm_reader *r, sdm_record *out) {
       return 0;
     }
     r->next = out->offset + 1;
+    r->streaming = !r->staged && !r->filter.wants && r->batch_end <= r->end;
     if (!r->filter.wants || r->filter.wants(r->filter.context, out)) return 1;
   }
+}
+
+/* Once a record of a written batch was returned, the others follow it, so a batch that is wanted to its end needs no further checks. */
+int sdm_reader_next(sdm_reader *r, sdm_record *out) {
+  if (r->streaming && sdm_short_record_next(&r->records, out)) {
+    r->next = r->records.last_offset + 1;
+    return 1;
+  }
+  return next_record(r, out);
 }
 
 /* ---- what is appended later ---- */

@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "format/codec.h"
+#include "format/short_record.h"
 #include "log/log.h"
 #include "log/stage.h"
 #include "log/write/write.h"
@@ -87,6 +88,11 @@ static bool must_roll(const sdm_end *e, const sdm_log_config *cfg, const sdm_rec
 /* Only damage brings a log there. */
 static int no_offset_left(const sdm_log *l, int64_t end) { return sdm_fail(SDM_CORRUPT, "%s ends at %lld: there is no offset left", l->dir, (long long)end); }
 
+static int check_end(const sdm_log *l, const int64_t *only_at) {
+  if (!only_at || atomic_load(&l->control->log_end) == *only_at) return 0;
+  return sdm_fail(SDM_BUSY, "%s has received a concurrent append", l->dir);
+}
+
 /* Makes room in the stage and in the segment; then the record goes in. */
 static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, int64_t most, int64_t now, int64_t *offset) {
   sdm_control *c = l->control;
@@ -113,8 +119,8 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
 
 static int batch_locked(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, sdm_batch *b, int64_t tombstone, int64_t now) {
   uint8_t *bytes = a->scratch->data;
-  if (a->only_at && atomic_load(&l->control->log_end) != *a->only_at) return sdm_fail(SDM_BUSY, "%s has received a concurrent append", l->dir);
-  int rc = sdm_log_seal_locked(l, cfg);
+  int rc = check_end(l, a->only_at);
+  if (rc == 0) rc = sdm_log_seal_locked(l, cfg);
   if (rc < 0) return rc;
   int64_t end = atomic_load_explicit(&l->control->log_end, memory_order_relaxed);
   if (end >= INT64_MAX - b->last_offset_delta) return no_offset_left(l, end);
@@ -180,12 +186,13 @@ static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append 
 }
 
 /* What fits the stage is within max.message.bytes and segment.bytes: its capacity is. */
-static int append_staged(sdm_log *l, const sdm_log_config *cfg, const sdm_record *given, int64_t most, int64_t now, int64_t *offset) {
-  sdm_record r = *given;
+static int append_staged(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t most, int64_t now, int64_t *offset) {
+  sdm_record r = *a->records;
   int rc = check_records(cfg, &r, 1, now);
   if (rc == 0) rc = sdm_log_lock(l);
   if (rc < 0) return rc;
-  rc = stage_locked(l, cfg, &r, most, now, offset);
+  rc = check_end(l, a->only_at);
+  if (rc == 0) rc = stage_locked(l, cfg, &r, most, now, offset);
   if (rc == 0) note_append(l->control, now);
   sdm_log_unlock(l);
   if (rc == 0) sdm_log_tell_news(l->control);
@@ -220,7 +227,7 @@ int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, i
   if (codec != SDM_CODEC_NONE && (rc = sdm_codec_check(codec)) < 0) return rc;
   int64_t most = a->own_batch ? 0 : most_bytes(a->records);
   if (a->own_batch || !stages(l, cfg, a->records, most)) rc = append_batch(l, cfg, a, now, first, last);
-  else if ((rc = append_staged(l, cfg, a->records, most, now, first)) == 0) *last = *first;
+  else if ((rc = append_staged(l, cfg, a, most, now, first)) == 0) *last = *first;
   if (rc == 0 && flush_due(l, cfg, a->flags)) rc = not_durable(sdm_log_flush_to_disk(l, cfg, now, &(int64_t){0}), *first);
   return sdm_log_explain(l, rc);
 }

@@ -1,6 +1,7 @@
 /* Durability: everything up to the end of the log onto the disk, and the orderly close. */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "log/counters.h"
 #include "log/log.h"
 #include "log/offsets.h"
 #include "log/state.h"
@@ -84,7 +85,9 @@ static int begin_sync(sdm_log *l, int64_t target) {
 }
 
 static int end_sync(sdm_log *l, sync_job *job, int rc) {
+  double began = sdm_monotonic_seconds();
   if (rc == 0) rc = sync_all(l, job);
+  if (rc == 0) sdm_count_flush(l, sdm_monotonic_seconds() - began);
   if (rc == 0) rc = sdm_log_check_writable(l);         /* another process may have been told meanwhile */
   if (rc == 0) raise_durable(l->control, job->target);
   sdm_mutex_unlock(&l->sync_lock);

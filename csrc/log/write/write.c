@@ -61,7 +61,7 @@ int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, 
   next.position += b->size;
   if (next.bytes_since_index > cfg->index_interval_bytes) add_index_entries(l->active, &next, b, position);
   next.bytes_since_index += b->size;
-  sdm_control_publish(l->control, &next);
+  sdm_control_publish_batch(l->control, &next, b->count, staged ? sdm_stage_size(sdm_control_end(l->control)) : b->size);
   return 0;
 }
 

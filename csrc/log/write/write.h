@@ -38,13 +38,28 @@ typedef struct sdm_append {
   sdm_codec codec;
   unsigned flags;
   sdm_buf *scratch; /* for encoding, reused */
-  /* own_batch alone: the log must end there, else SDM_BUSY and nothing is appended; NULL:
-  ** anywhere */
+  /* the log must end there, else SDM_BUSY and nothing is appended; NULL: anywhere */
   const int64_t *only_at;
 } sdm_append;
 
 int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now,
                    int64_t *first, int64_t *last);
+
+/* ---- short_append.c ---- */
+
+enum { SDM_ANY_END = -1, SDM_DECLINED = INT32_MIN };
+
+/* The state for which the time limits were last checked. Zero it when the configs change. */
+typedef struct sdm_append_cache {
+  const sdm_log *log;
+  uint64_t commit;
+  int64_t now, timestamp;
+} sdm_append_cache;
+
+/* Returns the record's offset, an error, or SDM_DECLINED if it needs sdm_log_append. The log must
+** be writable and belong to this process. */
+int64_t sdm_log_append_short(sdm_log *l, const sdm_log_config *cfg, const sdm_record *r,
+                             int64_t only_at, int64_t now, sdm_append_cache *cache);
 
 /* ---- flush.c ---- */
 int sdm_log_flush_to_disk(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *durable);

@@ -1,0 +1,38 @@
+/* What lua/sediment/compiled.lua needs to call the module through LuaJIT's FFI. */
+#include "lua/local.h"
+
+typedef void any_function(void);
+
+static const struct {
+  const char *name;
+  any_function *address;
+} FUNCTIONS[] = {
+    {"append", (any_function *)sdml_ffi_append},
+    {"step", (any_function *)sdml_ffi_step},
+};
+
+/* core.failure(code) -> nil, message, code of an FFI call that has just failed */
+static int failure(lua_State *L) { return sdml_fail(L, (int)luaL_checkinteger(L, 1)); }
+
+/* core.wrap_iterators(f): records() returns f(iterator, reader) from now on */
+static int wrap_iterators(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TFUNCTION);
+  lua_settop(L, 1);
+  lua_setfield(L, LUA_REGISTRYINDEX, SDML_ITERATOR_WRAPPER);
+  return 0;
+}
+
+/* Addresses are strings, because a light userdata cannot hold every address on AArch64. */
+void sdml_open_ffi(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"failure", failure}, {"wrap_iterators", wrap_iterators}, {NULL, NULL}};
+  sdml_functions(L, functions);
+  luaL_getmetatable(L, SDML_TOPIC);
+  lua_setfield(L, -2, "topic_metatable");
+  lua_newtable(L);
+  for (size_t i = 0; i < sizeof FUNCTIONS / sizeof *FUNCTIONS; i++) {
+    lua_pushlstring(L, (const char *)&FUNCTIONS[i].address, sizeof FUNCTIONS[i].address);
+    lua_setfield(L, -2, FUNCTIONS[i].name);
+  }
+  lua_setfield(L, -2, "addresses");
+}

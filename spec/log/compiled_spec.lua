@@ -1,0 +1,72 @@
+-- The short paths for appending and iterating. An injected clock bypasses the one for appends.
+local sediment = require "sediment"
+local support = require "support"
+
+describe("a store on the system clock", function()
+  local store, topic
+
+  before_each(function()
+    store = assert(sediment.open(support.path(), { background = false }))
+    topic = assert(store:topic("t", {}))
+  end)
+  after_each(function()
+    store:close()
+    support.cleanup()
+  end)
+
+  it("returns every kind of record from hot loops", function()
+    local kinds = { { "k", "v" }, { "", "" }, { nil, "v" }, { "k" }, { 7, 1.5 }, { "\0", "a\0b" },
+      { "k", ("v"):rep(9000) }, { "k", "v", { headers = { h = "x" } } } }
+    for i = 0, 999 do
+      local kind = kinds[i % #kinds + 1]
+      local offset, partition = topic:append(kind[1], kind[2], kind[3])
+      assert(offset == i and partition == 0)
+    end
+    local count = 0
+    for offset, key, value, timestamp, headers in topic:records() do
+      local kind = kinds[count % #kinds + 1]
+      assert(offset == count and math.abs(timestamp / 1000 - os.time()) < 600)
+      assert(key == (kind[1] and tostring(kind[1])) and value == (kind[2] and tostring(kind[2])))
+      assert((headers and headers[1][2]) == (kind[3] and "x"))
+      count = count + 1
+    end
+    assert.equal(1000, count)
+  end)
+
+  it("reports failures, and usage errors at the caller's line", function()
+    local small = assert(store:topic("s", { cleanup_policy = "compact", max_message_bytes = 200 }))
+    assert(small:append("k", "v"))
+    assert.equal("invalid_record", select(3, small:append(nil, "v")))
+    assert.matches("max.message.bytes", (select(2, small:append("k", ("v"):rep(200)))))
+    local function raises(pattern, f)
+      assert.matches("compiled_spec.lua:%d+: " .. pattern, support.raised(f))
+    end
+    raises("bad argument #2 to 'append'", function() topic:append("k", false) end)
+    raises("bad argument #1 to 'append'", function() topic.append(store, "k", "v") end)
+    assert(store:delete_topic "s")
+    assert.equal("unknown_topic", select(3, small:append("k", "v")))
+    store:close()
+    raises("use after close", function() topic:append("k", "v") end)
+  end)
+
+  local jit = rawget(_G, "jit")
+  if not jit then return end
+
+  it("appends and iterates in compiled loops", function()
+    local traceinfo, events = require("jit.util").traceinfo, {}
+    local function note(what, trace)
+      events[what == "stop" and traceinfo(trace).linktype or what] = true
+    end
+    local function trace(f, argument)
+      events = {}
+      jit.flush()
+      jit.attach(note, "trace")
+      f(argument)
+      jit.attach(note)
+      assert.same({ true }, { events.loop, events.abort, events.stitch })
+    end
+    trace(function() for _ = 1, 50000 do topic:append("k", "v") end end)
+    trace(function(records) for _, key in records do if not key then break end end end,
+      topic:records())
+  end)
+end)
