@@ -61,7 +61,7 @@ COMPILE = $(call show,CC) $(CC) -std=gnu11 -D_GNU_SOURCE $(if $(V),-DSDM_ASSERTI
 LINK    = $(call show,LD) $(CC) $(CFLAGS) $(SANITIZE) $(LDFLAGS)
 
 CORE_SRC := $(filter-out csrc/lua% csrc/kafka/%,$(sort $(wildcard csrc/*/*.c csrc/*/*/*.c)))
-LUA_SRC  := $(sort $(wildcard csrc/lua/*.c csrc/lua_common/*.c))
+LUA_SRC  := $(sort $(wildcard csrc/lua/*.c csrc/lua/*/*.c csrc/lua_common/*.c))
 CORE_OBJ := $(CORE_SRC:csrc/%.c=$(O)/obj/%.o)
 MODULES  := $(if $(LUA_SRC),build/5.4/sediment/core.so build/luajit/sediment/core.so)
 
@@ -169,7 +169,7 @@ $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
 
 # ---- crashes on a simulated disk ----
 
-SIM_MAINS := torture flips errors syscalls
+SIM_MAINS := checkpoints torture flips errors syscalls
 SYSCALLS  := open openat pread pwrite fdatasync fsync ftruncate fallocate fstat fstatat futimens fcntl mmap msync renameat linkat unlinkat mkdirat fdopendir readdir
 SIM_OBJ := $(patsubst spec/sim/%.c,$(O)/spec/sim/%.o,$(filter-out $(SIM_MAINS:%=spec/sim/%.c),$(sort $(wildcard spec/sim/*.c))))
 
@@ -190,13 +190,15 @@ CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'
 torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh build
-	@$(MAKE) $(PARALLEL) $(O)/torture
+	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints
+	@$(O)/checkpoints --seed $(SEED) --histories 10
 	@exec $(O)/torture --seconds $(or $(SECONDS),1200) --first $(SEED) --jobs $$(nproc 2> /dev/null || echo 2)
 
 flips:  ## flip every bit and truncate every file of small stores (SEEDS="1 2 3")
 	@sh tools/check-numbers.sh $(foreach seed,$(SEEDS),SEEDS '$(seed)')
 	@sh tools/install-deps.sh build
-	@$(MAKE) $(PARALLEL) $(O)/flips
+	@$(MAKE) $(PARALLEL) $(O)/flips $(O)/checkpoints
+	@$(O)/checkpoints --flips
 	@for seed in $(or $(SEEDS),1 2 3); do for closed in '' --unclean; do for opened in '' --readonly; do \
 	  $(O)/flips --seed $$seed $$closed $$opened || exit 1; done; done; done
 
@@ -249,7 +251,8 @@ musl-kills:
 kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SEED=1)
 	@$(CHECK_NUMBERS) KILLS '$(KILLS)'
 	@sh tools/install-deps.sh kills
-	@$(MAKE) $(PARALLEL) $(O)/kills
+	@$(MAKE) $(PARALLEL) $(O)/kills built
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/checkpoints.lua 100 $(SEED)
 	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills
 	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \
 	  $(addprefix --seconds ,$(or $(SECONDS),$(if $(KILLS),,60))) \
@@ -270,7 +273,7 @@ deployment:  ## run the rates job with nginx, a sidecar and the command (needs r
 
 # ---- hostile bytes: each of FUZZ_TARGETS is a program of libFuzzer (V=fuzz), and one that replays files ----
 
-FUZZ_TARGETS := batch codecs files config control partition store import
+FUZZ_TARGETS := checkpoint batch codecs files config control partition store import
 FUZZ_FOLDERS := control partition store import
 FUZZ_HELPERS := $(addprefix $(O)/spec/,fuzz/mend.o fuzz/input.o fuzz/ask.o fuzz/use.o sim/disk.o sim/disk_crash.o)
 SANITIZE_fuzz := -O1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
@@ -288,6 +291,11 @@ $(FUZZ_TARGETS:%=$(O)/fuzz-%): $(O)/fuzz-%: $(O)/spec/fuzz/%.o $(FUZZ_HELPERS) $
 
 $(FUZZ_FOLDERS:%=$(O)/fuzz-%): $(O)/spec/fuzz/mutate.o
 
+# This target also decodes into Lua.
+$(O)/spec/fuzz/checkpoint.o: override CPPFLAGS += $(CFLAGS_5.4)
+$(O)/fuzz-checkpoint $(O)/replay-checkpoint: LDLIBS += $(O)/libsediment.a $(CODEC_LIBS) $(LIBS_5.4)
+$(O)/fuzz-checkpoint $(O)/replay-checkpoint: $(LUA_SRC:csrc/%.c=$(O)/5.4/obj/%.o)
+
 $(O)/fuzz-seeds: $(O)/spec/fuzz/seeds.o $(FUZZ_HELPERS) $(O)/libsediment.a
 	$(LINK) $(FUZZ_WRAP) -o $@ $^ $(LDLIBS)
 
@@ -300,8 +308,8 @@ fuzz:  ## fuzz the parsers with libFuzzer; results in build/fuzz/ (SECONDS=60 SE
 	@$(MAKE) $(PARALLEL) V=fuzz CC=clang WERROR= fuzz-programs
 	@SEED='$(if $(filter file,$(origin SEED)),,$(SEED))' sh tools/fuzz.sh '$(or $(SECONDS),60)' $(FUZZ_TARGETS)
 
-fuzz-seeds: $(O)/fuzz-seeds  ## regenerate spec/fuzz/corpus/ from spec/data/kafka/
-	@sh spec/fuzz/seeds.sh $<
+fuzz-seeds: all $(O)/fuzz-seeds  ## regenerate spec/fuzz/corpus/ from spec/data/kafka/
+	@sh spec/fuzz/seeds.sh $(O)/fuzz-seeds
 
 c-tests: $(C_TESTS)  ## build the C tests (V=asan, V=tsan or V=musl)
 
@@ -461,4 +469,4 @@ install-rock:
 clean:  ## remove build/
 	rm -rf build
 
--include $(wildcard $(O)/obj/*/*.d $(O)/obj/*/*/*.d $(O)/spec/*.d $(O)/spec/obj/*.d $(O)/spec/sim/*.d $(O)/spec/kills/*.d $(O)/spec/fuzz/*.d $(O)/5.4/obj/*/*.d $(O)/luajit/obj/*/*.d build/bench/*.d)
+-include $(wildcard $(O)/obj/*/*.d $(O)/obj/*/*/*.d $(O)/spec/*.d $(O)/spec/obj/*.d $(O)/spec/sim/*.d $(O)/spec/kills/*.d $(O)/spec/fuzz/*.d $(O)/5.4/obj/*/*.d $(O)/luajit/obj/*/*.d $(O)/5.4/obj/*/*/*.d $(O)/luajit/obj/*/*/*.d build/bench/*.d)

@@ -20,10 +20,10 @@ local BESIDE = {
   kafka = { base = true, ["os/thread.h"] = true, kafka = true },
   lua_kafka = { base = true, os = true, lua_common = true, kafka = true, lua_kafka = true },
   lua_common = { base = true, format = true, lua_common = true },
-  -- The binding reaches the storage engine through sediment.h and these three headers only.
+  -- The binding reaches the storage engine through sediment.h and these headers only.
   lua = {
     base = true, os = true, format = true, lua_common = true, lua = true,
-    ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true,
+    ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
   },
 }
 
@@ -42,7 +42,7 @@ local function offence(...)
   io.write(string.format(...), "\n")
 end
 
-local function layer_of(path) return path:match "^(.+)/" end
+local function layer_of(path) return path:match "^(lua)/" or path:match "^(.+)/" end
 
 local function is_system(header)
   for _, pattern in ipairs(SYSTEM) do
@@ -128,7 +128,7 @@ for _, file in ipairs(files) do read(file) end
 for _, file in ipairs(files) do follow(file, {}) end
 local sources = {}
 for _, file in ipairs(files) do
-  local layer = file:find "%.c$" and layer_of(file)
+  local layer = file:match "^(.+)/.*%.c$"
   if layer then sources[layer] = (sources[layer] or 0) + 1 end
   if sources[layer] == SOURCES_MAX + 1 then offence("csrc/%s: more than %d C files", layer, SOURCES_MAX) end
 end

@@ -82,7 +82,11 @@ fi
 part processes/kills faults '' "build/kills $musl_target" "build/kills $kills $musl_option"
 part processes/kills_asan faults asan "build/asan/kills $musl_target" \
     "build/asan/kills $kills $musl_option"
-for target in batch codecs files config control partition store import; do
+for lua in $lua54 $luajit; do
+    part "processes/checkpoints_${lua##*/}" faults '' '' \
+        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/checkpoints.lua 40"
+done
+for target in checkpoint batch codecs files config control partition store import; do
     faults fuzz/$target asan replay-$target "spec/fuzz/corpus/$target spec/fuzz/findings/$target"
 done
 interrupted torture '--seconds 600 --jobs 3'
@@ -104,6 +108,8 @@ check tidy/exports 'sh tools/check-exports.sh'
 check tidy/sabotage 'sh tools/run-sabotage.sh --check'
 check install/make_lua5.4 "sh tools/check-install.sh make $lua54"
 check install/make_luajit "sh tools/check-install.sh make $luajit"
+faults sim/checkpoints_crashes '' checkpoints '--histories 1'
+faults sim/checkpoints_flips '' checkpoints --flips
 faults sim/torture_short '' torture '--histories 1'
 faults sim/flips_readonly_unclean '' flips '--every 160 --seed 4 --unclean --readonly'
 c_tests c ''

@@ -109,9 +109,11 @@ static const uint8_t *skip_whole(const uint8_t *p, const uint8_t *end, bool *wid
 
 static const uint8_t *skip_value(const uint8_t *p, const uint8_t *end, int depth, bool *wide);
 
+const uint8_t *sdm_saved_skip_scalar(const uint8_t *p, const uint8_t *end, bool *wide) { return skip_value(p, end, 0, wide); }
+
 /* What can be the key of a Lua table that is saved. */
 static const uint8_t *skip_key(const uint8_t *p, const uint8_t *end, bool *wide) {
-  const uint8_t *behind = *p < SDM_SAVED_TABLE ? skip_value(p, end, 0, wide) : NULL;
+  const uint8_t *behind = sdm_saved_skip_scalar(p, end, wide);
   return behind && *p == SDM_SAVED_DOUBLE && isnan(sdm_saved_get_double(p + 1)) ? NULL : behind;
 }
 
@@ -130,11 +132,11 @@ static const uint8_t *skip_value(const uint8_t *p, const uint8_t *end, int depth
   int32_t size;
   if (p == end) return NULL;
   switch (*p++) {
-    case SDM_SAVED_FALSE: case SDM_SAVED_TRUE: return p;
+    case SDM_SAVED_FALSE: case SDM_SAVED_TRUE: case SDM_SAVED_NULL: case SDM_SAVED_EMPTY_ARRAY: return p;
     case SDM_SAVED_WHOLE: return skip_whole(p, end, wide);
     case SDM_SAVED_DOUBLE: return end - p >= 8 ? p + 8 : NULL;
     case SDM_SAVED_STRING: return skip_bytes(p, end, &size);
-    case SDM_SAVED_TABLE: return skip_table(p, end, depth, wide);
+    case SDM_SAVED_TABLE: case SDM_SAVED_ARRAY_MT: case SDM_SAVED_EMPTY_ARRAY_MT: return skip_table(p, end, depth, wide);
     default: return NULL;
   }
 }

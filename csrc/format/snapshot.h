@@ -68,8 +68,16 @@ static inline uint64_t sdm_snapshot_slot(uint64_t position, uint64_t hash) { ret
 typedef enum sdm_saved_type {
   SDM_SAVED_FALSE, SDM_SAVED_TRUE, SDM_SAVED_WHOLE, SDM_SAVED_DOUBLE, SDM_SAVED_STRING,
   SDM_SAVED_TABLE,                         /* values of the keys 1, 2, ...; an end; keys and values in turn; an end */
-  SDM_SAVED_END
+  SDM_SAVED_END,
+  SDM_SAVED_NULL, SDM_SAVED_EMPTY_ARRAY,   /* cjson.null and cjson.empty_array */
+  SDM_SAVED_ARRAY_MT, SDM_SAVED_EMPTY_ARRAY_MT,    /* tables with cjson's metatables of those names */
+  SDM_SAVED_REFERENCE                      /* only in checkpoints: the number of a table */
 } sdm_saved_type;
+
+static inline bool sdm_saved_is_table(uint8_t type) { return type == SDM_SAVED_TABLE || type == SDM_SAVED_ARRAY_MT || type == SDM_SAVED_EMPTY_ARRAY_MT; }
+
+/* Returns the byte after the value, or NULL if it is invalid or a table. */
+const uint8_t *sdm_saved_skip_scalar(const uint8_t *p, const uint8_t *end, bool *wide);
 
 enum { SDM_SAVED_DEPTH = 100 };            /* tables in tables */
 

@@ -19,6 +19,7 @@ struct sdk_member {
   rd_kafka_queue_t *leaving;
   rd_kafka_message_t *message, *waiting;  /* what was found last; what comes next */
   bool joined, changed;
+  bool outsider;                          /* has no topics: it only commits, which brokers allow while the group is empty */
   bool lost;                              /* partitions were taken from it unasked, or are no more: see is_stuck */
   int sought;                             /* partitions of `own` that have an offset */
   unsigned epoch;
@@ -106,7 +107,8 @@ int sdk_member_new(sdk_client *c, const char *group, const char *const *topics, 
   sdk_client_hold(c);
   m->client = c;
   int rc = connect_member(m, group, reset, uncommitted);
-  if (rc == 0) rc = subscribe(m, topics, count);
+  m->outsider = count == 0;
+  if (rc == 0 && !m->outsider) rc = subscribe(m, topics, count);
   if (rc < 0) sdk_member_free(m);
   else *out = m;
   return rc;
@@ -290,7 +292,7 @@ static void end_commit(sdk_member *m) {
 
 int sdk_member_commit(sdk_member *m, const sdk_place *places, size_t count) {
   int rc = 0;
-  for (size_t i = 0; i < count; i++) {
+  for (size_t i = 0; !m->outsider && i < count; i++) {
     if (!is_own(m, places[i].topic, places[i].partition)) return not_own(places[i].topic, places[i].partition);
   }
   rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new((int)count);

@@ -119,6 +119,15 @@ int sdml_encode_value(lua_State *L, int index, sdm_buf *out);
 
 void sdml_push_value(lua_State *L, const sdm_snapshot_entry *e);
 
+/* The parts of that encoding that checkpoints share. A table's type stands for its metatable. */
+int sdml_encode_scalar(lua_State *L, int index, sdm_buf *out);
+int sdml_encode_table_type(lua_State *L, int index, sdm_buf *out);
+const uint8_t *sdml_push_scalar(lua_State *L, const uint8_t *p, const uint8_t *end);
+void sdml_restore_table_type(lua_State *L, sdm_saved_type type); /* of the table on top */
+
+/* ---- run/, bulk/: each adds its functions to the table on top ---- */
+void sdml_add_checkpoints(lua_State *L);
+
 /* ---- verify.c ---- */
 int sdml_digest(lua_State *L); /* digest.c: core.digest */
 typedef int sdml_verifier(void *of, const char *topic, sdm_verify_report **out);

@@ -121,6 +121,7 @@ static void add_functions(lua_State *L) {
     { "let_interrupt", core_let_interrupt }, { "make_folder", core_make_folder }, { "error", sdml_error }, { "digest", sdml_digest }, { NULL, NULL },
   };
   sdml_functions(L, functions);
+  sdml_add_checkpoints(L);
   sdml_push_append_batch(L, true);
   lua_setfield(L, -2, "append_batch");
 }

@@ -9,11 +9,36 @@
 
 enum { VALUE_MAX = 1 << 28 };              /* bytes of one value: a table that leads to itself by many ways would have no end */
 
+/* ---- the constants of OpenResty's cjson ---- */
+
+static const char *const CJSON_NAMES[] = {
+  [SDM_SAVED_EMPTY_ARRAY] = "empty_array", [SDM_SAVED_ARRAY_MT] = "array_mt", [SDM_SAVED_EMPTY_ARRAY_MT] = "empty_array_mt",
+};
+
+/* Pushes the constant, or nil if there is no such cjson. Its addresses differ between processes. */
+static void push_cjson_constant(lua_State *L, sdm_saved_type type) {
+  luaL_checkstack(L, 3, "a JSON value");
+  lua_getglobal(L, "require");
+  lua_pushliteral(L, "cjson");
+  int status = lua_pcall(L, 1, 1, 0);
+  if (status == LUA_ERRMEM) lua_error(L);
+  if (status == 0 && lua_istable(L, -1)) lua_getfield(L, -1, CJSON_NAMES[type]);
+  else lua_pushnil(L);
+  lua_remove(L, -2);
+}
+
+static bool is_cjson_constant(lua_State *L, int index, sdm_saved_type type) {
+  push_cjson_constant(L, type);
+  bool same = lua_rawequal(L, index, -1);
+  lua_pop(L, 1);
+  return same;
+}
+
 /* ---- saving ---- */
 
 static int encode(lua_State *L, int index, sdm_buf *out, int depth);
 
-static int refuse_value(const char *what) { return sdm_fail(SDM_UNSUPPORTED, "%s cannot be saved in a snapshot", what); }
+static int refuse_value(const char *what) { return sdm_fail(SDM_UNSUPPORTED, "%s cannot be saved", what); }
 
 static int encode_number(lua_State *L, int index, sdm_buf *out) {
   if (sdml_isint(L, index)) return sdm_saved_put_whole(out, sdml_toint(L, index));
@@ -62,24 +87,37 @@ static int encode_others(lua_State *L, int table, sdm_buf *out, int depth, int64
   return rc == 0 ? sdm_saved_put(out, SDM_SAVED_END) : rc;
 }
 
+int sdml_encode_table_type(lua_State *L, int index, sdm_buf *out) {
+  if (!lua_getmetatable(L, index)) return sdm_saved_put(out, SDM_SAVED_TABLE);
+  bool array = is_cjson_constant(L, lua_gettop(L), SDM_SAVED_ARRAY_MT);
+  bool known = array || is_cjson_constant(L, lua_gettop(L), SDM_SAVED_EMPTY_ARRAY_MT);
+  lua_pop(L, 1);
+  return known ? sdm_saved_put(out, array ? SDM_SAVED_ARRAY_MT : SDM_SAVED_EMPTY_ARRAY_MT) : refuse_value("a table with a metatable");
+}
+
 static int encode_table(lua_State *L, int index, sdm_buf *out, int depth) {
   int64_t n;
   if (depth == 0) return refuse_value("a table that is cyclic or nested 100 deep");
-  if (lua_getmetatable(L, index)) return refuse_value("a table with a metatable");
   luaL_checkstack(L, 6, "a value for a snapshot");
-  int rc = sdm_saved_put(out, SDM_SAVED_TABLE);
+  int rc = sdml_encode_table_type(L, index, out);
   if (rc == 0) rc = encode_array(L, index, out, depth - 1, &n);
   return rc == 0 ? encode_others(L, index, out, depth - 1, n) : rc;
 }
 
 static int encode(lua_State *L, int index, sdm_buf *out, int depth) {
-  char what[40];
   if (out->size > VALUE_MAX) return refuse_value("a value of more than 256 MiB");
+  return lua_istable(L, index) ? encode_table(L, index, out, depth) : sdml_encode_scalar(L, index, out);
+}
+
+int sdml_encode_scalar(lua_State *L, int index, sdm_buf *out) {
+  char what[40];
   switch (lua_type(L, index)) {
     case LUA_TBOOLEAN: return sdm_saved_put(out, lua_toboolean(L, index) ? SDM_SAVED_TRUE : SDM_SAVED_FALSE);
     case LUA_TNUMBER: return encode_number(L, index, out);
     case LUA_TSTRING: return encode_string(L, index, out);
-    case LUA_TTABLE: return encode_table(L, index, out, depth);
+    case LUA_TLIGHTUSERDATA:
+      if (!lua_touserdata(L, index)) return sdm_saved_put(out, SDM_SAVED_NULL);
+      return is_cjson_constant(L, index, SDM_SAVED_EMPTY_ARRAY) ? sdm_saved_put(out, SDM_SAVED_EMPTY_ARRAY) : refuse_value("a userdata");
     default:
       snprintf(what, sizeof what, "a %s", lua_typename(L, lua_type(L, index)));
       return refuse_value(what);
@@ -87,9 +125,12 @@ static int encode(lua_State *L, int index, sdm_buf *out, int depth) {
 }
 
 int sdml_encode_value(lua_State *L, int index, sdm_buf *out) {
+  char what[80];
   int top = lua_gettop(L), rc = encode(L, index, out, SDM_SAVED_DEPTH);
   lua_settop(L, top);
-  return rc;
+  if (rc != SDM_UNSUPPORTED) return rc;
+  snprintf(what, sizeof what, "%.79s", sdm_errmsg());
+  return sdm_fail(rc, "%s in a snapshot", what);
 }
 
 /* ---- giving back ---- */
@@ -110,9 +151,24 @@ static const uint8_t *push_string(lua_State *L, const uint8_t *p, const uint8_t 
   return p + size;
 }
 
+void sdml_restore_table_type(lua_State *L, sdm_saved_type type) {
+  if (type == SDM_SAVED_TABLE) return;
+  push_cjson_constant(L, type);
+  if (lua_istable(L, -1)) lua_setmetatable(L, -2);
+  else lua_pop(L, 1);
+}
+
+static void push_empty_array(lua_State *L) {
+  push_cjson_constant(L, SDM_SAVED_EMPTY_ARRAY);
+  if (!lua_isnil(L, -1)) return;
+  lua_pop(L, 1);
+  lua_newtable(L);
+}
+
 static const uint8_t *push_table(lua_State *L, const uint8_t *p, const uint8_t *end) {
   luaL_checkstack(L, 4, "a value of a snapshot");
   lua_newtable(L);
+  sdml_restore_table_type(L, *p++);
   for (int i = 1; *p != SDM_SAVED_END; i++) {
     p = decode(L, p, end);
     lua_rawseti(L, -2, i);
@@ -126,13 +182,18 @@ static const uint8_t *push_table(lua_State *L, const uint8_t *p, const uint8_t *
 }
 
 static const uint8_t *decode(lua_State *L, const uint8_t *p, const uint8_t *end) {
+  return sdm_saved_is_table(*p) ? push_table(L, p, end) : sdml_push_scalar(L, p, end);
+}
+
+const uint8_t *sdml_push_scalar(lua_State *L, const uint8_t *p, const uint8_t *end) {
   switch (*p++) {
     case SDM_SAVED_FALSE: lua_pushboolean(L, 0); return p;
     case SDM_SAVED_TRUE: lua_pushboolean(L, 1); return p;
     case SDM_SAVED_WHOLE: return push_whole(L, p, end);
     case SDM_SAVED_DOUBLE: lua_pushnumber(L, sdm_saved_get_double(p)); return p + 8;
     case SDM_SAVED_STRING: return push_string(L, p, end);
-    default: return push_table(L, p, end);
+    case SDM_SAVED_NULL: lua_pushlightuserdata(L, NULL); return p;
+    default: push_empty_array(L); return p;
   }
 }
 

@@ -9,6 +9,7 @@
 #include "log/offsets.h"
 #include "os/host.h"
 #include "store/backup.h"
+#include "store/run_file.h"
 
 #define BACKUP_MARK "sediment.backup"      /* who is filling the folder holds a lock on it */
 
@@ -320,6 +321,7 @@ static int finish(backup *b) {
 
 static int run(backup *b) {
   int rc = b->to ? begin(b) : sdm_no_memory();
+  if (rc == 0) rc = sdm_run_files_back_up(b->store, b->fs, b->to);
   if (rc == 0) rc = take_topics(b);
   if (rc == 0) rc = finish(b);
   if (rc == 0 || !b->mark) return rc;

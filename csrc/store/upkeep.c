@@ -12,6 +12,7 @@
 #include "log/reserve.h"
 #include "log/stage.h"
 #include "log/write/write.h"
+#include "store/run_file.h"
 #include "store/snapshot_erase.h"
 #include "store/topic.h"
 
@@ -152,6 +153,7 @@ static void note(sdm_failure *first, int rc, sdm_maintain_report *report) {
 void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_maintain_report *report) {
   note(first, sdm_store_finish_deletions(s, now), report);
   note(first, sdm_folders_unlink(s, now, &report->files_deleted), report);
+  note(first, sdm_run_files_remove_obsolete(s, now), report);
   note(first, sdm_snapshots_erase_stale(s, now), report);
   atomic_store(&s->control->retained_ms, now);
 }

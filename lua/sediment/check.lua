@@ -121,6 +121,14 @@ function check.or_throw(result, message, code)
   return result
 end
 
+--- The reverse: calls f(...), and returns such an object as nil, message, code.
+function check.catch(f, ...)
+  local ok, result, message, code = pcall(f, ...)
+  if ok then return result, message, code end
+  if type(result) ~= "table" or not result.code then error(result, 0) end
+  return nil, result.message, result.code
+end
+
 --- Raises at the caller of the method, `level` above, unless the argument is nothing or a number of milliseconds.
 function check.timeout(method, argument, timeout_ms, level)
   if timeout_ms == nil then return end

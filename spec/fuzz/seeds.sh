@@ -14,3 +14,4 @@ for archive in spec/data/kafka/*.tar.gz; do
     for partition in "$work/$name"/*-0; do "$program" spec/fuzz/corpus "$name" "$work/$name" "$partition"; done
 done
 "$program" spec/fuzz/corpus
+sh spec/fuzz/checkpoint_seed.sh

@@ -345,7 +345,7 @@ describe("docs/cli.md", function()
       end
     end
     scripts.remove(directory)
-    assert.equal(15, count)
+    assert.equal(16, count)
   end)
 
   it("names every field of a script, and every command", function()
@@ -356,7 +356,7 @@ describe("docs/cli.md", function()
       assert(text:find("| `" .. name .. "[ `]"), name .. " is not in docs/cli.md")
       n = n + 1
     end
-    assert.equal(11, n)
+    assert.equal(13, n)
     local commands = disk.read(root .. "lua/sediment/command/init.lua"):match "COMMANDS = (%b{})"
     for name in commands:gmatch '"(%l+)"' do assert(text:find("`sediment " .. name, 1, true), name .. " is not in docs/cli.md") end
   end)

@@ -99,6 +99,12 @@ function Progress:add(record)
   self:tick()
 end
 
+--- Many records were handled.
+function Progress:add_many(records, bytes)
+  self.records, self.bytes = self.records + records, self.bytes + bytes
+  self:tick()
+end
+
 --- The last line: how much, how fast, and what else there is to say.
 function Progress:finish(rest)
   if self.quiet then return end

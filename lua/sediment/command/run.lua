@@ -4,7 +4,10 @@
 -- so whatever ends a run, and wherever, the next one goes on with the first that was not handled.
 local core = require "sediment.core"
 local arguments = require "sediment.command.arguments"
+local Checkpoint = require "sediment.command.checkpoint"
+local location = require "sediment.command.checkpoint.location"
 local dead_letters = require "sediment.command.dead_letters"
+local handler = require "sediment.command.handler"
 local impact = require "sediment.command.impact"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
@@ -21,11 +24,12 @@ local run = { summary = "Run a Lua script over records." }
 run.description = [[
 Calls the script's on_record for each record of its topics. In a store, the script's consumer group
 commits every commit_every records and at the end, and the next run resumes there. Delivery is at
-least once: if a run is killed, uncommitted records are redelivered. See docs/cli.md for the script
-format.]]
+least once: if a run is killed, uncommitted records are redelivered. With checkpoint = true, the
+script's state is saved with each commit. See docs/cli.md for the script format.]]
 
 local MOST = 500                          -- records that are read at once
 local SLICE_MS = 200                      -- how long a wait goes on before signals are looked at
+local STRIDE_MS = 20                      -- a slow script gets fewer records at once, so that progress stays current
 local KEY_SHOWN, MESSAGE_SHOWN = 256, 4096  -- bytes of each in the report of a failed record
 
 function run.define(command)
@@ -36,59 +40,25 @@ function run.define(command)
   arguments.reading(command, "committed, or earliest if there is no commit")
   command:option("--group", "The consumer group. Default: the script's group field, " ..
     "or its file name."):argname("NAME"):convert(arguments.name)
-  command:flag("--no-commit", "Run without a group: ignore committed offsets and commit nothing.")
+  command:flag("--no-commit", "Run without a group: ignore committed offsets and checkpoints, and save neither.")
+  command:option("--state-dir", "Where to keep the checkpoint of a run over a cluster or --partition; a local store keeps its own. " ..
+    "Default: $XDG_STATE_HOME/sediment, or ~/.local/state/sediment."):argname("DIR"):convert(arguments.name)
   command:flag("-q --quiet", "Do not show progress.")
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------- one record
-
-local function new_state(self, name)
-  local state = {}
-  if self.script.init then
-    local done, message = self.script:call(self.script.init, state, self.store, name)
-    if not done then return nil, message end
-  end
-  self.states[name] = state
-  return state
-end
-
--- The state that a record belongs to; false: none, the script passes it over. nil, message.
-local function state_of(self, record)
-  if not self.script.key then return self.states end
-  local done, name = self.script:call(self.script.key, record)
-  if not done then return nil, name end
-  if name == nil then return false end
-  if type(name) ~= "string" and type(name) ~= "number" or name ~= name then
-    return nil, ("%s: key: a string or a number expected, got %s"):format(self.script.chunk, name ~= name and "nan" or type(name))
-  end
-  return self.states[name] or new_state(self, name)
-end
-
--- The record is afterwards what it was before, whatever the script has made of it.
-local function handle(self, record)
-  local topic, p, offset, key, value, headers = record.topic, record.partition, record.offset, record.key, record.value, record.headers
-  local state, message = state_of(self, record)
-  local done = state == false
-  if state then done, message = self.script:call(self.script.on_record, record, state) end
-  record.topic, record.partition, record.offset, record.key, record.value, record.headers = topic, p, offset, key, value, headers
-  return done, message
-end
 
 local function described(record, message)
   local key = record.key and '"' .. text.escaped(unicode.abbreviate(record.key, KEY_SHOWN)) .. '"' or "none"
   return ("%s\n  in record %s-%d@%.0f, key %s"):format(message, text.escaped(record.topic), record.partition, record.offset, key)
 end
 
--- Handles it, or puts it aside. nil, message, code.
-local function attempt(self, record)
-  local done, message = handle(self, record)
-  if output.failure then return nil, output.failure, "io" end
-  if done then return true end
+-- Sends a record that the script failed on to the dead-letter topic. nil, message, code.
+local function put_aside(self, record, message)
   local brief = unicode.abbreviate(message, MESSAGE_SHOWN)
   if not self.dead then return nil, described(record, brief), "script" end
   if record.headers then record.headers = self.source:headers_of(record) end       -- a table, which the script may have changed
-  local why, code
-  done, why, code = self.dead:append(record, message)
+  local done, why, code = self.dead:append(record, message)
   if not done then
     local also = ("\n  and it cannot be written to the dead-letter topic %s: %s"):format(self.script.dead_letter, why)
     return nil, described(record, brief .. also), code
@@ -102,7 +72,7 @@ end
 -- Appends come first because their callbacks may print.
 local function write_out(self)
   local done, message, code = true, nil, nil
-  if self.source.group then done, message, code = stores.confirm_appends(self.store) end
+  if self.group then done, message, code = stores.confirm_appends(self.store) end
   if done and self.dead then done, message, code = self.dead:flush() end
   if not done then return nil, message, code end
   return output.flush()
@@ -112,27 +82,38 @@ end
 local function commit(self)
   local written, why, what = write_out(self)
   if not written then return nil, why, what end
-  local done, message, code = self.source:commit(self.in_hand and self.handled or nil)
-  if not done then return nil, "the commit failed: " .. message, code end
+  local handled = self.in_hand and self.handled or nil
+  local done, message, code
+  if self.checkpoint then done, message, code = self.checkpoint:save(handled)
+  else done, message, code = self.source:commit(handled) end
+  if not done then return nil, (self.checkpoint and "" or "the commit failed: ") .. message, code end
   self.handled, self.since = {}, 0
   return true
 end
 
-local function note(self, record)
-  local partitions = self.handled[record.topic] or {}
-  self.handled[record.topic], partitions[record.partition] = partitions, record.offset + 1
-  self.since = self.since + 1
-  self.progress:add(record)
+local function note(self, topic, p, offset)
+  local partitions = self.handled[topic] or {}
+  self.handled[topic], partitions[p] = partitions, offset
 end
 
 -- True when it is through; false when a signal came; nil, message, code. Then the rest is still in hand.
 local function work_through(self, list)
   self.in_hand = true
-  for _, record in ipairs(list) do
+  local first = 1
+  while list[first] do
     if core.caught_signal() then return false end
-    local done, message, code = attempt(self, record)
-    if not done then return nil, message, code end
-    note(self, record)
+    local began = core.monotonic_ms()
+    local at, bytes, failure, record = self.handle(list, first, math.min(#list, first + self.stride - 1))
+    if output.failure then return nil, output.failure, "io" end
+    if failure then
+      local done, message, code = put_aside(self, record, failure)
+      if not done then return nil, message, code end
+      note(self, record.topic, record.partition, record.offset + 1)
+      at = at + 1
+    end
+    self.progress:add_many(at - first, bytes)
+    self.since, first = self.since + at - first, at
+    self.stride = core.monotonic_ms() - began < STRIDE_MS and math.min(MOST, 2 * self.stride) or 1
   end
   self.in_hand = false
   return true
@@ -146,8 +127,9 @@ end
 -- What on_corrupt raises is the script's failure.
 local function read(self)
   local every = self.script.commit_every
-  local most = every and math.min(MOST, every - self.since) or MOST
-  local ok, list, message, code = pcall(self.source.read, self.source, most, self.follow and SLICE_MS or 0)
+  local most = every and math.min(MOST, every - self.since % every) or MOST
+  local from = self.checkpoint or self.source
+  local ok, list, message, code = pcall(from.read, from, most, self.follow and SLICE_MS or 0)
   if not ok then return nil, tostring(list), "script" end
   return list, message, code
 end
@@ -161,13 +143,15 @@ local function step(self)
   if done == nil then return nil, message, code end
   if done and is_due(self, list) then
     local committed
-    committed, message, code = commit(self)
+    if self.checkpoint and not self.checkpoint:may_save() then committed, message, code = output.flush()
+    else committed, message, code = commit(self) end
     if not committed then return nil, message, code end
   end
   self.progress:tick()
   if core.caught_signal() then return "signal" end
   if self.follow then return "more" end
   if #list == 0 then return "end" end
+  if self.checkpoint then return "more" end
   done, message, code = self.source:is_done()
   if done == nil then return nil, message, code end
   return done and "end" or "more"
@@ -177,18 +161,26 @@ end
 
 local function last_words(self)
   local aside = self.put_aside > 0 and (", %s put aside in %s"):format(text.grouped(self.put_aside), self.script.dead_letter) or ""
-  return aside .. (self.source.group and "; committed for group " .. text.escaped(self.source.group) or "")
+  return aside .. (self.group and "; committed for group " .. text.escaped(self.group) or "")
 end
 
 -- All is handled that is to be: the script's own end, and only then the commit, so that what it makes of its state is not lost.
+-- A checkpoint is saved first instead, because on_done may change the state, and the next run calls it again.
 local function end_well(self)
+  if self.checkpoint then
+    local done, message, code = commit(self)
+    if not done then
+      self.progress:erase()
+      return nil, message, code
+    end
+  end
   if self.script.on_done then
     self.progress:erase()
     local done, message = self.script:call(self.script.on_done, self.states, self.store)
     local undone = self.source.group and "; records since the last commit are not committed" or ""
     if not done then return nil, message .. "\n  in on_done" .. undone end
   end
-  local done, message, code = commit(self)
+  local done, message, code = (self.checkpoint and write_out or commit)(self)
   if not done then return nil, message, code end
   self.progress:finish(last_words(self))
   local signal = core.caught_signal()
@@ -200,6 +192,8 @@ local AGAIN = { resync = true, offset_out_of_range = true }
 -- Something failed: what was handled before it is committed, unless the script has not made anything of it yet (commit_every = false).
 local function end_badly(self, message, code)
   self.progress:erase()
+  -- The failed call may have changed the state halfway, so it must not be saved.
+  if self.checkpoint then return nil, message .. (code == "resync" and "" or "\n  the next run resumes from the last checkpoint"), code end
   if AGAIN[code] then message = message .. "\n  (--from earliest starts over)" end
   if not self.source.group or not self.script.commit_every then return nil, message, code end
   local done, why = commit(self)
@@ -258,22 +252,50 @@ local function begin_at(self, from)
 end
 
 local function init(self)
+  self.states, self.handled, self.since = {}, {}, 0
   if not self.script.init or self.script.key then return true end
   local done, message, code = self.script:call(self.script.init, self.states, self.store)
   if not done then return nil, message .. "\n  in init", code end
   return true
 end
 
+local function start_work(self)
+  self.handle = handler(self.script, self.states, self.store, function(...) note(self, ...) end)
+  self.progress = Progress.new("sediment run", function() return self.source:lag() end, self.quiet)
+  return work(self)
+end
+
+local function work_from_checkpoint(self, from, reason)
+  local done, message, code = init(self)
+  if done then done, message, code = self.checkpoint:begin(self.states, from, reason) end
+  if done then done, message, code = start_work(self) end
+  if code ~= "resync" then return done, message, code end
+  return work_from_checkpoint(self, "earliest", "resync: " .. message:gsub("^resync: ", ""):match "^[^;]*")
+end
+
+local function perform_with_checkpoint(self, given)
+  local group = given.group or self.script.group
+  self.checkpoint = Checkpoint.new(self.script, self.source, function(what) text.complain("sediment run", what) end)
+  local done, message, code = self.checkpoint:open(function()
+    if not self.store then return location.of_directory(self.source, group, given) end
+    return location.of_store(self.store, self.script.reads, group, given)
+  end)
+  if not done then return nil, message, code end
+  if given.from == nil or given.from == "committed" then return work_from_checkpoint(self) end
+  return work_from_checkpoint(self, given.from, "--from replaces the checkpoint")
+end
+
 local function perform(self, given)
+  if self.script.checkpoint then return perform_with_checkpoint(self, given) end
   local done, message, code = begin_at(self, given.from)
   if done then done, message, code = init(self) end
   if done then done, message, code = self.source:note_end() end
   if not done then return nil, message, code end
-  self.progress = Progress.new("sediment run", function() return self.source:lag() end, given.quiet)
-  return work(self)
+  return start_work(self)
 end
 
 local function close(self, ok, status, message, code)
+  if self.checkpoint then self.checkpoint:close() end
   local closed, why, what = self.source:close()
   if not ok then error(status, 0) end
   if status and not closed then return nil, why, what end
@@ -281,7 +303,7 @@ local function close(self, ok, status, message, code)
 end
 
 local function over_store(self, store, given)
-  self.store = store
+  self.store, self.group = store, not given.no_commit and (given.group or self.script.group) or nil
   if #self.script.reads == 0 then
     return nil, self.script.chunk .. ": no input topic: set topics or from to a topic other than dead_letter"
   end
@@ -295,7 +317,7 @@ local function over_store(self, store, given)
     if not self.dead then return nil, message, code end
   end
   self.source, message, code = source.of_store(store, {
-    topics = self.script.reads, group = not given.no_commit and (given.group or self.script.group) or nil,
+    topics = self.script.reads, group = not self.script.checkpoint and self.group or nil,
     on_corrupt = self.script.on_corrupt, isolation = self.script.isolation,
   }, function(what) text.complain("sediment run", what) end)
   if not self.source and core.caught_signal() then return 128 + core.caught_signal() end
@@ -304,7 +326,9 @@ local function over_store(self, store, given)
 end
 
 local function over_partition(self, given)
-  if given.store or given.group then return nil, "--partition cannot be combined with a store or a group", "usage" end
+  if given.store or given.group and not self.script.checkpoint then
+    return nil, "--partition cannot be combined with a store or a group", "usage"
+  end
   if given.command_config then return nil, "--command-config is for a cluster, but --partition is a directory", "usage" end
   local message, code
   self.source, message, code = source.of_partition(given.partition, self.script)
@@ -317,13 +341,14 @@ function run.execute(given)
   if given.from == "committed" and (given.partition or given.no_commit) then
     return nil, "--from committed requires a consumer group", "usage"
   end
-  local self = { follow = given.follow, quiet = given.quiet, states = {}, handled = {}, since = 0, put_aside = 0, in_hand = false }
+  local self = { follow = given.follow, quiet = given.quiet, stride = 1, put_aside = 0, in_hand = false }
   local message
   self.script, message = script.load(given.script, given.arguments, function(...)
     if self.progress then self.progress:erase() end
     print(...)
   end, stores.configs(given))
   if not self.script then return nil, message end
+  if given.no_commit then self.script.checkpoint = false end
   core.catch_signals()
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end

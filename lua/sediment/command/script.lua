@@ -127,6 +127,7 @@ end
 local FIELDS = {                          -- the type of a field, or what else it may be
   topics = "table", from = "table", group = "string", key = "function", init = "function", on_record = "function", on_done = "function",
   commit_every = "number", dead_letter = "string", on_corrupt = "function", isolation = "word",
+  checkpoint = "boolean", schema = "string",
 }
 local WORDS = {
   commit_every = { [false] = "false" }, on_corrupt = { fail = '"fail"', skip = '"skip"' },
@@ -156,6 +157,7 @@ local function check_fields(given)
     if not ok then return nil, message end
   end
   if not given.on_record then return nil, "on_record: function expected, got nil" end
+  if given.schema and given.checkpoint == nil then return nil, "schema: requires checkpoint = true" end
   local every = given.commit_every
   if every and (every < 1 or every % 1 ~= 0) then return nil, "commit_every: an integer of 1 or more, or false, expected" end
   return true
@@ -201,6 +203,7 @@ local function to_read(given, names, definitions)
 end
 
 local function fill(self, given, read_configs)
+  if check.whole(given.schema) then given.schema = core.key(given.schema) end
   local ok, message = check_fields(given)
   if not ok then return nil, message end
   local names, defined = split(given.topics or {})

@@ -4,6 +4,8 @@
 --   read(max, timeout_ms)   records as consumer:poll gives them, an empty list when there are none
 --   seek(from)              "earliest", "latest", an offset or { time = ms }, of all its partitions; of a group it is committed
 --   commit([handled])       all that was read, or { topic = { [p] = offset } }; true without a group
+--   seek_partition(topic, p, offset), pause(topic, p, paused), resume_all()
+--   positions()             { topic = { [p] = the next offset } }
 --   lag()                   how many offsets are ahead
 --   note_end()              where the logs end now
 --   is_done()               whether it has read up to there
@@ -98,6 +100,29 @@ function Stored:seek(from)
   end)
   if done then done, message, code = self:commit() end
   return done, message, code
+end
+
+function Stored:seek_partition(name, p, offset) return self.consumer:seek(name, p, offset) end
+
+function Stored:pause(name, p, paused)
+  self.paused = self.paused or paused
+  return self.consumer[paused and "pause" or "resume"](self.consumer, name, p)
+end
+
+function Stored:resume_all()
+  self.paused = false
+  return each(self, function(name, p) return self.consumer:resume(name, p) end)
+end
+
+function Stored:positions()
+  local positions = {}
+  local done, message, code = each(self, function(name, p)
+    local offset, why, what = self.consumer:position(name, p)
+    positions[name] = positions[name] or {}
+    positions[name][p] = offset
+    return offset, why, what
+  end)
+  return done and positions, message, code
 end
 
 -- Those of { topic = { [p] = offset } } that are this consumer's.
@@ -247,7 +272,7 @@ function Bare:read(max, timeout_ms)
 end
 
 function Bare:seek(from)
-  local start, log_end = self.start, self.partition:latest()
+  local start, log_end = self.partition:earliest() or self.start, self.partition:latest()
   if from == "earliest" then from = start elseif from == "latest" then from = log_end
   elseif type(from) == "table" then
     local offset, message, code = self.partition:offset_for_time(from.time)
@@ -259,7 +284,12 @@ function Bare:seek(from)
   return true
 end
 
-function Bare.commit() return true end
+function Bare:seek_partition(_, _, offset) return self:seek(offset) end
+function Bare:positions() return { [self.topic] = { [self.number] = self.position } } end
+
+-- There is no group, and no other partition to read instead.
+local function succeed() return true end
+Bare.commit, Bare.pause, Bare.resume_all = succeed, succeed, succeed
 
 function Bare:lag() return math.max(0, (self.partition:latest() or self.position) - self.position) end
 

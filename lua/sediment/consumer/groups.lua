@@ -97,7 +97,10 @@ function groups.delete(store, name)
     local commits = offsets.of_group(store, name)
     local all, message, code = commits:all()
     if not all then return nil, message, code end
-    if not next(all) then return groups.not_found(name) end
+    local removed
+    removed, message, code = core.checkpoint_remove(store, name)
+    if not removed then return nil, message, code end
+    if not next(all) and removed == 0 then return groups.not_found(name) end
     return commits:forget()
   end)
 end

@@ -58,4 +58,19 @@ function groups.delete(store, name)
   return core.delete_group(store, name)
 end
 
+--- Commits for a group without joining it. `committer:commit { topic = { [p] = offset } }` fails while the group has members.
+function groups.committer(store, name)
+  local source, message, code = core.source(store, false, name, {}, "error")
+  if not source then return nil, message, code end
+  local committer = { close = function() return source:close() end }
+  function committer.commit(_, offsets)
+    local flat = {}
+    for topic, partitions in pairs(offsets) do
+      for p, offset in pairs(partitions) do table.move({ topic, p, offset, false }, 1, 4, #flat + 1, flat) end
+    end
+    return source:commit(flat)
+  end
+  return committer
+end
+
 return groups

@@ -1,7 +1,7 @@
 -- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
 local core = require "sediment.core"
+local check = require "sediment.check"
 local batches = require "sediment.command.copy.batches"
-local Partition = require "sediment.command.copy.partition"
 
 local compare = {}
 
@@ -122,7 +122,7 @@ end
 
 --- Reads a partition that was copied again, from the target: { count = how many records, cleaned = how many the target has let go of }.
 --- nil, message, `corrupt`: it is not what the source has, and where. `tick` hears of each record.
-function compare.verify(partition, tick) return Partition.guarded(verify, partition, tick) end
+function compare.verify(partition, tick) return check.catch(verify, partition, tick) end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- offsets
 
@@ -184,6 +184,6 @@ end
 
 --- Where in the target the first record is that was copied from this offset of the source or behind it; the end, if none was. It is counted
 --- from the end of the copy, and held against what is there. nil, message, code.
-function compare.translate(partition, offset) return Partition.guarded(translate, partition, offset) end
+function compare.translate(partition, offset) return check.catch(translate, partition, offset) end
 
 return compare

@@ -1,5 +1,6 @@
 -- Copying one partition. What it has come to is `state` (journal.lua); all methods answer nil, message, code when they fail.
 local core = require "sediment.core"
+local check = require "sediment.check"
 local batches = require "sediment.command.copy.batches"
 local Journal = require "sediment.command.copy.journal"
 
@@ -176,18 +177,8 @@ local function begin(self)
   return self.log_end and true, message, code
 end
 
--- Iterators raise what is an answer here.
-local function guarded(f, ...)
-  local ok, a, message, code = pcall(f, ...)
-  if ok then return a, message, code end
-  if type(a) ~= "table" then error(a, 0) end
-  return nil, a.message, a.code
-end
-
-Partition.guarded = guarded
-
 --- Finds out where it goes on, and that it can. It ends where the source ends now.
-function Partition:begin() return guarded(begin, self) end
+function Partition:begin() return check.catch(begin, self) end
 
 --- How many offsets are ahead.
 function Partition:lag() return math.max(0, self.log_end - self.position) end

@@ -1,0 +1,146 @@
+/* The checkpoint file of `sediment run`, for lua/sediment/command/checkpoint. */
+#include <string.h>
+
+#include "base/mem.h"
+#include "lua/run/graph.h"
+#include "store/run_file.h"
+
+static const char CLASS[] = "sediment.checkpoint";
+
+typedef struct checkpoint {
+  sdml_object object;
+  sdm_run_file *file;
+  sdml_store *store; /* kept alive by the companion */
+  sdm_buf bytes;
+  sdm_run_graphs unread; /* points into `bytes` */
+} checkpoint;
+
+static checkpoint *self(lua_State *L) {
+  checkpoint *c = sdml_self(L, CLASS);
+  if (!c->file || c->store->closed) sdml_use_after_close(L, "store");
+  return c;
+}
+
+static void free_bytes(checkpoint *c) {
+  sdm_buf_free(&c->bytes);
+  c->unread = (sdm_run_graphs){0};
+}
+
+static int push_count(lua_State *L, int rc) {
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushinteger(L, rc);
+  return 1;
+}
+
+/* core.checkpoint_open(store, name) -> checkpoint | nil, message, code */
+static int checkpoint_open(lua_State *L) {
+  size_t size;
+  const char *name = luaL_checklstring(L, 2, &size);
+  checkpoint *c = sdml_new(L, sizeof *c, CLASS, 1);
+  c->store = sdml_store_check(L, 1);
+  int rc = sdm_run_file_open(c->store->store, name, size, &c->file);
+  return rc < 0 ? sdml_fail(L, rc) : 1;
+}
+
+static int checkpoint_close(lua_State *L) {
+  checkpoint *c = sdml_self(L, CLASS);
+  sdm_run_file_close(c->file);
+  c->file = NULL;
+  free_bytes(c);
+  return 0;
+}
+
+/* checkpoint:load() -> 0 | nil, message, code */
+static int checkpoint_load(lua_State *L) {
+  checkpoint *c = self(L);
+  free_bytes(c);
+  int rc = sdm_run_file_read(c->file, &c->bytes, &c->unread);
+  if (LUA_VERSION_NUM < 503 && rc == 0 && c->unread.wide) {
+    rc = sdm_fail(SDM_UNSUPPORTED, "it has an integer beyond 2^53, which LuaJIT cannot represent");
+  }
+  return push_count(L, rc);
+}
+
+/* checkpoint:decode({tables to fill}) -> the first table of the next loaded graph */
+static int checkpoint_decode(lua_State *L) {
+  checkpoint *c = self(L);
+  luaL_checktype(L, 2, LUA_TTABLE);
+  if (c->unread.start == c->unread.end) return luaL_error(L, "the checkpoint is incomplete");
+  c->unread.start = sdml_graph_decode(L, 2, c->unread.start, c->unread.end);
+  if (c->unread.start == c->unread.end) free_bytes(c);
+  lua_rawgeti(L, 2, 1);
+  return 1;
+}
+
+static sdm_run_input input_at(lua_State *L, int list, int index) {
+  sdm_run_input input;
+  size_t size;
+  lua_rawgeti(L, list, index);
+  luaL_checktype(L, -1, LUA_TTABLE);
+  for (int field = 1; field <= 3; field++) lua_rawgeti(L, -field, field);
+  const char *id = luaL_checklstring(L, -3, &size);
+  luaL_argcheck(L, size == sizeof input.topic_id.bytes, list, "topic id expected");
+  memcpy(input.topic_id.bytes, id, sizeof input.topic_id.bytes);
+  input.partition = (int32_t)sdml_int(L, list, -2, "partition");
+  input.checked = sdml_int(L, list, -1, "checked");
+  lua_pop(L, 4);
+  return input;
+}
+
+/* checkpoint:save({{topic id, partition, checked}...}, {roots}...) -> 0 | nil, message, code */
+static int checkpoint_save(lua_State *L) {
+  int last = lua_gettop(L);
+  luaL_checktype(L, 2, LUA_TTABLE);
+  size_t count = lua_rawlen(L, 2);
+  sdm_run_input *inputs = lua_newuserdata(L, count * sizeof *inputs);
+  for (size_t i = 0; i < count; i++) inputs[i] = input_at(L, 2, (int)i + 1);
+  checkpoint *c = self(L);
+  free_bytes(c);
+  int rc = sdm_run_begin(&c->bytes, inputs, count);
+  for (int list = 3; rc == 0 && list <= last; list++) {
+    luaL_checktype(L, list, LUA_TTABLE);
+    rc = sdml_graph_encode(L, list, &c->bytes);
+  }
+  if (rc == 0) rc = sdm_run_finish(&c->bytes);
+  if (rc == 0) rc = sdm_run_file_write(c->file, &c->bytes, sdml_last_now(c->store));
+  free_bytes(c);
+  return push_count(L, rc);
+}
+
+/* core.checkpoint_remove(store, name) -> how many were removed | nil, message, code */
+static int checkpoint_remove(lua_State *L) {
+  size_t size;
+  const char *name = luaL_checklstring(L, 2, &size);
+  return push_count(L, sdm_run_file_remove(sdml_store_check(L, 1)->store, name, size));
+}
+
+/* core.checkpoints_erase(input topic) -> how many were removed | nil, message, code */
+static int checkpoints_erase(lua_State *L) {
+  return push_count(L, sdm_run_files_erase(sdml_topic_check(L, 1)->topic));
+}
+
+/* core.real_path(path) -> the absolute path without links | nil */
+static int real_path(lua_State *L) {
+  const char *path = sdml_path(L, 1, "path");
+  sdml_held *held = sdml_hold(L, sdm_free);
+  held->memory = sdm_real_path(path);
+  lua_pushstring(L, held->memory);
+  return 1;
+}
+
+void sdml_add_checkpoints(lua_State *L) {
+  static const luaL_Reg methods[] = {{"load", checkpoint_load},
+                                     {"decode", checkpoint_decode},
+                                     {"save", checkpoint_save},
+                                     {"close", checkpoint_close},
+                                     {NULL, NULL}};
+  static const luaL_Reg meta[] = {{"__gc", checkpoint_close}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"checkpoint_open", checkpoint_open},
+                                       {"checkpoint_remove", checkpoint_remove},
+                                       {"checkpoints_erase", checkpoints_erase},
+                                       {"real_path", real_path},
+                                       {NULL, NULL}};
+  sdml_class(L, CLASS, methods, meta);
+  lua_pop(L, 1);
+  sdml_functions(L, functions);
+}

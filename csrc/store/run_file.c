@@ -1,0 +1,231 @@
+#include "store/run_file.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/xxh.h"
+#include "store/topic.h"
+
+#define PREFIX "sediment.run-"
+enum { NAME_SIZE = sizeof PREFIX - 1 + 32 };
+
+/* A run holds both bytes of the lock file. Cleanup takes only the second, so that a run that starts
+** at that moment waits instead of failing. */
+enum { BYTE_RUN, BYTE_FILES };
+
+struct sdm_run_file {
+  sdm_store *store;
+  sdm_file *lock;
+  char name[NAME_SIZE + 1];
+};
+
+static void set_name(sdm_run_file *f, const void *name, size_t size) {
+  struct sdm_hash128 h = sdm_hash128(name, size);
+  snprintf(f->name, sizeof f->name, PREFIX "%016llx%016llx", (unsigned long long)h.hi,
+           (unsigned long long)h.lo);
+}
+
+/* Returns what follows the checkpoint's name, or NULL if the file belongs to no checkpoint. */
+static const char *suffix_of(const char *file) {
+  bool ours = strncmp(file, PREFIX, strlen(PREFIX)) == 0 && strlen(file) >= NAME_SIZE;
+  return ours ? file + NAME_SIZE : NULL;
+}
+
+static int take_lock(sdm_run_file *f, int byte) {
+  char name[NAME_SIZE + sizeof ".lock"];
+  const sdm_env *env = &f->store->env;
+  snprintf(name, sizeof name, "%s.lock", f->name);
+  int rc = sdm_fs_open_in(env->fs, env->root, name,
+                          SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &f->lock);
+  if (rc == 0) rc = env->fs->lock(f->lock, byte, SDM_LOCK_EXCLUSIVE, false);
+  if (rc != SDM_LOCKED) return rc;
+  return sdm_fail(SDM_BUSY, "checkpoint %s/%s is busy: a running script is using it", env->root,
+                  f->name);
+}
+
+int sdm_run_file_open(sdm_store *s, const void *name, size_t size, sdm_run_file **out) {
+  int rc = sdm_store_check_writable(s);
+  if (rc < 0) return rc;
+  sdm_run_file *f = sdm_calloc(1, sizeof *f);
+  if (!f) return sdm_no_memory();
+  f->store = sdm_store_ref(s);
+  set_name(f, name, size);
+  rc = take_lock(f, BYTE_RUN);
+  if (rc == 0) rc = s->env.fs->lock(f->lock, BYTE_FILES, SDM_LOCK_EXCLUSIVE, true);
+  if (rc != 0) sdm_run_file_close(f);
+  if (rc == 0) *out = f;
+  return rc;
+}
+
+void sdm_run_file_close(sdm_run_file *f) {
+  if (!f) return;
+  if (f->lock) f->lock->fs->close(f->lock);
+  if (f->store->fork_count == sdm_fork_count()) sdm_store_unref(f->store);
+  sdm_free(f);
+}
+
+static int read_file(const sdm_store *s, const char *name, bool header_only, sdm_buf *out) {
+  sdm_fs *fs = s->env.fs;
+  sdm_file *file;
+  sdm_file_info info = {0};
+  uint8_t fixed[SDM_RUN_FIXED];
+  size_t size = SIZE_MAX, got = 0;
+  int rc = sdm_fs_open_in(fs, s->env.root, name, SDM_OPEN_READ, &file);
+  if (rc < 0) return rc;
+  rc = fs->info(file, &info);
+  if (rc == 0 && header_only) rc = fs->read(file, fixed, sizeof fixed, 0, &got);
+  if (rc == 0 && header_only) rc = sdm_run_header_size(fixed, got, &size);
+  if (size > (size_t)info.size) size = (size_t)info.size;
+  sdm_buf_clear(out);
+  if (rc == 0) rc = sdm_buf_reserve(out, size + 1);
+  if (rc == 0) rc = fs->read(file, out->data, size, 0, &out->size);
+  fs->close(file);
+  return rc;
+}
+
+int sdm_run_file_read(sdm_run_file *f, sdm_buf *bytes, sdm_run_graphs *graphs) {
+  int rc = sdm_store_check(f->store);
+  if (rc == 0) rc = read_file(f->store, f->name, false, bytes);
+  if (rc < 0) return rc;
+  rc = sdm_run_check(bytes->data, bytes->size, graphs);
+  return rc < 0 ? sdm_fail_within(rc, "%s/%s: ", f->store->env.root, f->name) : 0;
+}
+
+static int flush_logs(sdm_store *s, int64_t now) {
+  sdm_log **logs;
+  size_t count;
+  int rc = sdm_store_log_refs(s, &logs, &count);
+  if (rc < 0) return rc;
+  for (size_t i = 0; rc >= 0 && i < count; i++) {
+    const sdm_control *c = logs[i]->control;
+    if (atomic_load(&c->durable_end) >= atomic_load(&c->log_end)) continue;
+    rc = sdm_log_flush(logs[i], now, &(int64_t){0});
+    if (rc == SDM_UNKNOWN_TOPIC) rc = 0;
+  }
+  sdm_logs_unref(logs, count);
+  return rc < 0 ? rc : 0;
+}
+
+int sdm_run_file_write(sdm_run_file *f, const sdm_buf *bytes, int64_t now) {
+  const sdm_env *env = &f->store->env;
+  int rc = sdm_store_check(f->store);
+  if (rc == 0) rc = flush_logs(f->store, now);
+  return rc < 0 ? rc : sdm_fs_replace(env->fs, env->root, f->name, bytes->data, bytes->size);
+}
+
+/* Selects the checkpoints to remove: all, those that read `topic_id`, or else the obsolete ones. */
+typedef struct selection {
+  bool all;
+  const sdm_uuid *topic_id;
+  int64_t now;
+} selection;
+
+static int is_obsolete(sdm_store *s, const sdm_run_input *input, int64_t now) {
+  sdm_topic_entry topic = {.state = SDM_TOPIC_DELETED};
+  sdm_log *log;
+  sdm_log_bounds bounds;
+  int rc = sdm_store_refresh(s);
+  if (rc < 0) return rc;
+  sdm_mutex_lock(&s->lock);
+  for (size_t i = 0; i < s->topics.count; i++) {
+    const sdm_topic_entry *e = s->topics.entries[i];
+    if (memcmp(&e->id, &input->topic_id, sizeof e->id) == 0) topic = *e;
+  }
+  sdm_mutex_unlock(&s->lock);
+  if (topic.state != SDM_TOPIC_LIVE) return 1;
+  if (input->partition < 0 || input->partition >= topic.partitions) return 1;
+  rc = sdm_store_log(s, &topic, input->partition, now, &log);
+  if (rc < 0) return rc;
+  rc = sdm_log_get_bounds(log, &bounds);
+  sdm_log_unref(log);
+  return rc < 0 ? rc : bounds.purge_floor >= input->checked;
+}
+
+static int is_selected(sdm_store *s, const char *name, const selection *which) {
+  if (which->all) {
+    int rc = sdm_fs_info_in(s->env.fs, s->env.root, name, &(sdm_file_info){0});
+    return rc == 0 ? 1 : rc == SDM_NOT_FOUND ? 0 : rc;
+  }
+  sdm_buf header = SDM_BUF_INIT;
+  size_t count = 0;
+  int rc = read_file(s, name, true, &header);
+  if (rc == 0) rc = sdm_run_header_check(header.data, header.size, &count);
+  if (rc == SDM_CORRUPT) rc = 1;
+  for (size_t i = 0; rc == 0 && i < count; i++) {
+    sdm_run_input input = sdm_run_input_at(header.data, i);
+    rc = which->topic_id ? memcmp(&input.topic_id, which->topic_id, sizeof input.topic_id) == 0
+                         : is_obsolete(s, &input, which->now);
+  }
+  sdm_buf_free(&header);
+  return rc == SDM_NOT_FOUND || rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
+}
+
+static int unlink_durably(const sdm_env *env, const char *name) {
+  char *path = sdm_format("%s/%s", env->root, name);
+  int rc = path ? env->fs->unlink(env->fs, path) : sdm_no_memory();
+  sdm_free(path);
+  if (rc == 0) rc = env->fs->sync_dir(env->fs, env->root, NULL);
+  return rc < 0 ? rc : 1;
+}
+
+static int remove_if_selected(sdm_store *s, const char *name, const selection *which) {
+  sdm_run_file f = {.store = s};
+  memcpy(f.name, name, NAME_SIZE);
+  int rc = is_selected(s, name, which);
+  if (rc <= 0) return rc;
+  rc = take_lock(&f, BYTE_FILES);
+  if (rc == 0) rc = is_selected(s, name, which); /* A run may have replaced it meanwhile. */
+  if (rc == 1) rc = unlink_durably(&s->env, name);
+  if (f.lock) f.lock->fs->close(f.lock);
+  return rc;
+}
+
+static int remove_selected(sdm_store *s, const selection *which) {
+  sdm_names names = {0};
+  sdm_failure first = {0};
+  int removed = 0;
+  sdm_failure_note(&first, s->env.fs->list(s->env.fs, s->env.root, &names));
+  for (size_t i = 0; i < names.count; i++) {
+    const char *suffix = suffix_of(names.items[i]);
+    if (!suffix || (*suffix && strcmp(suffix, ".tmp") != 0)) continue;
+    int rc = remove_if_selected(s, names.items[i], *suffix ? &(selection){.all = true} : which);
+    bool required = which->topic_id && !*suffix;
+    if (required || (rc != SDM_BUSY && rc != SDM_UNSUPPORTED)) sdm_failure_note(&first, rc);
+    removed += rc == 1 && !*suffix;
+  }
+  sdm_names_clear(&names);
+  return first.code < 0 ? sdm_failure_tell(&first) : removed;
+}
+
+int sdm_run_file_remove(sdm_store *s, const void *name, size_t size) {
+  sdm_run_file f;
+  set_name(&f, name, size);
+  int rc = sdm_store_check_writable(s);
+  return rc < 0 ? rc : remove_if_selected(s, f.name, &(selection){.all = true});
+}
+
+int sdm_run_files_erase(sdm_topic *input) {
+  int rc = sdm_store_check_writable(input->store);
+  return rc < 0 ? rc : remove_selected(input->store, &(selection){.topic_id = &input->entry.id});
+}
+
+int sdm_run_files_remove_obsolete(sdm_store *s, int64_t now) {
+  return remove_selected(s, &(selection){.now = now});
+}
+
+int sdm_run_files_back_up(sdm_store *s, sdm_fs *fs, const char *to) {
+  sdm_names names = {0};
+  sdm_buf bytes = SDM_BUF_INIT;
+  int rc = s->env.fs->list(s->env.fs, s->env.root, &names);
+  for (size_t i = 0; rc == 0 && i < names.count; i++) {
+    const char *suffix = suffix_of(names.items[i]);
+    if (!suffix || *suffix) continue;
+    int read = read_file(s, names.items[i], false, &bytes);
+    if (read == SDM_NOT_FOUND) continue;
+    rc = read < 0 ? read : sdm_fs_replace(fs, to, names.items[i], bytes.data, bytes.size);
+  }
+  sdm_buf_free(&bytes);
+  sdm_names_clear(&names);
+  return rc;
+}

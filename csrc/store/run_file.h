@@ -1,0 +1,33 @@
+/* Checkpoints of `sediment run`: the files `sediment.run-<hash of the name>` in the store's root.
+** Only the holder of a checkpoint's lock replaces or removes it. */
+#ifndef SDM_STORE_RUN_FILE_H
+#define SDM_STORE_RUN_FILE_H
+
+#include "format/run_file.h"
+#include "os/fs.h"
+#include "sediment.h"
+
+typedef struct sdm_run_file sdm_run_file;
+
+/* Locks the checkpoint until it is closed or the process ends. SDM_BUSY: another run has it. */
+int sdm_run_file_open(sdm_store *s, const void *name, size_t size, sdm_run_file **out);
+void sdm_run_file_close(sdm_run_file *f); /* accepts NULL */
+
+/* `graphs` points into `bytes`. SDM_NOT_FOUND, SDM_CORRUPT, SDM_UNSUPPORTED. */
+int sdm_run_file_read(sdm_run_file *f, sdm_buf *bytes, sdm_run_graphs *graphs);
+
+/* Replaces the checkpoint atomically and durably. The open partitions are flushed first, so that
+** it never outlives a record that the script has read or appended. */
+int sdm_run_file_write(sdm_run_file *f, const sdm_buf *bytes, int64_t now);
+
+/* These return how many checkpoints they removed, or SDM_BUSY if one is in use. */
+int sdm_run_file_remove(sdm_store *s, const void *name, size_t size);
+int sdm_run_files_erase(sdm_topic *input);
+
+/* Removes the checkpoints that no run can resume from, and the files of interrupted saves. */
+int sdm_run_files_remove_obsolete(sdm_store *s, int64_t now);
+
+/* Call it before copying the logs, so that no copied checkpoint is ahead of them. */
+int sdm_run_files_back_up(sdm_store *s, sdm_fs *fs, const char *to);
+
+#endif

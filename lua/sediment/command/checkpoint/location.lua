@@ -1,0 +1,96 @@
+-- Where a run's checkpoint is kept: in the store that it reads, or else in a state directory.
+-- Failures are raised as error objects.
+local address = require "sediment.address"
+local core = require "sediment.core"
+local must = require("sediment.check").or_throw
+local inputs = require "sediment.command.checkpoint.inputs"
+local source = require "sediment.command.source"
+local stores = require "sediment.command.stores"
+
+local location = {}
+
+---@class sediment.checkpoint.location
+---@field kind "store"|"cluster"|"directory"
+---@field store any holds the file; unless `kind` is "store", the caller closes it
+---@field name string
+---@field inputs fun(): sediment.checkpoint.input[]
+---@field has_commits? fun(): boolean
+---@field committer? fun(): table opens an object that copies positions to the consumer group
+
+--- Unlike a table snapshot, a checkpoint may not be rebuildable, so it stays out of the cache.
+---@return string
+local function default_directory()
+  local base, home = os.getenv "XDG_STATE_HOME" or "", os.getenv "HOME" or ""
+  if not base:find "^/" then
+    if not home:find "^/" then
+      must(nil, "checkpoint: there is no home directory; pass --state-dir DIR", "usage")
+    end
+    core.make_folder(home .. "/.local")
+    base = home .. "/.local/state"
+  end
+  core.make_folder(base)
+  return base .. "/sediment"
+end
+
+---@param dir? string
+local function open_state_directory(dir)
+  if dir and (address.is_cluster(dir) or address.wrong(dir)) then
+    must(nil, ("--state-dir: a local directory expected, got '%s'"):format(dir), "usage")
+  end
+  local options = { background = false, mode = "0700" }
+  local store, message, code = core.open(dir or default_directory(), options)
+  return must(store, message and "--state-dir: " .. message, code)
+end
+
+---@param store sediment.store
+---@param group string
+local function require_no_members(store, group)
+  local known, message, code = store:group(group)
+  if code == "not_found" or must(known, message, code).members == 0 then return end
+  must(nil, ("group '%s' is busy: a run with a checkpoint cannot share it with other members")
+    :format(group), "busy")
+end
+
+---@param store sediment.store
+---@param topics string[]
+---@param group string
+---@param given table the command line
+---@return sediment.checkpoint.location
+function location.of_store(store, topics, group, given)
+  local is_cluster = address.is_cluster((stores.path(given)))
+  local self = { kind = "store", store = store, name = group }
+  function self.inputs() return inputs.of_store(store, topics, is_cluster) end
+  function self.has_commits()
+    local known = store:group(group)
+    return known ~= nil and next(known.offsets) ~= nil
+  end
+  function self.committer()
+    require_no_members(store, group)
+    -- A killed member would block the next run until its session expires.
+    if is_cluster then return must(require("sediment.kafka.groups").committer(store, group)) end
+    return must(source.of_store(store, { topics = topics, group = group }, function() end))
+  end
+  if is_cluster then
+    local id = must(require("sediment.kafka.core").cluster_id(store))
+    self.kind, self.name = "cluster", id .. "\0" .. group
+    self.store = open_state_directory(given.state_dir)
+  end
+  return self
+end
+
+---@param from table the source that reads the directory
+---@param group string
+---@param given table the command line
+---@return sediment.checkpoint.location
+function location.of_directory(from, group, given)
+  local dir = core.real_path(given.partition) or given.partition
+  if given.state_dir and core.real_path(given.state_dir) == dir then
+    must(nil, "--state-dir must not be the partition directory", "usage")
+  end
+  return {
+    kind = "directory", store = open_state_directory(given.state_dir), name = dir .. "\0" .. group,
+    inputs = function() return inputs.of_directory(dir, from) end,
+  }
+end
+
+return location
