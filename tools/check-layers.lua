@@ -6,7 +6,7 @@ local root = arg[1] or "."
 
 local LAYERS = {
   "base", "os", "format", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "config", "catalog", "store",
-  "lua_common", "lua", "kafka", "lua_kafka",
+  "inspect", "lua_common", "lua", "kafka", "lua_kafka",
 }
 local SOURCES_MAX = 20                    -- in one directory
 local rank = {}
@@ -22,7 +22,7 @@ local BESIDE = {
   lua_common = { base = true, format = true, lua_common = true },
   -- The binding reaches the storage engine through sediment.h and these headers only.
   lua = {
-    base = true, os = true, format = true, lua_common = true, lua = true,
+    base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
     ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
   },
 }

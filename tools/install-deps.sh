@@ -83,6 +83,8 @@ look_for_full() {
     have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
     have mvn || missing wish maven "fetches Kafka's jars"
     have python3 || missing need python3 "checks the broker's ports"
+    have chromium || missing wish chromium 'renders the HTML report'
+    have promtool || missing wish prometheus 'promtool, which tests the alert rules'
     have git || missing wish git 'installs the rock from a repository'
     { have zip && have unzip; } || missing need 'zip unzip' 'packs and unpacks rocks'
 }
@@ -108,7 +110,7 @@ look_for_clang() {
     missing need "libclang-rt-${version%%.*}-dev" 'libFuzzer and the sanitizers of clang'
 }
 
-# policy-rc.d keeps nginx from being started by its installation.
+# policy-rc.d keeps nginx and Prometheus from being started by their installation.
 install() {
     export DEBIAN_FRONTEND=noninteractive
     apt-get -q update > "$log" 2>&1 || echo "apt-get update failed; using the existing package lists" >&2

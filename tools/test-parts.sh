@@ -35,8 +35,11 @@ specs() {                                 # specs GROUP VARIANT FILE...
     for file; do
         case $file in spec/kafka/*) continue ;; esac    # These need brokers: make kafka.
         name=${file#spec/}
-        part "$group/${name%.lua}" cases "$variant" "${variant:+hosted}" \
-            "sh tools/run-spec.sh $group $file"
+        (
+            case $file in spec/operations/*) suite=full ;; esac
+            part "$group/${name%.lua}" cases "$variant" "${variant:+hosted}" \
+                "sh tools/run-spec.sh $group $file"
+        )
     done
 }
 

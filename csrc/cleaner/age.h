@@ -4,6 +4,9 @@
 
 #include "log/log.h"
 
+/* Like sdm_log_last_end. Without a control page, the times are those that recovery would set. */
+void sdm_active_times(sdm_log *l, const sdm_segment *active, sdm_end *out);
+
 /* In both functions, `segments` runs from the segment in question to the active one. */
 
 /* Returns `timestamp`, unless it is further ahead than the topic accepts. Then it was appended

@@ -255,12 +255,6 @@ static int clean_by_map(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_o
   return purge(l, cfg, o, c.first_dirty, now, report);
 }
 
-/* As by the dirty ratio: what is superfluous must be more than that share, or old. */
-static bool rewriting_due(const sdm_cleanable *c, const sdm_judgement *j, const sdm_log_config *cfg, bool force) {
-  if (j->superfluous == 0 || j->time_is_up) return j->time_is_up;
-  return force || c->overdue || (double)j->superfluous > cfg->min_cleanable_dirty_ratio * (double)j->closed;
-}
-
 static int rewrite_judged(sdm_pass *p, sdm_judgement *j) {
   int rc = sdm_log_flush_closed(p->log, p->bound);
   if (rc < 0) return rc;
@@ -276,7 +270,7 @@ static int expire_and_rewrite(sdm_pass *p, const sdm_cleanable *c, sdm_judgement
   sdm_failure first = {0};
   sdm_failure_note(&first, sdm_judge_expire(p, j));
   if (first.code == SDM_CLOSED || first.code == SDM_UNKNOWN_TOPIC) return sdm_failure_tell(&first);
-  if (rewriting_due(c, j, p->cfg, force)) {
+  if (sdm_rewriting_due(c, j, p->cfg, force)) {
     p->report->partitions++;
     sdm_failure_note(&first, rewrite_judged(p, j));
   }

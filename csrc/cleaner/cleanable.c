@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "cleaner/age.h"
+#include "cleaner/schedule.h"
 #include "log/offsets.h"
 #include "log/transactions.h"
 
@@ -32,7 +33,7 @@ static int bound_by_lag(sdm_log *l, const view *v, const sdm_log_config *cfg, in
     int rc = sdm_segment_age_origin(l, v->segments + i, v->count - i, now, &newest);
     sdm_segment_rest(v->segments[i]);
     if (rc < 0) return rc;
-    if (newest <= sdm_sub_sat(now, cfg->min_compaction_lag_ms)) continue;
+    if (now >= sdm_compactable_time(cfg, newest)) continue;
     if (v->segments[i]->base_offset < *bound) *bound = v->segments[i]->base_offset;
     return 0;
   }
@@ -72,7 +73,7 @@ static int find_overdue(sdm_log *l, const view *v, const sdm_log_config *cfg, in
     int rc = sdm_log_first_timestamp(l, v->segments[i], &first);
     sdm_segment_rest(v->segments[i]);
     if (rc < 0) return rc;
-    if (first > 0 && sdm_plausible_timestamp(l, v->segments + i, v->count - i, first, now) < limit) c->overdue = true;
+    if (first > 0 && now >= sdm_overdue_time(cfg, sdm_plausible_timestamp(l, v->segments + i, v->count - i, first, now))) c->overdue = true;
   }
   return 0;
 }

@@ -5,6 +5,7 @@
 #include "cleaner/maintenance.h"
 #include "cleaner/rewrite.h"
 #include "format/batch_records.h"
+#include "log/retired.h"
 #include "segment/segment_digest.h"
 
 static bool within_a_day(int64_t a, int64_t b) {
@@ -35,12 +36,13 @@ static int has_erasable(sdm_segment *s, int64_t start) {
   return rc;
 }
 
-static int erase_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+static int erase_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, bool force) {
   sdm_segment *s = NULL;
   int64_t start = sdm_log_start(l), next_base = INT64_MAX;
-  if (within_a_day(l->prefix_erased_ms, now)) return 0;
+  if (!force && within_a_day(l->prefix_erased_ms, now)) return 0;
   int rc = sdm_log_find(l, start, &s, &next_base);
-  if (s && next_base != INT64_MAX && s->base_offset < start && !within_a_day(s->modified_ms, now)) {
+  if (s && next_base != INT64_MAX && s->base_offset < start &&
+      (force || !within_a_day(s->modified_ms, now))) {
     rc = has_erasable(s, start);
   }
   sdm_segment_unref(s);
@@ -52,7 +54,17 @@ static int erase_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
 int sdm_erase_deleted_prefix(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   int rc = sdm_log_start(l) > 0 ? sdm_maintenance_try(l) : 0;
   if (rc <= 0) return rc;
-  rc = erase_locked(l, cfg, now);
+  rc = erase_locked(l, cfg, now, false);
+  sdm_maintenance_unlock(l);
+  return sdm_log_explain(l, rc);
+}
+
+int sdm_erase_now(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+  int rc = sdm_maintenance_lock(l);
+  if (rc < 0) return rc;
+  rc = erase_locked(l, cfg, now, true);
+  if (rc == 0) rc = sdm_retired_unlink(l, now, 0, &(int64_t){0});
+  if (rc == 0) rc = l->fs->sync_dir(l->fs, l->dir, NULL);
   sdm_maintenance_unlock(l);
   return sdm_log_explain(l, rc);
 }

@@ -9,4 +9,7 @@
 ** work queue moves all the time. Skips a partition that is being maintained. */
 int sdm_erase_deleted_prefix(sdm_log *l, const sdm_log_config *cfg, int64_t now);
 
+/* The same without those limits. Also unlinks all retired files, durably. */
+int sdm_erase_now(sdm_log *l, const sdm_log_config *cfg, int64_t now);
+
 #endif

@@ -178,6 +178,12 @@ int sdm_judge(sdm_pass *p, sdm_policy *policy, const sdm_clean_options *o, sdm_j
   return overtaken(p->log, rc);
 }
 
+/* As by the dirty ratio: what is superfluous must be more than that share, or old. */
+bool sdm_rewriting_due(const sdm_cleanable *c, const sdm_judgement *j, const sdm_log_config *cfg, bool force) {
+  if (j->superfluous == 0 || j->time_is_up) return j->time_is_up;
+  return force || c->overdue || (double)j->superfluous > cfg->min_cleanable_dirty_ratio * (double)j->closed;
+}
+
 int sdm_judge_expire(sdm_pass *p, sdm_judgement *out) {
   sdm_expiry x = {.log = p->log, .cfg = p->cfg, .versions = &out->versions, .now = p->now, .seen = out->end};
   judging j = {.pass = p, .out = out, .expiry = &x};

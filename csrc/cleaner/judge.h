@@ -5,6 +5,7 @@
 #define SDM_CLEANER_JUDGE_H
 
 #include "cleaner/clean.h"
+#include "cleaner/cleanable.h"
 #include "cleaner/pass.h"
 #include "cleaner/policy.h"
 
@@ -22,6 +23,7 @@ typedef struct sdm_judgement {
 ** reading. */
 int sdm_judge(sdm_pass *p, sdm_policy *policy, const sdm_clean_options *o, sdm_judgement *out);
 void sdm_judgement_free(sdm_judgement *j);
+bool sdm_rewriting_due(const sdm_cleanable *c, const sdm_judgement *j, const sdm_log_config *cfg, bool force);
 
 /* Deletes the keys that it gives up, but for those that were written since (expire.h); adds to the report's `expired`. Reads the log once more where there are any. */
 int sdm_judge_expire(sdm_pass *p, sdm_judgement *j);

@@ -13,6 +13,7 @@
 #include "cleaner/age.h"
 #include "cleaner/maintenance.h"
 #include "cleaner/policy.h"
+#include "cleaner/schedule.h"
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
 #include "log/reserve.h"
@@ -31,7 +32,7 @@ typedef struct retention {
   sdm_segment **segments;
   size_t count;
   sdm_end end;                           /* as the segments were listed */
-  int64_t over;                          /* bytes above retention.bytes */
+  int64_t newer_bytes;                   /* of the segments that the walk by size has not reached */
   ruled *rulings;                        /* of a script; NULL: none is asked about segments */
   size_t ruling_count;
 } retention;
@@ -67,14 +68,14 @@ static int given_up(retention *r, size_t i) { return !is_active(r, i) && verdict
 
 static int over_size(retention *r, size_t i) {
   if (is_active(r, i)) return 0;
-  r->over -= size_of(r, i);
-  return r->over >= 0 ? is_left_to_configs(r, i) : 0;
+  r->newer_bytes -= size_of(r, i);
+  return sdm_exceeds_retention_bytes(r->cfg, r->newer_bytes) ? is_left_to_configs(r, i) : 0;
 }
 
 static int too_old(retention *r, size_t i) {
   int64_t newest;
   int rc = sdm_segment_age_origin(r->log, r->segments + i, r->count - i, r->now, &newest);
-  return rc < 0 ? rc : sdm_sub_sat(r->now, newest) > r->cfg->retention_ms;
+  return rc < 0 ? rc : r->now >= sdm_expiry_time(r->cfg, newest);
 }
 
 /* A truncated time index makes a segment look older. Counting its records takes the largest timestamp from the batches instead. */
@@ -182,8 +183,8 @@ static int apply_configs(retention *r, sdm_retain_report *report) {
   int rc = 0;
   if (!(r->cfg->cleanup_policy & SDM_POLICY_DELETE)) return 0;
   if (r->cfg->retention_bytes >= 0) {
-    r->over = -r->cfg->retention_bytes;
-    for (size_t i = 0; i < r->count; i++) r->over += size_of(r, i);
+    r->newer_bytes = 0;
+    for (size_t i = 0; i < r->count; i++) r->newer_bytes += size_of(r, i);
     rc = apply(r, over_size, report);
   }
   if (rc == 0 && r->cfg->retention_ms >= 0) rc = apply(r, expired, report);

@@ -77,7 +77,7 @@ int sdm_log_check_writable(sdm_log *l) {
 
 int sdm_log_check_going(sdm_log *l) {
   if (atomic_load_explicit(&l->env->stopping, memory_order_relaxed)) return sdm_fail(SDM_CLOSED, "the store is closing");
-  return sdm_log_check_writable(l);
+  return l->writable ? sdm_log_check_writable(l) : sdm_log_check(l);
 }
 
 /* The last owner of control->lock died, or failed half-way through a change of the files: what it had begun is finished or undone. Until that

@@ -78,6 +78,13 @@ double sdml_ffi_append(sdml_topic *t, const char *key, int32_t key_size, const c
 /* Returns 1 and sets `record` and `busy`, or 0 if the ordinary iterator must be called. */
 int sdml_ffi_step(sdml_reader *r);
 
+int sdml_push_compact_report(lua_State *L, const sdm_compact_report *report);
+
+/* ---- admin/: each adds its functions to the table on top ---- */
+void sdml_add_files(lua_State *L);
+void sdml_add_ingest(lua_State *L);
+void sdml_add_inspect(lua_State *L);
+
 /* ---- partition.c ---- */
 void sdml_open_partition(lua_State *L);
 int sdml_partition_open(lua_State *L);

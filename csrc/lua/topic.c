@@ -218,18 +218,21 @@ static int topic_compact(lua_State *L) {
   sdm_compact_report report;
   int64_t now = sdml_when(L, 2, t->store, &force);
   int rc = sdm_topic_compact(sdml_topic_require_open(L, t)->topic, force, now, &report);
-  if (rc < 0) return sdml_fail(L, rc);
+  return rc < 0 ? sdml_fail(L, rc) : sdml_push_compact_report(L, &report);
+}
+
+int sdml_push_compact_report(lua_State *L, const sdm_compact_report *report) {
   lua_createtable(L, 0, 9);
-  sdml_set_int(L, "partitions", report.partitions);
-  sdml_set_int(L, "records_read", report.records_read);
-  sdml_set_int(L, "records_written", report.records_written);
-  sdml_set_int(L, "bytes_read", report.bytes_read);
-  sdml_set_int(L, "bytes_written", report.bytes_written);
-  sdml_set_int(L, "tombstones_removed", report.tombstones_removed);
-  sdml_set_int(L, "keyless_dropped", report.keyless_dropped);
-  sdml_set_int(L, "expired", report.expired);
-  sdml_set_int(L, "corrupt", report.corrupt);
-  lua_pushnumber(L, report.seconds);
+  sdml_set_int(L, "partitions", report->partitions);
+  sdml_set_int(L, "records_read", report->records_read);
+  sdml_set_int(L, "records_written", report->records_written);
+  sdml_set_int(L, "bytes_read", report->bytes_read);
+  sdml_set_int(L, "bytes_written", report->bytes_written);
+  sdml_set_int(L, "tombstones_removed", report->tombstones_removed);
+  sdml_set_int(L, "keyless_dropped", report->keyless_dropped);
+  sdml_set_int(L, "expired", report->expired);
+  sdml_set_int(L, "corrupt", report->corrupt);
+  lua_pushnumber(L, report->seconds);
   lua_setfield(L, -2, "seconds");
   return 1;
 }

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "cleaner/erase.h"
 #include "cleaner/retention.h"
+#include "cleaner/schedule.h"
 #include "cleaner/uncleanable.h"
 #include "log/counters.h"
 #include "log/offsets.h"
@@ -75,7 +76,7 @@ static void restart_roll_wait(sdm_control *c, int64_t now) {
 
 static bool roll_due(const sdm_end *e, const sdm_log_config *cfg, int64_t now) {
   if (e->position + sdm_stage_size(e) == 0 || e->first_append_ms < 0) return false;
-  return sdm_sub_sat(now, e->first_append_ms) > sdm_sub_sat(sdm_log_config_segment_ms(cfg), e->jitter_ms);
+  return now >= sdm_roll_time(cfg, e->first_append_ms, e->jitter_ms);
 }
 
 int sdm_log_age(sdm_log *l, const sdm_log_config *cfg, int64_t linger_ms, int64_t now, sdm_maintain_report *report) {

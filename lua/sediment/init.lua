@@ -30,6 +30,8 @@ end
 
 require "sediment.compiled"
 local address = require "sediment.address"
+local admin = require "sediment.admin.call"
+local all_partitions = require "sediment.all_partitions"
 local append_async = require "sediment.append_async"
 local check = require "sediment.check"
 local consumer = require "sediment.consumer.backend"
@@ -46,6 +48,8 @@ core.store.metrics = metrics.of
 core.store.consumer = consumer.open
 core.store.groups, core.store.group, core.store.delete_group = groups.names, groups.describe, groups.delete
 core.store.maintain = groups.maintaining(core.store.maintain)
+core.topic.explain, core.topic.erase = admin.topic_method "explain", admin.topic_method "erase"
+core.topic.records, core.topic.roll = all_partitions.records(core.topic.records), all_partitions.roll(core.topic.roll)
 
 local function results(...) return ... end
 

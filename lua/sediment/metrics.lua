@@ -2,13 +2,17 @@
 ---
 --- A series a partition, named after the field of its stats; `uncleanable` and `cleaned` follow what Kafka's log cleaner reports
 --- (uncleanable-partitions-count, uncleanable-bytes, time-since-last-run-ms).
-local check_store = require("sediment.check").store
+local call = require "sediment.admin.call"
+local check = require "sediment.check"
+local core = require "sediment.core"
 local group_status = require "sediment.consumer.group_status"
+local positions = require "sediment.admin.positions"
 local unicode = require "sediment.unicode"
 
 local metrics = {}
 
 local function flag(value) return value and 1 or 0 end
+local function field(name) return function(s) return s[name] end end
 
 -- { name, type, help, value of a partition's stats; nil: none }
 local PARTITION = {
@@ -27,6 +31,18 @@ local PARTITION = {
   { "corrupt_batches_total", "counter", "Times that recovery or compaction found a " ..
     "corrupt batch.", function(s) return s.corrupt_batches end },
   { "keyless_dropped_total", "counter", "Records without a key that compaction dropped.", function(s) return s.keyless_dropped end },
+  { "records_appended_total", "counter", "Records appended.", field "records_appended" },
+  { "appended_bytes_total", "counter", "Bytes appended.", field "bytes_appended" },
+  { "deleted_bytes_total", "counter", "Bytes deleted by retention.", field "bytes_deleted" },
+  { "compacted_bytes_total", "counter", "Bytes removed by compaction.", field "bytes_compacted" },
+  { "flushes_total", "counter", "Flushes to disk.", field "flushes" },
+  { "flush_seconds_total", "counter", "Time spent flushing.", field "flush_seconds" },
+  { "cleans_total", "counter", "Compactions.", field "cleans" },
+  { "last_clean_seconds", "gauge", "Duration of the last compaction.", field "last_clean_seconds" },
+  { "longest_clean_seconds", "gauge", "Duration of the longest compaction.", field "longest_clean_seconds" },
+  { "dedupe_buffer_utilization_ratio", "gauge", "Share of the key map that the last compaction filled.", field "dedupe_utilization" },
+  { "oldest_record_age_seconds", "gauge", "Age of the first record in the log.", field "oldest_age" },
+  { "size_limit_bytes", "gauge", "retention.bytes plus segment.bytes, if the topic has a size cap.", field "size_limit" },
 }
 
 local function number(value)
@@ -93,8 +109,46 @@ local function add_groups(lines, found, topics)
   for _, row in ipairs(rows) do lines[#lines + 1] = ("sediment_consumer_group_lag%s %s"):format(row[1], number(row[3])) end
 end
 
--- The text of a store's stats, and of its groups.
-local function text_of(stats, found)
+local function add_retention_used(lines, list)
+  if #list == 0 then return end
+  local name = "consumer_group_retention_used_ratio"
+  head(lines, name, "gauge", "Share of retention.ms or retention.bytes that the lag takes; from 1 on, unread records can be deleted.")
+  for _, at in ipairs(list) do
+    lines[#lines + 1] = ('sediment_%s{group=%s,topic="%s",partition="%d"} %s'):format(name, quoted(at.group), at.topic, at.partition,
+      number(at.retention_used))
+  end
+end
+
+local function add_status(lines, status, now)
+  gauge(lines, "disk_free_bytes", "Free space on the store's file system.", status.free_bytes)
+  gauge(lines, "disk_size_bytes", "Used plus free space on the store's file system.", status.total_bytes)
+  gauge(lines, "maintenance_running", "1 if a process runs background maintenance.", flag(status.maintained))
+  if not status.maintained_ms then return end
+  gauge(lines, "maintenance_age_seconds", "Time since maintenance last ran.", math.max(0, now - status.maintained_ms) / 1000)
+end
+
+-- A topic's stats, with the other fields that PARTITION reads.
+local function measure(topic, now)
+  local stats, config = call.must(topic:stats()), call.must(topic:config())
+  local policy = config["cleanup.policy"]
+  for p, s in pairs(stats.partitions) do
+    for name, value in pairs(call.must(core.partition_status(topic, p))) do s[name] = value end
+    local oldest = s.log_end_offset > s.log_start_offset and positions.timestamp_at(topic, p, s.log_start_offset)
+    s.oldest_age = oldest and math.max(0, now - oldest) / 1000
+    s.size_limit = policy:find "delete" and config["retention.bytes"] >= 0 and config["retention.bytes"] + 0.0 + config["segment.bytes"]
+    s.uncleanable = policy:find "compact" and s.uncleanable
+  end
+  return stats
+end
+
+local function text_of(store)
+  local stats, limited, found, now = { topics = {} }, {}, call.must(group_status.all(store)), core.now(store)
+  call.each_topic(store, function(name, topic)
+    stats.topics[name] = measure(topic, now)
+    for _, at in ipairs(positions.of_topic(found, name, topic, stats.topics[name], now)) do
+      if at.retention_used then limited[#limited + 1] = at end
+    end
+  end)
   local list, topics = sorted(stats.topics)
   local lines, uncleanable, bytes, unretained = {}, 0, 0, 0
   for _, metric in ipairs(PARTITION) do
@@ -110,6 +164,8 @@ local function text_of(stats, found)
     if item[3].retention_failed then unretained = unretained + 1 end
   end
   add_groups(lines, found, stats.topics)
+  add_retention_used(lines, limited)
+  add_status(lines, call.must(core.store_status(store)), now)
   gauge(lines, "topics", "Topics.", topics)
   gauge(lines, "partitions", "Partitions.", #list)
   gauge(lines, "uncleanable_partitions", "Partitions whose last compaction failed.", uncleanable)
@@ -120,13 +176,8 @@ end
 
 -- store:metrics(); described in sediment/types.lua.
 function metrics.of(store)
-  check_store(store, "metrics")
-  local stats, message, code = store:stats()
-  if not stats then return nil, message, code end
-  local found
-  found, message, code = group_status.all(store)
-  if not found then return nil, message, code end
-  return text_of(stats, found)
+  check.store(store, "metrics")
+  return check.catch(text_of, store)
 end
 
 return metrics

@@ -22,7 +22,7 @@ local function new(store, name, config, plain)
 end
 
 handle.hand_on(Topic, core.topic, plain_topic, "earliest latest partitions offset_for_time segments config describe alter stats roll")
-handle.hand_on(Topic, core.topic, plain_topic, "retain compact", phase.to_work)
+handle.hand_on(Topic, core.topic, plain_topic, "retain compact explain erase", phase.to_work)
 
 function Topic:__tostring() return Topic.__name .. " (" .. self.name .. ")" end
 

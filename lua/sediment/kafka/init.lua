@@ -2,6 +2,7 @@
 --- docs/kafka-cluster.md tells call by call what is the same and what is not.
 local core = require "sediment.kafka.core"
 local ours = require "sediment.core"
+local all_partitions = require "sediment.all_partitions"
 local append_async = require "sediment.kafka.append_async"
 local consumer = require "sediment.kafka.consumer"
 local Feed = require "sediment.kafka.consumer.feed"
@@ -44,6 +45,9 @@ core.store.close = pending.closing(core.life, close, core.timeout_ms, append_asy
 core.topic.roll = unsupported("topic", "roll", "the brokers roll segments (segment.ms, segment.bytes)")
 core.topic.retain = unsupported("topic", "retain", "the brokers apply retention every log.retention.check.interval.ms")
 core.topic.compact = unsupported("topic", "compact", "the brokers compact according to min.cleanable.dirty.ratio and max.compaction.lag.ms")
+core.topic.records = all_partitions.records(core.topic.records)
+core.topic.explain = unsupported("topic", "explain", "the brokers do not report their segments")
+core.topic.erase = unsupported("topic", "erase", "the brokers manage the files; append a tombstone and set max.compaction.lag.ms")
 core.topic.segments = unsupported("topic", "segments", "the brokers manage the files")
 
 local function of_store(name, f)

@@ -1,5 +1,6 @@
 -- Topics of a cluster in nginx: appends go to this process's producer, all else is asked of agents.
 local append_async = require "sediment.kafka.append_async"
+local all_partitions = require "sediment.all_partitions"
 local check = require "sediment.check"
 local kafka_core = require "sediment.kafka.core"
 local follow = require "resty.sediment.follow"
@@ -58,7 +59,8 @@ local function writer_of(self, call)
   return self.writer, message, code
 end
 
-local ASKED = "earliest latest partitions offset_for_time config describe stats alter delete_records roll retain compact segments"
+local ASKED = "earliest latest partitions offset_for_time config describe stats alter delete_records roll retain compact segments " ..
+  "explain erase"
 
 for name in ASKED:gmatch "%S+" do
   Topic[name] = function(self, ...)
@@ -173,9 +175,11 @@ local function records(self, options)
   return follow(options, iterator, function(p) return ask(self, "latest", p) end, function(...) return wait(self, ...) end)
 end
 
+local any_records = all_partitions.records(records)
+
 function Topic:records(options)
   check.or_throw(reachable(self, "records"))
-  return relay("records", pcall(records, self, options))
+  return relay("records", pcall(any_records, self, options))
 end
 
 function Topic:__tostring() return Topic.__name .. " (" .. self.name .. ")" end

@@ -1,0 +1,170 @@
+/* Collects the facts that the predictions start from. */
+#include "base/mem.h"
+#include "cleaner/age.h"
+#include "cleaner/cleanable.h"
+#include "cleaner/tombstone.h"
+#include "format/batch_records.h"
+#include "inspect/status.h"
+#include "inspect/survey.h"
+#include "log/stage.h"
+#include "log/transactions.h"
+#include "segment/walk.h"
+#include "store/topic.h"
+#include "store/upkeep.h"
+
+static bool is_compacted(const sdm_survey *s) { return s->cfg.cleanup_policy & SDM_POLICY_COMPACT; }
+
+static int has_tombstone(const sdm_batch *b, const uint8_t *bytes, sdm_buf *plain) {
+  sdm_record_iter it;
+  sdm_record r;
+  int rc = sdm_record_iter_open(&it, b, bytes, plain);
+  while (rc == 0 && sdm_record_next(&it, &r) == 1) rc = r.value_size < 0;
+  return rc;
+}
+
+/* Finds the delete horizons, and corruption that would stop the cleaner. */
+static int scan_closed(const sdm_survey *s, sdm_segment *segment, sdm_segment_forecast *out) {
+  sdm_walk walk = {0};
+  sdm_batch b;
+  const uint8_t *bytes;
+  int rc = sdm_walk_open(&walk, segment, segment->size,
+                         sdm_log_is_dense(s->log, segment) ? SDM_WALK_DENSE : 0);
+  while (rc >= 0 && (rc = sdm_walk_next(&walk, &b, &bytes)) == SDM_WALK_BATCH) {
+    int64_t horizon = sdm_later(sdm_batch_horizon(&b), s->out->now);
+    if (horizon == SDM_NO_HORIZON || (rc = has_tombstone(&b, bytes, &walk.plain)) != 1) continue;
+    out->last_horizon =
+        out->first_horizon == SDM_NEVER ? horizon : sdm_later(out->last_horizon, horizon);
+    out->first_horizon = sdm_earlier(out->first_horizon, horizon);
+  }
+  if (rc >= 0) rc = sdm_failure_tell(&walk.why);
+  sdm_walk_close(&walk);
+  if (rc != SDM_CORRUPT && rc != SDM_UNSUPPORTED) return rc;
+  sdm_failure_note(&s->out->cleaner_failure, rc);
+  return 0;
+}
+
+static int describe_segment(const sdm_survey *s, size_t i, const sdm_end *end) {
+  sdm_forecast *f = s->out;
+  sdm_segment *segment = s->segments[i];
+  sdm_segment_forecast *out = &f->segments[i];
+  bool active = i + 1 == f->count;
+  out->base_offset = segment->base_offset;
+  out->next_offset = active ? sdm_end_offset(end) : s->segments[i + 1]->base_offset;
+  out->size = active ? end->position + sdm_stage_size(end) : segment->size;
+  out->overdue_at = out->first_horizon = out->last_horizon = out->expires_at = SDM_NEVER;
+  out->compactable_at = f->now;
+  int rc = sdm_log_count_segment(s->log, segment, &out->records, NULL);
+  if (rc == 0) rc = sdm_log_max_timestamp(s->log, segment, &out->max_timestamp);
+  if (rc == 0) rc = sdm_log_first_timestamp(s->log, segment, &out->first_timestamp);
+  if (active && end->position == 0) out->first_timestamp = out->max_timestamp;
+  if (rc < 0 || !is_compacted(s)) return rc;
+  if (s->cfg.min_compaction_lag_ms > 0) {
+    int64_t newest;
+    if ((rc = sdm_log_largest_timestamp(s->log, segment, &newest)) < 0) return rc;
+    out->compactable_at = sdm_survey_time(s, i, sdm_compactable_time, newest, f->now);
+  }
+  if (out->first_timestamp > 0) {
+    out->overdue_at = sdm_survey_time(s, i, sdm_overdue_time, out->first_timestamp, f->now);
+  }
+  return active ? 0 : scan_closed(s, segment, out);
+}
+
+static int describe_log(const sdm_survey *s) {
+  sdm_forecast *f = s->out;
+  sdm_transactions *transactions = NULL;
+  sdm_end end;
+  f->now = s->request->now;
+  f->first_dirty = sdm_first_dirty(s->log);
+  f->log_start = sdm_log_start(s->log);
+  f->rewrite_at = f->roll_at = f->key_deleted_at = SDM_NEVER;
+  f->key_versions = 1;
+  sdm_active_times(s->log, s->segments[f->count - 1], &end);
+  if (end.active_base != s->segments[f->count - 1]->base_offset) {
+    return sdm_fail(SDM_NOT_FOUND, "%s keeps rolling; try again", s->log->dir);
+  }
+  if (end.first_append_ms >= 0) {
+    int64_t since = sdm_earlier(end.first_append_ms, f->now);
+    f->roll_at = sdm_later(f->now, sdm_roll_time(&s->cfg, since, end.jitter_ms));
+  }
+  int rc = sdm_transactions_get(s->log, &transactions);
+  f->first_open = transactions ? transactions->first_open : INT64_MAX;
+  sdm_transactions_unref(transactions);
+  for (size_t i = 0; rc == 0 && i < f->count; i++) {
+    rc = describe_segment(s, i, &end);
+    sdm_segment_rest(s->segments[i]);
+  }
+  return rc;
+}
+
+/* Script failures are not taken from the last run: the forecast runs the current script. */
+static void note_last_run(sdm_failure *failure, int code) {
+  if (code >= 0 || code == SDM_POLICY) return;
+  sdm_failure_note(failure,
+                   sdm_fail(code, "its last run ended with the error %s", sdm_code_name(code)));
+}
+
+static int open_policy(sdm_survey *s) {
+  int rc = sdm_policy_open(s->log, &s->cfg, &s->policy);
+  if (rc != SDM_POLICY) return rc;
+  sdm_failure_note(&s->out->cleaner_failure, rc);
+  sdm_failure_note(&s->out->retention_failure, rc);
+  return 0;
+}
+
+static int ask_about_key(const sdm_survey *s) {
+  sdm_policy_key key = s->request->key;
+  sdm_ruling ruling;
+  if (!key.key || !sdm_policy_asks(s->policy, SDM_POLICY_ASKS_KEYS) || s->out->cleaner_failure.code)
+    return 0;
+  key.topic = s->log->topic;
+  key.partition = s->log->partition;
+  key.now = s->out->now;
+  int rc = sdm_policy_of_key(s->policy, &key, &ruling);
+  if (rc < 0) return rc;
+  s->out->key_versions = ruling.versions;
+  return sdm_survey_script(s, NULL, &key, 1 << SDM_VERDICT_DELETE, key.now,
+                           &s->out->key_deleted_at);
+}
+
+static int predict(sdm_survey *s) {
+  sdm_log_status status = sdm_log_get_status(s->log);
+  int rc = describe_log(s);
+  note_last_run(&s->out->cleaner_failure, status.uncleanable);
+  note_last_run(&s->out->retention_failure, status.retention_failed);
+  if (rc == 0) rc = open_policy(s);
+  if (rc == 0) rc = sdm_forecast_retention(s);
+  if (rc == 0 && is_compacted(s)) rc = sdm_forecast_compaction(s);
+  if (rc == 0) rc = ask_about_key(s);
+  if (rc == 0) sdm_forecast_retention_after_rewrite(s);
+  sdm_policy_close(s->policy);
+  s->policy = NULL;
+  return rc;
+}
+
+static int attempt(sdm_log *l, void *context) {
+  sdm_survey *s = context;
+  size_t count;
+  int rc = sdm_log_segment_refs(l, INT64_MAX, &s->segments, &count);
+  if (rc < 0) return rc;
+  s->out = sdm_calloc(1, sizeof *s->out + count * sizeof *s->out->segments);
+  if (s->out) s->out->count = count;
+  rc = s->out ? predict(s) : sdm_no_memory();
+  sdm_segments_unref(s->segments, count);
+  if (rc < 0) sdm_free(s->out);
+  return rc;
+}
+
+int sdm_topic_forecast(sdm_topic *t, const sdm_forecast_request *request, sdm_forecast **out) {
+  sdm_survey s = {.request = request};
+  int rc = sdm_topic_log(t, request->partition, sdm_store_now(t->store), &s.log);
+  if (rc < 0) return rc;
+  sdm_config_set assumed = t->entry.config;
+  if ((rc = sdm_config_apply(&assumed, &request->set, &(int32_t){0})) < 0) return rc;
+  sdm_mutex_lock(&t->store->lock);
+  rc = sdm_config_effective(&assumed, &t->store->defaults, &s.cfg);
+  sdm_mutex_unlock(&t->store->lock);
+  s.cleaning = sdm_store_clean_options(t->store, false);
+  if (rc == 0) rc = sdm_log_steadily(s.log, attempt, &s);
+  if (rc == 0) *out = s.out;
+  return rc;
+}

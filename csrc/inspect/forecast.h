@@ -1,0 +1,43 @@
+/* Predicts what maintenance will do to a partition if nothing more is appended. It uses the
+** cleaner's rules and the policy script, changes nothing, and needs only read access. */
+#ifndef SDM_INSPECT_FORECAST_H
+#define SDM_INSPECT_FORECAST_H
+
+#include "sediment.h"
+
+/* Every time is `now` or later; INT64_MAX means never. */
+typedef struct sdm_prediction {
+  const char *rule; /* what decides the time; NULL if the action does not apply */
+  int64_t not_before, not_after;
+} sdm_prediction;
+
+typedef struct sdm_segment_forecast {
+  int64_t base_offset, next_offset, size, records, first_timestamp, max_timestamp;
+  int64_t compactable_at, overdue_at;  /* by the two compaction lags */
+  int64_t first_horizon, last_horizon; /* of its tombstones */
+  int64_t expires_at;                  /* its deletion, unless the log is rewritten first */
+  bool held;                           /* the policy script keeps it from being compacted */
+  sdm_prediction deletion, compaction;
+} sdm_segment_forecast;
+
+typedef struct sdm_forecast {
+  int64_t now, log_start, first_dirty, first_open, roll_at;
+  int64_t rewrite_at; /* the first rewrite, after which segment sizes are not known */
+  double dirty_ratio;
+  int64_t key_versions, key_deleted_at; /* the policy script's ruling on the requested key */
+  sdm_failure cleaner_failure, retention_failure;
+  size_t count;
+  sdm_segment_forecast segments[]; /* the last one is the active segment */
+} sdm_forecast;
+
+typedef struct sdm_forecast_request {
+  int32_t partition;
+  int64_t now;
+  sdm_settings set;   /* configs to assume */
+  sdm_policy_key key; /* optional; topic, partition and time are filled in */
+} sdm_forecast_request;
+
+/* Free the result with sdm_free. Reads all closed segments of a compacted partition. */
+int sdm_topic_forecast(sdm_topic *t, const sdm_forecast_request *request, sdm_forecast **out);
+
+#endif

@@ -1,0 +1,157 @@
+/* Steps through the times at which something changes until the cleaner would rewrite the log. The
+** sizes after that rewrite are not known, so later segments get bounds instead of a time. */
+#include "cleaner/cleanable.h"
+#include "cleaner/judge.h"
+#include "inspect/survey.h"
+
+static bool is_dirty(const sdm_forecast *f, size_t i) {
+  return i + 1 == f->count ? f->segments[i].size > 0 : f->segments[i].next_offset > f->first_dirty;
+}
+
+/* When segment i itself stops limiting the cleanable range. */
+static sdm_prediction eligible(const sdm_forecast *f, size_t i) {
+  const sdm_segment_forecast *s = &f->segments[i];
+  int64_t closed = sdm_closed_at(f, i);
+  if (s->next_offset > f->first_open)
+    return (sdm_prediction){"open_transaction", SDM_NEVER, SDM_NEVER};
+  if (s->compactable_at > closed)
+    return (sdm_prediction){"compaction_lag", s->compactable_at, SDM_NEVER};
+  return (sdm_prediction){closed > f->now ? "active_segment" : "dirty_ratio", closed, SDM_NEVER};
+}
+
+/* The cleanable range at time `at`, without the segments that expire before `gone`. */
+static sdm_cleanable range_at(const sdm_forecast *f, int64_t at, int64_t gone) {
+  sdm_cleanable c = {0};
+  bool blocked = false;
+  for (size_t i = 0; i < f->count && sdm_closed_at(f, i) <= at; i++) {
+    const sdm_segment_forecast *s = &f->segments[i];
+    if (s->expires_at < gone) continue;
+    if (s->base_offset < f->first_dirty) c.clean_bytes += s->size;
+    if (!is_dirty(f, i)) continue;
+    c.overdue = c.overdue || s->overdue_at <= at;
+    blocked = blocked || eligible(f, i).not_before > at;
+    if (blocked) continue;
+    c.dirty_bytes += s->size;
+    c.bound = s->next_offset;
+  }
+  return c;
+}
+
+static int64_t next_event(const sdm_forecast *f, int64_t after) {
+  int64_t next = SDM_NEVER;
+  for (size_t i = 0; i < f->count; i++) {
+    const sdm_segment_forecast *s = &f->segments[i];
+    const int64_t times[] = {s->expires_at, s->compactable_at, s->overdue_at, f->roll_at};
+    for (size_t k = 0; k < sizeof times / sizeof *times; k++) {
+      if (times[k] > after) next = sdm_earlier(next, times[k]);
+    }
+  }
+  return next;
+}
+
+/* Sets rewrite_at, and returns the offset up to which that rewrite compacts. */
+static int64_t first_rewrite(const sdm_survey *s) {
+  sdm_forecast *f = s->out;
+  for (size_t i = 0; i < f->count; i++) {
+    const sdm_segment_forecast *segment = &f->segments[i];
+    if (segment->first_horizon > segment->expires_at) continue;
+    f->rewrite_at = sdm_earlier(f->rewrite_at, segment->first_horizon);
+  }
+  for (int64_t at = f->now; at <= f->rewrite_at && at != SDM_NEVER; at = next_event(f, at)) {
+    sdm_cleanable c = range_at(f, at, at);
+    if (!sdm_cleaning_due(&c, &s->cfg) && at < f->rewrite_at) c = range_at(f, at, at + 1);
+    if (!sdm_cleaning_due(&c, &s->cfg)) continue;
+    f->rewrite_at = at;
+    return c.bound;
+  }
+  return 0;
+}
+
+/* Unlike the cleaner, this also asks about segments that cannot be compacted yet. */
+static int find_holds(const sdm_survey *s) {
+  sdm_forecast *f = s->out;
+  int rc = 0;
+  if (!sdm_policy_asks(s->policy, SDM_POLICY_ASKS_SEGMENTS)) return 0;
+  for (size_t i = 0; rc == 0 && i < f->count; i++) {
+    sdm_policy_segment about;
+    sdm_verdict verdict = SDM_VERDICT_NONE;
+    if (f->segments[i].size == 0) continue;
+    rc = sdm_policy_describe(s->log, s->segments, f->count, i, f->now, &about);
+    if (rc == 0) rc = sdm_policy_of_segment(s->policy, &about, &verdict);
+    f->segments[i].held = verdict == SDM_VERDICT_KEEP;
+  }
+  return rc;
+}
+
+/* Replaces first_rewrite under a policy script, whose answers are known only for the present. */
+static int judge(const sdm_survey *s, int64_t *bound, int64_t *settled) {
+  sdm_forecast *f = s->out;
+  sdm_cleanable c;
+  sdm_judgement j = {0};
+  sdm_compact_report report = {0};
+  int rc = sdm_cleanable_range(s->log, &s->cfg, f->now, &c);
+  if (rc == 0) rc = find_holds(s);
+  if (rc < 0) return rc;
+  sdm_pass p = {.log = s->log,
+                .cfg = &s->cfg,
+                .report = &report,
+                .from = c.first_dirty,
+                .bound = c.bound,
+                .now = f->now};
+  rc = sdm_pass_begin(&p);
+  if (rc == 0) rc = sdm_judge(&p, s->policy, &s->cleaning, &j);
+  if (rc == 0) {
+    f->rewrite_at = f->now;
+    f->dirty_ratio = j.closed > 0 ? (double)j.superfluous / (double)j.closed : 0;
+    if (sdm_rewriting_due(&c, &j, &s->cfg, false)) *bound = c.bound;
+    if (j.superfluous == 0) *settled = c.bound;
+  }
+  sdm_judgement_free(&j);
+  sdm_pass_end(&p);
+  return rc;
+}
+
+/* `range` says when all dirty segments up to i are eligible. */
+static sdm_prediction bounds(const sdm_survey *s, size_t i, sdm_prediction range,
+                             int64_t older_bytes) {
+  const sdm_forecast *f = s->out;
+  const sdm_segment_forecast *segment = &f->segments[i];
+  /* Delete horizons can make rewritten batches larger, but not twice as large. */
+  sdm_cleanable worst = {.clean_bytes = 2 * older_bytes, .dirty_bytes = segment->size};
+  bool certain = !s->policy && sdm_cleaning_due(&worst, &s->cfg);
+  sdm_prediction p = range;
+  p.not_after = certain ? range.not_before : sdm_later(range.not_before, segment->overdue_at);
+  /* Retention may delete the older segment that limits the range. */
+  if (s->cfg.cleanup_policy & SDM_POLICY_DELETE) p.not_before = eligible(f, i).not_before;
+  p.not_before = sdm_later(p.not_before, f->rewrite_at);
+  p.not_after = sdm_later(p.not_after, p.not_before);
+  return p;
+}
+
+int sdm_forecast_compaction(const sdm_survey *s) {
+  sdm_forecast *f = s->out;
+  int64_t bound = 0, settled = 0, older_bytes = 0;
+  sdm_cleanable current = range_at(f, f->now, f->now);
+  f->dirty_ratio = sdm_dirty_ratio(&current);
+  int rc = s->policy && !f->cleaner_failure.code ? judge(s, &bound, &settled) : 0;
+  if (rc < 0 && rc != SDM_POLICY && rc != SDM_CORRUPT) return rc;
+  sdm_failure_note(&f->cleaner_failure, rc);
+  if (!s->policy && !f->cleaner_failure.code) bound = first_rewrite(s);
+  sdm_prediction range = {"dirty_ratio", f->now, SDM_NEVER};
+  for (size_t i = 0; i < f->count; older_bytes += f->segments[i++].size) {
+    sdm_segment_forecast *segment = &f->segments[i];
+    sdm_prediction own = eligible(f, i), *p = &segment->compaction;
+    if (!is_dirty(f, i) && !segment->held) continue;
+    if (own.not_before > range.not_before) range = own;
+    if (f->cleaner_failure.code) {
+      *p = (sdm_prediction){"cleaner_failed", range.not_before, SDM_NEVER};
+    } else if (segment->held || segment->next_offset <= settled) {
+      *p = (sdm_prediction){"policy_script", f->now, SDM_NEVER};
+    } else if (segment->next_offset <= bound) {
+      *p = (sdm_prediction){range.rule, f->rewrite_at, f->rewrite_at};
+    } else {
+      *p = bounds(s, i, range, older_bytes);
+    }
+  }
+  return 0;
+}

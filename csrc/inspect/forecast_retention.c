@@ -1,0 +1,107 @@
+#include "inspect/survey.h"
+
+static sdm_prediction exactly(const char *rule, int64_t at) {
+  return (sdm_prediction){rule, at, at};
+}
+
+static bool expires_by_time(const sdm_log_config *cfg) {
+  return (cfg->cleanup_policy & SDM_POLICY_DELETE) && cfg->retention_ms >= 0;
+}
+
+/* Names what makes a segment outlive the retention of its oldest records. */
+static const char *time_rule(const sdm_survey *s, size_t i, int64_t at) {
+  enum { CLOCK_SKEW_MS = 60000 };
+  const sdm_forecast *f = s->out;
+  if (at == f->now) return "retention_time";
+  if (sdm_sub_sat(f->segments[i].max_timestamp, f->now) > CLOCK_SKEW_MS) return "future_timestamp";
+  return i + 1 == f->count ? "active_segment" : "retention_time";
+}
+
+static sdm_prediction by_configs(const sdm_survey *s, size_t i, int64_t newest, int64_t newer_bytes,
+                                 int64_t from) {
+  const sdm_log_config *cfg = &s->cfg;
+  if (!(cfg->cleanup_policy & SDM_POLICY_DELETE)) {
+    return exactly(cfg->cleanup_policy ? NULL : "unlimited", SDM_NEVER);
+  }
+  sdm_prediction p = exactly(cfg->retention_bytes >= 0 ? "retention_size" : "unlimited", SDM_NEVER);
+  if (sdm_exceeds_retention_bytes(cfg, newer_bytes)) {
+    p = exactly("retention_size", sdm_later(from, sdm_closed_at(s->out, i)));
+  }
+  int64_t at =
+      expires_by_time(cfg) ? sdm_survey_time(s, i, sdm_expiry_time, newest, from) : SDM_NEVER;
+  return at < p.not_after ? exactly(time_rule(s, i, at), at) : p;
+}
+
+static int by_script(const sdm_survey *s, size_t i, int64_t from, sdm_prediction *p) {
+  enum { DELETES = 1 << SDM_VERDICT_DELETE, ALLOWS = DELETES | 1 << SDM_VERDICT_NONE };
+  sdm_policy_segment about;
+  int64_t allowed = SDM_NEVER, deleted = SDM_NEVER;
+  from = sdm_later(from, sdm_closed_at(s->out, i));
+  int rc = sdm_policy_describe(s->log, s->segments + i, s->out->count - i, 0, s->out->now, &about);
+  if (rc == 0) rc = sdm_policy_of_segment(s->policy, &about, &(sdm_verdict){0});
+  if (rc == 0) rc = sdm_survey_script(s, &about, NULL, ALLOWS, p->not_after, &allowed);
+  if (rc == 0) rc = sdm_survey_script(s, &about, NULL, DELETES, from, &deleted);
+  int64_t at = sdm_earlier(allowed, deleted);
+  if (at != p->not_after) *p = exactly("policy_script", at);
+  return rc;
+}
+
+static int predict(const sdm_survey *s, size_t i, int64_t newer_bytes, int64_t from,
+                   sdm_prediction *p) {
+  const sdm_segment_forecast *segment = &s->out->segments[i];
+  int64_t newest = segment->max_timestamp;
+  int rc = newest < 0 ? sdm_log_largest_timestamp(s->log, s->segments[i], &newest) : 0;
+  *p = by_configs(s, i, newest, newer_bytes, from);
+  if (s->out->retention_failure.code) {
+    *p = (sdm_prediction){p->rule ? "retention_failed" : NULL, p->not_before, SDM_NEVER};
+  } else if (rc == 0 && sdm_policy_asks(s->policy, SDM_POLICY_ASKS_SEGMENTS)) {
+    rc = by_script(s, i, from, p);
+  }
+  int64_t closed = sdm_closed_at(s->out, i);
+  if (segment->next_offset <= s->out->log_start && closed <= p->not_after)
+    *p = exactly("log_start", closed);
+  return rc;
+}
+
+static int predict_all(const sdm_survey *s) {
+  sdm_forecast *f = s->out;
+  int64_t newer_bytes = 0, older_gone = f->now;
+  for (size_t i = 0; i < f->count; i++) newer_bytes += f->segments[i].size;
+  for (size_t i = 0; i < f->count; i++) {
+    sdm_segment_forecast *segment = &f->segments[i];
+    sdm_prediction *p = &segment->deletion;
+    newer_bytes -= segment->size;
+    if (i + 1 == f->count && segment->size == 0) break;
+    int rc = predict(s, i, newer_bytes, f->now, p);
+    if (rc == 0 && p->not_after < older_gone) {
+      rc = predict(s, i, newer_bytes, older_gone, p);
+      p->rule = "older_segment";
+    }
+    if (rc < 0) return rc;
+    older_gone = segment->expires_at = p->not_after;
+  }
+  return 0;
+}
+
+int sdm_forecast_retention(const sdm_survey *s) {
+  int rc = predict_all(s);
+  if (rc != SDM_POLICY) return rc;
+  sdm_failure_note(&s->out->retention_failure, rc);
+  return predict_all(s);
+}
+
+/* A rewrite shrinks and merges segments, and an emptied one ages from its modification time. */
+void sdm_forecast_retention_after_rewrite(const sdm_survey *s) {
+  sdm_forecast *f = s->out;
+  int64_t newest = f->now;
+  if (f->rewrite_at == SDM_NEVER) return;
+  for (size_t i = 0; i < f->count; i++) newest = sdm_later(newest, f->segments[i].max_timestamp);
+  bool bounded = expires_by_time(&s->cfg) && !s->policy && !f->retention_failure.code;
+  int64_t deadline = bounded ? sdm_expiry_time(&s->cfg, newest) : SDM_NEVER;
+  for (size_t i = 0; i < f->count; i++) {
+    sdm_prediction *p = &f->segments[i].deletion;
+    if (p->not_before < f->rewrite_at || p->not_before == SDM_NEVER) continue;
+    p->not_before = f->rewrite_at;
+    p->not_after = sdm_later(deadline, f->rewrite_at);
+  }
+}

@@ -1,0 +1,34 @@
+#include "inspect/purge.h"
+
+#include "cleaner/erase.h"
+#include "store/snapshot_file.h"
+#include "store/topic.h"
+#include "store/upkeep.h"
+
+int sdm_purge_compact(sdm_topic *t, int32_t partition, int64_t now, sdm_compact_report *out) {
+  sdm_log *l;
+  int rc = sdm_store_check_writable(t->store);
+  if (rc == 0) rc = sdm_topic_log(t, partition, now, &l);
+  if (rc != 0) return rc;
+  if (!(t->config.cleanup_policy & SDM_POLICY_COMPACT)) {
+    return sdm_fail(SDM_POLICY, "topic '%s' is not compacted; add compact to its cleanup.policy",
+                    t->entry.name);
+  }
+  sdm_clean_options options = sdm_store_clean_options(t->store, true);
+  *out = (sdm_compact_report){0};
+  return sdm_clean(l, &t->config, &options, now, out);
+}
+
+int sdm_purge_partition(sdm_topic *t, int32_t partition, int64_t now) {
+  sdm_log *l;
+  int rc = sdm_topic_log(t, partition, now, &l);
+  return rc < 0 ? rc : sdm_erase_now(l, &t->config, now);
+}
+
+int sdm_purge_derived(sdm_topic *t) {
+  sdm_store *s = t->store;
+  int rc = sdm_store_check_writable(s);
+  if (rc == 0) rc = sdm_snapshots_remove(s, &t->entry.id);
+  if (rc == 0) rc = sdm_folders_unlink(s, INT64_MAX, &(int64_t){0});
+  return rc == 0 ? s->env.fs->sync_dir(s->env.fs, s->env.root, NULL) : rc;
+}

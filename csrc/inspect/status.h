@@ -1,0 +1,22 @@
+/* What the control pages say, also for a read-only process and after the last writer has exited. */
+#ifndef SDM_INSPECT_STATUS_H
+#define SDM_INSPECT_STATUS_H
+
+#include "log/counters.h"
+
+typedef struct sdm_store_status {
+  bool maintained;       /* a live process runs background maintenance */
+  int64_t maintained_ms; /* the last retention check, or else the first write; 0: unknown */
+  int64_t free_bytes, total_bytes;
+} sdm_store_status;
+
+int sdm_store_get_status(sdm_store *s, sdm_store_status *out);
+
+typedef struct sdm_log_status {
+  int uncleanable, retention_failed;
+  sdm_log_counters counters;
+} sdm_log_status;
+
+sdm_log_status sdm_log_get_status(sdm_log *l);
+
+#endif

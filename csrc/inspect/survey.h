@@ -1,0 +1,42 @@
+/* What the steps of a forecast share. */
+#ifndef SDM_INSPECT_SURVEY_H
+#define SDM_INSPECT_SURVEY_H
+
+#include "cleaner/clean.h"
+#include "cleaner/policy.h"
+#include "cleaner/schedule.h"
+#include "inspect/forecast.h"
+
+typedef struct sdm_survey {
+  sdm_log *log;
+  sdm_log_config cfg;
+  sdm_clean_options cleaning;
+  sdm_policy *policy;
+  sdm_segment **segments;
+  const sdm_forecast_request *request;
+  sdm_forecast *out;
+} sdm_survey;
+
+static inline int64_t sdm_earlier(int64_t a, int64_t b) { return a < b ? a : b; }
+static inline int64_t sdm_later(int64_t a, int64_t b) { return a > b ? a : b; }
+
+static inline int64_t sdm_closed_at(const sdm_forecast *f, size_t i) {
+  return i + 1 < f->count ? f->now : f->roll_at;
+}
+
+/* The first time from `from` on at which a rule of schedule.h holds for segment i. */
+typedef int64_t sdm_time_rule(const sdm_log_config *cfg, int64_t timestamp);
+int64_t sdm_survey_time(const sdm_survey *s, size_t i, sdm_time_rule *rule, int64_t timestamp,
+                        int64_t from);
+
+/* The first time from `from` on at which the script returns one of `verdicts`, a bit set. Pass
+** either a segment or a key. Assumes that the answer changes only once. */
+int sdm_survey_script(const sdm_survey *s, const sdm_policy_segment *segment,
+                      const sdm_policy_key *key, unsigned verdicts, int64_t from, int64_t *out);
+
+/* The steps, in the order in which they run. */
+int sdm_forecast_retention(const sdm_survey *s);
+int sdm_forecast_compaction(const sdm_survey *s);
+void sdm_forecast_retention_after_rewrite(const sdm_survey *s);
+
+#endif

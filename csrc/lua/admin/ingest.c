@@ -1,0 +1,60 @@
+/* Input for `sediment produce`. */
+#include <lualib.h>
+#include <string.h>
+
+#include "lua/local.h"
+#include "os/stream.h"
+
+/* The file must be open. On both Luas its userdata begins with the stream. */
+static FILE *check_stream(lua_State *L) { return *(FILE **)luaL_checkudata(L, 1, LUA_FILEHANDLE); }
+
+/* core.read_available(file, timeout_ms) -> bytes, "" on timeout | nil at the end | failure */
+static int read_available(lua_State *L) {
+  char bytes[65536];
+  size_t got;
+  int rc =
+      sdm_stream_read(check_stream(L), bytes, sizeof bytes, (int)luaL_checkinteger(L, 2), &got);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushlstring(L, bytes, got);
+  return rc;
+}
+
+/* core.is_terminal(file) */
+static int is_terminal(lua_State *L) {
+  lua_pushboolean(L, sdm_stream_is_terminal(check_stream(L)));
+  return 1;
+}
+
+/* core.append_lines(topic, text, partition) -> lines, records [, nil, message, code]
+** Appends each terminated line that is not blank, without creating a Lua string for it. A line
+** that fails is the last one counted. */
+static int append_lines(lua_State *L) {
+  size_t size;
+  const char *at = luaL_checklstring(L, 2, &size), *end = at + size, *stop;
+  int32_t partition = (int32_t)luaL_optinteger(L, 3, SDM_ANY_PARTITION), where;
+  int64_t now, offset, lines = 0, records = 0;
+  luaL_argcheck(L, size <= INT32_MAX, 2, "too long");
+  sdm_topic *topic = sdml_topic_self(L, &now)->topic;
+  int rc = 0;
+  for (; rc == 0 && (stop = memchr(at, '\n', (size_t)(end - at))); at = stop + 1) {
+    lines++;
+    if (at + strspn(at, " \t\r") == stop) continue;
+    sdm_record r = {.key_size = -1, .value = at, .timestamp = now};
+    r.value_size = (int32_t)(stop - at) - (stop[-1] == '\r');
+    rc = sdm_topic_append(topic, &r, partition, 0, now, &offset, &where);
+    records += rc == 0;
+  }
+  sdml_pushint(L, lines);
+  sdml_pushint(L, records);
+  return rc < 0 ? 2 + sdml_fail(L, rc) : 2;
+}
+
+void sdml_add_ingest(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"read_available", read_available},
+      {"is_terminal", is_terminal},
+      {"append_lines", append_lines},
+      {NULL, NULL},
+  };
+  sdml_functions(L, functions);
+}

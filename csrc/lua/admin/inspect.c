@@ -1,0 +1,198 @@
+/* Forecasts, status and forced maintenance, for lua/sediment/admin. */
+#include <math.h>
+
+#include "base/mem.h"
+#include "inspect/forecast.h"
+#include "inspect/purge.h"
+#include "inspect/status.h"
+#include "lua/local.h"
+
+/* "Never" becomes math.huge, as does any time after the year 9999. */
+static void set_time(lua_State *L, const char *name, int64_t ms) {
+  if (ms < INT64_C(253402300800000))
+    sdml_pushint(L, ms);
+  else
+    lua_pushnumber(L, HUGE_VAL);
+  lua_setfield(L, -2, name);
+}
+
+static void set_text(lua_State *L, const char *name, const char *text) {
+  lua_pushstring(L, text);
+  lua_setfield(L, -2, name);
+}
+
+static void set_number(lua_State *L, const char *name, double value) {
+  lua_pushnumber(L, value);
+  lua_setfield(L, -2, name);
+}
+
+static void set_prediction(lua_State *L, const char *name, const sdm_prediction *p) {
+  if (!p->rule) return;
+  lua_createtable(L, 0, 3);
+  set_text(L, "rule", p->rule);
+  set_time(L, "not_before", p->not_before);
+  set_time(L, "not_after", p->not_after);
+  lua_setfield(L, -2, name);
+}
+
+static void push_segment(lua_State *L, const sdm_segment_forecast *s) {
+  lua_createtable(L, 0, 14);
+  sdml_set_int(L, "base_offset", s->base_offset);
+  sdml_set_int(L, "next_offset", s->next_offset);
+  sdml_set_int(L, "size", s->size);
+  sdml_set_int(L, "records", s->records);
+  sdml_set_int(L, "first_timestamp", s->first_timestamp);
+  sdml_set_int(L, "max_timestamp", s->max_timestamp);
+  set_time(L, "compactable_at", s->compactable_at);
+  set_time(L, "first_horizon", s->first_horizon);
+  set_time(L, "last_horizon", s->last_horizon);
+  set_time(L, "expires_at", s->expires_at);
+  set_prediction(L, "deletion", &s->deletion);
+  set_prediction(L, "compaction", &s->compaction);
+  lua_pushboolean(L, s->held);
+  lua_setfield(L, -2, "held");
+}
+
+static void push_forecast(lua_State *L, const sdm_forecast *f) {
+  lua_createtable(L, 0, 12);
+  sdml_set_int(L, "now", f->now);
+  sdml_set_int(L, "log_start", f->log_start);
+  sdml_set_int(L, "first_dirty", f->first_dirty);
+  sdml_set_int(L, "first_open", f->first_open);
+  sdml_set_int(L, "key_versions", f->key_versions);
+  set_time(L, "key_deleted_at", f->key_deleted_at);
+  set_time(L, "roll_at", f->roll_at);
+  set_time(L, "rewrite_at", f->rewrite_at);
+  set_number(L, "dirty_ratio", f->dirty_ratio);
+  if (f->cleaner_failure.code) set_text(L, "cleaner_failure", f->cleaner_failure.message);
+  if (f->retention_failure.code) set_text(L, "retention_failure", f->retention_failure.message);
+  lua_createtable(L, (int)f->count, 0);
+  for (size_t i = 0; i < f->count; i++) {
+    push_segment(L, &f->segments[i]);
+    lua_rawseti(L, -2, (int)i + 1);
+  }
+  lua_setfield(L, -2, "segments");
+}
+
+/* core.forecast(topic, partition, now, configs [, key, records, bytes, offset, time, tombstone]) */
+static int forecast(lua_State *L) {
+  sdm_forecast *f = NULL;
+  sdm_forecast_request request = {.now = sdml_int(L, 3, 3, "now")};
+  lua_settop(L, 10);
+  if (!lua_isnil(L, 5)) {
+    request.key.key = luaL_checklstring(L, 5, &request.key.key_size);
+    request.key.records = sdml_int(L, 6, 6, "records");
+    request.key.bytes = sdml_int(L, 7, 7, "bytes");
+    request.key.offset = sdml_int(L, 8, 8, "offset");
+    request.key.timestamp = sdml_int(L, 9, 9, "timestamp");
+    request.key.tombstone = lua_toboolean(L, 10);
+  }
+  sdml_held *held = sdml_hold(L, sdm_free);
+  sdml_settings(L, 4, 4, "set", &request.set);
+  int rc = sdml_number_of_partition(L, 2, 2, &request.partition);
+  if (rc == 0) rc = sdm_topic_forecast(sdml_topic_check(L, 1)->topic, &request, &f);
+  if (rc != 0) return sdml_fail(L, rc);
+  held->memory = f;
+  push_forecast(L, f);
+  sdml_drop(held);
+  return 1;
+}
+
+/* core.store_status(store) */
+static int store_status(lua_State *L) {
+  sdm_store_status status;
+  int rc = sdm_store_get_status(sdml_store_check(L, 1)->store, &status);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_createtable(L, 0, 4);
+  lua_pushboolean(L, status.maintained);
+  lua_setfield(L, -2, "maintained");
+  if (status.maintained_ms > 0) sdml_set_int(L, "maintained_ms", status.maintained_ms);
+  sdml_set_int(L, "free_bytes", status.free_bytes);
+  sdml_set_int(L, "total_bytes", status.total_bytes);
+  return 1;
+}
+
+static int check_log(lua_State *L, sdm_log **log) {
+  int32_t partition = (int32_t)sdml_int(L, 2, 2, "partition");
+  sdml_topic *t = sdml_topic_check(L, 1);
+  return sdm_topic_log(t->topic, partition, sdml_last_now(t->store), log);
+}
+
+/* core.partition_status(topic, partition) -> its counters and last failures */
+static int partition_status(lua_State *L) {
+  sdm_log *log;
+  int rc = check_log(L, &log);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdm_log_status status = sdm_log_get_status(log);
+  const sdm_log_counters *c = &status.counters;
+  lua_createtable(L, 0, 12);
+  sdml_set_int(L, "records_appended", c->records_appended);
+  sdml_set_int(L, "bytes_appended", c->bytes_appended);
+  sdml_set_int(L, "bytes_deleted", c->bytes_deleted);
+  sdml_set_int(L, "bytes_compacted", c->bytes_compacted);
+  sdml_set_int(L, "flushes", c->flushes);
+  sdml_set_int(L, "cleans", c->cleans);
+  set_number(L, "flush_seconds", c->flush_seconds);
+  set_number(L, "last_clean_seconds", c->last_clean_seconds);
+  set_number(L, "longest_clean_seconds", c->longest_clean_seconds);
+  set_number(L, "dedupe_utilization", c->dedupe_utilization);
+  if (status.uncleanable < 0) set_text(L, "uncleanable", sdm_code_name(status.uncleanable));
+  if (status.retention_failed < 0)
+    set_text(L, "retention_failed", sdm_code_name(status.retention_failed));
+  return 1;
+}
+
+/* core.timestamp_at(topic, partition, offset) -> that of the next record | nil | failure */
+static int timestamp_at(lua_State *L) {
+  int64_t offset = sdml_int(L, 3, 3, "offset");
+  sdm_log *log;
+  sdm_reader *reader = NULL;
+  sdm_record r = {.timestamp = SDM_NO_TIMESTAMP};
+  int rc = check_log(L, &log);
+  if (rc == 0) rc = sdm_reader_open(log, offset, SDM_TO_END, SDM_READ_UNCOMMITTED, &reader);
+  if (rc == 0) rc = sdm_reader_next(reader, &r);
+  sdm_reader_close(reader);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, r.timestamp);
+  return rc == 1 && r.timestamp >= 0;
+}
+
+/* core.topic_name(topic) */
+static int topic_name(lua_State *L) {
+  lua_pushstring(L, sdm_topic_name(sdml_topic_check(L, 1)->topic));
+  return 1;
+}
+
+/* core.compact_partition(topic, partition) -> the report of topic:compact */
+static int compact_partition(lua_State *L) {
+  int64_t now, partition = sdml_int(L, 2, 2, "partition");
+  sdm_compact_report report;
+  sdm_topic *topic = sdml_topic_self(L, &now)->topic;
+  int rc = sdm_purge_compact(topic, (int32_t)partition, now, &report);
+  return rc < 0 ? sdml_fail(L, rc) : sdml_push_compact_report(L, &report);
+}
+
+/* core.purge(topic [, partition]): a partition's delayed files, or else the derived files */
+static int purge(lua_State *L) {
+  int64_t now, partition = luaL_optinteger(L, 2, -1);
+  sdm_topic *topic = sdml_topic_self(L, &now)->topic;
+  int rc = partition < 0 ? sdm_purge_derived(topic)
+                         : sdm_purge_partition(topic, (int32_t)partition, now);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
+void sdml_add_inspect(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"forecast", forecast},
+      {"store_status", store_status},
+      {"topic_name", topic_name},
+      {"compact_partition", compact_partition},
+      {"purge", purge},
+      {"partition_status", partition_status},
+      {"timestamp_at", timestamp_at},
+      {NULL, NULL},
+  };
+  sdml_functions(L, functions);
+}

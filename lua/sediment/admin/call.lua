@@ -1,0 +1,70 @@
+-- The administrative modules raise failures as error objects. This turns them back into results
+-- where a function becomes a public method.
+local check = require "sediment.check"
+local core = require "sediment.core"
+
+local call = {}
+
+--- Returns the first result of a library call, or raises its failure.
+---@type fun(result: any, message?: any, code?: any): any
+call.must = check.or_throw
+
+---@param code string
+---@param format string
+---@param ... any
+function call.fail(code, format, ...) error(core.error(format:format(...), code), 0) end
+
+---@param object any a store or a topic
+---@return boolean
+function call.is_local(object) return not getmetatable(object).__name:find "kafka" end
+
+--- A topic method whose module is loaded on first use.
+---@param name string
+---@return function
+function call.topic_method(name)
+  return function(topic, ...)
+    local class = type(topic) == "userdata" and getmetatable(topic)
+    if not class or class.__name ~= "sediment.topic" then
+      check.bad_receiver(topic, "sediment.topic", name, 2)
+    end
+    local method = require("sediment.admin." .. name).topic
+    local ok, result, message, code = pcall(check.catch, method, topic, ...)
+    if not ok then check.raise_to(2, name, 1, result) end
+    if result then return result end
+    return nil, message, code
+  end
+end
+
+--- Converts a key as `append` does.
+---@param method string
+---@param key any
+---@return string
+function call.key(method, key)
+  local converted = type(key) == "number" and core.key(key) or key
+  if type(converted) ~= "string" then
+    check.refuse(method, 1, "key: string or integer expected, got " .. check.shown(key), 0)
+  end
+  return converted --[[@as string]]
+end
+
+---@generic K
+---@param map table<K, any>
+---@return K[]
+function call.sorted_keys(map)
+  local keys = {}
+  for key in pairs(map) do keys[#keys + 1] = key end
+  table.sort(keys)
+  return keys
+end
+
+--- Calls `visit` for each topic, and skips those that are deleted in the meantime.
+---@param store sediment.store
+---@param visit fun(name: string, topic: sediment.topic)
+function call.each_topic(store, visit)
+  for _, name in ipairs(call.must(store:topics())) do
+    local _, message, code = check.catch(function() visit(name, call.must(store:topic(name))) end)
+    if code ~= "unknown_topic" then call.must(nil, message, code) end
+  end
+end
+
+return call

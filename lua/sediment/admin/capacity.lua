@@ -1,0 +1,114 @@
+-- Worst-case disk use, from the configs and beside the actual use.
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local files = require "sediment.admin.files"
+local group_status = require "sediment.consumer.group_status"
+local positions = require "sediment.admin.positions"
+
+local capacity = {}
+
+local must = call.must
+
+local NEAR_RETENTION = 0.8
+local SMALLEST_BATCH = 61
+local INDEX_ENTRIES = 8 + 12 -- offset index and time index
+local DIGEST_SHARE = 8 / 16384
+local PER_SEGMENT = 256 -- the digest's header and the last time index entry
+local PER_PARTITION = 80 * 1024 -- control page, state file and metadata
+
+---@class sediment.bound in bytes
+---@field log number
+---@field indexes number
+---@field compaction number
+---@field total number
+
+--- The most that a topic occupies after each retention check; nil if it has no size cap.
+---@param config table<string, any>
+---@param copies integer partitions times replicas
+---@return sediment.bound?
+function capacity.bound(config, copies)
+  local policy, retention = config["cleanup.policy"], config["retention.bytes"]
+  if retention < 0 or not policy:find "delete" or (config["policy.script"] or "") ~= "" then
+    return nil
+  end
+  local segment = config["segment.bytes"] + 0.0 -- Integer arithmetic could wrap around.
+  local log = retention + segment * (config["preallocate"] and 2 or 1)
+  local entries = log / math.max(config["index.interval.bytes"], SMALLEST_BATCH)
+  -- Two consecutive segments that rolled by size together exceed segment.bytes.
+  local segments = 2 * log / segment + 2
+  local indexes = math.ceil(entries * INDEX_ENTRIES + log * DIGEST_SHARE + segments * PER_SEGMENT)
+  -- The files that a compaction replaces remain for file.delete.delay.ms.
+  local compaction = policy:find "compact" and log + indexes or 0
+  local bound = {
+    log = log * copies,
+    indexes = (indexes + PER_PARTITION + 0.0) * copies,
+    compaction = compaction * copies,
+  }
+  bound.total = bound.log + bound.indexes + bound.compaction
+  return bound
+end
+
+---@param config table<string, any>
+---@return string
+local function why_uncapped(config)
+  if not config["cleanup.policy"]:find "delete" then return "cleanup.policy lacks delete" end
+  if config["retention.bytes"] < 0 then return "retention.bytes is not set" end
+  return "its policy script can override retention.bytes"
+end
+
+---@param store sediment.store
+---@param plan table
+---@return table<string, integer> bytes by topic
+local function measure(store, plan)
+  local sizes = {}
+  plan.actual, plan.free = files.size(store, ""), must(core.store_status(store)).free_bytes
+  for _, directory in ipairs(files.directories(store)) do
+    local size = files.size(store, directory.name)
+    plan.actual = plan.actual + size
+    if directory.partition then sizes[directory.topic] = (sizes[directory.topic] or 0) + size end
+  end
+  return sizes
+end
+
+--- Plans every topic. A cluster does not report its actual use or free space.
+---@param store sediment.store
+---@return table plan
+---@return table<string, sediment.position[]> positions by topic
+function capacity.plan(store)
+  local plan, by_topic = { topics = {}, groups_at_risk = {}, worst_case = 0, growth = 0 }, {}
+  local is_local, groups = call.is_local(store), must(group_status.all(store))
+  local sizes = is_local and measure(store, plan) or {}
+  local now = is_local and core.now(store) or os.time() * 1000
+  call.each_topic(store, function(name, topic)
+    local config, stats = must(topic:config()), must(topic:stats())
+    local replication = is_local and 1 or must(require("sediment.kafka.topics").replicas(topic, 0))
+    local partitions = #stats.partitions + 1
+    local bound = capacity.bound(config, partitions * replication)
+    by_topic[name] = positions.of_topic(groups, name, topic, stats, now)
+    table.insert(plan.topics, {
+      topic = name,
+      partitions = partitions,
+      replication = replication,
+      actual = sizes[name],
+      worst_case = bound,
+      uncapped = not bound and why_uncapped(config) or nil,
+    })
+    if bound then
+      plan.worst_case = plan.worst_case + bound.total
+      plan.growth = plan.growth + math.max(0, bound.total - (sizes[name] or 0))
+    end
+    for _, position in ipairs(by_topic[name]) do
+      if (position.retention_used or 0) >= NEAR_RETENTION then
+        table.insert(plan.groups_at_risk, position)
+      end
+    end
+  end)
+  if is_local then
+    plan.fits = plan.growth <= plan.free
+  else
+    plan.growth = nil
+  end
+  return plan, by_topic
+end
+
+return capacity

@@ -1,0 +1,266 @@
+-- topic:erase. It reads the files themselves before and after, because a value can outlive its
+-- record: before the log start, in a retired segment, or in the directory of a deleted topic.
+local call = require "sediment.admin.call"
+local check = require "sediment.check"
+local core = require "sediment.core"
+local files = require "sediment.admin.files"
+local units = require "sediment.admin.units"
+
+local erase = {}
+
+local must, ATTEMPTS = call.must, 20
+
+---@class sediment.erasure_job
+---@field topic sediment.topic
+---@field store sediment.store
+---@field name string
+---@field keys table<string, true>
+---@field ends table<integer, integer> by partition; later values were written during the call
+---@field report sediment.erasure
+
+---@class sediment.key_trace what one directory holds of the keys
+---@field files integer
+---@field values integer in the log
+---@field last table<string, { offset: integer, deleted: boolean }> by key, in the log
+---@field first? { path: string, offset: integer } a value in any file
+
+---@param job sediment.erasure_job
+---@param paths string[]
+---@param before number
+---@return sediment.key_trace? trace nil if a file was renamed in the meantime
+local function trace_files(job, paths, before)
+  local found = { files = 0, values = 0, last = {} }
+  for _, path in ipairs(paths) do
+    local in_log = path:find "%.log$"
+    local function visit(key, offset, has_value, transactional)
+      if in_log then
+        found.last[key] = { offset = offset, deleted = not (has_value or transactional) }
+      end
+      if not has_value or in_log and offset >= before then return end
+      found.values = found.values + (in_log and 1 or 0)
+      found.first = found.first or { path = path, offset = offset }
+    end
+    if path:find "/%d+%.log[^/]*$" then
+      if not files.unless_missing(core.scan_file(job.store, path, visit, job.keys)) then
+        return nil
+      end
+      found.files = found.files + 1
+    end
+  end
+  return found
+end
+
+--- A concurrent swap can move a file to a name that the listing lacks, so it is listed again.
+---@param job sediment.erasure_job
+---@param directory string
+---@param before? number
+---@return sediment.key_trace
+local function trace(job, directory, before)
+  local found
+  for _ = 1, ATTEMPTS do
+    local paths, seen = files.paths(job.store, directory), {}
+    found = trace_files(job, paths, before or math.huge)
+    for _, path in ipairs(paths) do
+      seen[path] = true
+    end
+    for _, path in ipairs(files.paths(job.store, directory)) do
+      if not seen[path] and path:find "/%d+%.log%." then found = nil end
+    end
+    if found then break end
+  end
+  if not found then call.fail("busy", "the files of %s keep changing; try again", directory) end
+  return found --[[@as sediment.key_trace]]
+end
+
+--- A key can be in any partition, since partitions can be added or chosen by the writer.
+---@param job sediment.erasure_job
+---@param p integer
+local function erase_partition(job, p)
+  local topic, report = job.topic, job.report
+  job.ends[p] = must(topic:flush(p))
+  local found, appended = trace(job, ("%s-%d"):format(job.name, p)), report.tombstones
+  for _, key in ipairs(call.sorted_keys(found.last)) do
+    local last = found.last[key]
+    if not last.deleted or found.values > 0 and last.offset < must(topic:earliest(p)) then
+      must(topic:append(key, nil, { partition = p }))
+      report.tombstones = report.tombstones + 1
+    end
+  end
+  if found.values > 0 or report.tombstones > appended then
+    must(topic:flush(p))
+    must(topic:roll(p))
+    must(core.compact_partition(topic, p))
+  end
+  if found.first then must(core.purge(topic, p)) end
+  report.records = report.records + found.values
+end
+
+---@param job sediment.erasure_job
+---@param p integer
+---@return table
+local function forecast_of(job, p)
+  return must(core.forecast(job.topic, p, core.now(job.store), {}))
+end
+
+---@param job sediment.erasure_job
+---@param p? integer
+---@param found sediment.key_trace
+---@return string cause
+---@return string code
+local function obstacle(job, p, found)
+  if found.first.path:find "%.stray$" then
+    return "recovery set this file aside; delete it", "policy"
+  end
+  local unknown = "another process is using the file; try again"
+  if not p or not found.first.path:find "%.log$" then return unknown, "busy" end
+  local forecast, config = forecast_of(job, p), must(job.topic:config())
+  if forecast.cleaner_failure then return forecast.cleaner_failure, "corrupt" end
+  if forecast.first_open <= job.ends[p] then
+    return ("compaction stops at the open transaction at offset %.0f"):format(forecast.first_open),
+      "policy"
+  end
+  local ready = forecast.now
+  for _, s in ipairs(forecast.segments) do
+    if s.compaction and s.size > 0 then ready = math.max(ready, s.compactable_at) end
+  end
+  if ready > forecast.now then
+    local lag = units.duration(config["min.compaction.lag.ms"])
+    local cause = "min.compaction.lag.ms (%s) prevents compaction until %s; lower it or erase later"
+    return cause:format(lag, units.time(ready)), "policy"
+  end
+  if config["policy.script"] == "" then return unknown, "busy" end
+  return ("the policy script '%s' holds it; lift the hold and erase again"):format(
+    config["policy.script"]
+  ),
+    "policy"
+end
+
+---@param job sediment.erasure_job
+---@param directory string
+---@param p? integer
+---@param present table<string, true> receives the keys that have a record
+local function verify(job, directory, p, present)
+  local report = job.report
+  local found = trace(job, directory, p and job.ends[p])
+  report.files = report.files + found.files
+  if found.first then
+    local cause, code = obstacle(job, p, found)
+    call.fail(
+      code,
+      "the keys are deleted but not erased: %s still holds a value at offset %.0f: %s",
+      found.first.path,
+      found.first.offset,
+      cause
+    )
+  end
+  if not p or not next(found.last) then return end
+  for key, last in pairs(found.last) do
+    present[key] = true
+    if not last.deleted then
+      call.fail(
+        "busy",
+        "key %s was written again during the erasure; stop its writer and erase again",
+        check.shown(key)
+      )
+    end
+  end
+  for _, s in ipairs(forecast_of(job, p).segments) do
+    if s.last_horizon < math.huge then
+      report.horizon = math.max(report.horizon or 0, s.last_horizon)
+    end
+  end
+end
+
+--- Other topics, such as dead letters, may hold copies. They are reported but not changed.
+---@param job sediment.erasure_job
+---@param directory sediment.partition_directory
+---@return boolean
+local function may_hold_copies(job, directory)
+  local topic = directory.partition and job.store:topic(directory.topic)
+  if topic then topic:flush(directory.partition) end
+  local found = check.catch(trace, job, directory.name)
+  job.report.files = job.report.files + (found and found.files or 0)
+  return not found or found.first ~= nil
+end
+
+--- Otherwise a key that is not in the log was never read by a script. A mistyped key then does not
+--- cost the scripts their state.
+---@param topic sediment.topic
+---@return boolean
+local function has_lost_keys(topic)
+  for _, s in pairs(must(topic:stats()).partitions) do
+    if s.purge_floor >= 0 or s.log_start_offset > 0 then return true end
+  end
+  return false
+end
+
+---@param keys any
+---@return table<string, true>
+local function key_set(keys)
+  local set = {}
+  if type(keys) ~= "table" then return { [call.key("erase", keys)] = true } end
+  for index, key in pairs(keys) do
+    if type(index) ~= "number" then check.refuse("erase", 1, "a list of keys expected", 0) end
+    set[call.key("erase", key)] = true
+  end
+  if not next(set) then check.refuse("erase", 1, "the list of keys is empty", 0) end
+  return set
+end
+
+---@param topic sediment.topic
+---@param keys string|integer|(string|integer)[]
+---@param options? { on_progress?: fun(done: integer, total: integer) }
+---@return sediment.erasure
+function erase.topic(topic, keys, options)
+  local progress = check.options("erase", 2, options, { on_progress = "function" }).on_progress
+  local report = {
+    tombstones = 0,
+    records = 0,
+    files = 0,
+    checkpoints = 0,
+    absent = {},
+    other_topics = {},
+  }
+  local job = {
+    topic = topic,
+    store = core.store_of(topic),
+    name = core.topic_name(topic),
+    keys = key_set(keys),
+    ends = {},
+    report = report,
+  }
+  if not must(topic:config())["cleanup.policy"]:find "compact" then
+    call.fail("policy", "topic '%s' is not compacted, so single keys cannot be erased", job.name)
+  end
+  local count, present, others = must(topic:partitions()), {}, {}
+  local done, total = 0, count + #files.directories(job.store)
+  local function step(f, ...)
+    if progress then progress(done, total) end
+    done = math.min(done + 1, total)
+    return f(job, ...)
+  end
+  for p = 0, count - 1 do
+    step(erase_partition, p)
+  end
+  for p = 0, count - 1 do
+    step(verify, ("%s-%d"):format(job.name, p), p, present)
+  end
+  must(core.purge(topic))
+  if next(present) or has_lost_keys(topic) then
+    report.checkpoints = must(core.checkpoints_erase(topic))
+  end
+  for _, directory in ipairs(files.directories(job.store)) do
+    if directory.topic ~= job.name then
+      if step(may_hold_copies, directory) then others[directory.topic] = true end
+    elseif not directory.partition then
+      step(verify, directory.name, nil, present)
+    end
+  end
+  for _, key in ipairs(call.sorted_keys(job.keys)) do
+    if not present[key] then table.insert(report.absent, key) end
+  end
+  report.other_topics = call.sorted_keys(others)
+  return report
+end
+
+return erase

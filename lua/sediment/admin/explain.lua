@@ -1,0 +1,191 @@
+-- topic:explain. The core predicts what happens to each segment; this module groups the
+-- predictions into runs.
+local call = require "sediment.admin.call"
+local check = require "sediment.check"
+local core = require "sediment.core"
+local key_fates = require "sediment.admin.key_fates"
+local loss = require "sediment.admin.loss"
+local reasons = require "sediment.admin.reasons"
+
+local explain = {}
+
+local must, NEVER = call.must, math.huge
+
+---@class sediment.explain_context
+---@field topic sediment.topic
+---@field name string
+---@field config table<string, any> with `set` applied
+---@field set table
+---@field now integer
+---@field key? string
+
+---@class sediment.fate
+---@field rule string
+---@field not_before number
+---@field not_after number
+
+---@param ms number
+---@return number?
+local function finite(ms) return ms < NEVER and ms or nil end
+
+--- Extends the last run by an extent (a segment or a record), or starts a new run.
+---@param runs table[]
+---@param action string
+---@param fate sediment.fate
+---@param extent table
+---@param now integer
+local function add(runs, action, fate, extent, now)
+  local run, first, last = runs[#runs], finite(fate.not_before), finite(fate.not_after)
+  local continues = run
+    and run.action == action
+    and run.rule == fate.rule
+    and (run.not_after == now) == (last == now)
+    and not run.not_before == not first
+    and not run.not_after == not last
+  if not continues then
+    run = {
+      action = action,
+      rule = fate.rule,
+      from = extent.base_offset,
+      records = 0,
+      bytes = 0,
+      newest = -1,
+      not_before = first,
+      not_after = last,
+    }
+    runs[#runs + 1] = run
+  end
+  run.to, run.newest = extent.next_offset, math.max(run.newest, extent.max_timestamp)
+  run.records, run.bytes = run.records + extent.records, run.bytes + extent.size
+  run.segments = extent.expires_at and (run.segments or 0) + 1
+  run.not_before = first and math.min(run.not_before, first)
+  run.not_after = last and math.max(run.not_after, last)
+end
+
+local KEPT = { rule = "latest_value", not_before = NEVER, not_after = NEVER }
+
+---@param forecast table
+---@param context sediment.explain_context
+---@return table[]
+local function segment_runs(forecast, context)
+  local runs, now = {}, context.now
+  local compacted = context.config["cleanup.policy"]:find "compact"
+  for _, s in ipairs(forecast.segments) do
+    if s.deletion then add(runs, "delete", s.deletion, s, now) end
+  end
+  for _, s in ipairs(compacted and forecast.segments or {}) do
+    if s.compaction and s.compaction.not_before <= s.expires_at then
+      add(runs, "compact", s.compaction, s, now)
+    elseif s.size > 0 and s.expires_at == NEVER then
+      add(runs, "compact", KEPT, s, now)
+    end
+  end
+  for _, s in ipairs(forecast.segments) do
+    if s.first_horizon < NEVER then
+      local fate = key_fates.tombstone(forecast, s.first_horizon, s.last_horizon)
+      -- A script may keep older records of their keys.
+      if context.config["policy.script"] ~= "" then fate.not_after = NEVER end
+      add(runs, "purge", fate, s, now)
+    end
+  end
+  return runs
+end
+
+---@param context sediment.explain_context
+---@param p integer
+---@return table? forecast
+---@return table[] runs
+local function predict(context, p)
+  if not context.key then
+    local forecast = must(core.forecast(context.topic, p, context.now, context.set))
+    return forecast, segment_runs(forecast, context)
+  end
+  local runs = {}
+  return key_fates.each(
+    context,
+    p,
+    function(action, fate, record) add(runs, action, fate, record, context.now) end
+  ),
+    runs
+end
+
+---@param forecast table
+---@return table[]
+local function public_segments(forecast)
+  local list = {}
+  for i, s in ipairs(forecast.segments) do
+    list[i] = {
+      base_offset = s.base_offset,
+      next_offset = s.next_offset,
+      size = s.size,
+      records = s.records,
+      first_timestamp = s.first_timestamp,
+      max_timestamp = s.max_timestamp,
+      state = i == #forecast.segments and "active"
+        or s.next_offset <= forecast.first_dirty and "clean"
+        or "dirty",
+    }
+  end
+  return list
+end
+
+local OPTIONS = { now = "count", partition = "count", set = "table", on_progress = "function" }
+
+---@param topic sediment.topic
+---@param options sediment.explain_options
+---@return sediment.explain_context
+local function context_of(topic, options)
+  local config, set = must(topic:config()), options.set or {}
+  local assumed, partitions = core.configs(set)
+  if partitions then check.refuse("explain", 1, "set: partitions is not a config", 0) end
+  for name, value in pairs(assumed) do
+    config[name] = value
+  end
+  return {
+    topic = topic,
+    name = core.topic_name(topic),
+    config = config,
+    set = set,
+    now = math.floor(options.now or core.now(core.store_of(topic))),
+    key = options.key ~= nil and call.key("explain", options.key) or nil,
+  }
+end
+
+---@param topic sediment.topic
+---@param given? sediment.explain_options
+---@return sediment.explanation
+function explain.topic(topic, given)
+  OPTIONS.key = type(given) == "table" and type(given.key) == "number" and "number" or "string"
+  local options = check.options("explain", 1, given, OPTIONS)
+  local context, store = context_of(topic, options), core.store_of(topic)
+  local status, count = must(core.store_status(store)), must(topic:partitions())
+  local result = {
+    topic = context.name,
+    now = context.now,
+    partitions = {},
+    maintenance = {
+      running = status.maintained,
+      last_ms = status.maintained_ms,
+      warning = reasons.maintenance(status),
+    },
+  }
+  local cuts = {}
+  for p = options.partition or 0, options.partition or count - 1 do
+    if options.on_progress then options.on_progress(p, count) end
+    local forecast, runs = predict(context, p)
+    if forecast then
+      for _, run in ipairs(runs) do
+        reasons.describe(run, forecast, context)
+      end
+      table.insert(
+        result.partitions,
+        { partition = p, runs = runs, segments = public_segments(forecast) }
+      )
+      cuts[#cuts + 1] = loss.cut(p, forecast)
+    end
+  end
+  if options.set then result.loss = loss.total(store, context.name, cuts) end
+  return result
+end
+
+return explain

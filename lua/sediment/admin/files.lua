@@ -1,0 +1,58 @@
+-- Lists the files of a local store while other processes change them.
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+
+local files = {}
+
+--- Like call.must, but a missing file is not a failure.
+---@param result any
+---@param message? string
+---@param code? string
+---@return any
+function files.unless_missing(result, message, code)
+  if code ~= "not_found" then return call.must(result, message, code) end
+end
+
+---@class sediment.partition_directory
+---@field name string
+---@field topic string
+---@field partition? integer nil if the directory belongs to a deleted topic
+
+---@param store sediment.store
+---@return sediment.partition_directory[]
+function files.directories(store)
+  local list = {}
+  for _, name in ipairs(call.must(core.list_files(store, ""))) do
+    local topic, number = name:match "^(.+)%-(%d+)$"
+    topic = topic or name:match "^(.+)%-%d+%.[^.]+%-delete$"
+    if topic and select(2, core.file_size(store, name)) == true then
+      list[#list + 1] = { name = name, topic = topic, partition = tonumber(number or "") }
+    end
+  end
+  return list
+end
+
+--- The paths of a directory's entries, relative to the store.
+---@param store sediment.store
+---@param directory string "" for the root
+---@return string[]
+function files.paths(store, directory)
+  local paths = files.unless_missing(core.list_files(store, directory)) or {}
+  for i, name in ipairs(directory ~= "" and paths or {}) do paths[i] = directory .. "/" .. name end
+  return paths
+end
+
+--- The size of the files in a directory, without subdirectories.
+---@param store sediment.store
+---@param directory string
+---@return integer
+function files.size(store, directory)
+  local total = 0
+  for _, path in ipairs(files.paths(store, directory)) do
+    local size, is_directory = core.file_size(store, path)
+    if size and not is_directory then total = total + size end
+  end
+  return total
+end
+
+return files

@@ -1,0 +1,151 @@
+-- Where consumer groups are, in time and relative to retention, and moving them.
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local group_status = require "sediment.consumer.group_status"
+
+local positions = {}
+
+local must = call.must
+
+--- The timestamp of the first record at or after an offset; nil if there is none or it is
+--- unreadable, since monitoring must continue on a corrupt partition.
+---@param topic sediment.topic
+---@param p integer
+---@param offset integer
+---@return integer?
+function positions.timestamp_at(topic, p, offset)
+  if call.is_local(topic) then return (core.timestamp_at(topic, p, offset)) end
+  local ok, timestamp = pcall(
+    function()
+      return (
+        select(4, topic:records { partition = p, from = offset, isolation = "uncommitted" }())
+      )
+    end
+  )
+  return ok and timestamp and timestamp >= 0 and timestamp or nil
+end
+
+---@class sediment.position
+---@field group string
+---@field topic string
+---@field partition integer
+---@field offset integer the next offset to read
+---@field lag integer
+---@field lost integer unread offsets before the log start
+---@field timestamp? integer of the next record
+---@field retention_used? number the share of retention.ms or retention.bytes that the lag takes
+
+---@param position sediment.position
+---@param config table<string, any>
+---@param stats sediment.partition_stats
+---@param now integer
+---@return number?
+local function retention_used(position, config, stats, now)
+  local ms, bytes, used = config["retention.ms"], config["retention.bytes"], 0
+  if not config["cleanup.policy"]:find "delete" or ms < 0 and bytes < 0 then return nil end
+  if ms >= 0 and position.timestamp then used = (now - position.timestamp) / math.max(ms, 1) end
+  if bytes >= 0 and stats.size and position.lag > 0 then
+    local unread = position.lag / (stats.log_end_offset - stats.log_start_offset) * stats.size
+    used = math.max(used, unread / math.max(bytes, 1))
+  end
+  return math.max(used, position.lost > 0 and 1 or 0)
+end
+
+--- The position of each group in each partition of a topic.
+---@param groups table<string, sediment.group_status>
+---@param name string
+---@param topic sediment.topic
+---@param stats sediment.topic_stats
+---@param now integer
+---@return sediment.position[]
+function positions.of_topic(groups, name, topic, stats, now)
+  local list, readers = {}, {}
+  for group, status in pairs(groups) do
+    readers[group] = status.offsets[name] or status.subscribed and status.subscribed[name] and {}
+  end
+  local config = next(readers) and must(topic:config())
+  for _, group in ipairs(call.sorted_keys(readers)) do
+    for p = 0, #stats.partitions do
+      local s, commit = stats.partitions[p], readers[group][p]
+      local lag = group_status.lag(commit, s.log_start_offset, s.log_end_offset)
+      local position = {
+        group = group,
+        topic = name,
+        partition = p,
+        lag = lag,
+        offset = s.log_end_offset - lag,
+        lost = commit and math.max(0, s.log_start_offset - commit.offset) or 0,
+      }
+      position.timestamp = lag > 0 and positions.timestamp_at(topic, p, position.offset) or nil
+      position.retention_used = retention_used(position, config, s, now)
+      list[#list + 1] = position
+    end
+  end
+  return list
+end
+
+---@param topic sediment.topic
+---@param move table
+---@param to "earliest"|"latest"|integer|{ time: integer }
+local function resolve(topic, move, to)
+  local p = move.partition
+  local start, stop = must(topic:earliest(p)), must(topic:latest(p))
+  if type(to) == "table" then to = must(topic:offset_for_time(math.max(0, to.time), p)) or stop end
+  move.offset = to == "earliest" and start or to == "latest" and stop or to
+  if move.offset < start or move.offset > stop then
+    call.fail(
+      "offset_out_of_range",
+      "%s-%d: offset %.0f is out of range; the log spans %.0f to %.0f",
+      move.topic,
+      p,
+      move.offset,
+      start,
+      stop
+    )
+  end
+  move.lag = stop - move.offset
+end
+
+--- Moves a group that has no members. Nothing is committed unless every partition can move.
+---@param store sediment.store
+---@param group string
+---@param to "earliest"|"latest"|integer|{ time: integer }
+---@param options { topics: string[], partition?: integer, dry_run?: boolean }
+---@return table[] moves each with topic, partition, previous, offset and lag
+function positions.seek(store, group, to, options)
+  local status, message, code = group_status.of(store, group)
+  status = code == "not_found" and { members = 0, offsets = {} } or must(status, message, code)
+  if status.members > 0 and not options.dry_run then
+    call.fail("busy", "group '%s' has active members; stop them first", group)
+  end
+  local moves, commits = {}, {}
+  for _, name in ipairs(options.topics) do
+    commits[name] = {}
+  end
+  for _, name in ipairs(call.sorted_keys(commits)) do
+    local topic = must(store:topic(name))
+    for p = options.partition or 0, options.partition or must(topic:partitions()) - 1 do
+      local commit = status.offsets[name] and status.offsets[name][p]
+      local move = { topic = name, partition = p, previous = commit and commit.offset }
+      resolve(topic, move, to)
+      moves[#moves + 1], commits[name][p] = move, move.offset
+    end
+  end
+  if options.dry_run then return moves end
+  local consumer = must(store:consumer { group = group, topics = call.sorted_keys(commits) })
+  local done, why, what = true, nil, nil
+  -- A seek also clears a pending resync.
+  for _, move in ipairs(moves) do
+    if done then
+      done, why, what = consumer:seek(move.topic, move.partition, move.offset)
+    end
+  end
+  if done then
+    done, why, what = consumer:commit(commits, { sync = true })
+  end
+  consumer:close()
+  must(done, why, what)
+  return moves
+end
+
+return positions

@@ -1,0 +1,188 @@
+-- Puts the predictions of `explain` into words.
+local units = require "sediment.admin.units"
+
+local reasons = {}
+
+-- For each rule: the reason, the setting that changes it, and advice. <name> is a config or a fact.
+local RULES = {
+  retention_time = {
+    "A segment is deleted when its newest record is older than retention.ms (<retention.ms>). "
+      .. "The newest record here is from <newest>.",
+    "retention.ms",
+    "Lower retention.ms, or lower segment.ms so that a segment spans less time.",
+  },
+  retention_size = {
+    "A closed segment is deleted when the newer ones reach retention.bytes (<retention.bytes>). "
+      .. "The partition has <size>.",
+    "retention.bytes",
+    "Lower retention.bytes or segment.bytes, or set retention.ms.",
+  },
+  unlimited = {
+    "No time or size limit applies (cleanup.policy is '<cleanup.policy>').",
+    "retention.ms",
+    "Set retention.ms or retention.bytes, with delete in cleanup.policy.",
+  },
+  active_segment = {
+    "The active segment is never compacted. It rolls <roll>, or at segment.bytes "
+      .. "(<segment.bytes>).",
+    "segment.ms",
+    "Lower segment.ms or max.compaction.lag.ms, or run `sediment compact <topic> --roll`.",
+  },
+  delete_active_segment = {
+    "The active segment is deleted as a whole when its newest record (<newest>) is older than "
+      .. "retention.ms (<retention.ms>). Every append postpones that until the segment rolls "
+      .. "<roll>, or at segment.bytes (<segment.bytes>).",
+    "segment.ms",
+    "Lower segment.ms (<segment.ms>) or retention.ms; a record can stay for their sum.",
+  },
+  future_timestamp = {
+    "A record has a timestamp in the future (<newest>), and retention.ms (<retention.ms>) counts "
+      .. "from the newest timestamp in a segment that the topic accepts.",
+    "message.timestamp.after.max.ms",
+    "Lower message.timestamp.after.max.ms, or set retention.bytes, which ignores timestamps.",
+  },
+  older_segment = {
+    "Segments are deleted oldest first, and the one at offset <blocker> is retained longer "
+      .. "(<blocker_rule>).",
+  },
+  log_start = {
+    "The records are before the log start offset. Their segment is deleted once it is closed.",
+    "segment.ms",
+    "Lower segment.ms.",
+  },
+  dirty_ratio = {
+    "Compaction runs when the dirty ratio (now <ratio>) exceeds min.cleanable.dirty.ratio "
+      .. "(<min.cleanable.dirty.ratio>), or after max.compaction.lag.ms (<max.compaction.lag.ms>).",
+    "min.cleanable.dirty.ratio",
+    "Lower either config, or run `sediment compact <topic>`.",
+  },
+  compaction_lag = {
+    "Compaction stops at the first segment that has a record younger than min.compaction.lag.ms "
+      .. "(<min.compaction.lag.ms>). The newest record here is from <newest>.",
+    "min.compaction.lag.ms",
+    "Lower min.compaction.lag.ms.",
+  },
+  open_transaction = {
+    "Compaction stops at the imported transaction that is open at offset <first_open>.",
+    false,
+    "Import the partition into a new topic with --abort-open.",
+  },
+  delete_horizon = {
+    "A tombstone is retained until its delete horizon, which its first compaction sets to "
+      .. "delete.retention.ms (<delete.retention.ms>) later.",
+    "delete.retention.ms",
+    "Lower delete.retention.ms; horizons that are already set do not change.",
+  },
+  latest_value = {
+    "Compaction retains the latest value of each key until a newer record of it is compacted.",
+    "cleanup.policy",
+    "Append a tombstone, run `sediment erase`, or set cleanup.policy to compact,delete.",
+  },
+  policy_script = {
+    "The policy script '<policy.script>' decides how long these records are retained.",
+    "policy.script",
+    "Change the script (`sediment policy <policy.script>`) or unset policy.script.",
+  },
+  cleaner_failed = {
+    "The cleaner fails on this partition: <cleaner_failure>.",
+    false,
+    "Fix the cause (`sediment verify <topic>` locates corruption), then run `sediment maintain`.",
+  },
+  retention_failed = {
+    "Retention fails on this partition: <retention_failure>.",
+    false,
+    "Fix the cause, then run `sediment maintain`.",
+  },
+}
+
+local VERBS = { delete = "deleted", compact = "compacted", purge = "tombstones removed" }
+
+---@param ms integer
+---@param now integer
+---@return string
+local function moment(ms, now)
+  if ms <= now then return "the next maintenance" end
+  return ("%s (in %s)"):format(units.time(ms), units.duration(ms - now))
+end
+
+---@param run sediment.run
+---@param now integer
+---@param verb string
+---@return string
+local function when(run, now, verb)
+  local first, last = run.not_before, run.not_after
+  if not first then return "retained until records or settings change" end
+  if not last and first <= now then return "retained with no deadline" end
+  if not last then
+    return ("%s not before %s, with no deadline"):format(verb, moment(first, now))
+  end
+  if moment(first, now) == moment(last, now) then return verb .. " at " .. moment(last, now) end
+  return ("%s between %s and %s"):format(verb, moment(first, now), moment(last, now))
+end
+
+---@param run sediment.run
+---@param forecast table
+---@return table<string, string?>
+local function facts_of(run, forecast)
+  local size, blocker = 0, forecast.segments[1]
+  for _, s in ipairs(forecast.segments) do
+    size = size + s.size
+    local own_rule = s.deletion and s.deletion.rule ~= "older_segment"
+    if s.next_offset <= run.from and own_rule then blocker = s end
+  end
+  local rolls = forecast.roll_at < math.huge
+  return {
+    size = units.size(size),
+    newest = units.time(run.newest),
+    blocker = ("%.0f"):format(blocker.base_offset),
+    blocker_rule = blocker.deletion and blocker.deletion.rule or "latest_value",
+    roll = rolls and "at " .. moment(forecast.roll_at, forecast.now) or "on request",
+    ratio = units.percent(forecast.dirty_ratio),
+    first_open = ("%.0f"):format(forecast.first_open),
+    cleaner_failure = forecast.cleaner_failure,
+    retention_failure = forecast.retention_failure,
+  }
+end
+
+local WAITS = { active_segment = true, compaction_lag = true }
+local SUPERSEDED = "These records are removed when the newer record of the key is compacted. "
+
+--- Adds `when`, `reason`, `setting` and `advice` to a run.
+---@param run sediment.run
+---@param forecast table
+---@param context sediment.explain_context
+function reasons.describe(run, forecast, context)
+  local facts = facts_of(run, forecast)
+  facts.topic = context.name
+  local function lookup(name)
+    local value = context.config[name]
+    if name:find "%.ms$" then return units.duration(value) end
+    if name:find "%.bytes$" then return units.size(value) end
+    return name:find "%.ratio$" and units.percent(value) or value or facts[name]
+  end
+  local rule = RULES[run.action .. "_" .. run.rule] or RULES[run.rule]
+  local remedy = run.rule == "older_segment" and RULES[facts.blocker_rule] or rule
+  local reason = rule[1]
+  if run.action == "compact" and WAITS[run.rule] then
+    if not run.not_after then reason = reason .. " " .. RULES.dirty_ratio[1] end
+    if context.key then reason = SUPERSEDED .. reason end
+  end
+  run.when = when(run, forecast.now, context.key and "removed" or VERBS[run.action])
+  run.reason = reason:gsub("<([%w._]+)>", lookup)
+  run.setting, run.advice = remedy[2] or nil, remedy[3]:gsub("<([%w._]+)>", lookup)
+  if run.not_after == forecast.now then run.advice = "Run `sediment maintain` to do it now." end
+end
+
+--- Explains why nothing will happen on time, if that is so.
+---@param status { maintained: boolean, maintained_ms: integer? }
+---@return string?
+function reasons.maintenance(status)
+  if status.maintained then return nil end
+  local since = status.maintained_ms
+  return (
+    "No process is running maintenance%s. Nothing is removed until a program opens the "
+    .. "store or you run `sediment maintain`."
+  ):format(since and ", and none has run since " .. units.time(since) or "")
+end
+
+return reasons

@@ -1,0 +1,62 @@
+---@meta
+-- Annotations of topic:explain and topic:erase; see docs/api.md. Nothing requires this file.
+-- luacheck: ignore 212
+
+---@class sediment.explain_options
+---@field key? string|integer explain this key's records instead of the segments
+---@field set? table configs to assume
+---@field partition? integer
+---@field now? integer
+---@field on_progress? fun(done: integer, total: integer)
+
+---@class sediment.run consecutive segments, or records of a key, that one rule retains
+---@field action "delete"|"compact"|"purge"
+---@field rule string
+---@field from integer
+---@field to integer exclusive
+---@field segments? integer
+---@field records integer
+---@field bytes integer
+---@field newest integer the largest timestamp
+---@field not_before? integer nil: never
+---@field not_after? integer nil: no deadline
+---@field when string
+---@field reason string
+---@field setting? string
+---@field advice string
+
+---@class sediment.loss
+---@field segments? integer
+---@field records integer
+---@field bytes? integer
+---@field groups { group: string, records: integer }[]
+
+---@class sediment.explanation
+---@field topic string
+---@field now integer
+---@field maintenance { running: boolean, last_ms: integer?, warning: string? }
+---@field partitions { partition: integer, runs: sediment.run[], segments: table[] }[]
+---@field loss? sediment.loss with the option `set`
+
+---@class sediment.erasure
+---@field records integer values removed from the log
+---@field tombstones integer appended
+---@field files integer segment files verified
+---@field checkpoints integer script checkpoints removed
+---@field horizon? integer when the tombstones have expired
+---@field absent string[] keys without any record
+---@field other_topics string[] topics that have the same keys or could not be read
+
+---@class sediment.topic
+local topic = {} -- luacheck: ignore 241
+
+---Says which rule retains the topic's data, and until when.
+---@param options? sediment.explain_options
+---@return sediment.explanation? explanation, string? message, sediment.code? code
+function topic:explain(options) end
+
+---Deletes keys and removes their values from the store's files now.
+---@param keys string|integer|(string|integer)[]
+---@param options? { on_progress?: fun(done: integer, total: integer) }
+---@return sediment.erasure? report, string? message, sediment.code? code
+function topic:erase(keys, options) end

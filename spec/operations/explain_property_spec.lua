@@ -1,0 +1,139 @@
+-- Builds random logs, then advances the clock and checks every prediction of topic:explain against
+-- what maintenance does. SEEDS=1000 runs more of them.
+local support = require "support"
+
+local SCRIPTS = {
+  'return { segment = function(s) if s.age < 700 then return "keep" end end }',
+  'return { segment = function(s) if s.age > 150 then return "delete" end end }',
+  'return { segment = function(s) if s.base_offset % 3 == 1 then return "keep" end end }',
+  'return { key = function(k) if k.key == "k1" then return "keep", 2 end end }',
+}
+local KEYS, STEP, SPAN = 4, 50, 2500
+
+local function generator(seed)
+  local state = seed * 7919
+  local function random(n)
+    state = state * 48271 % 2147483647
+    return state % n + 1
+  end
+  return random, function(...) return (select(random(select("#", ...)), ...)) end
+end
+
+-- Every time is a multiple of STEP, so that rules start to apply only at such a time or 1 ms later.
+local function build(seed)
+  local random, pick = generator(seed)
+  local path, store = support.begin()
+  local config = {
+    cleanup_policy = pick("delete", "compact", "compact", "compact,delete"),
+    retention_ms = pick(-1, 300, 900),
+    retention_bytes = pick(-1, -1, 0, 300),
+    segment_ms = pick(200, 1000),
+    min_cleanable_dirty_ratio = pick(0, 0.5, 0.9),
+    min_compaction_lag_ms = pick(0, 0, 250),
+    max_compaction_lag_ms = pick("forever", 600),
+    delete_retention_ms = pick(0, 400, 800),
+  }
+  if random(4) == 1 then
+    assert(store:policy("p", SCRIPTS[random(config.cleanup_policy == "delete" and 3 or 4)]))
+    config.policy_script = "p"
+  end
+  local topic = assert(store:topic("t", config))
+  for _ = 1, 4 + random(14) do
+    support.now = support.now + pick(0, 0, STEP)
+    local timestamp = support.now + pick(0, 0, 0, 0, 0, -400, 500)
+    assert(
+      topic:append("k" .. random(KEYS), pick("v", ("v"):rep(90), nil), { timestamp = timestamp })
+    )
+    if random(4) == 1 then assert(topic:roll()) end
+    if random(7) == 1 then assert(store:maintain()) end
+  end
+  assert(store:close())
+  return path
+end
+
+-- Whether the predicted action has reached any, and all, of a run.
+local function outcome(run, topic, scripted)
+  local stats, left, tombstones = topic:stats().partitions[0], 0, 0
+  for offset, key, value in topic:records() do
+    if offset >= run.from and offset < run.to then
+      left, tombstones = left + (key == run.key and 1 or 0), tombstones + (value and 0 or 1)
+    end
+  end
+  local start = stats.log_start_offset
+  if run.key then return left < run.records, left == 0 end
+  if run.action == "delete" then return start > run.from, start >= run.to end
+  if run.action == "purge" then return false, tombstones == 0 end
+  -- A script does not move the clean offset; the runs of the keys cover these two cases.
+  if scripted or run.rule == "latest_value" then return false, true end
+  return stats.clean_offset > math.max(run.from, start), stats.clean_offset >= run.to
+end
+
+local function predictions(topic)
+  local runs = {}
+  for i = 0, KEYS do
+    local key = i > 0 and "k" .. i or nil
+    for _, partition in ipairs(assert(topic:explain { key = key }).partitions) do
+      for _, run in ipairs(partition.runs) do
+        runs[#runs + 1], run.key = run, key
+      end
+    end
+  end
+  return runs
+end
+
+describe("the predictions of explain", function()
+  after_each(support.cleanup)
+
+  it("come true", function()
+    local exact, rules = 0, {}
+    for seed = 1, tonumber(os.getenv "SEEDS" or 60) do
+      local path = build(seed)
+      local reader = support.open(path, { readonly = true })
+      local runs, start = predictions(reader:topic "t"), support.now
+      reader:close()
+      local store = support.open(path)
+      local topic = store:topic "t"
+      assert.same(runs, predictions(topic))
+      local scripted = topic:config()["policy.script"] ~= ""
+      for tick = 0, SPAN / STEP * 2 do
+        support.now = start + math.floor(tick / 2) * STEP + tick % 2
+        repeat
+          local report = assert(store:maintain())
+        until report.segments + report.cleaned + report.rolled == 0
+        for _, run in ipairs(runs) do
+          local any, all = outcome(run, topic, scripted)
+          local early = any and support.now < (run.not_before or math.huge)
+          if early or not all and support.now >= (run.not_after or math.huge) then
+            error(
+              ("seed %d, after %d ms: %s %s of %d-%d (%s) is %s: %s"):format(
+                seed,
+                support.now - start,
+                run.rule,
+                run.action,
+                run.from,
+                run.to,
+                tostring(run.key),
+                early and "early" or "late",
+                run.when
+              )
+            )
+          end
+        end
+      end
+      for _, run in ipairs(runs) do
+        rules[run.rule] = true
+        if run.not_after and run.not_after == run.not_before then exact = exact + 1 end
+      end
+      support.cleanup()
+    end
+    assert.is_true(exact > 50)
+    for rule in
+      (
+        "retention_time retention_size active_segment older_segment dirty_ratio "
+        .. "compaction_lag delete_horizon latest_value policy_script"
+      ):gmatch "%S+"
+    do
+      assert.is_true(rules[rule], rule)
+    end
+  end)
+end)
