@@ -287,7 +287,8 @@ static int rename_held(sdm_store *s, sdm_control *c, const char *dir, const char
   int rc = sdm_ranked_lock(&c->maintenance, SDM_RANK_MAINTENANCE, s->env.owner, &died);
   if (rc < 0) return rc;
   if ((rc = sdm_ranked_lock(&c->lock, SDM_RANK_CONTROL, s->env.owner, &died)) == 0) {
-    rc = s->env.fs->rename(s->env.fs, dir, gone);
+    if ((rc = sdm_ranked_lock(&c->metadata, SDM_RANK_METADATA, s->env.owner, &died)) == 0) sdm_shared_mutex_unlock(&c->metadata);
+    if (rc == 0) rc = s->env.fs->rename(s->env.fs, dir, gone);
     sdm_shared_mutex_unlock(&c->lock);
   }
   sdm_shared_mutex_unlock(&c->maintenance);

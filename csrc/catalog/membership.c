@@ -157,6 +157,7 @@ void sdm_membership_leave(sdm_store *s) {
   for (sdm_log *l; (l = log_before(s, &index)) != NULL; sdm_log_unref(l)) {
     sdm_shared_mutex_drain(&l->control->maintenance, owner);
     sdm_shared_mutex_drain(&l->control->syncing, owner);
+    sdm_shared_mutex_drain(&l->control->metadata, owner);
     sdm_shared_mutex_drain(&l->control->lock, owner);
   }
   close_lock_files(s);

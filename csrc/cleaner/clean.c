@@ -129,12 +129,8 @@ static int rewrite_segment(sdm_pass *p, sdm_segment *s) {
 
 static int swap_in(sdm_pass *p, int64_t from, int64_t to) {
   int rc = p->rewrite.floor >= 0 ? sdm_log_raise_floor(p->log, p->rewrite.floor) : 0;
-  if (rc == 0) rc = sdm_log_lock(p->log);
-  if (rc < 0) return rc;
-  rc = sdm_log_raise_cleaned_locked(p->log, p->rewrite.bound);     /* at once for all groups of the pass: it is a durable write */
-  if (rc == 0) rc = sdm_swap_locked(p->log, from, to, p->now);
-  sdm_log_unlock(p->log);
-  return rc;
+  if (rc == 0) rc = sdm_log_raise_cleaned(p->log, p->rewrite.bound);     /* at once for all groups of the pass: it is a durable write */
+  return rc == 0 ? sdm_swap(p->log, from, to, p->now) : rc;
 }
 
 static int clean_group(sdm_pass *p, size_t i, size_t n) {
@@ -155,7 +151,11 @@ static int clean_group(sdm_pass *p, size_t i, size_t n) {
   if (rc == 0) rc = sdm_output_finish(&p->output, last->modified_ms);
   if (rc == 0) rc = swap_in(p, base, last->base_offset + 1);
   if (rc < 0) sdm_output_discard(&p->output);
-  else p->report->bytes_written += p->output.size;
+  if (rc < 0) return rc;
+  int64_t removed = -p->output.size;
+  for (size_t k = i; k < i + n; k++) removed += p->segments[k]->size;
+  if (removed > 0) p->log->control->counters.bytes_compacted += (uint64_t)removed;
+  p->report->bytes_written += p->output.size;
   return rc;
 }
 

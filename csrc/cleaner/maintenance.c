@@ -23,7 +23,7 @@ static int remove_output(sdm_log *l) {
 static int settle(sdm_log *l, bool died) {
   int rc = sdm_log_check_writable(l);
   /* A swap that failed is ended now: that removes .cleaned files, which would be this worker's later. */
-  if (rc == 0 && (died || atomic_load(&l->control->unfinished)) && (rc = sdm_log_lock(l)) == 0) {
+  if (rc == 0 && (died || atomic_load(&l->control->unfinished) || atomic_load(&l->control->swap_state)) && (rc = sdm_log_lock_settled(l)) == 0) {
     if (died) rc = remove_output(l);
     sdm_log_unlock(l);
   }

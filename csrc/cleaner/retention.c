@@ -140,19 +140,17 @@ static int rename_one(retention *r, size_t i) {
 
 /* One that fails half-way is in the list still: the next to lock looks at the folder anew. */
 static int rename_oldest(retention *r, size_t n, sdm_retain_report *report) {
-  int rc = sdm_log_lock(r->log);
-  if (rc < 0) return rc;
-  rc = sdm_log_sync_locked(r->log);
-  for (size_t i = 0; rc == 0 && i < n; i++) {
-    if ((rc = rename_one(r, i)) < 0) {
-      atomic_store(&r->log->control->unfinished, 1);
-      break;
-    }
+  for (size_t i = 0; i < n; i++) {
+    int rc = sdm_log_lock(r->log);
+    if (rc < 0) return rc;
+    rc = sdm_log_sync_locked(r->log);
+    if (rc == 0 && (rc = rename_one(r, i)) < 0) atomic_store(&r->log->control->unfinished, 1);
+    sdm_log_unlock_fairly(r->log);
+    if (rc < 0) return rc;
     report->segments++;
     report->bytes += size_of(r, i);
   }
-  sdm_log_unlock(r->log);
-  return rc;
+  return 0;
 }
 
 static int delete_oldest(retention *r, size_t n, sdm_retain_report *report) {

@@ -68,6 +68,10 @@ void sdm_control_renew(sdm_control *c) {
   sdm_shared_mutex_init(&c->lock);
   sdm_shared_mutex_init(&c->maintenance);
   sdm_shared_mutex_init(&c->syncing);
+  sdm_shared_mutex_init(&c->metadata);
+  memset(c->edits, 0, sizeof c->edits);
+  atomic_store(&c->swap_state, SDM_SWAP_NONE);
+  atomic_store(&c->undigested, -1);
   c->reserve_step = 0;
   atomic_store(&c->keyless_dropped, 0);
   atomic_store(&c->failed, 0);
@@ -139,6 +143,13 @@ void sdm_control_publish_batch(sdm_control *c, const sdm_end *next, int64_t reco
   atomic_thread_fence(memory_order_release);   /* who reads the old slot or the stage while they are written anew must see that it moved */
   atomic_thread_fence(memory_order_seq_cst);
   atomic_store_explicit(&c->log_end, sdm_end_offset(next), memory_order_release);
+}
+
+uint64_t sdm_control_note_edit(sdm_control *c, const sdm_edit *edit) {
+  uint64_t generation = atomic_load(&c->generation) + 1;
+  c->edits[generation % SDM_EDITS] = edit ? (sdm_edit){generation, edit->from, edit->to, edit->added} : (sdm_edit){0};
+  atomic_store(&c->generation, generation);
+  return generation;
 }
 
 typedef uint64_t unaligned_u64 __attribute__((aligned(1), may_alias));

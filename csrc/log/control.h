@@ -56,6 +56,15 @@ typedef struct sdm_end {                 /* where the log ends, and what the act
 /* With its topic; by an import, which has put another folder in its place, or is just at it under `lock`, unless it has died: then the folders tell. */
 enum { SDM_GONE_NOT, SDM_GONE_DELETED, SDM_GONE_REPLACED, SDM_GONE_REPLACING };
 
+/* A change of the segment set: the bases in [from, to) were removed, and then `added` (or -1) was added. */
+typedef struct sdm_edit {
+  uint64_t generation;                   /* that it led to */
+  int64_t from, to, added;
+} sdm_edit;
+
+enum { SDM_EDITS = 32 };
+enum { SDM_SWAP_NONE, SDM_SWAP_RUNNING, SDM_SWAP_DONE };
+
 typedef struct sdm_shared_counters {     /* counters.h */
   _Atomic uint64_t records_appended[2], bytes_appended[2];     /* without the stage; one for each slot, published with it */
   _Atomic uint64_t bytes_deleted, bytes_compacted, flushes, flush_us;
@@ -76,9 +85,9 @@ typedef struct sdm_control {
   _Atomic int64_t log_start, log_end;    /* log_end repeats what the valid slot says: one load for those who ask for news */
   _Atomic int64_t durable_end;           /* everything below survives power loss */
   _Atomic int64_t reserved_end;          /* offsets below are durably reserved (sediment.state) */
-  int64_t reserve_step;                  /* how many to reserve next; under `lock`, as the next two */
-  uint64_t state_sequence;               /* of the slot written last to sediment.state */
-  int64_t clean_end;                     /* what that slot says when it is clean, -1 otherwise */
+  _Atomic int64_t reserve_step;          /* how many were reserved last; under `metadata`, as the next two */
+  _Atomic uint64_t state_sequence;       /* of the slot written last to sediment.state */
+  _Atomic int64_t clean_end;             /* what that slot says when it is clean, -1 otherwise */
   _Atomic int64_t purge_floor;
   _Atomic int64_t cleaned_end;           /* segments with a base below may have gaps; above, each batch begins where the one before ended */
   _Atomic int64_t clean_offset;          /* the cleaner's checkpoint, -1: none */
@@ -99,11 +108,16 @@ typedef struct sdm_control {
   sdm_end slots[2];
 
   _Atomic int64_t foreign_end;           /* records from here on are of no transaction: Sediment appended them */
-  int64_t retired_ms;                    /* time that a segment was retired with last; under `lock` */
+  int64_t retired_ms;                    /* time that a segment was retired with last; under `maintenance` */
   _Atomic int32_t retention_failed;      /* as uncleanable, of the last retention */
   int64_t least_end;                     /* the log goes on here at least: what an unfinished recovery knew and had not done yet */
   uint64_t file_inode;                   /* distinguishes the page from a copy of it; 0 in format 1 */
   _Atomic uint32_t unlinked;             /* 1: the file was removed or replaced, so appends bypass the stage */
+  _Atomic uint32_t swap_state;           /* SDM_SWAP_*: write/swap.h */
+  int64_t swap_from, swap_to;            /* under `lock` */
+  sdm_shared_mutex metadata;             /* sediment.state, delete_records and swaps, which all sync; taken after `lock` or without it */
+  _Atomic int64_t undigested;            /* closed segments from this base on may lack their digest, -1: none; changed under `lock` */
+  sdm_edit edits[SDM_EDITS];             /* the latest ones, by generation; under `lock` */
   sdm_shared_counters counters;          /* must stay last: a reset keeps them */
 } sdm_control;
 
@@ -159,6 +173,9 @@ void sdm_control_prepare(sdm_control *c, sdm_end *next);
 /* Publishes it: one atomic step empties the stage and moves the end. Holds the lock. */
 void sdm_control_publish(sdm_control *c, const sdm_end *next);
 void sdm_control_publish_batch(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes);     /* and counts them as appended */
+
+/* Raises the generation and returns it. Without an edit, every process lists the directory again. Holds the lock. */
+uint64_t sdm_control_note_edit(sdm_control *c, const sdm_edit *edit);
 
 /* For readers without the lock: a consistent copy of the end, and the number of the commit it belongs to. */
 uint64_t sdm_control_read(sdm_control *c, sdm_end *out);

@@ -89,9 +89,47 @@ static int put_right(sdm_log *l) {
   if (rc == 0) rc = sdm_log_check_page(l);
   if (rc == 0) rc = sdm_recover_set(l->fs, l->dir, active_base);
   if (rc == 0) atomic_store(&l->control->unfinished, 0);
-  atomic_fetch_add_explicit(&l->control->generation, 1, memory_order_release);
+  sdm_control_note_edit(l->control, NULL);
   return rc;
 }
+
+int sdm_log_lock_metadata(sdm_log *l) {
+  int rc = sdm_ranked_lock(&l->control->metadata, SDM_RANK_METADATA, l->owner, &(bool){0});
+  if (rc == 0 && ((rc = sdm_log_check_page(l)) < 0 || (rc = check_deleted(l)) < 0)) sdm_log_unlock_metadata(l);
+  return rc;
+}
+
+void sdm_log_unlock_metadata(sdm_log *l) { sdm_shared_mutex_unlock(&l->control->metadata); }
+
+static int await_metadata(sdm_log *l) {
+  int rc = sdm_log_lock_metadata(l);
+  if (rc == 0) sdm_log_unlock_metadata(l);
+  return rc;
+}
+
+/* Publishes a swap that is done. One that is still marked as running when its mutex is free has failed or crashed. */
+static int conclude_swap(sdm_log *l, bool wait) {
+  sdm_control *c = l->control;
+  if (atomic_load(&c->swap_state) == SDM_SWAP_NONE) return 0;
+  int rc = wait ? sdm_log_lock_metadata(l) : sdm_ranked_try(&c->metadata, SDM_RANK_METADATA, l->owner, &(bool){0});
+  if (rc < 0 || (rc == 0 && !wait)) return rc;
+  uint32_t state = atomic_load(&c->swap_state);
+  if (state == SDM_SWAP_DONE) sdm_control_note_edit(c, &(sdm_edit){.from = c->swap_from, .to = c->swap_to, .added = c->swap_from});
+  else if (state != SDM_SWAP_NONE) atomic_store(&c->unfinished, 1);
+  atomic_store(&c->swap_state, SDM_SWAP_NONE);
+  sdm_log_unlock_metadata(l);
+  return 0;
+}
+
+/* A repair must not touch the files of a running swap. */
+static int finish_changes(sdm_log *l, bool wait) {
+  int rc = conclude_swap(l, wait);
+  if (rc < 0 || !atomic_load(&l->control->unfinished)) return rc;
+  rc = conclude_swap(l, true);
+  return rc == 0 ? put_right(l) : rc;
+}
+
+int sdm_log_await_swap_locked(sdm_log *l) { return finish_changes(l, true); }
 
 int sdm_log_lock(sdm_log *l) {
   bool died;
@@ -101,9 +139,22 @@ int sdm_log_lock(sdm_log *l) {
   rc = sdm_log_check_page(l);
   if (rc == 0) rc = settle(l);
   if (rc == 0) rc = check_deleted(l);                  /* under the lock: from now on the folder is ours or nobody's */
-  if (rc == 0 && atomic_load_explicit(&l->control->unfinished, memory_order_relaxed)) rc = put_right(l);
+  if (rc == 0) rc = finish_changes(l, false);
   if (rc < 0) sdm_log_unlock(l);
   return rc;
+}
+
+int sdm_log_lock_settled(sdm_log *l) {
+  int rc = await_metadata(l);
+  if (rc == 0) rc = sdm_log_lock(l);
+  if (rc == 0 && (rc = sdm_log_await_swap_locked(l)) < 0) sdm_log_unlock(l);
+  return rc;
+}
+
+void sdm_log_unlock_fairly(sdm_log *l) {
+  bool wanted = sdm_shared_mutex_has_waiters(&l->control->lock);
+  sdm_log_unlock(l);
+  if (wanted) sdm_sleep(0.0002);
 }
 
 int sdm_log_tell_deleted(const sdm_log *l, int rc) {
@@ -120,5 +171,5 @@ int sdm_log_explain(const sdm_log *l, int rc) {
 void sdm_log_await_change(sdm_log *l, int attempt) {
   uint32_t word = 0;
   if (!l->control || !l->writable) sdm_futex_wait(&word, 0, attempt + 1);
-  else if (sdm_log_lock(l) == 0) sdm_log_unlock(l);
+  else if (sdm_log_lock_settled(l) == 0) sdm_log_unlock(l);
 }

@@ -1,9 +1,9 @@
 /* A partition's log: its segments, its control page, and what the operations on it share. Private to the layers log, cleaner and store.
 **
-** Locks, in the order in which they may be taken: control->maintenance, control->syncing, log->sync_lock, control->lock, log->lock,
-** segment->lock. control->lock (shared by processes)
+** Locks, in the order in which they may be taken: control->maintenance, control->syncing, log->sync_lock, control->lock,
+** control->metadata, log->lock, segment->lock. control->lock (shared by processes)
 ** guards the end of the log and every change of the segment set; log->lock guards this process's list of segments. Files are
-** renamed, created and cut only under control->lock; reading needs none but, for a moment, log->lock.
+** renamed, created and cut only under control->lock, or by a swap (write/swap.h); reading needs none but, for a moment, log->lock.
 */
 #ifndef SDM_LOG_LOG_H
 #define SDM_LOG_LOG_H
@@ -17,6 +17,15 @@
 #include "log/log_config.h"
 #include "sediment.h"
 #include "segment/segment.h"
+
+typedef struct sdm_deferred {              /* write/deferred.h; zeroed is valid */
+  atomic_bool enabled;
+  sdm_mutex lock;                          /* guards what follows, and the logs' links */
+  sdm_thread thread;
+  sdm_cond wake;
+  bool started, stop;
+  sdm_log *first, *last;                   /* each queued log holds a reference */
+} sdm_deferred;
 
 /* What the logs of a store have in common. */
 typedef struct sdm_env {
@@ -33,6 +42,7 @@ typedef struct sdm_env {
   atomic_bool stopping;                    /* the store is about to close: long work ends early */
   _Atomic int64_t linger_ms, batch_size;   /* read at each append, changed by a later opening in the same process */
   int (*restore_metadata)(struct sdm_env *env, const sdm_log *l);      /* lets sdm_log_flush check the files of the store; may be NULL */
+  sdm_deferred deferred;
 } sdm_env;
 
 struct sdm_transactions;                   /* transactions.h */
@@ -76,6 +86,8 @@ struct sdm_log {
   uint64_t incarnation;                    /* of the page */
   int64_t prefix_erased_ms;                /* cleaner/erase.h; under control->maintenance */
   int64_t files_checked_ms;                /* file_check.h; under control->lock */
+  bool queued;                             /* in env->deferred */
+  sdm_log *next_queued;
   bool opened;                             /* by a writer: the page was made, or found, to be of the store's incarnation */
 };
 
@@ -110,6 +122,11 @@ static inline int sdm_log_check_page(const sdm_log *l) {
 
 int sdm_log_lock(sdm_log *l);              /* control->lock, with the state put right when its last owner died */
 void sdm_log_unlock(sdm_log *l);
+void sdm_log_unlock_fairly(sdm_log *l);    /* for loops: gives a waiting writer the time to take the lock */
+int sdm_log_lock_metadata(sdm_log *l);     /* control->metadata, unless the partition was deleted */
+void sdm_log_unlock_metadata(sdm_log *l);
+int sdm_log_lock_settled(sdm_log *l);      /* as sdm_log_lock, once no swap is running; appends continue while it waits */
+int sdm_log_await_swap_locked(sdm_log *l); /* the same for a caller that holds control->lock */
 int sdm_log_topic_deleted(const sdm_log *l);           /* SDM_UNKNOWN_TOPIC, with its message */
 int sdm_log_out_of_range(sdm_log *l, int64_t offset, int64_t end);     /* SDM_OFFSET_OUT_OF_RANGE, with both bounds */
 int sdm_log_in_place(const sdm_log *l);                /* 1: the page that is mapped is the one in the partition's folder; 0: it is not */
@@ -124,6 +141,9 @@ int sdm_log_sync_locked(sdm_log *l);
 int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count);
 void sdm_segments_unref(sdm_segment **segments, size_t count);
 int sdm_log_list(sdm_log *l, sdm_segment ***out, size_t *count);       /* all of them, as the list stands */
+
+/* The same from the segment that holds `from`. */
+int sdm_log_segment_range(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out, size_t *count);
 
 /* A reference on the segment that holds `offset` (greatest base <= offset), NULL when all lie above; *next_base: of the one after it,
 ** INT64_MAX when it is the last. */
@@ -164,7 +184,7 @@ bool sdm_log_sleep(sdm_log *l, _Atomic uint32_t *word, _Atomic uint32_t *awaited
 /* Makes sure that offsets up to `end` are durably reserved and sediment.state says "in use"; holding control->lock. */
 int sdm_log_reserve_locked(sdm_log *l, int64_t end);
 int sdm_log_raise_floor(sdm_log *l, int64_t floor);                                   /* the purge floor, durable on return */
-int sdm_log_raise_cleaned_locked(sdm_log *l, int64_t end);                            /* before segments below `end` are rewritten; durable */
+int sdm_log_raise_cleaned(sdm_log *l, int64_t end);                                   /* before segments below `end` are rewritten; durable */
 bool sdm_log_is_dense(const sdm_log *l, const sdm_segment *s);                        /* no gaps between its batches: never cleaned, and ours */
 
 /* Runs f again for as long as a segment that it looked at was taken away or replaced meanwhile. */

@@ -41,8 +41,13 @@ static int sync_list(sdm_log *l) {
 }
 
 int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {
+  return sdm_log_segment_range(l, 0, below, out, count);
+}
+
+int sdm_log_segment_range(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out,
+                          size_t *count) {
   int rc = sync_list(l);
-  return rc < 0 ? rc : sdm_log_refs_below(l, below, out, count);
+  return rc < 0 ? rc : sdm_log_refs_between(l, from, below, out, count);
 }
 
 /* In a bare directory that would be a look at every file, for each segment that a reader comes

@@ -1,4 +1,5 @@
 /* This process's list of a log's segments: brought up to date when the control page's generation has moved, handed out as references. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -124,23 +125,86 @@ int sdm_log_reload(sdm_log *l, int64_t active_base) {
   return rc;
 }
 
+/* ---- catching up by the edits in the page, which costs no system call for an unchanged segment ---- */
+
+static bool edits_are_known(const sdm_control *c, uint64_t since) {
+  if (since > c->generation || c->generation - since > SDM_EDITS) return false;
+  while (since++ < c->generation) {
+    if (c->edits[since % SDM_EDITS].generation != since) return false;
+  }
+  return true;
+}
+
+static bool is_replaced(const sdm_control *c, uint64_t since, int64_t base) {
+  while (since++ < c->generation) {
+    const sdm_edit *e = &c->edits[since % SDM_EDITS];
+    if ((base >= e->from && base < e->to) || base == e->added) return true;
+  }
+  return false;
+}
+
+static int add_from_disk(sdm_log *l, int64_t base, list *out) {
+  sdm_control *c = l->control;
+  sdm_segment *s;
+  if (atomic_load(&c->swap_state) != SDM_SWAP_NONE && base >= c->swap_from && base < c->swap_to) return SDM_BUSY;
+  int rc = look_at(l, base, "", sdm_control_end(c)->active_base, &s);
+  if (rc == 0 && (rc = list_add(out, s)) < 0) sdm_segment_unref(s);
+  return rc;
+}
+
+static int by_base(const void *a, const void *b) {
+  int64_t x = (*(sdm_segment *const *)a)->base_offset, y = (*(sdm_segment *const *)b)->base_offset;
+  return (x > y) - (x < y);
+}
+
+static bool apply_edits(sdm_log *l, list *out) {
+  sdm_control *c = l->control;
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < l->count; i++) {
+    sdm_segment *s = l->segments[i];
+    if (is_replaced(c, l->generation, s->base_offset)) continue;
+    if (s == l->active) rc = add_from_disk(l, s->base_offset, out);
+    else if ((rc = list_add(out, s)) == 0) sdm_segment_ref(s);
+  }
+  for (uint64_t g = l->generation; rc == 0 && g++ < c->generation;) {
+    int64_t added = c->edits[g % SDM_EDITS].added;
+    if (added >= 0 && !is_replaced(c, g, added)) rc = add_from_disk(l, added, out);
+  }
+  if (rc < 0 || out->count == 0) return false;
+  qsort((void *)out->items, out->count, sizeof *out->items, by_base);
+  return out->items[out->count - 1]->base_offset == sdm_control_end(c)->active_base;
+}
+
+static bool catch_up(sdm_log *l) {
+  list fresh = {0};
+  sdm_mutex_lock(&l->lock);
+  bool done = edits_are_known(l->control, l->generation) && apply_edits(l, &fresh);
+  if (done) install(l, &fresh);
+  else sdm_segments_unref(fresh.items, fresh.count);
+  sdm_mutex_unlock(&l->lock);
+  return done;
+}
+
 int sdm_log_sync_locked(sdm_log *l) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   sdm_log_warm(l);
-  uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
-  if (generation == l->generation) return 0;
-  int rc = sdm_log_reload(l, sdm_control_end(l->control)->active_base);
-  if (rc == 0) l->generation = generation;
+  if (atomic_load_explicit(&l->control->generation, memory_order_acquire) == l->generation) return 0;
+  int rc = 0;
+  if (!catch_up(l) && (rc = sdm_log_await_swap_locked(l)) == 0) rc = sdm_log_reload(l, sdm_control_end(l->control)->active_base);
+  if (rc == 0) l->generation = atomic_load(&l->control->generation);
   return rc;
 }
 
 int sdm_log_reload_bare(sdm_log *l) { return sdm_log_reload(l, INT64_MAX); }
 
-int sdm_log_refs_below(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {
+int sdm_log_refs_between(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out, size_t *count) {
   sdm_mutex_lock(&l->lock);
   size_t n = (size_t)(sdm_segments_floor(l->segments, l->count, below == INT64_MAX ? below : below - 1) + 1);
+  ptrdiff_t holder = sdm_segments_floor(l->segments, n, from);
+  size_t first = holder > 0 ? (size_t)holder : 0;
+  n -= first;
   sdm_segment **refs = sdm_malloc(n * sizeof(*refs));
-  for (size_t i = 0; refs && i < n; i++) refs[i] = sdm_segment_ref(l->segments[i]);
+  for (size_t i = 0; refs && i < n; i++) refs[i] = sdm_segment_ref(l->segments[first + i]);
   sdm_mutex_unlock(&l->lock);
   if (!refs) return sdm_no_memory();
   *out = refs;
@@ -148,7 +212,7 @@ int sdm_log_refs_below(sdm_log *l, int64_t below, sdm_segment ***out, size_t *co
   return 0;
 }
 
-int sdm_log_list(sdm_log *l, sdm_segment ***out, size_t *count) { return sdm_log_refs_below(l, INT64_MAX, out, count); }
+int sdm_log_list(sdm_log *l, sdm_segment ***out, size_t *count) { return sdm_log_refs_between(l, 0, INT64_MAX, out, count); }
 
 int sdm_log_steadily(sdm_log *l, int (*f)(sdm_log *l, void *context), void *context) {
   int rc = SDM_NOT_FOUND;
@@ -165,38 +229,35 @@ bool sdm_log_is_dense(const sdm_log *l, const sdm_segment *s) {
   return s->base_offset >= atomic_load_explicit(cleaned_end, memory_order_acquire);
 }
 
-static void raise_generation(sdm_log *l) {
-  l->generation = atomic_fetch_add_explicit(&l->control->generation, 1, memory_order_acq_rel) + 1;
+static void splice(sdm_log *l, size_t first, size_t end, sdm_segment *fresh) {
+  for (size_t i = first; i < end; i++) {
+    if (!fresh) l->control->counters.bytes_deleted += (uint64_t)l->segments[i]->size;
+    atomic_store_explicit(&l->segments[i]->listed, false, memory_order_release);
+    sdm_segment_unref(l->segments[i]);
+  }
+  size_t rest = first + (fresh != NULL);
+  memmove((void *)(l->segments + rest), (void *)(l->segments + end), (l->count - end) * sizeof *l->segments);
+  l->count = rest + l->count - end;
+  SDM_ASSERT(l->count > 0);
+  if (!fresh) return;
+  atomic_store_explicit(&fresh->listed, true, memory_order_release);
+  l->segments[first] = fresh;
+  sdm_segment *active = l->active;
+  l->active = sdm_segment_ref(l->segments[l->count - 1]);
+  sdm_segment_unref(active);
 }
 
 int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fresh) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
-  list edited = {0};
-  _Atomic uint64_t *counter = fresh ? &l->control->counters.bytes_compacted : &l->control->counters.bytes_deleted;
-  int64_t removed = fresh ? -fresh->size : 0;
-  int rc = 0;
   sdm_mutex_lock(&l->lock);
-  for (size_t i = 0; rc == 0 && i < l->count; i++) {
-    sdm_segment *s = l->segments[i];
-    if (s->base_offset >= from && s->base_offset < to && s != l->active) removed += s->size;
-    if (fresh && s->base_offset >= to) {
-      rc = list_add(&edited, fresh);
-      fresh = NULL;
-    }
-    if (rc == 0 && (s->base_offset < from || s->base_offset >= to) && (rc = list_add(&edited, s)) == 0) sdm_segment_ref(s);
+  sdm_segment **items = sdm_grown(l->segments, l->count, &l->capacity, sizeof *items);
+  if (items) {
+    l->segments = items;
+    splice(l, (size_t)(sdm_segments_floor(items, l->count, from - 1) + 1), (size_t)(sdm_segments_floor(items, l->count, to - 1) + 1), fresh);
   }
-  if (rc == 0 && fresh) rc = list_add(&edited, fresh);
-  if (rc == 0) install(l, &edited);
   sdm_mutex_unlock(&l->lock);
-  if (rc < 0) {
-    for (size_t i = 0; i < edited.count; i++) {
-      if (edited.items[i]->base_offset < from || edited.items[i]->base_offset >= to) sdm_segment_unref(edited.items[i]);
-    }
-    sdm_free(edited.items);
-    return rc;
-  }
-  if (removed > 0) *counter += (uint64_t)removed;
-  raise_generation(l);
+  if (!items) return sdm_no_memory();
+  l->generation = sdm_control_note_edit(l->control, &(sdm_edit){.from = from, .to = to, .added = fresh ? fresh->base_offset : -1});
   return 0;
 }
 

@@ -5,7 +5,8 @@
 #include "log/log.h"
 
 int sdm_log_reload(sdm_log *l, int64_t active_base);
-int sdm_log_refs_below(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count);
+int sdm_log_refs_between(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out,
+                         size_t *count);
 ptrdiff_t sdm_segments_floor(sdm_segment *const *segments, size_t count, int64_t offset);
 
 #endif

@@ -3,6 +3,8 @@
 
 #include "base/mem.h"
 
+enum { FIRST_STEP = 65536 };
+
 static int open_state(sdm_fs *fs, const char *dir, int flags, sdm_file **out) {
   char *path = sdm_format("%s/%s", dir, SDM_STATE_NAME);
   int rc = path ? fs->open(fs, path, flags, out) : sdm_no_memory();
@@ -31,12 +33,13 @@ void sdm_log_state_place(sdm_state_file *s, int64_t base) {
   s->first_append_ms = -1;
 }
 
-int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean) {
-  SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
+static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
+  SDM_ASSERT(sdm_lock_is_held(&l->control->metadata));
   sdm_control *c = l->control;
   uint8_t slot[SDM_STATE_SLOT];
   sdm_file *f;
-  const sdm_end *e = sdm_control_end(c);
+  sdm_end end, *e = &end;
+  sdm_control_read(c, e);
   sdm_state_file s = {.sequence = c->state_sequence + 1, .clean = clean, .reserved_end = reserved_end,
                       .purge_floor = atomic_load(&c->purge_floor), .end = e->sealed_end, .position = e->position,
                       .cleaned_end = atomic_load(&c->cleaned_end), .first_append_ms = e->first_append_ms, .jitter_ms = e->jitter_ms,
@@ -57,19 +60,53 @@ int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean) {
   return 0;
 }
 
-/* Steps double, so that a busy partition pays one durable write in millions of records and a quiet one leaves no wide gap. */
-int sdm_log_reserve_locked(sdm_log *l, int64_t end) {
-  enum { FIRST_STEP = 65536 };
+/* Another thread may have reserved more since the caller chose `reserved_end`. */
+int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean) {
+  SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
+  int rc = sdm_log_lock_metadata(l);
+  if (rc < 0) return rc;
+  if (clean) atomic_store(&l->control->reserved_end, 0);
+  int64_t reserved = atomic_load(&l->control->reserved_end);
+  rc = write_slot(l, reserved > reserved_end ? reserved : reserved_end, clean);
+  sdm_log_unlock_metadata(l);
+  return rc;
+}
+
+/* Steps grow, so that a busy partition pays one durable write in millions of records and a quiet one leaves no wide gap. */
+static int reserve(sdm_log *l, int64_t end, int64_t growth) {
   sdm_control *c = l->control;
-  if (end <= atomic_load(&c->reserved_end)) return 0;
-  int64_t step = c->reserve_step ? c->reserve_step * 2 : FIRST_STEP;
+  int64_t step = c->reserve_step ? c->reserve_step * growth : FIRST_STEP;
   if (step > SDM_RESERVE_STEP_MAX) step = SDM_RESERVE_STEP_MAX;
   if (end > INT64_MAX - step) step = INT64_MAX - end;
-  int rc = sdm_log_state_write_locked(l, end + step, false);
+  int rc = write_slot(l, end + step, false);
   if (rc < 0) return rc;
   c->reserve_step = step;
   atomic_store(&c->reserved_end, end + step);
   return 0;
+}
+
+int sdm_log_reserve_locked(sdm_log *l, int64_t end) {
+  int rc = sdm_log_lock_metadata(l);
+  if (rc < 0) return rc;
+  if (end > atomic_load(&l->control->reserved_end)) rc = reserve(l, end, 2);
+  sdm_log_unlock_metadata(l);
+  return rc;
+}
+
+/* Three quarters of a step leave time for a slow sync. A reservation that was inherited has no step yet. */
+bool sdm_log_reservation_is_low(const sdm_log *l) {
+  int64_t reserved = atomic_load(&l->control->reserved_end), step = l->control->reserve_step;
+  return reserved > 0 && reserved - atomic_load(&l->control->log_end) < (step ? step : FIRST_STEP) / 4 * 3;
+}
+
+/* Steps grow faster here, because a busy writer uses a small one up during a single sync. */
+int sdm_log_reserve_ahead(sdm_log *l) {
+  if (!sdm_log_reservation_is_low(l)) return 0;
+  int rc = sdm_log_lock_metadata(l);
+  if (rc < 0) return rc;
+  if (sdm_log_reservation_is_low(l)) rc = reserve(l, atomic_load(&l->control->log_end), 16);
+  sdm_log_unlock_metadata(l);
+  return rc;
 }
 
 /* Raises a number of the control page that must be durable before what it tells of happens. */
@@ -77,18 +114,20 @@ static int raise_locked(sdm_log *l, _Atomic int64_t *number, int64_t value) {
   int64_t before = atomic_load(number), end = atomic_load(&l->control->log_end), reserved = atomic_load(&l->control->reserved_end);
   if (value <= before) return 0;
   atomic_store(number, value);
-  int rc = sdm_log_state_write_locked(l, reserved > end ? reserved : end, false);
+  int rc = write_slot(l, reserved > end ? reserved : end, false);
   if (rc < 0) atomic_store(number, before);
   return rc;
 }
 
-int sdm_log_raise_floor(sdm_log *l, int64_t floor) {
-  if (floor <= atomic_load(&l->control->purge_floor)) return 0;
-  int rc = sdm_log_lock(l);
+static int raise_durably(sdm_log *l, _Atomic int64_t *number, int64_t value) {
+  if (value <= atomic_load(number)) return 0;
+  int rc = sdm_log_lock_metadata(l);
   if (rc < 0) return rc;
-  rc = raise_locked(l, &l->control->purge_floor, floor);
-  sdm_log_unlock(l);
+  rc = raise_locked(l, number, value);
+  sdm_log_unlock_metadata(l);
   return rc;
 }
 
-int sdm_log_raise_cleaned_locked(sdm_log *l, int64_t end) { return raise_locked(l, &l->control->cleaned_end, end); }
+int sdm_log_raise_floor(sdm_log *l, int64_t floor) { return raise_durably(l, &l->control->purge_floor, floor); }
+
+int sdm_log_raise_cleaned(sdm_log *l, int64_t end) { return raise_durably(l, &l->control->cleaned_end, end); }

@@ -16,4 +16,8 @@ void sdm_log_state_place(sdm_state_file *s, int64_t base);
 /* Writes the next slot, durable on return, from what the control page knows; holding control->lock. clean: the log ends here, in order. */
 int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean);
 
+/* Renews the reservation before appends need it, without control->lock. */
+bool sdm_log_reservation_is_low(const sdm_log *l);
+int sdm_log_reserve_ahead(sdm_log *l);
+
 #endif

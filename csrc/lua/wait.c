@@ -1,5 +1,6 @@
 /* Waiting: for records, what topics, partitions and iterators share of it; for any of several partitions; for a flush, by looking. A wait blocks the Lua state's thread, but not its signals. */
 #include "lua/local.h"
+#include "store/topic.h"
 
 int sdml_push_waited(lua_State *L, int rc, sdm_log *log) {
   int64_t end = -1;
@@ -51,11 +52,12 @@ int sdml_wait_any(lua_State *L) {
 
 /* ---- for a flush ---- */
 
-/* core.flush_begin(topic, partition) -> ticket | nil, message, code */
+/* core.flush_begin(topic, partition [, delete_before]) -> ticket | nil, message, code */
 int sdml_flush_begin(lua_State *L) {
   uint64_t ticket;
   sdml_topic *t = sdml_topic_check(L, 1);
-  int rc = sdm_topic_flush_begin(t->topic, (int32_t)sdml_int(L, 2, 2, "partition"), sdml_last_now(t->store), &ticket);
+  int64_t before = lua_isnoneornil(L, 3) ? 0 : sdml_int(L, 3, 3, "offset");
+  int rc = sdm_topic_delete_begin(t->topic, (int32_t)sdml_int(L, 2, 2, "partition"), before, sdml_last_now(t->store), &ticket);
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, ticket);
   return 1;

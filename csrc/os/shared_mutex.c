@@ -132,3 +132,7 @@ void sdm_shared_mutex_unlock(sdm_shared_mutex *m) {
 void sdm_shared_mutex_drain(sdm_shared_mutex *m, const sdm_lock_owner *owner) {
   while (atomic_load(&m->word) >> 1 == owner->ticket) sdm_sleep(0.001);
 }
+
+bool sdm_shared_mutex_has_waiters(const sdm_shared_mutex *m) {
+  return atomic_load(&m->word) & WAITERS;
+}

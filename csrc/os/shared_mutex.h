@@ -50,6 +50,7 @@ int sdm_shared_mutex_lock(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owne
 /* Returns 1 if it locked the mutex, 0 if a live process holds it, or an error. */
 int sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died);
 void sdm_shared_mutex_unlock(sdm_shared_mutex *m);
+bool sdm_shared_mutex_has_waiters(const sdm_shared_mutex *m);
 
 /* The same, within the lock order. The rank is a parameter because shared pages are untrusted. */
 static inline int sdm_ranked_lock(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_lock_owner *owner,

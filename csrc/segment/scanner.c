@@ -400,6 +400,12 @@ int64_t sdm_scan_rest(sdm_scanner *s) {
   return rc < 0 ? rc : rest;
 }
 
+int sdm_scan_zeros_follow(sdm_scanner *s) {
+  int64_t size = s->limit - s->position < SDM_BATCH_HEADER ? s->limit - s->position : SDM_BATCH_HEADER;
+  int rc = size > 0 ? look(s, size, size) : 0;
+  return rc == 1 ? all_zeros(here(s), (size_t)size) : rc;
+}
+
 int sdm_scan_padding(sdm_scanner *s) {
   int64_t left = s->limit - s->position, rest = sdm_scan_rest(s);
   if (left <= 0) return !(s->digest && s->digest->cut);

@@ -50,6 +50,9 @@ int sdm_scan_joins(sdm_scanner *s, const sdm_batch *b, const uint8_t **bytes);
 ** unless the digest says that it was cut there. 0: there is something. SDM_IO, SDM_NO_MEMORY. */
 int sdm_scan_padding(sdm_scanner *s);
 
+/* 1: there are bytes at `position`, and as many as a header has are zero. 0, SDM_IO, SDM_NO_MEMORY. */
+int sdm_scan_zeros_follow(sdm_scanner *s);
+
 /* Bytes from `position` on up to the last that is not zero, or a failure. */
 int64_t sdm_scan_rest(sdm_scanner *s);
 

@@ -71,9 +71,9 @@ int sdm_segment_digest_drop(sdm_segment *s) {
   return rc;
 }
 
-static int store(sdm_segment *s, const sdm_buf *bytes) {
+static int store(sdm_segment *s, const sdm_buf *bytes, const char *suffix) {
   sdm_file *f;
-  char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, s->suffix);
+  char *path = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, suffix);
   int rc = path ? s->fs->open(s->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &f) : sdm_no_memory();
   sdm_free(path);
   if (rc < 0) return rc;
@@ -86,25 +86,42 @@ int sdm_segment_digest_write(sdm_segment *s, const sdm_digest_builder *x) {
   sdm_buf bytes = SDM_BUF_INIT;
   if (x->size == 0) return sdm_segment_digest_drop(s);
   int rc = sdm_digest_encode(x, s->inode, &bytes);
-  if (rc == 0) rc = store(s, &bytes);
+  if (rc == 0) rc = store(s, &bytes, s->suffix);
   sdm_buf_free(&bytes);
   if (rc == SDM_DISK_FULL) rc = sdm_segment_digest_drop(s);
   ask_again(s);
   return rc;
 }
 
-int sdm_segment_digest_make(sdm_segment *s, int64_t size, bool dense) {
-  sdm_digest_builder x = {.next_offset = s->base_offset};
+int sdm_segment_digest_install(sdm_segment *s, const sdm_buf *bytes) {
+  char *from = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, ".tmp"), *to = sdm_segment_path(s->dir, s->base_offset, SDM_FILE_DIGEST, "");
+  int rc = from && to ? store(s, bytes, ".tmp") : sdm_no_memory();
+  if (rc == 0) rc = s->fs->rename(s->fs, from, to);
+  if (rc < 0 && from) s->fs->unlink(s->fs, from);
+  sdm_free(from);
+  sdm_free(to);
+  ask_again(s);
+  return rc;
+}
+
+int sdm_segment_digest_build(sdm_segment *s, int64_t size, bool dense, sdm_digest_builder *x) {
   sdm_scanner scan = {0};
   sdm_file *f;
   sdm_batch b;
+  *x = (sdm_digest_builder){.next_offset = s->base_offset};
   int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
   if (rc < 0) return rc;
   sdm_scanner_start(&scan, f, 0, size);
-  while ((rc = sdm_scan_header(&scan, &b)) == 1 && sdm_segment_places(s, &b, x.next_offset, dense) && (rc = sdm_digest_add(&x, &b, scan.position - b.size)) == 0) {}
-  bool whole = rc == 0 && !scan.torn && x.size == size;
+  while ((rc = sdm_scan_header(&scan, &b)) == 1 && sdm_segment_places(s, &b, x->next_offset, dense) && (rc = sdm_digest_add(x, &b, scan.position - b.size)) == 0) {}
+  bool whole = rc == 0 && !scan.torn && x->size == size;
   sdm_scanner_free(&scan);
-  if (rc >= 0 || rc == SDM_CORRUPT) rc = whole ? sdm_segment_digest_write(s, &x) : sdm_segment_digest_drop(s);
+  return rc >= 0 || rc == SDM_CORRUPT ? whole : rc;
+}
+
+int sdm_segment_digest_make(sdm_segment *s, int64_t size, bool dense) {
+  sdm_digest_builder x;
+  int rc = sdm_segment_digest_build(s, size, dense, &x);
+  if (rc >= 0) rc = rc == 1 ? sdm_segment_digest_write(s, &x) : sdm_segment_digest_drop(s);
   sdm_digest_builder_free(&x);
   return rc;
 }

@@ -17,6 +17,11 @@ int sdm_segment_digest_make(sdm_segment *s, int64_t size, bool dense);
 int sdm_segment_digest_write(sdm_segment *s, const sdm_digest_builder *x);         /* the same for one whose batches went by */
 int sdm_segment_digest_drop(sdm_segment *s);
 
+/* The two halves of sdm_segment_digest_make, for a segment that is already closed. The first returns 1 if the segment can have a digest, and the caller always
+** frees `x`. The second writes the encoded digest atomically. */
+int sdm_segment_digest_build(sdm_segment *s, int64_t size, bool dense, sdm_digest_builder *x);
+int sdm_segment_digest_install(sdm_segment *s, const sdm_buf *bytes);
+
 /* What recovery must know of the digest: whether the .log is as it says, by size alone. */
 typedef enum sdm_digest_state {
   SDM_DIGEST_NONE,

@@ -9,6 +9,7 @@
 #include "cleaner/erase.h"
 #include "cleaner/retention.h"
 #include "log/counters.h"
+#include "log/write/deferred.h"
 #include "store/background.h"
 #include "store/cleaners.h"
 #include "store/election.h"
@@ -47,6 +48,7 @@ typedef void log_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_
 static void seal_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   sdm_maintain_report report = {0};
   sdm_log_age(l, cfg, s->env.linger_ms, now, &report);
+  if (atomic_load(&l->control->undigested) >= 0) sdm_log_defer(l);
 }
 
 static void flush_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
@@ -150,6 +152,7 @@ int sdm_background_start(sdm_store *s) {
     return rc;
   }
   s->background = b;
+  sdm_deferred_enable(&s->env);
   return 0;
 }
 
@@ -163,6 +166,7 @@ void sdm_background_stop(sdm_store *s) {
   sdm_mutex_unlock(&b->lock);
   sdm_thread_join(&b->thread);
   if (b->cleaners) sdm_cleaners_end(b->cleaners);
+  sdm_deferred_stop(&s->env);
   sdm_cond_destroy(&b->wake);
   sdm_mutex_destroy(&b->lock);
   sdm_free(b);

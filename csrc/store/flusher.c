@@ -8,7 +8,7 @@
 /* One log's flushes are numbered. A ticket is the number of the first one that begins after it was asked for, and so covers what was appended before. */
 typedef struct job {
   sdm_log *log;                            /* a reference */
-  int64_t now;
+  int64_t now, delete_before;
   uint64_t asked, begun, done;
   sdm_failure failure;                     /* of the flush that was done last; code 0: it went */
 } job;
@@ -38,11 +38,13 @@ static job *next_job(sdm_flusher *f) {
 
 /* The job stays where it is: only who holds the lock, while nothing of it is under way, takes one away. */
 static void run_job(sdm_flusher *f, job *j) {
-  int64_t durable, now = j->now;
+  int64_t durable, now = j->now, delete_before = j->delete_before;
   sdm_failure failure = {0};
   j->begun++;
+  j->delete_before = 0;
   sdm_mutex_unlock(&f->lock);
   sdm_failure_note(&failure, sdm_log_flush(j->log, now, &durable));
+  if (delete_before > 0) sdm_log_delete_records(j->log, delete_before, now, &(int64_t){0});
   sdm_mutex_lock(&f->lock);
   j->done = j->begun;
   sdm_cond_broadcast(&f->wake);
@@ -116,7 +118,7 @@ static int add_job(sdm_flusher *f, sdm_log *l, job **out) {
   return 0;
 }
 
-int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t now, uint64_t *ticket) {
+int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t delete_before, int64_t now, uint64_t *ticket) {
   sdm_mutex_lock(&f->lock);
   job *j = find(f, l);
   int rc = 0;
@@ -126,6 +128,7 @@ int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t now, uint64_t *ticket)
   }
   if (rc == 0) {
     j->now = now;
+    if (delete_before > j->delete_before && delete_before <= atomic_load(&l->control->log_end)) j->delete_before = delete_before;
     j->asked = *ticket = j->begun + 1;
     sdm_cond_broadcast(&f->wake);
   }

@@ -421,13 +421,15 @@ static int flusher_of(sdm_store *s, sdm_flusher **out) {
   return rc;
 }
 
-int sdm_topic_flush_begin(sdm_topic *t, int32_t partition, int64_t now, uint64_t *ticket) {
+int sdm_topic_flush_begin(sdm_topic *t, int32_t partition, int64_t now, uint64_t *ticket) { return sdm_topic_delete_begin(t, partition, 0, now, ticket); }
+
+int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int64_t now, uint64_t *ticket) {
   sdm_flusher *f;
   sdm_log *l;
   int rc = sdm_topic_log(t, partition, now, &l);
   if (rc == 0) rc = sdm_log_check_writable(l);
   if (rc == 0) rc = flusher_of(t->store, &f);
-  return rc == 0 ? sdm_flusher_begin(f, l, now, ticket) : rc;
+  return rc == 0 ? sdm_flusher_begin(f, l, before, now, ticket) : rc;
 }
 
 int sdm_topic_flush_poll(sdm_topic *t, int32_t partition, uint64_t ticket, int64_t *durable) {

@@ -37,7 +37,7 @@ static void *ask(void *argument) {
   for (int i = 0; i < ROUNDS; i++) {
     int64_t offset;
     uint64_t ticket;
-    if (append(a->f, &offset) < 0 || sdm_flusher_begin(a->flusher, a->f->log, a->f->now, &ticket) < 0) a->wrong = __LINE__;
+    if (append(a->f, &offset) < 0 || sdm_flusher_begin(a->flusher, a->f->log, 0, a->f->now, &ticket) < 0) a->wrong = __LINE__;
     else if (await(a->flusher, a->f->log, ticket) != 1 || atomic_load(&a->f->log->control->durable_end) <= offset) a->wrong = __LINE__;
   }
   return NULL;
@@ -73,7 +73,7 @@ TEST(a_failure_is_told_to_who_asked) {
   CHECK_INT(sdm_flusher_start(&flusher), 0);
   fixture_faults.sync_code = SDM_IO;
   fixture_faults.only = ".log";
-  CHECK_INT(sdm_flusher_begin(flusher, f.log, f.now, &ticket), 0);
+  CHECK_INT(sdm_flusher_begin(flusher, f.log, 0, f.now, &ticket), 0);
   CHECK_INT(await(flusher, f.log, ticket), SDM_IO);
   CHECK(strstr(sdm_errmsg(), "injected") != NULL);
   fixture_faults.sync_code = 0;
@@ -91,9 +91,28 @@ TEST(a_stop_does_what_was_asked_for) {
   for (int i = 0; i < 100; i++) {
     CHECK_INT(append(&f, &offset), 0);
     CHECK_INT(sdm_flusher_start(&flusher), 0);
-    CHECK_INT(sdm_flusher_begin(flusher, f.log, f.now, &ticket), 0);
+    CHECK_INT(sdm_flusher_begin(flusher, f.log, 0, f.now, &ticket), 0);
     sdm_flusher_stop(flusher);
     if (!CHECK_INT(atomic_load(&f.log->control->durable_end), i + 1)) break;
   }
+  fixture_end(&f);
+}
+
+TEST(the_thread_deletes_records_so_that_the_caller_needs_no_sync) {
+  fixture f;
+  sdm_flusher *flusher;
+  uint64_t ticket;
+  int64_t start = 0;
+  fixture_begin(&f);
+  fixture_open(&f);
+  for (uint32_t i = 0; i < 5; i++) CHECK_INT(fixture_add(&f, i), 0);
+  CHECK_INT(sdm_flusher_start(&flusher), 0);
+  CHECK_INT(sdm_flusher_begin(flusher, f.log, 3, f.now, &ticket), 0);
+  CHECK_INT(sdm_flusher_begin(flusher, f.log, 99, f.now, &ticket), 0);
+  CHECK_INT(sdm_flusher_begin(flusher, f.log, 2, f.now, &ticket), 0);
+  sdm_flusher_stop(flusher);
+  fixture_faults.sync_code = SDM_IO;
+  CHECK_INT(sdm_log_delete_records(f.log, 3, f.now, &start), 0);
+  CHECK_INT(start, 3);
   fixture_end(&f);
 }

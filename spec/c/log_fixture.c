@@ -313,9 +313,7 @@ void fixture_swap(fixture *f, int64_t from, int64_t to) {
     fixture_write(f, name, k ? (const void *)"" : all.data, k ? 0 : all.size, -1);
   }
   sdm_buf_free(&all);
-  CHECK_INT(sdm_log_lock(f->log), 0);
-  CHECK_INT(sdm_swap_locked(f->log, from, to, f->now), 0);
-  sdm_log_unlock(f->log);
+  CHECK_INT(sdm_swap(f->log, from, to, f->now), 0);
 }
 
 int64_t fixture_base(fixture *f, size_t i) {

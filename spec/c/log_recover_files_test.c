@@ -194,7 +194,7 @@ static void move(fixture *f, int base, int kind, const char *from, const char *t
   fixture_rename(f, a, b);
 }
 
-/* Does what sdm_swap_locked does, up to `steps` renames; answers whether the point of no return was passed. */
+/* Does what sdm_swap does, up to `steps` renames; answers whether the point of no return was passed. */
 static bool swap_partly(fixture *f, int steps) {
   write_note(f, 0, 18);
   for (int k = 0; k < 3; k++) {

@@ -81,12 +81,7 @@ static void begin(fixture *f, sdm_log **other) {
   CHECK_INT(sdm_log_open(&f->env, FIXTURE_TOPIC, 0, &f->cfg, f->now, other), 0);
 }
 
-static int swap(fixture *f) {
-  CHECK_INT(sdm_log_lock(f->log), 0);
-  int rc = sdm_swap_locked(f->log, 0, 12, f->now);
-  sdm_log_unlock(f->log);
-  return rc;
-}
+static int swap(fixture *f) { return sdm_swap(f->log, 0, 12, f->now); }
 
 /* What is read is true, from the start, without a gap; it may end with a failure while the disk has one. */
 static void check_no_hole(fixture *f, sdm_log *l) {

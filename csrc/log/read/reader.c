@@ -217,6 +217,8 @@ static int check_place(sdm_reader *r, const sdm_batch *b, const uint8_t **bytes)
 /* The end of the segment, or what is no batch. Of directories that others wrote: files may be padded, and the index tells of a .log that was cut. */
 static int no_batch(sdm_reader *r, int rc) {
   bool foreign = !r->log->control && !r->active;
+  bool complete = r->log->control && !r->active && r->scanned_end == r->segment_end;      /* Padding can come back after a power failure. */
+  if (complete && (rc == 0 || rc == SDM_CORRUPT) && sdm_scan_zeros_follow(&r->scan) == 1) return 0;
   if (foreign && (rc == SDM_CORRUPT || (rc == 0 && r->scan.torn))) {
     int padding = sdm_scan_padding(&r->scan);
     if (padding == 1) r->scan.torn = false;

@@ -8,6 +8,8 @@
 #include "format/short_record.h"
 #include "log/log.h"
 #include "log/stage.h"
+#include "log/state.h"
+#include "log/write/deferred.h"
 #include "log/write/write.h"
 
 /* ---- checks, in Kafka's order: size of the batch, then timestamps before keys, then the size of a segment ---- */
@@ -228,6 +230,7 @@ int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, i
   int64_t most = a->own_batch ? 0 : most_bytes(a->records);
   if (a->own_batch || !stages(l, cfg, a->records, most)) rc = append_batch(l, cfg, a, now, first, last);
   else if ((rc = append_staged(l, cfg, a, most, now, first)) == 0) *last = *first;
+  if (rc == 0 && sdm_log_reservation_is_low(l)) sdm_log_defer(l);
   if (rc == 0 && flush_due(l, cfg, a->flags)) rc = not_durable(sdm_log_flush_to_disk(l, cfg, now, &(int64_t){0}), *first);
   return sdm_log_explain(l, rc);
 }

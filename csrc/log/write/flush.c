@@ -5,6 +5,7 @@
 #include "log/log.h"
 #include "log/offsets.h"
 #include "log/state.h"
+#include "log/write/deferred.h"
 #include "log/write/file_check.h"
 #include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
@@ -28,7 +29,7 @@ static int collect(sdm_log *l, const sdm_log_config *cfg, sync_job *job) {
   job->directory = sdm_control_end(l->control)->active_base >= atomic_load(&l->control->durable_end);
   job->active = true;
   sdm_log_unlock(l);
-  return rc < 0 ? rc : sdm_log_segment_refs(l, INT64_MAX, &job->segments, &job->count);
+  return rc < 0 ? rc : sdm_log_segment_range(l, atomic_load(&l->control->durable_end), INT64_MAX, &job->segments, &job->count);
 }
 
 static int sync_segment(sdm_segment *s, bool closed, bool *lost) {
@@ -142,11 +143,12 @@ int sdm_log_flush_closed(sdm_log *l, int64_t below) {
   sync_job job = {.target = below, .directory = true};
   if (is_durable(l, below)) return 0;
   int rc = begin_sync(l, below);
-  return rc <= 0 ? rc : end_sync(l, &job, sdm_log_segment_refs(l, below, &job.segments, &job.count));
+  return rc <= 0 ? rc : end_sync(l, &job, sdm_log_segment_range(l, atomic_load(&l->control->durable_end), below, &job.segments, &job.count));
 }
 
 int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   int64_t durable;
+  while (sdm_log_finish_segment(l) == 1) {}
   int rc = sdm_log_flush_to_disk(l, cfg, now, &durable);
   if (rc == 0) rc = sdm_producer_snapshot_write(l, durable);
   if (rc < 0) return rc;

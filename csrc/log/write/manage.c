@@ -57,10 +57,14 @@ int sdm_log_delete_records(sdm_log *l, int64_t before, int64_t now, int64_t *sta
   if ((cfg.cleanup_policy & SDM_POLICY_COMPACT) && !(cfg.cleanup_policy & SDM_POLICY_DELETE)) {
     return sdm_fail(SDM_POLICY, "topic '%s': records of a topic with cleanup.policy=compact are deleted by tombstones only; add delete to the policy", l->topic);
   }
+  if (before >= 0 && before <= sdm_log_start(l) && before <= atomic_load(&l->control->durable_end)) {
+    *start = sdm_log_start(l);
+    return sdm_log_check_page(l);
+  }
   if ((rc = make_durable(l, &cfg, before, now)) < 0) return sdm_log_explain(l, rc);
-  if ((rc = sdm_log_lock(l)) < 0) return rc;           /* so that the topic is not deleted and made anew in between */
+  if ((rc = sdm_log_lock_metadata(l)) < 0) return rc;  /* so that the topic is not deleted and made anew in between */
   rc = raise_start_locked(l, before);
-  sdm_log_unlock(l);
+  sdm_log_unlock_metadata(l);
   if (rc == 0) *start = sdm_log_start(l);
   return sdm_log_explain(l, rc);
 }

@@ -1,8 +1,11 @@
 /* Rolling: the active segment is closed and a new one begins at the end of the log. */
+#include <string.h>
+
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "log/log.h"
 #include "log/stage.h"
+#include "log/write/deferred.h"
 #include "log/write/file_check.h"
 #include "log/write/write.h"
 #include "os/host.h"
@@ -81,11 +84,29 @@ int sdm_log_trim_locked(sdm_log *l, const sdm_end *e) {
   return rc == 0 && e->position > 0 ? l->fs->set_modified(f, e->modified_ms) : rc;
 }
 
+/* Drops unused preallocated space without a sync. Should it come back, recovery can tell that no record is missing. That does not hold for a batch that a
+** crashed writer left there, which sdm_log_trim_locked removes durably. Returns 1 if it truncated the file. */
+static int drop_padding(sdm_log *l, int64_t position) {
+  uint8_t found[SDM_BATCH_HEADER], zeros[SDM_BATCH_HEADER] = {0};
+  size_t got = 0;
+  sdm_file *f;
+  int rc = sdm_log_check_segment(l, position);
+  if (rc == 0) rc = sdm_segment_file(l->active, SDM_FILE_LOG, &f);
+  if (rc == 0) rc = l->fs->read(f, found, sizeof found, position, &got);
+  if (rc < 0 || got == 0 || memcmp(found, zeros, got) != 0) return rc;
+  rc = l->fs->truncate(f, position);
+  return rc < 0 ? rc : 1;
+}
+
 static int finish_active(sdm_log *l, sdm_end *e) {
+  enum { QUICK_DIGEST_BYTES = 65536 };
   sdm_segment *s = l->active;
-  int rc = sdm_log_trim_locked(l, e);
+  int rc = sdm_log_can_defer(l) ? drop_padding(l, e->position) : 0;
+  bool deferred = (rc == 1 || e->position > QUICK_DIGEST_BYTES) && sdm_log_can_defer(l);
+  if (deferred && atomic_load(&l->control->undigested) < 0) atomic_store(&l->control->undigested, s->base_offset);
+  if (rc >= 0) rc = sdm_log_trim_locked(l, e);
   if (rc == 0) rc = add_final_time_entry(s, e);
-  if (rc == 0) rc = sdm_segment_digest_make(s, e->position, sdm_log_is_dense(l, s));
+  if (rc == 0) rc = deferred ? sdm_segment_digest_drop(s) : sdm_segment_digest_make(s, e->position, sdm_log_is_dense(l, s));
   if (rc < 0) return rc;
   sdm_mutex_lock(&s->lock);
   s->size = e->position;
@@ -163,6 +184,7 @@ int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int
   }
   begin_segment(&next, cfg, base, now);
   sdm_control_publish(l->control, &next);
+  if (atomic_load(&l->control->undigested) >= 0) sdm_log_defer(l);
   if (empty) raise_start(l, base);
   return empty ? sdm_segment_unlink(l->fs, l->dir, old, "") : 0;
 }

@@ -72,8 +72,8 @@ local function poller_of_flushes(self, topic, p)
 end
 
 -- topic:flush, yielding. An exiting worker waits, too: it is about what was appended.
-local function flush_yielding(self, topic, p)
-  local ticket, message, code = core.flush_begin(topic, p)
+local function flush_yielding(self, topic, p, delete_before)
+  local ticket, message, code = core.flush_begin(topic, p, delete_before)
   if not ticket then return nil, message, code end
   while true do
     local durable
@@ -97,14 +97,14 @@ function Topic:flush(p)
   return relay("flush", pcall(flush_all_yielding, self, topic, p or 0))
 end
 
--- The flush that `delete_records` begins with is done without blocking.
+-- The flushing thread deletes the records. The plain call then only returns the result, or the reason for a failure.
 function Topic:delete_records(before, p)
   local topic, message, code = plain_topic(self, "delete_records")
   if not topic then return nil, message, code end
-  if phase.to_wait("delete_records", 2) == "yield" then
-    local durable
-    durable, message, code = self:flush(p)
-    if not durable then return nil, message, code end
+  local offset, partition = check.position(before), p == nil and 0 or check.position(p)
+  if phase.to_wait("delete_records", 2) == "yield" and check.whole(offset) and check.whole(partition) then
+    local latest = relay_to(3, "delete_records", pcall(core.topic.latest, topic, partition))
+    if latest and offset <= latest then relay_to(3, "delete_records", pcall(flush_yielding, self, topic, partition, offset)) end
   end
   return relay("delete_records", pcall(core.topic.delete_records, topic, before, p))
 end
