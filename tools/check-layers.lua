@@ -24,6 +24,7 @@ local BESIDE = {
   lua = {
     base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
     ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
+    ["store/delete_async.h"] = true,
   },
 }
 

@@ -12,6 +12,7 @@
 #include "log/write/write.h"
 #include "os/mapping.h"
 #include "store/catch_up.h"
+#include "store/delete_async.h"
 #include "store/flusher.h"
 #include "store/snapshot_file.h"
 

@@ -26,10 +26,6 @@ int sdm_topic_check(sdm_topic *t);
 ** will see, 0 if the end has moved and nothing was appended, or an error. */
 int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t end, unsigned flags, int64_t now, int64_t *timestamp);
 
-/* As sdm_topic_flush_begin, and the thread then tries to delete the records before `before`. Once the ticket is done, sdm_log_delete_records returns the
-** result, and touches the disk only if that attempt has failed. */
-int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int64_t now, uint64_t *ticket);
-
 /* A new topic's entry, which nothing lists yet; under the topics lock. */
 int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out);
 

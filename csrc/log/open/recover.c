@@ -23,6 +23,7 @@
 #include "log/state.h"
 #include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
+#include "segment/padding.h"
 #include "segment/recover_files.h"
 #include "segment/reindex.h"
 #include "segment/scanner.h"
@@ -177,21 +178,6 @@ static int rescan_closed(recovery *r, sdm_segment *s, bool believed, bool anew, 
   return rc == 0 ? rescan(r, s, SDM_REINDEX_FINAL | SDM_REINDEX_DIGEST, 0, found) : rc;
 }
 
-/* A roll does not wait until its truncation is durable (roll.c). If the batches reach the next segment, the zeros after them hide no record. */
-static int drop_padding(recovery *r, sdm_segment *s, int64_t next_base) {
-  sdm_scanner scan = {0};
-  sdm_batch b;
-  const uint8_t *bytes;
-  int64_t truncated = r->truncated;
-  int rc = sdm_seek_near(s, &scan, next_base - 1, s->size);
-  while (rc >= 0 && (rc = sdm_scan_batch(&scan, &b, &bytes)) == 1 && sdm_batch_last_offset(&b) + 1 != next_base) {}
-  if (rc == 1) rc = sdm_scan_zeros_follow(&scan);
-  sdm_scanner_free(&scan);
-  if (rc == 1) rc = cut(r, s, scan.position);
-  r->truncated = truncated;
-  return rc == SDM_CORRUPT || rc == SDM_UNSUPPORTED ? 0 : rc;
-}
-
 static int recover_closed(recovery *r, int64_t base, int64_t next_base) {
   sdm_segment *s;
   sdm_scan_result found;
@@ -199,7 +185,7 @@ static int recover_closed(recovery *r, int64_t base, int64_t next_base) {
   int rc = sdm_segment_open(r->log->fs, r->log->dir, base, true, &s);
   if (rc < 0) return rc;
   rc = look_at_digest(r, s, believed, &anew);
-  if (rc == 0 && anew) rc = drop_padding(r, s, next_base);
+  if (rc == 0 && anew) rc = sdm_padding_recover(s, next_base);
   if (rc == 0 && (anew || !believed || !sdm_indexes_sound(s, s->size, next_base, true))) {
     rc = rescan_closed(r, s, believed, anew, &found);
     r->hole = r->hole || (!believed && found.next_offset < next_base && next_base > atomic_load(&r->before->durable_end));

@@ -1,6 +1,4 @@
 /* Rolling: the active segment is closed and a new one begins at the end of the log. */
-#include <string.h>
-
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "log/log.h"
@@ -9,6 +7,7 @@
 #include "log/write/file_check.h"
 #include "log/write/write.h"
 #include "os/host.h"
+#include "segment/padding.h"
 #include "segment/segment_digest.h"
 
 /* The rules by which an append rolls: docs/format.md 4 and Kafka's own. */
@@ -84,24 +83,11 @@ int sdm_log_trim_locked(sdm_log *l, const sdm_end *e) {
   return rc == 0 && e->position > 0 ? l->fs->set_modified(f, e->modified_ms) : rc;
 }
 
-/* Drops unused preallocated space without a sync. Should it come back, recovery can tell that no record is missing. That does not hold for a batch that a
-** crashed writer left there, which sdm_log_trim_locked removes durably. Returns 1 if it truncated the file. */
-static int drop_padding(sdm_log *l, int64_t position) {
-  uint8_t found[SDM_BATCH_HEADER], zeros[SDM_BATCH_HEADER] = {0};
-  size_t got = 0;
-  sdm_file *f;
-  int rc = sdm_log_check_segment(l, position);
-  if (rc == 0) rc = sdm_segment_file(l->active, SDM_FILE_LOG, &f);
-  if (rc == 0) rc = l->fs->read(f, found, sizeof found, position, &got);
-  if (rc < 0 || got == 0 || memcmp(found, zeros, got) != 0) return rc;
-  rc = l->fs->truncate(f, position);
-  return rc < 0 ? rc : 1;
-}
-
 static int finish_active(sdm_log *l, sdm_end *e) {
   enum { QUICK_DIGEST_BYTES = 65536 };
   sdm_segment *s = l->active;
-  int rc = sdm_log_can_defer(l) ? drop_padding(l, e->position) : 0;
+  int rc = sdm_log_can_defer(l) ? sdm_log_check_segment(l, e->position) : 0;
+  if (rc == 0 && sdm_log_can_defer(l)) rc = sdm_padding_drop(s, e->position);
   bool deferred = (rc == 1 || e->position > QUICK_DIGEST_BYTES) && sdm_log_can_defer(l);
   if (deferred && atomic_load(&l->control->undigested) < 0) atomic_store(&l->control->undigested, s->base_offset);
   if (rc >= 0) rc = sdm_log_trim_locked(l, e);

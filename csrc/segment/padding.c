@@ -1,0 +1,40 @@
+#include "segment/padding.h"
+
+#include <string.h>
+
+#include "segment/seek.h"
+
+int sdm_padding_drop(sdm_segment *s, int64_t position) {
+  uint8_t found[SDM_BATCH_HEADER], zeros[SDM_BATCH_HEADER] = {0};
+  size_t got = 0;
+  sdm_file *f;
+  int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
+  if (rc == 0) rc = s->fs->read(f, found, sizeof found, position, &got);
+  if (rc < 0 || got == 0 || memcmp(found, zeros, got) != 0) return rc;
+  rc = s->fs->truncate(f, position);
+  return rc < 0 ? rc : 1;
+}
+
+static int truncate_durably(sdm_segment *s, int64_t size) {
+  sdm_file *f;
+  int rc = sdm_segment_unshare(s);
+  if (rc == 0) rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
+  if (rc == 0) rc = s->fs->truncate(f, size);
+  if (rc == 0) rc = s->fs->sync(f);
+  if (rc == 0) s->size = size;
+  return rc;
+}
+
+int sdm_padding_recover(sdm_segment *s, int64_t next_base) {
+  sdm_scanner scan = {0};
+  sdm_batch b;
+  const uint8_t *bytes;
+  int rc = sdm_seek_near(s, &scan, next_base - 1, s->size);
+  while (rc >= 0 && (rc = sdm_scan_batch(&scan, &b, &bytes)) == 1) {
+    if (sdm_batch_last_offset(&b) == next_base - 1) break;
+  }
+  if (rc == 1) rc = sdm_scan_zeros_follow(&scan);
+  sdm_scanner_free(&scan);
+  if (rc == 1) rc = truncate_durably(s, scan.position);
+  return rc == SDM_CORRUPT || rc == SDM_UNSUPPORTED ? 0 : rc;
+}

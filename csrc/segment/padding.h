@@ -1,0 +1,15 @@
+/* The unused end of a preallocated segment. A roll drops it without a sync, so a power failure can
+** bring it back. If the batches reach the next segment, the zeros after them hide no record. */
+#ifndef SDM_SEGMENT_PADDING_H
+#define SDM_SEGMENT_PADDING_H
+
+#include "segment/segment.h"
+
+/* Truncates the file and returns 1 if zeros follow `position`, else 0 or an error. Anything else
+** there could be a crashed writer's batch, which the caller must remove durably. */
+int sdm_padding_drop(sdm_segment *s, int64_t position);
+
+/* Durably removes padding that has come back. */
+int sdm_padding_recover(sdm_segment *s, int64_t next_base);
+
+#endif
