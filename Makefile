@@ -169,7 +169,7 @@ $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
 
 # ---- crashes on a simulated disk ----
 
-SIM_MAINS := checkpoints torture flips errors syscalls
+SIM_MAINS := tables table_steps checkpoints torture flips errors syscalls
 SYSCALLS  := open openat pread pwrite fdatasync fsync ftruncate fallocate fstat fstatat futimens fcntl mmap msync renameat linkat unlinkat mkdirat fdopendir readdir
 SIM_OBJ := $(patsubst spec/sim/%.c,$(O)/spec/sim/%.o,$(filter-out $(SIM_MAINS:%=spec/sim/%.c),$(sort $(wildcard spec/sim/*.c))))
 
@@ -190,14 +190,16 @@ CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'
 torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh build
-	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints
+	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables
+	@$(O)/tables --seed $(SEED) --histories 100
 	@$(O)/checkpoints --seed $(SEED) --histories 10
 	@exec $(O)/torture --seconds $(or $(SECONDS),1200) --first $(SEED) --jobs $$(nproc 2> /dev/null || echo 2)
 
 flips:  ## flip every bit and truncate every file of small stores (SEEDS="1 2 3")
 	@sh tools/check-numbers.sh $(foreach seed,$(SEEDS),SEEDS '$(seed)')
 	@sh tools/install-deps.sh build
-	@$(MAKE) $(PARALLEL) $(O)/flips $(O)/checkpoints
+	@$(MAKE) $(PARALLEL) $(O)/flips $(O)/checkpoints $(O)/tables
+	@$(O)/tables --flips
 	@$(O)/checkpoints --flips
 	@for seed in $(or $(SEEDS),1 2 3); do for closed in '' --unclean; do for opened in '' --readonly; do \
 	  $(O)/flips --seed $$seed $$closed $$opened || exit 1; done; done; done
@@ -251,7 +253,9 @@ musl-kills:
 kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SEED=1)
 	@$(CHECK_NUMBERS) KILLS '$(KILLS)'
 	@sh tools/install-deps.sh kills
-	@$(MAKE) $(PARALLEL) $(O)/kills built
+	@$(MAKE) $(PARALLEL) $(O)/kills $(O)/table_steps built
+	@$(O)/table_steps || [ $$? = 77 ]
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/tables.lua 300 $(SEED)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/checkpoints.lua 100 $(SEED)
 	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills
 	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \
@@ -273,7 +277,7 @@ deployment:  ## run the rates job with nginx, a sidecar and the command (needs r
 
 # ---- hostile bytes: each of FUZZ_TARGETS is a program of libFuzzer (V=fuzz), and one that replays files ----
 
-FUZZ_TARGETS := checkpoint batch codecs files config control partition store import
+FUZZ_TARGETS := table checkpoint batch codecs files config control partition store import
 FUZZ_FOLDERS := control partition store import
 FUZZ_HELPERS := $(addprefix $(O)/spec/,fuzz/mend.o fuzz/input.o fuzz/ask.o fuzz/use.o sim/disk.o sim/disk_crash.o)
 SANITIZE_fuzz := -O1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
@@ -398,6 +402,7 @@ bench:  ## measure throughput and latency against the machine's limits (ARGS=W2)
 	@build/bench/processes
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
+	@$(MAKE) bench-tables
 	@$(MAKE) bench-nginx
 
 .PHONY: bench-compare
@@ -407,6 +412,13 @@ bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS
 	@$(MAKE) $(PARALLEL) built
 	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
 	  sh bench/compare.sh '$(or $(BASE),60d653d)' $(or $(ROUNDS),15)
+
+.PHONY: bench-tables
+bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=1000000)
+	@sh tools/check-numbers.sh KEYS '$(KEYS)'
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;spec/?.lua;spec/support/?.lua;;" '$(LUAJIT)' bench/tables/init.lua $(KEYS)
 
 .PHONY: bench-nginx
 bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)

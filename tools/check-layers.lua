@@ -5,7 +5,8 @@
 local root = arg[1] or "."
 
 local LAYERS = {
-  "base", "os", "format", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "config", "catalog", "store",
+  "base", "os", "format", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "config", "catalog", "table",
+  "store",
   "inspect", "lua_common", "lua", "kafka", "lua_kafka",
 }
 local SOURCES_MAX = 20                    -- in one directory
@@ -23,6 +24,7 @@ local BESIDE = {
   -- The binding reaches the storage engine through sediment.h and these headers only.
   lua = {
     base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
+    table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
     ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
     ["store/delete_async.h"] = true,
   },
@@ -43,7 +45,7 @@ local function offence(...)
   io.write(string.format(...), "\n")
 end
 
-local function layer_of(path) return path:match "^(lua)/" or path:match "^(.+)/" end
+local function layer_of(path) return path:match "^(lua)/" or path:match "^(store)/" or path:match "^(.+)/" end
 
 local function is_system(header)
   for _, pattern in ipairs(SYSTEM) do

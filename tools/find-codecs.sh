@@ -19,11 +19,18 @@ look() {                                  # look CODEC HEADER LIBRARY FUNCTION M
     flags="$flags -D$5" libs="$libs -l$3"
 }
 
+# A static, cross-compiled or privately installed libsnappy is linked instead.
+loads_snappy() {
+    [ -e "$dir/found-loadable" ] && return
+    printf '#include <dlfcn.h>\nint main(void) { return !dlopen("libsnappy.so.1", RTLD_NOW); }\n' |
+        $with -x c -o "$dir/probe" - -ldl > /dev/null 2>&1 && "$dir/probe" 2> /dev/null && : > "$dir/found-loadable"
+}
+
 flags='' libs=''
 for codec in "$@"; do
     case $codec in
     gzip) look gzip zlib.h z inflate SDM_WITH_ZLIB ;;
-    snappy) look snappy snappy-c.h snappy snappy_uncompress SDM_WITH_SNAPPY ;;
+    snappy) look snappy snappy-c.h snappy snappy_uncompress SDM_WITH_SNAPPY && loads_snappy && flags="$flags -DSDM_LOAD_SNAPPY" ;;
     lz4) look lz4 lz4frame.h lz4 LZ4F_decompress SDM_WITH_LZ4 ;;
     zstd) look zstd zstd.h zstd ZSTD_decompressStream SDM_WITH_ZSTD ;;
     *) echo "find-codecs: unknown codec '$codec' (gzip snappy lz4 zstd)" >&2; exit 2 ;;

@@ -91,6 +91,7 @@ look_for_full() {
 
 look_for_load() {
     look_for_nginx
+    header lmdb.h || missing need liblmdb-dev 'the baseline of make bench-tables'
     have wrk || missing wish wrk 'generates nginx load in make bench'
 }
 

@@ -36,7 +36,7 @@ clang_tidy() {
     unbuilt='^$'
     pkg-config --exists rdkafka || unbuilt=kafka
     output=$(sources '*.[ch]' | grep -v "$unbuilt" | xargs -r -P "$(nproc)" -I {} \
-        clang-tidy --quiet --config-file="$project/.clang-tidy" {} -- $flags 2>&1) && return
+        sh "$project/tools/clang-tidy.sh" "$project/.clang-tidy" {} $flags 2>&1) && return
     printf '%s\n' "$output" | grep -v ' generated\.$'
     return 1
 }

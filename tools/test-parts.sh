@@ -88,8 +88,13 @@ part processes/kills_asan faults asan "build/asan/kills $musl_target" \
 for lua in $lua54 $luajit; do
     part "processes/checkpoints_${lua##*/}" faults '' '' \
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/checkpoints.lua 40"
+    part "processes/tables_${lua##*/}" faults '' '' \
+        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/tables.lua 45"
 done
-for target in checkpoint batch codecs files config control partition store import; do
+faults processes/table_steps '' table_steps '--every 11'
+faults sim/tables asan tables '--histories 4'
+faults sim/tables_flips '' tables '--flips --every 7'
+for target in table checkpoint batch codecs files config control partition store import; do
     faults fuzz/$target asan replay-$target "spec/fuzz/corpus/$target spec/fuzz/findings/$target"
 done
 interrupted torture '--seconds 600 --jobs 3'

@@ -6,7 +6,7 @@ static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
 
 /* The version also covers the locking protocol of the partitions' pages. */
 enum { VERSION = 3, CONTROL_BYTES = 4096 };
-_Static_assert(sizeof(sdm_store_control) <= CONTROL_BYTES, "one page");
+_Static_assert(sizeof(sdm_store_control) <= CONTROL_BYTES / 2, "the table locks follow");
 
 enum { LOCK_FILE = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS };
 
@@ -71,6 +71,7 @@ static int begin_incarnation(sdm_store *s, uint64_t inode) {
   int rc = sdm_random(&incarnation, sizeof incarnation);
   if (rc == 0) rc = s->env.fs->boot_id(s->env.fs, s->env.boot_id);
   if (rc < 0) return rc;
+  s->rebooted = memcmp(c->boot_id, s->env.boot_id, SDM_BOOT_ID) != 0;
   bool has_schedule = c->version == VERSION;
   int64_t retained_ms = c->retained_ms, compacted_ms = c->compacted_ms;
   memset((void *)c, 0, sizeof *c);
@@ -131,7 +132,7 @@ int sdm_membership_check(const sdm_store *s) {
 }
 
 static void close_lock_files(sdm_store *s) {
-  sdm_file **files[] = {&s->lock_file, &s->directory_lock, &s->broker_lock_file};
+  sdm_file **files[] = {&s->lock_file, &s->directory_lock, &s->broker_lock_file, &s->old_mark};
   for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
     if (*files[i]) s->env.fs->close(*files[i]);
     *files[i] = NULL;

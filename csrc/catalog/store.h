@@ -54,10 +54,11 @@ struct sdm_store {
   uint32_t fork_count;
   atomic_bool closed;
   sdm_fs *pinned;                          /* the reference that keeps env.fs alive */
-  sdm_file *lock_file, *directory_lock, *broker_lock_file;
+  sdm_file *lock_file, *directory_lock, *broker_lock_file, *old_mark;
   sdm_store_control *control;              /* NULL when read-only */
   _Atomic int64_t last_now;                /* for a background thread without a clock of its own */
   bool wall_clock;
+  bool rebooted;                           /* it began an incarnation, and the previous one was not of this boot */
   int64_t opened_ms;
   _Atomic uint64_t logs_generation;        /* of the topics file at the last sdm_store_update_logs */
   sdm_background *background;
@@ -82,6 +83,11 @@ int64_t sdm_store_now(sdm_store *s);                       /* for work that no c
 sdm_options sdm_store_copy_options(sdm_store *s);
 sdm_store *sdm_store_ref(sdm_store *s);
 void sdm_store_unref(sdm_store *s);
+
+/* The locks of the shared tables fill the second half of the root page, a cache line each. Those of an earlier incarnation have dead tickets. */
+static inline sdm_shared_mutex *sdm_store_table_lock(const sdm_store *s, unsigned hash) {
+  return (sdm_shared_mutex *)((char *)s->control + 2048 + (size_t)(hash % 32) * 64);
+}
 
 /* store_topics.c: the topics file */
 static inline uint64_t sdm_store_generation(const sdm_store *s) {          /* one load; changes when topics or configs did; 0 when read-only */

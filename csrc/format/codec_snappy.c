@@ -11,6 +11,25 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/library.h"
+
+#ifdef SDM_LOAD_SNAPPY
+/* libsnappy needs libstdc++, which takes longer to load than a store takes to open. */
+static void *_Atomic loaded[4];
+#define snappy_max_compressed_length ((__typeof__(&snappy_max_compressed_length))loaded[0])
+#define snappy_compress ((__typeof__(&snappy_compress))loaded[1])
+#define snappy_uncompressed_length ((__typeof__(&snappy_uncompressed_length))loaded[2])
+#define snappy_uncompress ((__typeof__(&snappy_uncompress))loaded[3])
+
+static int load(void) {
+  static const char *const names[] = {"snappy_max_compressed_length", "snappy_compress", "snappy_uncompressed_length", "snappy_uncompress"};
+  int rc = 0;
+  for (int i = 0; rc == 0 && i < 4; i++) rc = sdm_library_find("libsnappy.so.1", names[i], &loaded[i]);
+  return rc;
+}
+#else
+static int load(void) { return 0; }
+#endif
 
 enum { MAGIC_BYTES = 8, HEADER = 16, BLOCK = 32 * 1024, LENGTH = 4 };
 
@@ -31,7 +50,8 @@ static int put_block(const uint8_t *in, size_t size, sdm_buf *out) {
 
 static int compress_snappy(int level, const uint8_t *in, size_t size, sdm_buf *out) {
   (void)level;
-  int rc = sdm_buf_append(out, HEADER_BYTES, HEADER);
+  int rc = load();
+  if (rc == 0) rc = sdm_buf_append(out, HEADER_BYTES, HEADER);
   for (size_t at = 0; rc == 0 && at < size; at += BLOCK) rc = put_block(in + at, size - at < BLOCK ? size - at : BLOCK, out);
   return rc;
 }
@@ -55,6 +75,7 @@ static int get_block(const uint8_t *in, size_t size, size_t start, size_t limit,
 static int decompress_snappy(const uint8_t *in, size_t size, size_t limit, sdm_buf *out) {
   size_t start = out->size;
   const uint8_t *end = in + size;
+  if (load() < 0) return SDM_IO;
   if (size < MAGIC_BYTES || memcmp(in, HEADER_BYTES, MAGIC_BYTES) != 0) return get_block(in, size, start, limit, out);
   /* As in snappy-java, another header may follow any block, and a partial length ends the input. */
   while (end - in >= LENGTH) {

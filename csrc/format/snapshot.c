@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
-enum { MAGIC_SIZE = 8, VERSION = 1, FIXED = SDM_SNAPSHOT_FIXED, PLACE = 24 };
+enum { MAGIC_SIZE = 8, VERSION = 2, ORIGIN = 0x80, FIXED = SDM_SNAPSHOT_FIXED, PLACE = 24 };
 static const char MAGIC[MAGIC_SIZE] = "SDMTABLE";
 static const int64_t EXACT = (int64_t)1 << 53;                     /* up to here a double has every whole number */
 
@@ -33,7 +33,7 @@ int sdm_snapshot_head_encode(const sdm_snapshot_head *h, const sdm_snapshot_plac
 
 int sdm_snapshot_head_peek(const uint8_t *bytes, size_t size, uint64_t *head_size, uint64_t *count) {
   if (size < FIXED || memcmp(bytes, MAGIC, MAGIC_SIZE) != 0) return sdm_fail(SDM_CORRUPT, "it is not a table snapshot");
-  if (sdm_get32(bytes + 8) != VERSION) return sdm_fail(SDM_UNSUPPORTED, "it has version %u, expected %d", sdm_get32(bytes + 8), VERSION);
+  if (sdm_get32(bytes + 8) - 1 >= VERSION) return sdm_fail(SDM_UNSUPPORTED, "it has version %u, expected at most %d", sdm_get32(bytes + 8), VERSION);
   *head_size = FIXED + (uint64_t)sdm_get32(bytes + 40) + (uint64_t)sdm_get32(bytes + 28) * PLACE;
   *count = sdm_get64(bytes + 32);
   return 0;
@@ -149,6 +149,12 @@ int sdm_snapshot_entry_begin(sdm_buf *out, int32_t partition, const void *key, i
   return rc == 0 ? sdm_buf_append(out, key, (size_t)key_size) : rc;
 }
 
+int sdm_snapshot_put_origin(sdm_buf *out, int64_t offset, int64_t timestamp) {
+  int rc = sdm_buf_append(out, &(uint8_t){ORIGIN}, 1);
+  if (rc == 0) rc = put_varlong(out, offset);
+  return rc == 0 ? put_varlong(out, timestamp) : rc;
+}
+
 bool sdm_snapshot_entry_decode(const uint8_t *p, const uint8_t *end, sdm_snapshot_entry *out) {
   out->at = p;
   out->wide = false;
@@ -156,6 +162,11 @@ bool sdm_snapshot_entry_decode(const uint8_t *p, const uint8_t *end, sdm_snapsho
   out->value = p && out->partition >= 0 ? skip_bytes(p, end, &out->key_size) : NULL;
   if (!out->value) return false;
   out->key = out->value - out->key_size;
+  out->offset = out->timestamp = -1;
+  if (out->value < end && *out->value == ORIGIN) {
+    p = sdm_get_varlong(out->value + 1, end, &out->offset);
+    if (!p || !(out->value = sdm_get_varlong(p, end, &out->timestamp))) return false;
+  }
   p = skip_value(out->value, end, SDM_SAVED_DEPTH, &out->wide);
   out->size = p ? (size_t)(p - out->at) : 0;
   return p != NULL;

@@ -57,6 +57,19 @@ void sdm_stage_header(const sdm_end *e, sdm_batch *out) {
   };
 }
 
+bool sdm_stage_lacks_key(sdm_control *c, const sdm_record *r, int64_t since) {
+  const sdm_end *e = sdm_control_end(c);
+  sdm_batch b;
+  sdm_record_iter it;
+  sdm_record other;
+  int rc;
+  if (since < e->sealed_end || since > sdm_end_offset(e) || sdm_stage_size(e) > SDM_STAGE_CAPACITY) return false;
+  sdm_stage_header(e, &b);
+  sdm_record_iter_init(&it, &b, sdm_control_stage(c) + SDM_BATCH_HEADER, bytes_of(e));
+  while ((rc = sdm_record_next(&it, &other)) == 1 && !(other.offset >= since && sdm_same_key(&other, r))) continue;
+  return rc == 0;
+}
+
 /* Computes the stage's fields from its first `count` records, without changing the page. */
 static int summarize(sdm_control *c, uint32_t count, sdm_end *e) {
   const uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER, *p = start;

@@ -2,6 +2,8 @@
 #ifndef SDM_LOG_STAGE_H
 #define SDM_LOG_STAGE_H
 
+#include <string.h>
+
 #include "base/crc32c.h"
 #include "log/control.h"
 
@@ -32,6 +34,13 @@ static inline void sdm_stage_publish(sdm_control *c, sdm_end *e, const sdm_recor
 void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_t now);
 
 void sdm_stage_header(const sdm_end *e, sdm_batch *out);   /* of the batch as it stands; without CRC */
+
+static inline bool sdm_same_key(const sdm_record *a, const sdm_record *b) {
+  return a->key_size == b->key_size && (a->key_size <= 0 || memcmp(a->key, b->key, (size_t)a->key_size) == 0);
+}
+
+/* Whether all records from offset `since` on are in the stage, and none has the key of `r`. */
+bool sdm_stage_lacks_key(sdm_control *c, const sdm_record *r, int64_t since);
 
 /* After the death of a lock owner: what follows from the published records. SDM_CORRUPT when they cannot be read. */
 int sdm_stage_repair(sdm_control *c);

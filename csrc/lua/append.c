@@ -6,7 +6,7 @@
 #include "lua/local.h"
 
 /* max.message.bytes applies after compression, so with a codec the bound is what a batch of that size may decompress to. */
-static size_t size_limit(void *topic, sdm_codec codec) {
+size_t sdml_size_limit(void *topic, sdm_codec codec) {
   bool compressed = codec != SDM_CODEC_NONE;
   int64_t limit = INT32_MAX;
   sdm_described d;
@@ -22,7 +22,7 @@ static int append_one(lua_State *L, bool async) {
   int32_t where;
   sdm_record r;
   sdml_topic *t = sdml_topic_self(L, &now);
-  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = async, .size_limit = size_limit, .target = t->topic };
+  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = async, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (async) o.flags &= ~(unsigned)SDM_SYNC;
   if (rc == 0) rc = sdm_topic_append(t->topic, &r, o.partition, o.flags, now, &offset, &where);
@@ -73,7 +73,7 @@ static int append_batch(lua_State *L) {
   size_t count;
   lua_settop(L, 3);
   sdml_topic *t = sdml_topic_self(L, &now);
-  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = size_limit, .target = t->topic };
+  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_batch(L, &t->gathered, now, &count, &o);
   if (rc == 0) rc = sdm_topic_append_batch(t->topic, t->gathered.records, count, o.partition, o.codec, o.flags, now, &first, &last, &where);
   sdml_gathered_trim(&t->gathered);

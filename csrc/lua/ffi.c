@@ -1,5 +1,5 @@
 /* What lua/sediment/compiled.lua needs to call the module through LuaJIT's FFI. */
-#include "lua/local.h"
+#include "lua/table/map.h"
 
 typedef void any_function(void);
 
@@ -8,6 +8,7 @@ static const struct {
   any_function *address;
 } FUNCTIONS[] = {
     {"append", (any_function *)sdml_ffi_append},
+    {"map_get", (any_function *)sdml_ffi_map_get},
     {"step", (any_function *)sdml_ffi_step},
 };
 

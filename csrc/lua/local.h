@@ -58,6 +58,7 @@ int sdml_check_topic_name(lua_State *L); /* core.check_topic_name */
 /* pushes {partitions=}: 0; or a failure's code */
 int sdml_push_topic_stats(lua_State *L, sdm_topic *topic, int64_t now);
 
+size_t sdml_size_limit(void *topic, sdm_codec codec); /* for sdml_append_options */
 int sdml_topic_append(lua_State *L);
 int sdml_begin(lua_State *L);    /* core.begin */
 int sdml_store_of(lua_State *L); /* core.store_of */
@@ -134,6 +135,17 @@ void sdml_restore_table_type(lua_State *L, sdm_saved_type type); /* of the table
 
 /* ---- run/, bulk/: each adds its functions to the table on top ---- */
 void sdml_add_checkpoints(lua_State *L);
+
+/* Adds the key on top of the stack to the array at `rows` (lua/sediment/table/origins.lua). */
+static inline void sdml_add_origin(lua_State *L, int rows, int *size, int64_t offset,
+                                   int64_t timestamp) {
+  lua_pushvalue(L, -1);
+  lua_rawseti(L, rows, ++*size);
+  sdml_pushint(L, offset);
+  lua_rawseti(L, rows, ++*size);
+  sdml_pushint(L, timestamp);
+  lua_rawseti(L, rows, ++*size);
+}
 
 /* ---- verify.c ---- */
 int sdml_digest(lua_State *L); /* digest.c: core.digest */

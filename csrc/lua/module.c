@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "lua/local.h"
+#include "lua/table/map.h"
 #include "os/fs.h"
 #include "os/host.h"
 #include "os/signals.h"
@@ -148,13 +149,14 @@ int luaopen_sediment_core(lua_State *L) {
   sdml_open_snapshot(L);
   lua_pop(L, 5);
   add_functions(L);
+  sdml_open_tables(L);
   sdml_add_files(L);
   sdml_add_ingest(L);
   sdml_add_inspect(L);
   sdml_open_ffi(L);
   lua_pushliteral(L, SDM_VERSION);
   lua_setfield(L, -2, "_VERSION");
-  lua_pushinteger(L, 2);                  /* Raise it, here and in init.lua, when the Lua files need something new from this module. */
+  lua_pushinteger(L, 3);                  /* Raise it, here and in init.lua, when the Lua files need something new from this module. */
   lua_setfield(L, -2, "interface");
   return 1;
 }

@@ -259,12 +259,14 @@ static int reader_position(lua_State *L) {
   return 1;
 }
 
-/* core.load(reader, values) -> number of keys | nil, message, code. Puts every record's value under its key into an empty table: for a
+/* core.load(reader, values, rows) -> number of keys | nil, message, code. Puts every record's value under its key into an empty table: for a
 ** reader that brings each key once. Tombstones are left out. */
 int sdml_reader_load(lua_State *L) {
   sdml_reader *r = luaL_checkudata(L, 1, SDML_READER);
   luaL_checktype(L, 2, LUA_TTABLE);
-  lua_settop(L, 2);
+  luaL_checktype(L, 3, LUA_TTABLE);
+  lua_settop(L, 3);
+  int size = 0;
   if (*r->closed) return sdml_use_after_close(L, "store");
   int64_t count = 0;
   sdm_record record;
@@ -272,11 +274,14 @@ int sdml_reader_load(lua_State *L) {
   while (r->reader && (rc = sdm_reader_next(r->reader, &record)) == 1) {
     if (record.value_size < 0 || record.key_size < 0) continue;
     push_bytes(L, record.key, record.key_size);
+    sdml_add_origin(L, 3, &size, record.offset, record.timestamp);
     push_bytes(L, record.value, record.value_size);
     lua_rawset(L, 2);
     count++;
   }
   if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, size);
+  lua_setfield(L, 3, "size");
   sdml_pushint(L, count);
   return 1;
 }

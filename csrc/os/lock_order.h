@@ -9,6 +9,7 @@
 typedef enum sdm_lock_rank {
   SDM_RANK_NONE, /* not tracked */
   SDM_RANK_REGISTRY,
+  SDM_RANK_TABLE,
   SDM_RANK_TOPICS,
   SDM_RANK_STORE,
   SDM_RANK_MAINTENANCE,

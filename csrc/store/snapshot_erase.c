@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "store/snapshot.h"
 #include "store/snapshot_file.h"
+#include "store/table/update.h"
 
 /* As `checked`, this is below every purge floor, so no table resumes from the snapshot. */
 enum { ERASED = -2 };
@@ -126,9 +127,18 @@ static int erase_if_stale(candidate *c) {
   return rc;
 }
 
+static int visit_shared(sdm_store *s, const char *name, int64_t now) {
+  sdm_topic *topic = NULL;
+  int rc = sdm_topic_open(s, name, NULL, now, &topic);
+  if (rc == 0) rc = sdm_table_erase(topic, false, now);
+  sdm_topic_release(topic);
+  return rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
+}
+
 /* `rest` follows the topic id in the file's name: an optional -NAME, then an optional .tmp. */
 static int visit(sdm_store *s, const char *topic, const char *rest, int64_t now) {
   candidate c = {.now = now};
+  if (strstr(rest, SDM_TABLE_SUFFIX)) return visit_shared(s, topic, now);
   if (*rest == '-') rest++;
   size_t size = strcspn(rest, ".");
   bool unfinished = strcmp(rest + size, ".tmp") == 0;

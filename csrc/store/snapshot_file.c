@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "store/snapshot.h"
+#include "table/shared_table.h"
 
 static const char PREFIX[] = SDM_SNAPSHOT_PREFIX;
 static const char UNFINISHED[] = ".tmp";
@@ -50,16 +51,19 @@ static bool is_of(const sdm_store *s, const char *name, const void *id) {
   return memcmp(sdm_snapshot_topic_id(name), id, SDM_UUID_TEXT) == 0;
 }
 
-int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id) {
+static bool is_snapshot_of(const sdm_store *s, const char *name, const void *id) { return is_of(s, name, id) && !strstr(name, SDM_TABLE_SUFFIX); }
+
+int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id, bool shared_table_too) {
   char id[SDM_UUID_TEXT + 1];
   sdm_uuid_encode(topic_id, id);
-  return remove_all(s, is_of, id);
+  return remove_all(s, shared_table_too ? is_of : is_snapshot_of, id);
 }
 
 static bool is_left_over(const sdm_store *s, const char *name, const void *context) {
   size_t size = strlen(name), suffix = sizeof UNFINISHED - 1;
   (void)context;
   if (size > suffix && strcmp(name + size - suffix, UNFINISHED) == 0) return true;
+  if (s->rebooted && strstr(name, SDM_TABLE_SUFFIX)) return true;
   for (size_t i = 0; i < s->topics.count; i++) {
     char id[SDM_UUID_TEXT + 1];
     sdm_uuid_encode(&s->topics.entries[i]->id, id);

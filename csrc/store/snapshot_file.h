@@ -11,7 +11,7 @@ char *sdm_snapshot_path(const sdm_topic *t, const char *name, const char *suffix
 const char *sdm_snapshot_topic_id(const char *name);
 
 /* Removes what there is of a topic's; under the topics lock. */
-int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id);
+int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id, bool shared_table_too);
 
 /* Removes what there is of topics that are not listed, and what was not finished; while nobody else has the store open. */
 void sdm_snapshots_drop_unlisted(sdm_store *s);

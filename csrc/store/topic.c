@@ -125,7 +125,7 @@ static int finish_deletion_locked(sdm_store *s, sdm_topic_entry *e, int64_t now)
   sdm_failure first = {0};
   for (int32_t p = 0; p < e->partitions; p++) sdm_failure_note(&first, sdm_folder_delete(s, e->name, &e->id, p, now, delay_ms));
   if (first.code == 0) sdm_failure_note(&first, sdm_folders_forget_offsets(s, e->name, e->partitions));
-  if (first.code == 0) sdm_failure_note(&first, sdm_snapshots_remove(s, &e->id));
+  if (first.code == 0) sdm_failure_note(&first, sdm_snapshots_remove(s, &e->id, true));
   if (first.code == 0) sdm_failure_note(&first, s->env.fs->sync_dir(s->env.fs, s->env.root, NULL));
   if (first.code < 0) return sdm_failure_tell(&first);
   sdm_topics_remove(&s->topics, e);
@@ -520,12 +520,10 @@ int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsig
   return 0;
 }
 
-int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t end, unsigned flags, int64_t now, int64_t *timestamp) {
-  int64_t rc = flags || end < 0 ? SDM_DECLINED : append_short(t, r, &partition, end, now);
-  if (rc == SDM_DECLINED) rc = append_one(t, r, partition, &end, flags, now, &(int64_t){0}, &partition);
-  if (rc < 0) return rc == SDM_BUSY ? 0 : (int)rc;
-  *timestamp = t->config.log_append_time ? now : r->timestamp;
-  return 1;
+int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t since, unsigned flags, int64_t now, int64_t *offset) {
+  int64_t rc = *offset = flags || since < 0 ? SDM_DECLINED : append_short(t, r, &partition, since, now);
+  if (rc == SDM_DECLINED) rc = append_one(t, r, partition, &since, flags, now, offset, &partition);
+  return rc >= 0 ? 1 : rc == SDM_BUSY ? 0 : (int)rc;
 }
 
 int sdm_topic_append_batch(sdm_topic *t, const sdm_record *records, size_t count, int32_t partition, sdm_codec codec, unsigned flags, int64_t now,

@@ -22,9 +22,9 @@ struct sdm_topic {
 /* Before each operation: closed, forked, deleted; configs that others changed are taken over. */
 int sdm_topic_check(sdm_topic *t);
 
-/* Appends at offset `end` if the partition still ends there, which is checked under the append lock. Returns 1 and the timestamp that readers
-** will see, 0 if the end has moved and nothing was appended, or an error. */
-int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t end, unsigned flags, int64_t now, int64_t *timestamp);
+/* Appends if the records from offset `since` on are all in the append buffer and have other keys, which is checked under the append lock.
+** Returns 1 and the offset, 0 if nothing was appended, or an error. */
+int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t since, unsigned flags, int64_t now, int64_t *offset);
 
 /* A new topic's entry, which nothing lists yet; under the topics lock. */
 int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out);

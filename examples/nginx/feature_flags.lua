@@ -1,29 +1,23 @@
--- A topic keeps the last value of each flag, and every worker has them all in a Lua table. Whether there is news is one load from shared
--- memory, so it is asked at each look-up: no worker goes by an old flag, and none is told.
+-- A topic keeps the last value of each flag, and all workers read them from one shared table. They see a put as soon as it returns, and
+-- `follow` picks up what other programs append.
 local sediment = require "resty.sediment"
 
 local feature_flags = {}
 
-local flags, state
+local state
 
 function feature_flags.open(folder)
   local store = assert(sediment.open(folder))
-  flags = assert(store:topic("flags", { cleanup_policy = "compact", segment_ms = "1d" }))
-  state = assert(store:table "flags")
-end
-
-local function refresh()
-  if flags:latest() ~= state:offset() then assert(state:update()) end
+  assert(store:topic("flags", { cleanup_policy = "compact", segment_ms = "1d" }))
+  state = assert(store:table("flags", { shared = true, follow = true }))
 end
 
 -- The value of a flag, nil when it has none. In any phase.
 function feature_flags.get(name)
-  refresh()
   return state:get(name)
 end
 
 function feature_flags.list()
-  refresh()
   local lines = {}
   for name, value in state:pairs() do lines[#lines + 1] = name .. " = " .. value .. "\n" end
   table.sort(lines)
@@ -32,7 +26,9 @@ end
 
 -- A flag is durable when the request is answered. Without a value it goes.
 local function set(name, value)
-  local offset, message, code = flags:append(name, value, { sync = true })
+  local offset, message, code
+  if value then offset, message, code = state:put(name, value, { sync = true })
+  else offset, message, code = state:delete(name, { sync = true }) end
   if offset then return ngx.exit(204) end
   if code == "too_large" then return ngx.exit(413) end
   ngx.log(ngx.ERR, "flag ", name, ": ", message)

@@ -21,7 +21,7 @@ if not found then
 end
 
 local VERSION = "0.1.0"
-local INTERFACE = 2
+local INTERFACE = 3
 if core._VERSION ~= VERSION or core.interface ~= INTERFACE then
   error("sediment: the Lua files are version " .. VERSION .. ", the C module is " .. tostring(core._VERSION) ..
         (" (interfaces %d and %d)"):format(INTERFACE, core.interface or 1) ..
@@ -30,26 +30,36 @@ end
 
 require "sediment.compiled"
 local address = require "sediment.address"
-local admin = require "sediment.admin.call"
 local all_partitions = require "sediment.all_partitions"
-local append_async = require "sediment.append_async"
 local check = require "sediment.check"
-local consumer = require "sediment.consumer.backend"
-local groups = require "sediment.consumer.groups"
-local metrics = require "sediment.metrics"
-local pending = require "sediment.pending"
-local state_table = require "sediment.table"
+local lazy = require("sediment.lazy").func
 
-core.topic.append_async, core.topic.flush = append_async.append, pending.flushing(core.life, core.topic.flush)
-core.store.pending, core.store.deliver = append_async.pending, append_async.deliver
-core.store.close = pending.closing(core.life, core.store.close, nil, append_async.give_up)
-core.store.table = state_table.open
-core.store.metrics = metrics.of
-core.store.consumer = consumer.open
-core.store.groups, core.store.group, core.store.delete_group = groups.names, groups.describe, groups.delete
-core.store.maintain = groups.maintaining(core.store.maintain)
-core.topic.explain, core.topic.erase = admin.topic_method "explain", admin.topic_method "erase"
-core.topic.records, core.topic.roll = all_partitions.records(core.topic.records), all_partitions.roll(core.topic.roll)
+local Store, Topic = core.store, core.topic
+local close, flush, maintain = Store.close, Topic.flush, Store.maintain
+
+-- Without append_async nothing is in flight. Closing then loads no file, which could fail.
+local function if_async(name, wrapped, plain)
+  return function(...)
+    if package.loaded["sediment.append_async"] then return wrapped(...) end
+    return check.relay_to(2, name, pcall(plain, ...))
+  end
+end
+
+local ASYNC, GROUPS = "sediment.append_async", "sediment.consumer.groups"
+Topic.append_async, Store.pending, Store.deliver = lazy(ASYNC, "append"), lazy(ASYNC, "pending"), lazy(ASYNC, "deliver")
+Topic.flush = if_async("flush", lazy("sediment.pending", function(pending) return pending.flushing(core.life, flush) end), flush)
+Store.close = if_async("close", lazy("sediment.pending", function(pending)
+  return pending.closing(core.life, close, nil, require(ASYNC).give_up)
+end), close)
+Store.table = lazy("sediment.table", "open")
+Store.metrics = lazy("sediment.metrics", "of")
+Store.consumer = lazy("sediment.consumer.backend", "open")
+Store.groups, Store.group, Store.delete_group = lazy(GROUPS, "names"), lazy(GROUPS, "describe"), lazy(GROUPS, "delete")
+Store.maintain = lazy(GROUPS, function(groups) return groups.maintaining(maintain) end)
+for _, name in ipairs { "explain", "erase" } do
+  Topic[name] = lazy("sediment.admin.call", function(admin) return admin.topic_method(name) end)
+end
+Topic.records, Topic.roll = all_partitions.records(Topic.records), all_partitions.roll(Topic.roll)
 
 local function results(...) return ... end
 

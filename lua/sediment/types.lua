@@ -38,6 +38,7 @@
 ---| "fenced" # a partition is another member's of the consumer group by now
 ---| "policy" # the topic's cleanup.policy does not allow it; fewer partitions than there are; a policy script failed, or is in use
 ---| "busy"
+---| "conflict" # the key is not at the if_offset of a table's put or delete
 ---| "unavailable" # of a Kafka cluster: no broker that could answer is to be reached
 ---| "timeout" # of a Kafka cluster: no answer within timeout_ms
 ---| "unauthorized" # by a Kafka cluster: who one is, or what one may do
@@ -165,6 +166,14 @@ function store:verify(options) end
 ---@field schema? string of the values that are saved: another one for another decode. A snapshot of another schema is not used
 ---@field snapshot_every? number records that an update must have applied since the last snapshot, and as many as there are keys, to write
 ---one by itself; default 100000; math.huge: never
+---@field shared? boolean keep the table in a mapped file that all processes share
+---@field cache_bytes? integer limits a shared table's cache of decoded values; default 1 MiB
+---@field format? "json" decode values with lua-cjson, and encode them in `put`
+---@field at? { time: integer } open the state as of that timestamp
+---@field follow? boolean in nginx, update the table in the background
+
+---@class sediment.put_options: sediment.append_options
+---@field if_offset? integer|false write only if the key's entry has this offset; false: only if the key is absent
 
 ---Opens a state table over a topic: the last value of every key. When it returns, the topic has been read up to its end. Of a key in
 ---several partitions, as after their number has grown, the table has what it has read last (docs/concepts.md). Of a partition that was

@@ -55,17 +55,21 @@ TEST(the_short_path_leaves_the_same_state_as_the_general_one) {
 
 TEST(a_conditional_append_needs_the_expected_end) {
   store_fixture f = {0};
-  int64_t timestamp = 0;
+  int64_t offset = 0;
   store_open(&f, (sdm_store_options){0});
   for (int64_t end = 0; end < 6; end++) {
     unsigned flags = end == 2 ? SDM_SYNC : 0;
     if (end == 4) store_set(&f, "message.timestamp.type", "LogAppendTime");
-    CHECK_INT(sdm_topic_append_if(f.topic, &RECORD, 0, end - 1, flags, T0 + 5, &timestamp), 0);
-    CHECK_INT(sdm_topic_append_if(f.topic, &RECORD, 0, end + 1, flags, T0 + 5, &timestamp), 0);
-    CHECK_INT(sdm_topic_append_if(f.topic, &RECORD, 0, end, flags, T0 + 5, &timestamp), 1);
-    CHECK_INT(timestamp, end < 4 ? T0 : T0 + 5);
+    CHECK_INT(sdm_topic_append_if(f.topic, &RECORD, 0, end - 1, flags, T0 + 5, &offset), 0);
+    CHECK_INT(sdm_topic_append_if(f.topic, &RECORD, 0, end + 1, flags, T0 + 5, &offset), 0);
+    CHECK_INT(sdm_topic_append_if(f.topic, &RECORD, 0, end, flags, T0 + 5, &offset), 1);
+    CHECK_INT(offset, end);
     CHECK_INT(f.log->control->log_end, end + 1);
   }
+  sdm_record other = {.key = "other", .key_size = 5, .value_size = -1, .timestamp = T0};
+  CHECK_INT(sdm_topic_append_if(f.topic, &other, 0, 0, 0, T0 + 5, &offset), 0);
+  CHECK_INT(sdm_topic_append_if(f.topic, &other, 0, 5, 0, T0 + 5, &offset), 1);
+  CHECK_INT(offset, 6);
   store_remove(&f);
 }
 

@@ -79,7 +79,13 @@ local function describe_fixture(archive, boot)
     assert.equal(3, prices:count())
     assert.same({ price = 10, saved = { true, 0.5, "text" } }, prices:get "p2")
     assert.same({ price = 13 }, prices:get "buffered")
+    assert.same({ 9, 1699999940000 }, { select(2, prices:entry "p2") })
     assert(prices:close())
+  end)
+
+  it("opens a shared table", function()
+    local prices = assert(support.open(path):table("prices", { shared = true }))
+    assert.same({ 3, "10", "13" }, { prices:count(), prices:get "p2", prices:get "buffered" })
   end)
 
   it("resumes a group at its commits", function()

@@ -95,6 +95,21 @@ it("begin with their snapshot, and read what has come since", function()
   state:close()
 end)
 
+it("have entries and a past, and can be shared", function()
+  local topic, store, name = contract.topic({ cleanup_policy = "compact" }, { state_dir = support.path() })
+  topic:append("a", "1", { timestamp = 10 })
+  topic:append("a", "2", { timestamp = 20 })
+  assert.equal("a=1", contents(assert(store:table(name, { at = { time = 15 } }))))
+  assert.same({ "2", 1, 20 }, { store:table(name):entry "a" })
+  for _, shared in ipairs { false, true } do
+    local state = assert(store:table(name, { shared = shared, format = "json" }))
+    local offset = assert(state:put("b", { shared }, { timestamp = 30 }))
+    assert.same({ { 2, 1, 20 }, { { shared }, offset, 30 } }, { { state:entry "a" }, { state:entry "b" } })
+    topic:append("b", nil)
+    assert.same({ 1, 1 }, { state:wait(10000), state:count() })
+  end
+end)
+
 it("are refused", function()
   local _, store, name = compacted()
   fails("unknown_topic", store:table(contract.fresh()))

@@ -15,3 +15,7 @@ for archive in spec/data/kafka/*.tar.gz; do
 done
 "$program" spec/fuzz/corpus
 sh spec/fuzz/checkpoint_seed.sh
+# Changes to a shared table's state and heap.
+mkdir -p spec/fuzz/corpus/table
+printf '\1\0\220\1\1\150\1' > spec/fuzz/corpus/table/state
+printf '\2\7\100\1' > spec/fuzz/corpus/table/heap

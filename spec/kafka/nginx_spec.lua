@@ -29,6 +29,20 @@ describe("resty.sediment over a cluster", function()
     return n
   end
 
+  it("keeps a shared table in state_dir, and follows the topic", function()
+    for i = 1, 20000 do assert(topic:append_async(i, "v")) end
+    assert(topic:flush())
+    start { workers = 2, init_worker = ([[
+      state = assert(assert(sediment.open(%q, { state_dir = "%%(folder)/state" })):table(topic.name, { shared = true, follow = true }))
+    ]]):format(PATH) }
+    assert.equal("20000", run "return state:count()")
+    assert(topic:append("new", "1"))
+    assert.equal("1", run [[ for _ = 1, 2000 do if state:get "new" then break end ngx.sleep(0.01) end return state:get "new" ]])
+    assert.equal("2", run [[ assert(state:put("new", "2")) return state:get "new" ]])
+    assert.equal("unsupported", run [[ return (select(3, state:put("new", "3", { if_offset = false }))) ]])
+    assert.equal("", nginx:errors())
+  end)
+
   describe("has the calls of a store", function()
     before_each(function() start() end)
 
@@ -357,11 +371,6 @@ describe("resty.sediment over a cluster", function()
         local readonly = assert(sediment.open("%s", { readonly = true }))
         return (select(3, readonly:topic(topic.name):append("k", "v"))) ]]):format(PATH)))
       assert.equal("", nginx:errors())
-    end)
-
-    it("for a state_dir, in which nothing would be saved", function()
-      start()
-      assert.equal("unsupported", run(([[ return (select(3, sediment.open("%s", { state_dir = "/tmp/x" }))) ]]):format(PATH)))
     end)
 
     it("for a topic that is deleted meanwhile, and not for a partition that has just come", function()

@@ -135,7 +135,7 @@ describe("docs/format.md", function()
 
   it("shows an entry of a snapshot as it is written", function()
     local path, store = support.begin()
-    store:topic("t", {}):append("k", "v")
+    store:topic("t", {}):append("k", "v", { timestamp = 7 })
     local state = store:table("t", { snapshot = true, decode = function() return { "a", 24, x = 0.5 } end })
     assert(state:snapshot())
     local bytes = disk.read(path .. "/" .. disk.list(path, "sediment.table-")[1])

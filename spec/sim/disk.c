@@ -347,7 +347,10 @@ static int sim_map(sdm_file *f, size_t size, bool writable, void **out) {
   (void)writable;
   int rc = call(disk_of(f->fs), SIM_MAP, f->path, NULL);
   if (rc < 0) return rc;
-  if (n->size < size) return sdm_fail(SDM_IO, "%s is shorter than its map", f->path);
+  if (n->capacity < size) {               /* The file may grow into its mapping. */
+    if (n->mapped) return sdm_fail(SDM_IO, "%s is mapped with another size", f->path);
+    n->bytes = sim_alloc(n->bytes, n->capacity = size);
+  }
   n->mapped = true;
   n->refs++;                              /* for good: a mapping outlives its file */
   *out = n->bytes;

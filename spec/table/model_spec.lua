@@ -85,7 +85,7 @@ function step.get(world, draw) world.state:get((place(world, draw))) end
 
 function step.put(world, draw)
   local key, options = place(world, draw)
-  assert(world.state:put(key, "put" .. draw(100), options))
+  assert((draw(2) == 0 and world.shared or world.state):put(key, "put" .. draw(100), options))
 end
 
 function step.delete(world, draw)
@@ -102,6 +102,8 @@ local World = {}
 World.__index = World
 
 function World:open()
+  self.readonly = self.readonly or assert(support.open(self.path, { readonly = true }):table("t", { shared = true }))
+  self.shared = assert(self.store:table("t", { shared = true }))
   self.state = assert(self.store:table("t", self.options))
   local origin = self.state:stats().origin
   self.origins[origin] = (self.origins[origin] or 0) + 1
@@ -112,8 +114,27 @@ function World:close()
   assert(closed and not why, why)
 end
 
+-- The read-only handle goes first, so that it finds the shared file behind the log.
+function World:compare_with_log()
+  local entries, count = {}, 0
+  for offset, key, value, timestamp in self.topic:records { partition = "all" } do
+    count = count + (value and 1 or 0) - (entries[key] and 1 or 0)
+    entries[key] = value and table.concat({ value, offset, timestamp }, " ")
+  end
+  for _, state in ipairs { self.readonly, self.shared, self.looks and not self.options.decode and self.state or nil } do
+    assert(state:update())
+    local visited = 0
+    for key in state:pairs() do
+      assert(entries[key] == table.concat({ state:entry(key) }, " "), key)
+      visited = visited + 1
+    end
+    assert(count == visited and count == state:count(), "the count is wrong")
+  end
+end
+
 function World:compare()
   assert(self.state:update())
+  self:compare_with_log()
   local fresh = self.store:table("t", { decode = self.options.decode })
   local expected, count = contents(fresh), fresh:count()
   fresh:close()
@@ -154,10 +175,10 @@ local function history(seed, origins)
   support.cleanup()
 end
 
-describe("a state table with a snapshot", function()
+describe("a state table that is shared or has a snapshot", function()
   after_each(support.cleanup)
 
-  it("equals one without, whatever happened", function()
+  it("equals one built from the log, whatever happened", function()
     local origins = {}
     for seed = 1, SEEDS do
       local ok, err = pcall(history, seed, origins)

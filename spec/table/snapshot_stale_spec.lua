@@ -108,10 +108,10 @@ describe("the snapshot of a state table", function()
       leave()
       local name = path .. "/" .. files()[1]
       local bytes = disk.read(name)
-      disk.write(name, bytes:sub(1, 11) .. "\2" .. bytes:sub(13))
+      disk.write(name, bytes:sub(1, 11) .. "\3" .. bytes:sub(13))
       local from, code, note = origin()
       assert.same({ "log", "unsupported" }, { from, code })
-      assert.matches("it has version 2, expected 1", note)
+      assert.matches("it has version 3, expected at most 2", note)
     end)
 
     it("with any byte changed, or cut anywhere", function()

@@ -90,8 +90,9 @@ static bool must_roll(const sdm_end *e, const sdm_log_config *cfg, const sdm_rec
 /* Only damage brings a log there. */
 static int no_offset_left(const sdm_log *l, int64_t end) { return sdm_fail(SDM_CORRUPT, "%s ends at %lld: there is no offset left", l->dir, (long long)end); }
 
-static int check_end(const sdm_log *l, const int64_t *only_at) {
-  if (!only_at || atomic_load(&l->control->log_end) == *only_at) return 0;
+static int check_end(const sdm_log *l, const sdm_append *a) {
+  if (!a->only_at || atomic_load(&l->control->log_end) == *a->only_at) return 0;
+  if (!a->own_batch && sdm_stage_lacks_key(l->control, a->records, *a->only_at)) return 0;
   return sdm_fail(SDM_BUSY, "%s has received a concurrent append", l->dir);
 }
 
@@ -121,7 +122,7 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
 
 static int batch_locked(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, sdm_batch *b, int64_t tombstone, int64_t now) {
   uint8_t *bytes = a->scratch->data;
-  int rc = check_end(l, a->only_at);
+  int rc = check_end(l, a);
   if (rc == 0) rc = sdm_log_seal_locked(l, cfg);
   if (rc < 0) return rc;
   int64_t end = atomic_load_explicit(&l->control->log_end, memory_order_relaxed);
@@ -193,7 +194,7 @@ static int append_staged(sdm_log *l, const sdm_log_config *cfg, const sdm_append
   int rc = check_records(cfg, &r, 1, now);
   if (rc == 0) rc = sdm_log_lock(l);
   if (rc < 0) return rc;
-  rc = check_end(l, a->only_at);
+  rc = check_end(l, a);
   if (rc == 0) rc = stage_locked(l, cfg, &r, most, now, offset);
   if (rc == 0) note_append(l->control, now);
   sdm_log_unlock(l);

@@ -39,7 +39,7 @@ typedef struct sdm_append {
   unsigned flags;
   sdm_buf *scratch; /* for encoding, reused */
   /* the log must end there, else SDM_BUSY and nothing is appended; NULL: anywhere */
-  const int64_t *only_at;
+  const int64_t *only_at; /* Without own_batch, buffered records of other keys may follow. */
 } sdm_append;
 
 int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now,

@@ -1,13 +1,15 @@
 -- State tables whose work lets other requests run in between.
 --
 -- An update gives way after a piece of work, in front of a record: there a table may be read by others, and a second update is refused
--- (sediment/table.lua). Here the second one waits for the first. What would block for long, a snapshot, is left to the phases in which
+-- (table/memory.lua). Here the second one waits for the first. What would block for long, a snapshot, is left to the phases in which
 -- nobody waits for the worker.
 local check = require "sediment.check"
+local class = require "sediment.table.class"
 local handle = require "resty.sediment.handle"
 local pacer = require "resty.sediment.pace"
 local phase = require "resty.sediment.phase"
 local poller = require "resty.sediment.poller"
+local scheduler = require "resty.sediment.table_scheduler"
 local state_table = require "sediment.table"
 local topic_handle = require "resty.sediment.topic"
 
@@ -58,7 +60,7 @@ local function records_in(topic)
 end
 
 local function seen_by(state)
-  local sum, list = 0, state_table.awaited(state)
+  local sum, list = 0, class.awaited(state)
   for i = 3, #list, 3 do sum = sum + list[i] end
   return sum
 end
@@ -109,7 +111,12 @@ local function without_haste(options)
 end
 
 -- A state table in nginx: put and delete append through `writer`, which yields where it waits, and read on as update does.
-local function in_nginx(state, writer, poller_of)
+local function in_nginx(state, writer, options, poller_of)
+  if options and options.follow then scheduler.follow(state) end
+  if options and options.shared then      -- Its updates can overlap, and its scheduler yields.
+    state.writer = writer
+    return rawset(state, "wait", waits(state.wait, state.wait, poller_of))
+  end
   local wrap, is_ours = waiting()
   local is_updated = state.is_inside
   state.writer, state.read_on = writer, wrap(state.read_on)
@@ -123,9 +130,9 @@ end
 
 -- store:table(name, options) of the plain store. `store_handle` is the store's.
 local function open(store_handle, store, name, options)
-  local state, message, code = state_table.open_paced(pacer.new(), store, name, without_haste(options))
+  local state, message, code = state_table.open_paced({ pace = pacer.new(), scheduler = scheduler }, store, name, without_haste(options))
   if not state then return nil, message, code end
-  return in_nginx(state, topic_handle.new(store_handle, name, nil, state.topic), function()
+  return in_nginx(state, topic_handle.new(store_handle, name, nil, state.topic), options, function()
     local topic = state.topic
     return poller.of_log(store_handle, name, nil, function() return not ngx.worker.exiting() and records_in(topic) end)
   end)
@@ -142,9 +149,9 @@ end
 
 --- The same over a log that is read by other functions and watched by the poller that poller_of() returns. The options are checked.
 local function over(log, store, name, options, poller_of)
-  local state, message, code = state_table.open_over(log, pacer.new(), store, name, options)
+  local state, message, code = state_table.open_over(log, { pace = pacer.new(), scheduler = scheduler }, store, name, options)
   if not state then return nil, message, code end
-  in_nginx(state, state.topic, poller_of)
+  in_nginx(state, state.topic, options, poller_of)
   for _, method in ipairs { "update", "wait", "put", "delete" } do guarded(state, method) end
   return state
 end

@@ -116,6 +116,12 @@ function tasks.bounds(name, p)
   return core.bounds(topic, p)
 end
 
+function tasks.cluster_id()
+  local opened, message, code = the_store()
+  if not opened then return nil, message, code end
+  return core.cluster_id(opened)
+end
+
 function tasks.size_limit(name)
   local topic = topic_of(name)
   return topic and core.size_limit(topic)

@@ -1,10 +1,12 @@
--- State tables of a cluster's topics: sediment/table.lua over a log that is read from a broker.
+-- State tables of a cluster's topics: table/memory.lua over a log that is read from a broker.
 --
 -- A cluster keeps no purge floor; when a tombstone may have gone unseen is known by the time (deletions.lua), and the table starts over
 -- then. What a table that stays open cannot see is a topic that was deleted and made anew under the same name, unless that is shorter.
 local core = require "sediment.kafka.core"
 local deletions = require "sediment.kafka.table.deletions"
 local objects = require "sediment.kafka.objects"
+local origins = require "sediment.table.origins"
+local shared = require "sediment.kafka.table.shared"
 local snapshots = require "sediment.kafka.table.snapshots"
 local state_table = require "sediment.table"
 local table_options = require "sediment.table.options"
@@ -13,6 +15,7 @@ local log = {
   life = core.life,
   snapshot_open = snapshots.open, snapshot_begin = snapshots.begin, seal = snapshots.seal, unseal = snapshots.unseal,
   overtaken = snapshots.overtaken,
+  now = snapshots.wall_ms, map_open = snapshots.map_open, update_shared = shared.update, read_at = shared.read_at,
 }
 
 --- `read_at`: when the table has read up to its position, by the monotonic clock; nil: it has just begun to.
@@ -25,20 +28,20 @@ Latest.__index = Latest
 
 -- All is read before anything is given: each key comes once, with its last record, in the order of offsets.
 local function gather(self)
-  local offsets, values, keys, inner = {}, {}, {}, self.inner
+  local offsets, values, timestamps, keys, inner = {}, {}, {}, {}, self.inner
   while true do
-    local offset, key, value = inner:next()
+    local offset, key, value, timestamp = inner:next()
     if offset == nil then
       if key ~= nil then return nil, key, value end
       break
     end
     if key ~= nil then
       if offsets[key] == nil then keys[#keys + 1] = key end
-      offsets[key], values[key] = offset, value
+      offsets[key], values[key], timestamps[key] = offset, value, timestamp
     end
   end
   table.sort(keys, function(a, b) return offsets[a] < offsets[b] end)
-  self.offsets, self.values, self.keys = offsets, values, keys
+  self.offsets, self.values, self.timestamps, self.keys = offsets, values, timestamps, keys
   return true
 end
 
@@ -49,7 +52,7 @@ function Latest:next()
   end
   self.i = self.i + 1
   local key = self.keys[self.i]
-  if key ~= nil then return self.offsets[key], key, self.values[key] end
+  if key ~= nil then return self.offsets[key], key, self.values[key], self.timestamps[key] end
 end
 
 function Latest:position() return self.inner:position() end
@@ -64,10 +67,10 @@ function log.reader(topic, p, from, latest)
 end
 
 --- Puts the last value of each key into an empty table: how many have one.
-function log.load(reader, values)
+function log.load(reader, values, _, loaded)
   local inner, count = reader.inner, 0
   while true do
-    local offset, key, value = inner:next()
+    local offset, key, value, timestamp = inner:next()
     if offset == nil then
       if key ~= nil then return nil, key, value end
       return count
@@ -75,6 +78,7 @@ function log.load(reader, values)
     if key ~= nil then
       local had = values[key] ~= nil
       values[key] = value
+      if value then origins.set(loaded, key, 0, offset, timestamp) else origins.remove(loaded, key) end
       count = count + (value ~= nil and 1 or 0) - (had and 1 or 0)
     end
   end

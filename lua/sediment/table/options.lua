@@ -4,6 +4,7 @@ local all = require "sediment.check"
 local table_options = {}
 
 local SNAPSHOT_EVERY = 100000             -- records applied
+local CACHE_BYTES = 1024 * 1024
 local SCHEMA_MAX, NAME_MAX, NAME = 1000, 64, "^[a-zA-Z0-9_-]+$"
 
 -- Each check gives what is wrong with a value, nil: nothing.
@@ -38,12 +39,38 @@ local function check_every(name, value)
   if value < 1 or value ~= value then return name .. ": 1 or more records expected, got " .. tostring(value) end
 end
 
+local function check_boolean(name, value) return expect("boolean", name, value) end
+
+local function check_format(name, value)
+  if all.keyword(value) ~= "json" then return name .. ': "json" expected, got ' .. all.shown(value) end
+end
+
+local function check_count(name, value)
+  if not (all.whole(value) and value >= 0) then return name .. ": an integer of 0 or more expected, got " .. all.shown(value) end
+end
+
+local function check_at(name, value)
+  if type(value) ~= "table" or next(value) ~= "time" or next(value, "time") then return name .. ": { time = milliseconds } expected" end
+  return check_count("at.time", all.position(value.time))
+end
+
+local EXCLUSIVE = {
+  { "shared", "on_change", "another process may apply a change; use a consumer or a table that is not shared" },
+  { "shared", "index", "indexes need every value in this process; use a table that is not shared" },
+  { "shared", "snapshot", "the shared file already outlives the process" },
+  { "at", "shared", "a past state is built in memory" },
+  { "at", "snapshot", "a past state is built from the log" },
+  { "at", "follow", "a past state does not change" },
+  { "format", "decode", "format chooses the decoder" },
+}
+
 local CHECKS = {
+  shared = check_boolean, follow = check_boolean, format = check_format, at = check_at, cache_bytes = check_count,
   decode = check_function, on_change = check_function, index = check_functions,
   snapshot = check_snapshot, schema = check_schema, snapshot_every = check_every,
 }
 
-local function problem(given)
+local function problem(given, in_nginx)
   if type(given) ~= "table" then return "table of options expected, got " .. type(given) end
   for name, value in pairs(given) do
     local check = CHECKS[name]
@@ -51,19 +78,26 @@ local function problem(given)
     local wrong = check(name, value)
     if wrong then return wrong end
   end
+  for _, pair in ipairs(EXCLUSIVE) do
+    if given[pair[1]] and given[pair[2]] then return ("%s cannot be combined with %s: %s"):format(pair[1], pair[2], pair[3]) end
+  end
+  if given.cache_bytes and not given.shared then return "cache_bytes requires the shared option" end
+  if given.follow and not in_nginx then return "follow requires resty.sediment in nginx; elsewhere call update or wait" end
   if not given.snapshot and (given.schema or given.snapshot_every) then return "schema and snapshot_every require the snapshot option" end
 end
 
 --- The options, checked, and with what was left out. What is wrong is raised at the caller of the caller.
-function table_options.take(given)
+function table_options.take(given, in_nginx)
   given = given == nil and {} or given
-  local wrong = problem(given)
+  local wrong = problem(given, in_nginx)
   if wrong then error("bad argument #2 to 'table' (" .. wrong .. ")", 3) end
   return {
     decode = given.decode, on_change = given.on_change, index = given.index,
+    shared = given.shared, follow = given.follow, format = all.keyword(given.format), cache_bytes = given.cache_bytes or CACHE_BYTES,
+    time = given.at and all.position(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,
     -- What decode made is no record's value, whatever the program says of its version.
-    schema = (given.decode and "decoded " or "plain ") .. (given.schema or ""),
+    schema = (given.decode and "decoded " or given.format and "json " or "plain ") .. (given.schema or ""),
     snapshot_every = given.snapshot_every or SNAPSHOT_EVERY,
   }
 end

@@ -3,9 +3,10 @@
 -- A snapshot that was checked stays in its file (`saved` of the table). A key has its value there or in `values`, never in both: it moves
 -- when it is first asked for or changed, and what moves is in `values` before the snapshot drops it. `live` counts both.
 --
--- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the invariants of sediment/table.lua are
+-- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the invariants of table/memory.lua are
 -- asked of it, with the positions that it was written with. It comes to its place after all that it tells of is durable, so a loss of power
 -- leaves none that is ahead of the log.
+local origins = require "sediment.table.origins"
 local table_index = require "sediment.table.index"
 
 local table_snapshot = {}
@@ -19,17 +20,17 @@ local function let_go(self)
   self.saved = false
 end
 
-local function take(self, key, value, p)
-  if self.homes then self.homes[key] = p end
+local function take(self, key, value, p, offset, timestamp)
+  origins.set(self.origins, key, p, offset, timestamp)
   self.values[key] = value
 end
 
 --- The value that the snapshot has for a key, which the table takes over; nil: none.
 function table_snapshot.recall(self, key)
   local saved = self.saved
-  local value, p, slot = saved:get(key)
+  local value, p, slot, offset, timestamp = saved:get(key)
   if value == nil then return nil end
-  take(self, key, value, p)
+  take(self, key, value, p, offset, timestamp)
   if saved:drop(slot) == 0 and self.saved then let_go(self) end
   return value
 end
@@ -37,9 +38,10 @@ end
 --- Takes over all that is left of it. Where it gives way to others, they may take over the rest.
 function table_snapshot.recall_all(self)
   local saved, pace = self.saved, self.pace
-  if not (self.homes or pace) then saved:load(self.values) end
-  for key, value, p, slot in saved.next, saved do
-    take(self, key, value, p)
+  local rows = origins.rows(self.origins, 0)
+  if select(2, saved:head()) == 1 and not pace then saved:load(self.values, rows, rows.size) end
+  for key, value, p, slot, offset, timestamp in saved.next, saved do
+    take(self, key, value, p, offset, timestamp)
     saved:drop(slot)
     if pace then pace(0) end
     if self.saved ~= saved then return end
@@ -50,12 +52,12 @@ end
 -- The same as the table opens, when callbacks are to hear of each key.
 local function tell_all(self)
   local saved, indexes, on_change = self.saved, self.indexes, self.on_change
-  for key, value, p, slot in saved.next, saved do
+  for key, value, p, slot, offset, timestamp in saved.next, saved do
     if indexes then
       table_index.look(indexes, key, value)
       table_index.move(indexes, key)
     end
-    take(self, key, value, p)
+    take(self, key, value, p, offset, timestamp)
     saved:drop(slot)
     if on_change then on_change(key, value, nil) end
   end
@@ -153,10 +155,12 @@ local function places_of(self, partitions)
 end
 
 local function write_all(self, writer)
-  local homes = self.homes
-  for key, value in pairs(self.values) do
-    local done, message, code = writer:add(key, value, homes and homes[key] or 0)
-    if not done then return nil, message, code end
+  local values = self.values
+  for p in pairs(self.origins.rows) do
+    for _, key, offset, timestamp in origins.each(self.origins, values, p) do
+      local done, message, code = writer:add(key, values[key], p, offset, timestamp)
+      if not done then return nil, message, code end
+    end
   end
   if self.saved then
     local done, message, code = writer:add_rest(self.saved)

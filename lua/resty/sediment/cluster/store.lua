@@ -38,18 +38,15 @@ local function writers_options(self)
   return handle.copy_with(options, "options", handle.copy_with(settings, PATIENCE, math.floor(math.max(timeout_ms / 2, timeout_ms - 3000))))
 end
 
-local function refuse_state_dir()
-  return nil, "state_dir: snapshots of cluster topics are not supported in nginx; leave it out", "unsupported"
-end
-
 -- What a store has once it is open in this process. Appends are no affair of agents, and so no clock is. nil, message, code.
 local function begin(self)
   local options = self.options
-  if type(options) == "table" and options.state_dir ~= nil then return refuse_state_dir() end
   local writer, message, code = kafka.open_writer(self.path, writers_options(self))
   if not writer then return nil, message, code end
   self.writer = writer
-  self.agents = agents.new(self.path, handle.copy_with(options or {}, "clock", nil), kafka_core.timeout_ms(writer))
+  local agent_options = handle.copy_with(options or {}, "clock", nil)
+  agent_options.state_dir, agent_options.mode = nil, nil
+  self.agents = agents.new(self.path, agent_options, kafka_core.timeout_ms(writer))
   appends.begin(self)
   remembered.begin(self)
   return self

@@ -1,13 +1,23 @@
--- State tables of a cluster's topics in nginx: sediment/table.lua over a log that agents read.
+-- State tables of a cluster's topics in nginx: table/memory.lua over a log that agents read.
 local check = require "sediment.check"
 local table_options = require "sediment.table.options"
 local deletions = require "sediment.kafka.table.deletions"
 local paced_table = require "resty.sediment.table"
 local reading = require "resty.sediment.cluster.reading"
+local shared = require "sediment.kafka.table.shared"
+local snapshots = require "sediment.kafka.table.snapshots"
 local watch = require "resty.sediment.cluster.watch"
 
 -- What the table reads the log by, as sediment/kafka/table.lua has it; `topic` is one of resty.sediment's.
-local log = {}
+local log = { update_shared = shared.update, read_at = shared.read_at }
+
+function log.now(store) return snapshots.wall_ms(store.writer) end
+
+function log.map_open(topic)
+  local id, message, code = topic.store.agents:ask "cluster_id"
+  if not id then return nil, message, code end
+  return snapshots.map_open_named(topic.store.writer, id, topic.name)
+end
 
 function log.life(store) return store end
 
@@ -32,7 +42,7 @@ function log.wait_any(list, timeout_ms)
   return came ~= nil
 end
 
-local NOT_SAVED = "snapshot: snapshots of cluster topics are not supported in nginx; leave it out"
+local NOT_SAVED = "snapshot: snapshots of cluster topics are not supported in nginx; use shared = true"
 
 -- One that was to have a snapshot works without.
 local function without_snapshot(state)
@@ -43,7 +53,7 @@ end
 --- store:table(name, options)
 local function open(store, name, options)
   if type(name) ~= "string" then check.refuse("table", 1, "name: string expected, got " .. type(name), 1) end
-  local taken = table_options.take(options)
+  local taken = table_options.take(options, true)
   local wanted = taken.snapshot_name
   taken.snapshot_name = nil
   local state, message, code = paced_table.over(log, store, name, taken, function() return watch(store, name) end)

@@ -49,18 +49,34 @@ function snapshots.check_dir(dir, readonly, mode)
   return nil, message, code
 end
 
--- The topic there that stands for one of the cluster.
-local function stand_in(topic)
-  local store = kafka_core.store_of(topic)
+local function stand_in_named(store, id, topic_name)
   local there, message, code = state_store(store)
-  local id
-  if there then id, message, code = kafka_core.cluster_id(store) end
-  if not id then return nil, message, code end
-  local name = ("%s.%s"):format(id:gsub("[^%w_-]", "_"), kafka_core.name(topic))
+  if not there then return nil, message, code end
+  local name = ("%s.%s"):format(id:gsub("[^%w_-]", "_"), topic_name)
   if #name > NAME_MAX then return nil, "state_dir: the topic's name is too long to keep snapshots of it", "unsupported" end
   if kafka_core.life(store).readonly then return there:topic(name) end
   return there:topic(name, {})
 end
+
+-- The topic there that stands for one of the cluster.
+local function stand_in(topic)
+  local store = kafka_core.store_of(topic)
+  local id, message, code = kafka_core.cluster_id(store)
+  if not id then return nil, message, code end
+  return stand_in_named(store, id, kafka_core.name(topic))
+end
+
+local function map_in(store, there, message, code)
+  if there then return core.map_open(there) end
+  if kafka_core.life(store).readonly and (code == "unknown_topic" or code == "not_found") then return false end
+  return nil, message, code
+end
+
+--- core.map_open of a cluster's topic; false if the store is read-only and no writer has used the directory for the topic.
+function snapshots.map_open(topic) return map_in(kafka_core.store_of(topic), stand_in(topic)) end
+
+--- The same without asking the cluster for its id.
+function snapshots.map_open_named(store, id, topic_name) return map_in(store, stand_in_named(store, id, topic_name)) end
 
 --- core.snapshot_open of a cluster's topic.
 function snapshots.open(topic, name)
@@ -80,8 +96,9 @@ end
 
 local function wall_ms(store)
   local clock = kafka_core.life(store).clock
-  return clock and clock() or os.time() * 1000
+  return clock and clock() or core.wall_ms()
 end
+snapshots.wall_ms = wall_ms
 
 -- What the record at an offset is, as a text; "-" when there is none. nil, message, code.
 local function mark_of(topic, p, offset)

@@ -1,0 +1,59 @@
+-- LMDB through the FFI, used as lua-resty-lmdb uses it: one read transaction that is renewed for
+-- each get. Like Sediment, it does not sync.
+local ffi = require "ffi" ---@type any
+
+ffi.cdef [[
+typedef struct MDB_val { size_t mv_size; const char *mv_data; } MDB_val;
+int mdb_env_create(void **env);
+int mdb_env_set_mapsize(void *env, size_t size);
+int mdb_env_open(void *env, const char *path, unsigned flags, unsigned mode);
+int mdb_txn_begin(void *env, void *parent, unsigned flags, void **txn);
+int mdb_txn_commit(void *txn);
+int mdb_txn_renew(void *txn);
+void mdb_txn_reset(void *txn);
+int mdb_dbi_open(void *txn, const char *name, unsigned flags, unsigned *dbi);
+int mdb_get(void *txn, unsigned dbi, MDB_val *key, MDB_val *value);
+int mdb_put(void *txn, unsigned dbi, MDB_val *key, MDB_val *value, unsigned flags);
+]]
+
+local MDB_NOSYNC, MDB_RDONLY, MDB_NOTLS = 0x10000, 0x20000, 0x200000
+
+local function check(rc) assert(rc == 0, rc) end
+
+---@param directory string
+---@param load? fun(put: function) runs in one transaction
+---@return table
+return function(directory, load)
+  local C, handles = ffi.load "lmdb", ffi.new "void *[3]"
+  local dbi, pair = ffi.new "unsigned[1]", ffi.new "MDB_val[2]"
+  local key, value = pair + 0, pair + 1
+  check(C.mdb_env_create(handles))
+  check(C.mdb_env_set_mapsize(handles[0], 2 ^ 34))
+  check(C.mdb_env_open(handles[0], directory, MDB_NOSYNC + MDB_NOTLS, tonumber("600", 8)))
+  check(C.mdb_txn_begin(handles[0], nil, MDB_RDONLY, handles + 1))
+  check(C.mdb_dbi_open(handles[1], nil, 0, dbi))
+  C.mdb_txn_reset(handles[1])
+
+  local function write(k, v)
+    key.mv_data, key.mv_size, value.mv_data, value.mv_size = k, #k, v, #v
+    check(C.mdb_put(handles[2], dbi[0], key, value, 0))
+  end
+
+  local function transaction(f, a, b)
+    check(C.mdb_txn_begin(handles[0], nil, 0, handles + 2))
+    f(a, b)
+    return C.mdb_txn_commit(handles[2]) == 0
+  end
+
+  local function get(_, k)
+    key.mv_data, key.mv_size = k, #k
+    C.mdb_txn_renew(handles[1])
+    check(C.mdb_get(handles[1], dbi[0], key, value))
+    local result = ffi.string(value.mv_data, value.mv_size)
+    C.mdb_txn_reset(handles[1])
+    return result
+  end
+
+  if load then assert(transaction(load, write)) end
+  return { pair = pair, get = get, put = function(_, k, v) return transaction(write, k, v) end }
+end

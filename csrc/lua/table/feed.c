@@ -1,0 +1,124 @@
+/* Changes to a shared table whose records Lua fetches from a cluster.
+**
+** Each method takes (wait, build, ...) and returns a status and the current build. It changes
+** nothing if that is not the given build, because the caller's positions are then obsolete.
+*/
+#include "lua/table/map.h"
+#include "table/expiry.h"
+
+typedef struct request {
+  int (*change)(sdm_table *t, const struct request *r);
+  uint64_t build, holder;
+  uint32_t partition;
+  int64_t start, position, read_ms;
+  sdm_record record;
+  const char *reason;
+} request;
+
+static int dispatch(sdm_table *t, void *context) {
+  request *r = context;
+  if (r->change && r->build == t->file->header.build) return r->change(t, r);
+  r->build = t->file->header.build;
+  return SDM_TABLE_DONE;
+}
+
+static int run(lua_State *L, request *r) {
+  r->build = (uint64_t)sdml_int(L, 3, 3, "build");
+  int rc = sdm_table_step(sdml_map_check(L, 1)->table, lua_toboolean(L, 2), dispatch, r);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, rc);
+  sdml_pushint(L, r->build);
+  return 2;
+}
+
+static int64_t integer(lua_State *L, int arg) { return sdml_int(L, arg, arg, "argument"); }
+
+/* Reads key, value and timestamp. */
+static sdm_record take_record(lua_State *L, int arg) {
+  size_t key_size = 0, value_size = 0;
+  sdm_record r = {.key = luaL_optlstring(L, arg, NULL, &key_size),
+                  .value = luaL_optlstring(L, arg + 1, NULL, &value_size)};
+  r.key_size = r.key ? (int32_t)key_size : -1;
+  r.value_size = r.value ? (int32_t)value_size : -1;
+  r.timestamp = lua_tointeger(L, arg + 2);
+  return r;
+}
+
+/* map:hash(key, value, timestamp) -> what map:position returns for that record */
+static int map_hash(lua_State *L) {
+  sdm_record r = take_record(L, 2);
+  sdml_pushint(L, sdm_table_record_hash(&r));
+  return 1;
+}
+
+/* map:prepare(wait, build, partitions) */
+static int map_prepare(lua_State *L) {
+  sdml_map_check(L, 1)->table->identity.partitions = (uint32_t)integer(L, 4);
+  return run(L, &(request){0});
+}
+
+static int apply(sdm_table *t, const request *r) {
+  sdm_table_partition p;
+  int rc = sdm_table_read_partition(t->file, r->partition, &p);
+  if (rc != 0 || r->record.offset < p.position) return rc;
+  return sdm_table_apply(t, r->partition, &p, &r->record);
+}
+
+/* map:apply(wait, build, partition, offset, key, value, timestamp) */
+static int map_apply(lua_State *L) {
+  request r = {apply, .partition = (uint32_t)integer(L, 4), .record = take_record(L, 6)};
+  r.record.offset = integer(L, 5);
+  return run(L, &r);
+}
+
+static int advance(sdm_table *t, const request *r) {
+  sdm_table_partition p;
+  int rc = sdm_table_read_partition(t->file, r->partition, &p);
+  if (rc != 0) return rc;
+  if (p.position < r->position) p.position = r->position;
+  p.verified = (uint64_t)r->read_ms;
+  return sdm_table_set_start(t->file, r->partition, &p, r->start);
+}
+
+/* map:advance(wait, build, partition, start, position, read time) */
+static int map_advance(lua_State *L) {
+  return run(L, &(request){advance, .partition = (uint32_t)integer(L, 4), .start = integer(L, 5),
+                           .position = integer(L, 6), .read_ms = integer(L, 7)});
+}
+
+static int publish(sdm_table *t, const request *r) {
+  (void)r;
+  return sdm_table_publish(t);
+}
+
+static int map_publish(lua_State *L) { return run(L, &(request){.change = publish}); }
+
+static int discard(sdm_table *t, const request *r) {
+  return sdm_table_discard(t, sdm_fail(SDM_RESYNC, "%s", r->reason));
+}
+
+/* map:discard(wait, build, reason) */
+static int map_discard(lua_State *L) {
+  return run(L, &(request){discard, .reason = luaL_checkstring(L, 4)});
+}
+
+static int take_lease(sdm_table *t, const request *r) { return sdm_table_take_lease(t, r->holder); }
+
+static int drop_lease(sdm_table *t, const request *r) {
+  sdm_table_drop_lease(t, r->holder);
+  return SDM_TABLE_DONE;
+}
+
+/* map:lease(wait, build, holder, take) */
+static int map_lease(lua_State *L) {
+  return run(L, &(request){lua_toboolean(L, 5) ? take_lease : drop_lease,
+                           .holder = (uint64_t)integer(L, 4)});
+}
+
+void sdml_open_feed(lua_State *L) {
+  static const luaL_Reg methods[] = {{"hash", map_hash},       {"prepare", map_prepare},
+                                     {"apply", map_apply},     {"advance", map_advance},
+                                     {"publish", map_publish}, {"discard", map_discard},
+                                     {"lease", map_lease},     {NULL, NULL}};
+  sdml_functions(L, methods);
+}

@@ -1,0 +1,234 @@
+/* Reading and updating a shared table. A read returns false if the table must be rebuilt. */
+#include "lua/table/map.h"
+
+#include <string.h>
+
+const char SDML_MAP[] = "sediment.map";
+static const char CURSOR[] = "sediment.map_cursor";
+
+typedef struct cursor {
+  sdml_object object;
+  sdm_table_file *file, *pinned;
+} cursor;
+
+static void release(sdm_table_file **f) {
+  sdm_table_file_unref(*f);
+  *f = NULL;
+}
+
+/* Creating a string can run a finalizer that closes the table, or raise an error. So the reference
+** that keeps the bytes mapped is stored where __gc finds it. */
+static void push_entry(lua_State *L, sdm_table_file *f, sdm_table_file **pinned,
+                       const sdm_table_entry *e, bool with_key) {
+  sdm_table_file *outer = *pinned;
+  if (outer != f) *pinned = sdm_table_file_ref(f);
+  if (with_key) lua_pushlstring(L, (const char *)e->key, (size_t)e->key_size);
+  lua_pushlstring(L, (const char *)e->value, (size_t)e->value_size);
+  if (outer != f) release(pinned);
+  *pinned = outer;
+  sdml_pushint(L, e->offset);
+  sdml_pushint(L, e->timestamp);
+  sdml_pushint(L, e->partition);
+}
+
+static int push_nothing(lua_State *L, int rc) {
+  if (rc == 0) lua_pushnil(L);
+  if (rc != 0) lua_pushboolean(L, 0);
+  return 1;
+}
+
+sdml_map *sdml_map_check(lua_State *L, int arg) {
+  sdml_map *m = sdml_object_at(L, arg, SDML_MAP);
+  if (!m) m = luaL_checkudata(L, arg, SDML_MAP);
+  if (!m->table) sdml_use_after_close(L, "table");
+  sdml_topic_require_open(L, m->topic);
+  return m;
+}
+
+/* core.map_open(topic) -> map | nil, message, code */
+static int map_open(lua_State *L) {
+  sdml_map *m = sdml_new(L, sizeof *m, SDML_MAP, 1);
+  m->topic = sdml_topic_check(L, 1);
+  int rc = sdm_table_open(m->topic->topic, &m->table);
+  if (rc != 0) return sdml_fail(L, rc);
+  sdml_map_count_changes(m);
+  m->total_changes = 0;
+  return 1;
+}
+
+static int map_close(lua_State *L) {
+  sdml_map *m = sdml_self(L, SDML_MAP);
+  sdm_table_free(m->table);
+  m->table = NULL;
+  return 0;
+}
+
+static int map_gc(lua_State *L) {
+  release(&((sdml_map *)sdml_self(L, SDML_MAP))->pinned);
+  return map_close(L);
+}
+
+/* map:entry(key) -> value, offset, timestamp, partition | nil | false */
+static int map_entry(lua_State *L) {
+  size_t size;
+  const char *key = luaL_checklstring(L, 2, &size);
+  sdml_map *m = sdml_map_check(L, 1);
+  sdm_table_file *f = sdm_table_view(m->table);
+  sdm_table_entry e;
+  int rc = f ? sdm_table_find(f, key, size, &e) : SDM_NOT_FOUND;
+  if (rc != 1) return push_nothing(L, rc);
+  push_entry(L, f, &m->pinned, &e, false);
+  return 4;
+}
+
+int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, int capacity) {
+  sdm_table_file *f = m->table ? sdm_table_view(m->table) : NULL;
+  sdm_table_entry e;
+  int rc = f ? sdm_table_find(f, key, (size_t)key_size, &e) : SDM_NOT_FOUND;
+  if (rc != 1 || e.value_size > capacity) return rc == 0 ? -1 : -2;
+  memcpy(value, e.value, (size_t)e.value_size);
+  return e.value_size;
+}
+
+/* map:count() -> keys, file bytes, build, whether keys are expiring | false */
+static int map_count(lua_State *L) {
+  sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
+  sdm_table_state s;
+  if (!f || f->corrupt || sdm_table_read_state(f, &s) != 0) return push_nothing(L, SDM_CORRUPT);
+  sdml_pushint(L, s.keys);
+  sdml_pushint(L, (uint64_t)(f->heap - (uint8_t *)f->page) + s.heap_allocated);
+  sdml_pushint(L, f->header.build);
+  lua_pushboolean(L, s.expiring > 0);
+  return 4;
+}
+
+/* map:position(partition, building) -> position, checked, start, last offset, its hash, read time
+** | false. With `building`, it reads the file that the last change went to. */
+static int map_position(lua_State *L) {
+  sdm_table *t = sdml_map_check(L, 1)->table;
+  sdm_table_file *f = lua_toboolean(L, 3) ? t->file : sdm_table_view(t);
+  sdm_table_partition p;
+  uint32_t index = (uint32_t)sdml_int(L, 2, 2, "partition");
+  if (!f || sdm_table_read_partition(f, index, &p) != 0) return push_nothing(L, SDM_CORRUPT);
+  sdml_pushint(L, p.position);
+  sdml_pushint(L, p.checked);
+  sdml_pushint(L, p.start);
+  sdml_pushint(L, p.last_offset);
+  sdml_pushint(L, p.last_hash);
+  sdml_pushint(L, p.verified);
+  return 6;
+}
+
+uint64_t sdml_map_count_changes(sdml_map *m) {
+  sdm_table_file *f = sdm_table_view(m->table);
+  sdm_table_state s;
+  if (!f || sdm_table_read_state(f, &s) != 0) return 0;
+  /* A rebuild counts as a change, since it may have dropped keys. */
+  uint64_t count = m->build == f->header.build ? s.changes - m->changes : s.changes + !!m->build;
+  m->build = f->header.build;
+  m->changes = s.changes;
+  m->total_changes += count;
+  return count;
+}
+
+/* map:changes() -> those that any process has applied since the last call or put */
+static int map_changes(lua_State *L) {
+  sdml_pushint(L, sdml_map_count_changes(sdml_map_check(L, 1)));
+  return 1;
+}
+
+/* map:history() -> changes, whether it was built here [, why a file was discarded, code] */
+static int map_history(lua_State *L) {
+  sdml_map *m = sdml_map_check(L, 1);
+  sdm_failure note = m->table->note;
+  sdml_pushint(L, m->total_changes);
+  lua_pushboolean(L, m->table->built);
+  if (note.code == 0) return 2;
+  lua_pushstring(L, note.message);
+  lua_pushstring(L, sdm_code_name(note.code));
+  return 4;
+}
+
+static int map_is_writable(lua_State *L) {
+  lua_pushboolean(L, sdm_table_is_writable(sdml_map_check(L, 1)->table));
+  return 1;
+}
+
+/* map:attach(): moves on from a corrupt file, whose retired flag cannot be trusted */
+static int map_attach(lua_State *L) {
+  sdm_table_attach(sdml_map_check(L, 1)->table);
+  return 0;
+}
+
+/* map:step(wait, build, partition, target) -> status, those three | nil, message, code */
+static int map_step(lua_State *L) {
+  sdml_map *m = sdml_map_check(L, 1);
+  sdm_table_progress p = {(uint64_t)lua_tointeger(L, 3), (uint32_t)lua_tointeger(L, 4),
+                          lua_tointeger(L, 5)};
+  int rc = sdm_table_update_step(m->table, m->topic->topic, &p, lua_toboolean(L, 2),
+                                 sdml_last_now(m->topic->store));
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, rc);
+  sdml_pushint(L, p.build);
+  sdml_pushint(L, p.partition);
+  sdml_pushint(L, p.target);
+  return 4;
+}
+
+/* map:cursor() -> a cursor, which stays on the current file */
+static int map_cursor(lua_State *L) {
+  cursor *c = sdml_new(L, sizeof *c, CURSOR, 0);
+  sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
+  c->file = f ? sdm_table_file_ref(f) : NULL;
+  return 1;
+}
+
+/* cursor:next(at, prefix) -> next at, key, value, offset, timestamp, partition | nil | false */
+static int cursor_next(lua_State *L) {
+  size_t size;
+  const char *prefix = luaL_checklstring(L, 3, &size);
+  uint64_t at = (uint64_t)sdml_int(L, 2, 2, "at");
+  cursor *c = sdml_self(L, CURSOR);
+  sdm_table_entry e;
+  int rc = SDM_NOT_FOUND;
+  while (c->file && (rc = sdm_table_next(c->file, &at, &e)) == 1) {
+    if ((size_t)e.key_size < size || memcmp(e.key, prefix, size) != 0) continue;
+    sdml_pushint(L, at);
+    push_entry(L, c->file, &c->pinned, &e, true);
+    return 6;
+  }
+  return push_nothing(L, rc);
+}
+
+static int cursor_close(lua_State *L) {
+  release(&((cursor *)sdml_self(L, CURSOR))->file);
+  return 0;
+}
+
+static int cursor_gc(lua_State *L) {
+  release(&((cursor *)sdml_self(L, CURSOR))->pinned);
+  return cursor_close(L);
+}
+
+void sdml_open_map(lua_State *L) {
+  static const luaL_Reg functions[] = {{"map_open", map_open}, {NULL, NULL}};
+  static const luaL_Reg cursor_methods[] = {
+      {"next", cursor_next}, {"close", cursor_close}, {NULL, NULL}};
+  static const luaL_Reg cursor_meta[] = {{"__gc", cursor_gc}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"entry", map_entry},
+                                     {"count", map_count},
+                                     {"position", map_position},
+                                     {"changes", map_changes},
+                                     {"history", map_history},
+                                     {"is_writable", map_is_writable},
+                                     {"attach", map_attach},
+                                     {"step", map_step},
+                                     {"cursor", map_cursor},
+                                     {"close", map_close},
+                                     {NULL, NULL}};
+  static const luaL_Reg meta[] = {{"__gc", map_gc}, {NULL, NULL}};
+  sdml_functions(L, functions);
+  sdml_class(L, CURSOR, cursor_methods, cursor_meta);
+  lua_pop(L, 1);
+  sdml_class(L, SDML_MAP, methods, meta);
+}

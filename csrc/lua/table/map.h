@@ -1,0 +1,33 @@
+/* The userdata behind a shared table (lua/sediment/table/shared.lua). */
+#ifndef SDM_LUA_TABLE_MAP_H
+#define SDM_LUA_TABLE_MAP_H
+
+#include "lua/local.h"
+#include "store/table/update.h"
+
+extern const char SDML_MAP[];
+
+typedef struct sdml_map {
+  sdml_object object;
+  sdm_table *table;        /* NULL once it is closed */
+  sdml_topic *topic;       /* kept alive by the companion */
+  sdm_table_file *pinned;  /* while a value is being pushed */
+  uint64_t build, changes; /* the file's, when this handle last counted */
+  uint64_t total_changes;
+} sdml_map;
+
+/* map.c */
+void sdml_open_map(lua_State *L); /* adds to the module, and pushes the table of methods */
+sdml_map *sdml_map_check(lua_State *L, int arg);
+uint64_t sdml_map_count_changes(sdml_map *m);
+
+/* Returns the value's size, -1 if there is none, or -2 if the caller must use map:entry. */
+int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, int capacity);
+
+/* feed.c: adds its methods to the table on top */
+void sdml_open_feed(lua_State *L);
+
+/* tables.c: adds everything for state tables to the module */
+void sdml_open_tables(lua_State *L);
+
+#endif

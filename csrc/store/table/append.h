@@ -1,0 +1,18 @@
+/* The append behind a table's put and delete. */
+#ifndef SDM_STORE_TABLE_APPEND_H
+#define SDM_STORE_TABLE_APPEND_H
+
+#include "sediment.h"
+
+typedef struct sdm_table_write {
+  sdm_record record; /* receives the offset and the timestamp that readers will see */
+  int32_t partition; /* may be SDM_ANY_PARTITION without `since`; receives the one used */
+  unsigned flags;
+  int64_t since;     /* append only if the key has no record from this offset on; -1: always */
+  int64_t log_start; /* receives it */
+} sdm_table_write;
+
+/* Returns 1 if it appended, 0 if the key may have changed, or an error. */
+int sdm_table_append(sdm_topic *topic, sdm_table_write *w, int64_t now);
+
+#endif

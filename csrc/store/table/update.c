@@ -1,0 +1,248 @@
+/* The rules are those of table/memory.lua: the purge floor is checked after each read, and a
+** partition is current only at or past the cleaned end. */
+#include "store/table/update.h"
+
+#include "store/topic.h"
+#include "table/expiry.h"
+#include "table/rewrite.h"
+
+enum { READER_COST = SDM_TABLE_STEP / 16 };
+
+typedef struct update {
+  sdm_topic *topic;
+  sdm_table_progress *progress;
+  int64_t now, budget;
+  const sdm_record *appended;
+  uint32_t appended_to;
+} update;
+
+int sdm_table_open(sdm_topic *topic, sdm_table **out) {
+  int rc = sdm_topic_check(topic);
+  return rc < 0 ? rc : sdm_table_new(topic->store, topic->entry.name, topic->entry.id.bytes, out);
+}
+
+static bool is_caught_up(sdm_log *log, const sdm_table_partition *p) {
+  return p->position == atomic_load(&log->control->log_end) && p->start == sdm_log_start(log) &&
+         p->checked >= p->position && p->verified == log->incarnation &&
+         sdm_log_check_page(log) == 0;
+}
+
+static bool is_current(sdm_table *t, const update *u) {
+  sdm_table_file *f = sdm_table_view(t);
+  sdm_table_state state;
+  if (!f || f != t->file || f->corrupt || t->full || sdm_table_file_is_retired(f)) return false;
+  for (uint32_t i = 0; i < t->identity.partitions; i++) {
+    sdm_table_partition p;
+    sdm_log *log;
+    if (sdm_topic_log(u->topic, (int32_t)i, u->now, &log) != 0) return false;
+    if (sdm_table_read_partition(f, i, &p) != 0 || !is_caught_up(log, &p)) return false;
+  }
+  return sdm_table_read_state(f, &state) == 0 && !state.expiring &&
+         !sdm_table_needs_rewrite(&f->header, &state);
+}
+
+/* While the store was closed, the log may have lost its tail or been restored from a copy. */
+static bool has_last_record(sdm_log *log, const sdm_log_bounds *b, const sdm_table_partition *p) {
+  sdm_reader *reader;
+  sdm_record r;
+  if (p->last_offset < b->log_start_offset) return true;
+  if (sdm_reader_open(log, p->last_offset, p->position, 0, &reader) != 0) return false;
+  int rc = sdm_reader_next(reader, &r);
+  bool has = rc == 1 ? r.offset == p->last_offset && sdm_table_record_hash(&r) == p->last_hash
+                     : rc == 0 && p->last_offset < b->rewritten_end;
+  sdm_reader_close(reader);
+  return has;
+}
+
+/* Brings the partition's bounds up to date, or discards the table if it cannot continue. */
+static int check_bounds(sdm_table *t, update *u, sdm_log *log, sdm_table_partition *p,
+                        sdm_log_bounds *b) {
+  int rc = sdm_log_get_bounds(log, b);
+  if (rc != 0) return rc;
+  bool verified = p->verified == log->incarnation;
+  if (!verified) u->budget -= READER_COST;
+  if (p->position > b->log_end_offset || p->start > b->log_start_offset ||
+      (!verified && !has_last_record(log, b, p))) {
+    return sdm_table_discard(t, sdm_fail(SDM_CORRUPT, "the table is ahead of %s", log->dir));
+  }
+  /* A tombstone is purged only after the values that it deletes, so a first read misses none. */
+  if (p->last_offset < 0) p->checked = b->purge_floor + 1;
+  if (b->purge_floor >= p->checked && b->purge_floor >= b->log_start_offset) {
+    return sdm_table_discard(
+        t, sdm_fail(SDM_RESYNC, "compaction has removed unread tombstones from %s", log->dir));
+  }
+  if (p->checked < p->position) p->checked = p->position;
+  p->verified = log->incarnation;
+  return sdm_table_set_start(t->file, u->progress->partition, p, b->log_start_offset);
+}
+
+static void close_reader(sdm_table *t) {
+  sdm_reader_close(t->reader);
+  t->reader = NULL;
+}
+
+static int open_reader(sdm_table *t, update *u, sdm_log *log, int64_t from, int64_t to) {
+  if (t->reader && t->reader_log == log && sdm_reader_position(t->reader) == from) return 0;
+  close_reader(t);
+  t->reader_log = log;
+  t->reader_end = to;
+  u->budget -= READER_COST;
+  return sdm_reader_open(log, from, to, 0, &t->reader);
+}
+
+static int read_records(sdm_table *t, update *u, sdm_table_partition *p) {
+  sdm_table_progress *progress = u->progress;
+  sdm_record r;
+  int rc;
+  while ((rc = sdm_reader_next(t->reader, &r)) == 1) {
+    rc = sdm_table_apply(t, progress->partition, p, &r);
+    u->budget -= (int64_t)SDM_TABLE_ENTRY_COST + r.key_size + r.value_size + r.headers_size;
+    if (rc != 0 || u->budget <= 0) return rc;
+  }
+  if (rc < 0) return rc;
+  p->position = sdm_reader_position(t->reader);
+  /* An open transaction ends the read early. */
+  if (t->reader_end >= progress->target) progress->target = p->position;
+  close_reader(t);
+  return 0;
+}
+
+static int update_partition(sdm_table *t, update *u) {
+  sdm_table_progress *progress = u->progress;
+  sdm_table_partition p;
+  sdm_log_bounds b;
+  sdm_log *log;
+  int rc = sdm_topic_log(u->topic, (int32_t)progress->partition, u->now, &log);
+  if (rc == 0) rc = sdm_table_read_partition(t->file, progress->partition, &p);
+  if (rc != 0 || is_caught_up(log, &p)) return rc;
+  if (u->budget <= 0) return SDM_TABLE_MORE;
+  while ((rc = check_bounds(t, u, log, &p, &b)) == 0) {
+    if (progress->target < 0) progress->target = b.log_end_offset;
+    if (p.position >= progress->target && p.position >= b.rewritten_end) break;
+    if (u->budget <= 0) return SDM_TABLE_MORE;
+    rc = open_reader(t, u, log, p.position, b.log_end_offset);
+    if (rc == 0) rc = read_records(t, u, &p);
+    if (rc == 0) continue;
+    close_reader(t);
+    return rc == SDM_OFFSET_OUT_OF_RANGE && sdm_log_start(log) > p.start ? SDM_TABLE_MORE : rc;
+  }
+  return rc;
+}
+
+static int apply_appended(sdm_table *t, const update *u) {
+  sdm_table_partition p;
+  int rc = sdm_table_read_partition(t->file, u->appended_to, &p);
+  if (rc != 0 || p.position != u->appended->offset || p.checked != p.position) return rc;
+  if (p.verified != t->store->env.incarnation) return 0;
+  p.checked++;
+  return sdm_table_apply(t, u->appended_to, &p, u->appended);
+}
+
+static int update_locked(sdm_table *t, void *context) {
+  update *u = context;
+  sdm_table_progress *progress = u->progress;
+  if (progress->build != t->file->header.build) {
+    *progress = (sdm_table_progress){.build = t->file->header.build, .target = -1};
+    close_reader(t);
+  }
+  /* A rewrite must advance faster than the heap grows. */
+  u->budget = t->file->state.next_seed ? SDM_TABLE_STEP / 12 : SDM_TABLE_STEP;
+  int rc = u->appended ? apply_appended(t, u) : 0;
+  while (rc == 0 && progress->partition < t->identity.partitions) {
+    if ((rc = update_partition(t, u)) != 0) break;
+    progress->partition++;
+    progress->target = -1;
+  }
+  return rc == 0 ? sdm_table_publish(t) : rc;
+}
+
+static int step(sdm_table *t, update *u, bool wait) {
+  int rc = sdm_store_check_writable(t->store);
+  if (rc == 0) rc = sdm_topic_partitions(u->topic);
+  if (rc > 0) {
+    t->identity.partitions = (uint32_t)rc;
+    rc = !u->appended && is_current(t, u) ? 0 : sdm_table_step(t, wait, update_locked, u);
+  }
+  if (rc != SDM_TABLE_MORE) close_reader(t);
+  return rc;
+}
+
+int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, bool wait,
+                          int64_t now) {
+  return step(t, &(update){.topic = topic, .progress = progress, .now = now}, wait);
+}
+
+int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
+                       int64_t now) {
+  sdm_table_progress progress = {0};
+  update u = {topic, &progress, now, .appended = r, .appended_to = partition};
+  return step(t, &u, false);
+}
+
+/* The lock is not fair, so work that nobody is waiting for pauses between its steps. */
+static int run_steps(sdm_table *t, sdm_topic *topic, bool pauses, int64_t now) {
+  sdm_table_progress progress = {0};
+  int rc;
+  while ((rc = sdm_table_update_step(t, topic, &progress, true, now)) > 0) {
+    if (atomic_load(&t->store->env.stopping)) return sdm_fail(SDM_CLOSED, "the store is closing");
+    if (pauses) sdm_sleep(0.0002);
+  }
+  return rc;
+}
+
+int sdm_table_update(sdm_table *t, sdm_topic *topic, int64_t now) {
+  return run_steps(t, topic, false, now);
+}
+
+/* A number that rises before the topic loses any record. */
+static int cleaning_progress(sdm_topic *topic, int64_t now, uint64_t *out) {
+  for (int32_t i = 0; i < topic->entry.partitions; i++) {
+    sdm_log_bounds b;
+    sdm_log *log;
+    int rc = sdm_topic_log(topic, i, now, &log);
+    if (rc == 0) rc = sdm_log_get_bounds(log, &b);
+    if (rc != 0) return rc;
+    *out += (uint64_t)b.log_start_offset + (uint64_t)b.rewritten_end + (uint64_t)b.purge_floor + 1;
+  }
+  return 0;
+}
+
+/* A crashed writer may have left a value past the end of the heap, so this always rewrites. */
+static int start_erasure(sdm_table *t, void *unused) {
+  (void)unused;
+  return sdm_table_force_rewrite(t);
+}
+
+static int finish_erasure(sdm_table *t, void *cleaned) {
+  t->file->state.erased = *(uint64_t *)cleaned;
+  return sdm_table_commit(t->file);
+}
+
+static int run_change(sdm_table *t, sdm_table_change *change, void *context) {
+  int rc;
+  while ((rc = sdm_table_step(t, true, change, context)) == SDM_TABLE_MORE) continue;
+  return rc < 0 ? rc : 0;
+}
+
+static int erase(sdm_table *t, sdm_topic *topic, bool force, int64_t now) {
+  uint64_t cleaned = 0;
+  int rc = sdm_table_attach(t);
+  if (rc == 0) rc = cleaning_progress(topic, now, &cleaned);
+  if (rc != 0 || (!force && (cleaned == 0 || cleaned == t->file->state.erased))) return rc;
+  rc = run_steps(t, topic, true, now);
+  if (rc == 0) rc = run_change(t, start_erasure, NULL);
+  if (rc == 0) rc = run_steps(t, topic, true, now);
+  return rc == 0 ? run_change(t, finish_erasure, &cleaned) : rc;
+}
+
+int sdm_table_erase(sdm_topic *topic, bool force, int64_t now) {
+  sdm_table *t = NULL;
+  int rc = sdm_store_check_writable(topic->store);
+  if (rc == 0) rc = sdm_table_open(topic, &t);
+  if (rc != 0) return rc;
+  rc = erase(t, topic, force, now);
+  /* Removing the files erases the values too, and needs no space. */
+  if (rc == SDM_NOT_FOUND || rc == SDM_CORRUPT || rc == SDM_DISK_FULL) rc = sdm_table_remove(t);
+  sdm_table_free(t);
+  return rc;
+}

@@ -1,0 +1,32 @@
+/* Keeps a shared table current with its topic's log. */
+#ifndef SDM_STORE_TABLE_UPDATE_H
+#define SDM_STORE_TABLE_UPDATE_H
+
+#include "table/shared_table.h"
+
+/* How far one update has come; zero it to start. The caller keeps it, so that an update ends
+** however fast others append, and several can interleave on one handle. */
+typedef struct sdm_table_progress {
+  uint64_t build;
+  uint32_t partition;
+  int64_t target; /* the partition's end when the update reached it */
+} sdm_table_progress;
+
+int sdm_table_open(sdm_topic *topic, sdm_table **out);
+
+/* Does one step, and returns a sdm_table_status or an error. Takes no lock if nothing is new. */
+int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, bool wait,
+                          int64_t now);
+
+/* Does all steps. */
+int sdm_table_update(sdm_table *t, sdm_topic *topic, int64_t now);
+
+/* The first step after an append. It applies the record without reading it back, if it is next. */
+int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
+                       int64_t now);
+
+/* If the topic has a shared table, removes from its file all values that are no longer current.
+** Without `force`, it does so only if the log was cleaned since the last time. */
+int sdm_table_erase(sdm_topic *topic, bool force, int64_t now);
+
+#endif

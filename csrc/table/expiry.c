@@ -1,0 +1,59 @@
+/* A partition's values lie in the heap in offset order. One scan serves all partitions, and ends
+** when each has reached an entry that is retained. */
+#include "table/expiry.h"
+
+int sdm_table_set_start(sdm_table_file *f, uint32_t index, sdm_table_partition *p, int64_t start) {
+  sdm_table_state *s = &f->state;
+  if (start > p->start && p->last_offset >= 0) {
+    if (s->expiring == 0 || p->expire_from < s->expire_at) s->expire_at = p->expire_from;
+    s->expiring += !p->expiring;
+    p->expiring = 1;
+  }
+  if (p->start < start) p->start = start;
+  if (p->position < start) p->position = start;
+  if (p->checked < start) p->checked = start;
+  return sdm_table_commit_partition(f, index, p);
+}
+
+static int finish_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *p) {
+  p->expiring = 0;
+  p->expire_from = f->state.expire_at;
+  f->state.expiring--;
+  return sdm_table_commit_partition(f, index, p);
+}
+
+static int finish_all(sdm_table_file *f) {
+  for (uint32_t i = 0; i < f->header.partitions; i++) {
+    sdm_table_partition p;
+    int rc = sdm_table_read_partition(f, i, &p);
+    if (rc == 0 && p.expiring) rc = finish_partition(f, i, &p);
+    if (rc != 0) return rc;
+  }
+  return f->state.expiring == 0 ? 0 : sdm_table_file_corrupt(f);
+}
+
+static int visit(sdm_table_file *f, sdm_table_entry *e) {
+  sdm_table_partition p;
+  int rc = sdm_table_read_partition(f, e->partition, &p);
+  if (rc != 0 || !p.expiring || e->value_size < 0) return rc;
+  if (e->offset >= p.start) return finish_partition(f, e->partition, &p);
+  if ((rc = sdm_table_is_newest(f, e)) != 1) return rc;
+  e->value_size = -1;
+  if ((rc = sdm_table_insert(f, e)) != 0) return rc;
+  f->state.changes++;
+  return sdm_table_commit(f);
+}
+
+int sdm_table_expire(sdm_table_file *f) {
+  sdm_table_state *s = &f->state;
+  for (uint64_t work = 0; s->expiring > 0 && work < SDM_TABLE_STEP;) {
+    sdm_table_entry e;
+    if (s->expire_at >= s->heap_used) return finish_all(f);
+    int rc = sdm_table_entry_at(f, s->expire_at, &e);
+    if (rc == 0) rc = visit(f, &e);
+    if (rc != 0) return rc;
+    s->expire_at += e.size;
+    work += SDM_TABLE_ENTRY_COST + e.size;
+  }
+  return sdm_table_commit(f);
+}

@@ -1,0 +1,13 @@
+/* Removes the keys whose last record is below the log start, without reading the log. */
+#ifndef SDM_TABLE_EXPIRY_H
+#define SDM_TABLE_EXPIRY_H
+
+#include "table/hash_table.h"
+
+/* Raises the log start of `p`, and commits it as partition `index`. */
+int sdm_table_set_start(sdm_table_file *f, uint32_t index, sdm_table_partition *p, int64_t start);
+
+/* Does one step; call it until f->state.expiring is 0. Returns as sdm_table_insert does. */
+int sdm_table_expire(sdm_table_file *f);
+
+#endif

@@ -1,0 +1,48 @@
+/* The keys of a table file: open addressing over an append-only heap.
+**
+** Entries never change, and a key keeps its slot for the life of the file. A reader therefore
+** needs only one atomic load. Slots and entries are verified whenever they are read.
+*/
+#ifndef SDM_TABLE_HASH_TABLE_H
+#define SDM_TABLE_HASH_TABLE_H
+
+#include "table/table_file.h"
+
+enum {
+  SDM_TABLE_NO_ROOM = 2,        /* a result: the file must be rewritten first */
+  SDM_TABLE_STEP = 256 << 10,   /* the work done under the lock at a time, in bytes */
+  SDM_TABLE_ENTRY_COST = 128,   /* the work per entry, in addition to its size */
+  SDM_TABLE_ENTRY_OVERHEAD = 40 /* the most that an entry adds to its key and value */
+};
+
+typedef struct sdm_table_entry {
+  const uint8_t *key, *value; /* valid while the file is referenced */
+  int32_t key_size;
+  int32_t value_size; /* -1 for a deleted key */
+  uint32_t partition;
+  int64_t offset, timestamp;
+  uint64_t position, size; /* in the heap */
+} sdm_table_entry;
+
+/* These return 1 and a live entry, 0 if there is none, or SDM_CORRUPT. `*cursor` starts at 0. */
+int sdm_table_find(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
+int sdm_table_next(sdm_table_file *f, uint64_t *cursor, sdm_table_entry *out);
+
+/* The rest is for the writer. */
+
+/* Decodes the entry at a position of the heap. */
+int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *out);
+
+/* Returns 1 if the entry is the newest of its key, 0 if not, or SDM_CORRUPT. */
+int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e);
+
+/* Starts loading the key's slot into the cache. */
+void sdm_table_prefetch(const sdm_table_file *f, const void *key, size_t size);
+
+/* Clears some slots of a new file. Returns 1 when all are done, 0 if not, or an error. */
+int sdm_table_clear_slots(sdm_table_file *f);
+
+/* Prepares a change for the next commit. Returns 0, SDM_TABLE_NO_ROOM or an error. */
+int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e);
+
+#endif

@@ -1,0 +1,72 @@
+#include "table/rewrite.h"
+
+enum { SLOTS_MIN = 128, HEAP_MIN = 1 << 20, WASTE_MIN = 256 << 10, PREFETCH = 16 };
+
+/* A table that is being built grows faster, since nobody reads it yet. */
+static uint64_t slots_for(const sdm_table_state *s) {
+  return SLOTS_MIN + (s->ready ? s->keys * 5 / 4 : s->keys * 2) * 2;
+}
+
+void sdm_table_choose_size(const sdm_table_state *s, uint64_t extra_bytes, sdm_table_header *h) {
+  h->slot_count = slots_for(s);
+  h->heap_limit = HEAP_MIN + 4 * (s->live_bytes + extra_bytes);
+}
+
+/* The thresholds leave room for the writes that arrive during the rewrite. */
+bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s) {
+  uint64_t size = h->slot_count * 8 + s->heap_used, needed = slots_for(s) * 8 + s->live_bytes;
+  return s->next_seed != 0 || s->slots_used > h->slot_count / 10 * 7 ||
+         s->heap_used > h->heap_limit / 4 * 3 || size > needed / 20 * 29 + WASTE_MIN;
+}
+
+/* Deletions are copied too, because the key's earlier value may have been. */
+static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_entry *e) {
+  int newest = sdm_table_is_newest(from, e);
+  int rc = newest == 1 ? sdm_table_insert(to, e) : newest;
+  if (rc != 0) return rc;
+  to->state.copied = e->position + e->size;
+  return newest ? sdm_table_commit(to) : 0;
+}
+
+static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t *work) {
+  sdm_table_entry group[PREFETCH];
+  uint64_t position = to->state.copied;
+  int count = 0, rc = 0;
+  while (count < PREFETCH && position < from->state.heap_used && *work < SDM_TABLE_STEP) {
+    sdm_table_entry *e = &group[count++];
+    if ((rc = sdm_table_entry_at(from, position, e)) != 0) return rc;
+    sdm_table_prefetch(from, e->key, (size_t)e->key_size);
+    sdm_table_prefetch(to, e->key, (size_t)e->key_size);
+    position += e->size;
+    *work += SDM_TABLE_ENTRY_COST + e->size;
+  }
+  for (int i = 0; rc == 0 && i < count; i++) rc = copy_entry(from, to, &group[i]);
+  return rc;
+}
+
+static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
+  if (to->state.keys != from->state.keys) return sdm_table_file_corrupt(from);
+  to->state.changes = from->state.changes;
+  to->state.ready = from->state.ready;
+  to->state.expiring = from->state.expiring;
+  to->state.erased = from->state.erased;
+  to->page->lease = from->page->lease;
+  for (uint32_t i = 0; i < from->header.partitions; i++) {
+    sdm_table_partition p;
+    int rc = sdm_table_read_partition(from, i, &p);
+    p.expire_from = 0;
+    if (rc == 0) rc = sdm_table_commit_partition(to, i, &p);
+    if (rc != 0) return rc;
+  }
+  return 1;
+}
+
+int sdm_table_rewrite_step(sdm_table_file *from, sdm_table_file *to) {
+  int rc = sdm_table_clear_slots(to);
+  if (rc != 1) return rc;
+  for (uint64_t work = 0; to->state.copied < from->state.heap_used;) {
+    if (work >= SDM_TABLE_STEP) return sdm_table_commit(to);
+    if ((rc = copy_group(from, to, &work)) != 0) return rc;
+  }
+  return copy_progress(from, to);
+}

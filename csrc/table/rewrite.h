@@ -1,0 +1,19 @@
+/* Copies a table's live entries to a new file, to grow it or to reclaim space.
+**
+** The copy follows the old heap as a reader follows a log, so writers can continue between steps
+** and any process can do the next one.
+*/
+#ifndef SDM_TABLE_REWRITE_H
+#define SDM_TABLE_REWRITE_H
+
+#include "table/hash_table.h"
+
+/* Sets the slot count and heap limit for the keys of `s`, and an entry of `extra_bytes`. */
+void sdm_table_choose_size(const sdm_table_state *s, uint64_t extra_bytes, sdm_table_header *h);
+
+bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s);
+
+/* Returns 1 when `to` can replace `from`, 0 if more remains, SDM_TABLE_NO_ROOM or an error. */
+int sdm_table_rewrite_step(sdm_table_file *from, sdm_table_file *to);
+
+#endif

@@ -1,0 +1,317 @@
+#include "table/shared_table.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "base/xxh.h"
+#include "catalog/membership.h"
+#include "format/snapshot.h"
+#include "table/expiry.h"
+#include "table/rewrite.h"
+
+enum { DISCARDS_MAX = 100, LOCK_TRIES = 20, RETRY_MS = 1000, LEASE_MS = 5000 };
+
+static sdm_uuid topic_uuid(const sdm_table *t) {
+  sdm_uuid id;
+  memcpy(id.bytes, t->identity.topic_id, sizeof id.bytes);
+  return id;
+}
+
+int sdm_table_new(sdm_store *s, const char *topic, const uint8_t *topic_id, sdm_table **out) {
+  char text[SDM_UUID_TEXT + 1];
+  sdm_table *t = sdm_calloc(1, sizeof *t);
+  if (!t) return sdm_no_memory();
+  t->store = sdm_store_ref(s);
+  t->identity.partitions = 1;
+  memcpy(t->identity.boot_id, s->env.boot_id, sizeof t->identity.boot_id);
+  memcpy(t->identity.topic_id, topic_id, sizeof t->identity.topic_id);
+  sdm_uuid id = topic_uuid(t);
+  sdm_uuid_encode(&id, text);
+  t->topic = sdm_strdup(topic);
+  t->path = sdm_format("%s/" SDM_SNAPSHOT_PREFIX "%s" SDM_TABLE_SUFFIX, s->env.root, text);
+  t->next_path = t->path ? sdm_format("%s.next", t->path) : NULL;
+  if (!t->topic || !t->next_path) {
+    sdm_table_free(t);
+    return sdm_no_memory();
+  }
+  *out = t;
+  return 0;
+}
+
+static void assign(sdm_table_file **field, sdm_table_file *f) {
+  sdm_table_file *old = *field;
+  *field = f ? sdm_table_file_ref(f) : NULL;
+  sdm_table_file_unref(old);
+}
+
+void sdm_table_detach(sdm_table *t) {
+  assign(&t->file, NULL);
+  assign(&t->next, NULL);
+  t->full = false;
+}
+
+void sdm_table_free(sdm_table *t) {
+  if (!t) return;
+  sdm_table_detach(t);
+  sdm_table_file_unref(t->view);
+  sdm_reader_close(t->reader);
+  sdm_store_unref(t->store);
+  sdm_free(t->topic);
+  sdm_free(t->path);
+  sdm_free(t->next_path);
+  sdm_free(t);
+}
+
+bool sdm_table_is_writable(const sdm_table *t) { return t->store->env.writable; }
+
+static int open_file(sdm_table *t, const char *path, sdm_table_file **out) {
+  return sdm_table_file_open(t->store->env.fs, path, &t->identity, t->store->env.writable, out);
+}
+
+static bool has_name(const sdm_table *t, const sdm_table_file *f, const char *path) {
+  sdm_fs *fs = t->store->env.fs;
+  sdm_file_info info;
+  return f && fs->path_info(fs, path, &info) == 0 && info.inode == f->header.inode;
+}
+
+static int map_current(sdm_table *t) {
+  if (t->file && !sdm_table_file_is_retired(t->file) && !t->file->corrupt) return 0;
+  if (has_name(t, t->file, t->path)) return 0;
+  sdm_table_detach(t);
+  return open_file(t, t->path, &t->file);
+}
+
+int sdm_table_attach(sdm_table *t) {
+  sdm_table_state state;
+  int rc = map_current(t);
+  if (rc != 0 || t->file == t->view) return rc;
+  rc = sdm_table_read_state(t->file, &state);
+  if (rc == 0 && state.ready) assign(&t->view, t->file);
+  return rc;
+}
+
+static int remove_files(sdm_table *t) {
+  sdm_fs *fs = t->store->env.fs;
+  if (t->file) atomic_store(&t->file->page->retired, 1);
+  int rc = fs->unlink(fs, t->next_path);
+  if (rc == 0) rc = fs->unlink(fs, t->path);
+  sdm_table_detach(t);
+  return rc;
+}
+
+int sdm_table_discard(sdm_table *t, int code) {
+  t->note.code = 0;
+  sdm_failure_note(&t->note, code);
+  int rc = remove_files(t);
+  if (rc < 0 || ++t->discards < DISCARDS_MAX) return rc < 0 ? rc : SDM_TABLE_MORE;
+  t->discards = 0;
+  return sdm_fail(SDM_BUSY, "the table of topic '%s' keeps being rebuilt: %s", t->topic,
+                  t->note.message);
+}
+
+/* A concurrent deletion of the topic may have missed a file that was just created or renamed. */
+static int check_topic_exists(sdm_table *t) {
+  sdm_uuid id = topic_uuid(t);
+  int rc = sdm_store_still_lists(t->store, t->topic, &id);
+  if (rc != 0) return rc < 0 ? rc : 0;
+  remove_files(t);
+  sdm_store_topic_deleted(t->topic);
+  return SDM_UNKNOWN_TOPIC;
+}
+
+/* The flag comes first, so that no crash leaves readers on an old file without knowing it. */
+static int install_next(sdm_table *t) {
+  sdm_fs *fs = t->store->env.fs;
+  if (t->file) atomic_store(&t->file->page->retired, 1);
+  int rc = fs->rename(fs, t->next_path, t->path);
+  if (rc < 0) return rc;
+  t->next->file->path[strlen(t->path)] = 0;
+  if (t->view && t->view == t->file) assign(&t->view, t->next);
+  assign(&t->file, t->next);
+  assign(&t->next, NULL);
+  t->full = false;
+  t->extra_bytes = 0;
+  return check_topic_exists(t);
+}
+
+static int create_empty(sdm_table *t) {
+  sdm_table_header h = t->identity;
+  sdm_table_choose_size(&(sdm_table_state){0}, 0, &h);
+  int rc = sdm_random(&h.build, sizeof h.build);
+  h.build = h.build >> 12 | 1; /* It passes through Lua as a number. */
+  if (rc == 0) rc = sdm_table_file_create(t->store->env.fs, t->next_path, &h, &t->next);
+  while (rc == 0) rc = sdm_table_clear_slots(t->next);
+  return rc < 0 ? rc : install_next(t);
+}
+
+static int cancel_rewrite(sdm_table *t) {
+  sdm_fs *fs = t->store->env.fs;
+  fs->unlink(fs, t->next_path);
+  assign(&t->next, NULL);
+  t->file->state.next_seed = 0;
+  return sdm_table_commit(t->file);
+}
+
+int sdm_table_force_rewrite(sdm_table *t) {
+  t->full = true;
+  return cancel_rewrite(t);
+}
+
+static int start_rewrite(sdm_table *t) {
+  sdm_table_header h = t->file->header;
+  if (h.partitions < t->identity.partitions) h.partitions = t->identity.partitions;
+  sdm_table_choose_size(&t->file->state, t->extra_bytes, &h);
+  assign(&t->next, NULL);
+  int rc = sdm_table_file_create(t->store->env.fs, t->next_path, &h, &t->next);
+  if (rc == 0) rc = check_topic_exists(t);
+  if (rc != 0) return rc;
+  t->file->state.next_seed = t->next->header.seed;
+  return sdm_table_commit(t->file);
+}
+
+static bool resume_rewrite(sdm_table *t) {
+  uint64_t seed = t->file->state.next_seed;
+  if (t->next && t->next->header.seed != seed) assign(&t->next, NULL);
+  if (seed == 0 || (!t->next && open_file(t, t->next_path, &t->next) != 0)) return false;
+  return t->next->header.seed == seed && has_name(t, t->next, t->next_path) &&
+         sdm_table_load(t->next) == 0;
+}
+
+/* Returns 0 when it has finished or postponed the rewrite, a status or an error. */
+static int rewrite(sdm_table *t) {
+  if (!t->full && sdm_monotonic_ms() < t->retry_ms) return 0;
+  if (!has_name(t, t->file, t->path)) { /* Someone removed it. */
+    atomic_store(&t->file->page->retired, 1);
+    return SDM_TABLE_MORE;
+  }
+  int rc = resume_rewrite(t) ? 0 : start_rewrite(t);
+  if (rc == 0) rc = sdm_table_rewrite_step(t->file, t->next);
+  if (rc == 0) return SDM_TABLE_REWRITING;
+  if (rc == 1) rc = install_next(t);
+  if (rc == 0 || !t->file || t->file->corrupt) return rc;
+  if (t->next && t->next->corrupt) return sdm_table_file_corrupt(t->file);
+  cancel_rewrite(t);
+  if (rc == SDM_TABLE_NO_ROOM) return SDM_TABLE_REWRITING;
+  t->retry_ms = sdm_monotonic_ms() + RETRY_MS;
+  return t->full ? rc : 0;
+}
+
+static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
+  int rc = map_current(t);
+  if (rc == SDM_CORRUPT) return sdm_table_discard(t, rc);
+  if (rc == SDM_NOT_FOUND) rc = create_empty(t);
+  if (rc == 0) rc = sdm_table_load(t->file);
+  if (rc != 0) return rc;
+  /* It still has the name, so the process that was replacing it has failed. */
+  if (sdm_table_file_is_retired(t->file)) atomic_store(&t->file->page->retired, 0);
+  t->built |= !t->file->state.ready;
+  t->full |= t->file->header.partitions < t->identity.partitions;
+
+  int status = t->full ? SDM_TABLE_MORE : change(t, context);
+  if (status < 0 || !t->file) return status;
+  if (t->full || sdm_table_needs_rewrite(&t->file->header, &t->file->state)) rc = rewrite(t);
+  return rc < 0 || status == SDM_TABLE_DONE ? rc : status;
+}
+
+static sdm_shared_mutex *mutex_of(const sdm_table *t) {
+  return sdm_store_table_lock(t->store, t->identity.topic_id[15]);
+}
+
+/* A crashed holder needs no special care, since every writer repeats the last change. */
+static int lock(sdm_table *t, bool wait) {
+  sdm_store *s = t->store;
+  bool died;
+  int rc = sdm_store_check_writable(s);
+  for (int i = 0; rc == 0 && i < LOCK_TRIES; i++) {
+    rc = sdm_ranked_try(mutex_of(t), SDM_RANK_TABLE, s->env.owner, &died);
+  }
+  if (rc == 0 && !wait) return SDM_TABLE_LOCKED;
+  if (rc == 0) rc = sdm_ranked_lock(mutex_of(t), SDM_RANK_TABLE, s->env.owner, &died);
+  if (rc < 0) return rc;
+  if ((rc = sdm_membership_check(s)) < 0) sdm_shared_mutex_unlock(mutex_of(t));
+  return rc;
+}
+
+int sdm_table_step(sdm_table *t, bool wait, sdm_table_change *change, void *context) {
+  int rc = lock(t, wait);
+  if (rc != 0) return rc;
+  rc = step_locked(t, change, context);
+  if (t->file && t->file->corrupt) rc = sdm_table_discard(t, sdm_table_file_corrupt(t->file));
+  sdm_shared_mutex_unlock(mutex_of(t));
+  if (rc < 0) t->full = false; /* A smaller change may still succeed. */
+  return rc;
+}
+
+int sdm_table_remove(sdm_table *t) {
+  int rc = lock(t, true);
+  if (rc != 0) return rc;
+  map_current(t);
+  rc = remove_files(t);
+  sdm_shared_mutex_unlock(mutex_of(t));
+  return rc;
+}
+
+uint32_t sdm_table_record_hash(const sdm_record *r) {
+  uint64_t hash = (uint64_t)r->timestamp;
+  if (r->key_size >= 0) hash = sdm_hash64_on(hash, r->key, (size_t)r->key_size);
+  if (r->value_size >= 0) hash = sdm_hash64_on(hash, r->value, (size_t)r->value_size);
+  return (uint32_t)hash;
+}
+
+int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r) {
+  sdm_table_entry e = {.key = r->key,
+                       .key_size = r->key_size,
+                       .value = r->value,
+                       .value_size = r->value_size,
+                       .partition = index,
+                       .offset = r->offset,
+                       .timestamp = r->timestamp};
+  int rc = r->key_size < 0 ? 0 : sdm_table_insert(t->file, &e);
+  if (rc == SDM_TABLE_NO_ROOM) {
+    t->full = true;
+    t->extra_bytes = (uint64_t)((int64_t)r->key_size + r->value_size + SDM_TABLE_ENTRY_OVERHEAD);
+  }
+  if (rc != 0) return rc;
+  t->file->state.changes += r->key_size >= 0;
+  p->position = r->offset + 1;
+  p->last_offset = r->offset;
+  p->last_hash = sdm_table_record_hash(r);
+  return sdm_table_commit_partition(t->file, index, p);
+}
+
+int sdm_table_publish(sdm_table *t) {
+  sdm_table_file *f = t->file;
+  int rc = f->state.expiring ? sdm_table_expire(f) : 0;
+  t->full = rc == SDM_TABLE_NO_ROOM;
+  if (rc != 0 || f->state.expiring) return rc < 0 ? rc : SDM_TABLE_MORE;
+  if (!f->state.ready) {
+    f->state.ready = 1;
+    if ((rc = sdm_table_commit(f)) < 0) return rc;
+  }
+  assign(&t->view, f);
+  t->discards = 0;
+  return SDM_TABLE_DONE;
+}
+
+static bool holds_lease(const sdm_table *t, uint64_t holder) {
+  const sdm_table_lease *lease = &t->file->page->lease;
+  return lease->holder == holder && lease->ticket == sdm_lock_owner_ticket(t->store->env.owner);
+}
+
+/* It expires, because a coroutine that is fetching can be dropped without notice. */
+int sdm_table_take_lease(sdm_table *t, uint64_t holder) {
+  sdm_table_lease *lease = &t->file->page->lease;
+  sdm_lock_owner *owner = t->store->env.owner;
+  int64_t now = sdm_monotonic_ms(), age = sdm_sub_sat(now, lease->renewed_ms);
+  if (!holds_lease(t, holder) && age >= 0 && age < LEASE_MS) {
+    int rc = sdm_ticket_is_live(owner, lease->ticket);
+    if (rc != 0) return rc < 0 ? rc : SDM_TABLE_LOCKED;
+  }
+  *lease = (sdm_table_lease){sdm_lock_owner_ticket(owner), holder, now};
+  return SDM_TABLE_DONE;
+}
+
+void sdm_table_drop_lease(sdm_table *t, uint64_t holder) {
+  if (holds_lease(t, holder)) t->file->page->lease = (sdm_table_lease){0};
+}

@@ -1,0 +1,82 @@
+/* A handle on a topic's shared table: which file is current, and who may change it.
+**
+** All work is done in short steps under the table's lock, and all progress is kept in the files.
+** A replaced file stays readable, so readers keep their view until a newer one is complete.
+*/
+#ifndef SDM_TABLE_SHARED_TABLE_H
+#define SDM_TABLE_SHARED_TABLE_H
+
+#include "sediment.h"
+#include "table/hash_table.h"
+
+#define SDM_TABLE_SUFFIX ".shared"
+
+typedef enum sdm_table_status {
+  SDM_TABLE_DONE,
+  SDM_TABLE_REWRITING, /* done, and further steps would advance a rewrite */
+  SDM_TABLE_MORE = SDM_TABLE_NO_ROOM,
+  SDM_TABLE_LOCKED /* another handle has the lock, and the caller chose not to wait */
+} sdm_table_status;
+
+typedef struct sdm_table { /* for one thread at a time */
+  sdm_store *store;
+  char *topic, *path, *next_path;
+  sdm_table_header identity; /* the boot id, topic id and partition count for new files */
+  sdm_table_file *view;      /* the newest complete file */
+  sdm_table_file *file;      /* the file at `path` */
+  sdm_table_file *next;      /* the file at `next_path`, during a rewrite */
+  bool full;                 /* nothing can be applied before `file` is rewritten */
+  uint64_t extra_bytes;      /* the record that did not fit */
+  int64_t retry_ms;          /* no optional rewrite starts before this monotonic time */
+  int discards;              /* rebuilds since the table was last current */
+  bool built;                /* this handle has taken part in a build */
+  sdm_failure note;          /* why it last discarded a file */
+  sdm_reader *reader;        /* kept between the steps of an update */
+  const sdm_log *reader_log;
+  int64_t reader_end;
+} sdm_table;
+
+/* Touches no file. */
+int sdm_table_new(sdm_store *s, const char *topic, const uint8_t *topic_id, sdm_table **out);
+void sdm_table_free(sdm_table *t); /* accepts NULL */
+bool sdm_table_is_writable(const sdm_table *t);
+
+/* Without the lock: maps the current file, and makes it the view if it is complete. */
+int sdm_table_attach(sdm_table *t);
+void sdm_table_detach(sdm_table *t);
+
+/* The file to read from, or NULL if there is none yet. */
+static inline sdm_table_file *sdm_table_view(sdm_table *t) {
+  if (!t->view || sdm_table_file_is_retired(t->view)) sdm_table_attach(t);
+  return t->view;
+}
+
+/* Calls `change` under the lock with t->file loaded, and then advances any rewrite. Creates the
+** file if it is missing, and discards it if it proves corrupt. Both functions return a
+** sdm_table_status or an error. */
+typedef int sdm_table_change(sdm_table *t, void *context);
+int sdm_table_step(sdm_table *t, bool wait, sdm_table_change *change, void *context);
+
+/* Takes the lock and removes the files. */
+int sdm_table_remove(sdm_table *t);
+
+/* The rest is for such changes. */
+
+/* Applies a record, and commits `p` with its new position. Does not change p->checked. */
+int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r);
+uint32_t sdm_table_record_hash(const sdm_record *r);
+
+/* Call when every partition has been read: expires keys, then shows the file to readers. */
+int sdm_table_publish(sdm_table *t);
+
+/* Removes the files, noting `code` and the thread's message. The next step starts a rebuild. */
+int sdm_table_discard(sdm_table *t, int code);
+
+/* Makes the next steps rewrite the file from the beginning. */
+int sdm_table_force_rewrite(sdm_table *t);
+
+/* Takes or renews the right to fetch from a cluster. Returns SDM_TABLE_LOCKED if it is taken. */
+int sdm_table_take_lease(sdm_table *t, uint64_t holder);
+void sdm_table_drop_lease(sdm_table *t, uint64_t holder);
+
+#endif

@@ -1,0 +1,240 @@
+#include "table/table_file.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/xxh.h"
+#include "os/thread.h"
+
+static const char MAGIC[8] = "SDMSHARE";
+static const sdm_table_partition UNREAD = {.start = -1, .last_offset = -1};
+enum { VERSION = 1 };
+
+/* Each structure ends with the checksum of its other fields. */
+#define CHECKSUM(seed, of) sdm_hash64_on(seed, of, sizeof *(of) - sizeof(uint64_t))
+
+static uint64_t slots_start(const sdm_table_header *h) {
+  uint64_t end = offsetof(sdm_table_page, partitions) + h->partitions * sizeof(sdm_table_partition);
+  return (end + 63) / 64 * 64;
+}
+
+static uint64_t heap_start(const sdm_table_header *h) { return slots_start(h) + h->slot_count * 8; }
+
+static bool has_valid_sizes(const sdm_table_header *h) {
+  return h->slot_count > 0 && h->slot_count % 2 == 0 && h->slot_count <= UINT32_MAX &&
+         h->heap_limit < SDM_TABLE_SIZE_MAX && heap_start(h) + h->heap_limit <= SIZE_MAX;
+}
+
+int sdm_table_file_corrupt(sdm_table_file *f) {
+  f->corrupt = true;
+  sdm_fail(SDM_CORRUPT, "%s is corrupt", f->file->path);
+  return SDM_CORRUPT;
+}
+
+static uint64_t commit_word(uint64_t sequence) { return ~sequence << 32 | (uint32_t)sequence; }
+
+static bool is_plausible(const sdm_table_header *h, const sdm_table_state *s) {
+  return s->live_bytes <= s->heap_used && s->heap_used <= s->heap_allocated &&
+         s->heap_allocated <= h->heap_limit && s->keys <= s->slots_used &&
+         s->slots_used <= s->slots_cleared && s->slots_cleared <= h->slot_count &&
+         (s->slot_index == SDM_TABLE_NONE || s->slot_index < h->slot_count) &&
+         (s->partition_index == SDM_TABLE_NONE || s->partition_index < h->partitions);
+}
+
+int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out) {
+  for (;;) {
+    uint64_t commit = atomic_load_explicit(&f->page->commit, memory_order_acquire);
+    *out = f->page->states[commit & 1];
+    atomic_thread_fence(memory_order_acquire);
+    if (commit == commit_word(out->sequence) && out->checksum == CHECKSUM(f->header.seed, out)) {
+      return is_plausible(&f->header, out) ? 0 : sdm_table_file_corrupt(f);
+    }
+    if (commit == atomic_load(&f->page->commit)) return sdm_table_file_corrupt(f);
+  }
+}
+
+static bool copy_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
+  *out = f->page->partitions[index];
+  atomic_thread_fence(memory_order_acquire);
+  return out->checksum == CHECKSUM(f->header.seed + index, out);
+}
+
+int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
+  sdm_table_state state;
+  *out = UNREAD;
+  if (index >= f->header.partitions || copy_partition(f, index, out)) return 0;
+  for (;;) {
+    int rc = sdm_table_read_state(f, &state);
+    if (rc < 0 || copy_partition(f, index, out)) return rc;
+    if (state.partition_index == index) { /* The writer is overwriting it, or crashed doing so. */
+      *out = state.partition;
+      return 0;
+    }
+    if (commit_word(state.sequence) == atomic_load(&f->page->commit)) {
+      return sdm_table_file_corrupt(f);
+    }
+  }
+}
+
+/* A store that faulted went to a private page of zeros (os/mapping.h), which its neighbors show. */
+static int finish_change(sdm_table_file *f) {
+  sdm_table_state *s = &f->state;
+  atomic_thread_fence(memory_order_acq_rel);
+  if (f->page->header.seed != f->header.seed) return sdm_table_file_corrupt(f);
+  if (s->slot_index != SDM_TABLE_NONE) {
+    atomic_store_explicit(&f->slots[s->slot_index], s->slot, memory_order_release);
+    atomic_thread_fence(memory_order_acq_rel);
+    if (atomic_load(&f->slots[s->slot_index ^ 1]) == 0) return sdm_table_file_corrupt(f);
+  }
+  if (s->partition_index != SDM_TABLE_NONE) f->page->partitions[s->partition_index] = s->partition;
+  s->slot_index = s->partition_index = SDM_TABLE_NONE;
+  return 0;
+}
+
+int sdm_table_load(sdm_table_file *f) {
+  int rc = f->corrupt ? sdm_table_file_corrupt(f) : sdm_table_read_state(f, &f->state);
+  return rc < 0 ? rc : finish_change(f);
+}
+
+int sdm_table_commit(sdm_table_file *f) {
+  sdm_table_state *s = &f->state;
+  s->sequence++;
+  s->checksum = CHECKSUM(f->header.seed, s);
+  f->page->states[s->sequence & 1] = *s;
+  atomic_store_explicit(&f->page->commit, commit_word(s->sequence), memory_order_release);
+  return finish_change(f);
+}
+
+int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_table_partition *p) {
+  if (index >= f->header.partitions) return sdm_table_file_corrupt(f);
+  f->state.partition_index = index;
+  f->state.partition = *p;
+  f->state.partition.checksum = CHECKSUM(f->header.seed + index, p);
+  return sdm_table_commit(f);
+}
+
+/* Blocks are reserved before they are touched, so a full disk is an error and not a fault. */
+int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes) {
+  enum { DOUBLE_UP_TO = 64 << 10, STEP_MAX = 4 << 20 };
+  if (heap_bytes <= f->state.heap_allocated) return 0;
+  uint64_t step = (heap_bytes < DOUBLE_UP_TO ? heap_bytes : DOUBLE_UP_TO) + heap_bytes / 32;
+  uint64_t size = heap_bytes + (step < STEP_MAX ? step : STEP_MAX);
+  if (size > f->header.heap_limit) size = f->header.heap_limit;
+  int rc = f->file->fs->allocate(f->file, (int64_t)(heap_start(&f->header) + size));
+  if (rc < 0) return rc;
+  f->state.heap_allocated = size;
+  atomic_store(&f->page->heap_allocated, size);
+  return 0;
+}
+
+sdm_table_file *sdm_table_file_ref(sdm_table_file *f) {
+  f->refs++;
+  return f;
+}
+
+static void *release(void *argument) {
+  sdm_table_file *f = argument;
+  if (f->page) {
+    f->file->fs->unmap(f->file->fs, f->page, heap_start(&f->header) + f->header.heap_limit);
+  }
+  if (f->file) f->file->fs->close(f->file);
+  sdm_free(f);
+  return NULL;
+}
+
+/* Freeing a large file's pages takes long enough to stall an event loop. */
+void sdm_table_file_unref(sdm_table_file *f) {
+  enum { LARGE = 32 << 20 };
+  sdm_thread thread;
+  if (!f || --f->refs > 0) return;
+  if (f->page && f->header.heap_limit > LARGE && sdm_thread_start(&thread, release, f) == 0) {
+    sdm_thread_join_within(&thread, 0);
+  } else {
+    release(f);
+  }
+}
+
+/* The mapping extends past the end of the file, so that the heap grows without remapping. */
+static int map(sdm_table_file *f, bool writable) {
+  void *start = NULL;
+  uint64_t size = heap_start(&f->header) + f->header.heap_limit;
+  int rc = f->file->fs->map(f->file, size, writable, &start);
+  if (rc < 0) return rc;
+  f->page = start;
+  f->slots = (_Atomic uint64_t *)((uint8_t *)start + slots_start(&f->header));
+  f->heap = (uint8_t *)start + heap_start(&f->header);
+  return 0;
+}
+
+static int initialize(sdm_table_file *f, const sdm_table_header *header) {
+  sdm_table_header *h = &f->header;
+  sdm_file_info info = {0};
+  *h = *header;
+  if (!has_valid_sizes(h)) return sdm_fail(SDM_TOO_LARGE, "%s would be too large", f->file->path);
+  int rc = f->file->fs->allocate(f->file, (int64_t)heap_start(h));
+  if (rc == 0) rc = f->file->fs->info(f->file, &info);
+  if (rc == 0) rc = sdm_random(&h->seed, sizeof h->seed);
+  if (rc == 0) rc = map(f, true);
+  if (rc != 0) return rc;
+  memcpy(h->magic, MAGIC, sizeof MAGIC);
+  h->version = VERSION;
+  h->inode = info.inode;
+  h->seed |= 1;
+  h->checksum = CHECKSUM(0, h);
+  f->page->header = *h;
+  f->state.slot_index = SDM_TABLE_NONE;
+  for (uint32_t i = 0; rc == 0 && i < h->partitions; i++) {
+    rc = sdm_table_commit_partition(f, i, &UNREAD);
+  }
+  return rc;
+}
+
+static int validate(sdm_table_file *f, const sdm_table_header *expected, bool writable) {
+  sdm_table_header *h = &f->header;
+  sdm_file_info info = {0};
+  int rc = f->file->fs->read(f->file, h, sizeof *h, 0, &(size_t){0});
+  if (rc == 0) rc = f->file->fs->info(f->file, &info);
+  if (rc != 0) return rc;
+  if (memcmp(h->magic, MAGIC, sizeof MAGIC) != 0 || h->version != VERSION ||
+      h->checksum != CHECKSUM(0, h) || !has_valid_sizes(h) || h->partitions == 0 ||
+      (uint64_t)info.size < heap_start(h)) {
+    return sdm_table_file_corrupt(f);
+  }
+  if (memcmp(h->boot_id, expected->boot_id, sizeof h->boot_id) != 0 || h->inode != info.inode ||
+      memcmp(h->topic_id, expected->topic_id, sizeof h->topic_id) != 0) {
+    return sdm_fail(SDM_CORRUPT, "%s is a copy, or older than the last reboot", f->file->path);
+  }
+  rc = map(f, writable);
+  if (rc == 0) rc = sdm_table_read_state(f, &f->state);
+  if (rc == 0) rc = f->file->fs->info(f->file, &info); /* It may have grown meanwhile. */
+  if (rc != 0 || (uint64_t)info.size >= heap_start(h) + f->state.heap_allocated) return rc;
+  return sdm_table_file_corrupt(f);
+}
+
+static int open_file(sdm_fs *fs, const char *path, const sdm_table_header *header, int flags,
+                     sdm_table_file **out) {
+  sdm_table_file *f = sdm_calloc(1, sizeof *f);
+  if (!f) return sdm_no_memory();
+  int rc = fs->open(fs, path, flags, &f->file);
+  if (rc == 0) {
+    rc = flags & SDM_OPEN_CREATE ? initialize(f, header)
+                                 : validate(f, header, flags & SDM_OPEN_WRITE);
+  }
+  *out = rc == 0 ? sdm_table_file_ref(f) : release(f);
+  return rc;
+}
+
+/* An existing file is never reused, because another process may have it mapped. */
+int sdm_table_file_create(sdm_fs *fs, const char *path, const sdm_table_header *header,
+                          sdm_table_file **out) {
+  int rc = fs->unlink(fs, path);
+  if (rc < 0) return rc;
+  rc = open_file(fs, path, header, SDM_OPEN_WRITE | SDM_OPEN_CREATE, out);
+  if (rc < 0) fs->unlink(fs, path);
+  return rc;
+}
+
+int sdm_table_file_open(sdm_fs *fs, const char *path, const sdm_table_header *expected,
+                        bool writable, sdm_table_file **out) {
+  return open_file(fs, path, expected, writable ? SDM_OPEN_WRITE : SDM_OPEN_READ, out);
+}

@@ -1,0 +1,105 @@
+/* The mapped file of a shared table: its header, and atomic changes to it (docs/format.md).
+**
+** One writer at a time publishes a change as a checksummed state that includes the slot and the
+** partition to overwrite, and only then overwrites them. The next writer repeats that last part,
+** so a crash at any instruction leaves the change either complete or invisible.
+**
+** The file is never synced. It is valid only during the boot that created it.
+*/
+#ifndef SDM_TABLE_TABLE_FILE_H
+#define SDM_TABLE_TABLE_FILE_H
+
+#include "os/fs.h"
+
+#define SDM_TABLE_SIZE_MAX ((uint64_t)1 << 40)
+#define SDM_TABLE_NONE UINT64_MAX
+
+typedef struct sdm_table_header { /* never changes */
+  char magic[8];
+  uint32_t version, partitions;
+  uint8_t boot_id[SDM_BOOT_ID], topic_id[16];
+  uint64_t inode; /* a copy of a live file may be torn */
+  uint64_t seed;  /* of all hashes; identifies the file */
+  uint64_t build; /* identifies the build from the log; a rewrite keeps it */
+  uint64_t slot_count, heap_limit, checksum;
+} sdm_table_header;
+
+typedef struct sdm_table_partition {
+  int64_t position;     /* the next offset to apply */
+  int64_t checked;      /* no tombstone below this offset was missed */
+  int64_t start;        /* the log start; -1 if the partition was never read */
+  int64_t last_offset;  /* the last record applied, or -1 */
+  uint64_t last_hash;   /* its sdm_table_record_hash */
+  uint64_t verified;    /* the incarnation that found it in the log; on a cluster, a time */
+  uint64_t expire_from; /* the heap has no live entry of the partition before this byte */
+  uint64_t expiring;    /* 1 while entries below `start` remain */
+  uint64_t checksum;
+} sdm_table_partition;
+
+typedef struct sdm_table_state {
+  uint64_t sequence;
+  uint64_t heap_used, heap_allocated, slots_cleared, slots_used;
+  uint64_t keys, live_bytes, changes;
+  uint64_t ready;               /* 1 once the build has reached the end of every partition */
+  uint64_t expiring, expire_at; /* the partitions that are expiring, and the scan's position */
+  uint64_t next_seed;           /* the file that is being written to replace this one, or 0 */
+  uint64_t copied;              /* in that file: the bytes of the old heap that it covers */
+  uint64_t erased;              /* the log's cleaning progress at the last erasure */
+  uint64_t slot_index, slot, partition_index; /* the change; an index may be SDM_TABLE_NONE */
+  sdm_table_partition partition;
+  uint64_t checksum;
+} sdm_table_state;
+
+typedef struct sdm_table_lease { /* advisory, so it needs no checksum */
+  uint64_t ticket, holder;
+  int64_t renewed_ms;
+} sdm_table_lease;
+
+typedef struct sdm_table_page {
+  sdm_table_header header;
+  _Atomic uint64_t retired;              /* not 0: another file may have taken the name */
+  _Atomic uint64_t heap_allocated;       /* limits what readers touch */
+  _Alignas(128) _Atomic uint64_t commit; /* the sequence's low half, below its complement */
+  sdm_table_state states[2];
+  sdm_table_lease lease;
+  sdm_table_partition partitions[];
+} sdm_table_page;
+
+typedef struct sdm_table_file { /* reference counted; for one thread at a time */
+  int refs;
+  bool corrupt;
+  sdm_file *file;
+  sdm_table_page *page;
+  _Atomic uint64_t *slots;
+  uint8_t *heap;
+  sdm_table_header header; /* a verified copy */
+  sdm_table_state state;   /* the writer's working copy */
+} sdm_table_file;
+
+/* Fills in the header's magic, version, inode and seed. The slots are not cleared yet. */
+int sdm_table_file_create(sdm_fs *fs, const char *path, const sdm_table_header *header,
+                          sdm_table_file **out);
+
+/* Returns SDM_CORRUPT unless the file has the boot id and topic id of `expected`. */
+int sdm_table_file_open(sdm_fs *fs, const char *path, const sdm_table_header *expected,
+                        bool writable, sdm_table_file **out);
+
+sdm_table_file *sdm_table_file_ref(sdm_table_file *f);
+void sdm_table_file_unref(sdm_table_file *f);  /* accepts NULL */
+int sdm_table_file_corrupt(sdm_table_file *f); /* sets f->corrupt and returns SDM_CORRUPT */
+
+static inline bool sdm_table_file_is_retired(const sdm_table_file *f) {
+  return atomic_load_explicit(&f->page->retired, memory_order_acquire) != 0;
+}
+
+/* These need no lock. A partition that the file has no room for is returned as never read. */
+int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out);
+int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out);
+
+/* For the writer: load f->state after locking, change it, and commit. */
+int sdm_table_load(sdm_table_file *f);
+int sdm_table_commit(sdm_table_file *f);
+int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_table_partition *p);
+int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes);
+
+#endif

@@ -1,0 +1,98 @@
+-- The methods and argument checks that in-memory and shared tables have in common.
+local check = require "sediment.check"
+local core = require "sediment.core"
+local write = require "sediment.table.write"
+
+local class = {}
+
+local PAIRS_OPTIONS = { prefix = "string" }
+
+--- Converts a number as append does.
+---@param key any
+---@param method string
+---@return string
+function class.to_key(key, method)
+  if type(key) == "string" then return key end
+  local text, message = core.key(key)
+  if not text then error("bad argument #1 to '" .. method .. "' (key: " .. message .. ")", 3) end
+  return text
+end
+
+--- Lists topic, partition and offset of the next record that `wait` expects in each partition.
+---@param self table
+---@return table
+function class.awaited(self)
+  local list = {}
+  for p = 0, (self.topic:partitions() or 0) - 1 do
+    list[3 * p + 1], list[3 * p + 2] = self.topic, p
+    list[3 * p + 3] = self.ends[p] or self.positions[p] or 0
+  end
+  return list
+end
+
+--- Instances provide `iterate(self, prefix)`, and what write.lua lists.
+---@return table class
+---@return fun(self: any, method: string, level?: integer) check_open raises at the method's caller
+function class.new()
+  ---@class sediment.table
+  ---@field name string the topic
+  ---@field package iterate function
+  local Table = { __name = "sediment.table" }
+  Table.__index = Table
+
+  local function check_open(self, method, level)
+    level = level or 3
+    if getmetatable(self) ~= Table then check.bad_receiver(self, Table.__name, method, level) end
+    if self.closed then error("use after close: the table is closed", level) end
+    if self.life.closed then error("use after close: the store is closed", level) end
+  end
+
+  ---@param key string|number
+  ---@param value any a string or number, unless the table has a format
+  ---@param options? sediment.put_options
+  ---@return integer? offset, integer|string|nil partition_or_message, string? code
+  function Table:put(key, value, options)
+    check_open(self, "put")
+    if type(key) ~= "string" then key = class.to_key(key, "put") end
+    if value == nil then
+      error("bad argument #2 to 'put' (value: string or finite number expected, got nil; "
+        .. "use delete to remove a key)", 2)
+    end
+    return write(self, "put", key, value, options)
+  end
+
+  ---@param key string|number
+  ---@param options? sediment.put_options
+  ---@return integer? offset, integer|string|nil partition_or_message, string? code
+  function Table:delete(key, options)
+    check_open(self, "delete")
+    return write(self, "delete", class.to_key(key, "delete"), nil, options)
+  end
+
+  ---@param options? { prefix?: string }
+  ---@return fun(): string?, any
+  function Table:pairs(options)
+    check_open(self, "pairs")
+    return self.iterate(self, check.options("pairs", 1, options, PAIRS_OPTIONS).prefix or "")
+  end
+
+  function Table:__pairs()
+    check_open(self, "pairs", 4)
+    return self.iterate(self, "")
+  end
+
+  function Table:__close() return Table.close(self) end
+
+  function Table:__newindex(key)
+    error("the table " .. self.name .. " has no field '" .. tostring(key)
+      .. "' to set; use topic:append to write a key", 2)
+  end
+
+  function Table:__tostring()
+    return "sediment.table (" .. (self.closed and "closed" or self.name) .. ")"
+  end
+
+  return Table, check_open
+end
+
+return class

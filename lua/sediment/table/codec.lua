@@ -1,0 +1,89 @@
+-- Converts between a record's bytes and the value that a table returns.
+local check = require "sediment.check"
+local core = require "sediment.core"
+
+local codec = {}
+
+-- Given a second argument, tonumber takes it as the base, and cjson rejects it.
+local function takes_one_argument(decode)
+  if decode == tonumber then return true end
+  for _, name in ipairs { "cjson", "cjson.safe" } do
+    local module = package.loaded[name]
+    if type(module) == "table" and core.same_c_function(decode, module.decode) then return true end
+  end
+  return false
+end
+
+-- Programs compare what they raise with error(message, 0), so that stays as it is.
+local function classify(failure)
+  local raiser = debug.getinfo(2, "f")
+  local exact = type(failure) ~= "string"
+    or (raiser and raiser.func == error and not failure:find ":%d+: ")
+  return { failure = failure, exact = exact }
+end
+
+---@param topic string
+---@param decode function
+---@return fun(value: string, key: string, partition: integer, offset: integer): any
+local function decoder(topic, decode)
+  local call = takes_one_argument(decode) and function(value) return decode(value) end or decode
+  return function(value, key, partition, offset)
+    local ok, result = xpcall(call, classify, value, key)
+    if ok then return result end
+    if type(result) ~= "table" then error(result, 0) end -- Memory errors skip the handler.
+    if result.exact then error(result.failure, 0) end
+    error(("%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"):format(
+      result.failure, topic, partition, offset, check.shown(key)), 0)
+  end
+end
+
+local function loses_digits(value)
+  if type(value) == "number" then return tonumber(("%.14g"):format(value)) ~= value end
+  if type(value) ~= "table" then return false end
+  for _, item in next, value do
+    if loses_digits(item) then return true end
+  end
+  return false
+end
+
+-- lua-cjson rounds numbers to 14 digits, which would corrupt ids and microsecond timestamps.
+local function encode_exactly(json, value)
+  local text = json.encode(value) -- This also rejects cycles.
+  if not loses_digits(value) then return text end
+  if type(value) == "number" then return core.key(value) or ("%.17g"):format(value) end
+  local items, is_array, last = {}, text:sub(1, 1) == "[", 0
+  for key, item in next, value do
+    if not is_array then
+      items[#items + 1] = json.encode(tostring(key)) .. ":" .. encode_exactly(json, item)
+    elseif type(key) == "number" then
+      last = math.max(last, key)
+    end
+  end
+  for i = 1, last do items[i] = encode_exactly(json, value[i]) end
+  return (is_array and "[%s]" or "{%s}"):format(table.concat(items, ","))
+end
+
+---@class sediment.table.codec
+---@field decode function|false
+---@field encode function|false
+
+---@param topic string
+---@param options table
+---@return sediment.table.codec? codec
+---@return string? message
+---@return string? code
+function codec.new(topic, options)
+  if options.format ~= "json" then
+    return { decode = options.decode and decoder(topic, options.decode) or false, encode = false }
+  end
+  local found, cjson = pcall(require, "cjson")
+  if not found then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
+  local json = cjson.new() -- The program's settings must not change what is stored.
+  if json.decode_array_with_array_mt then json.decode_array_with_array_mt(true) end
+  return {
+    decode = decoder(topic, json.decode),
+    encode = function(value) return encode_exactly(json, value) end,
+  }
+end
+
+return codec

@@ -1,0 +1,88 @@
+-- Reads the state of a partition at a past time: each key's last record up to that timestamp.
+local record_size = require "sediment.record_size"
+
+local history = {}
+
+local function scan(self, p, start, time)
+  local reader, message, code = self.log.reader(self.topic, p, start, false)
+  if not reader then return nil, message, code end
+  local found = { records = {}, last = -1, gap = math.huge, later = math.huge }
+  local expected = start
+  while true do
+    local offset, key, value, timestamp, headers = reader:next()
+    if not offset and key then
+      reader:close()
+      return nil, key, value
+    end
+    local position = offset or reader:position() or expected
+    if position > expected then found.gap = math.min(found.gap, expected) end
+    found.position = position
+    if not offset then break end
+    if timestamp > time and offset == found.last + 1 then found.adjacent = offset end
+    if timestamp <= time then
+      found.last = offset
+      if key then found.records[key] = value and { key, value, offset, timestamp } end
+    elseif offset < found.later then
+      found.later, found.later_time = offset, timestamp
+    end
+    expected = offset + 1
+    if self.pace then self.pace(record_size(key, value, headers)) end
+  end
+  reader:close()
+  return found
+end
+
+-- A cluster does not report how far it has cleaned, but it never cleans within the lag.
+local function cluster_bounds(self, found, now)
+  local config, message, code = self.topic:config()
+  if not config then return nil, message, code end
+  if not tostring(config["cleanup.policy"]):find "compact" then return -1, 0 end
+  local floor = found.adjacent ~= found.last + 1 and found.position > found.last + 1 and math.huge
+    or -1
+  local protected = now - (found.later_time or now) < config["min.compaction.lag.ms"]
+  return floor, protected and found.later or math.huge
+end
+
+--- Returns what may have removed a record that the state needs, false, or nil, message, code.
+local function loss(self, p, found, time, now)
+  local start, log_end, floor, cleaned_end = self.log.bounds(self.topic, p)
+  if not start then return nil, log_end, floor end
+  if start > 0 and time < now then return ("records before %.0f were deleted"):format(start) end
+  if found.gap > found.last + 1 then return false end
+  if not cleaned_end then
+    local code
+    floor, cleaned_end, code = cluster_bounds(self, found, now)
+    if not floor then return nil, cleaned_end, code end
+  end
+  -- Removing a record is harmless only if the record that superseded it is not after `time`.
+  local superseded_later = found.later < cleaned_end or cleaned_end > found.position
+    and cleaned_end < math.huge
+  if superseded_later or (floor > found.last and time < now) then
+    return "compaction may have removed values from that time (see min.compaction.lag.ms)"
+  end
+  return false
+end
+
+---@param self table the state table
+---@param p integer
+---@param time integer
+---@param now integer
+---@return table[]? records key, value, offset and timestamp
+---@return integer|string|nil position or the message
+---@return string? code
+function history.read(self, p, time, now)
+  local start, message, code = self.log.bounds(self.topic, p)
+  local found, lost
+  if start then found, message, code = scan(self, p, start, time) end
+  if found then lost, message, code = loss(self, p, found, time, now) end
+  if not found or lost == nil then return nil, message, code end
+  if lost then
+    local text = "the state of %s-%d at time %.0f is no longer available: %s"
+    return nil, text:format(self.name, p, time, lost), "offset_out_of_range"
+  end
+  local records = {}
+  for _, record in pairs(found.records) do records[#records + 1] = record end
+  return records, math.max(start, found.last + 1)
+end
+
+return history

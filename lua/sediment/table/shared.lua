@@ -1,0 +1,231 @@
+-- State tables in a mapped file that all processes share (csrc/table).
+local check = require "sediment.check"
+local class = require "sediment.table.class"
+local compiled = require "sediment.compiled"
+local core = require "sediment.core"
+local lazy = require "sediment.lazy"
+local steps = require "sediment.table.shared.steps"
+
+local cache = lazy.func "sediment.table.shared.cache"
+local update_readonly = lazy.func "sediment.table.shared.readonly"
+
+local Table, check_open = class.new()
+
+local REPAIRS, POLL_MS, BUFFER_BYTES = 10, 500, 8192
+
+local ffi = compiled.ffi
+local copy_value = ffi and compiled.bind("map_get", "int", "void *, const char *, int, char *, int")
+
+local function catch_up(self, finish)
+  local done, message, code = self.driver(self, finish)
+  if done and self.writable and not self.source then
+    self.source = self.map
+    self.buffer = ffi and not self.decode and ffi.new("char[?]", BUFFER_BYTES) or false
+  end
+  return done, message, code
+end
+
+local function update(self, finish)
+  local done, message, code = catch_up(self, finish)
+  if not done then return nil, message, code end
+  if self.writable then return self.map:changes() end
+  local changes = self.unreported
+  self.unreported, self.changes = 0, self.changes + changes
+  return changes
+end
+
+-- Reads raise their failures, because nil would mean that the key is absent.
+local function read(self, method, argument)
+  for _ = 1, REPAIRS do
+    local source = self.source
+    if source then
+      local a, b, c, d = source[method](source, argument)
+      if a ~= false then return a, b, c, d end
+    end
+    check.or_throw(catch_up(self))
+  end
+  check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+end
+
+local function entry(self, key)
+  local source = self.source
+  local value, offset, timestamp, p
+  if source then value, offset, timestamp, p = source:entry(key) end
+  if value == false or not source then value, offset, timestamp, p = read(self, "entry", key) end
+  if value and self.decode then value = self.cached_decode(value, key, p, offset) end
+  if value == nil then return nil end
+  return value, offset, timestamp
+end
+
+function Table:get(key)
+  check_open(self, "get")
+  if type(key) ~= "string" then key = class.to_key(key, "get") end
+  local buffer = self.buffer
+  if buffer then
+    local size = copy_value(self.map, key, #key, buffer, BUFFER_BYTES)
+    if size >= 0 then return ffi.string(buffer, size) end
+    if size == -1 then return nil end
+  end
+  return (entry(self, key))
+end
+
+function Table:entry(key)
+  check_open(self, "entry")
+  return entry(self, class.to_key(key, "entry"))
+end
+
+-- The part of a file that an iteration has passed was intact, so it can be listed again.
+local function keys_before(self, cursor, limit, prefix)
+  local keys, at = {}, 0
+  while at < limit do
+    local key
+    at, key = cursor:next(at, prefix)
+    if not at then check.or_throw(nil, "the table " .. self.name .. " is corrupt", "corrupt") end
+    keys[key] = at <= limit
+  end
+  return keys
+end
+
+local function iterate(self, prefix)
+  local cursor, at, visited = read(self, "cursor"), 0, nil
+  return function()
+    while cursor do
+      local following, key, value, offset, _, p = cursor:next(at, prefix)
+      if following then
+        at = following
+        if visited and visited[key] then value = nil end
+        if value and self.decode then value = self.decode(value, key, p, offset) end
+        if value ~= nil then return key, value end
+      elseif following == nil then
+        cursor:close()
+        cursor = nil
+      else
+        check.or_throw(catch_up(self))
+        visited = keys_before(self, cursor, visited and math.huge or at, prefix)
+        cursor:close()
+        cursor, at = read(self, "cursor"), 0
+      end
+    end
+    return nil
+  end
+end
+
+local function no_index(method)
+  error("bad argument #1 to '" .. method .. "' (a shared table has no indexes)", 3)
+end
+
+function Table:lookup()
+  check_open(self, "lookup")
+  no_index "lookup"
+end
+
+function Table:count(name)
+  check_open(self, "count")
+  if name ~= nil then no_index "count" end
+  return (read(self, "count"))
+end
+
+function Table:offset(p)
+  check_open(self, "offset")
+  p = p or 0
+  if check.whole(p) and p >= 0 and p < 2 ^ 31 then
+    local position, _, start = read(self, "position", p)
+    if start >= 0 then return position end
+  end
+  return nil, "there is no partition " .. tostring(p) .. " in the table", "unknown_partition"
+end
+
+function Table:update()
+  check_open(self, "update")
+  return update(self, self.scheduler == steps.blocking)
+end
+
+-- The ends come before the update, so that a record between the two is not slept through.
+local function poll(self)
+  local count, message, code = self.topic:partitions()
+  if code == "unknown_topic" then return update(self) end
+  if not count then return nil, message, code end
+  for p = 0, count - 1 do
+    local start, log_end, why = self.log.bounds(self.topic, p)
+    if not start then return nil, log_end, why end
+    self.ends[p] = log_end
+  end
+  return Table.update(self)
+end
+
+function Table:wait(timeout_ms)
+  check_open(self, "wait")
+  check.timeout("wait", 1, timeout_ms, 2)
+  local deadline = core.monotonic_ms() + (timeout_ms or math.huge)
+  while true do
+    local result, message, code = poll(self)
+    local left = deadline - core.monotonic_ms()
+    if result ~= 0 or left <= 0 then return result, message, code end
+    result, message, code = self.log.wait_any(class.awaited(self), math.min(left, POLL_MS))
+    if result == nil then return nil, message, code end
+  end
+end
+
+function Table:snapshot()
+  check_open(self, "snapshot")
+  error("snapshot: a shared table needs no snapshot, because its file outlives the process", 2)
+end
+
+function Table:stats()
+  check_open(self, "stats")
+  local keys, bytes = read(self, "count")
+  local stats = { keys = keys, file_bytes = bytes, changes = self.changes, origin = "shared" }
+  if self.writable then
+    local built
+    stats.changes, built, stats.note, stats.note_code = self.map:history()
+    if built then stats.origin = "log" end
+  elseif not (self.source --[[@as table]]).base then
+    stats.origin, stats.note_code = "log", "readonly"
+    stats.note = "the table is in private memory until a writer builds the shared file"
+  end
+  return stats
+end
+
+function Table:close()
+  check.receiver(self, Table, "close", 2)
+  self.closed, self.source, self.overlay, self.cached_decode = true, false, false, false
+  if self.map then self.map:close() end
+  return true
+end
+
+local function no_refusal() end
+local function read_on(self) return update(self) end
+local function offset_of(self, key) return (select(2, entry(self, key))) end
+
+local function apply_own(self, _, _, _, _, status)
+  if status ~= steps.REWRITING then return status == steps.DONE end
+  if self.scheduler.defer(self) then self.scheduler.pause(self, status, 0) end
+  return true
+end
+
+--- Adds its fields to those that all tables have, and reads the topic.
+---@param self table
+---@param options table
+---@return table? state
+---@return string? message
+---@return string? code
+return function(self, options)
+  local map, message, code = self.log.map_open(self.topic)
+  if map == nil then return nil, message, code end
+  self.map, self.writable = map, map and map:is_writable()
+  self.driver = self.writable and (self.log.update_shared or steps.update) or update_readonly
+  self.scheduler = self.scheduler or steps.blocking
+  self.cached_decode = self.decode and cache(self.decode, options.cache_bytes)
+  self.source, self.buffer, self.opening = false, false, true
+  self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
+  self.verified = {} -- kafka/table/shared.lua
+  self.iterate, self.catch_up, self.offset_of = iterate, catch_up, offset_of
+  self.refusal, self.read_on, self.apply_own = no_refusal, read_on, apply_own
+  setmetatable(self, Table)
+  local changes
+  changes, message, code = self:update()
+  self.opening = false
+  if changes or (code == "busy" and self.scheduler.defer(self)) then return self end
+  self:close()
+  return nil, message, code
+end

@@ -1,0 +1,73 @@
+-- How the steps of a shared table's work are run. resty.sediment supplies a scheduler that yields.
+local steps = {
+  -- sdm_table_status
+  DONE = 0, REWRITING = 1, MORE = 2, LOCKED = 3,
+}
+
+---@class sediment.table.scheduler
+---@field may_block fun(): boolean whether to wait for the lock, rather than poll it
+---@field pause fun(state: table, status: integer, count: integer): boolean false ends the update
+---@field defer fun(state: table): boolean whether it will finish the work in the background
+
+---@type sediment.table.scheduler
+steps.blocking = {
+  may_block = function() return true end,
+  pause = function() return true end,
+  defer = function() return false end,
+}
+
+--- Call between two steps. Returns nil, message, code if the update must end here.
+---@param state table
+---@param status integer
+---@param count integer the steps of this update so far
+---@return true?, string?, string?
+function steps.pause(state, status, count)
+  local resumes = state.scheduler.pause(state, status, count)
+  if state.closed then return nil, "the table was closed during the update", "closed" end
+  if resumes then return true end
+  state.scheduler.defer(state)
+  return nil, "the table " .. state.name .. " is catching up in the background, and this phase "
+    .. "cannot wait for it", "busy"
+end
+
+--- Updates a table from a local store.
+---@param state table
+---@param finish boolean whether to complete a rewrite too
+---@return true?, string?, string?
+function steps.update(state, finish)
+  local map, scheduler, count = state.map, state.scheduler, 0
+  local status, build, p, target
+  while true do
+    status, build, p, target = map:step(scheduler.may_block(), build, p, target)
+    if not status then return nil, build, p end
+    if status == steps.DONE then return true end
+    if status == steps.REWRITING and not finish then
+      scheduler.defer(state)
+      return true
+    end
+    count = count + 1
+    local resumed, message, code = steps.pause(state, status, count)
+    if not resumed then return nil, message, code end
+  end
+end
+
+--- Checks that the last record that the file has applied is still the one in the log.
+---@param state table
+---@param p integer
+---@param offset integer
+---@param hash integer
+---@return boolean?, string?, string?
+function steps.matches_log(state, p, offset, hash)
+  local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p)
+  if not start then return nil, log_end, floor end
+  if offset < start or offset >= log_end then return offset < start end
+  local reader, message, code = state.log.reader(state.topic, p, offset, false)
+  if not reader then return code == "offset_out_of_range" or nil, message, code end
+  local found, key, value, timestamp = reader:next()
+  reader:close()
+  if not found and key then return nil, key, value end
+  if found == offset then return state.map:hash(key, value, timestamp) == hash end
+  return not cleaned_end or offset < cleaned_end
+end
+
+return steps

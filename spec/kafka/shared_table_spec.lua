@@ -1,0 +1,77 @@
+-- Shared tables of a cluster's topics, against a real broker.
+local contents = require("state").contents
+local real = require "kafka.real"
+local sediment = require "sediment"
+local support = require "support"
+
+describe("a cluster's shared table", function()
+  local dir, store, topic, name, now
+  local CONFIG = { cleanup_policy = "compact,delete", delete_retention_ms = 60000 }
+
+  local function open(from) return assert((from or store):table(name, { shared = true })) end
+
+  before_each(function()
+    now, dir, name = os.time() * 1000, support.path(), real.fresh()
+    store = assert(sediment.open(real.PATH, { state_dir = dir, clock = function() return now end }))
+    topic = assert(store:topic(name, CONFIG))
+    assert(topic:append_batch { { key = "a", value = "1" }, { key = "b", value = "1" } })
+  end)
+  after_each(function()
+    store:close()
+    support.cleanup()
+  end)
+
+  it("is fetched by one of four processes", function()
+    for i = 1, 20000 do assert(topic:append_async(i, "v")) end
+    assert(topic:flush())
+    local pipes, fetched = {}, 0
+    for i = 1, 4 do
+      pipes[i] = support.launch(dir .. i .. ".lua", [[
+        local store = assert(require("sediment").open(arg[1], { state_dir = arg[2] }))
+        local methods, fetched = debug.getregistry()["sediment.map"].__index, 0
+        local apply = methods.apply
+        function methods.apply(...) fetched = fetched + 1 return apply(...) end
+        print(assert(store:table(arg[3], { shared = true })):count(), fetched)]],
+        real.PATH, dir, name)
+    end
+    for _, pipe in ipairs(pipes) do
+      local output = pipe:read "*a"
+      fetched = fetched + assert(output:match "^20002\t(%d+)\nstatus 0", output)
+    end
+    assert.is_true(fetched >= 20002 and fetched < 21000, fetched)
+  end)
+
+  it("is rebuilt after delete.retention.ms only if there are unread records", function()
+    local state = open()
+    now = now + 60000
+    assert.same({ 0 }, { state:update(), state:stats().note_code })
+    now = now + 60000
+    assert(state:delete "a")
+    assert.same({ "b=1", "resync" }, { contents(state), state:stats().note_code })
+  end)
+
+  it("follows the log start", function()
+    local state = open()
+    assert(topic:delete_records(1))
+    assert.same({ 1, "b=1" }, { state:update(), contents(state) })
+  end)
+
+  it("is rebuilt for a recreated topic", function()
+    open():close()
+    assert(store:delete_topic(name))
+    topic = assert(store:topic(name, CONFIG))
+    for _, key in ipairs { "x", "y", "z" } do assert(topic:append(key, "2")) end
+    assert.equal("x=2 y=2 z=2", contents(open()))
+  end)
+
+  it("serves a read-only store", function()
+    local readonly = assert(sediment.open(real.PATH, { state_dir = dir, readonly = true }))
+    local early = open(readonly)
+    assert.equal("a=1 b=1", contents(early))
+    open()
+    assert(topic:append("a", nil))
+    assert(early:update())
+    assert.same({ "b=1", "shared" }, { contents(early), early:stats().origin })
+    readonly:close()
+  end)
+end)

@@ -1,0 +1,79 @@
+-- Kills processes that write, rewrite and compact one shared table, while this one reads it.
+--     lua spec/kills/tables.lua KILLS [SEED]
+package.path = "spec/support/?.lua;" .. package.path
+local core = require "sediment.core"
+local contents = require("state").contents
+local support = require "support"
+
+local wanted, seed = tonumber(arg[1]), tonumber(arg[2] or 1)
+math.randomseed(seed)
+
+-- Each counter only rises, and each value repeats its number, so that a torn one shows.
+local WRITER = [[
+math.randomseed(tonumber(arg[2]))
+local store = assert(require("sediment").open(arg[1], { background = false }))
+local topic, state = store:topic "t", assert(store:table("t", { shared = true }))
+print "started"
+io.flush()
+for _ = 1, 1e6 do
+  local key = "c" .. math.random(20)
+  local value, offset = state:entry(key)
+  local text = ("%d "):format((value or "0"):match "%d+" + 1):rep(math.random(100))
+  local done, message, code = state:put(key, text, { if_offset = offset or false })
+  assert(done or code == "conflict", message)
+  assert(topic:append("k" .. math.random(3000), math.random(3) > 1 and text or nil))
+  if math.random(400) == 1 then assert(store:maintain()) end
+end]]
+
+local path, store = support.begin {
+  cleanup_policy = "compact", partitions = 3, segment_bytes = 100000, delete_retention_ms = 0,
+  file_delete_delay_ms = 0,
+}
+local readers = {
+  assert(store:table("t", { shared = true })),
+  assert(support.open(path, { readonly = true }):table("t", { shared = true })),
+}
+local counters = { {}, {} }
+
+local function read_for(ms)
+  local deadline = core.monotonic_ms() + ms
+  while core.monotonic_ms() < deadline do
+    local r, key = math.random(2), "c" .. math.random(20)
+    local value = readers[r]:get(key) or "0 "
+    local word = value:match "^%d+ "
+    assert(value:gsub(word, "") == "", "a torn value")
+    assert(tonumber(word) >= (counters[r][key] or 0), "a counter went back")
+    counters[r][key] = tonumber(word)
+    if math.random(1000) == 1 then
+      local changes, message, code = readers[r]:update()
+      assert(changes or r == 2 and code == "io", message) -- It cannot finish a crashed swap.
+    end
+  end
+end
+
+local kills = 0
+while kills < wanted do
+  local writers = {}
+  for i = 1, 3 do
+    writers[i] = { support.launch(path .. i .. ".lua", WRITER, path, math.random(1e9)) }
+    assert(writers[i][1]:read "*l" == "started")
+  end
+  for _, writer in ipairs(writers) do
+    read_for(math.random(60))
+    os.execute("kill -KILL " .. writer[2])
+    local output = writer[1]:read "*a"
+    assert(output:find "status 137", output)
+    writer[1]:close()
+    kills = kills + 1
+  end
+  assert(store:topic("t"):roll "all")
+  local expected = contents(assert(store:table "t"))
+  for _, state in ipairs(readers) do
+    assert(state:update())
+    assert(contents(state) == expected, "the table differs from the log")
+    assert(state:count() == select(2, expected:gsub("=", "")), "the count is wrong")
+    assert(state:stats().note_code ~= "corrupt", state:stats().note)
+  end
+end
+support.cleanup()
+print(("shared tables: %d passed, 0 failed"):format(kills))

@@ -1,0 +1,69 @@
+local scripts = require "scripts"
+local server = require "nginx.server"
+local support = require "support"
+
+describe("a table in nginx", function()
+  if server.missing then return it("runs", function() pending(server.missing) end) end
+  local nginx, path, topic, _
+
+  before_each(function() path, _, topic = support.begin { retention_ms = -1 } end)
+  after_each(function()
+    nginx:stop()
+    support.cleanup()
+  end)
+
+  local function start(init, workers)
+    nginx = server.start {
+      workers = workers or 1,
+      http = "lua_max_running_timers 4;",
+      init_worker = ([[store = require("resty.sediment").open(%q)
+        function eventually(f) for _ = 1, 3000 do if f() then return true end ngx.sleep(0.01) end
+        end ]]):format(path) .. init,
+      server = [[location / { content_by_lua_block {
+        ngx.req.read_body()
+        ngx.print(assert(loadstring(ngx.req.get_body_data()))())
+      } }]],
+    }
+  end
+
+  local function run(text, url, options)
+    return nginx:get(url or "/", (options or "") .. " --data-binary " .. scripts.quote(text))
+  end
+
+  for _, shared in ipairs { "false", "true" } do
+    it("follows appends and deletions with shared = " .. shared, function()
+      start(([[for i = 1, 10 do state = store:table("t", { follow = true, shared = %s }) end]])
+        :format(shared))
+      topic:append("a", "1")
+      assert.equal("true", run [[return eventually(function() return state:get "a" end)]])
+      topic:delete_records(1)
+      assert.equal("true", run [[return eventually(function() return not state:get "a" end)]])
+      assert.equal("true", run "return (state:close())")
+      nginx:stop()
+      assert.equal("", nginx:errors())
+    end)
+
+    it("counts in four workers with shared = " .. shared, function()
+      start(([[state = store:table("t", { format = "json", shared = %s })]]):format(shared), 4)
+      run([[repeat
+        local n, offset = state:entry "n"
+        ngx.sleep(0.001)
+      until state:put("n", (n or 0) + 1, { if_offset = offset or false, sync = true })
+      return ""]], "/[1-30]", "-Z --parallel-immediate")
+      assert.equal("30", run [[state:update() return state:get "n"]])
+      assert.equal("", nginx:errors())
+    end)
+  end
+
+  it("leaves a long build to the background, and reads wait for it", function()
+    for i = 1, 100000 do topic:append(i, "v") end
+    start [[state = assert(store:table("t", { shared = true }))
+      ngx.timer.at(0, function()
+        local ticks = 0
+        ngx.thread.spawn(function() while not result do ngx.sleep(0.001) ticks = ticks + 1 end end)
+        result = state:get(100000) .. " " .. tostring(ticks > 0)
+      end)]]
+    assert.equal("v true", run "eventually(function() return result end) return result")
+    assert.equal("", nginx:errors())
+  end)
+end)

@@ -1,0 +1,118 @@
+/* A store with a shared table, and the log as the oracle for its contents. */
+#ifndef SPEC_SIM_TABLE_FIXTURE_H
+#define SPEC_SIM_TABLE_FIXTURE_H
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/open.h"
+#include "store/table/append.h"
+#include "store/table/update.h"
+
+#define REQUIRE(condition) ((condition) ? (void)0 : violated(__FILE__, __LINE__, #condition))
+
+enum { PARTITIONS = 2, KEYS = 256 };
+
+static inline _Noreturn void violated(const char *file, int line, const char *condition) {
+  printf("%s:%d: %s (%s)\n0 passed, 1 failed\n", file, line, condition, sdm_errmsg());
+  fflush(stdout);
+  abort();
+}
+
+typedef struct fixture {
+  sdm_store *store;
+  sdm_topic *topic;
+  sdm_table *table;
+  int64_t now;
+} fixture;
+
+static inline fixture fixture_open(sdm_fs *fs, const char *root, int64_t now) {
+  sdm_setting settings[] = {
+      {"partitions", {.type = SDM_VALUE_INT, .integer = PARTITIONS}},
+      {"cleanup.policy", {.type = SDM_VALUE_STRING, .string = "compact,delete"}},
+      {"delete.retention.ms", {.type = SDM_VALUE_INT, .integer = 0}},
+      {"file.delete.delay.ms", {.type = SDM_VALUE_INT, .integer = 0}}};
+  fixture f = {.now = now};
+  REQUIRE(sdm_store_open_on(fs, root, &(sdm_store_options){.create = true}, now, &f.store) == 0);
+  REQUIRE(sdm_topic_open(f.store, "t", &(sdm_settings){settings, 4}, now, &f.topic) == 0);
+  REQUIRE(sdm_table_open(f.topic, &f.table) == 0);
+  return f;
+}
+
+/* As if the process had crashed. */
+static inline void fixture_drop(fixture *f) {
+  sdm_table_free(f->table);
+  sdm_topic_release(f->topic);
+  sdm_store_unref(f->store);
+}
+
+static inline sdm_log *fixture_log(fixture *f, int partition) {
+  sdm_log *log = NULL;
+  REQUIRE(sdm_topic_log(f->topic, partition, f->now, &log) == 0);
+  return log;
+}
+
+/* The value 0 deletes the key. With `apply`, returns the result of the table's first step. */
+static inline int fixture_write(fixture *f, uint8_t key, uint32_t value, bool apply) {
+  sdm_table_write w = {.record = {.key = &key,
+                                  .key_size = 1,
+                                  .value = value ? &value : NULL,
+                                  .value_size = value ? 4 : -1,
+                                  .timestamp = f->now},
+                       .partition = key % PARTITIONS,
+                       .since = -1};
+  REQUIRE(sdm_table_append(f->topic, &w, f->now) == 1);
+  return apply ? sdm_table_appended(f->table, f->topic, key % PARTITIONS, &w.record, f->now) : 0;
+}
+
+/* Returns the value, 0 if the key is absent, or a negative number if the table cannot say. */
+static inline int64_t fixture_get(fixture *f, int key) {
+  sdm_table_file *view = sdm_table_view(f->table);
+  sdm_table_entry e;
+  uint32_t value;
+  int rc = view ? sdm_table_find(view, &(uint8_t){(uint8_t)key}, 1, &e) : -1;
+  if (rc != 1) return rc;
+  REQUIRE(e.value_size == sizeof value);
+  memcpy(&value, e.value, sizeof value);
+  return value;
+}
+
+static inline void fixture_replay(fixture *f, uint32_t values[KEYS]) {
+  memset(values, 0, KEYS * sizeof *values);
+  for (int p = 0; p < PARTITIONS; p++) {
+    sdm_log *log = fixture_log(f, p);
+    sdm_reader *reader;
+    sdm_record r;
+    int rc;
+    REQUIRE(sdm_reader_open(log, sdm_log_start(log), SDM_TO_END, 0, &reader) == 0);
+    while ((rc = sdm_reader_next(reader, &r)) == 1) {
+      memcpy(&values[*(const uint8_t *)r.key], r.value ? r.value : &(uint32_t){0}, 4);
+    }
+    REQUIRE(rc == 0);
+    sdm_reader_close(reader);
+  }
+}
+
+/* Updates the table and compares it with the log. A read may report corruption, but only once. */
+static inline void fixture_check(fixture *f) {
+  uint32_t values[KEYS];
+  uint64_t keys = 0;
+  sdm_table_state state;
+  fixture_replay(f, values);
+  REQUIRE(sdm_table_update(f->table, f->topic, f->now) == 0);
+  for (int key = 0; key < KEYS; key++) {
+    if (fixture_get(f, key) < 0) REQUIRE(sdm_table_update(f->table, f->topic, f->now) == 0);
+    REQUIRE(fixture_get(f, key) == values[key]);
+    keys += values[key] != 0;
+  }
+  REQUIRE(sdm_table_read_state(f->table->view, &state) == 0 && state.keys == keys);
+}
+
+/* A small table with overwritten and deleted keys. */
+static inline void fixture_fill(fixture *f) {
+  for (uint32_t i = 0; i < 20; i++) fixture_write(f, (uint8_t)(i % 12), i % 7 ? i : 0, false);
+  fixture_check(f);
+}
+
+#endif

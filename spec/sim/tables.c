@@ -1,0 +1,133 @@
+/* Shared tables on the simulated disk. */
+#include "command.h"
+#include "sim/disk.h"
+#include "sim/table_fixture.h"
+
+static const char USAGE[] =
+    "tables [--seed N] [--histories N]   crash at each call, and fail some of them\n"
+    "tables --flips [--every N]          flip each bit, and cut the file at each length\n";
+
+#define NOW 1700000000000
+
+static uint64_t checks;
+
+typedef struct history {
+  sim_disk *disk;
+  fixture f;
+  bool injected;
+} history;
+
+static void check_crash(sim_disk *disk, int64_t now, bool same_boot) {
+  fixture f = fixture_open(sim_fs(disk), SIM_ROOT, now);
+  fixture_check(&f);
+  REQUIRE(same_boot ? f.table->note.code != SDM_CORRUPT : f.table->built);
+  fixture_drop(&f);
+  sim_free(disk);
+  checks++;
+}
+
+static void crash(history *h) {
+  sim_profile profile = (sim_profile)(lrand48() % SIM_HONEST);
+  check_crash(sim_death(h->disk), h->f.now, true);
+  check_crash(sim_power_loss(h->disk, profile, (uint64_t)lrand48()), h->f.now, false);
+}
+
+static int before_call(void *context, sim_call call, const char *path, size_t *partial) {
+  history *h = context;
+  (void)call, (void)partial;
+  if (!strstr(path, SDM_TABLE_SUFFIX)) return 0;
+  crash(h);
+  if (lrand48() % 25 != 0) return 0;
+  h->injected = true;
+  return sdm_fail(lrand48() % 2 ? SDM_DISK_FULL : SDM_IO, "injected");
+}
+
+static int operate(fixture *f) {
+  sdm_log *log = fixture_log(f, (int)(lrand48() % PARTITIONS));
+  int64_t offset = 0, start = sdm_log_start(log);
+  long choice = lrand48() % 10;
+  int rc = 0;
+  f->now += 10;
+  if (choice == 0) return sdm_table_erase(f->topic, lrand48() % 2, f->now);
+  if (choice == 1) return sdm_table_update(f->table, f->topic, f->now);
+  if (choice == 2) {
+    REQUIRE(sdm_log_latest(log, &offset) == 0);
+    return sdm_log_delete_records(log, start + lrand48() % (offset - start + 1), f->now, &offset);
+  }
+  if (choice < 6) {
+    REQUIRE(sdm_log_roll(log, f->now, &offset) == 0);
+    return sdm_topic_compact(f->topic, true, f->now, &(sdm_compact_report){0});
+  }
+  for (long n = lrand48() % 60; n >= 0 && rc >= 0; n--) {
+    rc = fixture_write(f, (uint8_t)lrand48(), lrand48() % 5 ? (uint32_t)lrand48() : 0, choice < 8);
+  }
+  return rc;
+}
+
+static void run_history(uint64_t seed) {
+  history h = {.disk = sim_new()};
+  srand48((long)seed);
+  h.f = fixture_open(sim_fs(h.disk), SIM_ROOT, NOW);
+  for (int i = 0; i < 50; i++) {
+    h.injected = false;
+    sim_set_hook(h.disk, before_call, &h);
+    REQUIRE(operate(&h.f) >= 0 || h.injected);
+    sim_set_hook(h.disk, NULL, NULL);
+    crash(&h);
+    if (i % 10 == 9) fixture_check(&h.f);
+  }
+  fixture_drop(&h.f);
+  sim_free(h.disk);
+}
+
+enum { ZERO_THE_REST = 8, TRUNCATE, FAULTS };
+
+/* Returns false past the end of the file. Faults below 8 flip that bit. */
+static bool check_fault(const sim_disk *intact, size_t at, unsigned fault, bool in_use) {
+  sim_disk *disk = sim_death(intact);
+  fixture f = fixture_open(sim_fs(disk), SIM_ROOT, NOW);
+  REQUIRE(sdm_table_update(f.table, f.topic, NOW) == 0 && !f.table->built);
+  sdm_table_file *file = f.table->file;
+  uint8_t *bytes = (uint8_t *)file->page;
+  size_t size = (size_t)(file->heap - bytes) + file->state.heap_used;
+  if (fault < 8) bytes[at] ^= (uint8_t)(1 << fault);
+  if (fault >= ZERO_THE_REST && at < size) memset(bytes + at, 0, size - at);
+  if (fault == TRUNCATE) REQUIRE(sim_fs(disk)->truncate(file->file, (int64_t)at) == 0);
+  if (!in_use) {
+    fixture_drop(&f);
+    f = fixture_open(sim_fs(disk), SIM_ROOT, NOW);
+  }
+  if (at % 2) fixture_check(&f);
+  REQUIRE(fixture_write(&f, 1, 99, true) >= 0);
+  REQUIRE(sdm_table_erase(f.topic, true, NOW) == 0);
+  fixture_check(&f);
+  fixture_drop(&f);
+  sim_free(disk);
+  checks++;
+  return at < size;
+}
+
+static void run_flips(uint64_t every) {
+  sim_disk *intact = sim_new();
+  fixture f = fixture_open(sim_fs(intact), SIM_ROOT, NOW);
+  fixture_fill(&f);
+  fixture_drop(&f);
+  uint64_t i = 0;
+  while (check_fault(intact, i / 2 / FAULTS, (unsigned)(i / 2 % FAULTS), i % 2)) i += every;
+  sim_free(intact);
+}
+
+int main(int argc, char **argv) {
+  uint64_t seed = 1, histories = 1, every = 1;
+  bool flips = false;
+  const command_option options[] = {{"--seed", .number = &seed},
+                                    {"--histories", .number = &histories},
+                                    {"--every", .number = &every},
+                                    {"--flips", .given = &flips},
+                                    {0}};
+  command_line(argc, argv, options, USAGE);
+  if (flips) run_flips(every);
+  for (uint64_t i = 0; !flips && i < histories; i++) run_history(seed + i);
+  printf("shared tables: %llu passed, 0 failed\n", (unsigned long long)checks);
+  return 0;
+}

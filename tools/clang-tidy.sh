@@ -1,0 +1,12 @@
+#!/bin/sh
+# Runs clang-tidy on one file, unless it has passed with the same headers, flags and checks.
+#     tools/clang-tidy.sh CONFIG FILE FLAGS...
+config=$1 file=$2
+shift 2
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/sediment-lint
+inputs=$(${CC:-cc} -MM -MT '' "$@" "$file" | tr -d ':\\')
+key=$({ ls -lL "$(command -v clang-tidy)"; echo "$@"; cat "$config" "$file" $inputs; } | sha256sum)
+passed=$cache/${key%% *}
+[ -n "$inputs" ] && [ -e "$passed" ] && exit 0
+clang-tidy --quiet --config-file="$config" "$file" -- "$@" || exit 1
+{ mkdir -p "$cache" && touch "$passed"; } 2> /dev/null || true
