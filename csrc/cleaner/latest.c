@@ -38,16 +38,22 @@ static int map_keys(sdm_log *log, int64_t from, int64_t to, unsigned flags, late
   return rc;
 }
 
+/* A map's usual first size would dominate the cost of a topic with many small partitions. */
+static size_t map_budget(int64_t records) {
+  enum { FEW = 16384 };
+  return records > FEW ? SIZE_MAX / 4 : (size_t)((records > 0 ? records : 0) + 8) * 2 * sizeof(sdm_offset_slot);
+}
+
 int sdm_reader_open_latest(sdm_log *log, int64_t from, int64_t to, unsigned flags, sdm_reader **out) {
   sdm_reader *r = NULL;
   latest *l = sdm_calloc(1, sizeof *l);
   if (!l) return sdm_no_memory();
-  int rc = sdm_offset_map_init(&l->map, SIZE_MAX / 4, 0.75);
   int64_t dirty = sdm_first_dirty(log), end;
-  if (rc == 0) rc = sdm_log_latest(log, &end);
+  int rc = sdm_log_latest(log, &end);
   if (rc == 0 && to > end) to = end;             /* one end for both readings */
   if (rc == 0) rc = sdm_reader_open(log, from, to, flags, &r);
   if (rc == 0 && dirty < from) dirty = from;
+  if (rc == 0) rc = sdm_offset_map_init(&l->map, map_budget(to - dirty), 0.75);
   if (rc == 0 && dirty < to) rc = map_keys(log, dirty, to, flags, l);
   if (rc < 0) {
     sdm_reader_close(r);
