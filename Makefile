@@ -403,6 +403,7 @@ bench:  ## measure throughput and latency against the machine's limits (ARGS=W2)
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-tables
+	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
 	@$(MAKE) bench-nginx
 
 .PHONY: bench-compare
@@ -437,6 +438,12 @@ bench-kafka:  ## compare appends to a broker with kcat (COUNT=1000000 ROUNDS=3)
 
 # ---- installing: for both Luas, or for one with LUA=... on the command line ----
 
+MAN_PAGE := share/man/man1/sediment.1
+SHELLS := bash zsh fish
+COMPLETION_bash := share/bash-completion/completions/sediment
+COMPLETION_zsh := share/zsh/site-functions/_sediment
+COMPLETION_fish := share/fish/vendor_completions.d/sediment.fish
+
 INSTALL_FOR := 5.4 luajit
 INSTALL_LUA := $(LUA54)
 ifeq ($(filter install,$(GOALS)) $(origin LUA),install command line)
@@ -457,8 +464,13 @@ install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KA
 	install -D -m 644 build/libsediment.a '$(at)/lib/libsediment.a'; \
 	for f in $(wildcard bin/*); do install -D -m 755 "$$f" "$(at)/$$f"; \
 	  sed -i 's|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$(INSTALL_LUA)|' "$(at)/$$f"; done
-	@for f in LICENSE *.md docs/*.md; do \
+	@for f in LICENSE *.md docs/* examples/prometheus/*; do \
 	  install -D -m 644 "$$f" "$(at)/share/doc/sediment/$$f" || exit 1; done
+	@generate() { file='$(at)'/$$1; shift; \
+	  text=$$(SEDIMENT_LUA='$(INSTALL_LUA)' bin/sediment "$$@") || { echo "skipped $$file"; return; }; \
+	  install -D -m 644 /dev/null "$$file" && printf '%s\n' "$$text" > "$$file"; }; \
+	generate $(MAN_PAGE) help --man \
+	  $(foreach s,$(SHELLS),&& generate $(COMPLETION_$(s)) completion $(s))
 	@install -D -m 644 tools/sediment.pc.in '$(at)/lib/pkgconfig/sediment.pc'
 	@sed -i -e 's|@PREFIX@|$(PREFIX)|' -e 's|@VERSION@|$(VERSION)|' \
 	  -e 's|@LIBS@|$(strip $(LDFLAGS) $(LDLIBS))|' '$(at)/lib/pkgconfig/sediment.pc'
@@ -467,6 +479,7 @@ install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KA
 uninstall:  ## remove the installed files (PREFIX= DESTDIR=)
 	rm -rf $(foreach v,5.4 5.1,'$(at)/share/lua/$(v)/sediment' '$(at)/share/lua/$(v)/resty/sediment.lua' '$(at)/share/lua/$(v)/resty/sediment' '$(at)/lib/lua/$(v)/sediment') \
 	  '$(at)/include/sediment' '$(at)/lib/libsediment.a' '$(at)/lib/pkgconfig/sediment.pc' \
+	  '$(at)/$(MAN_PAGE)' $(foreach s,$(SHELLS),'$(at)/$(COMPLETION_$(s))') \
 	  '$(at)/share/doc/sediment' $(foreach f,$(wildcard bin/*),'$(at)/$(f)')
 
 .PHONY: rock install-rock

@@ -80,6 +80,7 @@ check_c_library() {
 }
 
 check_uninstall() {
+    grep -q "^.SS produce" "$prefix/share/man/man1/sediment.1" || fail "no man page was installed"
     make -s -C "$root" uninstall PREFIX="$prefix"
     [ -z "$(find "$prefix" -type f)" ] || fail "make uninstall left $(find "$prefix" -type f)"
 }

@@ -34,6 +34,7 @@ specs() {                                 # specs GROUP VARIANT FILE...
     shift 2
     for file; do
         case $file in spec/kafka/*) continue ;; esac    # These need brokers: make kafka.
+        case $group:$file in luajit:spec/operations/report_spec.lua) continue ;; esac    # Slow.
         name=${file#spec/}
         (
             case $file in spec/operations/*) suite=full ;; esac

@@ -1,8 +1,8 @@
 #include "inspect/purge.h"
 
 #include "cleaner/erase.h"
-#include "store/snapshot_file.h"
 #include "store/table/update.h"
+#include "store/snapshot_erase.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
 
@@ -26,11 +26,11 @@ int sdm_purge_partition(sdm_topic *t, int32_t partition, int64_t now) {
   return rc < 0 ? rc : sdm_erase_now(l, &t->config, now);
 }
 
-int sdm_purge_derived(sdm_topic *t) {
+int sdm_purge_derived(sdm_topic *t, int64_t now) {
   sdm_store *s = t->store;
   int rc = sdm_store_check_writable(s);
-  if (rc == 0) rc = sdm_snapshots_remove(s, &t->entry.id, false);
-  if (rc == 0) rc = sdm_table_erase(t, true, sdm_store_now(s));
+  if (rc == 0) rc = sdm_table_erase(t, true, now);
+  if (rc == 0) rc = sdm_snapshots_erase(t, now);
   if (rc == 0) rc = sdm_folders_unlink(s, INT64_MAX, &(int64_t){0});
   return rc == 0 ? s->env.fs->sync_dir(s->env.fs, s->env.root, NULL) : rc;
 }

@@ -10,7 +10,7 @@ int sdm_purge_compact(sdm_topic *t, int32_t partition, int64_t now, sdm_compact_
 /* Durably removes a partition's retired files, and the values before its log start. */
 int sdm_purge_partition(sdm_topic *t, int32_t partition, int64_t now);
 
-/* Durably removes the topic's snapshots, and the directories of deleted topics. */
-int sdm_purge_derived(sdm_topic *t);
+/* Durably removes the values in the topic's table files, and the directories of deleted topics. */
+int sdm_purge_derived(sdm_topic *t, int64_t now);
 
 #endif

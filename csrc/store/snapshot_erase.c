@@ -18,6 +18,7 @@ typedef struct candidate {
   char *path;
   sdm_file_info info;
   int64_t now;
+  bool force;
 } candidate;
 
 /* Returns 1 if the snapshot may hold a value that the partition no longer has. */
@@ -25,6 +26,7 @@ static int is_stale_in(const candidate *c, int32_t partition, sdm_snapshot_place
   sdm_log *l;
   sdm_log_bounds log;
   if (place.position < 0 || place.checked == ERASED) return 0;
+  if (c->force) return 1;
   int rc = sdm_topic_log(c->topic, partition, c->now, &l);
   if (rc == 0) rc = sdm_log_get_bounds(l, &log);
   if (rc != 0) return rc == SDM_UNKNOWN_PARTITION ? 1 : rc;
@@ -136,8 +138,8 @@ static int visit_shared(sdm_store *s, const char *name, int64_t now) {
 }
 
 /* `rest` follows the topic id in the file's name: an optional -NAME, then an optional .tmp. */
-static int visit(sdm_store *s, const char *topic, const char *rest, int64_t now) {
-  candidate c = {.now = now};
+static int visit(sdm_store *s, const char *topic, const char *rest, int64_t now, bool force) {
+  candidate c = {.now = now, .force = force};
   if (strstr(rest, SDM_TABLE_SUFFIX)) return visit_shared(s, topic, now);
   if (*rest == '-') rest++;
   size_t size = strcspn(rest, ".");
@@ -151,6 +153,7 @@ static int visit(sdm_store *s, const char *topic, const char *rest, int64_t now)
   }
   sdm_free(c.path);
   sdm_topic_release(c.topic);
+  if (force && rc == SDM_BUSY) return sdm_fail(rc, "a table is writing its snapshot; try again");
   return rc == SDM_BUSY || rc == SDM_NOT_FOUND || rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
 }
 
@@ -168,17 +171,24 @@ static bool find_topic(sdm_store *s, const char *id_text, char *name) {
   return found;
 }
 
-int sdm_snapshots_erase_stale(sdm_store *s, int64_t now) {
+/* With `only`, erases all snapshots of that topic instead of the stale ones of every topic. */
+static int visit_all(sdm_store *s, const char *only, int64_t now) {
   sdm_names names = {0};
   sdm_failure first = {0};
   char topic[SDM_TOPIC_NAME_MAX + 1];
   sdm_failure_note(&first, s->env.fs->list(s->env.fs, s->env.root, &names));
   for (size_t i = 0; i < names.count; i++) {
     const char *id = sdm_snapshot_topic_id(names.items[i]);
-    if (id && find_topic(s, id, topic)) {
-      sdm_failure_note(&first, visit(s, topic, id + SDM_UUID_TEXT, now));
+    if (id && find_topic(s, id, topic) && (!only || strcmp(topic, only) == 0)) {
+      sdm_failure_note(&first, visit(s, topic, id + SDM_UUID_TEXT, now, only != NULL));
     }
   }
   sdm_names_clear(&names);
   return sdm_failure_tell(&first);
+}
+
+int sdm_snapshots_erase_stale(sdm_store *s, int64_t now) { return visit_all(s, NULL, now); }
+
+int sdm_snapshots_erase(sdm_topic *t, int64_t now) {
+  return visit_all(t->store, t->entry.name, now);
 }

@@ -104,7 +104,7 @@ function Reader:read()
     self.line = self.next_line
     if stop - self.position > limit then
       problem = ("the row exceeds %d bytes; a closing quote may be missing"):format(limit)
-    elseif self.file and stop >= #self.buffer then
+    elseif self.file and stop >= #self.buffer and self.buffer:byte(stop) ~= LF then
       problem = refill(self)
     elseif not problem then
       local raw = self.buffer:sub(self.position, stop)

@@ -391,7 +391,7 @@ function topic:append_async(key, value, options) end
 function topic:append_batch(records, options) end
 
 ---@class sediment.records_options
----@field partition? integer default 0
+---@field partition? integer|"all" default 0; with "all", the iterator also returns the partition
 ---@field from? "earliest"|"latest"|"beginning"|"end"|integer|string|{ time: integer } default "earliest";
 ---{time=ms}: the first record at or after it, else the end
 ---@field to? integer|string exclusive; default: the log end at this call
@@ -459,8 +459,8 @@ function topic:wait(offset, timeout_ms, p) end
 function topic:delete_records(before_offset, p) end
 
 ---Closes the active segment and begins another.
----@param p? integer
----@return integer? base_offset
+---@param p? integer|"all"
+---@return integer|table<integer, integer>|nil base_offset by partition for "all"
 ---@return string? message
 ---@return sediment.code? code `readonly`, `io`, `disk_full`
 function topic:roll(p) end

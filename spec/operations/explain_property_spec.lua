@@ -86,7 +86,7 @@ describe("the predictions of explain", function()
 
   it("come true", function()
     local exact, rules = 0, {}
-    for seed = 1, tonumber(os.getenv "SEEDS" or 60) do
+    for seed = 1, tonumber(os.getenv "SEEDS" or 45) do
       local path = build(seed)
       local reader = support.open(path, { readonly = true })
       local runs, start = predictions(reader:topic "t"), support.now

@@ -1,8 +1,9 @@
-/* Input for `sediment produce`. */
+/* Input and progress of the command. */
 #include <lualib.h>
 #include <string.h>
 
 #include "lua/local.h"
+#include "os/activity.h"
 #include "os/stream.h"
 
 /* The file must be open. On both Luas its userdata begins with the stream. */
@@ -25,7 +26,13 @@ static int is_terminal(lua_State *L) {
   return 1;
 }
 
-/* core.append_lines(topic, text, partition) -> lines, records [, nil, message, code]
+/* core.show_activity(text | nil) */
+static int show_activity(lua_State *L) {
+  sdm_show_activity(luaL_optstring(L, 1, NULL));
+  return 0;
+}
+
+/* core.append_lines(topic, text, partition, from) -> lines, records, (rest | failure)
 ** Appends each terminated line that is not blank, without creating a Lua string for it. A line
 ** that fails is the last one counted. */
 static int append_lines(lua_State *L) {
@@ -33,7 +40,9 @@ static int append_lines(lua_State *L) {
   const char *at = luaL_checklstring(L, 2, &size), *end = at + size, *stop;
   int32_t partition = (int32_t)luaL_optinteger(L, 3, SDM_ANY_PARTITION), where;
   int64_t now, offset, lines = 0, records = 0;
-  luaL_argcheck(L, size <= INT32_MAX, 2, "too long");
+  size_t skipped = (size_t)luaL_checkinteger(L, 4) - 1;
+  luaL_argcheck(L, size <= INT32_MAX && skipped <= size, 2, "out of range");
+  at += skipped;
   sdm_topic *topic = sdml_topic_self(L, &now)->topic;
   int rc = 0;
   for (; rc == 0 && (stop = memchr(at, '\n', (size_t)(end - at))); at = stop + 1) {
@@ -46,13 +55,16 @@ static int append_lines(lua_State *L) {
   }
   sdml_pushint(L, lines);
   sdml_pushint(L, records);
-  return rc < 0 ? 2 + sdml_fail(L, rc) : 2;
+  if (rc < 0) return 2 + sdml_fail(L, rc);
+  lua_pushlstring(L, at, (size_t)(end - at));
+  return 3;
 }
 
 void sdml_add_ingest(lua_State *L) {
   static const luaL_Reg functions[] = {
       {"read_available", read_available},
       {"is_terminal", is_terminal},
+      {"show_activity", show_activity},
       {"append_lines", append_lines},
       {NULL, NULL},
   };

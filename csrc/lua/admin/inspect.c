@@ -176,7 +176,7 @@ static int compact_partition(lua_State *L) {
 static int purge(lua_State *L) {
   int64_t now, partition = luaL_optinteger(L, 2, -1);
   sdm_topic *topic = sdml_topic_self(L, &now)->topic;
-  int rc = partition < 0 ? sdm_purge_derived(topic)
+  int rc = partition < 0 ? sdm_purge_derived(topic, now)
                          : sdm_purge_partition(topic, (int32_t)partition, now);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushboolean(L, 1);

@@ -109,17 +109,20 @@ local function predict(context, p)
     runs
 end
 
+---@param topic sediment.topic
+---@param p integer
 ---@param forecast table
 ---@return table[]
-local function public_segments(forecast)
+local function public_segments(topic, p, forecast)
   local list = {}
   for i, s in ipairs(forecast.segments) do
+    local first = s.records > 0 and core.timestamp_at(topic, p, s.base_offset)
     list[i] = {
       base_offset = s.base_offset,
       next_offset = s.next_offset,
       size = s.size,
       records = s.records,
-      first_timestamp = s.first_timestamp,
+      first_timestamp = first or s.first_timestamp,
       max_timestamp = s.max_timestamp,
       state = i == #forecast.segments and "active"
         or s.next_offset <= forecast.first_dirty and "clean"
@@ -179,7 +182,7 @@ function explain.topic(topic, given)
       end
       table.insert(
         result.partitions,
-        { partition = p, runs = runs, segments = public_segments(forecast) }
+        { partition = p, runs = runs, segments = public_segments(topic, p, forecast) }
       )
       cuts[#cuts + 1] = loss.cut(p, forecast)
     end

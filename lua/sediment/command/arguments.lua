@@ -72,6 +72,47 @@ function arguments.reading(command, default)
   command:flag("-f --follow", "Wait for new records at the end of the log.")
 end
 
+--- A position without "committed", for convert.
+function arguments.position(word)
+  local position, message = parse_from(word)
+  if position == "committed" then position, message = nil, "'committed' is not a position here" end
+  return position, message and message:gsub(" committed,", "")
+end
+
+--- TOPIC
+function arguments.topic(command) command:argument("topic", "The topic."):argname "TOPIC" end
+
+--- -p N
+function arguments.partition_number(command, description)
+  command:option("-p --partition", description or "This partition only."):argname("N"):convert(function(word)
+    local n = arguments.whole(word)
+    if n and n < 2 ^ 31 then return n end
+    return nil, "'" .. word .. "' is not a partition number"
+  end)
+end
+
+--- --json
+function arguments.json(command) command:flag("--json", "Print JSON, one object per line.") end
+
+--- --quiet
+function arguments.quiet(command) command:flag("-q --quiet", "Do not show progress.") end
+
+--- NAME=VALUE as a pair, for convert.
+function arguments.pair(word)
+  local name, value = word:match "^%s*([^=%s][^=]-)%s*=(.*)$"
+  if name then return { name, value } end
+  return nil, "'" .. word .. "' is not of the form NAME=VALUE"
+end
+
+--- --set NAME=VALUE ..., as a table by dotted name; nil without any.
+function arguments.set(command, description)
+  local option = command:option("--set", description .. " Can be repeated."):argname("NAME=VALUE"):count("*"):convert(arguments.pair)
+  option:target("set_pairs"):action(function(given, _, pair)
+    given.set = given.set or {}
+    given.set[pair[1]:gsub("_", ".")] = pair[2]
+  end)
+end
+
 --- A text that is not empty, for convert.
 function arguments.name(word)
   if word ~= "" then return word end

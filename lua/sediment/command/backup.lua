@@ -1,6 +1,7 @@
 -- sediment backup: a copy of a store that is in use.
 local address = require "sediment.address"
 local arguments = require "sediment.command.arguments"
+local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
 
 local backup = { summary = "Back up a store, even while it is in use." }
@@ -21,7 +22,7 @@ function backup.execute(given)
   local place, wrong, usage = stores.place(given.to)
   if not place then return nil, wrong, usage end
   return stores.with(given, { readonly = true }, function(store)
-    local done, message, code = store:backup(given.to)
+    local done, message, code = meter.on_terminal(given, store.backup, store, given.to)
     if not done then return nil, message, code end
     return 0
   end)

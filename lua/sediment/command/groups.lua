@@ -1,16 +1,20 @@
 -- sediment groups: consumer groups, what they have committed, and how far they are behind.
 local arguments = require "sediment.command.arguments"
 local impact = require "sediment.command.impact"
+local json = require "sediment.command.json"
+local seek = require "sediment.command.group_seek"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 local group_status = require "sediment.consumer.group_status"
 
-local groups = { summary = "List, describe or delete consumer groups." }
+local groups = { summary = "List, describe, move or delete consumer groups." }
 
 function groups.define(command)
   command:argument("group", "The group to describe: its members, its commits, its lag."):argname("GROUP"):args "?"
   arguments.any_store(command)
   command:flag("--delete", "Delete the group's committed offsets. The group must have no members.")
+  seek.define(command)
+  arguments.json(command)
 end
 
 local function sorted(set)
@@ -44,7 +48,7 @@ local function each_partition(store, group, f)
   return true
 end
 
-local function list(store)
+local function list(store, as_json)
   local all, message, code = group_status.all(store)
   if not all then return nil, message, code end
   local rows = { { "group", "members", "lag" } }
@@ -53,34 +57,43 @@ local function list(store)
     local done
     done, message, code = each_partition(store, group, function(_, _, _, _, lag) total = total + lag end)
     if not done then return nil, message, code end
-    rows[#rows + 1] = { name, text.grouped(group.members), text.grouped(total) }
+    if as_json then json.print { group = name, members = group.members, lag = total }
+    else rows[#rows + 1] = { name, text.grouped(group.members), text.grouped(total) } end
   end
   if #rows > 1 then text.print_rows(rows, { false, true, true }) end
   return 0
 end
 
-local function describe(store, name)
+local function describe(store, name, as_json)
   local group, message, code = group_status.of(store, name)
   if not group then return nil, message, code end
   local rows = { { "topic", "partition", "committed", "log end", "lag", "at", "metadata" } }
+  local partitions = {}
   local done
   done, message, code = each_partition(store, group, function(topic, p, commit, log_end, lag)
     commit = commit or {}
+    partitions[#partitions + 1] = { topic = topic, partition = p, committed = commit.offset, log_end_offset = log_end, lag = lag,
+                                    timestamp = commit.timestamp, metadata = commit.metadata }
     local committed = commit.offset and text.grouped(commit.offset) or "-"
     rows[#rows + 1] = { topic, ("%d"):format(p), committed, text.grouped(log_end), text.grouped(lag),
                         text.time(commit.timestamp or -1), commit.metadata or "" }             -- a cluster does not tell when
   end)
   if not done then return nil, message, code end
+  if as_json then
+    json.print { group = name, members = group.members, members_estimated = group.members_estimated, partitions = partitions }
+    return 0
+  end
   print((group.members_estimated and "at least " or "") .. text.count(group.members, "member"))
   if #rows > 1 then text.print_rows(rows, { false, true, true, true, true }) end
   return 0
 end
 
 function groups.execute(given)
+  if seek.is_requested(given) then return seek.execute(given) end
   if given.delete and not given.group then return nil, "--delete requires a group name", "usage" end
   return stores.with(given, { readonly = not given.delete }, function(store)
-    if not given.group then return list(store) end
-    if not given.delete then return describe(store, given.group) end
+    if not given.group then return list(store, given.json) end
+    if not given.delete then return describe(store, given.group, given.json) end
     local known = store:group(given.group)
     local done, message, code = store:delete_group(given.group)
     if not done then return nil, message, code end

@@ -127,11 +127,11 @@ local DECIDES = { ["cleanup.policy"] = true, ["policy.script"] = true }
 for _, bound in ipairs(BOUNDS) do DECIDES[bound[2]] = true end
 
 ---@param store sediment.store
----@param step { name: string, set: sediment.config_values, reset: string[] }
+---@param step { name: string, old: table?, set: sediment.config_values, reset: string[] }
 ---@return string[]
 local function of_alteration(store, step)
   local topic = store:topic(step.name)
-  local old = topic and topic:config()
+  local old = step.old or topic and topic:config()
   if not topic or not old then return {} end
   local new = setmetatable({}, { __index = old })
   for name, value in pairs(step.set) do new[name] = value end

@@ -1,9 +1,16 @@
 -- The command `sediment`: what its subcommands have in common. Each is a file of this folder with `summary`, `description`,
--- `define(command)` for argparse, and `execute(given)`, which answers an exit status or nil, message, code.
+-- `define(command)` for argparse, and `execute(given, parser)`, which answers an exit status or nil, message, code.
 --
 -- Exit status: 0 all is well; 1 something failed, or `verify` found damage; 2 the command line is wrong; 128 and the signal's number when a
 -- signal ended a run in order. Data go to stdout, all else to stderr.
-local COMMANDS = { "run", "apply", "topics", "cat", "groups", "policy", "verify", "maintain", "backup", "copy" }
+local COMMANDS = {
+  "topics", "defaults", "apply", "policy", "produce", "cat", "get", "dump", "run", "groups", "segments", "explain", "plan", "maintain",
+  "compact", "erase", "verify", "metrics", "report", "backup", "import", "copy", "help", "completion",
+}
+local DIRECTORIES = {
+  get = "keys.", dump = "keys.", erase = "keys.", segments = "storage.", explain = "storage.", plan = "storage.", compact = "storage.",
+  import = "storage.", metrics = "monitor.", report = "monitor.", completion = "help.",
+}
 
 local DESCRIPTION = [[
 An embedded log store with Apache Kafka's semantics and on-disk format.
@@ -21,7 +28,15 @@ local function usage_error(parser, message)
   os.exit(2)
 end
 
-local function define(argparse, modules)
+-- Only the command that is asked for is loaded, which keeps the start short.
+local function needed(word)
+  for _, name in ipairs(COMMANDS) do
+    if name == word and name ~= "help" and name ~= "completion" then return { name } end
+  end
+  return COMMANDS
+end
+
+local function define(argparse, modules, names)
   local parser = argparse("sediment", DESCRIPTION, EPILOG)
   parser.error = usage_error
   parser:help_max_width(100)
@@ -32,8 +47,8 @@ local function define(argparse, modules)
     print("sediment " .. require "sediment"._VERSION)
     os.exit(0)
   end)
-  for _, name in ipairs(COMMANDS) do
-    local module = require("sediment.command." .. name)
+  for _, name in ipairs(names) do
+    local module = require("sediment.command." .. (DIRECTORIES[name] or "") .. name)
     modules[name] = module
     local description = (module.description or module.summary):gsub("\n", " ")          -- argparse breaks the lines
     module.define(parser:command(name, description):summary(module.summary))
@@ -58,8 +73,8 @@ local function advised(message)
   return message
 end
 
-local function perform(module, given)
-  local status, message, code = module.execute(given)
+local function perform(module, given, parser)
+  local status, message, code = require "sediment.check".catch(module.execute, given, parser)
   local flushed, why = output.flush()
   if status and flushed then return status end
   message = message or why
@@ -78,8 +93,9 @@ return function(arguments)
     return 1
   end
   local modules = {}
-  local given = define(argparse, modules):parse(arguments)
-  local ok, status = pcall(perform, modules[given.command], given)
+  local parser = define(argparse, modules, needed(arguments[1]))
+  local given = parser:parse(arguments)
+  local ok, status = pcall(perform, modules[given.command], given, parser)
   if ok then return status end
   text.complain("sediment " .. given.command, require "sediment.check".bare(tostring(status)))
   return 1

@@ -1,5 +1,8 @@
 -- sediment maintain: retention, compaction and the rest of what is due, for stores that no program has open.
 local arguments = require "sediment.command.arguments"
+local core = require "sediment.core"
+local json = require "sediment.command.json"
+local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -9,7 +12,10 @@ maintain.description = [[
 Runs the maintenance that applications normally run in the background, using the topic configs saved
 in the store. The `defaults` saved in the store apply to topics that do not set a config.]]
 
-function maintain.define(command) arguments.store(command) end
+function maintain.define(command)
+  arguments.store(command)
+  arguments.json(command)
+end
 
 local function tell(r)
   print(("%s rolled, %s deleted (%s), %s compacted, %s removed, %s of deleted data removed, %s deleted by scripts, %s expired"):format(
@@ -20,9 +26,12 @@ end
 
 function maintain.execute(given)
   return stores.with(given, {}, function(store)
-    local report, message, code = store:maintain()
+    local report, message, code = meter.on_terminal(given, store.maintain, store)
     if not report then return nil, message, code end
-    tell(report)
+    if given.json then json.print(report) else tell(report) end
+    if report.segments + report.cleaned == 0 and core.is_terminal(io.stderr) then
+      text.complain("sediment maintain", "`sediment explain TOPIC` says what retains a topic's data")
+    end
     if report.failed > 0 then return nil, ("%s failed: %s"):format(text.count(report.failed, "partition"), report.reason) end
     if report.uncleanable == 0 then return 0 end
     return nil, ("%s cannot be compacted because of corruption; " ..

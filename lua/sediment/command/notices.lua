@@ -82,4 +82,14 @@ function notices.timestamp(command, record)
   return true
 end
 
+---@param command string
+---@param config table<string, any>
+---@param oldest? integer the oldest timestamp that was loaded
+function notices.expired(command, config, oldest)
+  local ms = config["cleanup.policy"]:find "delete" and config["retention.ms"] or -1
+  if not oldest or ms < 0 or os.time() * 1000 - oldest <= ms then return end
+  text.complain(command, "warning: some records are older than retention.ms and will be deleted; "
+    .. "to keep them, run `sediment topics TOPIC --set retention.ms=-1`")
+end
+
 return notices

@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local impact = require "sediment.command.impact"
 local input = require "sediment.command.input"
+local json = require "sediment.command.json"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -17,6 +18,7 @@ function policy.define(command)
   command:argument("file", "The Lua file to save as NAME."):argname("FILE"):args "?"
   arguments.store(command)
   command:flag("--delete", "Delete the script. No topic may be using it.")
+  arguments.json(command)
 end
 
 -- Names of the topics that have each script.
@@ -28,26 +30,30 @@ local function users_of_all(store)
     local topic = store:topic(name)
     local config = topic and topic:config()                   -- else it was deleted just now
     local script = config and config["policy.script"] or ""
-    users[script] = users[script] and users[script] .. " " .. name or name
+    users[script] = users[script] or {}
+    table.insert(users[script], name)
   end
   return users
 end
 
-local function list(store)
+local function list(store, as_json)
   local names, users, message, code
   names, message, code = store:policies()
   if names then users, message, code = users_of_all(store) end
   if not users then return nil, message, code end
   local rows = { { "script", "topics" } }
-  for _, name in ipairs(names) do rows[#rows + 1] = { name, users[name] or "" } end
+  for _, name in ipairs(names) do
+    if as_json then json.print { script = name, topics = users[name] or {} }
+    else rows[#rows + 1] = { name, table.concat(users[name] or {}, " ") } end
+  end
   if #rows > 1 then text.print_rows(rows, {}) end
   return 0
 end
 
-local function show(store, name)
+local function show(store, name, as_json)
   local script, message, code = store:policy(name)
   if not script then return nil, message, code end
-  io.stdout:write(script)
+  if as_json then json.print { script = name, text = script } else io.stdout:write(script) end
   return 0
 end
 
@@ -75,10 +81,10 @@ function policy.execute(given)
   if given.delete and (not given.name or given.file) then return nil, "--delete requires NAME and takes no FILE", "usage" end
   local changes = given.delete or given.file
   return stores.with(given, { readonly = not changes }, function(store)
-    if not given.name then return list(store) end
+    if not given.name then return list(store, given.json) end
     if given.delete then return remove(store, given.name) end
     if given.file then return put(store, given.name, given.file) end
-    return show(store, given.name)
+    return show(store, given.name, given.json)
   end)
 end
 

@@ -1,15 +1,20 @@
 -- sediment topics: what topics there are, and one of them in detail.
 local arguments = require "sediment.command.arguments"
+local change = require "sediment.command.topic_change"
 local impact = require "sediment.command.impact"
+local json = require "sediment.command.json"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
-local topics = { summary = "List, describe or delete topics." }
+local topics = { summary = "List, describe, create, alter or delete topics." }
 
 function topics.define(command)
   command:argument("topic", "The topic to describe: its partitions, and each config with its source."):argname("TOPIC"):args "?"
   arguments.any_store(command)
+  change.define(command)
   command:flag("--delete", "Delete the topic, with its records.")
+  command:flag("--if-exists", "With --delete, --set, --unset or --partitions: succeed if the topic does not exist.")
+  arguments.json(command)
 end
 
 -- A cluster does not tell all of it.
@@ -17,16 +22,21 @@ local function grouped(n) return n and text.grouped(n) or "-" end
 local function size(n) return n and text.size(n) or "-" end
 local function percent(ratio) return ratio and ("%.0f%%"):format(ratio * 100) or "-" end
 
-local function row_of(name, stats, config)
+local function totals_of(name, stats, config)
   local partitions, records, bytes, segments = 0, 0, 0, 0
   for _, s in pairs(stats.partitions) do
     partitions, bytes, segments = partitions + 1, s.size and bytes + s.size, s.segments and segments + s.segments
     records = records + s.log_end_offset - s.log_start_offset
   end
-  return { name, text.grouped(partitions), grouped(segments), text.grouped(records), size(bytes), config["cleanup.policy"] }
+  return { topic = name, partitions = partitions, segments = segments, offsets = records, size = bytes,
+           cleanup_policy = config["cleanup.policy"] }
 end
 
-local function list(store)
+local function row_of(t)
+  return { t.topic, text.grouped(t.partitions), grouped(t.segments), text.grouped(t.offsets), size(t.size), t.cleanup_policy }
+end
+
+local function list(store, as_json)
   local names, message, code = store:topics()
   if not names then return nil, message, code end
   local rows = { { "topic", "partitions", "segments", "offsets", "size", "cleanup.policy" } }
@@ -35,7 +45,8 @@ local function list(store)
     topic, message, code = store:topic(name)
     if topic then stats, message, code = topic:stats() end
     if stats then config, message, code = topic:config() end
-    if config then rows[#rows + 1] = row_of(name, stats, config)
+    if config and as_json then json.print(totals_of(name, stats, config))
+    elseif config then rows[#rows + 1] = row_of(totals_of(name, stats, config))
     elseif code ~= "unknown_topic" then return nil, message, code end           -- else it was deleted just now
   end
   if #rows > 1 then text.print_rows(rows, { false, true, true, true, true }) end
@@ -60,13 +71,19 @@ local function print_configs(configs)
   text.print_rows(rows, {})
 end
 
-local function describe(store, name)
+local function describe(store, name, as_json)
   local topic, message, code = store:topic(name)
   if not topic then return nil, message, code end
   local stats, configs
   stats, message, code = topic:stats()
   if stats then configs, message, code = topic:describe() end
   if not configs then return nil, message, code end
+  if as_json then
+    local partitions = {}
+    for p, s in pairs(stats.partitions) do partitions[p + 1], s.partition = s, p end
+    json.print { topic = name, partitions = partitions, configs = configs }
+    return 0
+  end
   print_partitions(stats)
   print()
   print_configs(configs)
@@ -81,13 +98,20 @@ local function delete(store, name)
   return 0
 end
 
-function topics.execute(given)
+local function execute(given)
+  if change.is_requested(given) then return change.execute(given) end
   if given.delete and not given.topic then return nil, "--delete requires a topic name", "usage" end
   return stores.with(given, { readonly = not given.delete }, function(store)
     if given.delete then return delete(store, given.topic) end
-    if given.topic then return describe(store, given.topic) end
-    return list(store)
+    if given.topic then return describe(store, given.topic, given.json) end
+    return list(store, given.json)
   end)
+end
+
+function topics.execute(given)
+  local status, message, code = execute(given)
+  if code == "unknown_topic" and given.if_exists then return 0 end
+  return status, message, code
 end
 
 return topics

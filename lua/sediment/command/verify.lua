@@ -1,6 +1,8 @@
 -- sediment verify: reads everything, and tells what is damaged.
 local sediment = require "sediment"
 local arguments = require "sediment.command.arguments"
+local json = require "sediment.command.json"
+local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -15,6 +17,7 @@ function verify.define(command)
   command:argument("topic", "This topic only."):argname("TOPIC"):args "?"
   arguments.store(command)
   arguments.partition(command, "Instead of a store:")
+  arguments.json(command)
 end
 
 local function print_problem(problem)
@@ -24,8 +27,12 @@ local function print_problem(problem)
   print(text.escaped(("%s: %s: %s (%s)"):format(problem.harm, place, problem.message, problem.code)))
 end
 
-local function tell(report, message, code)
+local function tell(given, report, message, code)
   if not report then return nil, message, code end
+  if given.json then
+    json.print(report)
+    return report.ok and 0 or 1
+  end
   for _, problem in ipairs(report.problems) do print_problem(problem) end
   if report.dropped > 0 then print(("and %s more"):format(text.grouped(report.dropped))) end
   print(("%s in %s of %s, %s: %s"):format(text.count(report.records, "record"), text.count(report.segments, "segment"),
@@ -40,11 +47,13 @@ function verify.execute(given)
     local partition, message, code = sediment.open_partition(given.partition)
     if not partition then return nil, message, code end
     local status
-    status, message, code = tell(partition:verify())
+    status, message, code = tell(given, meter.on_terminal(given, partition.verify, partition))
     partition:close()
     return status, message, code
   end
-  return stores.with(given, { readonly = true }, function(store) return tell(store:verify { topic = given.topic }) end)
+  return stores.with(given, { readonly = true }, function(store)
+    return tell(given, meter.on_terminal(given, store.verify, store, { topic = given.topic }))
+  end)
 end
 
 return verify

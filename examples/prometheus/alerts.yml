@@ -1,0 +1,84 @@
+# Alert rules for `sediment metrics` and store:metrics(). Adjust the thresholds to your store.
+# `sediment explain TOPIC` and `sediment plan` show the cause of most alerts.
+groups:
+  - name: sediment
+    rules:
+      - alert: SedimentTooManySegments
+        expr: sediment_segments > 1000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} has over 1,000 segments"
+
+      - alert: SedimentCleanerSlow
+        expr: sediment_last_clean_seconds > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} took over 5 minutes to compact"
+
+      - alert: SedimentCleanerFailed
+        expr: sediment_uncleanable == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} cannot be compacted"
+
+      - alert: SedimentRetentionFailed
+        expr: sediment_unretained_partitions > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Retention is failing"
+
+      - alert: SedimentMaintenanceStalled
+        expr: sediment_maintenance_age_seconds > 3600
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Maintenance has not run for an hour"
+
+      - alert: SedimentPartitionOverLimit
+        expr: sediment_size_bytes > 1.2 * sediment_size_limit_bytes
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} exceeds its size limit"
+
+      - alert: SedimentPartitionLarge
+        expr: sediment_size_bytes > 50e9 unless sediment_size_limit_bytes
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} exceeds 50 GB and has no cap"
+
+      - alert: SedimentDisk70
+        expr: >-
+          (sediment_disk_size_bytes - sediment_disk_free_bytes) / sediment_disk_size_bytes >= 0.70
+        for: 15m
+        labels: { severity: info }
+        annotations:
+          summary: "The disk is at least 70% full"
+
+      - alert: SedimentDisk85
+        expr: >-
+          (sediment_disk_size_bytes - sediment_disk_free_bytes) / sediment_disk_size_bytes >= 0.85
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk is at least 85% full"
+
+      - alert: SedimentDisk95
+        expr: >-
+          (sediment_disk_size_bytes - sediment_disk_free_bytes) / sediment_disk_size_bytes >= 0.95
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk is at least 95% full"
+
+      - alert: SedimentLagNearRetention
+        expr: max without (partition) (sediment_consumer_group_retention_used_ratio) >= 0.8
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Group {{ $labels.group }} may lose unread records of {{ $labels.topic }}"

@@ -1,0 +1,70 @@
+-- sediment defaults
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local impact = require "sediment.command.impact"
+local json = require "sediment.command.json"
+local notices = require "sediment.command.notices"
+local sediment = require "sediment"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local defaults = { summary = "Show or change the store's saved default configs." }
+
+defaults.description = [[
+Saved defaults apply to every topic that does not set the config itself, including existing topics.
+Without options, lists them.]]
+
+local must = call.must
+local OFFSETS_RETENTION = "offsets.retention.minutes"
+
+---@param command table
+function defaults.define(command)
+  arguments.store(command)
+  arguments.set(command, "Save a default, such as retention.ms=30d.")
+  command:option("--unset", "Remove a saved default. Can be repeated."):argname("NAME"):count "*"
+  arguments.json(command)
+end
+
+---@param store sediment.store
+---@param given table
+local function change(store, given)
+  local before, set = {}, given.set
+  must(store:defaults())
+  call.each_topic(store, function(name, topic) before[name] = must(topic:config()) end)
+  if set then
+    notices.topics("sediment defaults", { { name = "*", given = set } })
+    local options = { [OFFSETS_RETENTION] = set[OFFSETS_RETENTION] }
+    set[OFFSETS_RETENTION] = nil
+    local saving = { background = false, defaults = set, options = options }
+    must(must(sediment.open(must(stores.path(given)), saving)):close())
+  end
+  if given.unset[1] then must(store:unset_defaults(given.unset)) end
+  call.each_topic(store, function(name, topic)
+    local step =
+      { kind = "alter", name = name, old = before[name], set = must(topic:config()), reset = {} }
+    for _, warning in ipairs(impact.step(store, step)) do
+      text.complain("sediment defaults", "warning: " .. warning)
+    end
+  end)
+end
+
+---@param given table
+function defaults.execute(given)
+  local changes = given.set or given.unset[1]
+  local options = { readonly = not changes, create = given.set and not stores.exist(given) }
+  return stores.with(given, options, function(store)
+    if changes then change(store, given) end
+    local saved, rows = must(store:defaults()), { { "config", "value" } }
+    for _, name in ipairs(call.sorted_keys(saved)) do
+      if given.json then
+        json.print { config = name, value = saved[name] }
+      else
+        rows[#rows + 1] = { name, text.value(saved[name]) }
+      end
+    end
+    if rows[2] then text.print_rows(rows, {}) end
+    return 0
+  end)
+end
+
+return defaults

@@ -1,0 +1,53 @@
+-- sediment groups --seek
+local arguments = require "sediment.command.arguments"
+local json = require "sediment.command.json"
+local positions = require "sediment.admin.positions"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local seek = {}
+
+---@param command table
+function seek.define(command)
+  local description = "Move the group to earliest, latest, an offset, a time such as "
+    .. "2026-10-30T12:00 (UTC), or an age such as 2h. The group must have no members."
+  command:option("--seek", description):argname("POSITION"):convert(arguments.position)
+  command
+    :option("-t --topic", "With --seek: the topic. Can be repeated.")
+    :argname("TOPIC")
+    :count "*"
+  arguments.partition_number(command, "With --seek: this partition only.")
+  command:flag("-n --dry-run", "With --seek: show the new offsets without committing them.")
+end
+
+---@param given table
+---@return any
+function seek.is_requested(given)
+  return given.seek or given.topic[1] or given.partition or given.dry_run
+end
+
+---@param given table
+function seek.execute(given)
+  if not given.seek then
+    return nil, "--topic, --partition and --dry-run require --seek", "usage"
+  end
+  if given.delete then return nil, "--seek cannot be combined with --delete", "usage" end
+  if not given.group or not given.topic[1] then
+    return nil, "--seek requires a group name and --topic", "usage"
+  end
+  return stores.with(given, { readonly = given.dry_run }, function(store)
+    local options = { topics = given.topic, partition = given.partition, dry_run = given.dry_run }
+    local rows = { { "topic", "partition", "previous", "new", "lag" } }
+    for i, move in ipairs(positions.seek(store, given.group, given.seek, options)) do
+      if given.json then json.print(move) end
+      local previous, p =
+        move.previous and text.grouped(move.previous) or "-", text.value(move.partition)
+      rows[i + 1] = { move.topic, p, previous, text.grouped(move.offset), text.grouped(move.lag) }
+    end
+    if not given.json then text.print_rows(rows, { false, true, true, true, true }) end
+    if given.dry_run then text.complain("sediment groups", "dry run; nothing was committed") end
+    return 0
+  end)
+end
+
+return seek

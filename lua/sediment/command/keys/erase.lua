@@ -1,0 +1,77 @@
+-- sediment erase
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local json = require "sediment.command.json"
+local meter = require "sediment.command.meter"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+local units = require "sediment.admin.units"
+
+local erase = { summary = "Delete keys and remove their values from disk now." }
+
+erase.description = [[
+For a compacted topic: appends a tombstone for each key, rolls, compacts, and removes delayed and
+derived files. Then verifies that no file holds an earlier value. If a policy script or
+min.compaction.lag.ms prevents that, the keys stay deleted and the command fails.]]
+
+---@param command table
+function erase.define(command)
+  arguments.topic(command)
+  command:argument("keys", "The keys."):argname("KEY"):args "+"
+  arguments.store(command)
+  arguments.json(command)
+  arguments.quiet(command)
+end
+
+---@param report sediment.erasure
+local function show(report)
+  local values, tombstones =
+    text.count(report.records, "value"), text.count(report.tombstones, "tombstone")
+  print(
+    ("%s erased, %s appended, %s verified"):format(
+      values,
+      tombstones,
+      text.count(report.files, "file")
+    )
+  )
+  if report.checkpoints > 0 then
+    print(
+      text.count(report.checkpoints, "script checkpoint")
+        .. " removed; those scripts lose their state"
+    )
+  end
+  for _, key in ipairs(report.absent) do
+    print(("key '%s' has no records"):format(text.escaped(key)))
+  end
+  print "What remains:"
+  if report.horizon then
+    print("  each key in its tombstone, until the delete horizon " .. units.time(report.horizon))
+  end
+  print "  each key in table snapshots, until their tables write them again"
+  print "  the values in backups, copies, freed disk blocks and programs that have read them"
+  for _, name in ipairs(report.other_topics) do
+    print(
+      ("  possible copies in topic '%s', which has the same key or is unreadable"):format(
+        text.escaped(name)
+      )
+    )
+  end
+end
+
+---@param given table
+function erase.execute(given)
+  return stores.with(given, {}, function(store)
+    local report = meter.run(given, function(advance)
+      local topic = call.must(store:topic(given.topic))
+      return call.must(topic:erase(given.keys, { on_progress = advance }))
+    end)
+    if given.json then
+      json.print(report)
+    else
+      show(report)
+    end
+    return 0
+  end)
+end
+
+return erase

@@ -1,0 +1,82 @@
+-- sediment get
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local json = require "sediment.command.json"
+local keys = require "sediment.admin.keys"
+local meter = require "sediment.command.meter"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local get = { summary = "Print the value of a key." }
+
+get.description = [[
+Prints the latest value of KEY and a newline. On a terminal, control characters are escaped. Exits
+with status 1 if the key is absent or deleted. Reads the whole topic, in constant memory.]]
+
+---@param command table
+function get.define(command)
+  arguments.topic(command)
+  command:argument("key", "The key."):argname "KEY"
+  arguments.any_store(command)
+  command:flag("--history", "List all retained records of the key, as `cat` does.")
+  arguments.partition_number(command)
+  arguments.json(command)
+  arguments.quiet(command)
+end
+
+---@param given table
+---@param r table<string, any> a record
+local function show(given, r)
+  if given.json then
+    r.topic, r.value = given.topic, r.value or json.null
+    for i, pair in ipairs(r.headers or {}) do
+      r.headers[i] = { name = pair[1], value = pair[2] or json.null }
+    end
+    json.print(r)
+  elseif given.history then
+    local value = r.value and text.escaped(r.value) or "null"
+    print(r.partition, text.value(r.offset), text.time(r.timestamp), text.escaped(r.key), value)
+  else
+    local value = tostring(r.value)
+    io.stdout:write(core.is_terminal(io.stdout) and text.printable(value) or value, "\n")
+  end
+end
+
+---@param topic sediment.topic
+---@param given table
+local function look_up(topic, given)
+  local record, partitions = nil, {}
+  given.quiet = given.quiet or given.history and core.is_terminal(io.stdout)
+  meter.run(given, function(advance)
+    local options = { partition = given.partition, on_progress = advance }
+    if given.history then
+      keys.history(topic, given.key, options, function(found)
+        record = found
+        show(given, found)
+      end)
+    else
+      record, partitions = keys.latest(topic, given.key, options)
+    end
+  end)
+  if not record then return nil, ("topic '%s' has no key '%s'"):format(given.topic, given.key) end
+  if given.history then return 0 end
+  if partitions[2] then
+    local warning =
+      "warning: the key is in partitions %s; using the record with the latest timestamp"
+    text.complain("sediment get", warning:format(table.concat(partitions, ", ")))
+  end
+  if not record.value then return nil, ("key '%s' was deleted"):format(given.key) end
+  show(given, record)
+  return 0
+end
+
+---@param given table
+function get.execute(given)
+  return stores.with(given, { readonly = true }, function(store)
+    local topic = call.must(store:topic(given.topic))
+    return look_up(topic, given)
+  end)
+end
+
+return get

@@ -1,0 +1,236 @@
+-- The page of `sediment report`. It has no scripts; long lists are folded into <details>.
+local html = require "sediment.command.monitor.html"
+local plan_command = require "sediment.command.storage.plan"
+local text = require "sediment.command.text"
+local timeline = require "sediment.command.monitor.timeline"
+local units = require "sediment.admin.units"
+
+local page = {}
+
+local BLOCK, OPEN_ROWS = 50, 100
+
+local HEAD = [[<!DOCTYPE html><html lang="en"><head><meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>Sediment: %s</title>]]
+
+local LEGEND = {
+  { "clean", "M0 0h12v12H0z", "clean" },
+  { "dirty", "M0 0h12v12H0z", "dirty (not compacted)" },
+  { "active", "M0 0h12v12H0z", "active" },
+  { "boundary", "M6 0v12", "retention boundary" },
+  { "now", "M6 0v12", "now" },
+  { "consumer", "M6 12L0 1h12z", "consumer group" },
+}
+
+--- One row for each rule. The partition with the most bytes under it supplies the details.
+---@param partitions table[]
+---@return table[]
+local function by_rule(partitions)
+  local rows, index = {}, {}
+  for _, partition in ipairs(partitions) do
+    for _, run in ipairs(partition.runs) do
+      local id = run.action .. run.rule .. run.advice
+      local row = index[id] or { bytes = 0, count = 0 }
+      if not index[id] then
+        rows[#rows + 1], index[id] = row, row
+      end
+      if not row.run or run.bytes > row.run.bytes then
+        row.run, row.partition = run, partition.partition
+      end
+      row.count = row.count + (row.last == partition and 0 or 1)
+      row.bytes, row.last = row.bytes + run.bytes, partition
+    end
+  end
+  return rows
+end
+
+---@param plan table
+---@return string[]
+local function alerts_of(plan)
+  local alerts, maintenance, seen = {}, nil, {}
+  if not plan.fits then
+    alerts[1] = "Topics can grow by "
+      .. units.size(plan.growth)
+      .. ", which exceeds the free space."
+  end
+  for _, t in ipairs(plan.topics) do
+    maintenance = maintenance or t.explanation and t.explanation.maintenance.warning
+    alerts[#alerts + 1] = t.failure and t.topic .. ": " .. t.failure
+    for _, row in ipairs(by_rule(t.explanation and t.explanation.partitions or {})) do
+      alerts[#alerts + 1] = row.run.rule:find "failed"
+        and ("%s-%d: %s"):format(t.topic, row.partition, row.run.reason)
+    end
+  end
+  alerts[#alerts + 1] = maintenance
+  table.sort(plan.groups_at_risk, function(a, b) return a.retention_used > b.retention_used end)
+  for _, at in ipairs(plan.groups_at_risk) do
+    local id = at.topic .. " " .. at.group
+    if not seen[id] then
+      alerts[#alerts + 1] = "Lag near retention: " .. plan_command.describe_risk(at) .. "."
+    end
+    seen[id] = true
+  end
+  return alerts
+end
+
+---@param write sediment.html_writer
+---@param plan table
+local function write_disk(write, plan)
+  write '<section class="card"><h2>Disk against plan</h2>'
+  write(
+    "<small>%s used, %s free; topics with a size cap need up to %s</small>",
+    units.size(plan.actual),
+    units.size(plan.free),
+    units.size(plan.worst_case)
+  )
+  write '<div class="scroll"><table><tr><th>Topic<th class="n">Partitions<th class="n">Actual'
+  write '<th class="n">Worst case<th>Share of the worst case'
+  for i, t in ipairs(plan.topics) do
+    local actual, worst = t.actual or 0, t.worst_case and t.worst_case.total
+    write(
+      '<tr><td><a href="#topic-%d">%s</a><td class="n">%s',
+      i,
+      t.topic,
+      text.grouped(t.partitions)
+    )
+    write('<td class="n">%s<td class="n">%s<td>', units.size(actual), units.size(worst))
+    if worst then
+      write '<svg width="240" height="10"><rect class="track" width="240" height="10" rx="2"/>'
+      write(
+        '<rect class="%s" width="%.1f" height="10" rx="2"/></svg> <small>%s</small>',
+        actual > worst and "over" or "active",
+        240 * math.min(1, actual / worst),
+        units.percent(actual / worst)
+      )
+    else
+      write("<small>No size cap: %s</small>", t.uncapped)
+    end
+  end
+  write "</table></div></section>"
+end
+
+---@param write sediment.html_writer
+---@param partitions table[]
+local function write_reasons(write, partitions)
+  local rows = by_rule(partitions)
+  if not rows[1] then return end
+  write '<table class="why"><tr><th>Retained by<th>When<th>Why'
+  for _, row in ipairs(rows) do
+    local run = row.run
+    write(
+      "<tr><td><b>%s</b><br><small>%s in %s</small>",
+      run.rule:gsub("_", " "),
+      units.size(row.bytes),
+      text.count(row.count, "partition")
+    )
+    write("<td>%s", partitions[2] and ("Partition %d:"):format(row.partition) or "")
+    html.prose(write, run.when)
+    write "<td>"
+    html.prose(write, run.reason)
+    write "<br><small>"
+    html.prose(write, run.advice)
+    write "</small>"
+  end
+  write "</table>"
+end
+
+---@param write sediment.html_writer
+---@param t table
+---@param now integer
+local function write_topic(write, t, now)
+  local partitions, groups, lags = t.explanation.partitions, {}, {}
+  for _, partition in ipairs(partitions) do
+    partition.positions = {}
+  end
+  for _, at in ipairs(t.positions) do
+    table.insert(partitions[at.partition + 1].positions, at)
+    if not lags[at.group] then groups[#groups + 1] = at.group end
+    lags[at.group] = (lags[at.group] or 0) + at.lag
+  end
+  local axis, folded = timeline.axis(partitions, t.config, now), #partitions > BLOCK
+  if not folded then timeline.draw(write, axis, partitions, 1, #partitions) end
+  for i, group in ipairs(groups) do
+    groups[i] = ("%s (lag %s)"):format(group, text.grouped(lags[group]))
+  end
+  if groups[1] then
+    write("<p><small>Consumer groups: %s</small></p>", table.concat(groups, ", "))
+  end
+  write_reasons(write, partitions)
+  for first = 1, folded and #partitions or 0, BLOCK do
+    local last = math.min(first + BLOCK - 1, #partitions)
+    write(
+      "<details%s><summary>Partitions %d to %d</summary>",
+      first == 1 and " open" or "",
+      first - 1,
+      last - 1
+    )
+    timeline.draw(write, axis, partitions, first, last)
+    write "</details>"
+  end
+end
+
+---@param config table<string, any>
+---@return string
+local function settings(config)
+  local policy = "cleanup.policy " .. config["cleanup.policy"]
+  if not policy:find "delete" then return policy end
+  return ("%s, retention.ms %s, retention.bytes %s"):format(
+    policy,
+    units.duration(config["retention.ms"]),
+    units.size(config["retention.bytes"])
+  )
+end
+
+---@param path string
+---@param plan table
+---@return string
+function page.render(path, plan)
+  local write, parts = html.writer()
+  local alerts, rows = alerts_of(plan), 0
+  local function rank(t) return (t.topic:find "^__" and "1" or "0") .. t.topic end
+  table.sort(plan.topics, function(a, b) return rank(a) < rank(b) end)
+  write(HEAD, path)
+  write(html.STYLE)
+  write("</head><body><h1>Sediment store %s</h1>", path)
+  write(
+    "<small>%s as of %s. Times are UTC. Predictions assume no further appends.</small>",
+    text.count(#plan.topics, "topic"),
+    units.time(plan.now)
+  )
+  if alerts[1] then
+    write '<section class="card alerts scroll"><h2>Needs attention</h2>'
+    for _, alert in ipairs(alerts) do
+      write "<p>"
+      html.prose(write, alert)
+    end
+    write "</section>"
+  end
+  write_disk(write, plan)
+  write '<p class="legend"><small>Segments by partition and record time:'
+  for _, entry in ipairs(LEGEND) do
+    write(
+      '<svg width="12" height="12"><path class="%s" d="%s"/></svg>%s',
+      entry[1],
+      entry[2],
+      entry[3]
+    )
+  end
+  write "</small></p>"
+  for i, t in ipairs(plan.topics) do
+    local open = rows < OPEN_ROWS and not t.topic:find "^__"
+    rows = rows + math.min(t.partitions, BLOCK) + 5
+    write('<details class="card" id="topic-%d"%s>', i, open and " open" or "")
+    write("<summary><h2>%s</h2><small>%s</small></summary>", t.topic, settings(t.config))
+    if t.explanation then
+      write_topic(write, t, plan.now)
+    else
+      write("<p>%s</p>", t.failure)
+    end
+    write "</details>"
+  end
+  write "</body></html>\n"
+  return table.concat(parts, "\n")
+end
+
+return page

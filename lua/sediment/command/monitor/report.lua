@@ -1,0 +1,58 @@
+-- sediment report
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local capacity = require "sediment.admin.capacity"
+local core = require "sediment.core"
+local meter = require "sediment.command.meter"
+local page = require "sediment.command.monitor.page"
+local stores = require "sediment.command.stores"
+
+local report = { summary = "Write an HTML report of the store." }
+
+report.description = [[
+Writes one self-contained page with each partition's segments on a time axis, the retention
+boundary, consumer positions, disk use against the plan, and the explanations. It contains no keys
+or values.]]
+
+local must = call.must
+
+---@param command table
+function report.define(command)
+  arguments.store(command)
+  command:option("-o --output", "The file to write, or - for stdout."):argname("FILE"):count(1)
+  arguments.quiet(command)
+end
+
+---@param store sediment.store
+---@param advance function
+---@return table plan with a config, an explanation and positions for each topic
+local function gather(store, advance)
+  if not call.is_local(store) then
+    call.fail("unsupported", "a Kafka cluster does not report its segments; try `sediment plan`")
+  end
+  local plan, positions = capacity.plan(store)
+  plan.now = core.now(store)
+  for i, t in ipairs(plan.topics) do
+    local topic = must(store:topic(t.topic))
+    local function on_progress(done, total) advance(i - 1 + done / total, #plan.topics) end
+    t.config, t.positions = must(topic:config()), positions[t.topic]
+    t.explanation, t.failure = topic:explain { now = plan.now, on_progress = on_progress }
+  end
+  return plan
+end
+
+---@param given table
+function report.execute(given)
+  return stores.with(given, { readonly = true }, function(store)
+    local plan = meter.run(given, function(advance) return gather(store, advance) end)
+    local html = page.render(must(stores.path(given)), plan)
+    if given.output == "-" then return io.stdout:write(html) and 0 end
+    local file, message = io.open(given.output, "wb")
+    if not file then return nil, message end
+    message = select(2, file:write(html)) or select(2, file:flush()) or select(2, file:close())
+    if message then return nil, ("cannot write %s: %s"):format(given.output, message) end
+    return 0
+  end)
+end
+
+return report

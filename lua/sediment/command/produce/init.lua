@@ -1,0 +1,139 @@
+-- sediment produce
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local check = require "sediment.check"
+local core = require "sediment.core"
+local meter = require "sediment.command.meter"
+local notices = require "sediment.command.notices"
+local Sink = require "sediment.command.produce.sink"
+local Source = require "sediment.command.produce.source"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local produce = { summary = "Append records from lines, CSV or JSON." }
+
+produce.description = [[
+Appends a record for each line, CSV row or JSON object of FILE or stdin. Without --value, a row is
+stored as a JSON object. The output of `cat --json` is read back with its keys, values, headers and
+timestamps. At a bad row, it stops and reports the line and the number of records appended.]]
+
+local EXTENSIONS = { csv = "csv", tsv = "csv", json = "json", jsonl = "json", ndjson = "json" }
+local APPLIES_TO = {
+  value = "csv or json",
+  timestamp = "csv or json",
+  delimiter = "csv",
+  header_line = "csv",
+  key_delimiter = "lines",
+}
+
+---@param word string
+local function delimiter(word)
+  return arguments.name((word == "\\t" or word == "tab") and "\t" or word)
+end
+
+---@param command table
+function produce.define(command)
+  local function option(names, argname, description)
+    return command:option(names, description):argname(argname)
+  end
+  arguments.topic(command)
+  command:argument("file", "The input. Default: stdin."):argname("FILE"):args "?"
+  arguments.any_store(command)
+  local format = "lines, csv or json. Default: by the extension of FILE, or else lines."
+  option("-f --format", "FORMAT", format):choices { "lines", "csv", "json" }
+  option("-k --key", "FIELD", "The field that holds the key. For lines: the key itself.")
+  option("--value", "FIELD", "The field that holds the value. A JSON null is a tombstone.")
+  option("--timestamp", "FIELD", "The field that holds an ISO 8601 time or milliseconds.")
+  local unit = "The unit of numeric timestamps: s, ms, us or ns."
+  option("--timestamp-unit", "UNIT", unit):choices { "s", "ms", "us", "ns" }
+  option("-K --key-delimiter", "TEXT", "For lines: the key ends at this text."):convert(delimiter)
+  option("--delimiter", "CHAR", "For CSV. Default: detect comma, semicolon or tab."):convert(
+    delimiter
+  )
+  option("--header-line", "N", "For CSV: the line with the field names."):convert(arguments.whole)
+  option("-H --header", "NAME=VALUE", "Add a record header."):count("*"):convert(arguments.pair)
+  command:flag("-Z --tombstones", "Append empty values as tombstones.")
+  arguments.partition_number(command, "The target partition. Default: by key.")
+  arguments.quiet(command)
+end
+
+---@param sink sediment.sink
+---@param file file*
+---@param advance function
+---@return true
+local function pump(sink, file, advance)
+  local source
+  source = Source.new(file, function()
+    if core.caught_signal() then call.fail("signal", "stopped by a signal") end
+    sink:poll(0)
+    advance(source.bytes, source.size, text.count(sink.count, "record"))
+  end)
+  require("sediment.command.produce." .. sink.given.format)(source, sink)
+  return true
+end
+
+---@param store sediment.store
+---@param given table
+---@param file file*
+local function run(store, given, file)
+  local topic, message, code = store:topic(given.topic)
+  if code == "unknown_topic" then
+    message = ("there is no topic '%s'; run `sediment topics %s --create`"):format(
+      given.topic,
+      given.topic
+    )
+  end
+  local sink = Sink.new(store, call.must(topic, message, code), given)
+  local metered = { command = "produce", quiet = given.quiet or core.is_terminal(file) }
+  core.catch_signals()
+  local _, problem = check.catch(
+    meter.run,
+    metered,
+    function(advance) return pump(sink, file, advance) end
+  )
+  problem = select(2, check.catch(sink.finish, sink)) or problem
+  notices.expired("sediment produce", sink.config, sink.oldest)
+  local summary = ("%s appended to %s"):format(text.count(sink.count, "record"), given.topic)
+  if not problem then return summary end
+  local place = (given.file or "stdin") .. (sink.line and ", line " .. sink.line or "")
+  if sink.failure and sink.count > 0 then summary = summary .. ", possibly including later rows" end
+  return nil, ("%s: %s (%s)"):format(place, problem, summary)
+end
+
+---@param given table
+---@return string? problem
+local function check_usage(given)
+  if given.topic == "__consumer_offsets" then
+    return "__consumer_offsets is reserved for internal use"
+  end
+  if given.key and given.key_delimiter then return "pass either --key or --key-delimiter" end
+  for name, formats in pairs(APPLIES_TO) do
+    if given[name] and not formats:find(given.format) then
+      return ("--%s requires --format %s"):format(name:gsub("_", "-"), formats)
+    end
+  end
+end
+
+---@param given table
+function produce.execute(given)
+  if given.file == "-" then given.file = nil end
+  given.format = given.format or EXTENSIONS[(given.file or ""):lower():match "%.(%a+)$"] or "lines"
+  local wrong = check_usage(given)
+  if wrong then return nil, wrong, "usage" end
+  ---@type file*?, string?
+  local file, message = io.stdin, nil
+  if given.file then file, message = io.open(given.file, "rb") end
+  if not file then return nil, message end
+  -- Success is reported only after the store is closed, which makes the records durable.
+  local summary, problem, code = stores.with(
+    given,
+    {},
+    function(store) return run(store, given, file) end
+  )
+  local signal = core.caught_signal()
+  if not summary and not signal then return nil, problem, code end
+  if problem or not given.quiet then text.complain("sediment produce", summary or problem) end
+  return signal and 128 + signal or 0
+end
+
+return produce

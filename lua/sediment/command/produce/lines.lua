@@ -1,0 +1,66 @@
+-- --format lines: each line that is not blank is a record.
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local unicode = require "sediment.unicode"
+
+---@param sink sediment.sink
+---@param line string
+local function append_line(sink, line)
+  local key, delimiter = sink.given.key, sink.given.key_delimiter
+  if line:byte(-1) == 13 then line = line:sub(1, -2) end
+  if delimiter then
+    local first, last = line:find(delimiter, 1, true)
+    if not first then sink.reject("the key delimiter '%s' is missing", delimiter) end
+    key, line = line:sub(1, first - 1), line:sub(last + 1)
+  end
+  sink:append(key, line)
+end
+
+--- Appends the terminated lines, and returns the rest.
+---@param sink sediment.sink
+---@param chunk string
+---@param from integer
+---@return string
+local function append_chunk(sink, chunk, from)
+  local given = sink.given
+  local plain = not (
+    given.key
+    or given.key_delimiter
+    or given.header[1]
+    or sink.config["cleanup.policy"]:find "compact"
+  )
+  if sink.is_local and plain then
+    local lines, records, rest, message, code =
+      core.append_lines(sink.topic, chunk, given.partition, from)
+    sink.line, sink.count = sink.line + lines - (rest and 0 or 1), sink.count + records
+    return call.must(rest, message, code)
+  end
+  while true do
+    local stop = chunk:find("\n", from, true)
+    if not stop then return chunk:sub(from) end
+    local line = chunk:sub(from, stop - 1)
+    if line:find "[^ \t\r]" or given.key and given.tombstones then append_line(sink, line) end
+    sink.line, from = sink.line + 1, stop + 1
+  end
+end
+
+---@param source sediment.input
+---@param sink sediment.sink
+return function(source, sink)
+  local rest, chunk = "", source:read(1)
+  local classic_mac = chunk and chunk:find "\r[^\r]" and not chunk:find "\n"
+  sink.line = 1
+  if chunk and not unicode.is_valid(chunk:match "^.*[\1-\127]" or "") then
+    sink:warn "the input is not UTF-8; its bytes are stored unchanged"
+  end
+  while chunk do
+    if classic_mac then chunk = chunk:gsub("\r", "\n") end
+    -- Only the first line is joined with the rest, which saves a copy of the chunk.
+    local stop = chunk:find("\n", 1, true)
+    rest = append_chunk(sink, rest .. chunk:sub(1, stop), 1)
+    if stop then rest = append_chunk(sink, chunk, stop + 1) end
+    if #rest > sink.row_limit then sink.reject("the line exceeds %d bytes", sink.row_limit) end
+    chunk = source:read(math.max(1, #rest))
+  end
+  if rest ~= "" then append_chunk(sink, rest .. "\n", 1) end
+end

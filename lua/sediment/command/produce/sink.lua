@@ -1,0 +1,129 @@
+-- Appends the records of `produce` and counts them. On a cluster they are sent asynchronously.
+local call = require "sediment.admin.call"
+local text = require "sediment.command.text"
+
+---@class sediment.sink
+---@field store sediment.store
+---@field topic sediment.topic
+---@field config table<string, any>
+---@field is_local boolean
+---@field given table the command line
+---@field row_limit integer in bytes; bounds the memory that malformed input can take
+---@field line? integer of the row that is being processed
+---@field count integer acknowledged records
+---@field oldest? integer timestamp
+---@field failure? table the first failed asynchronous append
+---@field warned table<string, true>
+---@field options table of the next append
+local Sink = {}
+Sink.__index = Sink
+
+local must = call.must
+local IN_FLIGHT_RECORDS, IN_FLIGHT_BYTES = 20000, 32 * 1024 * 1024
+
+---@param store sediment.store
+---@param topic sediment.topic
+---@param given table
+---@return sediment.sink
+function Sink.new(store, topic, given)
+  -- A producer on a cluster may lack the permission to read configs.
+  local config = topic:config() or { ["cleanup.policy"] = "", ["max.message.bytes"] = 0 }
+  return setmetatable({
+    store = store,
+    topic = topic,
+    config = config,
+    is_local = call.is_local(store),
+    given = given,
+    -- A JSON escape takes six bytes.
+    row_limit = math.min(2 ^ 29, math.max(2 ^ 24, 6 * config["max.message.bytes"])),
+    count = 0,
+    in_flight = 0,
+    warned = {},
+    options = { partition = given.partition },
+  }, Sink)
+end
+
+--- Stops at the current row.
+---@param format string
+---@param ... any
+function Sink.reject(format, ...) call.fail("invalid_record", format, ...) end
+
+--- Shows each kind of warning once.
+---@param format string
+---@param ... any
+function Sink:warn(format, ...)
+  if self.warned[format] then return end
+  self.warned[format] = true
+  text.complain(
+    "sediment produce",
+    ("warning: line %d: "):format(self.line or 1) .. format:format(...)
+  )
+end
+
+--- Collects the cluster's responses, and raises the first failure.
+---@param timeout_ms integer
+function Sink:poll(timeout_ms)
+  if self.is_local then return end
+  must(self.store:deliver(timeout_ms))
+  if not self.failure then return end
+  self.line = self.failure.line
+  call.fail(self.failure.code, "%s", self.failure.message)
+end
+
+---@param self table
+---@param key? string
+---@param value? string
+local function send(self, key, value)
+  local line, size = self.line, #(key or "") + #(value or "")
+  function self.options.on_done(offset, message, code)
+    self.in_flight, self.count = self.in_flight - size, self.count + (offset and 1 or 0)
+    if not offset and (not self.failure or line < self.failure.line) then
+      self.failure = { line = line, message = message, code = code }
+    end
+  end
+  while self.in_flight > IN_FLIGHT_BYTES or self.store:pending() >= IN_FLIGHT_RECORDS do
+    self:poll(100)
+  end
+  self.in_flight = self.in_flight + size
+  repeat
+    local pending, message, code = self.topic:append_async(key, value, self.options)
+    if code == "busy" then
+      self:poll(100)
+    elseif must(pending, message, code):done() then
+      self:poll(0)
+    end
+  until pending
+end
+
+---@param key? string
+---@param value? string
+---@param timestamp? integer
+---@param headers? table[]
+function Sink:append(key, value, timestamp, headers)
+  local given, options = self.given, self.options
+  if value == "" and given.tombstones then value = nil end
+  if not key and self.config["cleanup.policy"]:find "compact" then
+    self.reject "a compacted topic needs a key in every record; see --key and --key-delimiter"
+  end
+  for _, header in ipairs(given.header) do
+    headers = headers or {}
+    headers[#headers + 1] = header
+  end
+  options.timestamp, options.headers = timestamp, headers
+  if timestamp and timestamp >= 0 then
+    self.oldest = math.min(self.oldest or timestamp, timestamp)
+  end
+  if not self.is_local then return send(self, key, value) end
+  must(self.topic:append(key, value, options))
+  self.count = self.count + 1
+end
+
+--- Waits for all responses, so that the count is final.
+function Sink:finish()
+  while self.store:pending() > 0 do
+    must(self.store:deliver(100))
+  end
+  self:poll(0)
+end
+
+return Sink

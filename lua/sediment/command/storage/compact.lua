@@ -1,0 +1,92 @@
+-- sediment compact
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local json = require "sediment.command.json"
+local meter = require "sediment.command.meter"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local compact = { summary = "Compact a topic now, whatever its dirty ratio." }
+
+compact.description = [[
+Compacts the closed segments; min.compaction.lag.ms still applies. Maintenance deletes the replaced
+files after file.delete.delay.ms.]]
+
+local must = call.must
+
+---@param command table
+function compact.define(command)
+  arguments.topic(command)
+  arguments.store(command)
+  command:flag("--roll", "Close the active segments first, so that they are compacted too.")
+  arguments.json(command)
+  arguments.quiet(command)
+end
+
+---@param topic sediment.topic
+---@return integer size
+---@return integer dirty offsets
+local function measure(topic)
+  local size, dirty = 0, 0
+  for _, s in pairs(must(topic:stats()).partitions) do
+    size, dirty = size + s.size, dirty + s.log_end_offset - s.clean_offset
+  end
+  return size, dirty
+end
+
+---@param topic sediment.topic
+---@param roll boolean
+---@param advance function
+---@return table
+local function run(topic, roll, advance)
+  local count, total = must(topic:partitions()), { size_before = (measure(topic)) }
+  if roll then must(topic:roll "all") end
+  for p = 0, count - 1 do
+    advance(0, nil, ("partition %d of %d"):format(p + 1, count))
+    for name, n in pairs(must(core.compact_partition(topic, p))) do
+      total[name] = (total[name] or 0) + n
+    end
+  end
+  return total
+end
+
+---@param given table
+function compact.execute(given)
+  return stores.with(given, {}, function(store)
+    local topic = must(store:topic(given.topic))
+    local config = must(topic:config())
+    -- These calls fail with the reason, before anything is rolled.
+    if not call.is_local(topic) or not config["cleanup.policy"]:find "compact" then
+      must(topic:compact())
+    end
+    local r = meter.run(given, function(advance) return run(topic, given.roll, advance) end)
+    local size, dirty = measure(topic)
+    r.size_after = size
+    local summary = ("%s compacted: %s of %s retained, %s -> %s"):format(
+      text.count(r.partitions, "partition"),
+      text.grouped(r.records_written),
+      text.count(r.records_read, "record"),
+      text.size(r.size_before),
+      text.size(r.size_after)
+    )
+    if given.json then
+      json.print(r)
+    else
+      print(summary)
+    end
+    if r.corrupt > 0 then
+      return nil, "corruption prevents compaction; `sediment verify` locates it"
+    end
+    if dirty > 0 and config["policy.script"] == "" then
+      local advice = (given.roll and "" or "pass --roll, or ")
+        .. "see `sediment explain "
+        .. given.topic
+        .. "`"
+      text.complain("sediment compact", text.count(dirty, "offset") .. " not compacted; " .. advice)
+    end
+    return 0
+  end)
+end
+
+return compact

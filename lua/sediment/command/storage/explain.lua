@@ -1,0 +1,133 @@
+-- sediment explain
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local json = require "sediment.command.json"
+local loss = require "sediment.admin.loss"
+local meter = require "sediment.command.meter"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local explain = { summary = "Say why data is still retained, and until when." }
+
+explain.description = [[
+For each run of segments, or for the records of one key, shows the rule that retains it, when it
+will be removed if nothing more is appended, and the setting that would change that. It changes
+nothing. On a cluster, only --set retention.ms is supported.]]
+
+local must = call.must
+
+---@param command table
+function explain.define(command)
+  arguments.topic(command)
+  arguments.any_store(command)
+  command:option("-k --key", "Explain the records of this key."):argname "KEY"
+  arguments.set(command, "Assume this config, and show what would be deleted.")
+  arguments.partition_number(command)
+  arguments.json(command)
+  arguments.quiet(command)
+end
+
+---@param label string
+---@param paragraph string
+local function print_wrapped(label, paragraph)
+  local line = label
+  for word in text.printable(paragraph):gmatch "%S+" do
+    if #line + #word >= 100 then
+      print(line)
+      line = (" "):rep(#label)
+    end
+    line = line .. " " .. word
+  end
+  print(line)
+end
+
+---@param name string
+---@param run sediment.run
+local function print_run(name, run)
+  local amount = text.count(run.records, "record") .. ", " .. text.size(run.bytes)
+  if run.segments then amount = text.count(run.segments, "segment") .. ", " .. amount end
+  print(("%s offsets %.0f-%.0f (%s): %s"):format(name, run.from, run.to - 1, amount, run.rule))
+  print_wrapped("  when:  ", run.when)
+  print_wrapped("  why:   ", run.reason)
+  print_wrapped("  change:", run.advice)
+end
+
+---@param lost sediment.loss
+local function print_loss(lost)
+  local amount = text.count(lost.records, "record")
+  if lost.segments then
+    amount = ("%s (%s, %s)"):format(
+      text.count(lost.segments, "segment"),
+      amount,
+      text.size(lost.bytes)
+    )
+  end
+  local bound = lost.segments and "" or "up to "
+  print(("With these settings, retention would delete %s%s now."):format(bound, amount))
+  for _, g in ipairs(lost.groups) do
+    local unread = text.count(g.records, "unread record")
+    print(("Group '%s' would lose %s%s."):format(text.escaped(g.group), bound, unread))
+  end
+  if not lost.groups[1] then print "No group would lose unread records to it." end
+  print "Nothing was changed."
+end
+
+---@param result table
+---@param key? string
+local function show(result, key)
+  local any = false
+  for _, partition in ipairs(result.partitions or {}) do
+    for _, run in ipairs(partition.runs) do
+      any = true
+      print_run(("%s-%d"):format(result.topic, partition.partition), run)
+    end
+  end
+  if result.partitions and not any then
+    print(
+      key and ("There are no records with the key '%s'."):format(text.escaped(key))
+        or "There are no records."
+    )
+  end
+  if any and result.maintenance.warning then print_wrapped("Note:", result.maintenance.warning) end
+  if result.loss then print_loss(result.loss) end
+end
+
+---@param store sediment.store
+---@param topic sediment.topic
+---@param given table
+---@return table?
+local function on_cluster(store, topic, given)
+  local set = given.set and core.configs(given.set) or {}
+  local ms = set["retention.ms"]
+  if not ms or next(set, (next(set))) or given.key or given.partition then return nil end
+  local deletes = ms >= 0 and must(topic:config())["cleanup.policy"]:find "delete"
+  local cuts = loss.cuts_by_time(topic, deletes and os.time() * 1000 - ms or 0)
+  return { topic = given.topic, loss = loss.total(store, given.topic, cuts) }
+end
+
+---@param given table
+function explain.execute(given)
+  if given.set and given.set.partitions then
+    return nil, "--set takes configs, not partitions", "usage"
+  end
+  local valid, problem = pcall(core.configs, given.set or {})
+  if not valid then return nil, problem, "usage" end
+  return stores.with(given, { readonly = true }, function(store)
+    local topic = must(store:topic(given.topic))
+    local result = meter.run(given, function(advance)
+      local options =
+        { key = given.key, set = given.set, partition = given.partition, on_progress = advance }
+      return not call.is_local(store) and on_cluster(store, topic, given)
+        or must(topic:explain(options))
+    end)
+    if given.json then
+      json.print(result)
+    else
+      show(result, given.key)
+    end
+    return 0
+  end)
+end
+
+return explain

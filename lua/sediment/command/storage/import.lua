@@ -1,0 +1,77 @@
+-- sediment import
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local json = require "sediment.command.json"
+local meter = require "sediment.command.meter"
+local notices = require "sediment.command.notices"
+local positions = require "sediment.admin.positions"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local import = { summary = "Import a Kafka partition directory, with its offsets." }
+
+import.description = [[
+Verifies and copies DIR into a partition that has never had records. A missing store or topic is
+created. Create the topic first if it needs other configs than the defaults.]]
+
+local must = call.must
+
+---@param command table
+function import.define(command)
+  arguments.topic(command)
+  command:argument("directory", "A partition directory, such as orders-0."):argname "DIR"
+  arguments.store(command)
+  arguments.partition_number(
+    command,
+    "The target partition. Default: the number in DIR's name, or 0."
+  )
+  command:flag("--abort-open", "Abort open transactions.")
+  arguments.json(command)
+  arguments.quiet(command)
+end
+
+---@param given table
+function import.execute(given)
+  if not stores.exists(given.directory) then return nil, "cannot open " .. given.directory end
+  local p = given.partition or tonumber(given.directory:match "%-(%d%d?%d?%d?)/*$" or "0", 10)
+  return stores.with(given, { create = not stores.exist(given) }, function(store)
+    local log_end, skipped, code = meter.run(given, function()
+      local options = { partition = p, abort_open = given.abort_open }
+      return store:import(given.topic, given.directory, options)
+    end)
+    local topic = must(log_end, skipped, code) and must(store:topic(given.topic))
+    local start = must(topic:earliest(p))
+    if given.json then
+      json.print {
+        topic = given.topic,
+        partition = p,
+        log_start_offset = start,
+        log_end_offset = log_end,
+        skipped_bytes = skipped,
+      }
+    else
+      print(
+        ("imported %s-%d: log start %s, log end %s"):format(
+          given.topic,
+          p,
+          text.grouped(start),
+          text.grouped(log_end)
+        )
+      )
+    end
+    if skipped > 0 then
+      text.complain(
+        "sediment import",
+        "skipped a partial write of " .. text.size(skipped) .. " at the end"
+      )
+    end
+    notices.expired(
+      "sediment import",
+      must(topic:config()),
+      positions.timestamp_at(topic, p, start)
+    )
+    return 0
+  end)
+end
+
+return import

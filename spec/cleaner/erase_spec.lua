@@ -1,0 +1,104 @@
+local disk = require "disk"
+local scripts = require "scripts"
+local support = require "support"
+
+describe("topic:erase", function()
+  local path, store, topic
+
+  before_each(function()
+    path, store, topic = support.begin { cleanup_policy = "compact,delete" }
+    assert(topic:append("ana", "SECRET") and topic:append("rui", "public"))
+  end)
+  after_each(support.cleanup)
+
+  local function traces() return scripts.shell("grep -rl SECRET " .. scripts.quote(path)) end
+
+  local function fails(expected_code, pattern)
+    local report, message, code = topic:erase "ana"
+    assert.same({ nil, expected_code }, { report, code })
+    assert.matches(pattern, message)
+  end
+
+  it("clears segments, retired files, buffers and snapshots in every partition", function()
+    assert(topic:append("ana", "SECRET") and topic:roll() and topic:compact())
+    assert(topic:alter { partitions = 2, preallocate = true, segment_bytes = 9999 })
+    assert(topic:append("ana", "SECRET", { partition = 1 }))
+    assert(store:table("t", { snapshot = true }):close())
+    local report = assert(topic:erase { "ana", "nobody" })
+    assert.equal("", traces())
+    assert.same(
+      { 2, 2, { "nobody" }, support.now + 86400000 },
+      { report.records, report.tombstones, report.absent, report.horizon }
+    )
+    assert.equal("rui=public ana- ana-", support.words(topic:records { partition = "all" }))
+    assert.equal(1, store:table("t", { snapshot = true }):count())
+    assert.equal(0, topic:erase("ana").tombstones)
+  end)
+
+  it("clears values before the log start, also under a policy script", function()
+    assert(
+      store:policy("p", "return { key = function() end }") and topic:alter { policy_script = "p" }
+    )
+    assert(topic:delete_records(1) and topic:erase "ana")
+    assert.equal("", traces())
+  end)
+
+  it("clears a shared table, which stays usable", function()
+    local shared = assert(store:table("t", { shared = true }))
+    assert(topic:erase "ana")
+    assert.equal("", traces())
+    assert.same({ nil, "public" }, { shared:get "ana", shared:get "rui" })
+    shared:close()
+  end)
+
+  it("clears a deleted topic of the same name", function()
+    assert(store:delete_topic "t")
+    assert(store:topic("t", { cleanup_policy = "compact" }):erase "ana")
+    assert.equal("", traces())
+  end)
+
+  it("removes script checkpoints, but not for a key that never existed", function()
+    local script = [[return { topics = { "t" }, checkpoint = true,
+      on_record = function(r, s) s[r.key] = r.value end }]]
+    disk.write(path .. "/../s.lua", script)
+    support.succeeded(scripts.sediment(path .. "/..", "run", "s.lua", "--store", path))
+    assert.equal(0, topic:erase("anna").checkpoints)
+    assert.equal(1, topic:erase("ana").checkpoints)
+    assert.equal("", traces())
+  end)
+
+  it("fails during the compaction lag, and succeeds after it", function()
+    topic:alter { min_compaction_lag_ms = "1h" }
+    fails("policy", "min.compaction.lag.ms %(1h%) prevents compaction until 2023%-11%-14T23:13:20Z")
+    support.now = support.now + 3600000
+    assert(topic:erase "ana")
+    assert.equal("", traces())
+  end)
+
+  it("fails under a hold", function()
+    for _, callback in ipairs { "segment", "key" } do
+      assert(store:policy("hold", "return { " .. callback .. ' = function() return "keep" end }'))
+      assert(topic:alter { policy_script = "hold" })
+      fails("policy", "policy script 'hold'")
+    end
+    assert.equal("ana=SECRET rui=public ana-", support.words(topic:records()))
+  end)
+
+  it("fails on a file that it cannot clear or read", function()
+    topic:roll()
+    support.damaged()
+    local file = path .. "/t-0/" .. disk.log(0)
+    disk.copy(file, file .. ".stray")
+    fails("policy", "%.stray")
+    disk.write(file, (disk.read(file):gsub("public", "PUBLIC")))
+    fails("corrupt", disk.log(0))
+  end)
+
+  it("names other topics with the key, and changes only compacted topics", function()
+    local letters = store:topic("letters", {})
+    letters:append("ana", "SECRET")
+    assert.same({ "letters" }, topic:erase("ana").other_topics)
+    assert.equal("policy", select(3, letters:erase "ana"))
+    assert.equal(1, letters:latest())
+  end)
+end)

@@ -1,0 +1,58 @@
+local commands = require "commands"
+local scripts = require "scripts"
+local support = require "support"
+
+describe("the command", function()
+  local directory, store
+
+  before_each(function()
+    directory, store = commands.begin()
+  end)
+  after_each(support.cleanup)
+
+  local function run(name, ...) return scripts.sediment(directory, name, "--store=store", ...) end
+  local function output(...) return (support.succeeded(run(...))) end
+
+  it("does the daily jobs on a new store", function() require "daily_jobs"(support.path(), "t") end)
+
+  it("saves defaults, and warns of what they delete", function()
+    commands.fill(3)
+    assert.matches(
+      "topic 't'.*deletes records",
+      (select(2, run("defaults", "--set", "log.retention.hours=1")))
+    )
+    assert.equal('{"config":"retention.ms","value":3600000}\n', output("defaults", "--json"))
+    output("topics", "t", "--set", "retention.ms=1h")
+    assert.equal("", output("defaults", "--unset", "retention.ms"))
+    assert.equal(3600000, store:topic("t"):config()["retention.ms"])
+  end)
+
+  it("does not move a group that has members", function()
+    commands.fill(3)
+    local consumer = store:consumer { group = "g", topics = { "t" } }
+    assert.matches("active members", (select(2, run("groups", "g", "--seek", "latest", "-t", "t"))))
+    assert.is_nil(consumer:committed "t")
+  end)
+
+  it("compacts, and lists segments and batches", function()
+    commands.fill(30, { cleanup_policy = "compact", partitions = 2 }):append("k1", nil)
+    assert.matches("pass %-%-roll", (select(2, run("compact", "t"))))
+    assert.matches("3 of 31 records", output("compact", "t", "--roll"))
+    assert.matches('"state":"clean"', output("segments", "t", "--json"))
+    assert.matches("delete horizon", output("segments", "t", "--batches"))
+  end)
+
+  it("imports a partition", function()
+    assert.matches("imported t%-0", output("import", "t", (support.kafka_directory "compacted")))
+    assert.is_true(store:topic("t"):latest() > 0)
+  end)
+
+  it("generates help, completion and a man page", function()
+    local function printed(...) return (support.succeeded(scripts.sediment(directory, ...))) end
+    assert.equal(printed("get", "--help"), printed("help", "get"))
+    assert.matches("\n.SS erase\n.*abort\\%-open", printed("help", "--man"))
+    local complete = "COMP_WORDS=(sediment get --hi); COMP_CWORD=2; _sediment; echo $COMPREPLY"
+    commands.write(printed("completion", "bash") .. "\n" .. complete, "complete")
+    assert.equal("--history\n", scripts.shell("bash " .. directory .. "/complete"))
+  end)
+end)

@@ -1,0 +1,146 @@
+local commands = require "commands"
+local scripts = require "scripts"
+local support = require "support"
+
+describe("sediment produce", function()
+  local directory, store, topic
+
+  before_each(function()
+    directory, store = commands.begin()
+    topic = store:topic("t", { retention_ms = -1, max_message_bytes = 300000 })
+  end)
+  after_each(support.cleanup)
+
+  -- Returns the new records as words, stderr and the exit status.
+  local function produce(input, ...)
+    local from = topic:latest()
+    commands.write(input, "in")
+    local _, stderr, status =
+      scripts.sediment(directory, "produce", "t", "in", "--store", "store", ...)
+    return support.words(topic:records { from = from }), stderr, status
+  end
+
+  local function fails(expected, ...)
+    local _, stderr, status = produce(...)
+    assert.matches(expected, stderr, 1, true)
+    assert.equal(1, status)
+  end
+
+  it("appends lines, with or without keys", function()
+    assert.equal("nil=a\0b nil= c nil=d", (produce "\239\187\191a\0b\r\n \n c\nd"))
+    assert.equal("a=1:2 b-", (produce("a:1:2\r\n\nb:\n", "-K:", "-Z")))
+    assert.equal("k-", (produce("\n", "--key", "k", "-Z", "-H", "a=b")))
+    assert.same({ { "a", "b" } }, support.contents(topic)[6].headers)
+  end)
+
+  it("joins what a read boundary splits", function()
+    local long = ("x"):rep(32766)
+    assert.equal("nil=" .. long:rep(3), (produce(long:rep(3) .. "\n")))
+    assert.equal(
+      "nil=" .. long .. "😀",
+      (produce("\255\254" .. long:gsub(".", "%0\0") .. "\61\216\0\222"))
+    )
+    for cut = 7, 23, 4 do
+      local input = (" "):rep(65536 - cut) .. '{"k":1.5e3,"v":"\\u00e9"}'
+      assert.equal("1.5e3=é", (produce(input, "-f", "json", "-k", "k", "--value", "v")))
+    end
+  end)
+
+  it("reads CSV as people save it", function()
+    local clean = "id,name\n1,Ana\n2,Rui\n"
+    for _, input in ipairs {
+      "\239\187\191" .. clean:gsub("\n", "\r\n"):gsub("%w+", '"%0"'),
+      "\254\255" .. clean:gsub(",", "\t"):gsub(".", "\0%0"),
+      "Users;\n;\n" .. clean:gsub(",", ";") .. "\n;\n",
+    } do
+      assert.equal(
+        'nil={"id":"1","name":"Ana"} nil={"id":"2","name":"Rui"}',
+        (produce(input, "-f", "csv"))
+      )
+    end
+    local input = 'Users, 2026\nID,Name,Day\n1,"A,\n""B""",1970-01-02\n'
+    assert.equal(
+      '1=A,\n"B"',
+      (produce(input, "-f", "csv", "-k", "id", "--value", "name", "--timestamp", "day"))
+    )
+    assert.equal(86400000, support.contents(topic)[7].timestamp)
+  end)
+
+  it("keeps the numbers and the order of JSON rows", function()
+    local input = '[\n {"z": "a b", "user": {"id": 9007199254740993}}\n]'
+    assert.equal(
+      '9007199254740993={"z":"a b","user":{"id":9007199254740993}}',
+      (produce(input, "-f", "json", "-k", "user.id"))
+    )
+  end)
+
+  it("reads back the output of cat --json", function()
+    local source = store:topic("source", {})
+    source:append(
+      "\255k",
+      "\0\1\254\255",
+      { headers = { { "a" }, { "\200", "\201b" }, { "a", "" } } }
+    )
+    source:append('é\n"\\', nil, { timestamp = 1700000000 })
+    source:append(nil, "", { timestamp = -1 })
+    source:append("", "null", { timestamp = 0 })
+    produce(
+      scripts.sediment(directory, "cat", "source", "--store", "store", "--json"),
+      "-f",
+      "json"
+    )
+    support.same_contents(source, topic)
+  end)
+
+  it("reports a bad row with its line and the records before it", function()
+    fails(
+      "line 4: the header has 2 fields, but this row has 3 (1 record appended",
+      "a,b\n1,2\n\n1,2,3\n",
+      "-f",
+      "csv"
+    )
+    fails(
+      "line 3: field 2 has no closing quote (1 record appended",
+      'a,b\n1,2\n1,"2\n',
+      "-f",
+      "csv"
+    )
+    fails("line 2: the text is not UTF-8", "a,b\n1,\233\n", "-f", "csv")
+    fails("no field 'c'; the fields are: a, b", "a,b\n1,2\n", "-f", "csv", "-k", "c")
+    fails(
+      "line 2: invalid JSON: expected a value, found '01}' (1 record",
+      '{}\n{"a":01}\n',
+      "-f",
+      "json"
+    )
+    fails("found the end of the input (1 record", "[{},", "-f", "json")
+    fails("levels of nesting", '{"a":' .. ("["):rep(1000), "-f", "json")
+    fails("--timestamp-unit s", '{"t":1700000000}', "-f", "json", "--timestamp", "t")
+    fails("in, line 3: ", "a\n\n" .. ("x"):rep(300001) .. "\nb\n")
+    fails("gzip", "\31\139\8\0")
+    assert.equal(5, topic:latest())
+  end)
+
+  it("appends a row while its pipe is still open", function()
+    for format, row in pairs { lines = "v\n", json = '{"k":1}\n', csv = "k,v\n1,2\n" } do
+      local from = topic:latest()
+      local command = scripts.sediment_command(
+        directory,
+        "produce",
+        "t",
+        "--store",
+        "store",
+        "-q",
+        "-kk",
+        "-f",
+        format
+      )
+      local pipe = assert(io.popen(command, "w"))
+      pipe:write(row)
+      pipe:flush()
+      local log_end = topic:wait(from, 30000)
+      pipe:close()
+      assert.equal(from + 1, log_end)
+    end
+  end)
+end)

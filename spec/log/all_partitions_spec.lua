@@ -1,0 +1,21 @@
+local support = require "support"
+
+describe('the partition "all"', function()
+  after_each(support.cleanup)
+
+  it("makes records and roll cover the topic", function()
+    local topic, seen = support.topic { partitions = 4 }, {}
+    for i, p in ipairs { 2, 0, 2 } do
+      topic:append("k", i, { partition = p })
+    end
+    for offset, _, value, _, _, p in topic:records { partition = "all" } do
+      seen[#seen + 1] = ("%d@%d=%s"):format(p, offset, value)
+    end
+    assert.same({ "0@0=2", "2@0=1", "2@1=3" }, seen)
+    assert.same({ [0] = 1, 0, 2, 0 }, topic:roll "all")
+    assert.matches(
+      "store:consumer",
+      support.raised(topic.records, topic, { partition = "all", follow = true })
+    )
+  end)
+end)

@@ -1,0 +1,142 @@
+# Each series stays just short of its threshold for 30 minutes, then crosses it.
+rule_files: [../../examples/prometheus/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: sediment_segments{topic="t",partition="0"}
+        values: 1000+0x29 1001+0x30
+    alert_rule_test:
+      - { alertname: SedimentTooManySegments, eval_time: 30m }
+      - alertname: SedimentTooManySegments
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 has over 1,000 segments" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_last_clean_seconds{topic="t",partition="0"}
+        values: 300+0x29 301+0x30
+    alert_rule_test:
+      - { alertname: SedimentCleanerSlow, eval_time: 30m }
+      - alertname: SedimentCleanerSlow
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 took over 5 minutes to compact" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_uncleanable{topic="t",partition="0"}
+        values: 0+0x29 1+0x30
+    alert_rule_test:
+      - { alertname: SedimentCleanerFailed, eval_time: 30m }
+      - alertname: SedimentCleanerFailed
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: critical, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 cannot be compacted" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_unretained_partitions
+        values: 0+0x29 1+0x30
+    alert_rule_test:
+      - { alertname: SedimentRetentionFailed, eval_time: 30m }
+      - alertname: SedimentRetentionFailed
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations: { summary: "Retention is failing" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_maintenance_age_seconds
+        values: 300+0x29 3601+0x30
+    alert_rule_test:
+      - { alertname: SedimentMaintenanceStalled, eval_time: 30m }
+      - alertname: SedimentMaintenanceStalled
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Maintenance has not run for an hour" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_size_bytes{topic="t",partition="0"}
+        values: 1200+0x29 1201+0x30
+      - series: sediment_size_limit_bytes{topic="t",partition="0"}
+        values: 1000+0x29 1000+0x30
+    alert_rule_test:
+      - { alertname: SedimentPartitionOverLimit, eval_time: 30m }
+      - alertname: SedimentPartitionOverLimit
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 exceeds its size limit" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_size_bytes{topic="t",partition="0"}
+        values: 50000000000+0x29 50000000001+0x30
+    alert_rule_test:
+      - { alertname: SedimentPartitionLarge, eval_time: 30m }
+      - alertname: SedimentPartitionLarge
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 exceeds 50 GB and has no cap" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_disk_free_bytes
+        values: 31+0x29 30+0x30
+      - series: sediment_disk_size_bytes
+        values: 100+0x29 100+0x30
+    alert_rule_test:
+      - { alertname: SedimentDisk70, eval_time: 30m }
+      - alertname: SedimentDisk70
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: info }
+            exp_annotations: { summary: "The disk is at least 70% full" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_disk_free_bytes
+        values: 16+0x29 15+0x30
+      - series: sediment_disk_size_bytes
+        values: 100+0x29 100+0x30
+    alert_rule_test:
+      - { alertname: SedimentDisk85, eval_time: 30m }
+      - alertname: SedimentDisk85
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "The disk is at least 85% full" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_disk_free_bytes
+        values: 6+0x29 5+0x30
+      - series: sediment_disk_size_bytes
+        values: 100+0x29 100+0x30
+    alert_rule_test:
+      - { alertname: SedimentDisk95, eval_time: 30m }
+      - alertname: SedimentDisk95
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations: { summary: "The disk is at least 95% full" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_consumer_group_retention_used_ratio{group="g",topic="t",partition="0"}
+        values: 0.79+0x29 0.8+0x30
+    alert_rule_test:
+      - { alertname: SedimentLagNearRetention, eval_time: 30m }
+      - alertname: SedimentLagNearRetention
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: g, topic: t }
+            exp_annotations: { summary: "Group g may lose unread records of t" }

@@ -1,0 +1,86 @@
+local disk = require "disk"
+local manual = require "manual"
+local scripts = require "scripts"
+local server = require "nginx.server"
+local support = require "support"
+
+describe("monitoring", function()
+  local path, store
+
+  before_each(function()
+    local topic
+    path, store, topic = support.begin {
+      cleanup_policy = "compact,delete",
+      retention_bytes = "1MB",
+      retention_ms = "10s",
+    }
+    for i = 1, 10 do
+      topic:append("k", i)
+    end
+    assert(topic:roll() and topic:flush() and store:maintain())
+    assert(store:consumer({ group = 'g"\n', topics = { "t" } }):commit { t = { [0] = 0 } })
+    support.now = support.now + 5000
+  end)
+  after_each(support.cleanup)
+
+  local function sample(text, name)
+    return tonumber(
+      text:match("\nsediment_" .. name .. '{[^}]*topic="t"[^}]*} (%S+)')
+        or text:match("\nsediment_" .. name .. " (%S+)")
+    )
+  end
+
+  it("measures ages by the store's clock", function()
+    local text = store:metrics()
+    assert.equal(5, sample(text, "oldest_record_age_seconds"))
+    assert.equal(5, sample(text, "maintenance_age_seconds"))
+    assert.equal(0.5, sample(text, "consumer_group_retention_used_ratio"))
+  end)
+
+  it("shows another process the counters, after the writer has exited", function()
+    local deleted = store:topic("t"):retain({ now = support.now + 9999 }).bytes
+    store:close()
+    local text = support.succeeded(scripts.sediment(path, "metrics"))
+    assert.equal(10, sample(text, "records_appended_total"))
+    assert.equal(1, sample(text, "cleans_total"))
+    assert.equal(deleted, sample(text, "deleted_bytes_total"))
+    assert.equal(
+      deleted + sample(text, "compacted_bytes_total"),
+      sample(text, "appended_bytes_total")
+    )
+    assert.is_true(sample(text, "flushes_total") > 0 and sample(text, "longest_clean_seconds") > 0)
+    assert.matches('{"group":"g\\"\\u000a",', scripts.sediment(path, "metrics", "--json"), 1, true)
+  end)
+
+  it("documents every metric, and alerts only on metrics that exist", function()
+    local text = store:metrics()
+    for name in text:gmatch "# TYPE sediment_(%S+)" do
+      assert.truthy(manual.read("docs/monitoring.md"):find("`" .. name .. "`"), name)
+    end
+    for name in manual.read("examples/prometheus/alerts.yml"):gmatch "sediment_([%w_]+)" do
+      assert.truthy(sample(text, name), name)
+    end
+  end)
+
+  it("passes promtool", function()
+    if scripts.shell "command -v promtool" == "" then return pending "promtool is not installed" end
+    disk.write(path .. ".prom", store:metrics())
+    assert.equal("", scripts.shell("promtool check metrics 2>&1 < " .. path .. ".prom"))
+    assert.matches(
+      "SUCCESS",
+      scripts.shell "promtool test rules spec/operations/alerts_test.yml 2>&1"
+    )
+  end)
+
+  it("serves the documented nginx location", function()
+    if server.missing then return pending(server.missing) end
+    local conf = manual.blocks("docs/monitoring.md", "nginx")[1].code:gsub("/var/lib/app/log", path)
+    local init, http = conf:match "init_worker_by_lua_block (%b{})(.*)"
+    http = http:gsub("listen [%d.:]+", "listen unix:%%(folder)/metrics")
+    local nginx = server.start { workers = 2, init_worker = init:sub(2, -2), http = http }
+    finally(function() nginx:stop() end)
+    nginx.socket = nginx.folder .. "/metrics"
+    assert.equal(10, sample(nginx:get "/metrics", "records_appended_total"))
+    assert.equal("", nginx:errors())
+  end)
+end)

@@ -1,0 +1,74 @@
+local disk = require "disk"
+local scripts = require "scripts"
+local support = require "support"
+
+local DAY, GROUP = 86400000, '</title><img src=x>"&%s'
+
+-- The report allows no scripts, so a second page loads it and measures the layout.
+local PROBE = [[<iframe src="report.html" width="1100" height="900" onload="measure(this)"></iframe>
+<script>
+function measure(frame) {
+  const page = frame.contentDocument, all = s => [...page.querySelectorAll(s)];
+  const x = s => page.querySelector(".timeline " + s).getBoundingClientRect().x;
+  const order = [".clean", ".boundary", ".consumer", ".dirty", ".active"].map(x);
+  document.body.textContent = "RESULT " + encodeURIComponent(JSON.stringify({
+    partitions: all(".partition").length,
+    foreign: all("img, script, link, [src], [href]:not([href^='#'])").length,
+    ordered: order.every((at, i) => i == 0 || order[i - 1] < at),
+    colors: new Set(all(".timeline rect").map(e => getComputedStyle(e).fill)).size,
+    fits: page.documentElement.scrollWidth <= 1100 && page.documentElement.scrollHeight < 4000,
+    consumer: page.querySelector(".timeline .consumer").textContent.trim(),
+  }));
+}
+</script>]]
+
+describe("sediment report", function()
+  after_each(support.cleanup)
+
+  it("draws 1,000 partitions in Chromium, with names as text and without values", function()
+    if scripts.shell 'command -v "${CHROMIUM:-chromium}"' == "" then
+      return pending "Chromium is not installed"
+    end
+    support.now = os.time() * 1000 - 9 * DAY
+    local path, store, topic = support.begin { cleanup_policy = "compact,delete" }
+    for i = 1, 3 do
+      assert(topic:append("SECRET" .. i, "SECRET"))
+      if i < 3 then assert(topic:roll()) end
+      if i == 1 then assert(topic:compact()) end
+      support.now = support.now + 3 * DAY
+    end
+    assert(store:consumer({ group = GROUP, topics = { "t" } }):commit { t = { [0] = 1 } })
+    local wide = assert(store:topic("wide", { partitions = 998 }))
+    for _ = 1, 998 do
+      wide:append(nil, "SECRET")
+    end
+
+    local directory = support.foreign()
+    support.succeeded(
+      scripts.sediment(directory, "report", "--store", path, "--output", "report.html")
+    )
+    local html = disk.read(directory .. "report.html")
+    assert.is_nil(html:find "SECRET")
+    assert.is_true(#html < 1000000)
+    assert.truthy(html:find("in 998 partitions", 1, true))
+
+    disk.write(directory .. "probe.html", PROBE)
+    local command = "sh tools/chromium.sh --allow-file-access-from-files --dump-dom %s 2>&1"
+    local dom = scripts.shell(command:format(scripts.quote("file://" .. directory .. "probe.html")))
+    local result = assert(dom:match "RESULT (%%[^<]+)", dom):gsub(
+      "%%(%x%x)",
+      function(hex) return string.char(tonumber(hex, 16)) end
+    )
+    assert.same(
+      {
+        partitions = 1000,
+        foreign = 0,
+        ordered = true,
+        colors = 3,
+        fits = true,
+        consumer = GROUP .. ": offset 1, lag 2",
+      },
+      require("cjson").decode(result)
+    )
+  end)
+end)
