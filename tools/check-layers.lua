@@ -27,6 +27,7 @@ local BESIDE = {
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
     ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
     ["store/delete_async.h"] = true,
+    ["store/topic.h"] = true,
   },
 }
 

@@ -20,7 +20,6 @@
 #define SDM_TOPICS_NAME "sediment.topics"
 #define SDM_STORE_CONTROL_NAME "sediment.control"
 #define SDM_GROUP_PREFIX "sediment.group-"
-#define SDM_CLEAN_SHUTDOWN_NAME ".kafka_cleanshutdown"
 
 typedef struct sdm_store_control {         /* sediment.control in the root */
   char magic[8];
@@ -66,7 +65,8 @@ struct sdm_store {
 
   sdm_mutex lock;                          /* guards what follows */
   sdm_topics_file topics;
-  uint64_t topics_generation;
+  uint64_t topics_generation;              /* a read-only store counts its own updates */
+  uint64_t topics_stamp;                   /* read-only: of the file that was read last */
   _Atomic size_t topics_file_size;         /* as last read or written */
   sdm_config_set defaults;                 /* in effect: the saved ones, with local_defaults on top */
   sdm_config_set local_defaults;           /* given to an open that could not save them */

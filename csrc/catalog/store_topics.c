@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "catalog/membership.h"
 #include "log/reserve.h"
+#include "os/stamp.h"
 
 enum { LIMIT = 64 << 20 };
 
@@ -78,6 +79,7 @@ void sdm_store_update_defaults(sdm_store *s) {
   s->options.offsets_retention_minutes = saved > 0 ? saved : built_in.offsets_retention_minutes;
   s->defaults = s->topics.defaults.configs;
   sdm_config_overlay(&s->defaults, &s->local_defaults);
+  if (!s->env.writable) s->topics_generation++;
 }
 
 /* A store that is read only has no control page to tell of changes: it looks each time. */
@@ -86,6 +88,8 @@ static int refresh_locked(sdm_store *s) {
   sdm_topics_file fresh = {0};
   int rc = sdm_membership_check(s);
   if (rc < 0 || (s->control && generation == s->topics_generation)) return rc;
+  uint64_t stamp = s->control ? 0 : sdm_file_stamp(s->env.fs, s->env.root, SDM_TOPICS_NAME);
+  if (stamp != 0 && stamp == s->topics_stamp) return 0;
   rc = read_file(s, &fresh);
   if (rc < 0) {
     sdm_topics_free(&fresh);
@@ -93,7 +97,8 @@ static int refresh_locked(sdm_store *s) {
   }
   sdm_topics_free(&s->topics);
   s->topics = fresh;
-  s->topics_generation = generation;
+  s->topics_stamp = stamp;
+  if (s->control) s->topics_generation = generation;
   sdm_store_update_defaults(s);
   sdm_store_forget_deleted(s);
   return 0;

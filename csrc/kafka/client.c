@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/murmur2.h"
 #include "kafka/append.h"
+#include "kafka/fetching.h"
 #include "kafka/inner.h"
 #include "os/thread.h"
 
@@ -105,6 +106,7 @@ static int set_defaults(rd_kafka_conf_t *conf, int64_t timeout_ms) {
     { "metadata.max.age.ms", "900000" }, { NULL, NULL },
   };
   int rc = 0;
+  sdk_fetching_set_defaults(conf);
   for (const sdk_setting *s = defaults; rc == 0 && s->name; s++) rc = set(conf, s->name, s->value);
   if (rc == 0) rc = set_number(conf, "topic.metadata.refresh.interval.ms", SDK_REFRESH_MS);
   if (rc == 0) rc = set_number(conf, "socket.timeout.ms", within(2000, timeout_ms / 3, 20000));

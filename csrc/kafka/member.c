@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "kafka/fetching.h"
 #include "kafka/inner.h"
 
 struct sdk_member {
@@ -23,6 +24,7 @@ struct sdk_member {
   bool lost;                              /* partitions were taken from it unasked, or are no more: see is_stuck */
   int sought;                             /* partitions of `own` that have an offset */
   unsigned epoch;
+  sdk_fetching fetching;
 };
 
 /* ---- what is its own ---- */
@@ -145,6 +147,7 @@ int sdk_member_next(sdk_member *m, int timeout_ms, sdk_record *out) {
   m->waiting = NULL;
   out->topic = NULL;
   if (!message) message = rd_kafka_consumer_poll(m->rk, timeout_ms);
+  sdk_fetching_note(&m->fetching, m->rk, message);
   if (m->changed) {
     m->changed = false;
     m->waiting = message;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "kafka/fetching.h"
 #include "kafka/inner.h"
 
 typedef struct part {
@@ -19,6 +20,7 @@ struct sdk_reader {
   rd_kafka_t *rk;
   rd_kafka_queue_t *queue;
   rd_kafka_message_t *message;            /* that was found last */
+  sdk_fetching fetching;
   int flags;
   part *parts;
   size_t count, capacity;
@@ -144,9 +146,11 @@ static int judge(sdk_reader *r, const rd_kafka_message_t *m, const sdk_record *o
 int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out) {
   let_go_of_message(r);
   rd_kafka_message_t *m = r->message = rd_kafka_consume_queue(r->queue, 0);
+  sdk_fetching_note(&r->fetching, r->rk, m);
   if (!m) {
     rd_kafka_poll(r->rk, 0);
     m = r->message = timeout_ms > 0 ? rd_kafka_consume_queue(r->queue, timeout_ms) : NULL;
+    sdk_fetching_note(&r->fetching, r->rk, m);
   }
   out->topic = NULL;
   if (!m) return SDK_NOTHING;

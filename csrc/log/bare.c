@@ -6,6 +6,7 @@
 #include "log/attach.h"
 #include "log/offsets.h"
 #include "log/state.h"
+#include "os/stamp.h"
 #include "segment/lost.h"
 
 /* ---- the files ---- */
@@ -27,6 +28,9 @@ static void set_start(sdm_log *l, int64_t kept) {
   int64_t start = l->count ? l->segments[0]->base_offset : 0;
   l->bare_start = l->bare_recorded_start = larger(start, larger(kept, l->bare_state.log_start));
   if (l->bare_start > l->bare_end.sealed_end) l->bare_start = l->bare_end.sealed_end;
+  const sdm_state_file *state = &l->bare_state;
+  atomic_store(&l->bare_native, state->clean && state->foreign_end == 0 && state->end == l->bare_end.sealed_end &&
+                                atomic_load(&l->bare_cleaned_end) == state->cleaned_end);
   sdm_mutex_unlock(&l->lock);
 }
 
@@ -64,6 +68,9 @@ static int refresh(sdm_log *l) {
 /* A broker that is cleaning or deleting changes the files between a look at the folder and one at them. */
 int sdm_bare_refresh(sdm_log *l) {
   sdm_log_warm(l);
+  /* Every writer, a broker too, removes the marker before it changes a partition. */
+  uint64_t stamp = l->env ? sdm_file_stamp(l->env->fs, l->env->root, SDM_CLEAN_SHUTDOWN_NAME) : 0;
+  if (stamp != 0 && stamp == atomic_load(&l->bare_stamp)) return 0;
   int rc = sdm_attach_current_page(l, 1);
   if (rc != 0) return rc < 0 ? rc : 0;
   rc = SDM_BUSY;
@@ -72,6 +79,7 @@ int sdm_bare_refresh(sdm_log *l) {
     rc = refresh(l);
   }
   if (rc == 0 && (rc = sdm_attach_leftover_page(l)) == 1) return 0;
+  if (rc == 0) atomic_store(&l->bare_stamp, stamp);
   return rc == SDM_BUSY ? sdm_fail(SDM_BUSY, "%s: its segments keep changing; try again", l->dir) : rc;
 }
 

@@ -27,6 +27,8 @@ typedef struct sdm_deferred {              /* write/deferred.h; zeroed is valid 
   sdm_log *first, *last;                   /* each queued log holds a reference */
 } sdm_deferred;
 
+#define SDM_CLEAN_SHUTDOWN_NAME ".kafka_cleanshutdown"
+
 /* What the logs of a store have in common. */
 typedef struct sdm_env {
   sdm_fs *fs;
@@ -78,6 +80,8 @@ struct sdm_log {
   int64_t bare_start;
   int64_t bare_recorded_start;             /* before it was limited to the end of the files; it may lie among buffered records */
   atomic_bool bare_stale;                  /* a file of a segment was gone: the folder is to be looked at anew */
+  atomic_bool bare_native;                 /* Sediment wrote all of it, so it has no transactions */
+  _Atomic uint64_t bare_stamp;             /* of the store's clean shutdown marker before the last refresh */
   sdm_end bare_end;                        /* without a control page: what the last look found */
   int64_t bare_stop, bare_size;            /* where that look met something that is no batch, with none behind it, in a file of that size; -1: it met nothing */
   int64_t bare_left_out;                   /* bytes from there on, but for padding */

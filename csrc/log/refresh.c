@@ -25,7 +25,7 @@ static int sync_readonly(sdm_log *l) {
 
 static int sync_list(sdm_log *l) {
   if (!l->control) {
-    atomic_store(&l->bare_stale, false);
+    if (atomic_exchange(&l->bare_stale, false)) atomic_store(&l->bare_stamp, 0);
     int rc = sdm_bare_refresh(l);
     if (rc < 0 || !l->control) return rc;
   }

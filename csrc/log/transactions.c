@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "base/xxh.h"
 #include "format/batch_records.h"
 #include "segment/segment_digest.h"
 
@@ -212,11 +213,20 @@ static void remember(sdm_log *l, uint64_t generation, sdm_transactions *t) {
   sdm_transactions_unref(old);
 }
 
+/* Changes with the segments. Without a control page, their extent at the last refresh stands in for the generation. */
+static uint64_t version(sdm_log *l) {
+  if (l->control) return atomic_load_explicit(&l->control->generation, memory_order_acquire);
+  sdm_mutex_lock(&l->lock);
+  const int64_t extent[] = {l->bare_start, l->bare_end.sealed_end, l->bare_end.position, (int64_t)l->count};
+  sdm_mutex_unlock(&l->lock);
+  return sdm_hash64(extent, sizeof extent);
+}
+
 static int find(sdm_log *l, void *context) {
   sdm_transactions **out = context;
-  uint64_t generation = l->control ? atomic_load_explicit(&l->control->generation, memory_order_acquire) : 0;
+  uint64_t generation = version(l);
   walk w = {.end = l->control ? atomic_load_explicit(&l->control->foreign_end, memory_order_relaxed) : INT64_MAX};
-  if (l->control && (*out = remembered(l, generation))) return 0;
+  if ((*out = remembered(l, generation))) return 0;
   sdm_transactions *t = sdm_calloc(1, sizeof *t);
   if (!t) return sdm_no_memory();
   atomic_init(&t->refs, 1);
@@ -227,12 +237,14 @@ static int find(sdm_log *l, void *context) {
     sdm_transactions_unref(t);
     return rc;
   }
-  if (l->control && atomic_load_explicit(&l->control->generation, memory_order_acquire) == generation) remember(l, generation, t);
+  if (version(l) == generation) remember(l, generation, t);
   *out = t;
   return 0;
 }
 
-bool sdm_transactions_may_be(const sdm_log *l) { return !l->control || atomic_load_explicit(&l->control->foreign_end, memory_order_relaxed) != 0; }
+bool sdm_transactions_may_be(const sdm_log *l) {
+  return l->control ? atomic_load_explicit(&l->control->foreign_end, memory_order_relaxed) != 0 : !atomic_load(&l->bare_native);
+}
 
 int sdm_transactions_get(sdm_log *l, sdm_transactions **out) {
   *out = NULL;

@@ -55,6 +55,9 @@ static bool sleep_for_records(const sdm_awaited *of, size_t count, int64_t timeo
     int64_t longest = longest_sleep(of[i].log);
     if (of[i].log->writable && waits < SDM_FUTEXES_MAX) futexes[waits++] = announce(of[i].log);
     else if (of[i].log->writable) longest = POLL_MS;
+    /* Polling many logs less often keeps the cost of an idle wait flat. */
+    int64_t scaled = (int64_t)(of[i].log->control ? count / 20 : count * 2);
+    if (scaled > longest) longest = scaled;
     if (timeout_ms > longest) timeout_ms = longest;
   }
   if (waits > 0 && has_more(of, count) != 0) return true;

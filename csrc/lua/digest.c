@@ -6,17 +6,33 @@
 
 #include "base/xxh.h"
 #include "lua/local.h"
+#include "lua_common/buffer.h"
 
 enum { DIGITS = 16 };
 
 static uint64_t add_number(uint64_t h, int64_t n) { return sdm_hash64_on(h, &n, sizeof n); }
 
 /* Bytes behind their length, -1 for none: no two lists of fields are the same row of bytes. */
+static inline uint64_t add_sized(uint64_t h, const void *bytes, int64_t size) {
+  h = add_number(h, size);
+  return size < 0 ? h : sdm_hash64_on(h, bytes, (size_t)size);
+}
+
+static uint64_t add_buffered(uint64_t h, sdm_record r, bool with_times) {
+  sdm_header header;
+  const uint8_t *p = r.headers, *end = p + r.headers_size;
+  if (with_times) h = add_number(h, r.timestamp);
+  h = add_number(add_sized(add_sized(h, r.key, r.key_size), r.value, r.value_size), r.header_count);
+  for (int32_t i = 0; i < r.header_count && (p = sdm_header_decode(p, end, &header)) != NULL; i++) {
+    h = add_sized(add_sized(h, header.name, header.name_size), header.value, header.value_size);
+  }
+  return h;
+}
+
 static uint64_t add_bytes(lua_State *L, uint64_t h, int index) {
   size_t size = 0;
   const char *bytes = lua_type(L, index) == LUA_TSTRING ? lua_tolstring(L, index, &size) : NULL;
-  h = add_number(h, bytes ? (int64_t)size : -1);
-  return bytes ? sdm_hash64_on(h, bytes, size) : h;
+  return add_sized(h, bytes, bytes ? (int64_t)size : -1);
 }
 
 static uint64_t add_field(lua_State *L, uint64_t h, const char *name) {
@@ -52,13 +68,14 @@ static uint64_t add_record(lua_State *L, uint64_t h, bool with_times) {
   return add_headers(L, add_field(L, add_field(L, h, "key"), "value"));
 }
 
-/* core.digest(before, {records}, with_times) -> 16 hex digits. `before` is what the records in front of them gave; "" : there are none */
+/* core.digest(before, {records} or a record buffer, with_times) -> 16 hex digits. `before` is what the records in front of them gave; "" : there are none */
 int sdml_digest(lua_State *L) {
   char text[DIGITS + 1];
   uint64_t h = strtoull(luaL_checkstring(L, 1), NULL, 16);
   bool with_times = lua_toboolean(L, 3) != 0;
-  luaL_checktype(L, 2, LUA_TTABLE);
-  size_t count = lua_rawlen(L, 2);
+  const sdml_buffer *buffer = lua_istable(L, 2) ? NULL : luaL_checkudata(L, 2, SDML_BUFFER);
+  for (size_t i = 0; buffer && i < buffer->count; i++) h = add_buffered(h, sdml_buffer_at(buffer, i), with_times);
+  size_t count = buffer ? 0 : lua_rawlen(L, 2);
   for (size_t i = 1; i <= count; i++) {
     lua_rawgeti(L, 2, (int)i);
     h = add_record(L, h, with_times);

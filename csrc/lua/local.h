@@ -135,6 +135,10 @@ void sdml_restore_table_type(lua_State *L, sdm_saved_type type); /* of the table
 
 /* ---- run/, bulk/: each adds its functions to the table on top ---- */
 void sdml_add_checkpoints(lua_State *L);
+void sdml_add_allocator(lua_State *L);
+void sdml_add_buffer(lua_State *L);
+void sdml_add_polling(lua_State *L);
+void sdml_add_printer(lua_State *L);
 
 /* Adds the key on top of the stack to the array at `rows` (lua/sediment/table/origins.lua). */
 static inline void sdml_add_origin(lua_State *L, int rows, int *size, int64_t offset,
@@ -158,6 +162,7 @@ int sdml_verify(lua_State *L, sdml_verifier *verify, void *of, const char *topic
 void sdml_open_reader(lua_State *L);
 void sdml_open_held(lua_State *L);
 int sdml_reader_of_topic(lua_State *L);
+void sdml_push_headers(lua_State *L, const sdm_record *r);
 int sdml_reader_load(lua_State *L);
 
 /* pushes it, empty; argument 1 keeps its log alive, 2 are its options */

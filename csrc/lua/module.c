@@ -123,6 +123,10 @@ static void add_functions(lua_State *L) {
   };
   sdml_functions(L, functions);
   sdml_add_checkpoints(L);
+  sdml_add_allocator(L);
+  sdml_add_buffer(L);
+  sdml_add_polling(L);
+  sdml_add_printer(L);
   sdml_push_append_batch(L, true);
   lua_setfield(L, -2, "append_batch");
 }

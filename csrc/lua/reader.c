@@ -9,7 +9,7 @@
 
 /* ---- pushing records ---- */
 
-static void push_headers(lua_State *L, const sdm_record *r) {
+void sdml_push_headers(lua_State *L, const sdm_record *r) {
   const uint8_t *p = r->headers, *end = p + r->headers_size;
   sdm_header h;
   lua_createtable(L, r->header_count, 0);
@@ -35,7 +35,7 @@ static int push_record(lua_State *L, const sdm_record *r) {
   push_bytes(L, r->key, r->key_size);
   push_bytes(L, r->value, r->value_size);
   sdml_pushint(L, r->timestamp);
-  if (r->header_count > 0) push_headers(L, r);
+  if (r->header_count > 0) sdml_push_headers(L, r);
   else lua_pushnil(L);
   return 5;
 }
@@ -50,6 +50,13 @@ static void close_reader(sdml_reader *r) {
 
 static int reader_close(lua_State *L) {
   close_reader(sdml_self(L, SDML_READER));
+  return 0;
+}
+
+/* A finalizer may call this while a record is being pushed; the collector then closes the reader. */
+static int reader_close_if_idle(lua_State *L) {
+  sdml_reader *r = sdml_self(L, SDML_READER);
+  if (!r->busy) close_reader(r);
   return 0;
 }
 
@@ -233,14 +240,6 @@ static int reader_next(lua_State *L) {
   return 1;
 }
 
-/* reader:more(), at the end -> whether more has been appended, which next() goes on with | nil, message, code */
-static int reader_more(lua_State *L) {
-  int rc = sdm_reader_wait(open_self(L)->reader, 0);
-  if (rc < 0) return sdml_fail(L, rc);
-  lua_pushboolean(L, rc == 1);
-  return 1;
-}
-
 /* reader:skip(), after `corrupt` -> from, to: the offsets that are left out, `to` exclusive | nil, message, code */
 static int reader_skip(lua_State *L) {
   int64_t from, to;
@@ -288,7 +287,7 @@ int sdml_reader_load(lua_State *L) {
 
 void sdml_open_reader(lua_State *L) {
   static const luaL_Reg methods[] = {
-    { "next", reader_next }, { "more", reader_more }, { "skip", reader_skip }, { "position", reader_position }, { "close", reader_close }, { NULL, NULL },
+    { "next", reader_next }, { "skip", reader_skip }, { "position", reader_position }, { "close", reader_close_if_idle }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = {
     { "__gc", reader_close }, { "__close", reader_close }, { "__tostring", reader_tostring }, { NULL, NULL },

@@ -29,7 +29,7 @@ typedef struct sdkl_reader {
 
 /* ---- pushing records ---- */
 
-static void push_headers(lua_State *L, const sdk_headers *headers) {
+void sdkl_push_headers(lua_State *L, const sdk_headers *headers) {
   sdk_header h;
   lua_createtable(L, (int)sdk_header_count(headers), 0);
   for (int i = 0; sdk_header_at(headers, (size_t)i, &h); i++) {
@@ -54,7 +54,7 @@ int sdkl_push_record(lua_State *L, const sdk_record *r) {
   push_bytes(L, r->key, r->key_size);
   push_bytes(L, r->value, r->value_size);
   sdml_pushint(L, r->timestamp);
-  if (sdk_header_count(r->headers) > 0) push_headers(L, r->headers);
+  if (sdk_header_count(r->headers) > 0) sdkl_push_headers(L, r->headers);
   else lua_pushnil(L);
   return 5;
 }
@@ -214,9 +214,14 @@ static int find_next(sdkl_reader *r, int64_t until, sdk_record *record) {
 /* SDK_RECORD and a record; SDK_NOTHING at the end, or when none came in time; or a failure. */
 static int advance(lua_State *L, sdkl_reader *r, sdk_record *record) {
   if (!(r->reader || r->parked) || r->position >= r->to) return SDK_NOTHING;
+  /* A record that is already queued needs no deadline. */
+  int queued = touch(r);
+  if (queued == 0) queued = sdk_reader_next(r->reader, 0, record);
+  if (queued == SDK_RECORD) return take_record(r, record);
   int64_t until = r->at_end && r->timeout_ms == 0 ? 0 : limit(r);
   do {
-    int rc = find_next(r, until, record);
+    int rc = queued != SDK_NOTHING ? queued : find_next(r, until, record);
+    queued = SDK_NOTHING;
     if (rc < 0) return rc;
     if (rc == SDK_RECORD) return take_record(r, record);
     if (rc == SDK_END) {

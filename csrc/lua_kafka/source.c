@@ -1,8 +1,10 @@
 /* Where a consumer's records come from: a reader of partitions, or a member of a group. The consumer itself is Lua (lua/sediment/kafka/consumer.lua). */
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "lua_common/buffer.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
 
@@ -137,6 +139,35 @@ static int push_table(lua_State *L, const sdk_record *r) {
   return 1;
 }
 
+static sdkl_source *idle_self(lua_State *L) {
+  sdkl_source *o = self(L);
+  if (o->busy) luaL_error(L, "this consumer was re-entered by a finalizer or ran out of memory; open another");
+  return o;
+}
+
+static int take(sdkl_source *o, int wait_ms, sdk_record *r) {
+  int rc = sdkl_usable(o->store);
+  r->topic = NULL;
+  if (rc < 0) return rc;
+  return o->member ? sdk_member_next(o->member, wait_ms, r) : sdk_reader_next(o->reader, wait_ms, r);
+}
+
+static int push_event(lua_State *L, sdkl_source *o, int rc, const sdk_record *r) {
+  if (rc < 0) return push_failure(L, rc, r);
+  if (rc == SDK_RECORD) {
+    o->busy = true;
+    int pushed = push_table(L, r);
+    o->busy = false;
+    return pushed;
+  }
+  if (rc == SDK_NOTHING) lua_pushnil(L);
+  else lua_pushboolean(L, 0);
+  if (rc != SDK_END) return 1;
+  push_partition(L, r);
+  sdml_pushint(L, r->offset);
+  return 4;
+}
+
 /* source:next(wait_ms) -> {topic=, partition=, offset=, key=, value=, timestamp=, headers=}
 **   | nil                                    none came in time
 **   | false, topic, partition, offset        the partition has been read up to its end; that comes next
@@ -144,24 +175,58 @@ static int push_table(lua_State *L, const sdk_record *r) {
 **   | nil, message, code [, topic, partition, offset]      the offset below 0: it began at none */
 static int source_next(lua_State *L) {
   sdk_record r;
-  sdkl_source *o = self(L);
-  int wait_ms = (int)sdml_int(L, 2, 2, "wait_ms"), rc = sdkl_usable(o->store);
-  if (o->busy) return luaL_error(L, "this consumer was re-entered by a finalizer or ran out of memory; open another");
-  r.topic = NULL;
-  if (rc == 0) rc = o->member ? sdk_member_next(o->member, wait_ms, &r) : sdk_reader_next(o->reader, wait_ms, &r);
-  if (rc < 0) return push_failure(L, rc, &r);
-  if (rc == SDK_RECORD) {
-    o->busy = true;
-    int pushed = push_table(L, &r);
-    o->busy = false;
-    return pushed;
+  sdkl_source *o = idle_self(L);
+  return push_event(L, o, take(o, (int)sdml_int(L, 2, 2, "wait_ms"), &r), &r);
+}
+
+/* Adds the record to the buffer, or else to the list at index 2. Returns its size, or a failure. */
+static int64_t add(lua_State *L, int names, int index, sdml_buffer *buffer, const sdk_record *r) {
+  sdk_header h;
+  sdm_record plain = { .offset = r->offset, .timestamp = r->timestamp, .key = r->key, .value = r->value, .key_size = (int32_t)r->key_size,
+                       .value_size = (int32_t)r->value_size };
+  int64_t size = sdml_record_size(&plain);
+  int rc = buffer ? sdml_buffer_add(buffer, &plain) : 0;
+  size_t headers = 0;
+  for (; rc == 0 && r->headers && sdk_header_at(r->headers, headers, &h); headers++) {
+    sdm_header header = { .name = h.name, .name_size = (int32_t)strlen(h.name), .value = h.value, .value_size = (int32_t)h.value_size };
+    size += SDML_HEADER_OVERHEAD + header.name_size + (int64_t)sdml_length(header.value_size);
+    if (buffer) rc = sdml_buffer_add_header(buffer, &header);
   }
-  if (rc == SDK_NOTHING) lua_pushnil(L);
-  else lua_pushboolean(L, 0);
-  if (rc != SDK_END) return 1;
-  push_partition(L, &r);
-  sdml_pushint(L, r.offset);
-  return 4;
+  if (buffer) return rc < 0 ? rc : size;
+  sdml_push_record_table(L, names, &plain);
+  if (headers > 0) {
+    sdkl_push_headers(L, r->headers);
+    lua_setfield(L, -2, "headers");
+  }
+  lua_rawseti(L, 2, index);
+  return size;
+}
+
+/* source:fill(list or record buffer, room, bytes_left, topic, partition) adds the queued records while they belong to that partition.
+** Returns their number, their size, the last offset, and then what `next` would return for the event that stopped it. */
+static int source_fill(lua_State *L) {
+  sdk_record r;
+  lua_settop(L, 6);
+  int names = sdml_push_field_names(L), length = (int)lua_rawlen(L, 2), rc = SDK_NOTHING;
+  sdml_buffer *buffer = lua_istable(L, 2) ? NULL : luaL_checkudata(L, 2, SDML_BUFFER);
+  int64_t room = sdml_int(L, 3, 3, "room"), bytes_left = sdml_int(L, 4, 4, "bytes"), partition = sdml_int(L, 6, 6, "partition");
+  int64_t count = 0, bytes = 0, last = -1;
+  const char *topic = sdml_text(L, 5, 5, "topic");
+  sdkl_source *o = idle_self(L);
+  o->busy = true;
+  for (; count < room && bytes < bytes_left && o->store->client; count++, rc = SDK_NOTHING) {
+    rc = take(o, 0, &r);
+    if (rc != SDK_RECORD || r.partition != partition || strcmp(r.topic, topic) != 0) break;
+    int64_t size = add(L, names, ++length, buffer, &r);
+    if (size < 0) return sdml_fail(L, (int)size);
+    bytes += size;
+    last = r.offset;
+  }
+  o->busy = false;
+  sdml_pushint(L, count);
+  sdml_pushint(L, bytes);
+  sdml_pushint(L, last);
+  return 3 + push_event(L, o, rc, &r);
 }
 
 /* ---- places: (topic, partition ...) are arguments 2, 3 ---- */
@@ -351,7 +416,7 @@ static int source_commit(lua_State *L) {
 
 void sdkl_open_source(lua_State *L) {
   static const luaL_Reg methods[] = {
-    { "next", source_next }, { "start", source_start }, { "stop", source_stop }, { "assignment", source_assignment }, { "seek", source_seek }, { "ends", source_ends }, { "look", source_look },
+    { "next", source_next }, { "fill", source_fill }, { "start", source_start }, { "stop", source_stop }, { "assignment", source_assignment }, { "seek", source_seek }, { "ends", source_ends }, { "look", source_look },
     { "is_unstable", source_is_unstable }, { "pause", source_pause }, { "committed", source_committed }, { "commit", source_commit }, { "close", source_close }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = { { "__gc", source_gc }, { "__close", source_close }, { NULL, NULL } };

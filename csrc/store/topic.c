@@ -56,8 +56,10 @@ static int update(sdm_topic *t) {
   int rc = sdm_store_refresh(s);
   if (rc < 0) return rc;
   sdm_mutex_lock(&s->lock);
-  const sdm_topic_entry *e = entry_of(t);
-  rc = e ? take_entry(t, e) : SDM_UNKNOWN_TOPIC;
+  if (s->control || !t->logs || t->generation != s->topics_generation) {
+    const sdm_topic_entry *e = entry_of(t);
+    rc = e ? take_entry(t, e) : SDM_UNKNOWN_TOPIC;
+  }
   sdm_mutex_unlock(&s->lock);
   return rc;
 }
@@ -115,6 +117,14 @@ static int partition_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log *
 int sdm_topic_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log **out) {
   int rc = sdm_topic_check(t);
   return rc < 0 ? rc : partition_log(t, partition, now, out);
+}
+
+int sdm_topic_logs(sdm_topic *t, int64_t now, sdm_log *const **out) {
+  sdm_log *l;
+  int rc = sdm_topic_check(t);
+  for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) rc = partition_log(t, p, now, &l);
+  *out = t->logs;
+  return rc < 0 ? rc : t->entry.partitions;
 }
 
 /* ---- the end of a deletion ---- */
@@ -275,10 +285,9 @@ static int find_entry(sdm_store *s, const char *name, sdm_topic_entry *out) {
 
 /* A topic's partitions are opened with it: so what they hold is put right before the first record. */
 static int open_logs(sdm_topic *t, int64_t now) {
-  sdm_log *l;
-  int rc = 0;
-  for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) rc = sdm_topic_log(t, p, now, &l);
-  return rc;
+  sdm_log *const *logs;
+  int rc = sdm_topic_logs(t, now, &logs);
+  return rc < 0 ? rc : 0;
 }
 
 static int open_existing(sdm_topic *t, const char *name, int64_t now) {

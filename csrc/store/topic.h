@@ -26,6 +26,9 @@ int sdm_topic_check(sdm_topic *t);
 ** Returns 1 and the offset, 0 if nothing was appended, or an error. */
 int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t since, unsigned flags, int64_t now, int64_t *offset);
 
+/* Like sdm_topic_log for every partition, with one check of the topic. Returns their number. */
+int sdm_topic_logs(sdm_topic *t, int64_t now, sdm_log *const **out);
+
 /* A new topic's entry, which nothing lists yet; under the topics lock. */
 int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out);
 

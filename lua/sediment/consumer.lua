@@ -2,6 +2,7 @@
 -- The backends are sediment/consumer/backend.lua and sediment/kafka/consumer.lua.
 local check = require "sediment.check"
 local consumer_options = require "sediment.consumer.options"
+local iterator = require "sediment.consumer.iterator"
 
 --- An assigned partition. Backends add their own fields.
 ---@class sediment.consumer.place
@@ -20,6 +21,8 @@ local consumer_options = require "sediment.consumer.options"
 ---@field topic fun(self, name: string): ...
 ---@field bounds fun(self, place: sediment.consumer.place): ... the log start and end offsets
 ---@field poll fun(self, max: integer, timeout_ms: number): ...
+---@field read_ahead fun(self, max: integer, timeout_ms: number): ... see consumer/iterator.lua
+---@field read_into fun(self, buffer: userdata) polls then return spans; see command/source.lua
 ---@field position fun(self, place: sediment.consumer.place): ...
 ---@field seek fun(self, place: sediment.consumer.place, offset: integer): ...
 ---@field pause fun(self, place: sediment.consumer.place, paused: boolean): ...
@@ -65,11 +68,13 @@ end
 function Consumer:records(options)
   local backend = backend_of(self, "records")
   local every, timeout_ms = consumer_options.iteration(options, backend.group)
-  return consumer_options.iterator(every, timeout_ms,
-    function() backend_of(self, "records", 4) end,
-    function(wait_ms) return backend:poll(1, wait_ms) end,
-    function() return backend:commit(backend:moved()) end,
-    function() return backend:refresh() end)
+  return iterator(every, timeout_ms, {
+    life = backend.life,
+    check_open = function() backend_of(self, "records", 4) end,
+    read = function(wait_ms, max) return backend:read_ahead(max, wait_ms) end,
+    commit = function() return backend:commit(backend:moved()) end,
+    refresh = function() return backend:refresh() end,
+  })
 end
 
 ---@param what? table a record, or offsets by topic and partition

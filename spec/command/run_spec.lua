@@ -192,7 +192,7 @@ describe("sediment run", function()
     assert.equal(0, committed("s", 0))
   end)
 
-  it("puts it aside with what headers there are when the log does not have it any more", function()
+  it("puts it aside with its original headers, even if the log does not have it any more", function()
     store:topic("t", {}):append("k", "v", { headers = { { "h", "x" } } })
     write [[local t; return { topics = { "t", dead = {} }, dead_letter = "dead", init = function(_, store) t = store:topic "t" end,
       on_record = function(r)
@@ -201,7 +201,7 @@ describe("sediment run", function()
         error "no"
       end }]]
     assert.equal(0, select(3, run()))
-    assert.same({ "h", "changed" }, support.collect(store:topic("dead"):records())[1].headers[1])
+    assert.same({ "h", "x" }, support.collect(store:topic("dead"):records())[1].headers[1])
   end)
 
   it("tells the script's line of what the library answers, and of other errors", function()

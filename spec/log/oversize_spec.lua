@@ -62,7 +62,7 @@ describe("oversize input", function()
     local topic = store:topic("t", { retention_ms = -1 })
     for _ = 1, 140 do assert(topic:append("k", "v", { headers = { { "h", MEGABYTE } } })) end
     assert.equal(53, #store:consumer { topics = { "t" } }:poll())
-    assert.equal(53, #source.of_topic_partition(store, "t", 0, {}):read(500, 0))
+    assert.equal(53, source.of_topic_partition(store, "t", 0, {}):read(500, 0)[1].last)
     assert.matches("the same\n0\n$", capped "copy store t other -q")
   end)
 

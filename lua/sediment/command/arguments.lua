@@ -25,8 +25,9 @@ function arguments.command_config(command, whose)
 end
 
 --- --partition DIR
-function arguments.partition(command, what)
-  command:option("--partition", what .. " a partition directory of a Kafka broker or a store, opened read-only."):argname "DIR"
+function arguments.partition(command, what, short)
+  command:option((short and short .. " " or "") .. "--partition",
+    what .. " a partition directory of a Kafka broker or a store, opened read-only."):argname "DIR"
 end
 
 local UNITS = { ms = 1, s = 1000, m = 60 * 1000, h = 3600 * 1000, d = 24 * 3600 * 1000 }
@@ -58,6 +59,13 @@ local function parse_from(word)
   if message then return nil, message end
   return nil, "'" .. word .. "' is not a start position; use earliest, latest, committed, an offset, " ..
     "a time such as 2026-10-30T12:00 (UTC), @1793361600000 (milliseconds), or 2h (2 hours ago)"
+end
+
+--- The same forms as an exclusive end, for convert.
+function arguments.end_position(word)
+  local position, message = parse_from(word)
+  if position == "committed" then return nil, "'committed' is not an end position" end
+  return position, message and message:gsub("a start position; use earliest, latest, committed", "an end position; use latest")
 end
 
 --- --from POSITION, and --follow. Where something is committed that is a place, too.

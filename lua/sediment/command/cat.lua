@@ -1,6 +1,8 @@
 -- sediment cat: prints records, one a line.
 local core = require "sediment.core"
+local check = require "sediment.check"
 local arguments = require "sediment.command.arguments"
+local cat_options = require "sediment.command.cat_options"
 local notices = require "sediment.command.notices"
 local output = require "sediment.command.output"
 local source = require "sediment.command.source"
@@ -14,58 +16,46 @@ Prints one record per line: partition, offset, time, key and value, separated by
 characters and invalid UTF-8 are escaped (\n, \x1b). A missing key and the value of a tombstone
 print as null. Records from several partitions are interleaved. No offsets are committed.]]
 
+local must = check.or_throw
+
 local MOST, SLICE_MS = 500, 200
 
 function cat.define(command)
   command:argument("topic", "The topic."):argname("TOPIC"):args "?"
   arguments.any_store(command)
-  arguments.partition(command, "With a topic: a partition number. Without a topic:")
+  arguments.partition(command, "With a topic: a partition number. Without a topic:", "-p")
   arguments.reading(command, "earliest")
+  command:option("--to", "Stop before this offset or time, in each partition. Takes the same forms as --from."):argname("POSITION")
+    :convert(arguments.end_position)
+  command:option("--last", "Print only the last N matching records of each partition."):argname("N"):convert(arguments.whole)
+  command:option("--key", "Print only the records with exactly this key."):argname "KEY"
   command:option("--max", "Stop after this many records."):argname("N"):convert(arguments.whole)
   command:flag("--json", "Print one JSON object per line. Keys and values that are not UTF-8 become key_base64 and value_base64.")
+  command:option("--format", "Print each record by a template, without escaping: %k key, %s value, %K and %S their sizes, %t topic, " ..
+    "%p partition, %o offset, %T timestamp, %h headers, \\n newline."):argname("TEMPLATE"):convert(cat_options.template)
   command:flag("--uncommitted", "Include records of aborted and open transactions.")
   command:flag("--skip-corrupt", "Skip corrupt batches and report them on stderr.")
 end
 
-local function plain(r)
-  local function shown(bytes) return bytes == nil and "null" or text.escaped(bytes) end
-  return ("%d\t%.0f\t%s\t%s\t%s"):format(r.partition, r.offset, text.time(r.timestamp), shown(r.key), shown(r.value))
-end
-
-local function headers_json(headers)
-  local list = {}
-  for i, header in ipairs(headers) do
-    list[i] = "{" .. text.json_member("name", header[1]) .. "," .. text.json_member("value", header[2]) .. "}"
-  end
-  return "[" .. table.concat(list, ",") .. "]"
-end
-
-local function json(r)
-  local members = {
-    text.json_member("topic", r.topic), ('"partition":%d,"offset":%.0f,"timestamp":%.0f'):format(r.partition, r.offset, r.timestamp),
-    text.json_member("key", r.key), text.json_member("value", r.value),
+local function print_all(from, given, ends)
+  local printer = core.printer {
+    topic = given.topic or from.topic, json = given.json, template = given.format, key = given.key, max = given.max,
   }
-  if r.headers then members[#members + 1] = '"headers":' .. headers_json(r.headers) end
-  return "{" .. table.concat(members, ",") .. "}"
-end
-
-local function print_all(from, given)
-  local show, left = given.json and json or plain, given.max or math.huge
-  local warned = false
+  local is_endless, left, warned = given.follow and not given.to, printer:status(), false
   while left > 0 do
-    local list, message, code = from:read(math.min(MOST, left), given.follow and SLICE_MS or 0)
-    if not list then return nil, message, code end
-    for _, record in ipairs(list) do
-      warned = warned or notices.timestamp("sediment cat", record)
-      io.stdout:write(show(record), "\n")
+    local spans = must(from:read(given.key and MOST or math.min(MOST, left), given.follow and SLICE_MS or 0))
+    for _, span in ipairs(spans) do
+      local to = ends[span.partition]
+      local offset, timestamp
+      local lines = printer:format(from.buffer, span.first, span.last, span.partition, to)
+      left, offset, timestamp = printer:status()
+      warned = warned or offset and notices.timestamp("sediment cat", { offset = offset, timestamp = timestamp })
+      io.stdout:write(lines)
+      if to and from.buffer:offset(span.last) + 1 >= to then must(from:pause(span.topic, span.partition, true)) end
     end
-    left = left - #list
-    local done
-    done, message, code = output.flush()
-    if not done then return nil, message, code end
-    if given.follow then
-      if core.caught_signal() then return 128 + core.caught_signal() end
-    elseif #list == 0 or from:is_done() then break end
+    must(output.flush())
+    if core.caught_signal() then return 128 + core.caught_signal() end
+    if not given.follow and not spans[1] or not is_endless and from:is_done() then break end
   end
   return 0
 end
@@ -73,13 +63,13 @@ end
 local function perform(from, given)
   if given.from then
     notices.from("sediment cat", given.from)
-    local done, message, code = from:seek(given.from)
-    if not done then return nil, message, code end
+    must(from:seek(given.from))
   end
+  notices.from("sediment cat", given.to, "--to")
+  must(from:note_end())
+  local ends = cat_options.narrow(from, given)
   if given.follow then core.catch_signals() end
-  local done, message, code = from:note_end()
-  if not done then return nil, message, code end
-  return print_all(from, given)
+  return print_all(from, given, ends)
 end
 
 local function tell(topic, p, from, to, message)
@@ -92,7 +82,7 @@ end
 
 local function over(from, message, code, given)
   if not from then return nil, message, code end
-  local ok, status, why, what = pcall(perform, from, given)
+  local ok, status, why, what = pcall(check.catch, perform, from, given)
   from:close()
   if not ok then error(status, 0) end
   return status, why, what
@@ -110,6 +100,8 @@ function cat.execute(given)
   if given.topic and given.partition and not arguments.whole(given.partition) then
     return nil, "--partition takes a number with a topic, or a directory without a topic", "usage"
   end
+  if given.json and given.format then return nil, "--json and --format cannot be combined", "usage" end
+  if given.follow and type(given.to) == "table" then return nil, "with --follow, --to must be an offset", "usage" end
   if given.from == "committed" then return nil, "--from committed: cat does not use a consumer group", "usage" end
   if not given.topic and given.command_config then return nil, "--command-config is for a cluster, " ..
     "but --partition is a directory", "usage" end

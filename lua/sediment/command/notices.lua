@@ -59,14 +59,16 @@ local YEAR = 365 * 86400
 
 ---@param command string
 ---@param from any the parsed value of --from
-function notices.from(command, from)
+---@param flag? string instead of "--from"
+function notices.from(command, from, flag)
+  local warning = "warning: " .. (flag or "--from")
   if type(from) == "table" and is_epoch_seconds(from.time) then
-    text.complain(command, ("warning: --from @%.0f is in milliseconds and means %s; "
+    text.complain(command, (warning .. " @%.0f is in milliseconds and means %s; "
       .. "if it is in seconds, write @%.0f000"):format(from.time, text.time(from.time), from.time))
   elseif type(from) == "number" then
     local ms = is_epoch_seconds(from) and from * 1000 or from
     if math.abs(ms / 1000 - os.time()) > 10 * YEAR then return end
-    text.complain(command, ("warning: --from %.0f is an offset; for the time %s, "
+    text.complain(command, (warning .. " %.0f is an offset; for the time %s, "
       .. "write @%.0f (milliseconds)"):format(from, text.time(ms), ms))
   end
 end

@@ -7,8 +7,8 @@ local arguments = require "sediment.command.arguments"
 local Checkpoint = require "sediment.command.checkpoint"
 local location = require "sediment.command.checkpoint.location"
 local dead_letters = require "sediment.command.dead_letters"
-local handler = require "sediment.command.handler"
 local impact = require "sediment.command.impact"
+local keyed = require "sediment.command.keyed"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
 local plan = require "sediment.command.plan"
@@ -57,7 +57,6 @@ end
 local function put_aside(self, record, message)
   local brief = unicode.abbreviate(message, MESSAGE_SHOWN)
   if not self.dead then return nil, described(record, brief), "script" end
-  if record.headers then record.headers = self.source:headers_of(record) end       -- a table, which the script may have changed
   local done, why, code = self.dead:append(record, message)
   if not done then
     local also = ("\n  and it cannot be written to the dead-letter topic %s: %s"):format(self.script.dead_letter, why)
@@ -91,29 +90,35 @@ local function commit(self)
   return true
 end
 
-local function note(self, topic, p, offset)
-  local partitions = self.handled[topic] or {}
-  self.handled[topic], partitions[p] = partitions, offset
+-- Handles some records of a span from `first` on, and returns the index after them. nil, message, code.
+local function handle(self, span, first)
+  local buffer, topic, p, began = self.source.buffer, span.topic, span.partition, core.monotonic_ms()
+  local last = math.min(span.last, first + self.stride - 1)
+  local at, failure = buffer:call(first, last, self.script.handler, self.on_record, self.states, topic, p)
+  if output.failure then return nil, output.failure, "io" end
+  local done, message, code = true, nil, nil
+  if failure then done, message, code = put_aside(self, buffer:record(at, topic, p), failure) end
+  if failure and done then at = at + 1 end
+  if at > first then
+    self.handled[topic] = self.handled[topic] or {}
+    self.handled[topic][p], self.since = buffer:offset(at - 1) + 1, self.since + at - first
+    self.progress:add_many(at - first, (buffer:measure(first, at - 1)))
+  end
+  self.stride = core.monotonic_ms() - began < STRIDE_MS and math.min(MOST, 2 * self.stride) or 1
+  return done and at, message, code
 end
 
 -- True when it is through; false when a signal came; nil, message, code. Then the rest is still in hand.
-local function work_through(self, list)
+local function work_through(self, spans)
   self.in_hand = true
-  local first = 1
-  while list[first] do
-    if core.caught_signal() then return false end
-    local began = core.monotonic_ms()
-    local at, bytes, failure, record = self.handle(list, first, math.min(#list, first + self.stride - 1))
-    if output.failure then return nil, output.failure, "io" end
-    if failure then
-      local done, message, code = put_aside(self, record, failure)
-      if not done then return nil, message, code end
-      note(self, record.topic, record.partition, record.offset + 1)
-      at = at + 1
+  for _, span in ipairs(spans) do
+    local at = span.first
+    while at <= span.last do
+      if core.caught_signal() then return false end
+      local message, code
+      at, message, code = handle(self, span, at)
+      if not at then return nil, message, code end
     end
-    self.progress:add_many(at - first, bytes)
-    self.since, first = self.since + at - first, at
-    self.stride = core.monotonic_ms() - began < STRIDE_MS and math.min(MOST, 2 * self.stride) or 1
   end
   self.in_hand = false
   return true
@@ -260,7 +265,7 @@ local function init(self)
 end
 
 local function start_work(self)
-  self.handle = handler(self.script, self.states, self.store, function(...) note(self, ...) end)
+  self.on_record = self.script.key and keyed(self.script, self.states, self.store) or self.script.on_record
   self.progress = Progress.new("sediment run", function() return self.source:lag() end, self.quiet)
   return work(self)
 end
@@ -349,6 +354,7 @@ function run.execute(given)
   end, stores.configs(given))
   if not self.script then return nil, message end
   if given.no_commit then self.script.checkpoint = false end
+  core.cache_allocations()
   core.catch_signals()
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end

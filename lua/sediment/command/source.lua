@@ -1,18 +1,21 @@
 -- Where records come from: topics of a store, with or without a group, or one partition's folder. Both have the same methods, which answer
 -- nil, message, code when they fail:
 --
---   read(max, timeout_ms)   records as consumer:poll gives them, an empty list when there are none
+--   read(max, timeout_ms)   replaces the contents of the field `buffer`, a record buffer. Returns a list of spans of it,
+--                           { topic =, partition =, first =, last = }, which is empty when there are no records
 --   seek(from)              "earliest", "latest", an offset or { time = ms }, of all its partitions; of a group it is committed
 --   commit([handled])       all that was read, or { topic = { [p] = offset } }; true without a group
 --   seek_partition(topic, p, offset), pause(topic, p, paused), resume_all()
 --   positions()             { topic = { [p] = the next offset } }
 --   lag()                   how many offsets are ahead
 --   note_end()              where the logs end now
+--   end_at(topic, p, to)    replaces one of those ends
+--   log(topic, p)           the topic or standalone partition, and the partition's number there
 --   is_done()               whether it has read up to there
 --   close()
 local sediment = require "sediment"
 local core = require "sediment.core"
-local record_size = require "sediment.record_size"
+local Share = require "sediment.consumer.share"
 
 local source = {}
 
@@ -31,7 +34,7 @@ local function each(self, f)
   local held, message, code = self.consumer:assignment()
   if not held then return nil, message, code end
   for name, partitions in pairs(held) do
-    for _, p in ipairs(partitions) do
+    for _, p in ipairs(self.only or partitions) do
       local done
       done, message, code = f(name, p)
       if not done then return nil, message, code end
@@ -67,7 +70,7 @@ end
 
 --- Of topics of a store; `options` are those of store:consumer. `tell` hears what is waited for.
 function source.of_store(store, options, tell)
-  local self = setmetatable({ topics = {}, ends = {}, group = options.group }, Stored)
+  local self = setmetatable({ topics = {}, ends = {}, unfinished = {}, buffer = core.buffer(), group = options.group }, Stored)
   local message, code
   for _, name in ipairs(options.topics) do
     self.topics[name], message, code = store:topic(name)
@@ -75,19 +78,13 @@ function source.of_store(store, options, tell)
   end
   self.consumer, message, code = join(store, options, tell)
   if not self.consumer then return nil, message, code end
+  self.consumer.backend:read_into(self.buffer)
   return self
 end
 
-function Stored:read(max, timeout_ms) return self.consumer:poll { max = max, timeout_ms = timeout_ms } end
-
---- The headers of a record that was read, as the log has them; those that it has now, if the log does not have it any more.
-function Stored:headers_of(record)
-  local p, offset = record.partition, record.offset
-  local found, headers = pcall(function()
-    local range = { partition = p, from = offset, to = offset + 1, isolation = "uncommitted" }       -- decided when it was read
-    return (select(5, self.topics[record.topic]:records(range)()))
-  end)
-  return found and headers or record.headers
+function Stored:read(max, timeout_ms)
+  self.buffer:clear()
+  return self.consumer:poll { max = max, timeout_ms = timeout_ms }
 end
 
 function Stored:seek(from)
@@ -171,17 +168,32 @@ function Stored:note_end()
   return true
 end
 
+function Stored:end_at(name, p, to) self.ends[name][p] = to end
+function Stored:log(name, p) return self.topics[name], p end
+
 -- Partitions that came later, and those that are now another member's, are not waited for.
+local function is_finished(self, name, p)
+  local position, message, code = self.consumer:position(name, p)
+  if not position and code ~= "fenced" then return nil, message, code end
+  return not position or position >= (self.ends[name][p] or 0)
+end
+
+-- Usually checks one partition. When all that were unfinished have finished, it checks the current assignment again.
 function Stored:is_done()
-  local all = true
+  local unfinished = self.unfinished
+  while unfinished[1] do
+    local last = unfinished[#unfinished]
+    local finished, message, code = is_finished(self, last[1], last[2])
+    if not finished then return finished, message, code end
+    unfinished[#unfinished] = nil
+  end
   local done, message, code = each(self, function(name, p)
-    local position, why, what = self.consumer:position(name, p)
-    if not position and what ~= "fenced" then return nil, why, what end
-    if position and position < (self.ends[name][p] or 0) then all = false end
-    return true
+    local finished, why, what = is_finished(self, name, p)
+    if finished == false then unfinished[#unfinished + 1] = { name, p } end
+    return finished ~= nil, why, what
   end)
   if not done then return nil, message, code end
-  return all
+  return not unfinished[1]
 end
 
 function Stored:close() return self.consumer:close() end
@@ -191,115 +203,105 @@ function Stored:close() return self.consumer:close() end
 local Bare = {}
 Bare.__index = Bare
 
+-- `handle` is a topic or a standalone partition, and `index` the partition's number there. The object serves Share.take as both
+-- consumer and share.
+local function bare(handle, index, topic, p, options)
+  local start, message, code = handle:earliest(index)
+  if not start then return nil, message, code end
+  return setmetatable({
+    handle = handle, index = index, topic = topic, partition = p, position = start, buffer = core.buffer(),
+    uncommitted = options.isolation == "uncommitted", on_corrupt = options.on_corrupt ~= "fail" and options.on_corrupt,
+  }, Bare)
+end
+
 --- Of a folder. Its name, "prices-0", says what topic and partition the records are of.
 function source.of_partition(dir, options)
   local partition, message, code = sediment.open_partition(dir)
   if not partition then return nil, message, code end
   local name = dir:gsub("/+$", ""):match "[^/]*$"
   local topic, number = name:match "^(.+)%-(%d+)$"
-  local self = { partition = partition, topic = topic or name, number = tonumber(number or 0), options = options }
-  self.start = partition:earliest()
-  self.position = self.start
-  return setmetatable(self, Bare)
-end
-
--- One partition of a store's topic, as if it were open_partition's.
-local function view(topic, p)
-  local of = { close = function() return true end }
-  for _, name in ipairs { "earliest", "latest" } do of[name] = function() return topic[name](topic, p) end end
-  function of.offset_for_time(_, ms) return topic:offset_for_time(ms, p) end
-  function of.wait(_, offset, timeout_ms) return topic:wait(offset, timeout_ms, p) end
-  function of.records(_, range)
-    range.partition = p
-    return topic:records(range)
-  end
-  return of
+  return bare(partition, 0, topic or name, tonumber(number or 0), options)
 end
 
 --- Of one partition of a topic.
 function source.of_topic_partition(store, name, p, options)
   local topic, message, code = store:topic(name)
-  local start
-  if topic then start, message, code = topic:earliest(p) end
-  if not start then return nil, message, code end
-  return setmetatable({ partition = view(topic, p), topic = name, number = p, options = options, start = start, position = start }, Bare)
-end
-
-local function records(self)
-  local on_corrupt = self.options.on_corrupt
-  return self.partition:records {
-    from = self.position, isolation = self.options.isolation, follow = true, timeout_ms = 0,
-    on_corrupt = type(on_corrupt) == "function" and function(...) on_corrupt(self.topic, self.number, ...) end or on_corrupt,
-  }
+  local self
+  if topic then self, message, code = bare(topic, p, name, p, options) end
+  if not self or getmetatable(store).__name == "sediment.store" then return self, message, code end
+  self, message, code = source.of_store(store, { topics = { name }, isolation = options.isolation, on_corrupt = options.on_corrupt })
+  if not self then return nil, message, code end
+  local done
+  done, message, code = each(self, function(_, other) return other == p or self:pause(name, other, true) end)
+  self.only = { p }
+  return done and self, message, code
 end
 
 local MAX_BYTES = 50 * 1024 * 1024        -- as for consumer:poll
 
-local function take(self, list, max)
-  self.next = self.next or records(self)
-  local bytes = 0
-  while #list < max and bytes < MAX_BYTES do
-    local offset, key, value, timestamp, headers = self.next()
-    if not offset then break end
-    list[#list + 1] = { topic = self.topic, partition = self.number, offset = offset, key = key, value = value, timestamp = timestamp,
-                        headers = headers }
-    self.position, bytes = offset + 1, bytes + record_size(key, value, headers)
-  end
-end
-
--- What an iterator raises is told when nothing stands before it: the next call meets it again.
+-- A failure is told when nothing stands before it: the next call meets it again.
 local function read_now(self, max)
-  local list = {}
-  local ok, raised = pcall(take, self, list, max)
-  if ok then return list end
-  self.next = nil
-  if #list > 0 then return list end
-  if type(raised) ~= "table" then error(raised, 0) end
-  return nil, raised.message, raised.code
+  local list, message, code = {}, nil, nil
+  if not self.reader then self.reader, message, code = core.range_reader(self.handle, self.index, self.position, nil, self.uncommitted) end
+  self.buffer:clear()
+  if self.reader then message, code = select(3, Share.take(self, self, list, max, MAX_BYTES)) end
+  if message then Share.drop_reader(self) end
+  if message and not list[1] then return nil, message, code end
+  return list
 end
 
 -- What may follow the last record and is none, a transaction's marker or what is not decided yet, is not worth another look: the wait is
 -- for what comes behind the end that was there before the reading.
 function Bare:read(max, timeout_ms)
-  local log_end, message, code = self.partition:latest()
-  if not log_end then return nil, message, code end
-  local list
-  list, message, code = read_now(self, max)
+  local list, message, code = read_now(self, max)
   if not list or #list > 0 or timeout_ms == 0 then return list, message, code end
-  log_end, message, code = self.partition:wait(log_end, timeout_ms)
+  local log_end
+  log_end, message, code = self.handle:latest(self.index)
+  if not log_end then return nil, message, code end
+  list, message, code = read_now(self, max)
+  if not list or #list > 0 then return list, message, code end
+  log_end, message, code = self.handle:wait(log_end, timeout_ms, self.index)
   if not log_end and message then return nil, message, code end
   return read_now(self, max)
 end
 
 function Bare:seek(from)
-  local start, log_end = self.partition:earliest() or self.start, self.partition:latest()
+  local start, message, code = self.handle:earliest(self.index)
+  local log_end, offset
+  if start then log_end, message, code = self.handle:latest(self.index) end
+  if not log_end then return nil, message, code end
   if from == "earliest" then from = start elseif from == "latest" then from = log_end
   elseif type(from) == "table" then
-    local offset, message, code = self.partition:offset_for_time(from.time)
+    offset, message, code = self.handle:offset_for_time(from.time, self.index)
     if not offset and message then return nil, message, code end
     from = offset or log_end
   end
-  if from < start or from > log_end then return outside(self.topic, self.number, from, start, log_end) end
-  self.position, self.next = from, nil
-  return true
+  if from < start or from > log_end then return outside(self.topic, self.partition, from, start, log_end) end
+  return Share.stand(self, from)
 end
 
 function Bare:seek_partition(_, _, offset) return self:seek(offset) end
-function Bare:positions() return { [self.topic] = { [self.number] = self.position } } end
+function Bare:positions() return { [self.topic] = { [self.partition] = self.position } } end
+function Bare:log() return self.handle, self.index end
+function Bare:end_at(_, _, to) self.ending = to end
 
 -- There is no group, and no other partition to read instead.
 local function succeed() return true end
 Bare.commit, Bare.pause, Bare.resume_all = succeed, succeed, succeed
 
-function Bare:lag() return math.max(0, (self.partition:latest() or self.position) - self.position) end
+function Bare:lag() return math.max(0, (self.handle:latest(self.index) or self.position) - self.position) end
 
 function Bare:note_end()
   local message, code
-  self.ending, message, code = self.partition:latest()
+  self.ending, message, code = self.handle:latest(self.index)
   return self.ending and true, message, code
 end
 
 function Bare:is_done() return self.position >= self.ending end
-function Bare:close() return self.partition:close() end
+
+function Bare:close()
+  Share.drop_reader(self)
+  return not self.handle.close or self.handle:close()
+end
 
 return source

@@ -4,17 +4,20 @@
 -- position says has been delivered; what is committed is up to the program.
 local core = require "sediment.core"
 local check = require "sediment.check"
+local collector = require "sediment.consumer.collector"
 local consumer = require "sediment.consumer"
 local consumer_options = require "sediment.consumer.options"
 local group = require "sediment.consumer.group"
 local groups = require "sediment.consumer.groups"
 local offsets = require "sediment.offsets"
+local Schedule = require "sediment.consumer.schedule"
 local Share = require "sediment.consumer.share"
 
 local Backend = {}
 Backend.__index = Backend
 
 local MAX_BYTES = 50 * 1024 * 1024                       -- Kafka's fetch.max.bytes
+local TURN_BYTES = 48 * 1024
 local SLICE, LONE_SLICE = 50, 500                        -- milliseconds between looks for members; for new partitions alone
 
 -- Local calls need no deadline.
@@ -39,20 +42,25 @@ local function reshare(self, assignment)
     by_topic[topic] = mine
   end
   self.shares, self.by_topic = shares, by_topic
-  if self.cursor > #shares then self.cursor = 1 end
+  self.schedule = Schedule.new(shares)
 end
 
 -- All partitions of all topics, for one without a group.
 local function everything(self)
-  local assignment, changed = {}, false
   for _, topic in ipairs(self.topics) do
     local count, message, code = Share.count_of(self, topic)
     if not count then return nil, message, code end
-    changed = changed or self.counts[topic] ~= count
-    self.counts[topic], assignment[topic] = count, {}
+    self.fresh = self.fresh or self.counts[topic] ~= count
+    self.counts[topic] = count
+  end
+  if not self.fresh then return true end
+  local assignment = {}
+  for topic, count in pairs(self.counts) do
+    assignment[topic] = {}
     for p = 0, count - 1 do assignment[topic][p] = 0 end
   end
-  if changed then reshare(self, assignment) end
+  reshare(self, assignment)
+  self.fresh = false
   return true
 end
 
@@ -68,24 +76,48 @@ function Backend:refresh()
   return true
 end
 
--- Records of all shares in turn, beginning behind the one that was read last. A failure of the first of them is told at once; the next
--- call begins behind it, so that it keeps nobody from the others.
-local function fetch(self, max)
-  local list, bytes_left, count = {}, MAX_BYTES, #self.shares
-  local message, code
-  for _ = 1, count do
-    local share = self.shares[self.cursor]
-    if not share.paused and #list < max and bytes_left > 0 then
-      local bytes, why, what = Share.read(self, share, list, max - #list, bytes_left)
-      if bytes then bytes_left = bytes_left - bytes elseif not message then message, code = why, what end
+-- With more busy shares than open readers, each turn reopens a reader. Small polls then stay with a share until that has paid off.
+local function end_turn(self, share, bytes)
+  local schedule = self.schedule
+  self.turn = self.turn + bytes
+  if self.turn < TURN_BYTES and schedule:length() > Share.MOST_READERS then return end
+  self.turn = 0
+  schedule:pop()
+  schedule:wake(share)
+end
+
+-- Gives each queued share a turn, and returns the room and bytes that are left. A failure is returned only if no record precedes it. The
+-- next call begins with the following share, so that one partition cannot block the others.
+local function take_turns(self, list, room, bytes_left, one_share)
+  local schedule = self.schedule
+  for _ = 1, schedule:length() do
+    local share = schedule:front()
+    if not share or room <= 0 or bytes_left <= 0 then break end
+    if share.paused then schedule:pop()
+    else
+      local count, bytes, at_end = Share.read(self, share, list, room, bytes_left)
+      if count and at_end then schedule:pop(math.max(share.position, share.seen or 0))
+      else end_turn(self, share, count and bytes or TURN_BYTES) end
+      if not count and not list[1] then return nil, bytes, at_end end
+      if count then room, bytes_left = one_share and count > 0 and 0 or room - count, bytes_left - bytes end
     end
-    if #list >= max or bytes_left <= 0 or (message and #list == 0) then
-      self.cursor = self.cursor % count + 1
-      break
-    end
-    self.cursor = self.cursor % count + 1
   end
-  if message and #list == 0 then return nil, message, code end
+  return room, bytes_left
+end
+
+local function fetch(self, max, one_share)
+  if self.ahead then Share.take_back(self.ahead) end
+  if not self.buffer then collector.prepay(self.last_count, self.last_bytes) end
+  self.ahead, self.last_count, self.last_bytes = nil, 0, 0
+  local list, checks_first = {}, self.schedule:is_check_due(max)
+  if checks_first then self.schedule:check(self.handles) end
+  local room, bytes_left, code = take_turns(self, list, max, MAX_BYTES, one_share)
+  if not checks_first and room and room > 0 then
+    self.schedule:check(self.handles)
+    room, bytes_left, code = take_turns(self, list, room, bytes_left, one_share)
+  end
+  if not room then return nil, bytes_left, code end
+  self.last_count, self.last_bytes = #list, MAX_BYTES - bytes_left
   return list
 end
 
@@ -115,13 +147,13 @@ local function missing(self)
   end
 end
 
-local function poll(self, max, timeout_ms)
+local function poll(self, max, timeout_ms, one_share)
   local until_ms = timeout_ms > 0 and core.monotonic_ms() + timeout_ms
   while true do
     local done, message, code = self:refresh()
     if not done then return nil, message, code end
     local list
-    list, message, code = fetch(self, max)
+    list, message, code = fetch(self, max, one_share)
     if not list or #list > 0 then return list, message, code end
     local name = missing(self)
     if name then return nil, "there is no topic '" .. name .. "' (any more)", "unknown_topic" end
@@ -141,6 +173,7 @@ local function finish(self, ok, ...)
     if not ok then
       Share.drop_reader(share)
       share.position = position
+      if self.by_topic[share.topic][share.partition] == share then self.schedule:wake(share) end
     end
   end
   if not ok then error(..., 0) end
@@ -148,6 +181,19 @@ local function finish(self, ok, ...)
 end
 
 function Backend:poll(max, timeout_ms) return finish(self, pcall(poll, self, max, timeout_ms)) end
+
+function Backend:read_into(buffer) self.buffer = buffer end
+
+-- For consumer/iterator.lua: records of one share, whose position stays before them.
+function Backend:read_ahead(max, timeout_ms)
+  local list, message, code = finish(self, pcall(poll, self, max, timeout_ms, true))
+  if not list or not list[2] then return list, message, code end
+  local share = self.by_topic[list[1].topic][list[1].partition]
+  share.position, share.ahead, share.ahead_end = list[1].offset, list, list[#list].offset + 1
+  self.schedule:wake(share)               -- The records may be taken back.
+  self.ahead = share
+  return list, share
+end
 
 -- -------------------------------------------------------------------------------------------------------------------------- commits
 
@@ -240,10 +286,12 @@ function Backend:seek(share, offset)
   local start, log_end, floor = core.bounds(topic, share.partition)
   if not start then return nil, log_end, floor end
   share.topic_id = core.topic_id(topic)
+  self.schedule:wake(share)
   return Share.stand(share, offset, floor)
 end
 
-function Backend.pause(_, share, paused)
+function Backend:pause(share, paused)
+  if paused then Share.take_back(share) else self.schedule:wake(share) end
   share.paused = paused
   return true
 end
@@ -280,7 +328,8 @@ local function open(store, options)
     reset = given.reset, uncommitted = given.uncommitted, on_corrupt = given.on_corrupt,
     shares = {}, by_topic = {},           -- in their order; topic -> partition -> share
     counts = {},                          -- topic -> partitions, 0 when it is missing
-    cursor = 1,                           -- which share is read next
+    schedule = Schedule.new {}, turn = 0, -- turn: the bytes that the share in front has delivered
+    last_count = 0, last_bytes = 0,       -- of the previous poll
     taken = {}, opened = {},              -- share -> its position before the call that is under way; shares whose readers were opened
     fresh = true,                         -- the member's assignment is not taken over yet
     wait_any = core.wait_any,

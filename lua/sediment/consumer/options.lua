@@ -135,15 +135,6 @@ end
 
 -- -------------------------------------------------------------------------------------------------------------------------- iterating
 
--- Of partitions that are another member's by now, as `refresh` finds out, it is his affair.
-local function commit_handled(commit, refresh)
-  local done, message, code = commit()
-  if code ~= "fenced" then return done, message, code end
-  done, message, code = refresh()
-  if done then done, message, code = commit() end
-  return done or code == "fenced" or nil, message, code
-end
-
 local RECORDS = { follow = "boolean", timeout_ms = "count", commit_every = "count" }
 
 --- The options of consumer:records: commit_every, and how long to wait at the end.
@@ -153,29 +144,6 @@ function consumer_options.iteration(options, has_group)
   if every == 0 then check.refuse("records", 1, "commit_every: 1 or more expected, got 0", 2) end
   if every and not has_group then check.refuse("records", 1, "commit_every: this consumer has no group", 2) end
   return every, options.follow and (options.timeout_ms or 2 ^ 53) or 0
-end
-
---- The iterator of consumer:records. Positions move record by record: when the body of the loop runs, what it has been given is all that
---- they have passed. Before it waits it commits what is open. `poll` gives one record, `commit` commits what has
---- been handled, `refresh` finds out which partitions are still this member's.
-function consumer_options.iterator(every, timeout_ms, check_open, poll, commit, refresh)
-  local open = 0                          -- records handled since the last commit
-  local function commit_from(count)
-    if not every or open < count then return end
-    check.or_throw(commit_handled(commit, refresh))
-    open = 0
-  end
-  return function()
-    check_open()
-    commit_from(every)
-    local list = check.or_throw(poll(0))
-    if not list[1] then
-      commit_from(1)
-      list = timeout_ms > 0 and check.or_throw(poll(timeout_ms)) or list
-    end
-    open = open + (list[1] and 1 or 0)
-    return list[1]
-  end
 end
 
 return consumer_options

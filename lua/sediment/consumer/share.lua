@@ -6,11 +6,10 @@
 -- have been missed is told (`resync`) before anything else is delivered. A share that begins at the log start has nothing to miss: what
 -- was removed before, it has never seen.
 --
--- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, and `taken`: where the shares stood
--- that a call has read. They answer nil, message, code when they fail.
+-- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, buffer, and `taken`: where the shares
+-- stood that a call has read. They answer nil, message, code when they fail.
 local core = require "sediment.core"
 local consumer_options = require "sediment.consumer.options"
-local record_size = require "sediment.record_size"
 
 local Share = {}
 
@@ -37,7 +36,14 @@ end
 
 function Share.drop_reader(share)
   if share.reader then share.reader:close() end
-  share.reader = nil
+  for i = #(share.ahead or ""), 1, -1 do share.ahead[i] = nil end
+  share.reader, share.ahead = nil, nil
+end
+
+--- Takes back the records that an iterator has read ahead and not returned yet.
+function Share.take_back(share)
+  if share.ahead and share.position < share.ahead_end then Share.drop_reader(share) end
+  share.ahead = nil
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------- where to begin
@@ -46,6 +52,7 @@ end
 function Share.stand(share, position, floor)
   Share.drop_reader(share)
   share.position, share.floor, share.wants_resync = position, floor, nil
+  share.seen, share.log_end = nil, nil
   return true
 end
 
@@ -124,6 +131,7 @@ end
 -- ------------------------------------------------------------------------------------------------------------------------------ reading
 
 local MOST_READERS = 64                    -- each may hold a file open
+Share.MOST_READERS = MOST_READERS
 
 -- The share's reader, at its position. nil, message, code.
 local function open_reader(self, share, topic)
@@ -149,52 +157,41 @@ local function step_over(self, share, message, code)
   return true
 end
 
--- The next record behind the position: offset, key, value, timestamp, headers; nil at the end of the log; nil, message, code.
-local function next_record(self, share)
-  while true do
-    local offset, key, value, timestamp, headers = share.reader:next()
-    if offset then return offset, key, value, timestamp, headers end
-    local more, message, code
-    if key then more, message, code = step_over(self, share, key, value) else more, message, code = share.reader:more() end
-    if not more then return nil, message, code end
-  end
-end
-
 -- Whether tombstones between `from` and the end of what was read since may have gone unread; asked after the reading.
 local function has_missed(share, topic, from)
   local start, log_end, floor = core.bounds(topic, share.partition)
   if not start then return nil, log_end, floor end
+  share.log_end = log_end
   if floor <= share.floor then return false end
   if floor >= from and is_compacted(topic) then return want_resync(share, missed_at(from, start, log_end, floor)) end
   share.floor = floor
   return false
 end
 
--- Takes records while there is room, and moves the position: how many bytes. Also what ended it, if that was a failure.
-local function take(self, share, list, room, bytes_left)
-  local name, p, bytes = share.topic, share.partition, 0
-  while room > 0 and bytes < bytes_left do
-    local offset, key, value, timestamp, headers = next_record(self, share)
-    if not offset then
-      if not key then share.position = share.reader:position() end
-      return bytes, key, value
-    end
-    list[#list + 1] = { topic = name, partition = p, offset = offset, key = key, value = value, timestamp = timestamp, headers = headers }
-    room, bytes = room - 1, bytes + record_size(key, value, headers)
-    share.position = offset + 1
+--- Reads from the share's reader while there is room, and moves the position. Returns the number of records and their bytes, and message
+--- and code if a failure stopped it.
+function Share.take(self, share, list, room, bytes_left)
+  local buffer, topic, p, count, bytes = self.buffer, share.topic, share.partition, 0, 0
+  while true do
+    local reader, skipped = share.reader, nil
+    local added, size, message, code = core.fill(reader, buffer or list, room - count, bytes_left - bytes, topic, p)
+    if buffer and added > 0 then list[#list + 1] = { topic = topic, partition = p, first = #buffer - added + 1, last = #buffer } end
+    count, bytes = count + added, bytes + size
+    if added > 0 or not message then share.position = reader:position() end
+    if message then skipped, message, code = step_over(self, share, message, code) end
+    if not skipped then return count, bytes, message, code end
   end
-  return bytes
 end
 
 local function read_some(self, share, list, room, bytes_left)
   local topic, message, code = Share.locate(self, share)
-  local reader, bytes
+  local reader, count, bytes
   if topic then reader, message, code = open_reader(self, share, topic) end
   if not reader then return nil, message, code end
   local from, first = share.position, #list
   self.taken[share] = self.taken[share] or from
-  share.seen = topic:latest(share.partition)
-  bytes, message, code = take(self, share, list, room, bytes_left)
+  share.seen = share.log_end
+  count, bytes, message, code = Share.take(self, share, list, room, bytes_left)
   local missed, why, what = has_missed(share, topic, from)
   if missed == nil then
     for i = #list, first + 1, -1 do list[i] = nil end
@@ -206,14 +203,14 @@ local function read_some(self, share, list, room, bytes_left)
     Share.drop_reader(share)
     return nil, message, code
   end
-  return bytes
+  return count, bytes, not message and count < room and bytes < bytes_left
 end
 
---- Adds records to the list, as far as there is room: how many bytes they take. nil, message, code, when the first failed. One that
---- retention has overtaken begins as one without a position.
+--- Adds records to the list, as far as there is room: how many, their bytes, and whether that was all. nil, message, code, when the
+--- first failed. One that retention has overtaken begins as one without a position.
 function Share.read(self, share, list, room, bytes_left)
-  local bytes, message, code = read_some(self, share, list, room, bytes_left)
-  if code ~= "offset_out_of_range" or not share.position then return bytes, message, code end
+  local count, message, code = read_some(self, share, list, room, bytes_left)
+  if code ~= "offset_out_of_range" or not share.position then return count, message, code end
   local topic = Share.topic_of(self, share.topic)
   local start, log_end, floor = core.bounds(topic, share.partition)
   if not start then return nil, log_end, floor end

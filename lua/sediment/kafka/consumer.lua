@@ -15,15 +15,19 @@ local function results(...) return ... end
 
 -- All requests of one call share a deadline, and usage errors are raised at the method's caller.
 function Backend:call(method, wait_ms, f, ...)
+  self.feed:take_back()
   return results(check.relay_to(3, method, pcall(objects.in_time, self.store, wait_ms, f, self, ...)))
 end
 
 function Backend:poll(max, timeout_ms) return self.feed:poll(max, timeout_ms) end
+function Backend:read_ahead(max, timeout_ms) return self.feed:read_ahead(max, timeout_ms) end
+function Backend:read_into(buffer) self.feed.buffer = buffer end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- commits
 
 -- The positions that have moved since they were committed.
 function Backend:moved()
+  self.feed:take_back()
   local list = {}
   for _, place in ipairs(self.feed.places) do
     if place.position and place.position ~= place.committed then

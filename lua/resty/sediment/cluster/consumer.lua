@@ -2,6 +2,7 @@
 -- so that a poll that waits holds up nobody else's.
 local check = require "sediment.check"
 local consumer_options = require "sediment.consumer.options"
+local iterator = require "sediment.consumer.iterator"
 local Feed = require "sediment.kafka.consumer.feed"
 local phase = require "resty.sediment.phase"
 local agents = require "resty.sediment.cluster.agents"
@@ -93,9 +94,10 @@ end
 -- Positions move as the loop is given records: an iterator asks for one at a time.
 local function records(self, options)
   local every, timeout_ms = consumer_options.iteration(options, self.grouped)
-  return consumer_options.iterator(every, timeout_ms, function() check_self(self, "records", 3) end,
-    function(wait_ms) return poll(self, 1, wait_ms) end, function() return ask(self, "commit") end,
-    function() return ask(self, "assignment") end)
+  return iterator(every, timeout_ms, {
+    life = {}, check_open = function() check_self(self, "records", 3) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
+    commit = function() return ask(self, "commit") end, refresh = function() return ask(self, "assignment") end,
+  })
 end
 
 function Consumer:records(options)

@@ -167,7 +167,7 @@ local function read_backlog(self, max)
     end
     local last = list[#list]
     local is_own = last and last.topic == input.topic and last.partition == input.partition
-    if not last or is_own and last.offset + 1 >= input.log_end then
+    if not last or is_own and self.source.buffer:offset(last.last) + 1 >= input.log_end then
       must(self.source:pause(input.topic, input.partition, true))
       table.remove(self.backlog, 1)
     end
@@ -198,12 +198,9 @@ function Checkpoint:read(max, timeout_ms)
   self.unsaved = self.unsaved or list[1] ~= nil
   if self.location.kind == "store" then return list end
   -- Other logs can be replaced, or lose their tail, without any change of their id.
-  local seen = {}
-  for i = #list, 1, -1 do
-    local position = position_of(self.positions, list[i])
-    if position and not seen[position] then
-      seen[position], position.witness = true, inputs.witness(list[i])
-    end
+  for _, span in ipairs(list) do
+    local position = position_of(self.positions, span)
+    if position then position.witness = inputs.witness(self.source.buffer:record(span.last)) end
   end
   return list
 end

@@ -83,19 +83,20 @@ end
 
 --- A broker keeps no purge floor, so any offset that its cleaner has passed counts as purged.
 ---@param dir string
----@param source { partition: any, topic: string, number: integer }
+---@param source { handle: any, topic: string, partition: integer }
 ---@return sediment.checkpoint.input[]
 function inputs.of_directory(dir, source)
-  local stats = must(source.partition:stats()).partitions[0]
-  local line = ("\n%s %d (%%d+)"):format(source.topic:gsub("%p", "%%%0"), source.number)
+  local stats = must(source.handle:stats()).partitions[0]
+  local line = ("\n%s %d (%%d+)"):format(source.topic:gsub("%p", "%%%0"), source.partition)
   local cleaned = (read_file(dir .. "/../cleaner-offset-checkpoint") or ""):match(line)
   local floor = stats.purge_floor
   if cleaned and not read_file(dir .. "/sediment.state") then floor = tonumber(cleaned) - 1 end
   return { {
-    name = source.topic .. "-" .. source.number, topic = source.topic, partition = source.number,
+    name = source.topic .. "-" .. source.partition, topic = source.topic,
+    partition = source.partition,
     id = (read_file(dir .. "/partition.metadata") or ""):match "topic_id: (%S+)",
     start = stats.log_start_offset, log_end = stats.log_end_offset, floor = floor,
-    compacted = cleaned ~= nil, records = records_of(source.partition, 0),
+    compacted = cleaned ~= nil, records = records_of(source.handle, 0),
   } }
 end
 

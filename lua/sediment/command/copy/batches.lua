@@ -2,7 +2,6 @@
 --
 -- What has arrived is told by the end of the target's log, so it must be the first records of those that were sent. But librdkafka sends
 -- on behind what a broker has refused (2.0.2 also with enable.gapless.guarantee). So nothing goes in company that the configs may refuse.
-local record_size = require "sediment.record_size"
 
 local batches = {}
 
@@ -10,9 +9,6 @@ local FOLDER_RECORDS = 500                -- in a batch there; for a cluster lib
 local BYTES_MOST = 512 * 1024
 local SKEW_MS = 10 * 60 * 1000            -- by how much a broker's clock may differ from ours
 local NONE = {}
-
---- How many bytes a record takes in a batch, at most.
-function batches.size(record) return record_size(record.key, record.value, record.headers) end
 
 local function has_zero_byte(headers)
   for _, header in ipairs(headers or NONE) do
@@ -34,15 +30,19 @@ local function doubts_of(config)
 end
 
 --- The index of the last record of the batch that begins at `from`, for a topic with these configs. Half of max.message.bytes leaves room
---- for a compression that makes records longer.
-function batches.last(records, from, config, is_cluster)
+--- for a compression that makes records longer. For a cluster, the second result has the records as tables.
+function batches.last(buffer, from, config, is_cluster)
   local room = math.min(BYTES_MOST, config["max.message.bytes"] / 2)
-  local doubts, most = is_cluster and doubts_of(config), is_cluster and #records or math.min(#records, from + FOLDER_RECORDS - 1)
-  for i = from, most do
-    room = room - batches.size(records[i])
-    if room < 0 or (doubts and doubts(records[i])) then return math.max(from, i - 1) end
+  if not is_cluster then return buffer:fit(from, math.min(#buffer, from + FOLDER_RECORDS - 1), room) end
+  local doubts, records = doubts_of(config), {}
+  for i = from, buffer:fit(from, #buffer, room) do
+    local record = buffer:record(i)
+    local is_doubtful = doubts(record)
+    record.offset = nil
+    if i == from or not is_doubtful then records[#records + 1] = record end
+    if is_doubtful then break end
   end
-  return most
+  return from + #records - 1, records
 end
 
 return batches

@@ -1,12 +1,14 @@
 -- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
 local core = require "sediment.core"
 local check = require "sediment.check"
-local batches = require "sediment.command.copy.batches"
+local open_reader = require "sediment.command.copy.reader"
 
 local compare = {}
 
 local MANY = 1000                         -- records at once, for the digest
 local MANY_BYTES = 4 * 1024 * 1024
+
+local buffer = core.buffer()
 
 -- Calls f(offset, record) for those of an end, until it answers anything but nil, which is the answer.
 local function each(source, p, from, to, f)
@@ -29,16 +31,13 @@ end
 
 -- How many records of the copy the target has, and their digest.
 local function target_digest(self, start, tick)
-  local list, count, digest, bytes = {}, 0, ("0"):rep(16), 0
-  local function add()
-    digest, count, list, bytes = core.digest(digest, list, self.times), count + #list, {}, 0
-  end
-  each(self.target, self.p, start, self.state.at, function(_, record)
-    list[#list + 1], bytes = record, bytes + batches.size(record)
-    tick(record)
-    if #list == MANY or bytes >= MANY_BYTES then add() end
-  end)
-  add()
+  local read, count, digest = open_reader(self.target, self.p, start, self.state.at), 0, ("0"):rep(16)
+  repeat
+    buffer:clear()
+    count = count + read(buffer, MANY, MANY_BYTES)
+    digest = core.digest(digest, buffer, self.times)
+    tick(buffer)
+  until #buffer == 0
   return count, digest
 end
 
@@ -121,7 +120,7 @@ local function verify(self, tick)
 end
 
 --- Reads a partition that was copied again, from the target: { count = how many records, cleaned = how many the target has let go of }.
---- nil, message, `corrupt`: it is not what the source has, and where. `tick` hears of each record.
+--- nil, message, `corrupt`: it is not what the source has, and where. `tick` hears of each record buffer.
 function compare.verify(partition, tick) return check.catch(verify, partition, tick) end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- offsets

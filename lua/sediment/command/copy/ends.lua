@@ -189,6 +189,7 @@ end
 -- librdkafka takes a time of 0 for none, and gives the record its own. So a cluster is given the next one, wherever the source is read.
 local function without_zero(source, tell)
   local records, told = source.records, false
+  source.changes_records = true
   function source:records(...)
     local next_record = records(self, ...)
     return function()

@@ -70,10 +70,9 @@ local function copy_partition(self, partition)
     local records, message, code = partition:step()
     if not records then return nil, message, code end
     if #records == 0 then return true end
-    for _, record in ipairs(records) do
-      self.progress:add(record)
-      mind_retention(self, record.timestamp)
-    end
+    local bytes, oldest = records:measure(1, #records)
+    self.progress:add_many(#records, bytes)
+    mind_retention(self, oldest)
     if core.caught_signal() then return false end
   end
 end
@@ -103,9 +102,9 @@ local ENDED = { message = "a signal", code = "signal" }
 local function reader_of(self)
   local left = total(self, function(partition) return partition.state.at - partition.state.base end)
   local progress = Progress.new(NAME .. ", verifying", function() return math.max(0, left) end, self.quiet)
-  return progress, function(record)
-    left = left - 1
-    progress:add(record)
+  return progress, function(records)
+    left = left - #records
+    progress:add_many(#records, (records:measure(1, #records)))
     if core.caught_signal() then error(ENDED, 0) end
   end
 end

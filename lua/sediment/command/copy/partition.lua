@@ -3,15 +3,21 @@ local core = require "sediment.core"
 local check = require "sediment.check"
 local batches = require "sediment.command.copy.batches"
 local Journal = require "sediment.command.copy.journal"
+local open_reader = require "sediment.command.copy.reader"
 
 local Partition = {}
 Partition.__index = Partition
 
 local CHUNK_RECORDS, CHUNK_BYTES = 5000, 4 * 1024 * 1024       -- noted in the journal at once, and so made durable at once
+local LOCAL_CHUNK_BYTES = 16 * 1024 * 1024                     -- for a local target, chunks double in size up to this
+
+local buffer = core.buffer()              -- the current chunk; partitions are copied one at a time
 
 --- Of partition `p` of both; `times`: whether the target keeps the timestamps that it is given; `config`: of the target's topic.
 function Partition.new(source, target, journal, p, times, config)
-  return setmetatable({ source = source, target = target, journal = journal, p = p, times = times, config = config }, Partition)
+  return setmetatable({
+    source = source, target = target, journal = journal, p = p, times = times, config = config, chunk_records = CHUNK_RECORDS,
+  }, Partition)
 end
 
 local function named(self) return ("%s-%d"):format(self.source.name, self.p) end
@@ -199,32 +205,43 @@ end
 
 local LONGEST_RUN = 36                    -- of two numbers up to 2^53, with what is between
 
-local function fill(self, chunk)
-  self.next = self.next or self.source:records(self.p, self.position, self.log_end)
-  while #chunk.records < CHUNK_RECORDS and chunk.bytes < CHUNK_BYTES and chunk.text < Journal.RUNS_MOST - 2 * LONGEST_RUN do
-    local offset, key, value, timestamp, headers = self.next()
-    if not offset then
-      self.position = self.log_end
-      return
-    end
-    note_offset(chunk, offset)
-    local n = #chunk.records + 1
-    chunk.records[n], chunk.offsets[n] = { key = key, value = value, timestamp = timestamp, headers = headers }, offset
-    chunk.bytes = chunk.bytes + batches.size(chunk.records[n])
-    self.position = offset + 1
-  end
+-- Adds the offsets of the buffer's new records to the runs.
+local function note_offsets(self, chunk)
+  local first, last = chunk.count + 1, #buffer
+  if first > last then return end
+  local last_offset = buffer:offset(last)
+  local is_dense = last_offset - buffer:offset(first) == last - first
+  for i = first, is_dense and first or last do note_offset(chunk, buffer:offset(i)) end
+  local run = chunk.runs[#chunk.runs]
+  run[2], chunk.last, chunk.count, self.position = last_offset + 1 - run[1], last_offset, last, last_offset + 1
 end
 
--- The next records. What stands before damage is copied, and the next call meets the damage again.
+local function fill(self, chunk)
+  self.read = self.read or open_reader(self.source, self.p, self.position, self.log_end)
+  local bytes_left = self.target.is_cluster and CHUNK_BYTES or LOCAL_CHUNK_BYTES
+  while true do
+    -- Each record may begin a run, whose text must fit into the journal.
+    local room = math.min(self.chunk_records - chunk.count, math.floor((Journal.RUNS_MOST - chunk.text) / LONGEST_RUN) - 2)
+    if room <= 0 or bytes_left <= 0 then return end
+    local count, bytes = self.read(buffer, room, bytes_left)
+    if count == 0 then break end
+    note_offsets(self, chunk)
+    bytes_left = bytes_left - bytes
+  end
+  self.position = self.log_end
+end
+
+-- The next records, in the buffer. What stands before damage is copied, and the next call meets the damage again.
 local function read_chunk(self)
   local from = self.state.from
-  local chunk = { records = {}, offsets = {}, runs = {}, bytes = 0, text = 0, last = from, before = from }
-  local ok, raised = pcall(fill, self, chunk)
-  if ok then return chunk end
-  self.next = nil
-  if #chunk.records > 0 then return chunk end
-  if type(raised) ~= "table" then error(raised, 0) end
-  return nil, named(self) .. ": " .. raised.message, raised.code
+  local chunk = { count = 0, runs = {}, text = 0, last = from, before = from }
+  buffer:clear()
+  local _, message, code = check.catch(fill, self, chunk)
+  if not message then return chunk end
+  self.read = nil
+  note_offsets(self, chunk)
+  if chunk.count > 0 then return chunk end
+  return nil, named(self) .. ": " .. message, code
 end
 
 -- Retention may pass a copy that is slower; then some of what was to be read is not there any more, and the gap says nothing of why.
@@ -260,25 +277,26 @@ local IN_PART = "partition %d of '%s' in the target rejected some records and ac
   "or another producer writes to it: delete the topic and copy again"
 
 -- A batch that was refused, one record after the other: those before the one that is the reason are copied, and it is named.
-local function append_each(self, chunk, from, to)
+local function append_each(self, from, to)
   local log_end, message, code = self.target:latest(self.p, self.state.at + from - 1)
   if not log_end then return nil, message, code end
   if log_end ~= self.state.at + from - 1 then return nil, IN_PART:format(self.p, self.target.name), "exists" end
   for i = from, to do
     local done
-    done, message, code = append_one(self, chunk.records[i], chunk.offsets[i], self.state.at + i - 1)
+    done, message, code = append_one(self, buffer:record(i), buffer:offset(i), self.state.at + i - 1)
     if not done then return nil, message, code end
   end
   return true
 end
 
-local function append_batch(self, chunk, from, to)
-  local batch = { (table.unpack or unpack)(chunk.records, from, to) }
-  local first, last, code = self.target.topic:append_batch(batch, { partition = self.p })
-  if not first and PICKY[code] then return append_each(self, chunk, from, to) end
+local function append_batch(self, from, to, records)
+  local first, last, code
+  if records then first, last, code = self.target.topic:append_batch(records, { partition = self.p })
+  else first, last, code = buffer:append(from, to, self.target.topic, self.p) end
+  if not first and PICKY[code] then return append_each(self, from, to) end
   if not first then return nil, named(self) .. ": " .. last, code end
   local at = self.state.at + from - 1
-  if first ~= at or last ~= at + #batch - 1 then return unexpected(self, first ~= at and first or last) end
+  if first ~= at or last ~= at + to - from then return unexpected(self, first ~= at and first or last) end
   return true
 end
 
@@ -296,9 +314,9 @@ end
 
 local function append_all(self, chunk)
   local from, tries = 1, 0
-  while from <= #chunk.records do
-    local to = batches.last(chunk.records, from, self.config, self.target.is_cluster)
-    local done, message, code = append_batch(self, chunk, from, to)
+  while from <= chunk.count do
+    local to, records = batches.last(buffer, from, self.config, self.target.is_cluster)
+    local done, message, code = append_batch(self, from, to, records)
     if code == "unavailable" and tries < TRIES then
       to, message, code = last_arrived(self, from, to)
       done = to
@@ -309,27 +327,37 @@ local function append_all(self, chunk)
   return true
 end
 
+-- The journal must not get ahead of what is durable in the target.
+local function write_journal(self)
+  local done, message, code = self.target.topic:flush(self.p)
+  if not done then return nil, message, code end
+  return self.journal:write(self.p, self.state)
+end
+
 local function copy_chunk(self, chunk)
   local s = self.state
   s.runs = chunk.runs
-  s.after = s.digest == "unknown" and s.digest or core.digest(s.digest, chunk.records, self.times)
-  local done, message, code = self.journal:write(self.p, s)
+  s.after = s.digest == "unknown" and s.digest or core.digest(s.digest, buffer, self.times)
+  local done, message, code = write_journal(self)
   if done then done, message, code = append_all(self, chunk) end
-  if done then done, message, code = self.target.topic:flush(self.p) end
   if not done then return nil, message, code end
-  advance(self, #chunk.records)
-  return chunk.records
+  if not self.target.is_cluster then
+    core.flush_begin(self.target.topic, self.p)       -- The disk works while the next chunk is read.
+    self.chunk_records = 2 * math.max(chunk.count, CHUNK_RECORDS)
+  end
+  advance(self, chunk.count)
+  return buffer
 end
 
---- Copies the next records: a list of them, empty at the end.
+--- Copies the next records. Returns them in a record buffer, which is empty at the end and valid until the next call.
 function Partition:step()
   local chunk, message, code = read_chunk(self)
   local done
   if chunk then done, message, code = check_gaps(self, chunk) end
   if not done then return nil, message, code end
-  if #chunk.records > 0 then return copy_chunk(self, chunk) end
-  done, message, code = self.journal:write(self.p, self.state)
-  return done and {}, message, code
+  if chunk.count > 0 then return copy_chunk(self, chunk) end
+  done, message, code = write_journal(self)
+  return done and buffer, message, code
 end
 
 return Partition

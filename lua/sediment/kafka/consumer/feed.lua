@@ -4,6 +4,7 @@
 -- is read up to its end, so that a loop over poll ends where the logs end, as it does on a store in a folder; what does not tell within the
 -- store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
+local collector = require "sediment.consumer.collector"
 local Places = require "sediment.kafka.consumer.places"
 local record_size = require "sediment.record_size"
 
@@ -36,10 +37,9 @@ local function note_record(self, record)
   return record
 end
 
--- One thing that comes within wait_ms is taken note of: whether there was one, and the record, if it was one of ours. nil, message, code: a
+-- One thing that the source has told is taken note of: whether there was one, and the record, if it was one of ours. nil, message, code: a
 -- failure of no partition.
-local function meet(self, wait_ms)
-  local record, a, b, c, d, e = self.source:next(wait_ms)
+local function meet(self, record, a, b, c, d, e)
   if record then return true, note_record(self, record) end
   if record == false and a then note_end(self, a, b, c)
   elseif record == false then self:reassign()
@@ -49,13 +49,18 @@ local function meet(self, wait_ms)
 end
 
 -- The same, and a record waits to be taken.
-local function step(self, wait_ms)
-  local came, record, code = meet(self, wait_ms)
+local function enqueue(self, ...)
+  local came, record, code = meet(self, ...)
   if not came or not record then return came, record, code end
   local place = place_at(self, record.topic, record.partition)
   place.waiting = place.waiting + 1
   self.ready[#self.ready + 1] = record
   return true
+end
+
+local function step(self, wait_ms)
+  self:take_back()
+  return enqueue(self, self.source:next(wait_ms))
 end
 
 -- The feeds that this Lua state has open. A group divides its partitions only when each member has been asked; one that waits for that
@@ -114,23 +119,41 @@ local function take(self)
   return deliver(self, record)
 end
 
+local function note_filled(self, place, count, bytes, last, ...)
+  if count > 0 then place.position, place.at_end = last + 1, false end
+  enqueue(self, ...)
+  return count, bytes
+end
+
+-- Adds a record, and in one call those of its partition that directly follow it. Returns their number and size.
+local function add_run(self, list, record, room, bytes_left)
+  local buffer, place = self.buffer, place_at(self, record.topic, record.partition)
+  if buffer then buffer:add(record.offset, record.key, record.value, record.timestamp, record.headers) else list[#list + 1] = record end
+  local size, count, bytes = record_size(record.key, record.value, record.headers), 0, 0
+  if room > 1 and not (self.ready[self.next] or place.damage or place.needs_seek) then
+    count, bytes = note_filled(self, place, self.source:fill(buffer or list, room - 1, bytes_left - size, place.topic, place.partition))
+  end
+  if buffer then list[#list + 1] = { topic = place.topic, partition = place.partition, first = #buffer - count, last = #buffer } end
+  self.filled = place
+  return count + 1, bytes + size
+end
+
 -- What is there, as far as there is room.
 local function gather(self, max)
-  local list, bytes_left = {}, MAX_BYTES
-  while #list < max and bytes_left > 0 do
+  if not self.buffer then collector.prepay(self.last_count, self.last_bytes) end
+  local list, count, bytes = {}, 0, 0
+  while count < max and bytes < MAX_BYTES and not (self.one_place and count > 0) do
     local record = take(self)
-    if not record then
-      local came, code
-      came, record, code = meet(self, 0)
-      if came == nil and #list == 0 then return nil, record, code end
-      if not came then break end
-      if record then deliver(self, record) end
-    end
     if record then
-      list[#list + 1] = record
-      bytes_left = bytes_left - record_size(record.key, record.value, record.headers)
+      local added, size = add_run(self, list, record, max - count, MAX_BYTES - bytes)
+      count, bytes = count + added, bytes + size
+    else
+      local came, message, code = step(self, 0)
+      if came == nil and count == 0 then return nil, message, code end
+      if not came then break end
     end
   end
+  self.last_count, self.last_bytes = count, bytes
   return list
 end
 
@@ -269,12 +292,43 @@ local function poll(self, max, timeout_ms)
 end
 
 --- Records, up to `max`; an empty list when none came in time. Any question on the way may be the one that finds a topic deleted.
-function Feed:poll(max, timeout_ms)
+function Feed:poll(max, timeout_ms, one_place)
+  self:take_back()
+  self.one_place = one_place
   local list, message, code = poll(self, max, timeout_ms)
   if not Places.MISSING[code] then return list, message, code end
   for topic in pairs(self.wanted) do self:drop_if_deleted(topic) end
   local deleted, its_code = self:deletion "untold"
   return nil, deleted or message, its_code or code
+end
+
+--- For consumer/iterator.lua: records of one place, whose position stays before them.
+function Feed:read_ahead(max, timeout_ms)
+  local list, message, code = self:poll(max, timeout_ms, true)
+  if not list or not list[2] then return list, message, code end
+  local place = self.filled
+  self.ahead = { list = list, place = place, position = place.position, after = list[#list].offset + 1 }
+  place.position = list[1].offset
+  return list, place
+end
+
+--- Queues the records again that an iterator has read ahead and not returned yet.
+function Feed:take_back()
+  local ahead = self.ahead
+  if not ahead then return end
+  local list, place, ready = ahead.list, ahead.place, {}
+  self.ahead = nil
+  if place.position == ahead.after then
+    place.position = ahead.position
+    return
+  end
+  local is_assigned = place_at(self, place.topic, place.partition) == place
+  for i, record in ipairs(list) do
+    if record and is_assigned then ready[#ready + 1] = record end
+    list[i] = false
+  end
+  place.waiting = place.waiting + #ready
+  self.ready, self.next = table.move(self.ready, self.next, #self.ready, #ready + 1, ready), 1
 end
 
 --- Serves the group, so that what is told of it is as of now.
@@ -332,6 +386,7 @@ function Feed.open(store, given)
     deleted = {},                                          -- topic -> whether the program was "told", or is "untold"
     held = {}, had = {},                                   -- places.lua: hold, new_share
     ready = {}, next = 1,                                  -- records that were met and not given yet, from `next` on
+    last_count = 0, last_bytes = 0,                        -- of the previous poll
     epoch = 0, joined = false, looked_ms = 0, turn = 0, polls = 0, closed = false,
     asked_ms = core.monotonic_ms(), heard_ms = core.monotonic_ms(), silent = false,       -- see is_gone
   }, Feed)
@@ -349,6 +404,7 @@ end
 
 --- Leaves the group. nil, message, code, when it did not answer; it is closed in any case.
 function Feed:close()
+  self:take_back()
   self.closed, feeds[self] = true, nil
   return self.source:close()
 end
@@ -356,7 +412,10 @@ end
 --- For who has deleted a topic: the store's consumers could not tell, were it made anew before they look.
 function Feed.tell_deleted(store, topic)
   for feed in pairs(feeds) do
-    if feed.store == store and feed.wanted[topic] then feed:drop_topic(topic) end
+    if feed.store == store and feed.wanted[topic] then
+      feed:take_back()
+      feed:drop_topic(topic)
+    end
   end
 end
 

@@ -1,0 +1,21 @@
+/* The output formats of `sediment cat`. */
+#ifndef SDM_LUA_BULK_LINE_H
+#define SDM_LUA_BULK_LINE_H
+
+#include "base/buf.h"
+#include "format/batch.h"
+
+typedef enum sdml_style { SDML_PLAIN, SDML_JSON, SDML_TEMPLATE } sdml_style;
+
+typedef struct sdml_line_format {
+  sdml_style style;
+  const char *topic, *template; /* the template has kcat's % tokens, and no backslash escapes */
+  size_t topic_size, template_size;
+  int64_t second; /* `date` is the text of this second, unless date_size is 0 */
+  uint8_t date[32];
+  size_t date_size;
+} sdml_line_format;
+
+int sdml_line_append(sdml_line_format *f, int32_t partition, const sdm_record *r, sdm_buf *out);
+
+#endif

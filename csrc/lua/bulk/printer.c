@@ -1,0 +1,93 @@
+/* Filters and formats the records of `sediment cat`. */
+#include <string.h>
+
+#include "lua/bulk/bulk.h"
+#include "lua/bulk/line.h"
+
+static const char CLASS[] = "sediment.printer";
+
+typedef struct printer {
+  sdml_object object;
+  sdml_line_format format; /* its strings and the key belong to the options, in the companion */
+  const char *key;
+  size_t key_size;
+  int64_t left;
+  int64_t suspect_offset, suspect_timestamp; /* the first timestamp that looks like seconds */
+  sdm_buf text;
+} printer;
+
+static const char *string_option(lua_State *L, const char *name, size_t *size) {
+  lua_getfield(L, 1, name);
+  const char *text = lua_type(L, -1) == LUA_TSTRING ? lua_tolstring(L, -1, size) : NULL;
+  lua_pop(L, 1);
+  return text;
+}
+
+/* core.printer{topic=, json=, template=, key=, max=} */
+static int printer_new(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  printer *p = sdml_new(L, sizeof *p, CLASS, 1);
+  sdml_line_format *f = &p->format;
+  f->topic = string_option(L, "topic", &f->topic_size);
+  f->template = string_option(L, "template", &f->template_size);
+  p->key = string_option(L, "key", &p->key_size);
+  lua_getfield(L, 1, "json");
+  f->style = f->template ? SDML_TEMPLATE : lua_toboolean(L, -1) ? SDML_JSON : SDML_PLAIN;
+  lua_getfield(L, 1, "max");
+  p->left = lua_isnil(L, -1) ? (int64_t)1 << 53 : sdml_int(L, 1, -1, "max");
+  lua_pop(L, 2);
+  return 1;
+}
+
+static int printer_gc(lua_State *L) {
+  printer *p = sdml_self(L, CLASS);
+  sdm_buf_free(&p->text);
+  return 0;
+}
+
+static int print(printer *p, int32_t partition, const sdm_record *r) {
+  if (p->key && (!r->key || (size_t)r->key_size != p->key_size)) return 0;
+  if (p->key && memcmp(r->key, p->key, p->key_size) != 0) return 0;
+  if (!p->suspect_timestamp && r->timestamp >= 100000000 && r->timestamp < 10000000000) {
+    p->suspect_timestamp = r->timestamp;
+    p->suspect_offset = r->offset;
+  }
+  p->left--;
+  return sdml_line_append(&p->format, partition, r, &p->text);
+}
+
+/* printer:format(buffer, first, last, partition [, end offset]) -> text */
+static int printer_format(lua_State *L) {
+  printer *p = sdml_self(L, CLASS);
+  sdml_span s = sdml_span_check(L, 2);
+  int32_t partition = (int32_t)luaL_checkinteger(L, 5);
+  int64_t to = luaL_optinteger(L, 6, SDM_TO_END);
+  sdm_buf_clear(&p->text);
+  for (size_t i = s.start; i < s.end && p->left > 0; i++) {
+    sdm_record r = sdml_buffer_at(s.buffer, i);
+    int rc = r.offset < to ? print(p, partition, &r) : 0;
+    if (rc < 0) return sdml_fail(L, rc);
+  }
+  lua_pushlstring(L, p->text.size ? (const char *)p->text.data : "", p->text.size);
+  return 1;
+}
+
+/* printer:status() -> records left to print [, offset and timestamp of the suspect record] */
+static int printer_status(lua_State *L) {
+  printer *p = sdml_self(L, CLASS);
+  sdml_pushint(L, p->left);
+  if (!p->suspect_timestamp) return 1;
+  sdml_pushint(L, p->suspect_offset);
+  sdml_pushint(L, p->suspect_timestamp);
+  return 3;
+}
+
+void sdml_add_printer(lua_State *L) {
+  static const luaL_Reg methods[] = {
+      {"format", printer_format}, {"status", printer_status}, {NULL, NULL}};
+  static const luaL_Reg meta[] = {{"__gc", printer_gc}, {NULL, NULL}};
+  sdml_class(L, CLASS, methods, meta);
+  lua_pop(L, 1);
+  lua_pushcfunction(L, printer_new);
+  lua_setfield(L, -2, "printer");
+}

@@ -1,0 +1,76 @@
+-- The iterator of consumer:records. It reads ahead, but positions advance one record at a time, so
+-- a commit inside the loop covers only the records that the loop has returned.
+local core = require "sediment.core"
+local must = require("sediment.check").or_throw
+
+-- Only a fast loop reads ahead, so that a slow one notices a rebalance after each record.
+local AHEAD_MAX, WARM_UP, SLOW_MS = 500, 64, 10
+
+---@class sediment.consumer.iteration
+---@field life { closed: boolean } the state of the store
+---@field check_open fun() raises after the consumer or the store was closed
+---@field read fun(wait_ms: number, max: integer): ... returns one record in a list. It may instead
+--- return up to `max` and their place, whose position the iterator then advances. Returned records
+--- become false in the list, and the backend empties the list to take the rest back.
+---@field commit fun(): ...
+---@field refresh fun(): ...
+
+--- A partition that has moved to another member is left to that member.
+---@param of sediment.consumer.iteration
+local function commit_handled(of)
+  local done, message, code = of.commit()
+  if code ~= "fenced" then return done, message, code end
+  done, message, code = of.refresh()
+  if done then done, message, code = of.commit() end
+  return done or code == "fenced" or nil, message, code
+end
+
+---@param every? integer records per commit; the iterator also commits before it waits
+---@param timeout_ms number
+---@param of sediment.consumer.iteration
+---@return fun(): table?
+return function(every, timeout_ms, of)
+  local life, list, returned, place = of.life, {}, 0, nil
+  local size = 0
+  local uncommitted, streak, read_ms = 0, 0, 0
+
+  local function commit_from(count)
+    if not every or uncommitted < count then return end
+    must(commit_handled(of))
+    uncommitted = 0
+  end
+
+  local function read(wait_ms, max)
+    local records, second, code = of.read(wait_ms, max)
+    list, place = must(records, second, code), second
+    size = #list
+  end
+
+  local function refill()
+    local is_fast = size > 0 and returned == size and core.monotonic_ms() - read_ms < SLOW_MS
+    uncommitted, streak = uncommitted + returned, is_fast and streak + returned or 0
+    list, returned = {}, 0
+    commit_from(every)
+    local max = math.max(1, math.min(AHEAD_MAX, streak - WARM_UP))
+    read(0, every and math.min(max, every - uncommitted) or max)
+    if not list[1] then
+      commit_from(1)
+      if timeout_ms > 0 then read(timeout_ms, 1) end
+    end
+    read_ms = core.monotonic_ms()
+    return list[1]
+  end
+
+  return function()
+    local record = list[returned + 1]
+    if not record or life.closed then
+      of.check_open()
+      record = refill()
+      if not record then return nil end
+    end
+    returned = returned + 1
+    list[returned] = false -- The list is in an upvalue, so the collector would treat it as old.
+    if place then place.position = record.offset + 1 end
+    return record
+  end
+end
