@@ -34,8 +34,9 @@ static void remove_store(const bench *b) {
 }
 
 static void open_topic(bench *b) {
-  sdm_setting policy = {"cleanup.policy", {.type = SDM_VALUE_STRING, .string = "compact"}};
-  sdm_settings config = {&policy, 1};
+  sdm_setting settings[] = {{"cleanup.policy", {.type = SDM_VALUE_STRING, .string = "compact"}},
+                            {"max.message.bytes", {.type = SDM_VALUE_STRING, .string = "2MiB"}}};
+  sdm_settings config = {settings, 2};
   sdm_store_options o = {.create = true};
   remove_store(b);
   check(sdm_store_open(b->root, &o, NOW, &b->store));

@@ -161,6 +161,39 @@ HARDWARE static uint32_t crc32c_hardware(uint32_t crc, const void *bytes, size_t
 
 #endif
 
+#if defined(__x86_64__) && (__GNUC__ >= 11 || __clang_major__ >= 11)
+#define HAVE_WIDE 1
+
+/* Long inputs use the vector multiplier and the CRC unit at once. In the first part, each 16-byte lane is multiplied forward by one stride and added to the
+** data there, so that the last stride stands for all. Three runs cover the rest. */
+__attribute__((target("avx2,pclmul,vpclmulqdq"))) static uint32_t crc32c_wide(uint32_t crc, const uint8_t *p, size_t size) {
+  enum { VECTORS = 4, STRIDE = 32 * VECTORS, RUN_STEP = 40 };
+  size_t steps = (size - STRIDE) / (STRIDE + 3 * RUN_STEP), run = steps * RUN_STEP;
+  const uint8_t *end = p + size, *q = p + (steps + 1) * STRIDE;
+  uint64_t runs[3] = {~0u, ~0u, ~0u};
+  uint8_t last[STRIDE];
+  __m256i sums[VECTORS], factors = _mm256_broadcastsi128_si256(_mm_set_epi64x(shift[STRIDE / 8], shift[STRIDE / 8 + 1]));
+  for (size_t i = 0; i < VECTORS; i++) sums[i] = _mm256_loadu_si256((const void *)(p + 32 * i));
+  sums[0] ^= _mm256_set_epi64x(0, 0, 0, ~crc);
+  for (p += STRIDE; steps > 0; steps--, p += STRIDE, q += RUN_STEP) {
+#pragma GCC unroll 4
+    for (size_t i = 0; i < VECTORS; i++) {
+      sums[i] = _mm256_clmulepi64_epi128(sums[i], factors, 0x00) ^ _mm256_clmulepi64_epi128(sums[i], factors, 0x11) ^
+                _mm256_loadu_si256((const void *)(p + 32 * i));
+    }
+#pragma GCC unroll 15
+    for (size_t i = 0; i < 3 * RUN_STEP / 8; i++) runs[i % 3] = _mm_crc32_u64(runs[i % 3], load64(q + i % 3 * run + i / 3 * 8));
+  }
+  for (size_t i = 0; i < VECTORS; i++) _mm256_storeu_si256((void *)(last + 32 * i), sums[i]);
+  _mm256_zeroupper();
+  crc = crc32c_hardware(~0u, last, STRIDE);
+  for (size_t i = 0; i < 3; i++) crc = sdm_crc32c_join(crc, ~(uint32_t)runs[i], run);
+  return crc32c_hardware(crc, q + 2 * run, (size_t)(end - q) - 2 * run);
+}
+
+static size_t wide_from = SIZE_MAX;
+#endif
+
 static uint32_t (*implementation)(uint32_t crc, const void *bytes, size_t size) = sdm_crc32c_table;
 
 __attribute__((constructor)) static void prepare(void) {
@@ -181,8 +214,14 @@ __attribute__((constructor)) static void prepare(void) {
   implementation = crc32c_hardware;
   fastest_product = product_hardware;
 #endif
+#ifdef HAVE_WIDE
+  if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("vpclmulqdq")) wide_from = 8192;
+#endif
 }
 
 uint32_t sdm_crc32c(uint32_t crc, const void *bytes, size_t size) {
+#ifdef HAVE_WIDE
+  if (size >= wide_from) return crc32c_wide(crc, bytes, size);
+#endif
   return implementation(crc, bytes, size);
 }

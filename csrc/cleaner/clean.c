@@ -14,6 +14,7 @@
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
 #include "format/batch_records.h"
+#include "format/short_record.h"
 #include "log/counters.h"
 #include "log/offsets.h"
 #include "log/write/swap.h"
@@ -48,7 +49,8 @@ static int map_batch(sdm_pass *p, const uint8_t *bytes, const sdm_batch *b, int6
   key_group g;
   g.count = 0;
   int rc = sdm_record_iter_open(&it, b, bytes, &p->plain);
-  while (rc >= 0 && !*full && (rc = sdm_record_next(&it, &r)) == 1) {
+  while (rc >= 0 && !*full && (sdm_short_record_next(&it, &r) || (rc = sdm_record_next(&it, &r)) == 1)) {
+    if (r.key_size < 0) p->keyless = true;
     if (r.offset < p->from || r.key_size < 0) continue;
     g.hashes[g.count] = sdm_hash128(r.key, (size_t)r.key_size);
     g.offsets[g.count] = r.offset;
@@ -81,6 +83,7 @@ static int build_map(sdm_pass *p, int64_t *mapped) {
   bool full = false;
   int rc = 0;
   *mapped = p->from;
+  sdm_offset_map_expect(&p->map, p->bound - p->from);
   for (size_t i = 0; rc == 0 && !full && i < p->count; i++) {
     int64_t next = sdm_pass_next_base(p, i);
     if (next <= p->from) continue;
@@ -88,6 +91,7 @@ static int build_map(sdm_pass *p, int64_t *mapped) {
     sdm_segment_rest(p->segments[i]);
     if (rc == 0 && !full) *mapped = next;
   }
+  if (rc == 0 && !p->keyless) sdm_offset_map_mark(&p->map, p->from, *mapped);      /* Keyless records must be decoded to be counted. */
   return rc;
 }
 
@@ -113,17 +117,47 @@ static size_t group_size(const sdm_pass *p, size_t i, size_t end) {
   return n;
 }
 
-static int rewrite_segment(sdm_pass *p, sdm_segment *s) {
+/* A dry run stops at the first change. */
+static int rewrite_segment(sdm_pass *p, sdm_segment *s, sdm_output *out) {
   sdm_batch b;
   const uint8_t *bytes;
+  p->rewrite.dry = out->dry;
   int rc = sdm_pass_scan(p, s);
-  while (rc == 0 && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
-    int64_t size = p->output.size;
-    rc = sdm_rewrite_batch(&p->rewrite, bytes, &b, &p->output);
+  while (rc == 0 && !(out->dry && p->rewrite.changed) && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
+    int64_t size = out->size;
+    out->cold = sdm_cache_was_cold(&p->scan.cache, p->scan.position - b.size / 2);
+    rc = sdm_rewrite_batch(&p->rewrite, bytes, &b, out);
     if (rc == SDM_CORRUPT) p->report->corrupt++;
-    p->moved += p->output.size - size;
+    if (!out->dry) p->moved += out->size - size;
   }
-  p->report->bytes_read += s->size;
+  sdm_segment_rest(s);
+  return rc;
+}
+
+/* Returns 1 if the segment has nothing to remove: the pass has then dealt with it. Returns 0 with the pass as it was, or an error. */
+static int skip_if_unchanged(sdm_pass *p, sdm_segment *s) {
+  sdm_rewrite before = p->rewrite, *w = &p->rewrite;
+  sdm_output dry = {.dry = true};
+  sdm_producers met;
+  int rc = sdm_txn_save(&p->transactions, &met);
+  if (rc < 0) return rc;
+  w->changed = false;
+  rc = rewrite_segment(p, s, &dry);
+  sdm_output_free(&dry);
+  bool unchanged = rc == 0 && !w->changed;
+  w->changed = before.changed;
+  sdm_producers_free(unchanged ? &met : &p->transactions.met);
+  if (unchanged) {
+    p->report->bytes_read += s->size;
+    p->report->bytes_written += s->size;
+    return 1;
+  }
+  p->transactions.met = met;
+  w->records_read = before.records_read;
+  w->records_written = before.records_written;
+  w->tombstones_removed = before.tombstones_removed;
+  w->keyless_dropped = before.keyless_dropped;
+  w->floor = before.floor;
   return rc;
 }
 
@@ -133,17 +167,11 @@ static int swap_in(sdm_pass *p, int64_t from, int64_t to) {
   return rc == 0 ? sdm_swap(p->log, from, to, p->now) : rc;
 }
 
-static int clean_group(sdm_pass *p, size_t i, size_t n) {
+/* `rc`: how writing the n segments from i on has ended. */
+static int finish_group(sdm_pass *p, size_t i, size_t n, int rc) {
   sdm_segment *last = p->segments[i + n - 1];
   int64_t base = p->segments[i]->base_offset;
-  p->rewrite.changed = n > 1;
-  p->rewrite.floor = -1;
-  int rc = sdm_output_open(&p->output, p->log, base, p->cfg);
-  for (size_t k = i; rc == 0 && k < i + n; k++) {
-    rc = rewrite_segment(p, p->segments[k]);
-    sdm_segment_rest(p->segments[k]);
-  }
-  if (rc == 0 && !p->rewrite.changed) {      /* it would be the same file */
+  if (rc == 0 && n == 1 && !p->rewrite.changed) {      /* it would be the same file */
     p->report->bytes_written += p->output.size;
     sdm_output_discard(&p->output);
     return 0;
@@ -157,6 +185,33 @@ static int clean_group(sdm_pass *p, size_t i, size_t n) {
   if (removed > 0) p->log->control->counters.bytes_compacted += (uint64_t)removed;
   p->report->bytes_written += p->output.size;
   return rc;
+}
+
+/* Cleans up to *n segments from i on, and sets *n to their number. A large segment with nothing to remove ends the group and stays as it is. */
+static int clean_group(sdm_pass *p, size_t i, size_t *n) {
+  size_t written = 0;
+  int rc = 0;
+  p->rewrite.changed = false;
+  p->rewrite.floor = -1;
+  while (rc == 0 && written < *n) {
+    sdm_segment *s = p->segments[i + written];
+    p->rewrite.stayed_end = 0;
+    if ((*n == 1 || s->size >= p->merge_below) && (rc = skip_if_unchanged(p, s)) != 0) break;
+    if (written++ == 0) rc = sdm_output_open(&p->output, p->log, s->base_offset, p->cfg);
+    if (rc == 0) rc = rewrite_segment(p, s, &p->output);
+    p->report->bytes_read += s->size;
+  }
+  *n = written + (rc == 1);
+  if (rc == 1) rc = 0;
+  return written > 0 ? finish_group(p, i, written, rc) : rc;
+}
+
+/* Merging keeps the number of files down. The limit grows with the log, so only so many segments can escape it. */
+static int64_t merge_limit(const sdm_pass *p) {
+  enum { LEAST = 1 << 20, UNMERGED_MAX = 256 };
+  int64_t total = 0;
+  for (size_t i = 0; i < p->count; i++) total += p->segments[i]->size;
+  return total / UNMERGED_MAX > LEAST ? total / UNMERGED_MAX : LEAST;
 }
 
 /* What stays counts all the same for what may go behind it. */
@@ -174,11 +229,12 @@ static int pass_over(sdm_pass *p, sdm_segment *s) {
 static int rewrite_all(sdm_pass *p, int64_t end, bool purge) {
   size_t count = 0;
   int rc = 0;
+  p->merge_below = merge_limit(p);
   while (count < p->count && p->segments[count]->base_offset < end) count++;
   for (size_t i = 0, n; rc == 0 && i < count; i += n) {
     bool held = is_held(p, i);
     n = purge || held ? 1 : group_size(p, i, count);
-    rc = held ? pass_over(p, p->segments[i]) : clean_group(p, i, n);
+    rc = held ? pass_over(p, p->segments[i]) : clean_group(p, i, &n);
   }
   p->report->records_read += p->rewrite.records_read;
   p->report->records_written += p->rewrite.records_written;

@@ -27,7 +27,7 @@ static int has_erasable(sdm_segment *s, int64_t start) {
   sdm_scanner scan = {0};
   sdm_batch b;
   const uint8_t *bytes;
-  int rc = sdm_segment_scan(s, &scan, 0, s->size);
+  int rc = sdm_segment_sweep(s, &scan, s->size);
   while (rc == 0 && (rc = sdm_scan_batch(&scan, &b, &bytes)) == 1) {
     rc = batch_has_erasable(&b, bytes, start);
     if (sdm_batch_last_offset(&b) >= start) break;

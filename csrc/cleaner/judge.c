@@ -7,6 +7,7 @@
 #include "cleaner/expire.h"
 #include "cleaner/tombstone.h"
 #include "format/batch_records.h"
+#include "log/read/reader.h"
 
 enum { LOOK_AROUND = 1024 };               /* records between two looks */
 
@@ -114,7 +115,7 @@ static int visit_tail(judging *j, visit *f) {
   sdm_reader *reader;
   sdm_record r;
   int64_t from = j->pass->bound > j->out->start ? j->pass->bound : j->out->start;
-  int rc = sdm_reader_open(j->pass->log, from, j->out->end, SDM_READ_UNCOMMITTED, &reader);
+  int rc = sdm_reader_open(j->pass->log, from, j->out->end, SDM_READ_UNCOMMITTED | SDM_READ_SPARING_CACHE, &reader);
   if (rc < 0) return rc;
   for (int n = 1; (rc = sdm_reader_next(reader, &r)) == 1; n++) {
     if (r.key_size >= 0 && (rc = f(j, NULL, false, &r)) < 0) break;

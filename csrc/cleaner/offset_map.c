@@ -5,73 +5,80 @@
 #include "base/mem.h"
 #include "os/host.h"
 
-enum { FIRST_BYTES = 1 << 20 };
+enum { FIRST_BYTES = 1 << 16, HUGE_PAGE = 2 << 20 };
 
-static uint64_t home(const sdm_offset_map *m, struct sdm_hash128 h) {
-  return (uint64_t)(((unsigned __int128)h.lo * m->capacity) >> 64);
-}
-
-static sdm_offset_slot *find(const sdm_offset_map *m, struct sdm_hash128 h) {
-  for (uint64_t i = home(m, h);;) {
-    sdm_offset_slot *s = &m->slots[i];
-    if (s->offset == 0 || (s->lo == h.lo && s->hi == h.hi)) return s;
-    if (++i == m->capacity) i = 0;
-  }
-}
+/* Probes get long in a crowded table, so the configured load applies only once it cannot grow. */
+#define GROWING_LOAD 0.6
 
 static bool set_table(sdm_offset_map *m, size_t bytes) {
-  uint64_t capacity = bytes / sizeof *m->slots;
-  sdm_offset_slot *slots = sdm_pages_alloc(capacity * sizeof *slots);
+  if (bytes > m->budget) bytes = m->budget;
+  sdm_offset_slot *slots = sdm_pages_alloc(bytes);
   if (!slots) return false;
   m->slots = slots;
-  m->capacity = capacity;
-  m->limit = (uint64_t)((double)capacity * m->load);
+  m->bytes = bytes;
+  m->capacity = bytes / sizeof *slots;
+  m->limit = (uint64_t)((double)m->capacity * (bytes < m->budget && m->load > GROWING_LOAD ? GROWING_LOAD : m->load));
   if (m->limit == 0) m->limit = 1;
-  if (m->limit >= capacity) m->limit = capacity - 1;
+  if (m->limit >= m->capacity) m->limit = m->capacity - 1;
   return true;
 }
-
-static size_t first_bytes(size_t budget) { return budget < 2 * (size_t)FIRST_BYTES ? budget : FIRST_BYTES; }
 
 int sdm_offset_map_init(sdm_offset_map *m, size_t budget, double load_factor) {
   *m = (sdm_offset_map){.budget = budget, .load = load_factor};
   if (budget < SDM_OFFSET_MAP_LEAST) return sdm_fail(SDM_MISUSE, "an offset map of %zu bytes has no room for a key", budget);
-  return set_table(m, first_bytes(budget)) ? 0 : sdm_no_memory();
+  return set_table(m, FIRST_BYTES) ? 0 : sdm_no_memory();
 }
 
 void sdm_offset_map_free(sdm_offset_map *m) {
-  sdm_pages_free(m->slots, m->capacity * sizeof *m->slots);
+  sdm_pages_free(m->slots, m->bytes);
+  sdm_free(m->marks);
   *m = (sdm_offset_map){0};
 }
 
-/* To double, or to what the budget leaves beside the old table; not worth it when that is little more than now. */
-static bool grow(sdm_offset_map *m) {
+/* Slots are roughly in the order of their hashes, so the new table's pages are touched at the pace at which the old ones are released. */
+static bool resize(sdm_offset_map *m, size_t bytes) {
   sdm_offset_map old = *m;
-  size_t bytes = old.capacity * sizeof *old.slots, left = m->budget - bytes, want = 2 * bytes;
-  if (m->budget < bytes) return false;
-  if (want > left) want = left;
-  if (want < bytes + bytes / 8 || !set_table(m, want)) return false;
-  for (uint64_t i = 0; i < old.capacity; i++) {
+  size_t released = 0;
+  if (m->bytes >= m->budget || !set_table(m, bytes)) return false;
+  for (uint64_t i = 0; i < old.capacity && old.count > 0; i++) {
     const sdm_offset_slot *s = &old.slots[i];
-    if (s->offset) *find(m, (struct sdm_hash128){s->lo, s->hi}) = *s;
+    if (s->offset) *sdm_offset_map_find(m, (struct sdm_hash128){s->lo, s->hi}) = *s;
+    if (i * sizeof *s < released + HUGE_PAGE) continue;
+    sdm_pages_free((char *)old.slots + released, HUGE_PAGE);
+    released += HUGE_PAGE;
   }
-  sdm_pages_free(old.slots, bytes);
+  sdm_pages_free((char *)old.slots + released, old.bytes - released);
   return true;
 }
 
-void sdm_offset_map_prefetch(const sdm_offset_map *m, struct sdm_hash128 h) { __builtin_prefetch(&m->slots[home(m, h)], 1); }
-
-/* A full map takes no record at all, one of a key that it has neither: where a pass ends is Kafka's, to the record. */
-bool sdm_offset_map_put(sdm_offset_map *m, struct sdm_hash128 h, int64_t offset) {
-  if (m->count >= m->limit && !grow(m)) return false;
-  sdm_offset_slot *s = find(m, h);
-  if (s->offset == 0) {
-    s->lo = h.lo;
-    s->hi = h.hi;
-    m->count++;
+bool sdm_offset_map_grow(sdm_offset_map *m) {
+  while (m->count >= m->limit) {
+    if (!resize(m, 2 * m->bytes)) return false;
   }
-  s->offset = offset + 1;
   return true;
 }
 
-int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_hash128 h) { return find(m, h)->offset - 1; }
+/* Many records may share few keys, so this stops at three huge pages. */
+void sdm_offset_map_expect(sdm_offset_map *m, int64_t keys) {
+  enum { FEW = 10000, MANY = 50000 };
+  if (keys > FEW && m->count == 0) resize(m, keys > MANY ? 3 * HUGE_PAGE : HUGE_PAGE);
+}
+
+void sdm_offset_map_mark(sdm_offset_map *m, int64_t from, int64_t to) {
+  size_t words = (size_t)(to - from) / 64 + 1;
+  if (words > (m->budget - m->bytes) / sizeof *m->marks || !(m->marks = sdm_calloc(words, sizeof *m->marks))) return;
+  for (const sdm_offset_slot *s = m->slots; s < m->slots + m->capacity; s++) {
+    uint64_t bit = (uint64_t)(s->offset - 1 - from), used = bit < (uint64_t)(to - from);
+    m->marks[bit / 64 * used] |= used << bit % 64;
+  }
+  m->marked_from = from;
+  m->marked_to = to;
+}
+
+int64_t sdm_offset_map_next_marked(const sdm_offset_map *m, int64_t offset, int64_t end) {
+  for (int64_t bit = offset - m->marked_from; bit < end - m->marked_from; bit = (bit | 63) + 1) {
+    uint64_t rest = m->marks[bit >> 6] >> (bit & 63);
+    if (rest) return m->marked_from + bit + __builtin_ctzll(rest);
+  }
+  return end;
+}

@@ -1,5 +1,5 @@
 /* Key -> latest offset, inside a byte budget: what a cleaning pass knows of the dirty part. Keys are told apart by their 128-bit hash (XXH3), as
-** Kafka does with MD5; 24 bytes a slot. The table grows by doubling as long as old and new fit the budget together, so its memory never exceeds it.
+** Kafka does with MD5; 24 bytes a slot. The table grows up to the whole budget. Growing releases the old table as it fills the new one.
 */
 #ifndef SDM_CLEANER_OFFSET_MAP_H
 #define SDM_CLEANER_OFFSET_MAP_H
@@ -18,8 +18,10 @@ typedef struct sdm_offset_slot {
 typedef struct sdm_offset_map {
   sdm_offset_slot *slots;
   uint64_t capacity, count, limit;       /* limit: keys that fit before it grows or is full */
-  size_t budget;                         /* bytes */
+  size_t bytes, budget;
   double load;
+  uint64_t *marks;                       /* sdm_offset_map_mark: a bit for each offset in [marked_from, marked_to) */
+  int64_t marked_from, marked_to;
 } sdm_offset_map;
 
 enum { SDM_OFFSET_MAP_LEAST = 2 * sizeof(sdm_offset_slot) };       /* bytes that a key needs */
@@ -28,12 +30,46 @@ enum { SDM_OFFSET_MAP_LEAST = 2 * sizeof(sdm_offset_slot) };       /* bytes that
 int sdm_offset_map_init(sdm_offset_map *m, size_t budget, double load_factor);
 void sdm_offset_map_free(sdm_offset_map *m);
 
-/* Brings the key's slot into the cache ahead of its use. */
-void sdm_offset_map_prefetch(const sdm_offset_map *m, struct sdm_hash128 h);
+/* Skips the first steps of growth if up to `keys` may come. */
+void sdm_offset_map_expect(sdm_offset_map *m, int64_t keys);
 
-/* Notes that the key was last seen at `offset`. False: the map is full and does not know the key; nothing was noted. */
-bool sdm_offset_map_put(sdm_offset_map *m, struct sdm_hash128 h, int64_t offset);
+bool sdm_offset_map_grow(sdm_offset_map *m);
 
-int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_hash128 h);   /* -1: not there */
+static inline sdm_offset_slot *sdm_offset_map_home(const sdm_offset_map *m, struct sdm_hash128 h) {
+  return m->slots + (uint64_t)(((unsigned __int128)h.lo * m->capacity) >> 64);
+}
+
+static inline sdm_offset_slot *sdm_offset_map_find(const sdm_offset_map *m, struct sdm_hash128 h) {
+  for (sdm_offset_slot *s = sdm_offset_map_home(m, h);;) {
+    if ((s->lo == h.lo && s->hi == h.hi) || s->offset == 0) return s;
+    if (++s == m->slots + m->capacity) s = m->slots;
+  }
+}
+
+/* Brings the key's slot and the next into the cache ahead of their use. */
+static inline void sdm_offset_map_prefetch(const sdm_offset_map *m, struct sdm_hash128 h) {
+  const char *slot = (const char *)sdm_offset_map_home(m, h);
+  __builtin_prefetch(slot, 1);
+  __builtin_prefetch(slot + 2 * sizeof(sdm_offset_slot) - 1, 1);
+}
+
+/* Notes that the key was last seen at `offset`. False: the map is full. It then rejects known keys too, so that a pass ends where Kafka's does. */
+static inline bool sdm_offset_map_put(sdm_offset_map *m, struct sdm_hash128 h, int64_t offset) {
+  if (m->count >= m->limit && !sdm_offset_map_grow(m)) return false;
+  sdm_offset_slot *s = sdm_offset_map_find(m, h);
+  m->count += s->offset == 0;
+  *s = (sdm_offset_slot){h.lo, h.hi, offset + 1};
+  return true;
+}
+
+/* -1: not there */
+static inline int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_hash128 h) { return sdm_offset_map_find(m, h)->offset - 1; }
+
+/* Marks the offsets in the map, which all lie in [from, to), so that superseded records can be skipped without a look at their keys. The marked range stays
+** empty if the budget has no room for it. */
+void sdm_offset_map_mark(sdm_offset_map *m, int64_t from, int64_t to);
+
+/* The first marked offset from `offset` on; `end` or more if there is none before that. Both lie in the marked range, or at its end. */
+int64_t sdm_offset_map_next_marked(const sdm_offset_map *m, int64_t offset, int64_t end);
 
 #endif

@@ -1,5 +1,7 @@
 #include "cleaner/output.h"
 
+#include <string.h>
+
 #include "base/mem.h"
 
 enum { WRITE_BYTES = 1 << 20 };
@@ -23,23 +25,27 @@ int sdm_output_open(sdm_output *o, sdm_log *l, int64_t base_offset, const sdm_lo
   return open_file(o, SDM_FILE_LOG, &o->file);
 }
 
-static int write_out(sdm_output *o) {
-  int rc = o->pending.size ? o->log->fs->write(o->file, o->pending.data, o->pending.size, o->written) : 0;
-  if (rc < 0) return rc;
-  o->written += (int64_t)o->pending.size;
-  sdm_buf_clear(&o->pending);
+static int write_out(sdm_output *o, size_t size) {
+  int rc = size ? o->log->fs->write(o->file, o->pending.data, size, o->written) : 0;
+  if (rc < 0 || size == 0) return rc;
+  sdm_cache_written(&o->cache, o->file, o->written, size, o->cold);
+  o->written += (int64_t)size;
+  o->pending.size -= size;
+  memmove(o->pending.data, o->pending.data + size, o->pending.size);
   return 0;
 }
 
+/* Aligned writes let the kernel use large folios, and touch no page that is under writeback. */
 int sdm_output_added(sdm_output *o, const sdm_batch *b) {
-  int rc = sdm_index_builder_add(&o->indexes, b, o->size);
+  int rc = o->dry ? 0 : sdm_index_builder_add(&o->indexes, b, o->size);
   o->size += b->size;
   o->records += b->count;
-  return rc == 0 && o->pending.size >= WRITE_BYTES ? write_out(o) : rc;
+  if (o->dry) sdm_buf_clear(&o->pending);
+  return rc == 0 ? write_out(o, o->pending.size / WRITE_BYTES * WRITE_BYTES) : rc;
 }
 
 int sdm_output_add(sdm_output *o, const uint8_t *bytes, const sdm_batch *b) {
-  int rc = sdm_buf_append(&o->pending, bytes, (size_t)b->size);
+  int rc = o->dry ? 0 : sdm_buf_append(&o->pending, bytes, (size_t)b->size);
   return rc < 0 ? rc : sdm_output_added(o, b);
 }
 
@@ -73,12 +79,13 @@ static int write_digest(sdm_output *o) {
 }
 
 static void close_log(sdm_output *o) {
+  sdm_cache_guard_end(&o->cache);
   if (o->file) o->log->fs->close(o->file);
   o->file = NULL;
 }
 
 int sdm_output_finish(sdm_output *o, int64_t modified_ms) {
-  int rc = write_out(o);
+  int rc = write_out(o, o->pending.size);
   if (rc == 0) rc = sdm_index_builder_finish(&o->indexes);
   if (rc == 0) rc = write_index(o, SDM_FILE_INDEX, &o->indexes.index);
   if (rc == 0) rc = write_index(o, SDM_FILE_TIMEINDEX, &o->indexes.timeindex);

@@ -5,6 +5,7 @@
 #include "base/buf.h"
 #include "format/txn_index.h"
 #include "log/log.h"
+#include "os/page_cache.h"
 #include "segment/index_builder.h"
 
 #define SDM_CLEANED ".cleaned"
@@ -18,6 +19,9 @@ typedef struct sdm_output {
   int64_t records;
   sdm_index_builder indexes;
   sdm_buf aborted;                       /* entries of .txnindex */
+  bool dry;                              /* it has no files and only counts */
+  bool cold;                             /* the pending bytes come from outside the page cache, and are to stay out of it */
+  sdm_cache_guard cache;
 } sdm_output;
 
 int sdm_output_open(sdm_output *o, sdm_log *l, int64_t base_offset, const sdm_log_config *cfg);

@@ -22,7 +22,7 @@ int sdm_pass_scan(sdm_pass *p, sdm_segment *s) {
   p->scanned = s;
   p->dense = sdm_log_is_dense(p->log, s);
   p->expected = s->base_offset;
-  return sdm_segment_scan(s, &p->scan, 0, s->size);
+  return sdm_segment_sweep(s, &p->scan, s->size);
 }
 
 /* No CRC covers a base offset: what is out of place is damage, and must not be written as if it was not. */

@@ -23,6 +23,8 @@ typedef struct sdm_pass {
   int64_t expected;
   sdm_buf plain;                         /* records of a compressed batch */
   sdm_offset_map map;
+  bool keyless;                          /* the mapping met a record without a key */
+  int64_t merge_below;                   /* bytes from which an unchanged segment is left out of its group */
   sdm_txn_pass transactions;
   sdm_rewrite rewrite;
   sdm_output output;

@@ -7,6 +7,7 @@
 #include "cleaner/tombstone.h"
 #include "format/batch_records.h"
 #include "format/codec.h"
+#include "format/short_record.h"
 
 enum { GROUP = 32 };                     /* map slots fetched ahead */
 
@@ -38,9 +39,19 @@ static void note_removed(sdm_rewrite *w, const sdm_record *r) {
   if (r->offset > w->floor) w->floor = r->offset;
 }
 
+/* Each record must advance its key's count once, so a dry run stops counting before the first that is removed. */
 static bool stays_as_version(sdm_rewrite *w, const sdm_batch *b, const sdm_record *r) {
-  sdm_key_versions *k = r->offset < w->start ? NULL : sdm_versions_find(w->versions, r);
-  sdm_fate fate = k ? sdm_version_fate(k, b, r, false, w->now) : SDM_STAYS;
+  if (r->offset < w->start || r->offset < w->stayed_end || (w->dry && w->changed)) return true;
+  sdm_key_versions *k = sdm_versions_find(w->versions, r);
+  if (!k) return true;
+  sdm_key_versions after = *k;
+  sdm_fate fate = sdm_version_fate(&after, b, r, false, w->now);
+  if (w->dry && fate != SDM_STAYS) {
+    w->changed = true;
+    return false;
+  }
+  *k = after;
+  if (w->dry) w->stayed_end = r->offset + 1;
   if (fate == SDM_TIME_IS_UP) note_removed(w, r);
   return fate == SDM_STAYS;
 }
@@ -108,6 +119,46 @@ static void decide_aborted(sdm_rewrite *w, size_t count) {
     w->stays[i] = false;
     if (w->records[i].value_size < 0 && w->records[i].offset > w->floor) w->floor = w->records[i].offset;
   }
+}
+
+/* Whether the map's marks tell which records of the batch are superseded. Its offsets have no gaps, so records can be counted instead of decoded. */
+static bool is_marked(const sdm_rewrite *w, const sdm_batch *b) {
+  if (!w->map || b->count - 1 != b->last_offset_delta || sdm_txn_is_aborted(w->transactions, b)) return false;
+  return b->base_offset >= w->map->marked_from && sdm_batch_last_offset(b) < w->map->marked_to;
+}
+
+/* The mapping has checked these records. Skipping stops early at an unusual length. */
+static void skip_to(sdm_record_iter *it, int64_t offset) {
+  const uint8_t *p = it->p, *end = it->end;
+  int64_t last = it->last_offset;
+  for (; last + 1 < offset && end - p >= 2; last++) {
+    const uint8_t *body = p;
+    int64_t length = sdm_take_short(&body);
+    if (length < 0 || length > end - body) break;
+    p = body + length;
+  }
+  it->left -= (int32_t)(last - it->last_offset);
+  it->last_offset = last;
+  it->p = p;
+}
+
+/* As decide, but superseded records are left out of w->records. */
+static int decide_marked(sdm_rewrite *w, const uint8_t *bytes, const sdm_batch *b, size_t *count, size_t *kept) {
+  sdm_record_iter it;
+  int64_t end = sdm_batch_last_offset(b) + 1, next = sdm_offset_map_next_marked(w->map, b->base_offset, end);
+  if (next >= end) return 0;
+  int rc = sdm_record_iter_open(&it, b, bytes, &w->plain);
+  if (rc < 0 || (rc = make_room(w, most_records(&it))) < 0) return rc;
+  while (next < end) {
+    sdm_record *r = &w->records[*count];
+    skip_to(&it, next);
+    if ((rc = sdm_record_next(&it, r)) < 0) return rc;
+    if (rc == 0 || r->offset > next) return sdm_fail(SDM_CORRUPT, "the batch at offset %lld changed during compaction", (long long)b->base_offset);
+    if (r->offset < next) continue;
+    *kept += w->stays[(*count)++] = stays(w, b, r, next);
+    next = sdm_offset_map_next_marked(w->map, next + 1, end);
+  }
+  return 0;
 }
 
 /* Decodes all records and marks those that stay. */
@@ -195,12 +246,12 @@ int sdm_rewrite_batch(sdm_rewrite *w, const uint8_t *bytes, const sdm_batch *b, 
   size_t count = 0, kept = 0;
   if (sdm_batch_is(b, SDM_ATTR_CONTROL)) return rewrite_control(w, bytes, b, out);
   int rc = sdm_txn_met_data(w->transactions, b);
-  if (rc == 0) rc = decide(w, bytes, b, &count, &kept);
+  if (rc == 0) rc = (is_marked(w, b) ? decide_marked : decide)(w, bytes, b, &count, &kept);
   if (rc < 0) return rc;
-  w->records_read += (int64_t)count;
+  w->records_read += b->count;
   w->records_written += (int64_t)kept;
   if (kept == 0) return leave_out(w, b, out);
   int64_t horizon = sdm_horizon_after(b, w->erase_below == 0 && keeps_a_tombstone(w, count), w->cfg, w->now);
-  if (kept == count && horizon == sdm_batch_horizon(b)) return sdm_output_add(out, bytes, b);
+  if (kept == (size_t)b->count && horizon == sdm_batch_horizon(b)) return sdm_output_add(out, bytes, b);
   return write_rebuilt(w, b, count, horizon, out);
 }

@@ -22,6 +22,8 @@ typedef struct sdm_rewrite {
   int64_t records_read, records_written, tombstones_removed, keyless_dropped;
   int64_t floor;                         /* highest offset of a tombstone removed, -1 */
   bool changed;                          /* anything but verbatim copies was written */
+  bool dry;                              /* only `changed` matters */
+  int64_t stayed_end;                    /* a dry run has counted the versions before this offset, and all of them stay */
   sdm_record *records;                   /* of the batch in hand, reused */
   bool *stays;
   size_t capacity;

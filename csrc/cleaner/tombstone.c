@@ -55,7 +55,7 @@ static int earliest_horizon(sdm_log *l, sdm_segment *s, int64_t offset, int64_t 
   int64_t limit;
   *out = SDM_NO_HORIZON;
   int rc = sdm_log_segment_limit(l, s, &limit);
-  if (rc == 0) rc = sdm_segment_scan(s, &scan, 0, limit);
+  if (rc == 0) rc = sdm_segment_sweep(s, &scan, limit);
   if (rc < 0) return rc;
   while ((rc = sdm_scan_batch(&scan, &b, &bytes)) == 1) {
     if (sdm_batch_horizon(&b) >= *out) continue;
@@ -69,13 +69,14 @@ static int earliest_horizon(sdm_log *l, sdm_segment *s, int64_t offset, int64_t 
 
 static int horizon_of(sdm_log *l, sdm_segment *s, int64_t offset, bool whole, int64_t *out) {
   sdm_mutex_lock(&s->lock);
-  *out = s->horizon;
+  *out = s->horizon_below == (whole ? INT64_MAX : offset) ? s->horizon : SDM_UNKNOWN;
   sdm_mutex_unlock(&s->lock);
   if (*out != SDM_UNKNOWN) return 0;
   int rc = earliest_horizon(l, s, offset, out);
-  if (rc < 0 || !whole) return rc;
+  if (rc < 0) return rc;
   sdm_mutex_lock(&s->lock);
   s->horizon = *out;
+  s->horizon_below = whole ? INT64_MAX : offset;
   sdm_mutex_unlock(&s->lock);
   return 0;
 }

@@ -1,5 +1,7 @@
 #include "cleaner/transactional.h"
 
+#include <string.h>
+
 #include "base/err.h"
 #include "base/mem.h"
 
@@ -13,6 +15,14 @@ void sdm_txn_pass_end(sdm_txn_pass *t) {
   sdm_transactions_unref(t->known);
   sdm_producers_free(&t->met);
   *t = (sdm_txn_pass){0};
+}
+
+int sdm_txn_save(const sdm_txn_pass *t, sdm_producers *out) {
+  *out = t->met;
+  if (out->capacity == 0) return 0;
+  if (!(out->slots = sdm_malloc(out->capacity * sizeof *out->slots))) return sdm_no_memory();
+  memcpy(out->slots, t->met.slots, out->capacity * sizeof *out->slots);
+  return 0;
 }
 
 bool sdm_txn_is_aborted(const sdm_txn_pass *t, const sdm_batch *b) { return t->known && sdm_transactions_hide(t->known, b); }

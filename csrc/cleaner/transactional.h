@@ -14,6 +14,9 @@ typedef struct sdm_txn_pass {
 int sdm_txn_pass_begin(sdm_txn_pass *t, sdm_log *l);
 void sdm_txn_pass_end(sdm_txn_pass *t);
 
+/* A copy of `met`, to return to after a dry run. */
+int sdm_txn_save(const sdm_txn_pass *t, sdm_producers *out);
+
 bool sdm_txn_is_aborted(const sdm_txn_pass *t, const sdm_batch *b);                  /* a batch of data */
 bool sdm_txn_is_needed(const sdm_txn_pass *t, const sdm_batch *b, int64_t now);      /* a broker knows its producer by it: at least its header stays */
 

@@ -31,7 +31,7 @@ static int summarize(sdm_log *l, sdm_segment *s, bool whole, summary *out) {
   int64_t limit;
   *out = (summary){.max_timestamp = -1, .last_tombstone = -1};
   int rc = sdm_log_segment_limit(l, s, &limit);
-  if (rc == 0) rc = sdm_segment_scan(s, &scan, 0, limit);
+  if (rc == 0) rc = sdm_segment_sweep(s, &scan, limit);
   if (rc < 0) return rc;
   while ((rc = sdm_scan_past_damage(&scan, s->base_offset, &b, whole ? &bytes : NULL)) == 1) {
     if (b.max_timestamp > out->max_timestamp) out->max_timestamp = b.max_timestamp;

@@ -160,7 +160,7 @@ static int walk_segment(sdm_log *l, walk *w, sdm_segment *s) {
   const uint8_t *bytes = NULL;
   int64_t limit;
   int rc = sdm_log_segment_limit(l, s, &limit);
-  if (rc == 0) rc = sdm_segment_scan(s, &w->scan, 0, limit);
+  if (rc == 0) rc = sdm_segment_sweep(s, &w->scan, limit);
   if (rc < 0) return rc;
   w->segment = s;
   w->expected = s->base_offset;

@@ -75,6 +75,7 @@ struct sdm_fs {
                                                                                   may be lost, set by a failed sync, not where there was no descriptor */
 
   int (*boot_id)(sdm_fs *fs, uint8_t id[SDM_BOOT_ID]);                         /* what was mapped under another boot may be gone */
+  int (*descriptor)(const sdm_file *f);                                        /* for page_cache.h; NULL on a simulated disk */
 
   sdm_directory *directory;                                                    /* NULL unless the table comes from sdm_fs_pin */
 };

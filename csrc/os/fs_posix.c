@@ -344,7 +344,7 @@ static sdm_fs posix = {
   .allocate = posix_allocate, .info = posix_info, .set_modified = posix_set_modified, .lock = posix_lock, .map = posix_map,
   .map_sync = posix_map_sync, .unmap = posix_unmap, .path_info = posix_path_info, .rename = posix_rename, .link = posix_link, .unlink = posix_unlink,
   .make_dir = posix_make_dir, .remove_dir = posix_remove_dir, .list = posix_list, .sync_dir = posix_sync_dir,
-  .boot_id = posix_boot_id, .quick_info = posix_quick_info, .probe_lock = posix_probe_lock,
+  .boot_id = posix_boot_id, .quick_info = posix_quick_info, .probe_lock = posix_probe_lock, .descriptor = fd_of,
 };
 
 sdm_fs *sdm_fs_posix(void) { return &posix; }

@@ -7,10 +7,16 @@
 
 enum {
   WINDOW = 256 * 1024,
+  FIRST_READ = 4096,
+  SMALL_BATCH = 2048,
+  LARGE_BATCH = 32768,                     /* is read on its own with the next header, so that no partial batch must be moved */
   OLD_MESSAGE = 26,                        /* bytes of the shortest message before Kafka 0.11, its offset and size included */
 };
 
 void sdm_scanner_start(sdm_scanner *s, sdm_file *file, int64_t position, int64_t limit) {
+  sdm_cache_guard_end(&s->cache);
+  s->ahead = FIRST_READ;
+  s->small_batches = false;
   s->file = file;
   s->position = position;
   s->limit = limit;
@@ -22,7 +28,12 @@ void sdm_scanner_start(sdm_scanner *s, sdm_file *file, int64_t position, int64_t
   s->checked_from = s->checked_to = s->bad_from = s->bad_to = 0;
 }
 
-void sdm_scanner_free(sdm_scanner *s) { sdm_buf_free(&s->window); }
+void sdm_scanner_free(sdm_scanner *s) {
+  sdm_cache_guard_end(&s->cache);
+  sdm_buf_free(&s->window);
+}
+
+void sdm_scanner_spare_cache(sdm_scanner *s) { sdm_cache_guard_reads(&s->cache, s->file, s->limit); }
 
 static bool holds(const sdm_scanner *s, int64_t need) {
   return s->position >= s->window_start && s->position + need <= s->window_start + (int64_t)s->window.size;
@@ -33,7 +44,9 @@ static int fill(sdm_scanner *s, int64_t need, int64_t want) {
   size_t keep = 0, got;
   int64_t end = s->window_start + (int64_t)s->window.size;
   if (s->position >= s->window_start && s->position < end) keep = (size_t)(end - s->position);
-  if (want < need) want = need;
+  if (want == s->ahead && want < WINDOW) s->ahead *= 2;
+  if (want < need) want = need + SDM_BATCH_HEADER;
+  sdm_cache_passed(&s->cache, s->position);
   if (want > s->limit - s->position) want = s->limit - s->position;
   if (s->window.capacity < (size_t)want) {
     size_t before = s->window.size;
@@ -144,10 +157,11 @@ static bool find_chunk(const sdm_digest *d, int64_t position, chunk *c) {
 /* 1: its headers lead from one to the next, to its end. 0: a size is damaged, which the CRC of that batch tells. */
 static int read_chunk(sdm_scanner *s, chunk *c) {
   sdm_batch b;
-  int rc = 1;
+  int rc;
   int64_t most = s->limit - c->from < SDM_DIGEST_CHUNK + SDM_BATCH_HEADER ? s->limit - c->from : SDM_DIGEST_CHUNK + SDM_BATCH_HEADER;
   s->position = c->from;
-  if (most > 0 && (rc = look(s, most, WINDOW)) < 0) return rc;
+  if ((rc = peek_any(s, &b, SDM_BATCH_HEADER)) == 1 && c->from + b.size < c->to) rc = look(s, most, s->ahead);
+  if (rc == SDM_IO || rc == SDM_NO_MEMORY) return rc;
   for (c->count = 0; s->position < c->to && c->count < CHUNK_BATCHES; c->count++) {
     if ((rc = peek_any(s, &b, SDM_BATCH_HEADER)) != 1) break;
     c->positions[c->count] = s->position;
@@ -235,9 +249,9 @@ static int peek(sdm_scanner *s, sdm_batch *b, int64_t want) {
 }
 
 int sdm_scan_batch(sdm_scanner *s, sdm_batch *b, const uint8_t **bytes) {
-  int rc = peek(s, b, WINDOW);
+  int rc = peek(s, b, s->ahead);
   if (rc <= 0) return rc;
-  rc = look(s, b->size, WINDOW);
+  rc = look(s, b->size, b->size < LARGE_BATCH ? s->ahead : 0);
   if (rc <= 0) {
     s->torn = rc == 0;
     return rc;
@@ -249,8 +263,9 @@ int sdm_scan_batch(sdm_scanner *s, sdm_batch *b, const uint8_t **bytes) {
 }
 
 int sdm_scan_header(sdm_scanner *s, sdm_batch *b) {
-  int rc = peek(s, b, SDM_BATCH_HEADER);
+  int rc = peek(s, b, s->small_batches ? s->ahead : SDM_BATCH_HEADER);
   if (rc > 0) s->position += b->size;
+  if (rc > 0) s->small_batches = b->size < SMALL_BATCH;
   return rc;
 }
 
@@ -260,7 +275,7 @@ static int peek_behind(sdm_scanner *s, const sdm_batch *b, sdm_batch *next, cons
   bool torn = s->torn;
   int rc = peek(s, next, SDM_BATCH_HEADER), have = 1;
   s->position = behind - b->size;
-  if (bytes && (have = look(s, b->size, WINDOW)) == 1) *bytes = here(s);
+  if (bytes && (have = look(s, b->size, s->ahead)) == 1) *bytes = here(s);
   s->position = behind;
   s->torn = torn;
   if (have < 0) return have;

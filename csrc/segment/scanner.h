@@ -8,7 +8,7 @@
 #include "base/buf.h"
 #include "format/batch.h"
 #include "format/digest.h"
-#include "os/fs.h"
+#include "os/page_cache.h"
 
 typedef struct sdm_scanner {
   sdm_file *file;
@@ -19,6 +19,9 @@ typedef struct sdm_scanner {
   int64_t spent;            /* bytes that searches have read for checksums */
   sdm_buf window;           /* file bytes from window_start on */
   int64_t window_start;
+  int64_t ahead;            /* bytes of the next read: it grows, so that a short scan reads little */
+  bool small_batches;       /* the last one was, so reading headers one by one does not pay */
+  sdm_cache_guard cache;
   const sdm_digest *digest; /* of the segment, borrowed; NULL: none */
   int64_t checked_from, checked_to;     /* batches that begin there were held against it; empty at first */
   int64_t bad_from, bad_to;             /* of these the ones that it denies */
@@ -29,6 +32,9 @@ typedef struct sdm_scanner {
 ** the limit where the file was cut. */
 void sdm_scanner_start(sdm_scanner *s, sdm_file *file, int64_t position, int64_t limit);
 void sdm_scanner_free(sdm_scanner *s);
+
+/* For maintenance, right after the start: the scan leaves the page cache as it found it. */
+void sdm_scanner_spare_cache(sdm_scanner *s);
 
 /* 1: the next batch, its CRC verified, whole at *bytes until the next call. 0: the end, or a torn tail (see `torn`). SDM_CORRUPT: what stands
 ** at `position` is no valid batch; SDM_UNSUPPORTED: an old message format. After a failure `position` has not moved. */

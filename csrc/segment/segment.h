@@ -38,6 +38,7 @@ typedef struct sdm_segment {
   int64_t records;                       /* SDM_UNKNOWN */
   int64_t last_tombstone;                /* highest offset of one; SDM_UNKNOWN, -1 */
   int64_t horizon;                       /* earliest delete horizon that still has a tombstone (cleaner/tombstone.h); SDM_UNKNOWN */
+  int64_t horizon_below;                 /* `horizon` is of the tombstones below this offset; INT64_MAX: of all */
   sdm_file *files[SDM_FILE_KINDS];
   struct sdm_digest *digest;             /* NULL: none to go by, if it was asked for (segment_digest.h) */
   bool digest_asked;

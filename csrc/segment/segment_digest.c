@@ -56,6 +56,12 @@ int sdm_segment_scan(sdm_segment *s, sdm_scanner *scan, int64_t position, int64_
   return 0;
 }
 
+int sdm_segment_sweep(sdm_segment *s, sdm_scanner *scan, int64_t limit) {
+  int rc = sdm_segment_scan(s, scan, 0, limit);
+  if (rc == 0) sdm_scanner_spare_cache(scan);
+  return rc;
+}
+
 /* Who found none asks again. What somebody has found already he may be going by: it stays as long as the files are open. */
 static void ask_again(sdm_segment *s) {
   sdm_mutex_lock(&s->lock);
@@ -112,6 +118,7 @@ int sdm_segment_digest_build(sdm_segment *s, int64_t size, bool dense, sdm_diges
   int rc = sdm_segment_file(s, SDM_FILE_LOG, &f);
   if (rc < 0) return rc;
   sdm_scanner_start(&scan, f, 0, size);
+  sdm_scanner_spare_cache(&scan);
   while ((rc = sdm_scan_header(&scan, &b)) == 1 && sdm_segment_places(s, &b, x->next_offset, dense) && (rc = sdm_digest_add(x, &b, scan.position - b.size)) == 0) {}
   bool whole = rc == 0 && !scan.torn && x->size == size;
   sdm_scanner_free(&scan);

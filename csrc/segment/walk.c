@@ -5,7 +5,7 @@
 
 int sdm_walk_open(sdm_walk *w, sdm_segment *s, int64_t size, unsigned flags) {
   *w = (sdm_walk){.segment = s, .flags = flags, .next_offset = s->base_offset};
-  return sdm_segment_scan(s, &w->scan, 0, size);
+  return sdm_segment_sweep(s, &w->scan, size);
 }
 
 void sdm_walk_close(sdm_walk *w) {

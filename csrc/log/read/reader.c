@@ -24,6 +24,7 @@ struct sdm_reader {
   int64_t next, end;                     /* records with next <= offset < end are still to come */
   int64_t to, seen_end;                  /* as asked for; where the log ended when that was looked at last */
   bool committed;                        /* nothing that is not */
+  bool sparing;                          /* of the page cache */
   sdm_segment *segment;                  /* in hand, or NULL */
   bool active;                           /* it was the active one when its limit was taken */
   int64_t segment_end;                   /* base of the one after it when it was found, INT64_MAX: it was the last */
@@ -73,6 +74,7 @@ int sdm_reader_open(sdm_log *l, int64_t from, int64_t to, unsigned flags, sdm_re
   r->log = sdm_log_ref(l);
   r->next = from;
   r->to = to;
+  r->sparing = flags & SDM_READ_SPARING_CACHE;
   r->committed = !(flags & SDM_READ_UNCOMMITTED);
   if ((rc = take_end(r, end)) < 0) {
     sdm_reader_close(r);
@@ -116,6 +118,7 @@ static int enter(sdm_reader *r, sdm_segment *s, int64_t segment_end, bool retire
   r->dense = !retired && sdm_log_is_dense(r->log, s);
   if (rc == 0) rc = sdm_seek(s, &r->scan, r->next, limit, r->dense, &r->scanned_end);
   if (rc < 0) return rc;
+  if (r->sparing) sdm_scanner_spare_cache(&r->scan);
   r->skipped_to = -1;
   r->segment_end = segment_end;
   r->bound = retired ? INT64_MAX : r->active ? e.sealed_end : segment_end;
@@ -305,7 +308,8 @@ static int after_segment(sdm_reader *r) {
 /* Brings a batch in hand, or next to end. */
 static int advance(sdm_reader *r) {
   while (!r->in_batch && r->next < r->end) {
-    int rc = r->segment ? 0 : find_segment(r);
+    int rc = !r->segment && r->log->control ? take_stage(r) : 0;      /* The newest records need no file. */
+    if (rc == 0 && !r->segment) rc = find_segment(r);
     if (rc == 0) rc = next_batch(r);
     if (rc == 0) rc = after_segment(r);
     if (rc < 0) return rc;

@@ -4,6 +4,8 @@
 
 #include "log/log.h"
 
+enum { SDM_READ_SPARING_CACHE = 1 << 16 };     /* an internal flag of sdm_reader_open: see sdm_scanner_spare_cache */
+
 /* Decides which records a reader gives; NULL filter: all. */
 typedef struct sdm_reader_filter {
   bool (*wants)(void *context, const sdm_record *r);

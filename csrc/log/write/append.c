@@ -19,7 +19,7 @@ static int check_timestamp(const sdm_log_config *cfg, const sdm_record *r, size_
   if (t < SDM_NO_TIMESTAMP) {
     return sdm_fail(SDM_INVALID_TIMESTAMP, "record %zu: timestamp %lld is negative; leave it out for the current time, or give -1 for none", i + 1, (long long)t);
   }
-  if (t == SDM_NO_TIMESTAMP || cfg->log_append_time) return 0;
+  if (t == now || t == SDM_NO_TIMESTAMP || cfg->log_append_time) return 0;
   if (sdm_sub_sat(now, t) > cfg->timestamp_before_max_ms) {
     return sdm_fail(SDM_INVALID_TIMESTAMP, "record %zu: timestamp %lld is %lld ms behind the clock; message.timestamp.before.max.ms allows %lld", i + 1,
                     (long long)t, (long long)sdm_sub_sat(now, t), (long long)cfg->timestamp_before_max_ms);
@@ -136,6 +136,28 @@ static int batch_locked(sdm_log *l, const sdm_log_config *cfg, const sdm_append 
   return sdm_log_write_locked(l, cfg, bytes, b, tombstone < 0 ? -1 : end + tombstone, now);
 }
 
+/* Adds records from i on for as long as they are short and the buffer has room. Returns the index of the first one left. */
+static size_t add_short_records(sdm_batch_writer *w, const sdm_append *a, size_t i, int64_t *tombstone) {
+  enum { SHORT_RECORD_MAX = 8200, AHEAD = 4 };
+  const sdm_record *records = a->records;
+  uint8_t *p = w->out->data + w->out->size, *end = w->out->data + (w->out->capacity < INT32_MAX ? w->out->capacity : INT32_MAX);
+  int64_t base = w->batch.base_timestamp, newest = w->batch.max_timestamp;
+  for (size_t count = a->count; i < count && end - p >= SHORT_RECORD_MAX; i++) {
+    const sdm_record *r = &records[i];
+    if (i + AHEAD < count) __builtin_prefetch(r[AHEAD].key), __builtin_prefetch(r[AHEAD].value);
+    uint8_t *next = sdm_short_record_encode(p, r, i, sdm_sub_sat(r->timestamp, base));
+    if (!next) break;
+    p = next;
+    if (r->timestamp > newest) newest = r->timestamp;
+    if (r->value_size < 0) *tombstone = (int64_t)i;
+  }
+  w->out->size = (size_t)(p - w->out->data);
+  w->batch.count = (int32_t)i;
+  if (i > 0) w->batch.last_offset_delta = (int32_t)i - 1;
+  if (!sdm_batch_is(&w->batch, SDM_ATTR_APPEND_TIME)) w->batch.max_timestamp = newest;
+  return i;
+}
+
 /* Encodes the records as one batch with base offset 0; *tombstone: delta of the last one, -1. */
 static int encode(const sdm_append *a, const sdm_log_config *cfg, int64_t now, sdm_batch *b, int64_t *tombstone) {
   sdm_codec codec = sdm_log_codec_for(cfg, a->codec);
@@ -146,7 +168,7 @@ static int encode(const sdm_append *a, const sdm_log_config *cfg, int64_t now, s
   sdm_buf_clear(a->scratch);
   *tombstone = -1;
   int rc = sdm_batch_begin(&w, a->scratch);
-  for (size_t i = 0; rc == 0 && i < a->count; i++) {
+  for (size_t i = 0; rc == 0 && (i = add_short_records(&w, a, i, tombstone)) < a->count; i++) {
     sdm_record r = a->records[i];
     r.offset = (int64_t)i;
     if (r.value_size < 0) *tombstone = (int64_t)i;
