@@ -380,7 +380,14 @@ demo:  ## check dependencies, build, and run examples/rates.lua
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' examples/rates.lua
 
-build/bench/figures build/bench/processes: build/bench/%: bench/%.c bench/workload.c bench/floors.c $(wildcard bench/*.h) build/libsediment.a Makefile
+build/bench/figures: bench/kafka_cleaner.c
+build/bench/stalls: private LDLIBS += -Wl,--wrap=fsync -Wl,--wrap=fdatasync
+
+build/bench/peers: $(wildcard bench/peers/*) bench/workload.c build/libsediment.a Makefile
+	@mkdir -p $(@D)
+	$(COMPILE) -o $@ $(filter %.c %.a,$^) $(LDLIBS) -llmdb -lleveldb -lrocksdb -lsqlite3
+
+build/bench/figures build/bench/processes build/bench/stalls: build/bench/%: bench/%.c bench/workload.c bench/floors.c $(wildcard bench/*.h) build/libsediment.a Makefile
 	@mkdir -p $(@D)
 	$(COMPILE) -o $@ $(filter %.c,$^) build/libsediment.a $(LDLIBS)
 
@@ -394,17 +401,35 @@ $(eval $(call bench_module,luajit))
 
 BENCHES := build/bench/figures build/bench/processes build/bench/5.4/floor.so build/bench/luajit/floor.so
 
-bench:  ## measure throughput and latency against the machine's limits (ARGS=W2)
+bench:  ## run the local benchmarks, against the machine's limits and other stores (ARGS=W2)
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built $(BENCHES)
 	@mkdir -p build/bench/data
-	@build/bench/figures $(ARGS)
+	@$(MAKE) bench-core
+	@$(MAKE) bench-peers
+	@$(MAKE) bench-stalls
 	@build/bench/processes
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-tables
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
 	@$(MAKE) bench-nginx
+
+.PHONY: bench-core bench-peers bench-stalls
+BUILD_BENCH = sh tools/install-deps.sh $(1) && $(MAKE) $(PARALLEL) build/bench/$(2) && mkdir -p build/bench/data
+
+bench-core:  ## compare the C core with minimal programs and Kafka's cleaner (ARGS=W2)
+	@+$(call BUILD_BENCH,bench,figures)
+	@if spec/kafka/referee classpath > /dev/null; then export REFEREE=spec/kafka/referee; \
+	  else echo "notice: Kafka's cleaner is left out"; fi; build/bench/figures $(ARGS)
+
+bench-peers:  ## compare appends and reads with LMDB, LevelDB, RocksDB and SQLite
+	@+$(call BUILD_BENCH,bench,peers)
+	@build/bench/peers
+
+bench-stalls:  ## measure append latency during rolls, retention and compaction
+	@+$(call BUILD_BENCH,build,stalls)
+	@build/bench/stalls
 
 .PHONY: bench-compare
 bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS=15)

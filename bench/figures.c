@@ -1,5 +1,6 @@
 /* The C side of the figures: append_batch, scan and compaction beside their floors, in turns, median of five.
 **     figures [W1|W2|W3] [DIR]
+** With REFEREE=spec/kafka/referee in the environment, Kafka's cleaner takes its turn too.
 */
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +9,7 @@
 #include <unistd.h>
 
 #include "floors.h"
+#include "kafka_cleaner.h"
 #include "sediment.h"
 
 enum { ROUNDS = 5, PER = 1000 };
@@ -27,18 +29,13 @@ typedef struct bench {
   sdm_log *log;
 } bench;
 
-static void remove_store(const bench *b) {
-  char command[400];
-  snprintf(command, sizeof command, "rm -rf '%s'", b->root);
-  if (system(command) != 0) bench_die(command);
-}
-
 static void open_topic(bench *b) {
   sdm_setting settings[] = {{"cleanup.policy", {.type = SDM_VALUE_STRING, .string = "compact"}},
                             {"max.message.bytes", {.type = SDM_VALUE_STRING, .string = "2MiB"}}};
   sdm_settings config = {settings, 2};
   sdm_store_options o = {.create = true};
-  remove_store(b);
+  bench_remove(b->root);
+  sync();
   check(sdm_store_open(b->root, &o, NOW, &b->store));
   check(sdm_topic_open(b->store, "w", &config, NOW, &b->topic));
   check(sdm_topic_log(b->topic, 0, NOW, &b->log));
@@ -95,36 +92,42 @@ static double compact_all(bench *b) {
   return t;
 }
 
-static void print(const char *what, const char *unit, double amount, double *ours, double *floor, const char *floor_name, double goal) {
+static void print(const char *what, const char *unit, double amount, double *ours, double *floor, const char *floor_name) {
   double a = amount / bench_median(ours, ROUNDS), f = amount / bench_median(floor, ROUNDS);
-  printf("%-28s %10.2f %-8s %-12s %10.2f   ratio %.2f (goal %.2f)\n", what, a, unit, floor_name, f, a / f, goal);
+  printf("%-28s %10.2f %-8s %-12s %10.2f   ratio %.2f\n", what, a, unit, floor_name, f, a / f);
 }
 
 int main(int argc, char **argv) {
   bench b;
   char log_path[512];
-  double ours[3][ROUNDS], floors[3][ROUNDS];
+  double ours[3][ROUNDS], floors[5][ROUNDS];
+  const char *referee = getenv("REFEREE");
   const char *name = argc > 1 ? argv[1] : "W1";
   snprintf(b.dir, sizeof b.dir, "%s", argc > 2 ? argv[2] : "build/bench/data");
   snprintf(b.root, sizeof b.root, "%s/store", b.dir);
   mkdir(b.dir, 0755);
   if (workload_make(&b.w, name) < 0) bench_die(name);
   int64_t bytes = floor_make_log(b.dir, &b.w, 0, log_path, sizeof log_path);
+  if (referee) kafka_cleaner_start(referee, b.dir, &b.w);
   for (int i = 0; i < ROUNDS; i++) {
     open_topic(&b);
     floors[0][i] = floor_encode(b.dir, &b.w, PER);
     ours[0][i] = append_all(&b);
     floors[1][i] = floor_decode(b.dir, &b.w);
     ours[1][i] = scan_all(&b);
-    floors[2][i] = floor_clean(b.dir, &b.w);
+    floors[2][i] = floor_clean(b.dir, &b.w, &floors[3][i]);
     ours[2][i] = compact_all(&b);
     close_topic(&b);
+    if (referee) floors[4][i] = kafka_cleaner_seconds(&b.w);
   }
-  remove_store(&b);
+  if (referee) kafka_cleaner_stop();
+  bench_remove(b.root);
   printf("%s in C, median of %d\n", name, ROUNDS);
-  print("append_batch(1000)", "M rec/s", b.w.count / 1e6, ours[0], floors[0], "enc1000", 0.3);
-  print("scan", "M rec/s", b.w.count / 1e6, ours[1], floors[1], "decode", 0.4);
-  print("compaction (durable)", "MB/s in", (double)bytes / 1e6, ours[2], floors[2], "cleaner_fast", 0.4);
+  print("append_batch(1000)", "M rec/s", b.w.count / 1e6, ours[0], floors[0], "enc1000");
+  print("scan", "M rec/s", b.w.count / 1e6, ours[1], floors[1], "decode");
+  print("compaction (durable)", "MB/s in", (double)bytes / 1e6, ours[2], floors[2], "cleaner_fast");
+  print("", "MB/s in", (double)bytes / 1e6, ours[2], floors[3], "with a sync");
+  if (referee) print("", "MB/s in", (double)bytes / 1e6, ours[2], floors[4], "Kafka");
   workload_free(&b.w);
   return 0;
 }

@@ -26,7 +26,7 @@ end
 local function fresh(root)
   os.execute("rm -rf '" .. root .. "'")
   local store = assert(sediment.open(root, { background = false }))
-  return store, assert(store:topic("w", { cleanup_policy = "compact" }))
+  return store, assert(store:topic("w", { cleanup_policy = "compact", max_message_bytes = "2MiB" }))
 end
 
 -- A program's next key is in the cache, since it has just been made: so a thousand keys in turn, by a loop that does little else. The

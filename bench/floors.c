@@ -279,7 +279,7 @@ static void take(void *context, const uint8_t *key, const uint8_t *value, uint32
   if (++c->grouped == GROUP || c->number % PER == 0) settle(c);      /* before the batch leaves the buffer */
 }
 
-double floor_clean(const char *dir, const workload *w) {
+double floor_clean(const char *dir, const workload *w, double *synced) {
   char path[512], out[512];
   cleaner c = {.capacity = (uint64_t)((double)w->keys / 0.75)};
   floor_make_log(dir, w, 0, path, sizeof path);
@@ -298,7 +298,10 @@ double floor_clean(const char *dir, const workload *w) {
   settle(&c);
   end_batch(&c);
   if (c.batch != c.out) write_all(c.fd, c.out, (size_t)(c.batch - c.out));
-  t = bench_now() - t;
+  double written = bench_now();
+  if (fdatasync(c.fd) < 0) bench_die(out);
+  *synced = bench_now() - t;
+  t = written - t;
   if (c.kept != w->live) bench_die("the ideal cleaner lost records");
   munmap(c.slots, bytes);
   free(c.out);

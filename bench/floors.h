@@ -10,7 +10,7 @@
 double floor_write1(const char *dir, uint32_t count);                  /* write(2) of 180 bytes, count times */
 double floor_encode(const char *dir, const workload *w, uint32_t per); /* encode batches of `per`, CRC, one write(2) each */
 double floor_decode(const char *dir, const workload *w);               /* read 64 KiB at a time, CRC, walk the records; batches of 1000 */
-double floor_clean(const char *dir, const workload *w);                /* ideal two-pass cleaner, no crash safety, no indexes */
+double floor_clean(const char *dir, const workload *w, double *synced);      /* ideal two-pass cleaner, no indexes; *synced: with one fdatasync */
 
 /* A log of W in batches of 1000 as DIR/NAME.log, made once; live_only: only the last record of each key. Returns its bytes. */
 int64_t floor_make_log(const char *dir, const workload *w, int live_only, char *path, size_t path_size);

@@ -95,3 +95,14 @@ void bench_die(const char *what) {
   fprintf(stderr, "bench: %s: %s\n", what, strerror(errno));
   exit(1);
 }
+
+void bench_fail(const char *message) {
+  fprintf(stderr, "bench: %s\n", message);
+  exit(1);
+}
+
+void bench_remove(const char *dir) {
+  char command[400];
+  snprintf(command, sizeof command, "rm -rf '%s'", dir);
+  if (system(command) != 0) bench_die(command);
+}

@@ -28,6 +28,8 @@ const char *workload_value(const workload *w, uint32_t i);  /* value_bytes of re
 
 double bench_now(void);                                     /* seconds, monotonic */
 double bench_median(double *values, int count);
-void bench_die(const char *what);                           /* prints errno and ends */
+_Noreturn void bench_die(const char *what);                 /* prints errno and ends */
+_Noreturn void bench_fail(const char *message);
+void bench_remove(const char *dir);                         /* with all that it holds */
 
 #endif

@@ -92,6 +92,11 @@ look_for_full() {
 look_for_load() {
     look_for_nginx
     header lmdb.h || missing need liblmdb-dev 'the baseline of make bench-tables'
+    header leveldb/c.h || missing need libleveldb-dev 'a baseline of make bench-peers'
+    header rocksdb/c.h || missing need librocksdb-dev 'a baseline of make bench-peers'
+    header sqlite3.h || missing need libsqlite3-dev 'a baseline of make bench-peers'
+    have javac || missing wish default-jdk-headless "runs Kafka's cleaner in make bench-core"
+    have mvn || missing wish maven "fetches Kafka's jars"
     have wrk || missing wish wrk 'generates nginx load in make bench'
 }
 
