@@ -7,10 +7,13 @@
 #include "log/transactions.h"
 
 int64_t sdm_first_dirty(sdm_log *l) {
-  int64_t start = sdm_log_start(l), end = start;
   sdm_end e;
-  if (!l->env) return start;
-  if (sdm_log_read_end(l, &e, NULL) == 0) end = sdm_end_offset(&e);
+  bool has_end = l->env && sdm_log_read_end(l, &e, NULL) == 0;
+  return has_end ? sdm_first_dirty_within(l, sdm_end_offset(&e)) : sdm_log_start(l);
+}
+
+int64_t sdm_first_dirty_within(sdm_log *l, int64_t end) {
+  int64_t start = sdm_log_start(l);
   int64_t kept = l->control ? atomic_load(&l->control->clean_offset) : sdm_offsets_get(l->fs, l->env->root, SDM_CLEANER_CHECKPOINT, l->topic, l->partition);
   return kept < start || kept > end ? start : kept;
 }

@@ -16,5 +16,6 @@ int sdm_cleanable_range(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_
 double sdm_dirty_ratio(const sdm_cleanable *c);                                      /* 0 when there is nothing */
 bool sdm_cleaning_due(const sdm_cleanable *c, const sdm_log_config *cfg);            /* strictly above the ratio, or overdue */
 int64_t sdm_first_dirty(sdm_log *l);                                                 /* the cleaner's checkpoint, else the log start */
+int64_t sdm_first_dirty_within(sdm_log *l, int64_t end);                             /* the same for a known log end; lists no files */
 
 #endif

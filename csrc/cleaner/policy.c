@@ -121,7 +121,9 @@ int sdm_policy_describe(sdm_log *l, sdm_segment *const *segments, size_t count, 
                               .segments = (int64_t)count - 1};
   int rc = i + 1 < count ? 0 : sdm_log_latest(l, &out->next_offset);
   if (i + 1 < count) out->next_offset = segments[i + 1]->base_offset;
-  out->clean = out->next_offset <= sdm_first_dirty(l);
+  sdm_end end;
+  sdm_log_last_end(l, &end);
+  out->clean = out->next_offset <= sdm_first_dirty_within(l, sdm_end_offset(&end));
   for (size_t k = 0; k + 1 < count; k++) out->log_size += segments[k]->size;
   if (rc == 0) rc = sdm_log_segment_limit(l, s, &out->size);
   if (rc == 0) rc = sdm_log_count_segment(l, s, &out->records, NULL);

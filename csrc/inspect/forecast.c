@@ -8,6 +8,7 @@
 #include "inspect/survey.h"
 #include "log/stage.h"
 #include "log/transactions.h"
+#include "segment/segment_digest.h"
 #include "segment/walk.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
@@ -43,6 +44,16 @@ static int scan_closed(const sdm_survey *s, sdm_segment *segment, sdm_segment_fo
   return 0;
 }
 
+/* The cleaner goes by the newest timestamp of the first batch; a time axis needs the first one. */
+static int64_t first_record_timestamp(sdm_segment *segment, int64_t size, int64_t fallback) {
+  sdm_scanner scan = {0};
+  sdm_batch b;
+  bool found = sdm_segment_scan(segment, &scan, 0, size) == 0 && sdm_scan_header(&scan, &b) == 1 &&
+               b.count > 0 && !sdm_batch_is(&b, SDM_ATTR_DELETE_HORIZON | SDM_ATTR_APPEND_TIME);
+  sdm_scanner_free(&scan);
+  return found ? b.base_timestamp : fallback;
+}
+
 static int describe_segment(const sdm_survey *s, size_t i, const sdm_end *end) {
   sdm_forecast *f = s->out;
   sdm_segment *segment = s->segments[i];
@@ -53,18 +64,24 @@ static int describe_segment(const sdm_survey *s, size_t i, const sdm_end *end) {
   out->size = active ? end->position + sdm_stage_size(end) : segment->size;
   out->overdue_at = out->first_horizon = out->last_horizon = out->expires_at = SDM_NEVER;
   out->compactable_at = f->now;
+  int64_t first_batch = SDM_NO_TIMESTAMP;
   int rc = sdm_log_count_segment(s->log, segment, &out->records, NULL);
   if (rc == 0) rc = sdm_log_max_timestamp(s->log, segment, &out->max_timestamp);
-  if (rc == 0) rc = sdm_log_first_timestamp(s->log, segment, &out->first_timestamp);
-  if (active && end->position == 0) out->first_timestamp = out->max_timestamp;
+  if (rc == 0) rc = sdm_log_first_timestamp(s->log, segment, &first_batch);
+  out->first_timestamp =
+      first_record_timestamp(segment, active ? end->position : out->size, first_batch);
+  if (active && end->position == 0 && out->size > 0) {
+    first_batch = out->max_timestamp;
+    out->first_timestamp = end->staged_timestamp;
+  }
   if (rc < 0 || !is_compacted(s)) return rc;
   if (s->cfg.min_compaction_lag_ms > 0) {
     int64_t newest;
     if ((rc = sdm_log_largest_timestamp(s->log, segment, &newest)) < 0) return rc;
     out->compactable_at = sdm_survey_time(s, i, sdm_compactable_time, newest, f->now);
   }
-  if (out->first_timestamp > 0) {
-    out->overdue_at = sdm_survey_time(s, i, sdm_overdue_time, out->first_timestamp, f->now);
+  if (first_batch > 0) {
+    out->overdue_at = sdm_survey_time(s, i, sdm_overdue_time, first_batch, f->now);
   }
   return active ? 0 : scan_closed(s, segment, out);
 }

@@ -63,6 +63,14 @@ describe("topic:explain", function()
     assert.same({}, topic:explain({ key = "other" }).partitions)
   end)
 
+  it("estimates a deletion that follows a compaction", function()
+    local topic = support.topic { cleanup_policy = "compact,delete", retention_ms = "1d" }
+    segment(topic, "k", "v", { timestamp = support.now - HOUR })
+    local _, runs = summary(topic, { key = "k" })
+    assert.equal(support.now + 23 * HOUR + 1, runs[1].estimate)
+    assert.matches("removed by .*%(in 23h%)", runs[1].when)
+  end)
+
   it("names an open transaction", function()
     local topic, store = support.topic { cleanup_policy = "compact" }
     assert(store:import("t", (support.kafka_directory "transactions")))

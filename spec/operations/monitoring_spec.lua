@@ -72,6 +72,16 @@ describe("monitoring", function()
     )
   end)
 
+  it("explains, erases and reads all partitions in nginx", function()
+    if server.missing then return pending(server.missing) end
+    local init = [[local t = assert(require("resty.sediment").open %q):topic "t"
+      local partition = select(6, t:records { partition = "all" }())
+      ngx.log(ngx.ERR, t:explain().topic, partition, t:roll("all")[0], t:erase("k").records)]]
+    local nginx = server.start { workers = 1, init_worker = init:format(path) }
+    nginx:stop()
+    assert.matches("t0101", nginx:log())
+  end)
+
   it("serves the documented nginx location", function()
     if server.missing then return pending(server.missing) end
     local conf = manual.blocks("docs/monitoring.md", "nginx")[1].code:gsub("/var/lib/app/log", path)

@@ -36,9 +36,13 @@ local function finite(ms) return ms < NEVER and ms or nil end
 ---@param now integer
 local function add(runs, action, fate, extent, now)
   local run, first, last = runs[#runs], finite(fate.not_before), finite(fate.not_after)
+  local expiry = (extent.segment or extent).expires_at
+  local estimate = action == "delete" and first ~= last and finite(expiry) or nil
   local continues = run
     and run.action == action
     and run.rule == fate.rule
+    and not run.estimate == not estimate
+    and (run.estimate == now) == (estimate == now)
     and (run.not_after == now) == (last == now)
     and not run.not_before == not first
     and not run.not_after == not last
@@ -57,6 +61,7 @@ local function add(runs, action, fate, extent, now)
   end
   run.to, run.newest = extent.next_offset, math.max(run.newest, extent.max_timestamp)
   run.records, run.bytes = run.records + extent.records, run.bytes + extent.size
+  run.estimate = estimate
   run.segments = extent.expires_at and (run.segments or 0) + 1
   run.not_before = first and math.min(run.not_before, first)
   run.not_after = last and math.max(run.not_after, last)
@@ -109,20 +114,17 @@ local function predict(context, p)
     runs
 end
 
----@param topic sediment.topic
----@param p integer
 ---@param forecast table
 ---@return table[]
-local function public_segments(topic, p, forecast)
+local function public_segments(forecast)
   local list = {}
   for i, s in ipairs(forecast.segments) do
-    local first = s.records > 0 and core.timestamp_at(topic, p, s.base_offset)
     list[i] = {
       base_offset = s.base_offset,
       next_offset = s.next_offset,
       size = s.size,
       records = s.records,
-      first_timestamp = first or s.first_timestamp,
+      first_timestamp = s.first_timestamp,
       max_timestamp = s.max_timestamp,
       state = i == #forecast.segments and "active"
         or s.next_offset <= forecast.first_dirty and "clean"
@@ -182,7 +184,7 @@ function explain.topic(topic, given)
       end
       table.insert(
         result.partitions,
-        { partition = p, runs = runs, segments = public_segments(topic, p, forecast) }
+        { partition = p, runs = runs, segments = public_segments(forecast) }
       )
       cuts[#cuts + 1] = loss.cut(p, forecast)
     end

@@ -160,7 +160,8 @@ function key_fates.each(context, p, visit)
       record.horizon = record.tombstone and horizon_of(context, p, record)
       local other_action, other = by_compaction(context, forecast, record, older_kept)
       older_kept, second = older_kept or scripted and other.not_after > forecast.now, other
-      if not first or other.not_after <= first.not_after then
+      local expires = other.rule == "latest_value" and record.segment.expires_at < NEVER
+      if not first or other.not_after <= first.not_after and not expires then
         action, first, second = other_action, other, first
       end
     end

@@ -104,6 +104,10 @@ local function resolve(topic, move, to)
     )
   end
   move.lag = stop - move.offset
+  if call.is_local(topic) and must(topic:config())["cleanup.policy"]:find "compact" then
+    local found, _, floor = core.bounds(topic, p)
+    move.resync = found and floor >= move.offset or nil
+  end
 end
 
 --- Moves a group that has no members. Nothing is committed unless every partition can move.
@@ -111,7 +115,7 @@ end
 ---@param group string
 ---@param to "earliest"|"latest"|integer|{ time: integer }
 ---@param options { topics: string[], partition?: integer, dry_run?: boolean }
----@return table[] moves each with topic, partition, previous, offset and lag
+---@return table[] moves each with topic, partition, previous, offset, lag and resync
 function positions.seek(store, group, to, options)
   local status, message, code = group_status.of(store, group)
   status = code == "not_found" and { members = 0, offsets = {} } or must(status, message, code)
@@ -133,16 +137,7 @@ function positions.seek(store, group, to, options)
   end
   if options.dry_run then return moves end
   local consumer = must(store:consumer { group = group, topics = call.sorted_keys(commits) })
-  local done, why, what = true, nil, nil
-  -- A seek also clears a pending resync.
-  for _, move in ipairs(moves) do
-    if done then
-      done, why, what = consumer:seek(move.topic, move.partition, move.offset)
-    end
-  end
-  if done then
-    done, why, what = consumer:commit(commits, { sync = true })
-  end
+  local done, why, what = consumer:commit(commits, { sync = true })
   consumer:close()
   must(done, why, what)
   return moves

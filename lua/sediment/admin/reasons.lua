@@ -112,6 +112,10 @@ end
 local function when(run, now, verb)
   local first, last = run.not_before, run.not_after
   if not first then return "retained until records or settings change" end
+  if run.estimate then
+    local expiry = moment(run.estimate, now)
+    return ("%s by %s, unless compaction merges or shrinks segments first"):format(verb, expiry)
+  end
   if not last and first <= now then return "retained with no deadline" end
   if not last then
     return ("%s not before %s, with no deadline"):format(verb, moment(first, now))
@@ -170,7 +174,9 @@ function reasons.describe(run, forecast, context)
   run.when = when(run, forecast.now, context.key and "removed" or VERBS[run.action])
   run.reason = reason:gsub("<([%w._]+)>", lookup)
   run.setting, run.advice = remedy[2] or nil, remedy[3]:gsub("<([%w._]+)>", lookup)
-  if run.not_after == forecast.now then run.advice = "Run `sediment maintain` to do it now." end
+  if (run.estimate or run.not_after) == forecast.now then
+    run.advice = "Run `sediment maintain` to do it now."
+  end
 end
 
 --- Explains why nothing will happen on time, if that is so.

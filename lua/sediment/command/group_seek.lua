@@ -7,6 +7,9 @@ local text = require "sediment.command.text"
 
 local seek = {}
 
+local RESYNC = "warning: tombstones after the new offset were compacted away, so consumers get "
+  .. "`resync`; to start over without that, delete the group with --delete"
+
 ---@param command table
 function seek.define(command)
   local description = "Move the group to earliest, latest, an offset, a time such as "
@@ -38,13 +41,16 @@ function seek.execute(given)
   return stores.with(given, { readonly = given.dry_run }, function(store)
     local options = { topics = given.topic, partition = given.partition, dry_run = given.dry_run }
     local rows = { { "topic", "partition", "previous", "new", "lag" } }
+    local resync = false
     for i, move in ipairs(positions.seek(store, given.group, given.seek, options)) do
+      resync = resync or move.resync
       if given.json then json.print(move) end
       local previous, p =
         move.previous and text.grouped(move.previous) or "-", text.value(move.partition)
       rows[i + 1] = { move.topic, p, previous, text.grouped(move.offset), text.grouped(move.lag) }
     end
     if not given.json then text.print_rows(rows, { false, true, true, true, true }) end
+    if resync then text.complain("sediment groups", RESYNC) end
     if given.dry_run then text.complain("sediment groups", "dry run; nothing was committed") end
     return 0
   end)

@@ -20,6 +20,7 @@
 ---@field newest integer the largest timestamp
 ---@field not_before? integer nil: never
 ---@field not_after? integer nil: no deadline
+---@field estimate? integer the deletion time, unless a compaction changes the segments first
 ---@field when string
 ---@field reason string
 ---@field setting? string
