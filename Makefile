@@ -413,6 +413,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-tables
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
+	@$(MAKE) bench-reads
 	@$(MAKE) bench-nginx
 
 .PHONY: bench-core bench-peers bench-stalls
@@ -430,6 +431,18 @@ bench-peers:  ## compare appends and reads with LMDB, LevelDB, RocksDB and SQLit
 bench-stalls:  ## measure append latency during rolls, retention and compaction
 	@+$(call BUILD_BENCH,build,stalls)
 	@build/bench/stalls
+
+.PHONY: bench-reads bench-scale
+bench-reads:  ## compare consumers, run, cat and copy with topic:records (COUNT=1000000)
+	@sh tools/check-numbers.sh COUNT '$(COUNT)'
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh $$lua)"; $$lua bench/read_paths.lua $(COUNT)) || exit 1; done
+
+bench-scale:  ## measure how each operation grows at ten times the size (ARGS="topics keys=100000")
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' bench/scale.lua $(ARGS)
 
 .PHONY: bench-compare
 bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS=15)
@@ -455,7 +468,7 @@ bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(SECONDS)
 
 .PHONY: bench-kafka
-bench-kafka:  ## compare appends to a broker with kcat (COUNT=1000000 ROUNDS=3)
+bench-kafka:  ## compare appends to and reads from a broker with kcat (COUNT=1000000 ROUNDS=3)
 	@sh tools/check-numbers.sh COUNT '$(COUNT)' ROUNDS '$(ROUNDS)'
 	@sh tools/install-deps.sh kafka
 	@$(MAKE) $(PARALLEL) built

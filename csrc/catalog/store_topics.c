@@ -31,11 +31,8 @@ int sdm_folders_check_none(sdm_store *s) {
 }
 
 static bool is_live(const sdm_store *s, const sdm_uuid *topic_id) {
-  for (size_t i = 0; i < s->topics.count; i++) {
-    const sdm_topic_entry *e = s->topics.entries[i];
-    if (memcmp(&e->id, topic_id, sizeof *topic_id) == 0) return e->state == SDM_TOPIC_LIVE;
-  }
-  return false;
+  const sdm_topic_entry *e = sdm_topics_find_id(&s->topics, topic_id);
+  return e && e->state == SDM_TOPIC_LIVE;
 }
 
 /* Handles and readers that have one keep it as long as they are. A topic's stand side by side, and are asked for once. */

@@ -70,9 +70,7 @@ static bool parse_count(const char *text, int32_t *out) {
 }
 
 static bool clashes(const sdm_topics_file *f, const sdm_topic_entry *e) {
-  for (size_t i = 0; i < f->count; i++) {
-    if (memcmp(&f->entries[i]->id, &e->id, sizeof e->id) == 0) return true;
-  }
+  if (sdm_topics_find_id(f, &e->id)) return true;
   return e->state == SDM_TOPIC_LIVE && sdm_topics_find(f, e->name) != NULL;
 }
 
@@ -185,9 +183,44 @@ int sdm_topics_encode(const sdm_topics_file *f, sdm_buf *out) {
 
 /* ---- the entries ---- */
 
+static sdm_topic_entry *slot_at(const sdm_topics_file *f, uint64_t i) { return f->slots ? f->slots[i % f->slot_count] : NULL; }
+
+static void index_entry(sdm_topics_file *f, sdm_topic_entry *e) {
+  uint64_t hashes[] = {sdm_hash64(e->name, strlen(e->name)), sdm_hash64(&e->id, sizeof e->id)};
+  for (int k = 0; k < 2; k++) {
+    while (slot_at(f, hashes[k])) hashes[k]++;
+    f->slots[hashes[k] % f->slot_count] = e;
+  }
+}
+
+static void index_all(sdm_topics_file *f) {
+  memset(f->slots, 0, f->slot_count * sizeof *f->slots);
+  for (size_t i = 0; i < f->count; i++) index_entry(f, f->entries[i]);
+}
+
+/* Keeps the table at most half full after one more entry. */
+static int grow_index(sdm_topics_file *f) {
+  size_t needed = 4 * (f->count + 1);
+  if (f->slot_count >= needed) return 0;
+  sdm_topic_entry **slots = sdm_realloc(f->slots, 2 * needed * sizeof *slots);
+  if (!slots) return sdm_no_memory();
+  f->slots = slots;
+  f->slot_count = 2 * needed;
+  index_all(f);
+  return 0;
+}
+
+sdm_topic_entry *sdm_topics_find_id(const sdm_topics_file *f, const sdm_uuid *id) {
+  sdm_topic_entry *e;
+  for (uint64_t i = sdm_hash64(id, sizeof *id); (e = slot_at(f, i)) != NULL; i++) {
+    if (memcmp(&e->id, id, sizeof *id) == 0) return e;
+  }
+  return NULL;
+}
+
 sdm_topic_entry *sdm_topics_find(const sdm_topics_file *f, const char *name) {
-  for (size_t i = 0; i < f->count; i++) {
-    sdm_topic_entry *e = f->entries[i];
+  sdm_topic_entry *e;
+  for (uint64_t i = sdm_hash64(name, strlen(name)); (e = slot_at(f, i)) != NULL; i++) {
     if (e->state == SDM_TOPIC_LIVE && strcmp(e->name, name) == 0) return e;
   }
   return NULL;
@@ -202,10 +235,12 @@ int sdm_topics_add(sdm_topics_file *f, const sdm_topic_entry *e) {
   sdm_topic_entry **entries = sdm_grown(f->entries, f->count, &f->capacity, sizeof *entries);
   if (!entries) return sdm_no_memory();
   f->entries = entries;
+  if (grow_index(f) < 0) return SDM_NO_MEMORY;
   sdm_topic_entry *copy = sdm_malloc(sizeof *copy);
   if (!copy) return sdm_no_memory();
   *copy = *e;
   f->entries[f->count++] = copy;
+  index_entry(f, copy);
   return 0;
 }
 
@@ -215,6 +250,7 @@ void sdm_topics_remove(sdm_topics_file *f, sdm_topic_entry *e) {
     sdm_free(e);
     memmove(&f->entries[i], &f->entries[i + 1], (f->count - i - 1) * sizeof *f->entries);
     f->count--;
+    index_all(f);
     return;
   }
 }
@@ -222,6 +258,7 @@ void sdm_topics_remove(sdm_topics_file *f, sdm_topic_entry *e) {
 void sdm_topics_free(sdm_topics_file *f) {
   for (size_t i = 0; i < f->count; i++) sdm_free(f->entries[i]);
   sdm_free(f->entries);
+  sdm_free(f->slots);
   memset(f, 0, sizeof *f);
 }
 

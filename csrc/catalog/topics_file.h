@@ -26,6 +26,8 @@ typedef struct sdm_saved_defaults {
 typedef struct sdm_topics_file {
   sdm_topic_entry **entries;              /* each its own allocation: pointers stay valid while others come and go */
   size_t count, capacity;
+  sdm_topic_entry **slots;                /* a hash table that has each entry twice, by name and by id */
+  size_t slot_count;
   sdm_saved_defaults defaults;
 } sdm_topics_file;                        /* zero-initialised is empty */
 
@@ -33,6 +35,7 @@ int sdm_topics_decode(sdm_topics_file *f, const char *text, size_t size);      /
 int sdm_topics_encode(const sdm_topics_file *f, sdm_buf *out);
 sdm_topic_entry *sdm_topics_find(const sdm_topics_file *f, const char *name);  /* the live one of that name, or NULL */
 sdm_topic_entry *sdm_topics_find_this(const sdm_topics_file *f, const char *name, const sdm_uuid *id);       /* and not another of its name; NULL */
+sdm_topic_entry *sdm_topics_find_id(const sdm_topics_file *f, const sdm_uuid *id);         /* live or deleted; NULL */
 int sdm_topics_add(sdm_topics_file *f, const sdm_topic_entry *e);              /* copies */
 void sdm_topics_remove(sdm_topics_file *f, sdm_topic_entry *e);
 void sdm_topics_free(sdm_topics_file *f);

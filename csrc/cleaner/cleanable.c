@@ -14,7 +14,7 @@ int64_t sdm_first_dirty(sdm_log *l) {
 
 int64_t sdm_first_dirty_within(sdm_log *l, int64_t end) {
   int64_t start = sdm_log_start(l);
-  int64_t kept = l->control ? atomic_load(&l->control->clean_offset) : sdm_offsets_get(l->fs, l->env->root, SDM_CLEANER_CHECKPOINT, l->topic, l->partition);
+  int64_t kept = l->control ? atomic_load(&l->control->clean_offset) : sdm_offsets_hint(l->env, SDM_CLEANER_CHECKPOINT, l->topic, l->partition);
   return kept < start || kept > end ? start : kept;
 }
 

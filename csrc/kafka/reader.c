@@ -15,11 +15,14 @@ typedef struct part {
   bool running;
 } part;
 
+enum { TAKEN_MAX = 256 };
+
 struct sdk_reader {
   sdk_client *client;
   rd_kafka_t *rk;
   rd_kafka_queue_t *queue;
-  rd_kafka_message_t *message;            /* that was found last */
+  rd_kafka_message_t *taken[TAKEN_MAX];   /* from the queue; those in [next, end) have not been returned yet */
+  int next, end;
   sdk_fetching fetching;
   int flags;
   part *parts;
@@ -74,8 +77,8 @@ int sdk_reader_new(sdk_client *c, int flags, sdk_reader **out) {
 }
 
 static void let_go_of_message(sdk_reader *r) {
-  if (r->message) rd_kafka_message_destroy(r->message);
-  r->message = NULL;
+  for (int i = 0; i < r->end; i++) rd_kafka_message_destroy(r->taken[i]);
+  r->next = r->end = 0;
 }
 
 void sdk_reader_free(sdk_reader *r) {
@@ -112,7 +115,15 @@ static int add(sdk_reader *r, const char *topic, int32_t partition, part **out) 
   return 0;
 }
 
-static void stop(part *p) {
+static void stop(sdk_reader *r, part *p) {
+  int kept = r->next;
+  for (int i = r->next; i < r->end; i++) {
+    rd_kafka_message_t *m = r->taken[i];
+    bool stopped = m->rkt && m->partition == p->partition && strcmp(rd_kafka_topic_name(m->rkt), rd_kafka_topic_name(p->topic)) == 0;
+    if (stopped) rd_kafka_message_destroy(m);
+    else r->taken[kept++] = m;
+  }
+  r->end = kept;
   if (p->running) rd_kafka_consume_stop(p->topic, p->partition);
   p->running = false;
 }
@@ -121,7 +132,7 @@ int sdk_reader_start(sdk_reader *r, const char *topic, int32_t partition, int64_
   part *p = find(r, topic, partition);
   int rc = p ? 0 : add(r, topic, partition, &p);
   if (rc < 0) return rc;
-  stop(p);
+  stop(r, p);
   if (rd_kafka_consume_start_queue(p->topic, p->partition, from, r->queue) < 0) {
     return sdk_fail(r->client, rd_kafka_last_error(), NULL, "read %s-%d", topic, (int)partition);
   }
@@ -131,7 +142,7 @@ int sdk_reader_start(sdk_reader *r, const char *topic, int32_t partition, int64_
 
 int sdk_reader_stop(sdk_reader *r, const char *topic, int32_t partition) {
   part *p = find(r, topic, partition);
-  if (p) stop(p);
+  if (p) stop(r, p);
   return 0;
 }
 
@@ -143,15 +154,28 @@ static int judge(sdk_reader *r, const rd_kafka_message_t *m, const sdk_record *o
   return sdk_fail(r->client, m->err, rd_kafka_message_errstr(m), "read %s-%d", of->topic, (int)of->partition);
 }
 
-int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out) {
-  let_go_of_message(r);
-  rd_kafka_message_t *m = r->message = rd_kafka_consume_queue(r->queue, 0);
+static bool take_one(sdk_reader *r, int timeout_ms) {
+  rd_kafka_message_t *m = rd_kafka_consume_queue(r->queue, timeout_ms);
   sdk_fetching_note(&r->fetching, r->rk, m);
-  if (!m) {
-    rd_kafka_poll(r->rk, 0);
-    m = r->message = timeout_ms > 0 ? rd_kafka_consume_queue(r->queue, timeout_ms) : NULL;
-    sdk_fetching_note(&r->fetching, r->rk, m);
-  }
+  if (!m) return false;
+  for (size_t at = 0; at < m->len && at < 128; at += 64) __builtin_prefetch((const char *)m->payload + at);
+  r->taken[r->end++] = m;
+  return true;
+}
+
+/* Taking and destroying messages in runs is faster than alternating that with the caller's work. */
+static void take_many(sdk_reader *r, int timeout_ms) {
+  enum { BYTES_MAX = 1 << 20 };
+  let_go_of_message(r);
+  for (size_t bytes = 0; r->end < TAKEN_MAX && bytes < BYTES_MAX && take_one(r, 0);) bytes += r->taken[r->end - 1]->len;
+  if (r->end > 0) return;
+  rd_kafka_poll(r->rk, 0);
+  if (timeout_ms > 0) take_one(r, timeout_ms);
+}
+
+int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out) {
+  if (r->next == r->end) take_many(r, timeout_ms);
+  rd_kafka_message_t *m = r->next < r->end ? r->taken[r->next++] : NULL;
   out->topic = NULL;
   if (!m) return SDK_NOTHING;
   if (m->rkt) sdk_record_of(m, out);

@@ -11,16 +11,6 @@
 
 /* ---- the files ---- */
 
-/* What the checkpoint beside the directory says, -1: nothing. */
-static int read_start(sdm_log *l, int64_t *out) {
-  char *root = sdm_strdup(l->dir);
-  if (!root) return sdm_no_memory();
-  *strrchr(root, '/') = 0;                 /* an absolute path */
-  int rc = sdm_offsets_read(l->fs, root, SDM_LOG_START_CHECKPOINT, l->topic, l->partition, out);
-  sdm_free(root);
-  return rc;
-}
-
 static int64_t larger(int64_t a, int64_t b) { return a > b ? a : b; }
 
 static void set_start(sdm_log *l, int64_t kept) {
@@ -59,7 +49,7 @@ static int refresh(sdm_log *l) {
   sdm_mutex_unlock(&l->lock);
   rc = sdm_bare_find_end(l, last, only);
   sdm_segment_unref(last);
-  if (rc == 0) rc = read_start(l, &start);
+  if (rc == 0) rc = sdm_offsets_of_log(l, SDM_LOG_START_CHECKPOINT, &start);
   if (rc < 0) return rc == SDM_NOT_FOUND ? SDM_BUSY : rc;
   set_start(l, start);
   return 0;

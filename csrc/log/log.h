@@ -39,6 +39,7 @@ typedef struct sdm_env {
   sdm_lock_owner *owner;                   /* for all shared mutexes; NULL when not writable */
   sdm_shared_mutex *checkpoint_lock;       /* guards the checkpoint files of the root; NULL when not writable */
   struct sdm_offsets_memory *offsets;      /* what they hold, for a while in which nobody else can change them (offsets.h); else NULL */
+  struct sdm_offsets_memory *_Atomic offsets_cache;      /* the same at other times, checked against the files */
   sdm_file *lock_file;                     /* in which each process that has a partition open holds a byte; NULL: nobody else can have it open */
   atomic_bool reserve_used;                /* the disk was full: reserve.h */
   atomic_bool stopping;                    /* the store is about to close: long work ends early */
@@ -77,6 +78,7 @@ struct sdm_log {
   struct sdm_transactions *transactions;   /* as the segments stood at that generation; NULL: not asked for yet */
   uint64_t transactions_generation;
   sdm_log_config config;                   /* the topic's, as of the last use by this process */
+  sdm_env *bare_store;                     /* of sdm_bare_open_in */
   int64_t bare_start;
   int64_t bare_recorded_start;             /* before it was limited to the end of the files; it may lie among buffered records */
   atomic_bool bare_stale;                  /* a file of a segment was gone: the folder is to be looked at anew */
@@ -200,5 +202,8 @@ int sdm_log_max_timestamp(sdm_log *l, sdm_segment *s, int64_t *out);            
 int sdm_log_first_timestamp(sdm_log *l, sdm_segment *s, int64_t *out);                /* of the first batch, -1 */
 int sdm_first_batch_timestamp(sdm_segment *s, int64_t limit, int64_t *out);           /* the same from the file, `limit` bytes of it */
 int sdm_log_count_segment(sdm_log *l, sdm_segment *s, int64_t *records, int64_t *last_tombstone);
+
+/* sdm_log_latest in a loop over logs. It has just succeeded for `previous`, or that is NULL. A store that is shut down is checked only once. */
+int sdm_log_latest_after(sdm_log *l, const sdm_log *previous, int64_t *offset);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "log/reserve.h"
+#include "os/stamp.h"
 
 enum { LIMIT = 64 << 20 };
 
@@ -45,15 +46,21 @@ enum { NAMES = sizeof names / sizeof *names };
 
 typedef struct sdm_offsets_memory {
   bool known[NAMES];
+  uint64_t stamps[NAMES];                  /* replaces `known` in env->offsets_cache */
   sdm_checkpoint files[NAMES];
 } sdm_offsets_memory;
 
 /* Without memory for it they are read each time. */
 void sdm_offsets_remember(sdm_env *env) { env->offsets = sdm_calloc(1, sizeof *env->offsets); }
 
+static void free_memory(sdm_offsets_memory *m) {
+  for (int i = 0; m && i < NAMES; i++) sdm_checkpoint_free(&m->files[i]);
+  sdm_free(m);
+}
+
 void sdm_offsets_forget(sdm_env *env) {
-  for (int i = 0; env->offsets && i < NAMES; i++) sdm_checkpoint_free(&env->offsets->files[i]);
-  sdm_free(env->offsets);
+  free_memory(atomic_exchange(&env->offsets_cache, NULL));
+  free_memory(env->offsets);
   env->offsets = NULL;
 }
 
@@ -63,9 +70,37 @@ static int index_of(const char *name) {
   return i;
 }
 
+/* A thread takes the cache while it uses it, so there is no lock. Another thread starts its own meanwhile. */
+static int find_cached(sdm_env *env, const char *name, const char *topic, int32_t partition, int64_t *out) {
+  uint64_t stamp = sdm_file_stamp(env->fs, env->root, name);
+  if (stamp == 0) return sdm_offsets_read(env->fs, env->root, name, topic, partition, out);
+  sdm_offsets_memory *m = atomic_exchange(&env->offsets_cache, NULL);
+  if (!m && !(m = sdm_calloc(1, sizeof *m))) return sdm_no_memory();
+  int i = index_of(name), rc = 0;
+  if (m->stamps[i] != stamp) {
+    sdm_checkpoint_free(&m->files[i]);
+    rc = load(env->fs, env->root, name, &m->files[i]);
+    m->stamps[i] = rc == 0 ? stamp : 0;
+  }
+  if (rc == 0) *out = offset_in(&m->files[i], topic, partition);
+  free_memory(atomic_exchange(&env->offsets_cache, m));
+  return rc;
+}
+
+int sdm_offsets_of_log(const sdm_log *l, const char *name, int64_t *out) {
+  sdm_env *env = l->env ? l->env : l->bare_store;
+  if (env) return find_cached(env, name, l->topic, l->partition, out);
+  char *root = sdm_strdup(l->dir);
+  if (!root) return sdm_no_memory();
+  *strrchr(root, '/') = 0;                 /* The path is absolute. */
+  int rc = sdm_offsets_read(l->fs, root, name, l->topic, l->partition, out);
+  sdm_free(root);
+  return rc;
+}
+
 int sdm_offsets_find(sdm_env *env, const char *name, const char *topic, int32_t partition, int64_t *out) {
   sdm_offsets_memory *m = env->offsets;
-  if (!m) return sdm_offsets_read(env->fs, env->root, name, topic, partition, out);
+  if (!m) return find_cached(env, name, topic, partition, out);
   int i = index_of(name), rc = m->known[i] ? 0 : load(env->fs, env->root, name, &m->files[i]);
   m->known[i] = rc == 0;
   if (rc == 0) *out = offset_in(&m->files[i], topic, partition);

@@ -16,6 +16,9 @@ int sdm_offsets_read(sdm_fs *fs, const char *root, const char *name, const char 
 /* The same where -1 costs time only: also for a file that cannot be read now. */
 int64_t sdm_offsets_get(sdm_fs *fs, const char *root, const char *name, const char *topic, int32_t partition);
 
+/* Reads the file beside a log's directory. In a store, the parsed file is cached until it changes, or until sdm_offsets_forget. */
+int sdm_offsets_of_log(const sdm_log *l, const char *name, int64_t *out);
+
 /* Of the store's own root. Who opens thousands of partitions, and knows that meanwhile nobody else has the store and no other thread of his works on it, has each file
 ** read once, and what is set and removed in between noted: between these two calls. */
 void sdm_offsets_remember(sdm_env *env);

@@ -114,3 +114,13 @@ int sdm_log_latest(sdm_log *l, int64_t *offset) {
   if ((rc = sdm_log_read_end(l, &e, NULL)) == 0) *offset = sdm_end_offset(&e);
   return rc;
 }
+
+int sdm_log_latest_after(sdm_log *l, const sdm_log *previous, int64_t *offset) {
+  sdm_end e;
+  bool same_store = previous && !l->control && !previous->control && l->env == previous->env;
+  uint64_t stamp = same_store ? atomic_load(&previous->bare_stamp) : 0;
+  if (stamp == 0 || stamp != atomic_load(&l->bare_stamp)) return sdm_log_latest(l, offset);
+  sdm_bare_end(l, &e);
+  *offset = sdm_end_offset(&e);
+  return 0;
+}

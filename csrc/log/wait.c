@@ -32,7 +32,7 @@ bool sdm_log_sleep(sdm_log *l, _Atomic uint32_t *word, _Atomic uint32_t *awaited
 static int has_more(const sdm_awaited *of, size_t count) {
   int64_t end;
   for (size_t i = 0; i < count; i++) {
-    int rc = sdm_log_latest(of[i].log, &end);
+    int rc = sdm_log_latest_after(of[i].log, i > 0 ? of[i - 1].log : NULL, &end);
     if (rc < 0 || end > of[i].offset) return rc < 0 ? rc : 1;
   }
   return 0;

@@ -18,7 +18,7 @@ static inline uint64_t add_sized(uint64_t h, const void *bytes, int64_t size) {
   return size < 0 ? h : sdm_hash64_on(h, bytes, (size_t)size);
 }
 
-static uint64_t add_buffered(uint64_t h, sdm_record r, bool with_times) {
+__attribute__((flatten)) static uint64_t add_buffered(uint64_t h, sdm_record r, bool with_times) {
   sdm_header header;
   const uint8_t *p = r.headers, *end = p + r.headers_size;
   if (with_times) h = add_number(h, r.timestamp);

@@ -1,5 +1,6 @@
 /* What lua/sediment/compiled.lua needs to call the module through LuaJIT's FFI. */
 #include "lua/table/map.h"
+#include "os/signals.h"
 
 typedef void any_function(void);
 
@@ -10,6 +11,7 @@ static const struct {
     {"append", (any_function *)sdml_ffi_append},
     {"map_get", (any_function *)sdml_ffi_map_get},
     {"step", (any_function *)sdml_ffi_step},
+    {"caught_signal", (any_function *)sdm_caught_signal},
 };
 
 /* core.failure(code) -> nil, message, code of an FFI call that has just failed */

@@ -123,7 +123,7 @@ static void add_functions(lua_State *L) {
   };
   sdml_functions(L, functions);
   sdml_add_checkpoints(L);
-  sdml_add_allocator(L);
+  sdml_add_pool(L);
   sdml_add_buffer(L);
   sdml_add_polling(L);
   sdml_add_printer(L);

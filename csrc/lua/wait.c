@@ -1,5 +1,6 @@
 /* Waiting: for records, what topics, partitions and iterators share of it; for any of several partitions; for a flush, by looking. A wait blocks the Lua state's thread, but not its signals. */
 #include "lua/local.h"
+#include "store/topic.h"
 #include "store/delete_async.h"
 
 int sdml_push_waited(lua_State *L, int rc, sdm_log *log) {
@@ -21,12 +22,23 @@ static int64_t number_at(lua_State *L, int i, const char *name) {
 
 /* Nothing is allocated, so that no finalizer closes what was just asked for. */
 static int gather(lua_State *L, sdm_awaited *of, int count) {
+  const sdml_topic *checked = NULL;
+  sdm_log *const *logs = NULL;
+  int known = 0;
   for (int i = 0; i < count; i++) {
     lua_settop(L, 3);
     lua_rawgeti(L, 1, 3 * i + 1);
     sdml_topic *t = sdml_topic_check(L, 4);
     int64_t partition = number_at(L, 3 * i + 2, "partition");
     of[i].offset = number_at(L, 3 * i + 3, "offset");
+    /* Checking a read-only topic takes a system call, so it is done once for all its partitions. */
+    if (t != checked) known = count > 1 ? sdm_topic_logs(t->topic, sdml_last_now(t->store), &logs) : 0;
+    checked = t;
+    if (partition >= 0 && partition < known) {
+      of[i].log = logs[partition];
+      continue;
+    }
+    known = 0;
     int rc = sdm_topic_log(t->topic, (int32_t)partition, sdml_last_now(t->store), &of[i].log);
     if (rc < 0) return rc;
   }

@@ -7,6 +7,7 @@
 
 #define SDML_BUFFER "sediment.buffer"
 
+/* lua/sediment/consumer/record_tables.lua repeats the layout of these two. */
 typedef struct sdml_buffered {
   int64_t offset, timestamp;
   size_t position; /* of the key, value and encoded headers in `bytes` */

@@ -128,10 +128,8 @@ static int is_obsolete(sdm_store *s, const sdm_run_input *input, int64_t now) {
   int rc = sdm_store_refresh(s);
   if (rc < 0) return rc;
   sdm_mutex_lock(&s->lock);
-  for (size_t i = 0; i < s->topics.count; i++) {
-    const sdm_topic_entry *e = s->topics.entries[i];
-    if (memcmp(&e->id, &input->topic_id, sizeof e->id) == 0) topic = *e;
-  }
+  const sdm_topic_entry *listed = sdm_topics_find_id(&s->topics, &input->topic_id);
+  if (listed) topic = *listed;
   sdm_mutex_unlock(&s->lock);
   if (topic.state != SDM_TOPIC_LIVE) return 1;
   if (input->partition < 0 || input->partition >= topic.partitions) return 1;

@@ -73,7 +73,7 @@ static int look_and_verify(sdm_store *s, const sdm_topic_entry *topic, const cha
   int rc = sdm_folder_look(s, topic->name, &topic->id, v->partition);
   if (rc == 0) v->report->partitions++;
   if (rc <= 0) return rc;
-  if ((rc = sdm_bare_open_on(s->env.fs, dir, &l)) < 0) return rc;
+  if ((rc = sdm_bare_open_in(&s->env, dir, &l)) < 0) return rc;
   rc = sdm_verify_log(l, v);
   sdm_log_unref(l);
   return rc;

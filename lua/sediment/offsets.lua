@@ -189,22 +189,28 @@ local function append(topic, group, records)
   return true
 end
 
--- The table of the topic that is kept in `holder` under that name, up to date: opened when there is none, or when its topic was deleted.
--- false: the topic is missing.
-local function kept(holder, name, store, options)
-  if holder[name] then
-    local done, message, code = holder[name]:update()
-    if done then return holder[name] end
+local BY_GROUP = { index = { group = function(_, key)
+  local high, low = key:byte(3, 4)
+  return low and key:sub(5, 4 + high * 256 + low)
+end } }
+
+-- The table of the topic, up to date: opened when there is none, or when its topic was deleted. It serves all groups and goes with the
+-- store. false: the topic is missing.
+local function kept(store)
+  local life = core.life(store)
+  if life.commits then
+    local done, message, code = life.commits:update()
+    if done then return life.commits end
     if code ~= "unknown_topic" then return nil, message, code end
-    holder[name] = nil
+    life.commits = nil
   end
   local topic, message, code = open_topic(store)
   if not topic then
     if message then return nil, message, code end
     return false
   end
-  holder[name], message, code = state_table.open(store, offsets.TOPIC, options)
-  return holder[name], message, code
+  life.commits, message, code = state_table.open(store, offsets.TOPIC, BY_GROUP)
+  return life.commits, message, code
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------ of one group
@@ -214,17 +220,17 @@ Commits.__index = Commits
 
 --- What a group has committed, kept current; of a store that may be read-only.
 function offsets.of_group(store, group)
-  local prefix, own = bytes.i16(OFFSET_KEY) .. bytes.text(group), offsets.group_key(group)     -- what its keys begin with, or are
-  return setmetatable({
-    store = store, group = group, topic_name = offsets.TOPIC, own = own,
-    options = { decode = function(value, key)
-      if key == own or key:sub(1, #prefix) == prefix then return value end
-    end },
-  }, Commits)
+  return setmetatable({ store = store, group = group, topic_name = offsets.TOPIC, own = offsets.group_key(group) }, Commits)
 end
 
--- The table of the group's records. false: nothing was ever committed.
-local function current(self) return kept(self, "state", self.store, self.options) end
+-- false: nothing was ever committed.
+local function current(self) return kept(self.store) end
+
+-- Iterates over the keys and values of one group, or of all.
+local function records_of(state, group)
+  if not group then return state:pairs() end
+  return state:lookup("group", group)
+end
 
 --- The commit of a partition, of the topic with that id, nil: none. Or nil, message, code.
 function Commits:get(topic, p, topic_id)
@@ -257,7 +263,7 @@ function Commits:all()
     return {}
   end
   local topics = {}
-  for key, value in state:pairs() do
+  for key, value in records_of(state, self.group) do
     local said, commit = offsets.decode_key(key), offsets.decode_value(value)
     if said and said.topic and commit then
       topics[said.topic] = topics[said.topic] or {}
@@ -309,7 +315,7 @@ function Commits:forget(given)
     return true
   end
   local records = {}
-  for key, value in state:pairs() do
+  for key, value in records_of(state, self.group) do
     local said = offsets.decode_key(key)
     if said and (not given or said.topic and is_given(given, said, value)) then records[#records + 1] = { key = key } end
   end
@@ -333,7 +339,7 @@ function Commits:note_empty(is_empty, now)
     return true                             -- without commits there is nothing that could expire
   end
   local value = state:get(self.own)
-  if is_empty and not value and state:count() == 0 then return true end
+  if is_empty and not value and not next(self:all() or {}) then return true end
   if is_empty == (value ~= nil and empty_since(value) ~= nil) then return true end
   return append(state.topic, self.group, { { key = self.own, value = is_empty and empty_group(now or core.now(self.store)) or nil } })
 end
@@ -351,15 +357,15 @@ end
 
 -- ---------------------------------------------------------------------------------------------------------------------- of all groups
 
---- { group = { topics = { topic = { [partition] = commit } }, empty_since = ms or nil } }; nil, message, code.
-function offsets.all(store)
-  local state, message, code = kept(core.life(store), "commits", store)      -- it goes with the store
+--- { group = { topics = { topic = { [partition] = commit } }, empty_since = ms or nil } }, of all or `only` one; nil, message, code.
+function offsets.all(store, only)
+  local state, message, code = kept(store)
   if not state then
     if message then return nil, message, code end
     return {}
   end
   local groups = {}
-  for key, value in state:pairs() do
+  for key, value in records_of(state, only) do
     local said = offsets.decode_key(key)
     local group = said and (groups[said.group] or { topics = {} })
     if said then groups[said.group] = group end

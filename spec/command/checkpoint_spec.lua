@@ -3,6 +3,7 @@ local Budget = require "sediment.command.checkpoint.budget"
 local commands = require "commands"
 local core = require "sediment.core"
 local disk = require "disk"
+local inputs = require "sediment.command.checkpoint.inputs"
 local scripts = require "scripts"
 local support = require "support"
 
@@ -143,6 +144,30 @@ describe("a checkpointed run", function()
     assert(os.execute(("cd '%s' && rm -r store && mv backup store"):format(directory)))
     support.open(directory .. "/store"):topic("t"):append("k", "other")
     restarts("3\n", "truncated", standalone())
+  end)
+
+  it("starts again when a broker's cleaner has passed its position", function()
+    local partition, root = support.kafka_directory "compacted"
+    local function over_broker(cleaned, ...)
+      local entry = partition:match("[^/]*$"):gsub("%-0$", " 0 ")
+      disk.write(root .. "cleaner-offset-checkpoint", "0\n1\n" .. entry .. cleaned .. "\n")
+      return standalone("--partition=" .. partition, ...)
+    end
+    write("commit_every = 1," .. COUNT:gsub("r.value ~= arg%[1%]", "not arg[1] or state.n < 3"))
+    assert.equal(1, select(3, over_broker(0, "fail")))
+    local whole = over_broker(0, "--no-commit")
+    restarts(whole, "resync", over_broker(1000000))
+    resumes(whole, over_broker(1000000))
+  end)
+
+  it("on a cluster, starts again only if it is overdue and unread offsets have gaps", function()
+    local topic = commands.fill(4, { cleanup_policy = "compact" })
+    support.purge(topic)
+    local input = inputs.of_store(store, { "t" }, false)[1]
+    function input.is_overdue(age_ms) return age_ms > 100 end
+    assert.is_nil(inputs.obstacle(input, { offset = 0, floor = -1 }, 100))
+    assert.is_nil(inputs.obstacle(input, { offset = 1, floor = -1 }, 101))
+    assert.matches("^resync", inputs.obstacle(input, { offset = 0, floor = -1 }, 101))
   end)
 
   it("agrees with a model under crashes, compaction and maintenance", function()

@@ -174,12 +174,8 @@ static int take_small_files(backup *b) {
 /* ---- what there is ---- */
 
 static int64_t checkpoint(const backup *b, const char *name) {
-  char *root = sdm_strdup(b->log->dir);
-  if (!root) return -1;
-  *strrchr(root, '/') = 0;
-  int64_t offset = sdm_offsets_get(b->fs, root, name, b->log->topic, b->log->partition);
-  sdm_free(root);
-  return offset;
+  int64_t offset;
+  return sdm_offsets_of_log(b->log, name, &offset) < 0 ? -1 : offset;
 }
 
 static void look_before(backup *b) {

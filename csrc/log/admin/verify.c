@@ -324,13 +324,7 @@ static char *root_of(const verification *x) {
 }
 
 /* What the checkpoint beside the folder says, -1: nothing. */
-static int read_start(verification *x, int64_t *start) {
-  char *root = root_of(x);
-  if (!root) return sdm_no_memory();
-  int rc = sdm_offsets_read(x->log->fs, root, SDM_LOG_START_CHECKPOINT, x->log->topic, x->log->partition, start);
-  sdm_free(root);
-  return rc;
-}
+static int read_start(verification *x, int64_t *start) { return sdm_offsets_of_log(x->log, SDM_LOG_START_CHECKPOINT, start); }
 
 /* An opening would put aside all that is there. */
 static int starts_behind(verification *x, int64_t start, const sdm_end *end) {

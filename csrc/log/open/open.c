@@ -121,10 +121,11 @@ static sdm_log *new_bare(sdm_fs *fs, const char *given) {
   return l;
 }
 
-int sdm_bare_open_on(sdm_fs *fs, const char *dir, sdm_log **out) {
+static int open_bare(sdm_fs *fs, sdm_env *store, const char *dir, sdm_log **out) {
   sdm_log *l = new_bare(fs, dir);
   sdm_file_info info;
   if (!l) return sdm_no_memory();
+  l->bare_store = store;
   int rc = l->fs->path_info(l->fs, l->dir, &info);
   if (rc == 0 && !info.directory) rc = sdm_no_directory(l->dir);
   if (rc == 0) rc = sdm_bare_open(l);
@@ -134,6 +135,14 @@ int sdm_bare_open_on(sdm_fs *fs, const char *dir, sdm_log **out) {
   }
   *out = l;
   return 0;
+}
+
+int sdm_bare_open_on(sdm_fs *fs, const char *dir, sdm_log **out) {
+  return open_bare(fs, NULL, dir, out);
+}
+
+int sdm_bare_open_in(sdm_env *store, const char *dir, sdm_log **out) {
+  return open_bare(store->fs, store, dir, out);
 }
 
 int sdm_log_open_bare(const char *dir, sdm_log **out) {

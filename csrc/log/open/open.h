@@ -12,4 +12,7 @@ int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_l
 /* Like sdm_log_open_bare, on any disk. */
 int sdm_bare_open_on(sdm_fs *fs, const char *dir, sdm_log **out);
 
+/* The same in a store that outlives the log, whose cache of checkpoint files it uses. */
+int sdm_bare_open_in(sdm_env *store, const char *dir, sdm_log **out);
+
 #endif

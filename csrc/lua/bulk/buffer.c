@@ -157,10 +157,11 @@ static int buffer_call(lua_State *L) {
 }
 
 void sdml_add_buffer(lua_State *L) {
-  static const luaL_Reg methods[] = {
-      {"clear", buffer_clear},   {"add", buffer_add},         {"offset", buffer_offset},
-      {"record", buffer_record}, {"measure", buffer_measure}, {"fit", buffer_fit},
-      {"append", buffer_append}, {"call", buffer_call},       {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"clear", buffer_clear},   {"free", buffer_gc},
+                                     {"add", buffer_add},       {"offset", buffer_offset},
+                                     {"record", buffer_record}, {"measure", buffer_measure},
+                                     {"fit", buffer_fit},       {"append", buffer_append},
+                                     {"call", buffer_call},     {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {"__len", buffer_length}, {NULL, NULL}};
   sdml_class(L, SDML_BUFFER, methods, meta);
   lua_pop(L, 1);

@@ -43,6 +43,12 @@ static int fill(lua_State *L) {
   return 4;
 }
 
+/* core.new_list(capacity) */
+static int new_list(lua_State *L) {
+  lua_createtable(L, (int)luaL_checkinteger(L, 1), 0);
+  return 1;
+}
+
 /* core.moved(topic, {[partition + 1] = log end or false}) -> {partitions whose end differs or
 ** cannot be read} | nil, message, code */
 static int moved(lua_State *L) {
@@ -52,15 +58,16 @@ static int moved(lua_State *L) {
   sdml_topic *t = sdml_topic_check(L, 1);
   int found = 0, count = sdm_topic_logs(t->topic, sdml_last_now(t->store), &logs);
   if (count < 0) return sdml_fail(L, count);
+  const sdm_log *previous = NULL;
   for (int p = 0; p < count; p++) {
-    int64_t end;
     lua_rawgeti(L, 2, p + 1);
-    if (lua_toboolean(L, -1) &&
-        (sdm_log_latest(logs[p], &end) < 0 || end != lua_tointeger(L, -1))) {
-      lua_pushinteger(L, p);
-      lua_rawseti(L, -3, ++found);
-    }
+    int64_t end, known = lua_toboolean(L, -1) ? lua_tointeger(L, -1) : -1;
     lua_pop(L, 1);
+    if (known < 0) continue;
+    previous = sdm_log_latest_after(logs[p], previous, &end) == 0 ? logs[p] : NULL;
+    if (previous && end == known) continue;
+    lua_pushinteger(L, p);
+    lua_rawseti(L, -2, ++found);
   }
   return 1;
 }
@@ -89,7 +96,10 @@ static int range_reader(lua_State *L) {
 }
 
 void sdml_add_polling(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"fill", fill}, {"moved", moved}, {"range_reader", range_reader}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"fill", fill},
+                                       {"new_list", new_list},
+                                       {"moved", moved},
+                                       {"range_reader", range_reader},
+                                       {NULL, NULL}};
   sdml_functions(L, functions);
 }

@@ -27,7 +27,7 @@ end
 --- --partition DIR
 function arguments.partition(command, what, short)
   command:option((short and short .. " " or "") .. "--partition",
-    what .. " a partition directory of a Kafka broker or a store, opened read-only."):argname "DIR"
+    what .. " a partition directory of a Kafka broker or a store, opened read-only."):argname(short and "N|DIR" or "DIR")
 end
 
 local UNITS = { ms = 1, s = 1000, m = 60 * 1000, h = 3600 * 1000, d = 24 * 3600 * 1000 }

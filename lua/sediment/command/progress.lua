@@ -92,13 +92,6 @@ function Progress:tick()
   if now >= self.due then show(self, now) end
 end
 
---- A record was handled.
-function Progress:add(record)
-  self.records = self.records + 1
-  self.bytes = self.bytes + #(record.key or "") + #(record.value or "")
-  self:tick()
-end
-
 --- Many records were handled.
 function Progress:add_many(records, bytes)
   self.records, self.bytes = self.records + records, self.bytes + bytes

@@ -17,6 +17,7 @@ local script = require "sediment.command.script"
 local source = require "sediment.command.source"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
+local record_tables = require "sediment.consumer.record_tables"
 local unicode = require "sediment.unicode"
 
 local run = { summary = "Run a Lua script over records." }
@@ -94,7 +95,7 @@ end
 local function handle(self, span, first)
   local buffer, topic, p, began = self.source.buffer, span.topic, span.partition, core.monotonic_ms()
   local last = math.min(span.last, first + self.stride - 1)
-  local at, failure = buffer:call(first, last, self.script.handler, self.on_record, self.states, topic, p)
+  local at, failure = record_tables.call(buffer, first, last, self.script.handler, self.on_record, self.states, topic, p)
   if output.failure then return nil, output.failure, "io" end
   local done, message, code = true, nil, nil
   if failure then done, message, code = put_aside(self, buffer:record(at, topic, p), failure) end
@@ -354,7 +355,6 @@ function run.execute(given)
   end, stores.configs(given))
   if not self.script then return nil, message end
   if given.no_commit then self.script.checkpoint = false end
-  core.cache_allocations()
   core.catch_signals()
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end

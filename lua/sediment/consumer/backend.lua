@@ -42,7 +42,8 @@ local function reshare(self, assignment)
     by_topic[topic] = mine
   end
   self.shares, self.by_topic = shares, by_topic
-  self.schedule = Schedule.new(shares)
+  self.schedule, self.touched = Schedule.new(shares), nil
+  for i, share in ipairs(shares) do share.index = i end
 end
 
 -- All partitions of all topics, for one without a group.
@@ -76,6 +77,12 @@ function Backend:refresh()
   return true
 end
 
+-- `touched` has every share whose position may differ from its commit, so that a commit skips the idle ones; nil stands for all.
+local function touch(self, share)
+  if self.touched then self.touched[share] = true end
+  return share
+end
+
 -- With more busy shares than open readers, each turn reopens a reader. Small polls then stay with a share until that has paid off.
 local function end_turn(self, share, bytes)
   local schedule = self.schedule
@@ -95,6 +102,7 @@ local function take_turns(self, list, room, bytes_left, one_share)
     if not share or room <= 0 or bytes_left <= 0 then break end
     if share.paused then schedule:pop()
     else
+      touch(self, share)
       local count, bytes, at_end = Share.read(self, share, list, room, bytes_left)
       if count and at_end then schedule:pop(math.max(share.position, share.seen or 0))
       else end_turn(self, share, count and bytes or TURN_BYTES) end
@@ -108,8 +116,8 @@ end
 local function fetch(self, max, one_share)
   if self.ahead then Share.take_back(self.ahead) end
   if not self.buffer then collector.prepay(self.last_count, self.last_bytes) end
+  local list, checks_first = core.new_list(math.min(max, self.last_count)), self.schedule:is_check_due(max)
   self.ahead, self.last_count, self.last_bytes = nil, 0, 0
-  local list, checks_first = {}, self.schedule:is_check_due(max)
   if checks_first then self.schedule:check(self.handles) end
   local room, bytes_left, code = take_turns(self, list, max, MAX_BYTES, one_share)
   if not checks_first and room and room > 0 then
@@ -134,10 +142,10 @@ local function awaited(self)
   return list
 end
 
--- Until a share may have more, the members have changed, or the time is over.
+-- Until a share may have more, the members have changed, or the time is over. Many shares make a look costly, and so less frequent.
 local function wait(self, left)
   local list = awaited(self)
-  return self.wait_any(list, math.min(left, self.member and SLICE or LONE_SLICE))
+  return self.wait_any(list, math.min(left, LONE_SLICE, self.member and math.max(SLICE, math.floor(#self.shares / 2)) or LONE_SLICE))
 end
 
 -- A missing topic is told of, and the others go on.
@@ -202,12 +210,21 @@ local function share_of(self, topic, p) return self.by_topic[topic] and self.by_
 -- The positions that have moved since they were committed, in the topic of commits that is there now.
 function Backend:moved()
   local list, place = {}, self.commits:place()
-  for _, share in ipairs(self.shares) do
+  local shares = self.shares
+  if self.touched and place == self.touched_in then
+    shares = {}
+    for share in pairs(self.touched) do shares[#shares + 1] = share end
+    table.sort(shares, function(a, b) return a.index < b.index end)
+  end
+  local touched = {}
+  for _, share in ipairs(shares) do
     local is_committed = share.position == share.committed and place and share.committed_in == place
     if share.position and not is_committed and not share.wants_resync then
       list[#list + 1] = { topic = share.topic, partition = share.partition, offset = share.position }
     end
+    touched[share] = (share.position and not is_committed or share == self.ahead) or nil
   end
+  self.touched, self.touched_in = touched, place
   return list
 end
 
@@ -216,7 +233,7 @@ function Backend:metadata_limit() return core.option(self.store, "offset.metadat
 -- The share of a partition, and why there is none.
 function Backend:place(topic, p)
   local share = share_of(self, topic, p)
-  if share then return share end
+  if share then return touch(self, share) end
   local count = self.counts[topic]
   if not count then return nil, ("the consumer does not read topic %s"):format(check.shown(topic)), "unknown_topic" end
   if p >= count or p < 0 then

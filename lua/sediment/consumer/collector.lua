@@ -3,6 +3,8 @@
 -- On a small heap, Lua 5.4 collects several times while one poll builds its list. The records
 -- survive those collections and become old, which forces major collections. At the start of a poll,
 -- the previous records are usually garbage and are freed without being traversed.
+local core = require "sediment.core"
+
 local collector = {}
 
 local TABLE_BYTES, MIN_KB = 250, 16
@@ -14,7 +16,7 @@ local TABLE_BYTES, MIN_KB = 250, 16
 function collector.prepay(count, bytes)
   local kb = math.floor((count * TABLE_BYTES + bytes) / 1024)
   if kb < MIN_KB or _VERSION ~= "Lua 5.4" or not collectgarbage "isrunning" then return end
-  collectgarbage("step", kb)
+  core.pooled(collectgarbage, "step", kb)
   collectgarbage("step", -kb)
 end
 

@@ -25,8 +25,8 @@ local function is_valid(store, name, commit, ids)
 end
 
 --- The groups with the commits that count, and those that do not beside them: { name = { topics=, stale=, empty_since= } }.
-function groups.look(store)
-  local found, message, code = offsets.all(store)
+function groups.look(store, only)
+  local found, message, code = offsets.all(store, only)
   if not found then return nil, message, code end
   local ids = {}
   for _, g in pairs(found) do
@@ -71,7 +71,7 @@ function groups.describe(store, name)
   check.store(store, "group")
   check_name("group", name)
   if #name > NAME_MAX then return groups.not_found(name) end
-  local found, message, code = groups.look(store)
+  local found, message, code = groups.look(store, name)
   if not found then return nil, message, code end
   local members
   members, message, code = group.members(store, name)

@@ -6,6 +6,8 @@ local must = require("sediment.check").or_throw
 -- Only a fast loop reads ahead, so that a slow one notices a rebalance after each record.
 local AHEAD_MAX, WARM_UP, SLOW_MS = 500, 64, 10
 
+local NO_PLACE = {} -- absorbs the position when the backend has already advanced it
+
 ---@class sediment.consumer.iteration
 ---@field life { closed: boolean } the state of the store
 ---@field check_open fun() raises after the consumer or the store was closed
@@ -30,8 +32,8 @@ end
 ---@param of sediment.consumer.iteration
 ---@return fun(): table?
 return function(every, timeout_ms, of)
-  local life, list, returned, place = of.life, {}, 0, nil
-  local size = 0
+  local life, list, returned, size = of.life, {}, 0, 0
+  local place ---@type table
   local uncommitted, streak, read_ms = 0, 0, 0
 
   local function commit_from(count)
@@ -42,7 +44,7 @@ return function(every, timeout_ms, of)
 
   local function read(wait_ms, max)
     local records, second, code = of.read(wait_ms, max)
-    list, place = must(records, second, code), second
+    list, place = must(records, second, code), second or NO_PLACE
     size = #list
   end
 
@@ -62,15 +64,17 @@ return function(every, timeout_ms, of)
   end
 
   return function()
-    local record = list[returned + 1]
+    local records, i = list, returned + 1
+    local record = records[i]
     if not record or life.closed then
       of.check_open()
       record = refill()
       if not record then return nil end
+      records, i = list, 1
     end
-    returned = returned + 1
-    list[returned] = false -- The list is in an upvalue, so the collector would treat it as old.
-    if place then place.position = record.offset + 1 end
+    returned = i
+    records[i] = false -- The collector treats a list in an upvalue as old, with all that it holds.
+    place.position = record.offset + 1
     return record
   end
 end

@@ -10,6 +10,7 @@ Partition.__index = Partition
 
 local CHUNK_RECORDS, CHUNK_BYTES = 5000, 4 * 1024 * 1024       -- noted in the journal at once, and so made durable at once
 local LOCAL_CHUNK_BYTES = 16 * 1024 * 1024                     -- for a local target, chunks double in size up to this
+local FLUSH_BATCHES = 32
 
 local buffer = core.buffer()              -- the current chunk; partitions are copied one at a time
 
@@ -313,7 +314,7 @@ local function last_arrived(self, from, to)
 end
 
 local function append_all(self, chunk)
-  local from, tries = 1, 0
+  local from, tries, appended = 1, 0, 0
   while from <= chunk.count do
     local to, records = batches.last(buffer, from, self.config, self.target.is_cluster)
     local done, message, code = append_batch(self, from, to, records)
@@ -322,6 +323,10 @@ local function append_all(self, chunk)
       done = to
     end
     if not done then return nil, message, code end
+    appended = appended + 1
+    -- The disk works while the rest is appended and the next chunk is read.
+    local flushes = not self.target.is_cluster and (appended % FLUSH_BATCHES == 0 or to == chunk.count)
+    if flushes then core.flush_begin(self.target.topic, self.p) end
     from, tries = to + 1, to < from and tries + 1 or 0
   end
   return true
@@ -341,10 +346,7 @@ local function copy_chunk(self, chunk)
   local done, message, code = write_journal(self)
   if done then done, message, code = append_all(self, chunk) end
   if not done then return nil, message, code end
-  if not self.target.is_cluster then
-    core.flush_begin(self.target.topic, self.p)       -- The disk works while the next chunk is read.
-    self.chunk_records = 2 * math.max(chunk.count, CHUNK_RECORDS)
-  end
+  if not self.target.is_cluster then self.chunk_records = 2 * math.max(chunk.count, CHUNK_RECORDS) end
   advance(self, chunk.count)
   return buffer
 end

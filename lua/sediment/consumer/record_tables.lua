@@ -1,0 +1,80 @@
+-- Turns records into tables. Lua 5.4 does that fastest in C. LuaJIT does it in compiled Lua, which
+-- reads a record buffer through the FFI.
+local core = require "sediment.core"
+local compiled = require "sediment.compiled"
+
+local record_tables = {
+  --- See csrc/lua/bulk/poll.c.
+  fill = function(...) return core.pooled(core.fill, ...) end,
+  --- See buffer:call in csrc/lua/bulk/buffer.c.
+  call = function(buffer, ...) return core.pooled(buffer.call, buffer, ...) end,
+}
+
+local ffi = compiled.ffi
+if not ffi then return record_tables end
+
+-- sdml_buffer
+local View = ffi.typeof [[struct {
+  const char *class_name;
+  struct {
+    int64_t offset, timestamp;
+    size_t position;
+    int32_t key_size, value_size, header_count, headers_size;
+  } *records;
+  size_t count, capacity;
+  const char *bytes;
+} *]]
+
+local caught_signal = compiled.bind("caught_signal", "int", "void")
+local string_at, tonumber = ffi.string, tonumber
+
+---@param buffer any
+---@param view any
+---@param index integer
+---@param topic string
+---@param p integer
+---@return table
+local function record_at(buffer, view, index, topic, p)
+  local entry = view.records[index - 1]
+  if entry.header_count > 0 then return buffer:record(index, topic, p) end
+  local at, key, value = view.bytes + entry.position, nil, nil
+  if entry.key_size >= 0 then key, at = string_at(at, entry.key_size), at + entry.key_size end
+  if entry.value_size >= 0 then value = string_at(at, entry.value_size) end
+  return {
+    topic = topic, partition = p, offset = tonumber(entry.offset), key = key, value = value,
+    timestamp = tonumber(entry.timestamp),
+  }
+end
+
+local KEPT_BYTES = 1024 * 1024
+local spare -- Taken while in use, because a finalizer may poll too.
+
+function record_tables.fill(reader, list, room, bytes_left, topic, p)
+  if type(list) ~= "table" then return core.fill(reader, list, room, bytes_left) end
+  local buffer = spare or core.buffer()
+  spare = nil
+  local count, bytes, message, code = core.fill(reader, buffer, room, bytes_left)
+  local view, length = ffi.cast(View, buffer), #list
+  for i = 1, count do list[length + i] = record_at(buffer, view, i, topic, p) end
+  if bytes > KEPT_BYTES then buffer:free() else buffer:clear() end
+  spare = buffer
+  return count, bytes, message, code
+end
+
+---@param cursor { at: integer }
+local function call_each(cursor, buffer, last, f, state, topic, p)
+  local view = ffi.cast(View, buffer)
+  for i = cursor.at, last do
+    if caught_signal() ~= 0 then return end
+    f(record_at(buffer, view, i, topic, p), state)
+    cursor.at = i + 1
+  end
+end
+
+function record_tables.call(buffer, first, last, handler, ...)
+  local cursor = { at = first }
+  local _, failure = xpcall(call_each, handler, cursor, buffer, last, ...)
+  return cursor.at, failure
+end
+
+return record_tables
