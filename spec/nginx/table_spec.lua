@@ -55,6 +55,19 @@ describe("a table in nginx", function()
     end)
   end
 
+  it("serves other requests while it reads the log", function()
+    start "state = store:table('t', { on_change = function() applied = (applied or 0) + 1 end })"
+    for i = 1, 100000 do topic:append(i, "v") end
+    assert.equal("true", run [[
+      local address, socket = ngx.var.server_addr, ngx.socket.tcp()
+      if address:find "^unix:" then assert(socket:connect(address))
+      else assert(socket:connect(address, tonumber(ngx.var.server_port))) end
+      socket:send "POST / HTTP/1.0\r\nContent-Length: 14\r\n\r\nreturn applied"
+      state:update()
+      return tonumber(socket:receive("*a"):match "%d+$") < 100000]])
+    assert.not_matches("[warn]", nginx:log():gsub("[^\n]*global Lua variable", ""), 1, true)
+  end)
+
   it("leaves a long build to the background, and reads wait for it", function()
     for i = 1, 100000 do topic:append(i, "v") end
     start [[state = assert(store:table("t", { shared = true }))
