@@ -98,6 +98,17 @@ for _, kind in ipairs { "snapshot", "shared" } do
       assert.equal('"text"', open():get "d")
     end)
 
+    it("returns JSON integers as integers", function()
+      local state = open { format = "json" }
+      assert(state:put("a", 5) and state:put("b", { list = { -7, 1.5, 1e300 } }))
+      assert.equal("5 -7 1.5 1e+300", state:get "a" .. " " .. table.concat(state:get "b".list, " "))
+    end)
+
+    it("lists if_offset among the options of put", function()
+      local state = open()
+      assert.matches("there are if_offset, ", raised(state.put, state, "a", "1", { ifoffset = 1 }))
+    end)
+
     it("passes the key to decode, but not to tonumber or cjson", function()
       topic:append(16, "10")
       local safe = require "cjson.safe"
@@ -109,6 +120,7 @@ for _, kind in ipairs { "snapshot", "shared" } do
 
     it("names the record that cannot be decoded", function()
       put(topic, "a=1 b=oops")
+      assert.not_matches("codec.lua", raised(function() open({ format = "json" }):get "b" end))
       for _, options in ipairs {
         { format = "json" },
         { decode = function(value) return cjson.decode(value) end },

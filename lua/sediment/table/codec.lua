@@ -32,8 +32,9 @@ local function decoder(topic, decode)
     if ok then return result end
     if type(result) ~= "table" then error(result, 0) end -- Memory errors skip the handler.
     if result.exact then error(result.failure, 0) end
+    local failure = result.failure:gsub("^.-sediment/table/codec%.lua:%d+: ", "")
     error(("%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"):format(
-      result.failure, topic, partition, offset, check.shown(key)), 0)
+      failure, topic, partition, offset, check.shown(key)), 0)
   end
 end
 
@@ -63,6 +64,17 @@ local function encode_exactly(json, value)
   return (is_array and "[%s]" or "{%s}"):format(table.concat(items, ","))
 end
 
+local tointeger = rawget(math, "tointeger")
+
+-- lua-cjson returns floats, so on Lua 5.4 a stored 5 would print as "5.0".
+local function with_integers(value)
+  if type(value) == "number" then return math.abs(value) < 2 ^ 53 and tointeger(value) or value end
+  if type(value) == "table" then
+    for key, item in next, value do value[key] = with_integers(item) end
+  end
+  return value
+end
+
 ---@class sediment.table.codec
 ---@field decode function|false
 ---@field encode function|false
@@ -80,8 +92,9 @@ function codec.new(topic, options)
   if not found then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
   local json = cjson.new() -- The program's settings must not change what is stored.
   if json.decode_array_with_array_mt then json.decode_array_with_array_mt(true) end
+  local function decode(text) return with_integers(json.decode(text)) end
   return {
-    decode = decoder(topic, json.decode),
+    decode = decoder(topic, tointeger and decode or json.decode),
     encode = function(value) return encode_exactly(json, value) end,
   }
 end

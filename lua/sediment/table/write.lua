@@ -39,6 +39,7 @@ local function checked(method, ok, result, ...)
   if ok then return result, ... end
   if type(result) ~= "string" then error(result, 0) end
   error((result:gsub("^%S+%.lua:%d+: ", "")
+    :gsub("; there are partition,", "; there are if_offset, partition,")
     :gsub("^bad argument #%d+ to '[^']*'", "bad argument to '" .. method .. "'")), 3)
 end
 
