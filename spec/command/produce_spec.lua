@@ -66,6 +66,18 @@ describe("sediment produce", function()
     assert.equal(86400000, support.contents(topic)[7].timestamp)
   end)
 
+  it("warns when rows with fields are read as lines", function()
+    local function stderr(...) return (select(2, produce(...))) end
+    assert.matches("pass %-%-format csv", stderr('"ID"\tname\r\n1\tAna\r\n', "--key", "id"))
+    assert.matches("pass %-%-format json", stderr('[\n{"id": 1}]', "--key", "id"))
+    assert.not_matches("warning", stderr("id,name\n", "--key", "id", "-f", "lines"))
+    assert.not_matches("warning", stderr("valid,idle\n", "--key", "id"))
+  end)
+
+  it("suggests a delimiter that it does not detect", function()
+    fails("pass --delimiter '|'", "id|name\n1|Ana\n", "-f", "csv", "-k", "id")
+  end)
+
   it("keeps the numbers and the order of JSON rows", function()
     local input = '[\n {"z": "a b", "user": {"id": 9007199254740993}}\n]'
     assert.equal(

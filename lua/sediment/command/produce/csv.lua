@@ -89,7 +89,8 @@ local function layout_of(sink, header)
   for _, role in ipairs(fields.ROLES) do
     if given[role] then
       local column, problem = fields.find(header, given[role])
-      layout[role] = column or sink.reject("%s", problem)
+      local advice = #header == 1 and header[1]:find "|" and "; pass --delimiter '|'" or ""
+      layout[role] = column or sink.reject("%s%s", problem, advice)
       if header[column] ~= given[role] and not given.value then
         sink:warn(
           "the header spells '%s' as '%s'; the JSON objects use its spelling",

@@ -117,7 +117,8 @@ end
 ---@param given table
 function produce.execute(given)
   if given.file == "-" then given.file = nil end
-  given.format = given.format or EXTENSIONS[(given.file or ""):lower():match "%.(%a+)$"] or "lines"
+  local format = given.format or EXTENSIONS[(given.file or ""):lower():match "%.(%a+)$"]
+  given.format, given.default_format = format or "lines", not format
   local wrong = check_usage(given)
   if wrong then return nil, wrong, "usage" end
   ---@type file*?, string?

@@ -1,6 +1,7 @@
 -- --format lines: each line that is not blank is a record.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local fields = require "sediment.command.produce.fields"
 local unicode = require "sediment.unicode"
 
 ---@param sink sediment.sink
@@ -44,6 +45,22 @@ local function append_chunk(sink, chunk, from)
   end
 end
 
+--- A forgotten --format gives all rows the same key, and compaction then keeps only the last.
+---@param sink sediment.sink
+---@param head string the start of the input
+local function warn_if_key_is_field(sink, head)
+  local is_json, names = head:find '^[%s[]*{%s*"', {}
+  local header = is_json and head or head:match "^[^\r\n]*"
+  for name in header:gmatch(is_json and '"([^"]*)"%s*:' or '[^,;\t"]+') do
+    if not names[name] then
+      names[#names + 1], names[name] = name, true
+    end
+  end
+  if not fields.find(names, sink.given.key) then return end
+  local warning = "every line gets the key '%s'; to use the field of that name, pass --format %s"
+  sink:warn(warning, sink.given.key, is_json and "json" or "csv")
+end
+
 ---@param source sediment.input
 ---@param sink sediment.sink
 return function(source, sink)
@@ -52,6 +69,9 @@ return function(source, sink)
   sink.line = 1
   if chunk and not unicode.is_valid(chunk:match "^.*[\1-\127]" or "") then
     sink:warn "the input is not UTF-8; its bytes are stored unchanged"
+  end
+  if chunk and sink.given.key and sink.given.default_format then
+    warn_if_key_is_field(sink, chunk:sub(1, 4096))
   end
   while chunk do
     if classic_mac then chunk = chunk:gsub("\r", "\n") end
