@@ -4,6 +4,7 @@ local support = require "support"
 
 -- Masks what depends on the day or the machine. The rates are all dated at midnight.
 local function steady(output)
+  output = output:gsub("[%d.]+ %aB is free", "SIZE is free")
   output = output:gsub("%s+", " "):gsub("%(in %w+%)", "(in TIME)"):gsub("[%d.]+ %aB", function(size)
     if not size:find "^39" then return "SIZE" end
   end)
