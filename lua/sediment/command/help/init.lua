@@ -5,6 +5,7 @@ local help = { summary = "Show help for a command, or print the man page." }
 function help.define(command)
   command:argument("subject", "The command."):argname("COMMAND"):args "?"
   command:flag("--man", "Print the man page in roff format.")
+  command._is_help_command = true -- Makes the shells complete command names.
 end
 
 ---@param plain string
