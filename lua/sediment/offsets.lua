@@ -15,6 +15,7 @@ offsets.TOPIC = "__consumer_offsets"
 local OFFSET_KEY, GROUP_KEY = 1, 2        -- versions that keys begin with; 0 was Kafka 0.8's for offsets
 local OFFSET_VALUE, GROUP_VALUE = 4, 3
 local TOPIC_ID_TAG = 0
+local PURGE_FLOOR_TAG = 10000             -- Sediment's own; Kafka skips tags that it does not know.
 
 -- ---------------------------------------------------------------------------------------------------------------------------- the format
 
@@ -33,22 +34,24 @@ function offsets.decode_key(key)
   return p and { group = group, topic = topic, partition = p }
 end
 
---- The value of an offset. `commit`: { offset=, metadata=, timestamp=, topic_id= }.
+--- The value of an offset. `commit`: { offset=, metadata=, timestamp=, topic_id=, purge_floor= }.
 function offsets.value(commit)
   local id, metadata = commit.topic_id, commit.metadata or ""
-  local tags = id and bytes.varint(1) .. bytes.varint(TOPIC_ID_TAG) .. bytes.varint(#id) .. id or bytes.varint(0)
+  local floor = commit.purge_floor and bytes.varint(PURGE_FLOOR_TAG) .. bytes.varint(8) .. bytes.i64(commit.purge_floor)
+  local tags = id and bytes.varint(floor and 2 or 1) .. bytes.varint(TOPIC_ID_TAG) .. bytes.varint(#id) .. id .. (floor or "")
+    or bytes.varint(0)
   return bytes.i16(OFFSET_VALUE) .. bytes.i64(commit.offset) .. bytes.i32(-1) .. bytes.varint(#metadata + 1) .. metadata ..
          bytes.i64(commit.timestamp) .. tags
 end
 
-local function tagged_id(r)
+local function read_tags(r, commit)
   for _ = 1, r:varint() or 0 do
     local tag, size = r:varint(), r:varint()
     local data = r:take(size or -1)
-    if not data then return nil end
-    if tag == TOPIC_ID_TAG and not data:find "^%z+$" then return data end
+    if not data then return end
+    if tag == TOPIC_ID_TAG and not data:find "^%z+$" then commit.topic_id = data end
+    if tag == PURGE_FLOOR_TAG then commit.purge_floor = bytes.reader(data):i64() end
   end
-  return nil
 end
 
 --- Such a commit from a value of any version that Kafka has written; nil: none that is understood.
@@ -59,7 +62,7 @@ function offsets.decode_value(value)
   if version >= 3 then r:i32() end                                             -- leader epoch
   if version >= 4 then commit.metadata = r:take((r:varint() or 0) - 1) else commit.metadata = r:text() end
   commit.timestamp = r:i64()
-  if version >= 4 then commit.topic_id = tagged_id(r) end
+  if version >= 4 then read_tags(r, commit) end
   return r.at and commit.timestamp and commit or nil
 end
 

@@ -2,10 +2,12 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local group_status = require "sediment.consumer.group_status"
+local offsets = require "sediment.offsets"
 
 local positions = {}
 
 local must = call.must
+local HAS_MEMBERS = "group '%s' has active members; stop them first"
 
 --- The timestamp of the first record at or after an offset; nil if there is none or it is
 --- unreadable, since monitoring must continue on a corrupt partition.
@@ -106,8 +108,46 @@ local function resolve(topic, move, to)
   move.lag = stop - move.offset
   if call.is_local(topic) and must(topic:config())["cleanup.policy"]:find "compact" then
     local found, _, floor = core.bounds(topic, p)
-    move.resync = found and floor >= move.offset or nil
+    move.purge_floor = found and floor >= move.offset and floor or nil
   end
+end
+
+--- Repeats the commits that are below the purge floor, marked so that they cause no `resync`.
+---@param store sediment.store
+---@param group string
+---@param moves table[]
+local function accept_purges(store, group, moves)
+  local list = {}
+  for _, move in ipairs(moves) do
+    if move.purge_floor then
+      list[#list + 1] = {
+        topic = move.topic,
+        topic_id = core.topic_id(must(store:topic(move.topic))),
+        partition = move.partition,
+        offset = move.offset,
+        purge_floor = move.purge_floor,
+      }
+    end
+  end
+  if not list[1] then return end
+  local commits = offsets.of_group(store, group)
+  must(require("sediment.consumer.group").alone(store, group, function(members)
+    if members > 0 then return nil, HAS_MEMBERS:format(group), "busy" end
+    return commits:put(list)
+  end))
+  must(commits:flush())
+end
+
+--- Whether `sediment run` keeps a checkpoint for the group in this writable store.
+---@param store sediment.store
+---@param group string
+---@return boolean
+function positions.has_checkpoint(store, group)
+  local file = call.is_local(store) and core.checkpoint_open(store, group)
+  if not file then return false end
+  local loaded = file:load()
+  file:close()
+  return loaded ~= nil
 end
 
 --- Moves a group that has no members. Nothing is committed unless every partition can move.
@@ -115,12 +155,12 @@ end
 ---@param group string
 ---@param to "earliest"|"latest"|integer|{ time: integer }
 ---@param options { topics: string[], partition?: integer, dry_run?: boolean }
----@return table[] moves each with topic, partition, previous, offset, lag and resync
+---@return table[] moves each with topic, partition, previous, offset, lag and purge_floor
 function positions.seek(store, group, to, options)
   local status, message, code = group_status.of(store, group)
   status = code == "not_found" and { members = 0, offsets = {} } or must(status, message, code)
   if status.members > 0 and not options.dry_run then
-    call.fail("busy", "group '%s' has active members; stop them first", group)
+    call.fail("busy", HAS_MEMBERS, group)
   end
   local moves, commits = {}, {}
   for _, name in ipairs(options.topics) do
@@ -140,6 +180,7 @@ function positions.seek(store, group, to, options)
   local done, why, what = consumer:commit(commits, { sync = true })
   consumer:close()
   must(done, why, what)
+  accept_purges(store, group, moves)
   return moves
 end
 

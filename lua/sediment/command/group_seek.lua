@@ -7,8 +7,10 @@ local text = require "sediment.command.text"
 
 local seek = {}
 
-local RESYNC = "warning: tombstones after the new offset were compacted away, so consumers get "
-  .. "`resync`; to start over without that, delete the group with --delete"
+local PURGED = "warning: tombstones after the new offset were compacted away; "
+  .. "a consumer that keeps state may have missed deletions and should discard it"
+local CHECKPOINT = "warning: the group's script resumes from its checkpoint, not from these "
+  .. "offsets; move it with `sediment run --from`"
 
 ---@param command table
 function seek.define(command)
@@ -41,16 +43,19 @@ function seek.execute(given)
   return stores.with(given, { readonly = given.dry_run }, function(store)
     local options = { topics = given.topic, partition = given.partition, dry_run = given.dry_run }
     local rows = { { "topic", "partition", "previous", "new", "lag" } }
-    local resync = false
+    local purged = false
     for i, move in ipairs(positions.seek(store, given.group, given.seek, options)) do
-      resync = resync or move.resync
+      purged = purged or move.purge_floor ~= nil
       if given.json then json.print(move) end
       local previous, p =
         move.previous and text.grouped(move.previous) or "-", text.value(move.partition)
       rows[i + 1] = { move.topic, p, previous, text.grouped(move.offset), text.grouped(move.lag) }
     end
     if not given.json then text.print_rows(rows, { false, true, true, true, true }) end
-    if resync then text.complain("sediment groups", RESYNC) end
+    if purged then text.complain("sediment groups", PURGED) end
+    if not given.dry_run and positions.has_checkpoint(store, given.group) then
+      text.complain("sediment groups", CHECKPOINT)
+    end
     if given.dry_run then text.complain("sediment groups", "dry run; nothing was committed") end
     return 0
   end)

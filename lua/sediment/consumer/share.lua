@@ -96,9 +96,9 @@ local function want_resync(share, why)
   return nil, RESYNC:format(share.topic, share.partition, why), "resync"
 end
 
--- From a position that stands for what was read before.
-local function resume(self, share, topic, position, start, log_end, floor)
-  local missed = missed_at(position, start, log_end, floor)
+-- From a position that stands for what was read before. `accepted` is the purge floor at the time of `groups --seek`.
+local function resume(self, share, topic, position, start, log_end, floor, accepted)
+  local missed = missed_at(position, start, log_end, floor == accepted and -1 or floor)
   share.position = position
   if missed and is_compacted(topic) then return want_resync(share, missed) end
   if position < start or position > log_end then return reset(self, share, position, start, log_end, floor) end
@@ -124,7 +124,7 @@ function Share.locate(self, share)
   if self.commits then commit, message, code = self.commits:get(share.topic, share.partition, id) end
   if message then return nil, message, code end
   local done
-  if commit then done, message, code = resume(self, share, topic, commit.offset, start, log_end, floor)
+  if commit then done, message, code = resume(self, share, topic, commit.offset, start, log_end, floor, commit.purge_floor)
   else done, message, code = reset(self, share, nil, start, log_end, floor) end
   return done and topic, message, code
 end
