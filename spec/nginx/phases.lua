@@ -80,6 +80,8 @@ local CALLS = {
   { "delete_records", function() return topic:delete_records(0) end },
   { "retain", function() return topic:retain() end },
   { "compact", function() return topic:compact() end },
+  { "explain", function() return topic:explain() end },
+  { "erase", function() return topic:erase "absent" end },
   { "maintain", function() return store:maintain() end },
   { "import", function() return store:import("i", "/nowhere") end },
   { "backup", function() return store:backup(phases.path .. "-backup") end },
