@@ -41,6 +41,7 @@ ifeq ($(V),musl)
 override CC := musl-gcc
 override CODECS :=
 override HAS_KAFKA :=
+override HAS_S3 :=
 override CPPFLAGS += -isystem $(O)/include
 CODEC_DIR := $(O)/codecs
 $(shell [ -e $(O)/include/xxhash.h ] || sh tools/musl-headers.sh $(O)/include)
@@ -60,7 +61,7 @@ LDLIBS      := $(CODEC_LIBS) -lpthread -ldl
 COMPILE = $(call show,CC) $(CC) -std=gnu11 -D_GNU_SOURCE $(if $(V),-DSDM_ASSERTIONS) -Icsrc $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
 LINK    = $(call show,LD) $(CC) $(CFLAGS) $(SANITIZE) $(LDFLAGS)
 
-CORE_SRC := $(filter-out csrc/lua% csrc/kafka/%,$(sort $(wildcard csrc/*/*.c csrc/*/*/*.c)))
+CORE_SRC := $(filter-out csrc/lua% csrc/kafka/% csrc/s3/%,$(sort $(wildcard csrc/*/*.c csrc/*/*/*.c)))
 LUA_SRC  := $(sort $(wildcard csrc/lua/*.c csrc/lua/*/*.c csrc/lua_common/*.c))
 CORE_OBJ := $(CORE_SRC:csrc/%.c=$(O)/obj/%.o)
 MODULES  := $(if $(LUA_SRC),build/5.4/sediment/core.so build/luajit/sediment/core.so)
@@ -72,6 +73,13 @@ KAFKA_LIBS   = $(shell pkg-config --libs rdkafka)
 KAFKA_OBJ   := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/kafka/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c csrc/format/record.c)
 KAFKA_LUA   := $(sort $(wildcard csrc/lua_kafka/*.c csrc/lua_common/*.c))
 KAFKA_MODULES := $(if $(HAS_KAFKA),build/5.4/sediment/kafka/core.so build/luajit/sediment/kafka/core.so)
+
+# S3 as a remote tier: a module that the core loads on first use, built where libcurl and Expat are.
+HAS_S3    := $(if $(PROBE),$(shell pkg-config --exists 'libcurl >= 7.88' expat 2>/dev/null && echo yes))
+S3_CFLAGS  = $(shell pkg-config --cflags libcurl expat)
+S3_LIBS    = $(shell pkg-config --libs libcurl expat)
+S3_OBJ    := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/s3/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c)
+S3_MODULES := $(if $(HAS_S3),build/libsediment-s3.so build/5.4/sediment/s3.so build/luajit/sediment/s3.so)
 
 KAFKA_TEST_SRC := $(sort $(wildcard spec/c/kafka_*_test.c))
 TEST_SRC   := $(filter-out $(if $(HAS_KAFKA),,$(KAFKA_TEST_SRC)),$(sort $(wildcard spec/c/*_test.c)))
@@ -85,7 +93,7 @@ C_TESTS    := $(patsubst spec/c/%.c,$(O)/spec/%,$(if $(filter tsan,$(V)),$(TSAN_
 .PHONY: all help deps torture flips sweeps kills sabotage test tidy rockspec-check c-tests env demo bench kafka install uninstall clean list-c-tests
 MAKEFLAGS += --no-print-directory
 
-all: build/libsediment.a $(MODULES) $(KAFKA_MODULES)  ## build the library and the modules for both Luas (default; VERBOSE=1)
+all: build/libsediment.a $(MODULES) $(KAFKA_MODULES) $(S3_MODULES)  ## build the library and the modules for both Luas (default; VERBOSE=1)
 
 # The same for other targets to call, without make's "Nothing to be done".
 .PHONY: built
@@ -141,6 +149,14 @@ $(O)/$(1)/sediment/kafka/core.so: $$(patsubst csrc/%.c,$(O)/$(1)/obj/%.o,$$(KAFK
 endef
 $(eval $(call kafka_module,5.4))
 $(eval $(call kafka_module,luajit))
+
+$(O)/obj/s3/%.o: csrc/s3/%.c Makefile
+	@mkdir -p $(@D)
+	$(COMPILE) $(S3_CFLAGS) -c -o $@ $<
+
+$(O)/libsediment-s3.so $(O)/5.4/sediment/s3.so $(O)/luajit/sediment/s3.so: $(S3_OBJ)
+	@mkdir -p $(@D)
+	$(LINK) -shared -o $@ $^ $(S3_LIBS) -lpthread -ldl
 
 # ---- C tests: each spec/c/*_test.c is a program; what else is in spec/c/ is linked in where it is used ----
 
@@ -231,7 +247,7 @@ $(O)/5.4/host: spec/support/host.c $(if $(filter tsan,$(V)),$(O)/spec/obj/c11_th
 	$(COMPILE) $(CFLAGS_5.4) -rdynamic -o $@ $(filter %.c %.o,$^) $(LIBS_5.4) -lpthread
 
 .PHONY: hosted
-hosted: $(O)/5.4/host $(O)/5.4/sediment/core.so $(if $(HAS_KAFKA),$(O)/5.4/sediment/kafka/core.so)
+hosted: $(O)/5.4/host $(O)/5.4/sediment/core.so $(if $(HAS_KAFKA),$(O)/5.4/sediment/kafka/core.so) $(if $(HAS_S3),$(O)/5.4/sediment/s3.so)
 
 # ---- processes killed at any moment, on real files ----
 
@@ -355,7 +371,7 @@ sabotage:  ## check that the tests catch each mutation (ONLY=pattern JOBS=n)
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-sabotage.sh '$(ONLY)'
 
 .PHONY: cycles-check
-cycles-check: $(sort $(CORE_OBJ) $(if $(HAS_KAFKA),$(KAFKA_OBJ)) $(patsubst csrc/%.c,$(O)/5.4/obj/%.o,$(LUA_SRC) $(if $(HAS_KAFKA),$(KAFKA_LUA))))
+cycles-check: $(sort $(CORE_OBJ) $(if $(HAS_S3),$(S3_OBJ)) $(if $(HAS_KAFKA),$(KAFKA_OBJ)) $(patsubst csrc/%.c,$(O)/5.4/obj/%.o,$(LUA_SRC) $(if $(HAS_KAFKA),$(KAFKA_LUA))))
 	@sh tools/check-cycles.sh $^
 
 rockspec-check:
@@ -493,11 +509,13 @@ INCLUDES = $(filter csrc/%,$(shell $(CC) -MM -Icsrc csrc/sediment.h))
 at = $(DESTDIR)$(PREFIX)
 abi = $(if $(filter luajit,$(1)),5.1,$(1))
 
-install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
+install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES)) $(S3_MODULES)  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
 	@set -e; $(foreach v,$(INSTALL_FOR), \
 	  (cd lua && find . -name '*.lua') | while read -r f; do install -D -m 644 "lua/$$f" "$(at)/share/lua/$(call abi,$(v))/$$f"; done; \
 	  install -D -m 755 build/$(v)/sediment/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/core.so'; \
-  $(if $(HAS_KAFKA),install -D -m 755 build/$(v)/sediment/kafka/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/kafka/core.so';)) \
+  $(if $(HAS_KAFKA),install -D -m 755 build/$(v)/sediment/kafka/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/kafka/core.so';) \
+	  $(if $(HAS_S3),install -D -m 755 build/$(v)/sediment/s3.so '$(at)/lib/lua/$(call abi,$(v))/sediment/s3.so';)) \
+	$(if $(HAS_S3),install -D -m 755 build/libsediment-s3.so '$(at)/lib/libsediment-s3.so';) \
 	for f in $(INCLUDES); do install -D -m 644 "$$f" "$(at)/include/sediment/$${f#csrc/}"; done; \
 	install -D -m 644 build/libsediment.a '$(at)/lib/libsediment.a'; \
 	for f in $(wildcard bin/*); do install -D -m 755 "$$f" "$(at)/$$f"; \
@@ -516,7 +534,7 @@ install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KA
 
 uninstall:  ## remove the installed files (PREFIX= DESTDIR=)
 	rm -rf $(foreach v,5.4 5.1,'$(at)/share/lua/$(v)/sediment' '$(at)/share/lua/$(v)/resty/sediment.lua' '$(at)/share/lua/$(v)/resty/sediment' '$(at)/lib/lua/$(v)/sediment') \
-	  '$(at)/include/sediment' '$(at)/lib/libsediment.a' '$(at)/lib/pkgconfig/sediment.pc' \
+	  '$(at)/include/sediment' '$(at)/lib/libsediment.a' '$(at)/lib/libsediment-s3.so' '$(at)/lib/pkgconfig/sediment.pc' \
 	  '$(at)/$(MAN_PAGE)' $(foreach s,$(SHELLS),'$(at)/$(COMPLETION_$(s))') \
 	  '$(at)/share/doc/sediment' $(foreach f,$(wildcard bin/*),'$(at)/$(f)')
 

@@ -5,9 +5,8 @@
 local root = arg[1] or "."
 
 local LAYERS = {
-  "base", "os", "format", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "config", "catalog", "table",
-  "store",
-  "inspect", "lua_common", "lua", "kafka", "lua_kafka",
+  "base", "os", "format", "remote", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "config", "catalog",
+  "table", "tier", "store", "inspect", "lua_common", "lua", "kafka", "lua_kafka", "s3",
 }
 local SOURCES_MAX = 20                    -- in one directory
 local rank = {}
@@ -19,6 +18,7 @@ local FROM_PUBLIC = { base = true, format = true }
 -- Stores on a cluster stand beside those in folders: nothing of one knows of the other, but for what the two bindings share.
 local BESIDE = {
   kafka = { base = true, ["os/thread.h"] = true, kafka = true },
+  s3 = { base = true, os = true, ["remote/request.h"] = true, s3 = true },
   lua_kafka = { base = true, os = true, lua_common = true, kafka = true, lua_kafka = true },
   lua_common = { base = true, format = true, lua_common = true },
   -- The binding reaches the storage engine through sediment.h and these headers only.
@@ -27,7 +27,7 @@ local BESIDE = {
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
     ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
     ["store/delete_async.h"] = true,
-    ["store/topic.h"] = true,
+    ["store/topic.h"] = true, ["tier/tier.h"] = true, ["log/read/reader.h"] = true,
   },
 }
 

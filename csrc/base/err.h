@@ -32,6 +32,7 @@
   X(UNAVAILABLE, -23, "unavailable")                                                                                               \
   X(TIMEOUT, -24, "timeout")                                                                                                       \
   X(UNAUTHORIZED, -25, "unauthorized")                                                                                             \
+  X(WOULD_BLOCK, -26, "would_block")                                                                                               \
   X(MISUSE, -21, "misuse") /* a wrong argument or config; Lua raises it instead of returning it */
 
 typedef enum sdm_code {

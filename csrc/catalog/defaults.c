@@ -1,5 +1,8 @@
 #include "catalog/defaults.h"
 
+#include <stdio.h>
+#include <string.h>
+
 static bool is_offsets_retention(const char *name) {
   return sdm_options_is(name, SDM_OFFSETS_RETENTION);
 }
@@ -24,11 +27,25 @@ static bool suits_every_topic(const sdm_store *s, const sdm_config_set *defaults
   return true;
 }
 
+static int check_tiered_topics(const sdm_store *s, const sdm_saved_defaults *defaults) {
+  sdm_log_config cfg;
+  for (size_t i = 0; i < s->topics.count; i++) {
+    const sdm_topic_entry *e = s->topics.entries[i];
+    if (e->state != SDM_TOPIC_LIVE || !sdm_config_is_tiered(&e->config)) continue;
+    int rc = sdm_config_effective(&e->config, &defaults->configs, &cfg);
+    if (rc == 0) rc = sdm_config_check_tiering(&cfg, true, *defaults->remote_url);
+    if (rc != 0) return sdm_fail_within(rc, "topic '%s': ", e->name);
+  }
+  return 0;
+}
+
 /* Needs the topics lock. */
 static int save(sdm_store *s, const sdm_saved_defaults *changed) {
   sdm_saved_defaults before = s->topics.defaults;
-  int rc = 0;
+  int rc = check_tiered_topics(s, changed);
+  if (rc != 0) return rc;
   if (!sdm_config_equal(&changed->configs, &before.configs) ||
+      strcmp(changed->remote_url, before.remote_url) != 0 ||
       changed->offsets_retention_minutes != before.offsets_retention_minutes) {
     s->topics.defaults = *changed;
     rc = sdm_store_topics_save(s);
@@ -36,6 +53,23 @@ static int save(sdm_store *s, const sdm_saved_defaults *changed) {
   }
   sdm_store_update_defaults(s);
   return rc;
+}
+
+int sdm_defaults_save_url(sdm_store *s, const char *url) {
+  int rc = sdm_store_topics_lock(s);
+  if (rc < 0) return rc;
+  sdm_saved_defaults changed = s->topics.defaults;
+  snprintf(changed.remote_url, sizeof changed.remote_url, "%s", url);
+  rc = save(s, &changed);
+  sdm_store_topics_unlock(s);
+  return rc;
+}
+
+bool sdm_store_has_tier(sdm_store *s) {
+  sdm_mutex_lock(&s->lock);
+  bool has = *s->topics.defaults.remote_url;
+  sdm_mutex_unlock(&s->lock);
+  return has;
 }
 
 static int merge_locked(sdm_store *s, const sdm_settings *configs, int64_t offsets_retention) {
@@ -103,6 +137,8 @@ int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t coun
   for (size_t i = 0; rc == 0 && i < count; i++) {
     if (is_offsets_retention(names[i])) {
       left.offsets_retention_minutes = 0;
+    } else if (sdm_options_is(names[i], SDM_REMOTE_URL)) {
+      *left.remote_url = 0;
     } else {
       sdm_config_reset(&local, names[i]);
       rc = sdm_config_reset(&left.configs, names[i]);

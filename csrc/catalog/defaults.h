@@ -8,4 +8,7 @@
 /* Saves those that an open was given, key by key. A read-only store keeps them in memory. */
 int sdm_defaults_merge(sdm_store *s, const sdm_store_options *given);
 
+int sdm_defaults_save_url(sdm_store *s, const char *url);
+bool sdm_store_has_tier(sdm_store *s);
+
 #endif

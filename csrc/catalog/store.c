@@ -45,6 +45,7 @@ void sdm_store_unref(sdm_store *s) {
   sdm_offsets_forget(&s->env);
   sdm_topics_free(&s->topics);
   sdm_membership_free(s);
+  sdm_remote_unref(s->env.remote);
   sdm_fs_unref(s->pinned);
   sdm_mutex_destroy(&s->lock);
   sdm_throttle_destroy(&s->throttle);

@@ -71,6 +71,7 @@ struct sdm_store {
   sdm_config_set defaults;                 /* in effect: the saved ones, with local_defaults on top */
   sdm_config_set local_defaults;           /* given to an open that could not save them */
   sdm_options options;
+  bool own_remote_url;                     /* a read-only open has overridden the saved one */
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
   sdm_open_log *logs;                      /* ascending by topic id, then partition */
   size_t log_count, log_capacity;

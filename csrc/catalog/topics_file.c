@@ -102,6 +102,11 @@ static int take_default(parser *p, char *rest) {
   sdm_options options;
   const char *name = take_word(&rest);
   if (!rest) return bad(p, "a default needs a name and a value");
+  if (strcmp(name, SDM_REMOTE_URL) == 0) {
+    if (sdm_remote_set(NULL, name, rest) < 0) return bad(p, "bad " SDM_REMOTE_URL);
+    memcpy(d->remote_url, rest, strlen(rest) + 1);
+    return 0;
+  }
   if (strcmp(name, SDM_OFFSETS_RETENTION) != 0) return sdm_config_decode_line(&d->configs, name, rest) < 0 ? bad(p, sdm_errmsg()) : 0;
   sdm_options_default(&options);
   sdm_setting setting = {name, {.type = SDM_VALUE_STRING, .string = rest}};
@@ -165,9 +170,10 @@ static int encode_entry(const sdm_topic_entry *e, sdm_buf *out) {
 
 /* A release that would ignore the defaults, and delete by its own, rejects version 2. */
 static int encode_head(const sdm_saved_defaults *d, sdm_buf *out) {
-  bool none = d->offsets_retention_minutes == 0 && sdm_config_equal(&d->configs, &(sdm_config_set){0});
+  bool none = !*d->remote_url && d->offsets_retention_minutes == 0 && sdm_config_equal(&d->configs, &(sdm_config_set){0});
   int rc = sdm_buf_printf(out, "%s\n", none ? HEAD : HEAD_WITH_DEFAULTS);
   if (rc == 0) rc = sdm_config_encode(&d->configs, out, "default ");
+  if (rc == 0 && *d->remote_url) rc = sdm_buf_printf(out, "default " SDM_REMOTE_URL " %s\n", d->remote_url);
   if (rc < 0 || d->offsets_retention_minutes == 0) return rc;
   return sdm_buf_printf(out, "default " SDM_OFFSETS_RETENTION " %" PRId64 "\n", d->offsets_retention_minutes);
 }

@@ -21,6 +21,7 @@ typedef struct sdm_topic_entry {
 typedef struct sdm_saved_defaults {
   sdm_config_set configs;
   int64_t offsets_retention_minutes;      /* 0: not set */
+  char remote_url[SDM_URL_MAX + 1];       /* "": not set */
 } sdm_saved_defaults;
 
 typedef struct sdm_topics_file {

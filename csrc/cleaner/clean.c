@@ -19,6 +19,7 @@
 #include "log/offsets.h"
 #include "log/write/swap.h"
 #include "log/write/write.h"
+#include "remote/manifest.h"
 
 /* ---- (1) ---- */
 
@@ -360,6 +361,8 @@ static int clean_as_configured(sdm_log *l, const sdm_log_config *cfg, const sdm_
 int sdm_clean(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t now, sdm_compact_report *report) {
   double began = sdm_monotonic_seconds();
   int64_t corrupt = report->corrupt, partitions = report->partitions;
+  /* A topic that was tiered until just now must first leave its tier. */
+  if (sdm_fs_info_in(l->fs, l->dir, SDM_TIERED_NAME, &(sdm_file_info){0}) == 0) return 0;
   int rc = o->unless_busy ? sdm_maintenance_try(l) : sdm_maintenance_lock(l);
   if (o->unless_busy && rc == 0) return 0;
   if (rc < 0) return sdm_cleaning_ended(l, now, rc);

@@ -41,7 +41,7 @@ static int erase_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, bool
   int64_t start = sdm_log_start(l), next_base = INT64_MAX;
   if (!force && within_a_day(l->prefix_erased_ms, now)) return 0;
   int rc = sdm_log_find(l, start, &s, &next_base);
-  if (s && next_base != INT64_MAX && s->base_offset < start &&
+  if (s && !sdm_segment_is_remote(s) && next_base != INT64_MAX && s->base_offset < start &&
       (force || !within_a_day(s->modified_ms, now))) {
     rc = has_erasable(s, start);
   }

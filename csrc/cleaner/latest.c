@@ -8,6 +8,7 @@
 
 typedef struct latest {
   sdm_offset_map map;
+  sdm_reader *unmapped;
 } latest;
 
 static bool wants(void *context, const sdm_record *r) {
@@ -18,24 +19,24 @@ static bool wants(void *context, const sdm_record *r) {
 
 static void free_latest(void *context) {
   latest *l = context;
+  sdm_reader_close(l->unmapped);
   sdm_offset_map_free(&l->map);
   sdm_free(l);
 }
 
-static int map_keys(sdm_log *log, int64_t from, int64_t to, unsigned flags, latest *l) {
-  sdm_reader *r;
+/* Can be repeated after SDM_WOULD_BLOCK. */
+static int map_keys(void *context) {
+  latest *l = context;
   sdm_record record;
-  int rc = sdm_reader_open(log, from, to, flags, &r);
-  if (rc < 0) return rc;
-  while ((rc = sdm_reader_next(r, &record)) == 1) {
+  int rc = 0;
+  while (l->unmapped && (rc = sdm_reader_next(l->unmapped, &record)) == 1) {
     if (record.key_size < 0) continue;
-    if (!sdm_offset_map_put(&l->map, sdm_hash128(record.key, (size_t)record.key_size), record.offset)) {
-      rc = sdm_no_memory();
-      break;
-    }
+    if (!sdm_offset_map_put(&l->map, sdm_hash128(record.key, (size_t)record.key_size), record.offset)) return sdm_no_memory();
   }
-  sdm_reader_close(r);
-  return rc;
+  if (rc < 0) return rc;
+  sdm_reader_close(l->unmapped);
+  l->unmapped = NULL;
+  return 0;
 }
 
 /* A map's usual first size would dominate the cost of a topic with many small partitions. */
@@ -54,13 +55,14 @@ int sdm_reader_open_latest(sdm_log *log, int64_t from, int64_t to, unsigned flag
   if (rc == 0) rc = sdm_reader_open(log, from, to, flags, &r);
   if (rc == 0 && dirty < from) dirty = from;
   if (rc == 0) rc = sdm_offset_map_init(&l->map, map_budget(to - dirty), 0.75);
-  if (rc == 0 && dirty < to) rc = map_keys(log, dirty, to, flags, l);
-  if (rc < 0) {
+  if (rc == 0 && dirty < to) rc = sdm_reader_open(log, dirty, to, flags, &l->unmapped);
+  if (rc == 0) rc = map_keys(l);
+  if (rc < 0 && rc != SDM_WOULD_BLOCK) {
     sdm_reader_close(r);
     free_latest(l);
     return rc;
   }
-  sdm_reader_set_filter(r, &(sdm_reader_filter){.wants = wants, .free = free_latest, .context = l});
+  sdm_reader_set_filter(r, &(sdm_reader_filter){.wants = wants, .free = free_latest, .context = l, .prepare = map_keys});
   *out = r;
   return 0;
 }

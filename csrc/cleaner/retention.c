@@ -134,7 +134,7 @@ static int roll_unless_changed(retention *r, size_t *n) {
 
 static int rename_one(retention *r, size_t i) {
   int64_t base = r->segments[i]->base_offset;
-  int rc = sdm_retire(r->log, r->segments[i], r->now);
+  int rc = sdm_segment_is_remote(r->segments[i]) ? 0 : sdm_retire(r->log, r->segments[i], r->now);
   return rc == 0 ? sdm_log_edit_segments(r->log, base, base + 1, NULL) : rc;
 }
 
@@ -165,7 +165,7 @@ static int delete_oldest(retention *r, size_t n, sdm_retain_report *report) {
   rc = sdm_tombstones_leave_with(r->log, r->segments, n);
   if (rc == 0 && start > atomic_load(&r->log->control->durable_end)) rc = r->log->fs->sync_dir(r->log->fs, r->log->dir, NULL);   /* a segment begins there, for good */
   if (rc == 0) rc = sdm_log_set_start(r->log, start);
-  if (rc == SDM_DISK_FULL) rc = 0;         /* start_with_first moves it */
+  if (rc == SDM_DISK_FULL && !r->cfg->remote_enable) rc = 0;         /* start_with_first moves it */
   return rc == 0 ? rename_oldest(r, n, report) : rc;
 }
 

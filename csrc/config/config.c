@@ -29,9 +29,10 @@ static const sdm_word TIMESTAMP_TYPES[] = { { "CreateTime", 0 }, { "LogAppendTim
 
 enum row {
   CLEANUP_POLICY, COMPRESSION_GZIP_LEVEL, COMPRESSION_LZ4_LEVEL, COMPRESSION_TYPE, COMPRESSION_ZSTD_LEVEL, DELETE_RETENTION_MS,
-  FILE_DELETE_DELAY_MS, FLUSH_MESSAGES, FLUSH_MS, INDEX_INTERVAL_BYTES, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES,
+  FILE_DELETE_DELAY_MS, FLUSH_MESSAGES, FLUSH_MS, INDEX_INTERVAL_BYTES, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES,
   MESSAGE_TIMESTAMP_AFTER_MAX_MS, MESSAGE_TIMESTAMP_BEFORE_MAX_MS, MESSAGE_TIMESTAMP_TYPE, MIN_CLEANABLE_DIRTY_RATIO,
-  MIN_COMPACTION_LAG_MS, POLICY_INTERVAL_MS, POLICY_SCRIPT, PREALLOCATE, RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_INDEX_BYTES, SEGMENT_JITTER_MS, SEGMENT_MS,
+  MIN_COMPACTION_LAG_MS, POLICY_INTERVAL_MS, POLICY_SCRIPT, PREALLOCATE, REMOTE_LOG_COPY_DISABLE, REMOTE_LOG_DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE,
+  RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_INDEX_BYTES, SEGMENT_JITTER_MS, SEGMENT_MS,
   ROWS
 };
 
@@ -47,6 +48,8 @@ static const sdm_rule RULES[] = {
   INT("flush.messages", SDM_UNIT_NONE, FOREVER, 1, FOREVER),
   INT("flush.ms", MS, FOREVER, 0, FOREVER),
   INT("index.interval.bytes", BYTES, 4096, 0, INT32_MAX),
+  INT("local.retention.bytes", BYTES, SDM_LOCAL_AS_TOTAL, -2, FOREVER),
+  INT("local.retention.ms", MS, SDM_LOCAL_AS_TOTAL, -2, FOREVER),
   INT("max.compaction.lag.ms", MS, FOREVER, 1, FOREVER),
   INT("max.message.bytes", BYTES, 1048588, 0, INT32_MAX),
   INT("message.timestamp.after.max.ms", MS, 3600000, 0, FOREVER),
@@ -57,6 +60,9 @@ static const sdm_rule RULES[] = {
   INT("policy.interval.ms", MS, 3600000, 1, FOREVER),
   { "policy.script", SDM_RULE_SCRIPT, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
   { "preallocate", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
+  { "remote.log.copy.disable", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
+  { "remote.log.delete.on.disable", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
+  { "remote.storage.enable", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
   INT("retention.bytes", BYTES, -1, INT64_MIN, FOREVER),
   INT("retention.ms", MS, 7 * DAY, -1, FOREVER),
   INT("segment.bytes", BYTES, 1073741824, 14, INT32_MAX),
@@ -128,6 +134,7 @@ static int apply_one(sdm_config_set *set, unsigned *seen, const sdm_setting *s, 
   const sdm_synonym *synonym = is_default ? sdm_synonym_find(s->name) : NULL;
   ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : s->name);
   if (i < 0) return refuse_unknown(s->name);
+  if (is_default && i == REMOTE_STORAGE_ENABLE) return sdm_fail(SDM_MISUSE, "config '%s': it has no default; set it for each topic", RULES[i].name);
   sdm_rule rule = RULES[i];
   if (synonym) rule.name = synonym->name;
   if (synonym && i == RETENTION_MS) rule.min = INT64_MIN;        /* A broker takes any negative time as unlimited. */
@@ -179,6 +186,8 @@ int sdm_config_reset(sdm_config_set *set, const char *name) {
   if (i == POLICY_SCRIPT) *set->policy_script = '\0';
   return 0;
 }
+
+bool sdm_config_is_tiered(const sdm_config_set *topic) { return topic->integer[REMOTE_STORAGE_ENABLE] != 0; }
 
 bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b) {
   for (size_t i = 0; i < SDM_CONFIGS; i++) {
@@ -241,6 +250,11 @@ static void fill(sdm_log_config *c, const int64_t *v) {
   c->zstd_level = (int)v[COMPRESSION_ZSTD_LEVEL];
   c->flush_messages = v[FLUSH_MESSAGES];
   c->flush_ms = v[FLUSH_MS];
+  c->remote_enable = v[REMOTE_STORAGE_ENABLE] != 0;
+  c->remote_copy_disable = v[REMOTE_LOG_COPY_DISABLE] != 0;
+  c->remote_delete_on_disable = v[REMOTE_LOG_DELETE_ON_DISABLE] != 0;
+  c->local_retention_ms = v[LOCAL_RETENTION_MS];
+  c->local_retention_bytes = v[LOCAL_RETENTION_BYTES];
   c->preallocate = v[PREALLOCATE] != 0;
   c->policy_interval_ms = v[POLICY_INTERVAL_MS];
 }

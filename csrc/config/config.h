@@ -8,9 +8,10 @@
 
 #include "base/buf.h"
 #include "log/log_config.h"
+#include "remote/remote.h"
 #include "sediment.h"
 
-#define SDM_CONFIGS 26        /* rows of the table in config.c (checked there) */
+#define SDM_CONFIGS 31        /* rows of the table in config.c (checked there) */
 
 enum { SDM_PARTITIONS_MAX = 100000 };     /* of a topic */
 
@@ -46,6 +47,9 @@ void sdm_config_copy_compaction_lags(sdm_config_set *to, const sdm_config_set *f
 /* Typed effective values. Rules between configs are checked (min.compaction.lag.ms <= max.compaction.lag.ms): SDM_MISUSE. */
 int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *store, sdm_log_config *out);
 
+bool sdm_config_is_tiered(const sdm_config_set *topic);
+int sdm_config_check_tiering(const sdm_log_config *c, bool was_enabled, bool has_url);       /* before a change of configs; SDM_MISUSE */
+
 /* That of file.delete.delay.ms, which has no part in those rules: a topic can be deleted under defaults that contradict it. */
 int64_t sdm_config_file_delete_delay_ms(const sdm_config_set *topic, const sdm_config_set *store);
 
@@ -79,6 +83,8 @@ typedef struct sdm_options {
   int64_t offsets_retention_minutes;      /* offsets.retention.minutes */
   int64_t offsets_check_interval_ms;      /* offsets.retention.check.interval.ms */
   int64_t offset_metadata_max_bytes;      /* offset.metadata.max.bytes */
+  int64_t remote_task_interval_ms;        /* remote.log.manager.task.interval.ms */
+  int64_t remote_timeout_ms;              /* remote.storage.timeout.ms */
 } sdm_options;
 
 bool sdm_options_has(const char *name);    /* dotted or with underscores */
@@ -87,6 +93,10 @@ int sdm_options_get(const sdm_options *o, const char *name, int64_t *out);     /
 void sdm_options_default(sdm_options *o);
 int sdm_options_apply(sdm_options *o, const sdm_settings *given);      /* SDM_MISUSE as above */
 int sdm_options_parse(sdm_options *o, const sdm_settings *given);      /* the same, without the advice for topic configs */
+
+/* The options whose values are text stay out of sdm_options. Both functions expect validated settings. */
+const char *sdm_options_remote_url(const sdm_settings *given);         /* NULL if it is not given */
+void sdm_options_configure_remote(const sdm_options *o, const sdm_settings *given, sdm_remote *remote);      /* with all but the URL */
 
 bool sdm_store_mode_valid(int64_t mode);
 

@@ -41,6 +41,8 @@ static const option OPTIONS[] = {
   INT("offsets.retention.minutes", SDM_UNIT_NONE, 10080, 1, INT32_MAX, offsets_retention_minutes),
   INT("offsets.topic.num.partitions", SDM_UNIT_NONE, 1, 1, 10000, offsets_partitions),
   INT("offsets.topic.segment.bytes", BYTES, 104857600, 14, INT32_MAX, offsets_segment_bytes),
+  INT("remote.log.manager.task.interval.ms", MS, 30000, 1, INT32_MAX, remote_task_interval_ms),
+  INT("remote.storage.timeout.ms", MS, 30000, 1, INT32_MAX, remote_timeout_ms),
 };
 
 enum { COUNT = sizeof OPTIONS / sizeof *OPTIONS };
@@ -68,9 +70,31 @@ static ptrdiff_t find(const char *name) {
   return -1;
 }
 
-bool sdm_options_has(const char *name) { return find(name) >= 0; }
+/* Returns the dotted name, or NULL. */
+static const char *find_text(const char *name) {
+  const char *known;
+  for (size_t i = 0; (known = sdm_remote_option_name(i)) != NULL && !sdm_options_is(name, known); i++) continue;
+  return known;
+}
 
-bool sdm_options_is(const char *name, const char *dotted) { return find(name) == find(dotted); }
+const char *sdm_options_remote_url(const sdm_settings *given) {
+  for (size_t i = 0; i < given->count; i++) {
+    if (sdm_options_is(given->items[i].name, SDM_REMOTE_URL)) return given->items[i].value.string;
+  }
+  return NULL;
+}
+
+void sdm_options_configure_remote(const sdm_options *o, const sdm_settings *given, sdm_remote *remote) {
+  sdm_remote_set_timeout(remote, o->remote_timeout_ms);
+  for (size_t i = 0; i < given->count; i++) {
+    const char *name = find_text(given->items[i].name);
+    if (name && strcmp(name, SDM_REMOTE_URL) != 0) sdm_remote_set(remote, name, given->items[i].value.string);
+  }
+}
+
+bool sdm_options_has(const char *name) { return find(name) >= 0 || find_text(name); }
+
+bool sdm_options_is(const char *name, const char *dotted) { return sdm_rule_named(&(sdm_rule){.name = dotted}, name); }
 
 int sdm_options_get(const sdm_options *o, const char *name, int64_t *out) {
   ptrdiff_t i = find(name);
@@ -105,6 +129,10 @@ int sdm_options_parse(sdm_options *o, const sdm_settings *given) {
   bool seen[COUNT] = { false };
   for (size_t n = 0; n < given->count; n++) {
     const sdm_setting *s = &given->items[n];
+    const char *text = find_text(s->name);
+    if (text && s->value.type != SDM_VALUE_STRING) return sdm_fail(SDM_MISUSE, "option '%s': a string expected", text);
+    if (text && sdm_remote_set(NULL, text, s->value.string) < 0) return SDM_MISUSE;
+    if (text) continue;
     ptrdiff_t i = find(s->name);
     if (i < 0) return refuse_unknown(s->name);
     if (seen[i]) return sdm_fail(SDM_MISUSE, "option '%s': it is given twice, with dots and with underscores", OPTIONS[i].rule.name);

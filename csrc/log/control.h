@@ -69,6 +69,9 @@ typedef struct sdm_shared_counters {     /* counters.h */
   _Atomic uint64_t records_appended[2], bytes_appended[2];     /* without the stage; one for each slot, published with it */
   _Atomic uint64_t bytes_deleted, bytes_compacted, flushes, flush_us;
   _Atomic uint64_t cleans, last_clean_us, longest_clean_us, dedupe_ppm, maintained_ms;
+  _Atomic uint64_t remote_copied_bytes, remote_copy_errors, remote_fetch_errors, remote_delete_errors;
+  _Atomic uint64_t remote_failed;        /* the negated code of the last round's failure */
+  _Atomic uint64_t remote_synced;        /* the version of the manifest that the tier has, without orphans */
 } sdm_shared_counters;
 
 typedef struct sdm_control {

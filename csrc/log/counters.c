@@ -36,6 +36,11 @@ void sdm_log_get_counters(sdm_log *l, sdm_log_counters *out) {
   read_appended(c, out);
   out->bytes_deleted = bounded(n->bytes_deleted);
   out->bytes_compacted = bounded(n->bytes_compacted);
+  out->remote_copied_bytes = bounded(n->remote_copied_bytes);
+  out->remote_copy_errors = bounded(n->remote_copy_errors);
+  out->remote_fetch_errors = bounded(n->remote_fetch_errors);
+  out->remote_delete_errors = bounded(n->remote_delete_errors);
+  out->remote_failed = -(int)(n->remote_failed & 0xff);
   out->flushes = bounded(n->flushes);
   out->cleans = bounded(n->cleans);
   out->flush_seconds = (double)n->flush_us / MILLION;

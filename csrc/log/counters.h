@@ -15,6 +15,8 @@ typedef struct sdm_log_counters {
   double last_clean_seconds, longest_clean_seconds;
   double dedupe_utilization; /* share of the dedupe buffer that the last pass filled, 0 to 1 */
   int64_t maintained_ms;     /* clock when maintenance last ran, or -1 */
+  int64_t remote_copied_bytes, remote_copy_errors, remote_fetch_errors, remote_delete_errors;
+  int remote_failed;
 } sdm_log_counters;
 
 /* Takes no lock and works on read-only logs. A partition without a control file has counted 0. */

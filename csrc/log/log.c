@@ -20,6 +20,7 @@ void sdm_log_unref(sdm_log *l) {
   sdm_transactions_unref(l->transactions);
   sdm_control_unmap(l->fs, l->control_file, l->control);
   sdm_lock_owner_unref(l->owner);
+  sdm_remote_unref(l->remote);
   sdm_fs_unref(l->pinned);
   sdm_mutex_destroy(&l->lock);
   sdm_mutex_destroy(&l->sync_lock);

@@ -15,6 +15,7 @@
 #include "format/state_file.h"
 #include "log/control.h"
 #include "log/log_config.h"
+#include "remote/remote.h"
 #include "sediment.h"
 #include "segment/segment.h"
 
@@ -46,6 +47,7 @@ typedef struct sdm_env {
   _Atomic int64_t linger_ms, batch_size;   /* read at each append, changed by a later opening in the same process */
   int (*restore_metadata)(struct sdm_env *env, const sdm_log *l);      /* lets sdm_log_flush check the files of the store; may be NULL */
   sdm_deferred deferred;
+  sdm_remote *remote;
 } sdm_env;
 
 struct sdm_transactions;                   /* transactions.h */
@@ -57,6 +59,7 @@ struct sdm_log {
   sdm_env *env;                            /* NULL: a bare directory */
   sdm_fs *fs;
   sdm_fs *pinned;                          /* the reference that keeps `fs` alive, since a log can outlive its store; may be NULL */
+  sdm_remote *remote;                      /* a reference; may be NULL */
   sdm_lock_owner *owner;                   /* a reference; NULL when not writable */
   char *dir;
   char topic[256];
@@ -173,6 +176,8 @@ void sdm_log_last_end(sdm_log *l, sdm_end *out);       /* the same without a loo
 
 /* Bytes of the segment that count now. */
 int sdm_log_segment_limit(sdm_log *l, sdm_segment *s, int64_t *limit);
+
+bool sdm_log_starts_remote(sdm_log *l);                /* as the list stands, its first segment is only in the remote tier */
 
 /* ---- wait.c ---- */
 

@@ -24,7 +24,20 @@ typedef struct sdm_log_config {
   bool preallocate;
   char policy_script[SDM_POLICY_NAME_MAX + 1];                /* its name; "": none */
   int64_t policy_interval_ms;
+  bool remote_enable, remote_copy_disable, remote_delete_on_disable;
+  int64_t local_retention_ms, local_retention_bytes;
 } sdm_log_config;
+
+enum { SDM_LOCAL_AS_TOTAL = -2 };
+
+/* The configs with the limits at which an uploaded segment leaves the local disk in place of the retention limits. */
+static inline sdm_log_config sdm_local_retention(const sdm_log_config *c) {
+  sdm_log_config local = *c;
+  if (c->local_retention_ms != SDM_LOCAL_AS_TOTAL) local.retention_ms = c->local_retention_ms;
+  if (c->local_retention_bytes != SDM_LOCAL_AS_TOTAL) local.retention_bytes = c->local_retention_bytes;
+  if (!c->remote_enable || c->remote_copy_disable) local.retention_ms = local.retention_bytes = -1;
+  return local;
+}
 
 /* segment.ms, or max.compaction.lag.ms where that is shorter and the topic is compacted. */
 static inline int64_t sdm_log_config_segment_ms(const sdm_log_config *c) {

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "log/bare.h"
 #include "log/log.h"
+#include "log/remote_segments.h"
 #include "log/segment_list.h"
 #include "segment/lost.h"
 #include "segment/swap_note.h"
@@ -43,7 +44,7 @@ static int look_at(sdm_log *l, int64_t base, const char *suffix, int64_t active_
   ptrdiff_t i = sdm_segments_floor(l->segments, l->count, base);
   sdm_segment *known = i >= 0 && l->segments[i]->base_offset == base ? l->segments[i] : NULL;
   int rc = *suffix ? sdm_segment_open_suffixed(l->fs, l->dir, base, suffix, out) : sdm_segment_open(l->fs, l->dir, base, l->writable, out);
-  if (rc < 0 || !known || known->inode != (*out)->inode || strcmp(known->suffix, suffix) != 0) return rc;
+  if (rc < 0 || !known || sdm_segment_is_remote(known) || known->inode != (*out)->inode || strcmp(known->suffix, suffix) != 0) return rc;
   bool was_active = known == l->active, is_active = base == active_base;
   if (was_active == is_active && (is_active || known->size == (*out)->size)) {
     sdm_segment_unref(*out);
@@ -91,6 +92,7 @@ static int read_list(sdm_log *l, int64_t active_base, list *out) {
   if (rc == 0 && !l->writable) rc = sdm_swap_pending(l->fs, l->dir, &names, &c.from, &c.to);
   if (rc == 0 && !bare && c.from < c.to) rc = sdm_fail(SDM_NOT_FOUND, "%s: segments are being replaced", l->dir);
   if (rc == 0) rc = add_segments(l, &c, &names, out);
+  if (rc == 0) rc = sdm_log_add_remote_segments(l, &names, &out->items, &out->count, &out->capacity);
   if (rc == SDM_NOT_FOUND && bare) rc = SDM_BUSY;          /* a file that was listed is gone */
   sdm_names_clear(&names);
   if (rc < 0) return rc;
@@ -278,7 +280,7 @@ int sdm_log_segment_limit(sdm_log *l, sdm_segment *s, int64_t *limit) {
     return 0;
   }
   int rc;
-  if ((rc = sdm_segment_file(s, SDM_FILE_LOG, &f)) < 0 || (rc = l->fs->info(f, &info)) < 0) return rc;
+  if ((rc = sdm_segment_file(s, SDM_FILE_LOG, &f)) < 0 || (rc = s->fs->info(f, &info)) < 0) return rc;
   *limit = info.size;
   return 0;
 }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/xxh.h"
 #include "format/batch_records.h"
+#include "remote/manifest.h"
 #include "segment/segment_digest.h"
 
 typedef struct walk {
@@ -177,13 +178,28 @@ static int by_place(const void *a, const void *b) {
   return (x->first > y->first) - (x->first < y->first);
 }
 
+/* Only decided transactions are uploaded, and the manifest lists the aborted ones. */
+static int take_uploaded(sdm_log *l, sdm_transactions *t) {
+  sdm_manifest m;
+  int rc = sdm_manifest_read(l->fs, l->dir, &m);
+  t->aborted = m.aborted;
+  t->count = m.aborted_count;
+  t->capacity = m.aborted_capacity;
+  m.aborted = NULL;
+  sdm_manifest_free(&m);
+  return rc < 0 ? rc : 0;
+}
+
 static int walk_all(sdm_log *l, walk *w) {
   sdm_segment **segments;
   size_t count;
   int rc = sdm_log_segment_refs(l, w->end, &segments, &count);
   if (rc < 0) return rc;
+  size_t first_remote = 0;
+  while (first_remote < count && !sdm_segment_is_remote(segments[first_remote])) first_remote++;
+  if (first_remote < count) rc = take_uploaded(l, w->out);
   for (size_t i = 0; rc == 0 && i < count; i++) {
-    rc = walk_segment(l, w, segments[i]);
+    if (!sdm_segment_is_remote(segments[i])) rc = walk_segment(l, w, segments[i]);
     sdm_segment_rest(segments[i]);
   }
   sdm_segments_unref(segments, count);

@@ -97,6 +97,11 @@ int sdml_push_segments(lua_State *L, sdml_held *held, sdm_log *log);
 /* pushes a table: 0; or a failure's code */
 int sdml_push_log_stats(lua_State *L, sdm_log *log, int64_t now);
 
+/* ---- admin/tier.c ---- */
+struct sdm_remote_stats;
+void sdml_open_tier(lua_State *L);
+int sdml_add_remote_stats(lua_State *L, const struct sdm_remote_stats *s); /* to the top table */
+
 /* ---- roster.c ---- */
 void sdml_open_roster(lua_State *L);
 int sdml_roster_open(lua_State *L);     /* core.roster */

@@ -154,6 +154,7 @@ int luaopen_sediment_core(lua_State *L) {
   lua_pop(L, 5);
   add_functions(L);
   sdml_open_tables(L);
+  sdml_open_tier(L);
   sdml_add_files(L);
   sdml_add_ingest(L);
   sdml_add_inspect(L);

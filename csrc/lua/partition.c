@@ -1,6 +1,7 @@
 /* Bare partitions: a Kafka partition directory, read only; and the tables that tell about a partition, which topics use as well. */
 #include "base/clock.h"
 #include "lua/local.h"
+#include "tier/tier.h"
 
 /* ---- reports ---- */
 
@@ -17,6 +18,9 @@ int sdml_push_segments(lua_State *L, sdml_held *held, sdm_log *log) {
   int rc = sdm_log_segments(log, &list, &count);
   if (rc < 0) return sdml_fail(L, rc);
   held->memory = list;
+  sdm_remote_stats remote;
+  int tiered = sdm_log_get_remote_stats(log, &remote);
+  if (tiered < 0) return sdml_fail(L, tiered);
   lua_createtable(L, (int)count, 0);
   for (size_t i = 0; i < count; i++) {
     lua_createtable(L, 0, 6);
@@ -28,6 +32,11 @@ int sdml_push_segments(lua_State *L, sdml_held *held, sdm_log *log) {
     lua_setfield(L, -2, "state");
     lua_pushstring(L, list[i].path);
     lua_setfield(L, -2, "path");
+    if (tiered) {
+      bool uploaded = i + 1 < count && list[i].base_offset < remote.remote_end && remote.segments > 0;
+      lua_pushstring(L, *list[i].path != '/' ? "remote" : uploaded ? "both" : "local");
+      lua_setfield(L, -2, "tier");
+    }
     lua_rawseti(L, -2, (int)i + 1);
   }
   sdml_drop(held);
@@ -36,7 +45,9 @@ int sdml_push_segments(lua_State *L, sdml_held *held, sdm_log *log) {
 
 int sdml_push_log_stats(lua_State *L, sdm_log *log, int64_t now) {
   sdm_log_stats s;
+  sdm_remote_stats remote;
   int rc = sdm_log_get_stats(log, now, &s);
+  if (rc == 0) rc = sdm_log_get_remote_stats(log, &remote);
   if (rc < 0) return rc;
   lua_createtable(L, 0, 14);
   sdml_set_int(L, "log_start_offset", s.log_start_offset);
@@ -61,7 +72,7 @@ int sdml_push_log_stats(lua_State *L, sdm_log *log, int64_t now) {
   }
   lua_pushnumber(L, s.dirty_ratio);
   lua_setfield(L, -2, "dirty_ratio");
-  return 0;
+  return rc == 1 ? sdml_add_remote_stats(L, &remote) : 0;
 }
 
 /* ---- the userdata ---- */

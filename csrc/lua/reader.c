@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lua/local.h"
+#include "log/read/reader.h"
 
 /* ---- pushing records ---- */
 
@@ -118,6 +119,12 @@ static int give(lua_State *L, sdml_reader *r, const sdm_record *record) {
   return pushed;
 }
 
+/* Only resty/sediment/remote.lua sees this result. */
+static int would_block(lua_State *L) {
+  lua_pushboolean(L, 0);
+  return 1;
+}
+
 /* The function that a generic `for` calls. */
 static int iterate(lua_State *L) {
   sdml_reader *r = lua_touserdata(L, lua_upvalueindex(1));
@@ -127,6 +134,7 @@ static int iterate(lua_State *L) {
   if (rc == 0) rc = advance(L, r, &r->record);
   while (rc == SDM_CORRUPT && r->skips && (rc = step_over(L, r)) == 0) rc = advance(L, r, &r->record);
   if (rc == 1) return give(L, r, &r->record);
+  if (rc == SDM_WOULD_BLOCK) return would_block(L);
   if (rc < 0) return sdml_throw(L, rc);
   lua_pushnil(L);
   return 1;
@@ -149,7 +157,7 @@ static int locate(const sdml_range *range, sdm_log *log, int64_t *from) {
     case SDML_FROM_EARLIEST: return sdm_log_earliest(log, from);
     case SDML_FROM_LATEST: return sdm_log_latest(log, from);
     default:
-      rc = sdm_log_offset_for_time(log, range->from, from);
+      rc = sdm_log_find_time(log, range->from, range->flags, from);
       return rc == 0 ? sdm_log_latest(log, from) : rc;
   }
 }
@@ -189,6 +197,7 @@ int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log 
   int reader = lua_gettop(L);
   r->closed = closed;
   int rc = open_range(range, log, &r->reader);
+  if (rc == SDM_WOULD_BLOCK) return would_block(L);
   if (rc < 0) return sdml_throw(L, rc);
   lua_pushvalue(L, reader);
   lua_pushcclosure(L, iterate, 1);
@@ -214,7 +223,7 @@ int sdml_reader_of_topic(lua_State *L) {
   sdm_log *log;
   sdml_topic *t = sdml_topic_check(L, 1);
   int64_t partition = sdml_int(L, 2, 2, "partition"), from = sdml_int(L, 3, 3, "from");
-  unsigned flags = lua_toboolean(L, 5) ? SDM_READ_UNCOMMITTED : 0;
+  unsigned flags = (lua_toboolean(L, 5) ? SDM_READ_UNCOMMITTED : 0) | t->store->read_flags;
   sdml_reader *r = sdml_new(L, sizeof *r, SDML_READER, 1);
   r->closed = &t->store->closed;
   int rc = sdm_topic_log(t->topic, (int32_t)partition, sdml_last_now(t->store), &log);

@@ -2,7 +2,9 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "log/read/reader.h"
 #include "lua/local.h"
+#include "tier/tier.h"
 
 /* For what does not depend on the time. */
 static sdml_topic *timeless_self(lua_State *L) {
@@ -106,7 +108,7 @@ static int topic_offset_for_time(lua_State *L) {
   int64_t offset = 0, ms = sdml_int(L, 2, 2, "time");
   sdm_log *log;
   int rc = log_to_read(L, 3, &log);
-  if (rc >= 0) rc = sdm_log_offset_for_time(log, ms, &offset);
+  if (rc >= 0) rc = sdm_log_find_time(log, ms, sdml_topic_check(L, 1)->store->read_flags, &offset);
   if (rc != 0) return push_offset(L, rc, offset);
   lua_pushnil(L);
   return 1;
@@ -166,6 +168,7 @@ static int topic_records(lua_State *L) {
   if (rc < 0) return sdml_throw(L, rc);
   sdml_reader *r = sdml_new_reader(L, &range);
   sdml_topic *t = timeless_self(L);
+  range.flags |= t->store->read_flags;
   rc = sdm_topic_log(t->topic, range.partition, sdml_last_now(t->store), &log);
   return rc < 0 ? sdml_throw(L, rc) : sdml_records(L, r, &range, log, &t->store->closed);
 }
@@ -347,8 +350,12 @@ int sdml_store_defaults(lua_State *L) {
   sdm_described saved[SDM_CONFIGS + 1];
   sdml_self(L, SDML_STORE);
   int count = sdm_store_defaults(sdml_store_check(L, 1)->store, saved, sizeof saved / sizeof *saved);
-  if (count < 0) return sdml_fail(L, count);
+  sdm_tier_status tier;
+  int rc = count < 0 ? count : sdm_tier_get_status(sdml_store_check(L, 1)->store, &tier);
+  if (rc != 0) return sdml_fail(L, rc);
   lua_createtable(L, 0, count);
+  lua_pushstring(L, *tier.url ? tier.url : NULL);
+  lua_setfield(L, -2, SDM_REMOTE_URL);
   for (int i = 0; i < count; i++) {
     push_value(L, &saved[i].value);
     lua_setfield(L, -2, saved[i].name);

@@ -35,6 +35,7 @@ typedef struct sdml_store {
   int64_t last_now;                       /* what it said last: finalizers go by it, since they must not call Lua */
   sdm_store *store;
   sdml_roster *rosters;                   /* that came from it: they go when it is closed */
+  unsigned read_flags;                    /* added to those of its readers */
 } sdml_store;
 
 typedef struct sdml_gathered {            /* memory for the records of one call; reused. Zeroed is empty and valid */

@@ -119,3 +119,7 @@ static int by_name(const void *a, const void *b) {
 void sdm_names_sort(sdm_names *n) {
   if (n->count > 1) qsort(n->items, n->count, sizeof *n->items, by_name);
 }
+
+bool sdm_names_has(const sdm_names *sorted, const char *name) {
+  return sorted->count > 0 && bsearch(&name, sorted->items, sorted->count, sizeof *sorted->items, by_name);
+}

@@ -110,5 +110,6 @@ int sdm_fs_sync_parent(sdm_fs *fs, const char *path);      /* so that the absolu
 void sdm_names_clear(sdm_names *n);
 int sdm_names_add(sdm_names *n, const char *name);
 void sdm_names_sort(sdm_names *n);
+bool sdm_names_has(const sdm_names *sorted, const char *name);
 
 #endif

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "remote/manifest.h"
 #include "segment/recover_files.h"
 #include "segment/segment_digest.h"
 #include "segment/swap_note.h"
@@ -118,7 +119,7 @@ static bool has(const folder *d, int64_t base, const char *extension) {
 /* A deletion takes the oldest segments, below the log start, a broker's all files but the digest, which it does not know, and a loss of power what was not
 ** saved. So a .log behind the first that is missing while the others are there, among offsets that are known to have been there, was lost. */
 static bool seems_lost(const folder *d, const entry *e, size_t logs_before) {
-  return e->kind == SDM_FILE_DIGEST && logs_before > 0 && e->base >= d->known_from && e->base < d->known_to && has(d, e->base, "timeindex") && !has(d, e->base, "log");
+  return e->kind == SDM_FILE_DIGEST && (logs_before > 0 || sdm_names_has(&d->names, SDM_TIERED_NAME)) && e->base >= d->known_from && e->base < d->known_to && has(d, e->base, "timeindex") && !has(d, e->base, "log");
 }
 
 /* Binds the digest of `base` to an empty file of that name. 0: there is no digest that says anything. */

@@ -5,7 +5,7 @@
 int sdm_seek_near(sdm_segment *s, sdm_scanner *scan, int64_t offset, int64_t limit) {
   sdm_index_entry e;
   sdm_batch b;
-  if (sdm_segment_lookup(s, offset, limit, &e)) {
+  if ((offset > s->base_offset || !sdm_segment_is_remote(s)) && sdm_segment_lookup(s, offset, limit, &e)) {
     int rc = sdm_segment_scan(s, scan, e.position, limit);
     if (rc < 0) return rc;
     if (sdm_scan_header(scan, &b) == 1 && sdm_batch_last_offset(&b) == e.offset) {

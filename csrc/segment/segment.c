@@ -163,6 +163,7 @@ void sdm_segment_unref(sdm_segment *s) {
   sdm_segment_rest(s);
   if (atomic_fetch_sub_explicit(&s->refs, 1, memory_order_acq_rel) != 1) return;
   close_files(s);
+  if (s->release_fs) s->release_fs(s->fs);
   sdm_mutex_destroy(&s->lock);
   sdm_free(s->dir);
   sdm_free(s);

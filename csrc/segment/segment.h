@@ -24,6 +24,7 @@ typedef enum sdm_file_kind { SDM_FILE_LOG, SDM_FILE_INDEX, SDM_FILE_TIMEINDEX, S
 typedef struct sdm_segment {
   atomic_int refs;
   sdm_fs *fs;
+  void (*release_fs)(sdm_fs *fs);        /* set if `fs` is its own: see remote_segment.h */
   char *dir;
   int64_t base_offset;
   int64_t size;                          /* bytes of the .log that count, once the segment is closed */
@@ -43,6 +44,8 @@ typedef struct sdm_segment {
   struct sdm_digest *digest;             /* NULL: none to go by, if it was asked for (segment_digest.h) */
   bool digest_asked;
 } sdm_segment;
+
+static inline bool sdm_segment_is_remote(const sdm_segment *s) { return s->release_fs != NULL; }
 
 /* "DIR/00000000000000000042.log" + suffix ("", ".deleted", ".cleaned", ".swap"); a fresh string, NULL when memory is short. */
 char *sdm_segment_path(const char *dir, int64_t base_offset, sdm_file_kind kind, const char *suffix);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "segment/remote_segment.h"
 
 enum { LIMIT = 64 << 20 };
 
@@ -34,8 +35,8 @@ static const sdm_digest *digest_of(sdm_segment *s) {
   sdm_mutex_lock(&s->lock);
   if (!s->digest_asked) {
     int64_t size;
-    s->digest_asked = true;
     s->digest = load(s, &size);
+    s->digest_asked = s->digest || !sdm_fetch_failed();
     if (s->digest) s->digest->cut = s->digest->inode == s->inode && s->digest->size > size;
     if (s->digest && s->digest->size != size && !s->digest->cut) {
       sdm_digest_free(s->digest);

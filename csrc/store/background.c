@@ -14,6 +14,7 @@
 #include "store/cleaners.h"
 #include "store/election.h"
 #include "store/upkeep.h"
+#include "tier/tier.h"
 
 enum { TICK_MAX_MS = 500, TICK_MIN_MS = 10 };
 
@@ -24,6 +25,7 @@ struct sdm_background {
   sdm_cond wake;
   bool stop;                               /* guarded by lock */
   sdm_election election;
+  sdm_tier_thread *tier;
   int64_t started_ms;                      /* delays count from here, so that a change of leader does not restart them */
   sdm_cleaners *cleaners;                  /* the round that is going on */
   int64_t next_retention, next_cleaning, next_checkpoint, next_flush;   /* by the monotonic clock */
@@ -135,6 +137,7 @@ static void *run(void *argument) {
     sdm_mutex_unlock(&b->lock);
     if (stop) return NULL;
     work(b);
+    sdm_tier_thread_start(b->store, &b->tier);
   }
 }
 
@@ -165,6 +168,7 @@ void sdm_background_stop(sdm_store *s) {
   sdm_cond_broadcast(&b->wake);
   sdm_mutex_unlock(&b->lock);
   sdm_thread_join(&b->thread);
+  sdm_tier_thread_stop(b->tier);
   if (b->cleaners) sdm_cleaners_end(b->cleaners);
   sdm_deferred_stop(&s->env);
   sdm_cond_destroy(&b->wake);

@@ -10,6 +10,7 @@
 #include "os/host.h"
 #include "store/backup.h"
 #include "store/run_file.h"
+#include "tier/record.h"
 
 #define BACKUP_MARK "sediment.backup"      /* who is filling the folder holds a lock on it */
 
@@ -304,12 +305,22 @@ static int copy_policies(backup *b) {
   return rc;
 }
 
+static int copy_tier_record(backup *b) {
+  sdm_tier_record record = {0};
+  int rc = *b->topics.defaults.remote_url ? sdm_tier_record_read(b->store->env.fs, b->store->env.root, &record) : 0;
+  record.role = SDM_ROLE_COPY;
+  if (rc == 0 && record.tier != 0) rc = sdm_tier_record_write(b->fs, b->to, &record);
+  sdm_tier_record_free(&record);
+  return rc;
+}
+
 /* From the topics file on it is a store; the mark says nothing any more, and may stay. */
 static int finish(backup *b) {
   int rc = write_checkpoint(b, SDM_LOG_START_CHECKPOINT, &b->starts);
   if (rc == 0) rc = write_checkpoint(b, SDM_RECOVERY_CHECKPOINT, &b->recovery);
   if (rc == 0) rc = write_checkpoint(b, SDM_CLEANER_CHECKPOINT, &b->cleaned);
   if (rc == 0) rc = copy_policies(b);
+  if (rc == 0) rc = copy_tier_record(b);
   if (rc == 0) rc = b->fs->sync_dir(b->fs, b->to, NULL);
   if (rc == 0) rc = sdm_fs_sync_parent(b->fs, b->to);
   if (rc == 0) rc = write_topics(b);

@@ -5,6 +5,7 @@
 #include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
 #include "store/upkeep.h"
+#include "tier/tier.h"
 
 static bool is_overdue(sdm_store *s, int64_t last_ms, const sdm_options *o) {
   int64_t interval = o->retention_check_interval_ms;
@@ -47,5 +48,6 @@ void sdm_catch_up(sdm_store *s, int64_t now) {
   }
   sdm_logs_unref(logs, count);
   sdm_store_end_retention(s, now, &(sdm_failure){0}, &(sdm_maintain_report){0});
+  sdm_tier_round(s, false, now);
   if (compacts(&o)) atomic_store(&s->control->compacted_ms, now);
 }

@@ -80,10 +80,11 @@ static int sum_sizes(sdm_log *l, void *context) {
   sdm_end end;
   int rc = sdm_log_segment_refs(l, INT64_MAX, &segments, &count);
   if (rc < 0) return rc;
-  out->segments = (int64_t)count;
-  out->size = 0;
+  out->segments = out->size = 0;
   for (size_t i = 0; rc == 0 && i < count; i++) {
     int64_t size;
+    if (sdm_segment_is_remote(segments[i])) continue;
+    out->segments++;
     rc = sdm_log_segment_limit(l, segments[i], &size);
     if (rc == 0) out->size += size;
     sdm_segment_rest(segments[i]);

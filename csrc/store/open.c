@@ -18,6 +18,7 @@
 #include "store/snapshot_file.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
+#include "tier/tier.h"
 
 static sdm_mutex registry_lock = SDM_MUTEX_INIT_RANKED(SDM_RANK_REGISTRY);
 static sdm_store *registry;
@@ -110,6 +111,7 @@ static int join(sdm_store *s, const sdm_store_options *o, int64_t now) {
 static int take_options(sdm_store *s, const sdm_store_options *o) {
   int rc = sdm_options_apply(&s->options, &o->options);
   if (rc < 0) return rc;
+  sdm_options_configure_remote(&s->options, &o->options, s->env.remote);
   sdm_store_update_defaults(s);
   s->env.linger_ms = s->options.linger_ms;
   s->env.batch_size = s->options.batch_size;
@@ -171,12 +173,14 @@ static int open_fresh(sdm_fs *fs, const char *path, const sdm_store_options *o, 
   sdm_store_saw(s, now);
   s->wall_clock = o->wall_clock;
   s->opened_ms = now;
-  int rc = take_options(s, o);
-  if (rc == 0) rc = pin_root(s);
+  int rc = pin_root(s);
+  if (rc == 0)
+    rc = (s->env.remote = sdm_remote_new(s->env.fs)) ? take_options(s, o) : sdm_no_memory();
   if (rc == 0 && mode && !o->readonly) rc = set_mode_if_new(s, mode);
   if (rc == 0) rc = o->readonly ? fs->boot_id(fs, s->env.boot_id) : join(s, o, now);
   if (rc == 0 && o->readonly) rc = sdm_store_refresh(s);
   if (rc == 0 && o->readonly) rc = sdm_defaults_merge(s, o);
+  if (rc == 0) rc = sdm_tier_configure(s, &o->options);
   if (rc == 0 && o->background && !o->readonly) rc = sdm_background_start(s);
   if (rc < 0) {
     sdm_store_unref(s);
@@ -193,6 +197,7 @@ static int share(sdm_store *s, const sdm_store_options *o) {
   int rc = take_options(s, o);
   sdm_mutex_unlock(&s->lock);
   if (rc == 0) rc = sdm_defaults_merge(s, o);
+  if (rc == 0) rc = sdm_tier_configure(s, &o->options);
   if (rc == 0 && o->background && !o->readonly && !s->background) rc = sdm_background_start(s);
   if (rc < 0) return rc;
   s->handles++;

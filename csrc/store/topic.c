@@ -177,6 +177,7 @@ static int check_policy(sdm_store *s, const char *topic, const sdm_log_config *b
 static int change_config(sdm_store *s, const char *topic, sdm_config_set *set, const sdm_settings *given, const char *const *reset, size_t reset_count, int32_t *partitions) {
   sdm_log_config effective, before = {0};
   int rc = 0;
+  bool was_tiered = sdm_config_is_tiered(set);
   sdm_config_effective(set, &s->defaults, &before);
   if (reset_count > 0) {                   /* a config in both lists would be neither set nor reset for sure */
     sdm_config_set both = {0};
@@ -187,6 +188,7 @@ static int change_config(sdm_store *s, const char *topic, sdm_config_set *set, c
   for (size_t i = 0; rc == 0 && i < reset_count; i++) rc = sdm_config_reset(set, reset[i]);
   if (rc == 0) rc = sdm_config_apply(set, given, partitions);
   if (rc == 0) rc = sdm_config_effective(set, &s->defaults, &effective);
+  if (rc == 0) rc = sdm_config_check_tiering(&effective, was_tiered, *s->topics.defaults.remote_url);
   return rc == 0 ? check_policy(s, topic, &before, &effective) : rc;
 }
 

@@ -16,6 +16,7 @@
 #include "store/run_file.h"
 #include "store/snapshot_erase.h"
 #include "store/topic.h"
+#include "tier/tier.h"
 
 sdm_clean_options sdm_store_clean_options(sdm_store *s, bool force) {
   sdm_mutex_lock(&s->lock);
@@ -172,6 +173,7 @@ int sdm_store_maintain(sdm_store *s, int64_t now, sdm_maintain_report *out) {
   for (size_t i = 0; i < count && (rc = sdm_store_update_logs(s, now)) == 0; i++) sdm_failure_note(&first, sdm_maintain_log(s, logs[i], now, &report));
   sdm_logs_unref(logs, count);
   if (rc < 0) return rc;
+  note(&first, sdm_tier_round(s, true, now), &report);
   sdm_store_end_retention(s, now, &first, &report);
   atomic_store(&s->control->compacted_ms, now);
   sdm_reserve_keep(&s->env);

@@ -15,7 +15,7 @@ typedef enum sdm_table_status {
   SDM_TABLE_DONE,
   SDM_TABLE_REWRITING, /* done, and further steps would advance a rewrite */
   SDM_TABLE_MORE = SDM_TABLE_NO_ROOM,
-  SDM_TABLE_LOCKED /* another handle has the lock, and the caller chose not to wait */
+  SDM_TABLE_LOCKED /* pause first: the lock is taken, or records are being fetched */
 } sdm_table_status;
 
 typedef struct sdm_table { /* for one thread at a time */

@@ -90,9 +90,11 @@ local function open(...) return results(opened(pcall(open_either, ...))) end
 ---@class sediment
 ---@field _VERSION string
 ---@field open fun(path: string, options?: sediment.open_options): sediment.store?, string?, string?
+---@field restore fun(url: string, dir: string, options?: table): table[]?, string?, string?
 ---@field open_partition fun(dir: string): sediment.partition?, string?, string?
 return {
   _VERSION = VERSION,
   open = open,
+  restore = core.restore,
   open_partition = core.open_partition,
 }

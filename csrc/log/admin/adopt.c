@@ -11,6 +11,7 @@
 #include "log/offsets.h"
 #include "log/state.h"
 #include "log/write/write.h"
+#include "remote/manifest.h"
 #include "segment/copy.h"
 #include "segment/lost.h"
 #include "segment/scanner.h"
@@ -61,6 +62,7 @@ static int glance(sdm_adoption *a) {
   sdm_names names = {0};
   bool any = false;
   int rc = a->fs->list(a->fs, a->from, &names);
+  if (sdm_names_has(&names, SDM_TIERED_NAME)) rc = sdm_fail(SDM_UNSUPPORTED, "%s has segments in a remote tier; use sediment copy", a->from);
   for (size_t i = 0; rc == 0 && i < names.count; i++) {
     int64_t base;
     sdm_file_kind kind;

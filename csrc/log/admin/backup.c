@@ -13,6 +13,7 @@
 #include "log/state.h"
 #include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
+#include "remote/manifest.h"
 #include "segment/copy.h"
 #include "segment/reindex.h"
 #include "segment/segment_digest.h"
@@ -84,6 +85,7 @@ static int bind(const backup *b, const sdm_segment *s) {
 
 static int take_closed(backup *b, sdm_segment *s, int64_t next_base) {
   bool copied;
+  if (sdm_segment_is_remote(s)) return 0;
   int rc = take_log(b, s, next_base, &copied);
   for (int k = SDM_FILE_LOG + 1; rc == 0 && k < SDM_FILE_KINDS; k++) rc = take_side_file(b, s, (sdm_file_kind)k);
   char *from = source(s, SDM_FILE_LOG);
@@ -164,10 +166,23 @@ static int write_state(backup *b) {
   return sdm_fs_replace(b->fs, b->to, SDM_STATE_NAME, bytes, sizeof bytes);
 }
 
+/* The copy refers to the same objects, except for segments that were closed after its listing. */
+static int copy_manifest(backup *b) {
+  sdm_manifest m;
+  int rc = sdm_manifest_read(b->log->fs, b->log->dir, &m);
+  for (; m.count > 0 && m.segments[m.count - 1].base_offset >= b->end.active_base; m.count--) m.version = m.parent = 2;      /* Real versions are odd. */
+  bool overtaken = rc == 1 ? m.log_start > b->out->log_start : rc == 0 && sdm_segment_is_remote(b->segments[0]);
+  if (overtaken) rc = sdm_fail(SDM_NOT_FOUND, "%s: remote segments were deleted during the backup", b->log->dir);
+  if (rc == 1) rc = sdm_manifest_write(b->fs, b->to, &m);
+  sdm_manifest_free(&m);
+  return rc;
+}
+
 static int take_small_files(backup *b) {
   int rc = copy_name(b, "partition.metadata");
   if (rc == 0) rc = copy_name(b, SDM_EPOCHS_NAME);
   if (rc == 0) rc = copy_snapshots(b);
+  if (rc == 0) rc = copy_manifest(b);
   return rc == 0 ? write_state(b) : rc;
 }
 

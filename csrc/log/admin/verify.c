@@ -11,9 +11,12 @@
 #include "log/admin/index_audit.h"
 #include "log/bare.h"
 #include "log/offsets.h"
+#include "log/read/reader.h"
+#include "log/remote_segments.h"
 #include "log/stage.h"
 #include "log/state.h"
 #include "log/write/producer_snapshot.h"
+#include "segment/remote_segment.h"
 #include "segment/segment_digest.h"
 #include "segment/walk.h"
 
@@ -34,6 +37,7 @@ typedef struct verification {
   sdm_end end;                           /* of the log, when its active segment was come to */
   uint32_t staged;                       /* bytes in the copy of the stage */
   bool damaged;
+  bool tier_is_down;                     /* it is reported once */
 } verification;
 
 enum { PATIENCE = 8 };                   /* so often what somebody may just be writing or renaming is looked at again */
@@ -219,6 +223,44 @@ static int open_segment(verification *x, const sdm_segment *listed) {
   return x->end.active_base == listed->base_offset ? 0 : sdm_fail(SDM_NOT_FOUND, "%s was rolled during the backup", x->log->dir);
 }
 
+/* What was concluded after a failed fetch is replaced by that failure. */
+static int verify_remote(verification *x, sdm_segment *listed) {
+  const sdm_verify_report before = *x->v->report;
+  if (x->tier_is_down) return 0;
+  x->segment = sdm_segment_ref(listed);
+  x->limit = listed->size;
+  x->attempts = PATIENCE;
+  sdm_remote_segment_drop_cache(listed);
+  sdm_fetch_begin(SDM_FETCH_STRICT);
+  int rc = verify_segment(x);
+  bool failed = sdm_fetch_failed();
+  rc = sdm_log_fetch_end(x->log, x->next_base - 1, rc);
+  if (!failed) return rc;
+  sdm_report_withdraw(x->v->report, &before);
+  if (rc == SDM_OFFSET_OUT_OF_RANGE || rc == SDM_NO_MEMORY) return rc == SDM_NO_MEMORY ? rc : 0;
+  x->tier_is_down = rc != SDM_CORRUPT;
+  return problem(x, -1, listed->base_offset, rc, SDM_HARM_DATA);
+}
+
+/* The uploaded copies of segments that are still local are checked by their checksums. */
+static int verify_copies(verification *x) {
+  sdm_manifest m;
+  char dir[SDM_KEY_MAX];
+  int rc = sdm_manifest_read(x->log->fs, x->log->dir, &m);
+  sdm_partition_key(&m.topic_id, m.topic, m.partition, dir);
+  for (size_t i = 0; rc >= 0 && i < m.count && x->log->remote && !x->tier_is_down; i++) {
+    const sdm_uploaded_segment *u = &m.segments[i];
+    char *key = sdm_segment_path(dir, u->base_offset, SDM_FILE_LOG, "");
+    rc = key ? sdm_log_is_remote_at(x->log, u->base_offset, &(int64_t){0}) : sdm_no_memory();
+    int found = rc == 0 ? sdm_object_verify(&(sdm_objects){.remote = x->log->remote}, NULL, key, u->objects[SDM_FILE_LOG]) : 0;
+    if (found < 0 && u->next_offset > sdm_log_start(x->log)) rc = sdm_report_problem(x->v, key, -1, u->base_offset, found, SDM_HARM_DERIVED);
+    x->tier_is_down = found < 0 && found != SDM_CORRUPT && found != SDM_NOT_FOUND;
+    sdm_free(key);
+  }
+  sdm_manifest_free(&m);
+  return rc < 0 ? rc : 0;
+}
+
 /* The one that has the offset x->from, or the first behind it. */
 static int find_and_verify(sdm_log *l, void *context) {
   verification *x = context;
@@ -229,8 +271,8 @@ static int find_and_verify(sdm_log *l, void *context) {
   if (rc < 0) return rc;
   if (!listed) return sdm_fail(SDM_NOT_FOUND, "%s: its segments keep changing", l->dir);
   x->base = listed->base_offset;
-  rc = open_segment(x, listed);
-  if (rc == 0) rc = verify_segment(x);
+  if (sdm_segment_is_remote(listed)) rc = verify_remote(x, listed);
+  else if ((rc = open_segment(x, listed)) == 0) rc = verify_segment(x);
   sdm_segment_unref(x->segment);
   x->segment = NULL;
   sdm_segment_unref(listed);
@@ -365,7 +407,8 @@ static int verify(verification *x) {
   if (rc == 0) rc = read_state(x);
   if (rc == 0) rc = verify_epochs(x);
   if (rc == 0) rc = check_bounds(x);
-  return rc == 0 ? verify_segments(x) : rc;
+  if (rc == 0) rc = verify_segments(x);
+  return rc == 0 ? verify_copies(x) : rc;
 }
 
 int sdm_verify_log(sdm_log *l, sdm_verification *v) {

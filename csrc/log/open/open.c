@@ -97,6 +97,7 @@ int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_l
   sdm_free(dir);
   if (!l) return sdm_no_memory();
   l->env = env;
+  l->remote = sdm_remote_ref(env->remote);
   l->config = *cfg;
   l->writable = env->writable;
   if (!env->writable) l->pinned = sdm_fs_ref(l->fs);
@@ -126,6 +127,7 @@ static int open_bare(sdm_fs *fs, sdm_env *store, const char *dir, sdm_log **out)
   sdm_file_info info;
   if (!l) return sdm_no_memory();
   l->bare_store = store;
+  l->remote = store ? sdm_remote_ref(store->remote) : NULL;
   int rc = l->fs->path_info(l->fs, l->dir, &info);
   if (rc == 0 && !info.directory) rc = sdm_no_directory(l->dir);
   if (rc == 0) rc = sdm_bare_open(l);

@@ -19,6 +19,7 @@
 #include "format/epochs.h"
 #include "format/state_file.h"
 #include "log/offsets.h"
+#include "log/remote_segments.h"
 #include "log/stage.h"
 #include "log/state.h"
 #include "log/write/producer_snapshot.h"
@@ -44,6 +45,7 @@ typedef struct recovery {
   bool hole;                             /* a closed segment has lost its end with the power: what is left behind it does not continue it */
   bool doubtful;                         /* its newer slot may be damaged, and no page tells what it said */
   int64_t log_start, recovery_point, clean_offset;       /* from the checkpoints; -1: none */
+  int64_t uploaded_start, uploaded_end;
   int32_t leader_epoch;                  /* the last one of the log */
   int64_t *bases;
   size_t count;
@@ -98,7 +100,7 @@ static int read_before(recovery *r) {
   int rc = sdm_log_state_read(l->fs, l->dir, &r->state);
   if (rc < 0) return rc;
   if (!r->same_boot && r->state.damaged) doubt_state(r);
-  if ((rc = read_leader_epoch(r)) < 0) return rc;
+  if ((rc = read_leader_epoch(r)) < 0 || (rc = sdm_log_uploaded_range(l, &r->uploaded_start, &r->uploaded_end)) < 0) return rc;
   r->unsaved = sdm_control_valid(r->before, l->env->boot_id) && r->before->state_sequence < r->state.sequence;
   if (r->state.clean) r->same_boot = r->staged = false;      /* nothing was appended since, and the state file has a checksum */
   if ((rc = sdm_offsets_find(l->env, SDM_LOG_START_CHECKPOINT, l->topic, l->partition, &r->log_start)) < 0) return rc;
@@ -113,7 +115,7 @@ static int64_t next_free_offset(const recovery *r, int64_t found) {
   int64_t least = r->state.clean ? r->state.end : r->state.reserved_end;
   if (r->same_boot) least = atomic_load(&r->before->log_end);
   if (r->same_boot && r->before->least_end > least) least = r->before->least_end;
-  if (r->log_start > least) least = r->log_start;
+  if (r->log_start > least || r->uploaded_end > least) least = r->log_start > r->uploaded_end ? r->log_start : r->uploaded_end;
   return found > least ? found : least;
 }
 
@@ -439,7 +441,7 @@ static int64_t end_with_stage(const recovery *r) {
 static int recover_segments(recovery *r) {
   int64_t start = r->log_start > r->state.log_start ? r->log_start : r->state.log_start;
   int64_t known_to = r->same_boot || r->state.clean ? INT64_MAX : r->recovery_point;
-  int rc = sdm_recover_files(r->log->fs, r->log->dir, start, known_to, &r->bases, &r->count);
+  int rc = sdm_recover_files(r->log->fs, r->log->dir, start > r->uploaded_end ? start : r->uploaded_end, known_to, &r->bases, &r->count);
   int64_t broker_end;
   if (rc == 0) rc = sdm_broker_end(r->log->fs, r->log->dir, &broker_end);
   if (rc < 0) return rc;
@@ -459,7 +461,7 @@ static int recover_segments(recovery *r) {
   if (rc == 0) rc = recover_last(r, r->bases[r->count - 1]);
   if (rc == 0) count_missing(r);
   r->fresh = r->state.sequence == 0 && r->count == 1 && r->end.position == 0;            /* opened before, but never written to */
-  if (r->state.clean && !r->broker && r->bases[0] > start) r->corrupt++;      /* the first was lost: who deletes one says where the log starts */
+  if (r->state.clean && !r->broker && r->bases[0] > start && r->uploaded_start > start) r->corrupt++;      /* the first was lost: who deletes one says where the log starts */
   if (r->doubtful) settle_doubt(r);
   if (r->state.log_start > r->log_start && r->state.log_start <= r->end.sealed_end) r->log_start = r->state.log_start;
   if (rc == 0 && end_with_stage(r) < r->log_start) rc = start_empty(r, next_free_offset(r, r->log_start));
@@ -486,7 +488,7 @@ static void carry_stage(recovery *r) {
 
 static void publish(recovery *r) {
   sdm_control *c = r->log->control;
-  int64_t start = r->bases[0] > r->log_start ? r->bases[0] : r->log_start;
+  int64_t first = r->uploaded_start < r->bases[0] ? r->uploaded_start : r->bases[0], start = first > r->log_start ? first : r->log_start;
   int64_t durable = r->same_boot ? atomic_load(&r->before->durable_end) : r->end.sealed_end;
   int64_t floor = r->same_boot && atomic_load(&r->before->purge_floor) > r->state.purge_floor ? atomic_load(&r->before->purge_floor) : r->state.purge_floor;
   atomic_store(&c->log_start, start);

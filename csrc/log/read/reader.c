@@ -13,9 +13,11 @@
 #include "format/batch_records.h"
 #include "format/short_record.h"
 #include "log/bare.h"
+#include "log/remote_segments.h"
 #include "log/retired.h"
 #include "log/stage.h"
 #include "log/transactions.h"
+#include "segment/remote_segment.h"
 #include "segment/scanner.h"
 #include "segment/seek.h"
 
@@ -24,6 +26,7 @@ struct sdm_reader {
   int64_t next, end;                     /* records with next <= offset < end are still to come */
   int64_t to, seen_end;                  /* as asked for; where the log ended when that was looked at last */
   bool committed;                        /* nothing that is not */
+  unsigned fetch_flags;
   bool sparing;                          /* of the page cache */
   sdm_segment *segment;                  /* in hand, or NULL */
   bool active;                           /* it was the active one when its limit was taken */
@@ -74,6 +77,7 @@ int sdm_reader_open(sdm_log *l, int64_t from, int64_t to, unsigned flags, sdm_re
   r->log = sdm_log_ref(l);
   r->next = from;
   r->to = to;
+  r->fetch_flags = flags & SDM_READ_NO_WAIT ? SDM_FETCH_NO_WAIT : 0;
   r->sparing = flags & SDM_READ_SPARING_CACHE;
   r->committed = !(flags & SDM_READ_UNCOMMITTED);
   if ((rc = take_end(r, end)) < 0) {
@@ -219,7 +223,7 @@ static int check_place(sdm_reader *r, const sdm_batch *b, const uint8_t **bytes)
 
 /* The end of the segment, or what is no batch. Of directories that others wrote: files may be padded, and the index tells of a .log that was cut. */
 static int no_batch(sdm_reader *r, int rc) {
-  bool foreign = !r->log->control && !r->active;
+  bool foreign = !r->log->control && !r->active && !sdm_segment_is_remote(r->segment);
   bool complete = r->log->control && !r->active && r->scanned_end == r->segment_end;      /* Padding can come back after a power failure. */
   if (complete && (rc == 0 || rc == SDM_CORRUPT) && sdm_scan_zeros_follow(&r->scan) == 1) return 0;
   if (foreign && (rc == SDM_CORRUPT || (rc == 0 && r->scan.torn))) {
@@ -305,14 +309,29 @@ static int after_segment(sdm_reader *r) {
   return 0;
 }
 
+/* After a failed fetch nothing that the scanner has concluded counts: the next call seeks to `next` again. */
+static int end_fetch(sdm_reader *r, int64_t next, int rc) {
+  if (sdm_fetch_failed()) {
+    r->in_batch = false;
+    r->next = next;
+    leave_segment(r);
+  } else if (rc == SDM_CORRUPT && r->segment && sdm_segment_is_remote(r->segment)) {
+    if (r->log->writable) r->log->control->counters.remote_fetch_errors++;
+    if (!r->fetch_flags) sdm_remote_segment_drop_cache(r->segment);
+  }
+  return sdm_log_fetch_end(r->log, next, rc);
+}
+
 /* Brings a batch in hand, or next to end. */
 static int advance(sdm_reader *r) {
   while (!r->in_batch && r->next < r->end) {
     int rc = !r->segment && r->log->control ? take_stage(r) : 0;      /* The newest records need no file. */
+    int64_t next = r->next;
+    sdm_fetch_begin(r->fetch_flags);
     if (rc == 0 && !r->segment) rc = find_segment(r);
     if (rc == 0) rc = next_batch(r);
     if (rc == 0) rc = after_segment(r);
-    if (rc < 0) return rc;
+    if ((rc = end_fetch(r, next, rc)) < 0) return rc;
   }
   if (r->in_batch) r->turns = 0;
   return r->in_batch ? 1 : 0;
@@ -378,7 +397,9 @@ int sdm_reader_skip(sdm_reader *r, int64_t *from, int64_t *to) {
     r->in_batch = false;
     if (r->next < r->batch_end) r->next = r->batch_end < r->end ? r->batch_end : r->end;
   } else {
-    rc = r->segment ? skip_batch(r) : skip_segment(r);
+    sdm_fetch_begin(r->fetch_flags);
+    rc = end_fetch(r, *from, r->segment ? skip_batch(r) : skip_segment(r));
+    if (rc == SDM_CORRUPT && !r->segment) rc = skip_segment(r);        /* The rest of its object is lost. */
   }
   *to = r->next;
   return rc;
@@ -389,6 +410,7 @@ __attribute__((noinline)) static int next_record(sdm_reader *r, sdm_record *out)
   for (;;) {
     if (!r->in_batch) {
       int rc = sdm_log_check(r->log);
+      if (rc == 0 && r->filter.prepare) rc = r->filter.prepare(r->filter.context);
       if (rc == 0) rc = advance(r);
       if (rc <= 0) return rc;
     }

@@ -5,6 +5,7 @@
 #include "inspect/forecast.h"
 #include "inspect/purge.h"
 #include "inspect/status.h"
+#include "log/read/reader.h"
 #include "lua/local.h"
 
 /* "Never" becomes math.huge, as does any time after the year 9999. */
@@ -149,6 +150,8 @@ static int timestamp_at(lua_State *L) {
   sdm_reader *reader = NULL;
   sdm_record r = {.timestamp = SDM_NO_TIMESTAMP};
   int rc = check_log(L, &log);
+  /* Metrics must work while the remote tier is down. */
+  if (rc == 0) rc = sdm_log_is_remote_at(log, offset, &r.timestamp);
   if (rc == 0) rc = sdm_reader_open(log, offset, SDM_TO_END, SDM_READ_UNCOMMITTED, &reader);
   if (rc == 0) rc = sdm_reader_next(reader, &r);
   sdm_reader_close(reader);

@@ -1,5 +1,6 @@
 #include "store/table/append.h"
 
+#include "log/read/reader.h"
 #include "log/stage.h"
 #include "store/topic.h"
 
@@ -7,12 +8,12 @@
 static int skip_other_keys(sdm_log *log, sdm_table_write *w) {
   sdm_reader *reader;
   sdm_record r;
-  int rc = sdm_reader_open(log, w->since, SDM_TO_END, 0, &reader);
+  int rc = sdm_reader_open(log, w->since, SDM_TO_END, SDM_READ_NO_WAIT, &reader);
   if (rc != 0) return rc == SDM_OFFSET_OUT_OF_RANGE ? 0 : rc;
   while ((rc = sdm_reader_next(reader, &r)) == 1 && !sdm_same_key(&r, &w->record)) continue;
   int64_t end = sdm_reader_position(reader);
   sdm_reader_close(reader);
-  if (rc != 0) return rc == 1 || rc == SDM_OFFSET_OUT_OF_RANGE ? 0 : rc;
+  if (rc != 0) return rc == 1 || rc == SDM_WOULD_BLOCK || rc == SDM_OFFSET_OUT_OF_RANGE ? 0 : rc;
   if (end == w->since || atomic_load(&log->control->purge_floor) >= w->since) return 0;
   w->since = end;
   return 1;

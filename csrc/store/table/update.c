@@ -2,6 +2,7 @@
 ** partition is current only at or past the cleaned end. */
 #include "store/table/update.h"
 
+#include "log/read/reader.h"
 #include "store/topic.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
@@ -46,6 +47,7 @@ static bool has_last_record(sdm_log *log, const sdm_log_bounds *b, const sdm_tab
   sdm_reader *reader;
   sdm_record r;
   if (p->last_offset < b->log_start_offset) return true;
+  if (sdm_log_is_remote_at(log, p->last_offset, &(int64_t){0}) == 1) return true;
   if (sdm_reader_open(log, p->last_offset, p->position, 0, &reader) != 0) return false;
   int rc = sdm_reader_next(reader, &r);
   bool has = rc == 1 ? r.offset == p->last_offset && sdm_table_record_hash(&r) == p->last_hash
@@ -87,7 +89,7 @@ static int open_reader(sdm_table *t, update *u, sdm_log *log, int64_t from, int6
   t->reader_log = log;
   t->reader_end = to;
   u->budget -= READER_COST;
-  return sdm_reader_open(log, from, to, 0, &t->reader);
+  return sdm_reader_open(log, from, to, SDM_READ_NO_WAIT, &t->reader); /* It holds the lock. */
 }
 
 static int read_records(sdm_table *t, update *u, sdm_table_partition *p) {
@@ -123,6 +125,7 @@ static int update_partition(sdm_table *t, update *u) {
     rc = open_reader(t, u, log, p.position, b.log_end_offset);
     if (rc == 0) rc = read_records(t, u, &p);
     if (rc == 0) continue;
+    if (rc == SDM_WOULD_BLOCK) return SDM_TABLE_LOCKED;
     close_reader(t);
     return rc == SDM_OFFSET_OUT_OF_RANGE && sdm_log_start(log) > p.start ? SDM_TABLE_MORE : rc;
   }
@@ -164,6 +167,7 @@ static int step(sdm_table *t, update *u, bool wait) {
     rc = !u->appended && is_current(t, u) ? 0 : sdm_table_step(t, wait, update_locked, u);
   }
   if (rc != SDM_TABLE_MORE) close_reader(t);
+  if (rc == SDM_TABLE_LOCKED && wait) sdm_sleep(0.001);
   return rc;
 }
 

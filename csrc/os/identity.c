@@ -1,0 +1,46 @@
+#include "os/identity.h"
+
+#include <fcntl.h>
+#include <string.h>
+#include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/xxh.h"
+
+/* Inode numbers repeat across file systems, so the creation time is added. */
+static uint64_t creation_time(int fd) {
+  enum { BTIME = 0x800 };
+  struct { /* struct statx, which musl lacks */
+    uint32_t mask, skipped[19];
+    uint64_t seconds;
+    uint32_t nanoseconds, rest[41];
+  } st;
+  bool known = syscall(SYS_statx, fd, "", AT_EMPTY_PATH, BTIME, &st) == 0 && (st.mask & BTIME);
+  return known ? st.seconds * 1000000000 + st.nanoseconds : 0;
+}
+
+/* A snapshot keeps both, but has its own file system id. Elsewhere that id can change at boot. */
+static uint64_t subvolume(int fd) {
+  const uint32_t btrfs = 0x9123683e, zfs = 0x2fc12fc1;
+  struct statfs st;
+  uint64_t id = 0;
+  if (fstatfs(fd, &st) == 0 && ((uint32_t)st.f_type == btrfs || (uint32_t)st.f_type == zfs)) {
+    memcpy(&id, &st.f_fsid, sizeof id);
+  }
+  return id;
+}
+
+int sdm_directory_identity(sdm_fs *fs, const char *path, int64_t *out) {
+  sdm_file_info info = {0};
+  sdm_file *f;
+  int rc = fs->path_info(fs, path, &info);
+  uint64_t facts[3] = {info.inode};
+  if (rc == 0 && fs->descriptor && (rc = fs->open(fs, path, SDM_OPEN_DIRECTORY, &f)) == 0) {
+    facts[1] = creation_time(fs->descriptor(f));
+    facts[2] = subvolume(fs->descriptor(f));
+    fs->close(f);
+  }
+  *out = (int64_t)sdm_hash64(facts, sizeof facts);
+  return rc;
+}

@@ -1,0 +1,262 @@
+/* One request fills a run of blocks, each readable as soon as it arrives. Runs grow while reading
+** is sequential, and reading the first block of a run starts the next one. */
+#include "remote/block_cache.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "os/thread.h"
+
+enum { BLOCK = 256 << 10, BLOCKS = 128, RUN_MAX = 48, THREADS_MAX = 8 };
+enum { UNREAD_MAX = 2 * RUN_MAX, UNREAD_MS = 10000, FAILURE_MS = 1000 };
+enum { LIFETIME_MS = 300000 }; /* so that a repaired object is fetched again */
+
+typedef enum block_state { EMPTY, LOADING, READY, FAILED } block_state;
+
+typedef struct block {
+  block_state state;
+  uint64_t object, used; /* `used` orders the blocks for eviction */
+  int64_t index, loaded_ms;
+  int run;     /* the length of the run that loaded it */
+  bool unread; /* evicting it would waste a download */
+  bool starts_next_run;
+  uint8_t *data; /* a sdm_failure if FAILED */
+} block;
+
+typedef struct cache {
+  uint32_t fork_count;
+  sdm_mutex lock;
+  sdm_cond changed;
+  uint64_t clock;
+  int threads;
+  bool ended_a_scan; /* the next object is probably scanned too */
+  block blocks[BLOCKS];
+} cache;
+
+typedef struct run {
+  cache *cache;
+  sdm_cached_object object;
+  int64_t position, size, received;
+  int count, finished;
+  block *blocks[RUN_MAX];
+} run;
+
+static cache *_Atomic current;
+
+/* A forked child starts afresh, since its copy may be locked or waiting for threads. The cache
+** outlives any allocator that the program installs. */
+static cache *get_cache(void) {
+  cache *c = current;
+  if (c && c->fork_count == sdm_fork_count()) return c;
+  cache *fresh = calloc(1, sizeof *fresh);
+  if (fresh && sdm_cond_init(&fresh->changed) == 0) {
+    fresh->fork_count = sdm_fork_count();
+    sdm_mutex_init(&fresh->lock);
+    if (atomic_compare_exchange_strong(&current, &c, fresh)) return fresh;
+  }
+  free(fresh);
+  return c && c->fork_count == sdm_fork_count() ? c : NULL;
+}
+
+static int64_t smaller(int64_t a, int64_t b) { return a < b ? a : b; }
+
+/* Only a reachable tier can prove that an object is lost. */
+static int fetch(const sdm_cached_object *o, sdm_object_request *r, const int64_t *received) {
+  char url[SDM_URL_MAX + 1];
+  r->key = o->key;
+  int rc = sdm_remote_request(o->remote, r);
+  if (rc != SDM_NOT_FOUND && (rc != 0 || *received == r->size)) return rc;
+  sdm_remote_url(o->remote, url);
+  if (rc == 0) return sdm_fail(SDM_CORRUPT, "%s/%s is truncated", url, o->key);
+  rc =
+      sdm_remote_request(o->remote, &(sdm_object_request){SDM_OBJECT_STAT, .key = SDM_TIER_MARKER});
+  if (rc == SDM_NOT_FOUND) return sdm_fail(SDM_UNAVAILABLE, "%s has no " SDM_TIER_MARKER, url);
+  return rc < 0 ? rc : sdm_fail(SDM_CORRUPT, "%s/%s is missing", url, o->key);
+}
+
+static void finish_block(run *r, block_state state) {
+  block *b = r->blocks[r->finished++];
+  sdm_mutex_lock(&r->cache->lock);
+  b->state = state;
+  b->loaded_ms = sdm_monotonic_ms();
+  sdm_cond_broadcast(&r->cache->changed);
+  sdm_mutex_unlock(&r->cache->lock);
+}
+
+static int fill_blocks(void *context, const void *bytes, size_t size) {
+  run *r = context;
+  for (const uint8_t *p = bytes, *end = p + size; p < end && r->finished < r->count;) {
+    int64_t at = r->received % BLOCK, n = smaller(end - p, BLOCK - at);
+    memcpy(r->blocks[r->finished]->data + at, p, (size_t)n);
+    p += n;
+    r->received += n;
+    if (at + n == BLOCK || r->received == r->size) finish_block(r, READY);
+  }
+  return 0;
+}
+
+static void *load(void *argument) {
+  run *r = argument;
+  sdm_object_request request = {SDM_OBJECT_GET, .position = r->position, .size = r->size,
+                                .sink = fill_blocks, .context = r};
+  sdm_failure failure = {0};
+  sdm_failure_note(&failure, fetch(&r->object, &request, &r->received));
+  for (block_state state = FAILED; r->finished < r->count; state = EMPTY) {
+    memcpy(r->blocks[r->finished]->data, &failure, sizeof failure);
+    finish_block(r, state);
+  }
+  sdm_mutex_lock(&r->cache->lock);
+  r->cache->threads--;
+  sdm_cond_broadcast(&r->cache->changed);
+  sdm_mutex_unlock(&r->cache->lock);
+  sdm_remote_unref(r->object.remote);
+  sdm_free(r);
+  return NULL;
+}
+
+static block *find(cache *c, uint64_t object, int64_t index) {
+  for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
+    if (b->state == EMPTY || b->object != object || b->index != index) continue;
+    int64_t age = b->state == LOADING ? 0 : sdm_monotonic_ms() - b->loaded_ms;
+    if (age < (b->state == FAILED ? FAILURE_MS : LIFETIME_MS)) return b;
+    b->state = EMPTY;
+  }
+  return NULL;
+}
+
+/* Readahead never displaces other readahead, or many readers would download everything twice. */
+static block *evict(cache *c, bool needed) {
+  block *best = NULL;
+  uint64_t best_rank = UINT64_MAX;
+  int64_t now = sdm_monotonic_ms(), unread = 0;
+  for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
+    bool awaited = b->state != EMPTY && b->unread && now - b->loaded_ms < UNREAD_MS;
+    uint64_t rank = b->state == EMPTY ? 0 : b->used + (awaited ? c->clock : 0);
+    unread += awaited || b->state == LOADING;
+    if (b->state == LOADING || rank >= best_rank) continue;
+    best = b;
+    best_rank = rank;
+  }
+  return needed || unread < UNREAD_MAX ? best : NULL;
+}
+
+static int claim_blocks(run *r, int64_t first, int length, bool needed) {
+  cache *c = r->cache;
+  for (int64_t i = first; i < first + length && i * BLOCK < r->object.size; i++) {
+    block *b = find(c, r->object.id, i) ? NULL : evict(c, needed && i == first);
+    if (!b) break;
+    if (!b->data && !(b->data = malloc(BLOCK))) return sdm_no_memory();
+    *b = (block){LOADING, r->object.id, ++c->clock, i, 0, length, true, false, b->data};
+    r->blocks[r->count++] = b;
+  }
+  if (r->count > 1) r->blocks[0]->starts_next_run = true;
+  return 0;
+}
+
+/* Does nothing if all threads are busy. */
+static int start_run(cache *c, const sdm_cached_object *o, int64_t first, int length, bool needed) {
+  sdm_thread thread;
+  if (c->threads >= THREADS_MAX) return 0;
+  run *r = sdm_calloc(1, sizeof *r);
+  if (!r) return sdm_no_memory();
+  *r = (run){.cache = c, .object = *o, .position = first * BLOCK};
+  int rc = claim_blocks(r, first, (int)smaller(length, RUN_MAX), needed);
+  r->size = smaller((int64_t)r->count * BLOCK, o->size - r->position);
+  if (rc == 0 && r->count > 0 && (rc = sdm_thread_start(&thread, load, r)) == 0) {
+    sdm_remote_ref(o->remote); /* The thread needs the lock before it can drop this. */
+    sdm_thread_join_within(&thread, 0);
+    c->threads++;
+    return 0;
+  }
+  for (int i = 0; i < r->count; i++) r->blocks[i]->state = EMPTY;
+  sdm_free(r);
+  return rc;
+}
+
+static int request_block(cache *c, const sdm_cached_object *o, int64_t index) {
+  block *before = find(c, o->id, index - 1);
+  int length = before ? before->run * 4 : 1;
+  if (index == 0 && c->ended_a_scan && o->size > 4 * BLOCK) {
+    length = RUN_MAX;
+    c->ended_a_scan = false;
+  }
+  return start_run(c, o, index, length, true);
+}
+
+static void mark_read(cache *c, const sdm_cached_object *o, block *b) {
+  int64_t next = b->index + 1;
+  b->used = ++c->clock;
+  b->unread = false;
+  if (next * BLOCK >= o->size && b->run > 4) c->ended_a_scan = true;
+  if (!b->starts_next_run) return;
+  b->starts_next_run = false;
+  while (find(c, o->id, next)) next++;
+  start_run(c, o, next, b->run * 4, false);
+}
+
+static int read_blocks(cache *c, const sdm_cached_object *o, uint8_t *to, int64_t at, int64_t end,
+                       bool wait) {
+  while (at < end) {
+    block *b = find(c, o->id, at / BLOCK);
+    int rc = b ? 0 : request_block(c, o, at / BLOCK);
+    if (rc < 0) return rc;
+    if (b && b->state == FAILED) {
+      if (wait) b->state = EMPTY; /* Otherwise it stays a moment, for all who are polling. */
+      return sdm_failure_tell((sdm_failure *)b->data);
+    }
+    if (b && b->state == READY) {
+      int64_t n = smaller(end - at, BLOCK - at % BLOCK);
+      to = mempcpy(to, b->data + at % BLOCK, (size_t)n);
+      at += n;
+      mark_read(c, o, b);
+    } else if (wait) {
+      sdm_cond_wait(&c->changed, &c->lock, 1000);
+    } else {
+      return sdm_fail(SDM_WOULD_BLOCK, "%s must be fetched from the remote tier", o->key);
+    }
+  }
+  return 0;
+}
+
+typedef struct destination {
+  uint8_t *bytes;
+  int64_t size;
+} destination;
+
+static int copy_out(void *context, const void *bytes, size_t size) {
+  destination *d = context;
+  memcpy(d->bytes + d->size, bytes, size);
+  d->size += (int64_t)size;
+  return 0;
+}
+
+int sdm_block_cache_read(const sdm_cached_object *o, void *bytes, size_t size, int64_t position,
+                         bool wait) {
+  if (wait && sdm_remote_is_directory(o->remote)) { /* The page cache does this job. */
+    destination d = {bytes, 0};
+    sdm_object_request r = {SDM_OBJECT_GET, .position = position, .size = (int64_t)size,
+                            .sink = copy_out, .context = &d};
+    return fetch(o, &r, &d.size);
+  }
+  if (!wait && size > (size_t)BLOCKS / 2 * BLOCK) {
+    return sdm_fail(SDM_TOO_LARGE, "%s has a batch too large to fetch without blocking", o->key);
+  }
+  cache *c = get_cache();
+  if (!c) return sdm_no_memory();
+  sdm_mutex_lock(&c->lock);
+  int rc = read_blocks(c, o, bytes, position, position + (int64_t)size, wait);
+  sdm_mutex_unlock(&c->lock);
+  return rc;
+}
+
+void sdm_block_cache_drop(uint64_t id) {
+  cache *c = current ? get_cache() : NULL;
+  if (!c) return;
+  sdm_mutex_lock(&c->lock);
+  for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
+    if (b->object == id && b->state == READY) b->state = EMPTY;
+  }
+  sdm_mutex_unlock(&c->lock);
+}

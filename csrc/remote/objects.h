@@ -1,0 +1,34 @@
+/* Operations on whole objects. A key is `dir`/`name`, or `name` if `dir` is NULL. */
+#ifndef SDM_REMOTE_OBJECTS_H
+#define SDM_REMOTE_OBJECTS_H
+
+#include "remote/remote.h"
+
+enum { SDM_KEY_MAX = 600 };
+
+typedef struct sdm_objects {
+  sdm_remote *remote;
+  const atomic_bool *cancel;
+} sdm_objects;
+
+typedef struct sdm_object_sum {
+  int64_t size; /* -1 if there is no such object */
+  int64_t crc;
+} sdm_object_sum;
+
+/* The bytes are followed by a NUL. An object above `limit` is SDM_CORRUPT. */
+int sdm_object_get(const sdm_objects *o, const char *dir, const char *name, size_t limit,
+                   sdm_buf *out);
+int sdm_object_delete(const sdm_objects *o, const char *dir, const char *name);
+int sdm_object_list(const sdm_objects *o, const char *dir, sdm_names *out);
+
+/* Returns 0, SDM_NOT_FOUND or SDM_CORRUPT for the object, or another error. It compares the
+** server's checksum, or reads the object back if there is none. A crc of -1 is not compared. */
+int sdm_object_verify(const sdm_objects *o, const char *dir, const char *name, sdm_object_sum sum);
+
+/* Both verify the object after storing it. */
+int sdm_object_put(const sdm_objects *o, const char *dir, const char *name, const sdm_buf *bytes);
+int sdm_object_upload(const sdm_objects *o, const char *dir, const char *name, sdm_file *from,
+                      sdm_object_sum *out);
+
+#endif

@@ -1,0 +1,146 @@
+#include "segment/remote_segment.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/xxh.h"
+#include "remote/block_cache.h"
+
+_Static_assert((int)SDM_SEGMENT_OBJECTS == SDM_FILE_KINDS, "one object for each file");
+
+typedef struct remote_fs {
+  sdm_fs fs;
+  sdm_remote *remote;
+  sdm_uploaded_segment uploaded;
+  uint64_t id;      /* plus the kind, an object's id in the cache */
+  size_t key_start; /* in a path, after the URL */
+} remote_fs;
+
+typedef struct remote_file {
+  sdm_file file;
+  sdm_file_kind kind;
+  sdm_cached_object object;
+  char path[];
+} remote_file;
+
+static _Thread_local struct {
+  bool active;
+  unsigned flags;
+  int code;
+  char *message;
+} scope;
+
+void sdm_fetch_begin(unsigned flags) {
+  scope.active = true;
+  scope.flags = flags;
+}
+
+bool sdm_fetch_failed(void) { return scope.code != 0; }
+
+int sdm_fetch_end(int rc) {
+  if (scope.code != 0)
+    rc = scope.message ? sdm_fail(scope.code, "%s", scope.message) : sdm_no_memory();
+  sdm_free(scope.message);
+  memset(&scope, 0, sizeof scope);
+  return rc;
+}
+
+static int kind_of(const remote_fs *r, const char *path, sdm_file_kind *kind) {
+  const char *suffix;
+  int rc = sdm_segment_name_decode(strrchr(path, '/') + 1, &(int64_t){0}, kind, &suffix);
+  if (rc == 0 && r->uploaded.objects[*kind].size >= 0) return 0;
+  return sdm_fail(SDM_NOT_FOUND, "%s was not uploaded", path);
+}
+
+static int remote_path_info(sdm_fs *fs, const char *path, sdm_file_info *out) {
+  const remote_fs *r = (remote_fs *)fs;
+  sdm_file_kind kind = SDM_FILE_LOG;
+  int rc = kind_of(r, path, &kind);
+  *out = (sdm_file_info){.size = r->uploaded.objects[kind].size,
+                         .modified_ms = r->uploaded.modified_ms,
+                         .inode = (uint64_t)r->uploaded.inode,
+                         .links = 1};
+  return rc;
+}
+
+static int remote_info(sdm_file *f, sdm_file_info *out) {
+  return remote_path_info(f->fs, f->path, out);
+}
+
+static int remote_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) {
+  const remote_fs *r = (remote_fs *)fs;
+  sdm_file_kind kind = SDM_FILE_LOG;
+  int rc =
+      flags ? sdm_fail(SDM_READONLY, "%s is in the remote tier", path) : kind_of(r, path, &kind);
+  if (rc != 0) return rc;
+  remote_file *f = sdm_malloc(sizeof *f + strlen(path) + 1);
+  if (!f) return sdm_no_memory();
+  f->file = (sdm_file){fs, memcpy(f->path, path, strlen(path) + 1)};
+  f->kind = kind;
+  f->object = (sdm_cached_object){r->remote, r->id + kind, r->uploaded.objects[kind].size, ""};
+  snprintf(f->object.key, sizeof f->object.key, "%s", path + r->key_start);
+  *out = &f->file;
+  return 0;
+}
+
+static void remote_close(sdm_file *f) { sdm_free(f); }
+
+static int remote_read(sdm_file *file, void *bytes, size_t size, int64_t position, size_t *got) {
+  const remote_file *f = (remote_file *)file;
+  size_t left = position < f->object.size ? (size_t)(f->object.size - position) : 0;
+  *got = size < left ? size : left;
+  if (scope.code != 0 || *got == 0) return scope.code != 0 ? SDM_IO : 0;
+  int rc =
+      sdm_block_cache_read(&f->object, bytes, *got, position, !(scope.flags & SDM_FETCH_NO_WAIT));
+  if (rc == 0) return 0;
+  bool optional = rc == SDM_CORRUPT && f->kind != SDM_FILE_LOG && !(scope.flags & SDM_FETCH_STRICT);
+  if (scope.active && !optional) {
+    scope.code = rc;
+    scope.message = sdm_strdup(sdm_errmsg());
+  }
+  return SDM_IO;
+}
+
+static void release(sdm_fs *fs) {
+  sdm_remote_unref(((remote_fs *)fs)->remote);
+  sdm_free(fs);
+}
+
+int sdm_remote_segment_new(sdm_remote *remote, const sdm_manifest *m, const sdm_uploaded_segment *u,
+                           sdm_segment **out) {
+  char dir[SDM_URL_MAX + 1 + SDM_KEY_MAX];
+  remote_fs *r = sdm_calloc(1, sizeof *r);
+  if (!r) return sdm_no_memory();
+  r->fs = (sdm_fs){.open = remote_open,
+                   .close = remote_close,
+                   .read = remote_read,
+                   .info = remote_info,
+                   .quick_info = remote_info,
+                   .path_info = remote_path_info};
+  r->remote = sdm_remote_ref(remote);
+  r->uploaded = *u;
+  sdm_remote_url(remote, dir);
+  r->key_start = strlen(dir) + 1;
+  dir[r->key_start - 1] = '/';
+  sdm_partition_key(&m->topic_id, m->topic, m->partition, dir + r->key_start);
+  /* Stores with different credentials do not share cached blocks. */
+  r->id = sdm_hash64_on(sdm_hash64_on(sdm_remote_id(remote), u, sizeof *u), dir, strlen(dir));
+  int rc = sdm_segment_open(&r->fs, dir, u->base_offset, false, out);
+  if (rc != 0) {
+    release(&r->fs);
+    return rc;
+  }
+  (*out)->release_fs = release;
+  (*out)->records = u->records;
+  (*out)->last_tombstone = u->last_tombstone;
+  (*out)->first_timestamp = u->first_timestamp;
+  (*out)->max_timestamp = u->max_timestamp;
+  return 0;
+}
+
+void sdm_remote_segment_drop_cache(const sdm_segment *s) {
+  for (unsigned kind = 0; kind < SDM_FILE_KINDS; kind++) {
+    sdm_block_cache_drop(((remote_fs *)s->fs)->id + kind);
+  }
+}

@@ -1,0 +1,57 @@
+/* A round's work on one partition. The order of its durable steps is what makes a crash safe:
+**
+**   upload      objects, local manifest, remote manifest, and only then the local files go
+**   deletion    log start, local manifest, remote manifest, and only then the objects go
+*/
+#ifndef SDM_TIER_PARTITION_H
+#define SDM_TIER_PARTITION_H
+
+#include "tier/session.h"
+
+typedef struct sdm_tier_partition {
+  sdm_tier_session *session;
+  const sdm_topic_entry *topic;
+  sdm_log *log;
+  sdm_log_config config;
+  sdm_manifest manifest;
+  char dir[SDM_KEY_MAX];
+  sdm_segment **segments;
+  size_t count;
+  int64_t remote_version; /* of the manifest in the tier */
+  int64_t verified_from;  /* segments from this offset on were verified in this round */
+  bool deleting;          /* a failure is counted as a delete error */
+} sdm_tier_partition;
+
+/* ---- partition.c ---- */
+int sdm_tier_sync_partition(sdm_tier_session *t, const sdm_topic_entry *topic, sdm_log *l);
+
+/* ---- upload.c ---- */
+
+/* Uploads segment i. Returns 1, 0 if it was deleted or rewritten meanwhile, or an error. */
+int sdm_tier_upload(sdm_tier_partition *p, size_t i, sdm_uploaded_segment *out);
+int sdm_tier_verify(sdm_tier_partition *p, const sdm_uploaded_segment *u);
+
+/* Deletes the segment objects in `dir` that the manifest does not list. */
+int sdm_tier_delete_orphans(sdm_tier_session *t, const char *dir, const sdm_manifest *m);
+
+/* ---- eviction.c ---- */
+
+/* Sets the index below which local retention no longer keeps the segments. */
+int sdm_tier_count_expired(const sdm_tier_partition *p, size_t *out);
+
+/* Replaces a local segment by its uploaded copy. */
+int sdm_tier_evict(sdm_tier_partition *p, sdm_segment *s, const sdm_uploaded_segment *u);
+
+/* Moves the log start past the remote segments, and removes the local manifest. */
+int sdm_tier_detach(sdm_log *l);
+
+/* ---- topic.c ---- */
+
+/* Whether the tier has the topic's current configs. Returns 1, 0 or an error. */
+int sdm_tier_topic_is_published(sdm_tier_session *t, const sdm_topic_entry *e);
+int sdm_tier_publish_topic(sdm_tier_session *t, const sdm_topic_entry *e);
+
+/* Deletes all objects of t->record.topics[i]. `e` is NULL if the topic itself was deleted. */
+int sdm_tier_delete_topic(sdm_tier_session *t, size_t i, const sdm_topic_entry *e);
+
+#endif

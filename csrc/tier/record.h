@@ -1,0 +1,49 @@
+/* sediment.tier: which tier a store uses, and in which role. The tier's marker has the same
+** format, with only the two ids. */
+#ifndef SDM_TIER_RECORD_H
+#define SDM_TIER_RECORD_H
+
+#include "remote/manifest.h"
+
+typedef enum sdm_tier_role {
+  SDM_ROLE_COPY, /* only reads */
+  SDM_ROLE_NEW,  /* has yet to write the marker */
+  SDM_ROLE_OWNER,
+  SDM_ROLE_RESTORED,  /* becomes the successor when it first has a segment to upload */
+  SDM_ROLE_SUCCESSOR, /* uploads, but deletes no object, since the original may still be alive */
+} sdm_tier_role;
+
+/* Only topics listed here are ever deleted from the tier. */
+typedef struct sdm_tier_topic {
+  sdm_uuid id;
+  char name[SDM_TOPIC_NAME_MAX + 1];
+  int32_t partitions;
+  int64_t published; /* a hash of the topic's description in the tier */
+  bool deleting;
+} sdm_tier_topic;
+
+typedef struct sdm_tier_record { /* zeroed is a copy of an unknown tier */
+  int64_t tier, owner;
+  sdm_tier_role role;
+  int64_t directory; /* the identity of the store's directory; in any other the role is COPY */
+  sdm_tier_topic *topics;
+  size_t count, capacity;
+} sdm_tier_record;
+
+int sdm_tier_record_decode(const char *text, size_t size, sdm_tier_record *out);
+int sdm_tier_record_encode(const sdm_tier_record *r, sdm_buf *out);
+void sdm_tier_record_free(sdm_tier_record *r);
+
+/* Returns the topic, which is added if necessary, or NULL if out of memory. */
+sdm_tier_topic *sdm_tier_record_topic(sdm_tier_record *r, const sdm_uuid *id, const char *name);
+
+int sdm_tier_record_read(sdm_fs *fs, const char *root, sdm_tier_record *out);
+int sdm_tier_record_write(sdm_fs *fs, const char *root, sdm_tier_record *r);
+
+/* Sets only the ids. Returns SDM_NOT_FOUND if the location has no marker. */
+int sdm_tier_marker_fetch(const sdm_objects *o, sdm_tier_record *out);
+int sdm_tier_marker_put(const sdm_objects *o, const sdm_tier_record *r);
+
+int sdm_tier_random_id(int64_t *out);
+
+#endif

@@ -1,0 +1,65 @@
+/* Tiered storage: moving closed segments to the remote tier, and deleting them there. */
+#ifndef SDM_TIER_TIER_H
+#define SDM_TIER_TIER_H
+
+#include "remote/request.h"
+#include "sediment.h"
+
+/* Saves remote.storage.url if the options have a new one. A directory is set up or checked now; S3
+** is not contacted before the first round. */
+int sdm_tier_configure(sdm_store *s, const sdm_settings *options);
+
+/* Uploads, applies local retention, and deletes obsolete objects. A thorough round waits for any
+** other round, and looks for orphans even if nothing has changed. Otherwise an idle round makes no
+** request, and a concurrent one gives SDM_LOCKED. Returns the first failure. */
+int sdm_tier_round(sdm_store *s, bool thorough, int64_t now);
+
+/* Makes this store the tier's owner. Without `force`, the tier must not be ahead of the store. */
+int sdm_tier_claim(sdm_store *s, bool force, int64_t now);
+
+/* The thread that runs rounds in the background. Starting does nothing without a URL. */
+typedef struct sdm_tier_thread sdm_tier_thread;
+void sdm_tier_thread_start(sdm_store *s, sdm_tier_thread **thread);
+void sdm_tier_thread_stop(sdm_tier_thread *thread); /* accepts NULL */
+
+/* ---- status.c: these make no request ---- */
+
+typedef struct sdm_tier_status {
+  char url[SDM_URL_MAX + 1]; /* "" without a tier */
+  const char *role;          /* "owner", "restored" or "copy" */
+  int64_t pending_deletions; /* topics whose objects are still to be deleted */
+} sdm_tier_status;
+
+int sdm_tier_get_status(sdm_store *s, sdm_tier_status *out);
+
+typedef struct sdm_remote_stats {
+  int64_t local_start;    /* the first offset on the local disk */
+  int64_t remote_end;     /* the offset after the uploaded segments, or the log start */
+  int64_t segments, size; /* uploaded, whether or not they are still local */
+  int64_t pending_segments, pending_size; /* closed and not uploaded */
+  int64_t copied_bytes, copy_errors, fetch_errors, delete_errors;
+  int failed; /* the code of the last round's failure, or 0 */
+} sdm_remote_stats;
+
+/* Returns 1, 0 if the partition is not tiered, or an error. */
+int sdm_log_get_remote_stats(sdm_log *l, sdm_remote_stats *out);
+
+/* ---- restore.c ---- */
+
+typedef struct sdm_restored_partition {
+  char topic[256];
+  int32_t partition;
+  int64_t start, end;  /* the offsets that the tier has; `end` is exclusive */
+  int64_t next_offset; /* where appends continue */
+  int64_t segments, size;
+  int64_t missing; /* segments whose object is missing or truncated */
+} sdm_restored_partition;
+
+struct sdm_fs;
+
+/* Creates a store in a new or empty directory, and changes nothing in the tier. `report` receives
+** an array of sdm_restored_partition. */
+int sdm_tier_restore(struct sdm_fs *fs, const char *url, const char *path,
+                     const sdm_settings *options, sdm_buf *report);
+
+#endif

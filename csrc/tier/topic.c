@@ -1,0 +1,123 @@
+/* What a restore needs besides the segments: the topic's configs, defaults and policy script. */
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/xxh.h"
+#include "cleaner/policy.h"
+#include "tier/partition.h"
+
+typedef struct description {
+  sdm_buf topic, policy;
+  int64_t hash;
+  sdm_tier_topic *known;
+} description;
+
+static int read_policy(const sdm_store *s, const char *name, sdm_buf *out) {
+  char *path = sdm_policy_path(s->env.root, name), *text = NULL;
+  int rc = path ? sdm_fs_read_all(s->env.fs, path, 2 * SDM_POLICY_TEXT_MAX, &text, &out->size)
+                : sdm_no_memory();
+  out->data = (uint8_t *)text;
+  sdm_free(path);
+  return rc;
+}
+
+static int describe(sdm_tier_session *t, const sdm_topic_entry *e, description *d) {
+  sdm_topic_entry copy = *e, *entry = &copy;
+  sdm_topics_file file = {.entries = &entry, .count = 1, .defaults = t->defaults};
+  sdm_log_config cfg;
+  *file.defaults.remote_url = 0;
+  *d = (description){.known = sdm_tier_record_topic(&t->record, &e->id, e->name)};
+  if (!d->known) {
+    sdm_no_memory();
+    return SDM_NO_MEMORY;
+  }
+  int rc = sdm_config_effective(&e->config, &t->defaults.configs, &cfg);
+  if (rc == 0) rc = sdm_topics_encode(&file, &d->topic);
+  if (rc == 0 && *cfg.policy_script) rc = read_policy(t->store, cfg.policy_script, &d->policy);
+  if (rc != 0) return rc;
+  uint64_t hash = sdm_hash64(d->topic.data, d->topic.size);
+  d->hash = (int64_t)(d->policy.data ? sdm_hash64_on(hash, d->policy.data, d->policy.size) : hash);
+  return 0;
+}
+
+static int finish(description *d, int rc) {
+  sdm_buf_free(&d->topic);
+  sdm_buf_free(&d->policy);
+  return rc;
+}
+
+int sdm_tier_topic_is_published(sdm_tier_session *t, const sdm_topic_entry *e) {
+  description d;
+  int rc = describe(t, e, &d);
+  return finish(&d, rc != 0 ? rc : d.known->published == d.hash);
+}
+
+/* A restore must not find two topics of one name, even if the old one's deletion is pending. */
+static int withdraw_namesakes(sdm_tier_session *t, const sdm_tier_topic *topic) {
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < t->record.count; i++) {
+    const sdm_tier_topic *other = &t->record.topics[i];
+    char id[SDM_UUID_TEXT + 1];
+    if (other == topic || strcmp(other->name, topic->name) != 0) continue;
+    sdm_uuid_encode(&other->id, id);
+    rc = sdm_object_delete(&t->objects, SDM_TIER_TOPICS, id);
+  }
+  return rc;
+}
+
+/* The topic is recorded first, so that its objects are found again if it is deleted. */
+int sdm_tier_publish_topic(sdm_tier_session *t, const sdm_topic_entry *e) {
+  char id[SDM_UUID_TEXT + 1];
+  description d;
+  int rc = describe(t, e, &d);
+  if (rc != 0 || d.known->published == d.hash) return finish(&d, rc);
+  sdm_uuid_encode(&e->id, id);
+  d.known->partitions = e->partitions;
+  d.known->published = 0;
+  rc = sdm_tier_save_record(t);
+  if (rc == 0) rc = withdraw_namesakes(t, d.known);
+  if (rc == 0 && d.policy.data) rc = sdm_object_put(&t->objects, id, SDM_TIER_POLICY, &d.policy);
+  if (rc == 0) rc = sdm_object_put(&t->objects, SDM_TIER_TOPICS, id, &d.topic);
+  if (rc == 0) d.known->published = d.hash;
+  return finish(&d, rc == 0 ? sdm_tier_save_record(t) : rc);
+}
+
+static int detach_partitions(sdm_tier_session *t, const sdm_topic_entry *e) {
+  int rc = 0;
+  for (int32_t p = 0; rc == 0 && p < e->partitions; p++) {
+    sdm_log *l = NULL;
+    rc = sdm_store_log(t->store, e, p, t->now, &l);
+    if (rc == 0) rc = sdm_tier_detach(l);
+    sdm_log_unref(l);
+  }
+  return rc;
+}
+
+/* The description goes first, so that a restore never brings back part of the topic. */
+static int delete_objects(sdm_tier_session *t, const sdm_tier_topic *topic) {
+  char id[SDM_UUID_TEXT + 1], dir[SDM_KEY_MAX];
+  sdm_uuid_encode(&topic->id, id);
+  int rc = sdm_tier_authorize(t, SDM_TIER_DELETE);
+  if (rc == 0) rc = sdm_object_delete(&t->objects, SDM_TIER_TOPICS, id);
+  if (rc == 0) rc = sdm_object_delete(&t->objects, id, SDM_TIER_POLICY);
+  for (int32_t p = 0; rc == 0 && p < topic->partitions; p++) {
+    sdm_partition_key(&topic->id, topic->name, p, dir);
+    rc = sdm_object_delete(&t->objects, dir, SDM_MANIFEST_NAME);
+    if (rc == 0) rc = sdm_tier_delete_orphans(t, dir, &(sdm_manifest){0});
+  }
+  return rc;
+}
+
+/* Once `deleting` is saved, the deletion is finished even if tiering is enabled again. The sync
+** makes the decision in sediment.topics durable first. */
+int sdm_tier_delete_topic(sdm_tier_session *t, size_t i, const sdm_topic_entry *e) {
+  sdm_tier_topic *topic = &t->record.topics[i];
+  int rc = t->store->env.fs->sync_dir(t->store->env.fs, t->store->env.root, NULL);
+  topic->deleting = true;
+  if (rc == 0) rc = sdm_tier_save_record(t);
+  if (rc == 0 && e) rc = detach_partitions(t, e);
+  if (rc == 0) rc = delete_objects(t, topic);
+  if (rc != 0) return rc;
+  *topic = t->record.topics[--t->record.count];
+  return sdm_tier_save_record(t);
+}
