@@ -185,7 +185,7 @@ $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
 
 # ---- crashes on a simulated disk ----
 
-SIM_MAINS := tables table_steps checkpoints torture flips errors syscalls
+SIM_MAINS := tiering tables table_steps checkpoints torture flips errors syscalls
 SYSCALLS  := open openat pread pwrite fdatasync fsync ftruncate fallocate fstat fstatat futimens fcntl mmap msync renameat linkat unlinkat mkdirat fdopendir readdir
 SIM_OBJ := $(patsubst spec/sim/%.c,$(O)/spec/sim/%.o,$(filter-out $(SIM_MAINS:%=spec/sim/%.c),$(sort $(wildcard spec/sim/*.c))))
 
@@ -206,7 +206,8 @@ CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'
 torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh build
-	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables
+	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering
+	@$(O)/tiering --seed $(SEED) --histories 40
 	@$(O)/tables --seed $(SEED) --histories 100
 	@$(O)/checkpoints --seed $(SEED) --histories 10
 	@exec $(O)/torture --seconds $(or $(SECONDS),1200) --first $(SEED) --jobs $$(nproc 2> /dev/null || echo 2)
@@ -285,6 +286,13 @@ nginx:  ## reload, upgrade and kill nginx under load (SECONDS=60 SEED=1)
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' spec/nginx/soak.lua '$(or $(SECONDS),60)' '$(SEED)'
 
+.PHONY: tiering
+tiering:  ## run the tiered storage specs against a temporary MinIO server
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built
+	@sh tools/s3-server.sh run true
+	@$(MAKE) -s test ONLY=s3/lua
+
 .PHONY: deployment
 deployment:  ## run the rates job with nginx, a sidecar and the command (needs root)
 	@RATES=all $(MAKE) -s test ONLY==lua5.4/deployment/rates_spec
@@ -293,7 +301,7 @@ deployment:  ## run the rates job with nginx, a sidecar and the command (needs r
 
 # ---- hostile bytes: each of FUZZ_TARGETS is a program of libFuzzer (V=fuzz), and one that replays files ----
 
-FUZZ_TARGETS := table checkpoint batch codecs files config control partition store import
+FUZZ_TARGETS := manifest table checkpoint batch codecs files config control partition store import
 FUZZ_FOLDERS := control partition store import
 FUZZ_HELPERS := $(addprefix $(O)/spec/,fuzz/mend.o fuzz/input.o fuzz/ask.o fuzz/use.o sim/disk.o sim/disk_crash.o)
 SANITIZE_fuzz := -O1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
@@ -403,7 +411,7 @@ build/bench/peers: $(wildcard bench/peers/*) bench/workload.c build/libsediment.
 	@mkdir -p $(@D)
 	$(COMPILE) -o $@ $(filter %.c %.a,$^) $(LDLIBS) -llmdb -lleveldb -lrocksdb -lsqlite3
 
-build/bench/figures build/bench/processes build/bench/stalls: build/bench/%: bench/%.c bench/workload.c bench/floors.c $(wildcard bench/*.h) build/libsediment.a Makefile
+build/bench/figures build/bench/processes build/bench/stalls build/bench/remote_scan: build/bench/%: bench/%.c bench/workload.c bench/floors.c $(wildcard bench/*.h) build/libsediment.a Makefile
 	@mkdir -p $(@D)
 	$(COMPILE) -o $@ $(filter %.c,$^) build/libsediment.a $(LDLIBS)
 
@@ -474,6 +482,13 @@ bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=10000
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;spec/?.lua;spec/support/?.lua;;" '$(LUAJIT)' bench/tables/init.lua $(KEYS)
+
+.PHONY: bench-tiering
+bench-tiering:  ## move data through a failing S3 server, and compare scans with curl (MB=5120)
+	@sh tools/check-numbers.sh MB '$(MB)'
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built build/bench/remote_scan
+	@eval "$$(sh tools/env.sh '$(LUA)')"; sh tools/s3-server.sh run '$(LUA)' bench/tiering.lua $(MB)
 
 .PHONY: bench-nginx
 bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)

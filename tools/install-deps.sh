@@ -72,6 +72,12 @@ look() {
     if [ "$scope" = kafka ]; then rdkafka=need; else rdkafka=wish; fi
     header librdkafka/rdkafka.h rdkafka || missing "$rdkafka" librdkafka-dev 'stores on a Kafka cluster, and their tests'
     look_for_nginx
+    look_for_s3
+}
+
+look_for_s3() {
+    header curl/curl.h libcurl || missing wish libcurl4-openssl-dev 'S3 as a remote tier'
+    header expat.h || missing wish libexpat1-dev 'S3 as a remote tier'
 }
 
 look_for_nginx() {

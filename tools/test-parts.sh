@@ -57,6 +57,10 @@ if command -v javac > /dev/null && command -v mvn > /dev/null && pkg-config --ex
 else
     check broker/contract "echo 'needs a JDK, Maven and librdkafka'; exit 77"
 fi
+for group in lua5.4 luajit; do
+    part s3/$group cases '' '' "sh tools/s3-server.sh run sh tools/run-spec.sh $group spec/tiering"
+done
+part s3/asan cases asan hosted 'sh tools/s3-server.sh run sh tools/run-spec.sh asan spec/tiering'
 # Fixed seeds make every run inject the same faults.
 faults sim/torture '' torture '--histories 24'
 faults sim/torture_asan asan torture '--histories 3'
@@ -70,10 +74,10 @@ faults sim/flips_readonly '' flips '--every 40 --seed 3 --readonly'
 faults sim/errors '' errors '--every 8 --seeds 12'
 faults sim/errors_asan asan errors '--every 40 --seeds 4'
 c_tests tsan tsan
-specs tsan tsan spec/api/agents_spec.lua
+specs tsan tsan spec/api/agents_spec.lua spec/tiering/lifecycle_spec.lua
 c_tests asan asan
 # The other directories run the binding in child processes, which have no sanitizer.
-for feature in log recovery cleaner interop store table consumer api; do
+for feature in log recovery cleaner interop store table consumer api tiering; do
     specs asan asan spec/$feature/*_spec.lua
 done
 if command -v musl-gcc > /dev/null; then
@@ -93,9 +97,10 @@ for lua in $lua54 $luajit; do
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/tables.lua 45"
 done
 faults processes/table_steps '' table_steps '--every 11'
+faults sim/tiering '' tiering '--histories 4'
 faults sim/tables asan tables '--histories 4'
 faults sim/tables_flips '' tables '--flips --every 7'
-for target in table checkpoint batch codecs files config control partition store import; do
+for target in manifest table checkpoint batch codecs files config control partition store import; do
     faults fuzz/$target asan replay-$target "spec/fuzz/corpus/$target spec/fuzz/findings/$target"
 done
 interrupted torture '--seconds 600 --jobs 3'

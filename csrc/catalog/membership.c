@@ -5,7 +5,7 @@
 static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
 
 /* The version also covers the locking protocol of the partitions' pages. */
-enum { VERSION = 3, CONTROL_BYTES = 4096 };
+enum { VERSION = 4, CONTROL_BYTES = 4096 };
 _Static_assert(sizeof(sdm_store_control) <= CONTROL_BYTES / 2, "the table locks follow");
 
 enum { LOCK_FILE = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS };
@@ -72,7 +72,7 @@ static int begin_incarnation(sdm_store *s, uint64_t inode) {
   if (rc == 0) rc = s->env.fs->boot_id(s->env.fs, s->env.boot_id);
   if (rc < 0) return rc;
   s->rebooted = memcmp(c->boot_id, s->env.boot_id, SDM_BOOT_ID) != 0;
-  bool has_schedule = c->version == VERSION;
+  bool has_schedule = c->version >= 3 && c->version <= VERSION;
   int64_t retained_ms = c->retained_ms, compacted_ms = c->compacted_ms;
   memset((void *)c, 0, sizeof *c);
   c->retained_ms = has_schedule ? retained_ms : 0;

@@ -148,10 +148,11 @@ int luaopen_sediment_core(lua_State *L) {
   sdml_open_partition(L);
   lua_pop(L, 1);
   sdml_open_reader(L);
+  lua_setfield(L, -2, "reader_methods");
   sdml_open_held(L);
   sdml_open_roster(L);
   sdml_open_snapshot(L);
-  lua_pop(L, 5);
+  lua_pop(L, 4);
   add_functions(L);
   sdml_open_tables(L);
   sdml_open_tier(L);

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "config/config.h"
 #include "lua/local.h"
+#include "store/upkeep.h"
 
 /* ---- opening and closing ---- */
 
@@ -274,7 +275,7 @@ static int store_maintain(lua_State *L) {
   lua_settop(L, 2);
   sdm_maintain_report report;
   int64_t now = sdml_when(L, 2, open_self(L), NULL);
-  int rc = sdm_store_maintain(open_self(L)->store, now, &report);
+  int code = 0, rc = sdm_maintain_store(open_self(L)->store, now, &report, &code);
   if (rc < 0) return sdml_fail(L, rc);
   lua_createtable(L, 0, 12);
   sdml_set_int(L, "rolled", report.rolled);
@@ -292,6 +293,8 @@ static int store_maintain(lua_State *L) {
   if (report.failed > 0) {
     lua_pushstring(L, sdm_errmsg());
     lua_setfield(L, -2, "reason");
+    lua_pushstring(L, sdm_code_name(code));
+    lua_setfield(L, -2, "code");
   }
   return 1;
 }

@@ -161,6 +161,10 @@ void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_
 }
 
 int sdm_store_maintain(sdm_store *s, int64_t now, sdm_maintain_report *out) {
+  return sdm_maintain_store(s, now, out, &(int){0});
+}
+
+int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int *first_failure) {
   sdm_maintain_report report = {0};
   sdm_log **logs;
   size_t count;
@@ -177,7 +181,7 @@ int sdm_store_maintain(sdm_store *s, int64_t now, sdm_maintain_report *out) {
   sdm_store_end_retention(s, now, &first, &report);
   atomic_store(&s->control->compacted_ms, now);
   sdm_reserve_keep(&s->env);
-  sdm_failure_tell(&first);                /* the report's reason is the thread's last message */
+  *first_failure = sdm_failure_tell(&first);   /* the report's reason is the thread's last message */
   *out = report;
   return 0;
 }

@@ -17,6 +17,9 @@ int sdm_log_flush_if_due(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm
 void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_maintain_report *report);
 
 int sdm_maintain_log(sdm_store *s, sdm_log *l, int64_t now, sdm_maintain_report *report);
+
+/* sdm_store_maintain, with the code of the first failure, for which the public report has no room. */
+int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int *first_failure);
 int sdm_store_checkpoint(sdm_store *s);                    /* recovery points and log starts into their files */
 
 #endif

@@ -38,6 +38,7 @@
 ---| "fenced" # a partition is another member's of the consumer group by now
 ---| "policy" # the topic's cleanup.policy does not allow it; fewer partitions than there are; a policy script failed, or is in use
 ---| "busy"
+---| "would_block" # this nginx phase cannot wait for the remote tier
 ---| "conflict" # the key is not at the if_offset of a table's put or delete
 ---| "unavailable" # of a Kafka cluster: no broker that could answer is to be reached
 ---| "timeout" # of a Kafka cluster: no answer within timeout_ms
@@ -522,28 +523,6 @@ function topic:describe() end
 ---@return string? message
 ---@return sediment.code? code `policy`, `unknown_topic`, `readonly`, `io`
 function topic:alter(config, names) end
-
----@class sediment.partition_stats
----@field log_start_offset integer
----@field log_end_offset integer
----@field durable_offset integer
----@field size integer bytes
----@field segments integer
----@field clean_offset integer where the next cleaning begins
----@field dirty_ratio number
----@field purge_floor integer highest offset of any tombstone that was removed; -1: none was
----@field last_stable_offset integer where readers of committed records end: the log end, or where a transaction that is open begins
----@field truncated_bytes integer cut from the tail at the last opening, or left out by import; of a bare partition: behind its end
----@field corrupt_batches integer times that recovery, since the opening, or cleaning met a damaged batch; reading does not count
----@field keyless_dropped integer by cleaning, since the opening
----@field uncleanable? sediment.code why the last cleaning failed, such as "corrupt": store:verify() says where. nil: it did not. The
----partition is retained as ever, compact and maintain try it each time, the background after log.cleaner.backoff.ms, twice that, ..., an
----hour. Ends with a cleaning that does not fail, and when all processes have closed the store
----@field retention_failed? sediment.code why the last retention failed, such as "policy"; nil: it did not
----@field cleaned_ms integer time of the last cleaning that did not fail, whether it found anything to do or not; -1: none since the opening
-
----@class sediment.topic_stats
----@field partitions table<integer, sediment.partition_stats> from 0
 
 ---@return sediment.topic_stats? stats
 ---@return string? message

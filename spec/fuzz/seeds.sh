@@ -19,3 +19,17 @@ sh spec/fuzz/checkpoint_seed.sh
 mkdir -p spec/fuzz/corpus/table
 printf '\1\0\220\1\1\150\1' > spec/fuzz/corpus/table/state
 printf '\2\7\100\1' > spec/fuzz/corpus/table/heap
+# The fuzz target adds the checksum lines.
+mkdir -p spec/fuzz/corpus/manifest
+cat > spec/fuzz/corpus/manifest/manifest << END
+sediment-manifest 1
+url file:///tier
+partition OFGJj8kORiyjnRvrMRLhQg t 0
+version 1 3 2
+log 0 65537 -1 0 0 0
+segment 0 10 10 -1 1000 2000 2000 7 900 39 8 23 12 26 -1 0 184 24
+segment 10 20 9 12 2000 3000 3000 8 900 38 8 53 12 40 34 1 184 20
+aborted 5 11 13
+END
+printf 'sediment-tier 1\ntier 1 2\nrole 2 -4\ntopic OFGJj8kORiyjnRvrMRLhQg t 1 -5 0\n' \
+    > spec/fuzz/corpus/manifest/tier

@@ -76,4 +76,4 @@ while kills < wanted do
   end
 end
 support.cleanup()
-print(("shared tables: %d passed, 0 failed"):format(kills))
+print(("tables: %d passed, 0 failed"):format(kills))

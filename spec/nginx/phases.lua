@@ -85,6 +85,8 @@ local CALLS = {
   { "maintain", function() return store:maintain() end },
   { "import", function() return store:import("i", "/nowhere") end },
   { "backup", function() return store:backup(phases.path .. "-backup") end },
+  { "tier", function() return store:tier() end },
+  { "claim_tier", function() return store:claim_tier() end },
   { "verify", function() return store:verify() end },
   { "close", function() return extra:close() end },
 }

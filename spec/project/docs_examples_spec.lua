@@ -27,6 +27,7 @@ describe("the manual's examples", function()
   local PARTITION = 'assert(store:backup "old") assert(os.rename("old/prices-0", "prices-0"))\n'
 
   local function run(code)
+    code = code:gsub("/mnt/archive", directory)
     disk.write(directory .. "/example.lua", localize(code, "cluster"))
     local output, status = scripts.run(directory, "example.lua")
     assert.equal(0, status, output)
@@ -35,6 +36,7 @@ describe("the manual's examples", function()
 
   for _, name in ipairs {
     "api", "concepts", "configs", "consumers", "kafka-cluster", "migration", "upgrading",
+    "tiered-storage",
   } do
     for _, block in ipairs(manual.blocks("docs/" .. name .. ".md", "lua")) do
       it(name .. ".md: " .. block.heading, function()

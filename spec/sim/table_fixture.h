@@ -6,19 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sim/require.h"
 #include "store/open.h"
 #include "store/table/append.h"
 #include "store/table/update.h"
 
-#define REQUIRE(condition) ((condition) ? (void)0 : violated(__FILE__, __LINE__, #condition))
-
 enum { PARTITIONS = 2, KEYS = 256 };
-
-static inline _Noreturn void violated(const char *file, int line, const char *condition) {
-  printf("%s:%d: %s (%s)\n0 passed, 1 failed\n", file, line, condition, sdm_errmsg());
-  fflush(stdout);
-  abort();
-}
 
 typedef struct fixture {
   sdm_store *store;

@@ -128,6 +128,6 @@ int main(int argc, char **argv) {
   command_line(argc, argv, options, USAGE);
   if (flips) run_flips(every);
   for (uint64_t i = 0; !flips && i < histories; i++) run_history(seed + i);
-  printf("shared tables: %llu passed, 0 failed\n", (unsigned long long)checks);
+  printf("tables: %llu passed, 0 failed\n", (unsigned long long)checks);
   return 0;
 }

@@ -77,7 +77,7 @@ describe("typed configs", function()
     assert.matches("'retention.ms' in milliseconds", rejection "log.retention.hours")
     assert.matches("defaults=.*'segment.bytes'",
       support.raised(support.open, nil, { options = { ["log.segment.bytes"] = 99 } }))
-    assert.matches("only to a Kafka cluster", rejection "local.retention.ms")
+    assert.matches("only to a Kafka cluster", rejection "min.insync.replicas")
     assert.matches("mean 'retention.ms'%?", rejection "retentionMs")
     assert.matches("mean 'segment.ms' or 'segment.bytes'", rejection "segmnet")
   end)

@@ -17,6 +17,7 @@ local NUMBERS = {
   { "message.timestamp.before.max.ms", FOREVER, 0, FOREVER }, { "message.timestamp.after.max.ms", 3600000, 0, FOREVER },
   { "flush.ms", FOREVER, 0, FOREVER }, { "retention.bytes", -1, nil, FOREVER }, { "compression.zstd.level", 3, -131072, 22 },
   { "compression.lz4.level", 9, 1, 17 }, { "policy.interval.ms", 3600000, 1, FOREVER }, { "compression.gzip.level", -1, -1, 9 },
+  { "local.retention.bytes", -2, -2, FOREVER }, { "local.retention.ms", -2, -2, FOREVER },
 }
 
 local WORDS = {
@@ -49,6 +50,7 @@ describe("the configs of a topic", function()
     for _, n in ipairs(NUMBERS) do expected[n[1]] = n[2] end
     for name, w in pairs(WORDS) do expected[name] = w[1] end
     expected["policy.script"] = ""
+    for _, name in ipairs { "storage.enable", "log.copy.disable", "log.delete.on.disable" } do expected["remote." .. name] = false end
     assert.same(expected, topic:config())
     for name, d in pairs(topic:describe()) do assert.same({ value = expected[name], source = "default" }, d) end
   end)

@@ -2,6 +2,7 @@
 local core = require "sediment.core"
 local plain_consumer = require "sediment.consumer.backend"
 local phase = require "resty.sediment.phase"
+local remote = require "resty.sediment.remote"
 local topic = require "resty.sediment.topic"
 
 local STEP = 0.001                        -- seconds
@@ -47,6 +48,13 @@ local function open(store, plain, options)
   if not consumer then return nil, message, code end
   local backend = consumer.backend
   backend.wait_any = wait
+  for _, name in ipairs { "poll", "read_ahead" } do
+    local read = backend[name]
+    backend[name] = remote.waiting(function(...)
+      if consumer.closed then return nil, "the consumer was closed during the poll", "closed" end
+      return read(...)
+    end)
+  end
   consumer.poll = guarded(consumer.poll, "poll{timeout_ms=}", "timeout_ms")
   consumer.records = guarded(consumer.records, "records{follow=true}", "follow")
   consumer.commit = guarded(consumer.commit, "commit{sync=true}", "sync")

@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local sediment = require "sediment"
 local check = require "sediment.check"
 local phase = require "resty.sediment.phase"
+local remote = require "resty.sediment.remote"
 
 local handle = {}
 
@@ -44,6 +45,7 @@ end
 function handle.open_plain(path, options)
   local store, message, code = sediment.open(path, options)
   if not store then return nil, message, code end
+  remote.attach(store)
   local reports = append_async.reports(store)
   reports.to_wait, reports.flush_poll = phase.to_wait, flush_poll
   return store

@@ -201,7 +201,7 @@ local function read_some(self, share, list, room, bytes_left)
     return nil, why, what
   end
   if message and #list == first then
-    Share.drop_reader(share)
+    if code ~= "would_block" then Share.drop_reader(share) end
     return nil, message, code
   end
   return count, bytes, not message and count < room and bytes < bytes_left

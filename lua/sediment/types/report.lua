@@ -1,5 +1,5 @@
 ---@meta
--- Annotations (LuaCATS): what store:maintain, topic:compact and store:verify report. Nothing requires this file.
+-- Annotations (LuaCATS): what store:maintain, topic:compact, topic:stats and store:verify report. Nothing requires this file.
 
 ---@class sediment.maintain_report
 ---@field rolled integer segments rolled by age
@@ -16,6 +16,7 @@
 ---@field failed integer partitions on which something failed
 ---@field offsets_expired integer commits of consumer groups that nobody uses any more, and of topics that are gone
 ---@field reason? string what failed last
+---@field code? sediment.code the code of that failure
 
 ---@class sediment.problem
 ---@field topic? string nil: of a file of the store's own
@@ -51,3 +52,25 @@
 ---@field seconds number
 
 return {}
+
+---@class sediment.partition_stats
+---@field log_start_offset integer
+---@field log_end_offset integer
+---@field durable_offset integer
+---@field size integer bytes
+---@field segments integer
+---@field clean_offset integer where the next cleaning begins
+---@field dirty_ratio number
+---@field purge_floor integer highest offset of any tombstone that was removed; -1: none was
+---@field last_stable_offset integer where readers of committed records end: the log end, or where a transaction that is open begins
+---@field truncated_bytes integer cut from the tail at the last opening, or left out by import; of a bare partition: behind its end
+---@field corrupt_batches integer times that recovery, since the opening, or cleaning met a damaged batch; reading does not count
+---@field keyless_dropped integer by cleaning, since the opening
+---@field uncleanable? sediment.code why the last cleaning failed, such as "corrupt": store:verify() says where. nil: it did not. The
+---partition is retained as ever, compact and maintain try it each time, the background after log.cleaner.backoff.ms, twice that, ..., an
+---hour. Ends with a cleaning that does not fail, and when all processes have closed the store
+---@field retention_failed? sediment.code why the last retention failed, such as "policy"; nil: it did not
+---@field cleaned_ms integer time of the last cleaning that did not fail, whether it found anything to do or not; -1: none since the opening
+
+---@class sediment.topic_stats
+---@field partitions table<integer, sediment.partition_stats> from 0
