@@ -56,14 +56,14 @@ describe("a table in nginx", function()
   end
 
   it("serves other requests while it reads the log", function()
-    start "state = store:table('t', { on_change = function() applied = (applied or 0) + 1 end })"
+    start "applied = 0"
     for i = 1, 100000 do topic:append(i, "v") end
     assert.equal("true", run [[
       local address, socket = ngx.var.server_addr, ngx.socket.tcp()
       if address:find "^unix:" then assert(socket:connect(address))
       else assert(socket:connect(address, tonumber(ngx.var.server_port))) end
       socket:send "POST / HTTP/1.0\r\nContent-Length: 14\r\n\r\nreturn applied"
-      state:update()
+      store:table("t", { follow = true, on_change = function() applied = applied + 1 end })
       return tonumber(socket:receive("*a"):match "%d+$") < 100000]])
     assert.not_matches("[warn]", nginx:log():gsub("[^\n]*global Lua variable", ""), 1, true)
   end)

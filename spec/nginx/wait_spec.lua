@@ -326,17 +326,11 @@ describe("resty.sediment waits", function()
     -- How often others run while a worker does this.
     local function ticks_while(text)
       return tonumber(run(([[
-        local ticks, done, records = 0, false, 0
-        local function work(value)             -- uses up a time slice every 512 records
-          records = records + 1
-          local stop = records %% 512 == 0 and os.clock() + 0.004
-          while stop and os.clock() < stop do end
-          return value
-        end
+        local ticks, done = 0, false
         local ticking = ngx.thread.spawn(function()
           while not done do
             ticks = ticks + 1
-            ngx.sleep(0.001)
+            ngx.sleep(0)
           end
         end)
         %s
@@ -348,14 +342,14 @@ describe("resty.sediment waits", function()
 
     it("giving way to others", function()
       start()
-      local ticks = ticks_while [[assert(store:table("t", { decode = work }))]]
-      assert.is_true(ticks > KEYS / 1024 - 2, ticks)
+      local ticks = ticks_while [[assert(store:table "t")]]
+      assert.is_true(ticks > KEYS / 512 - 2, ticks)
     end)
 
     it("and gives way as well when an iteration that follows is far behind", function()
       start()
-      local ticks = ticks_while(("for _ in topic:records { follow = true, to = %d } do work() end"):format(N))
-      assert.is_true(ticks > N / 1024 - 2, ticks)
+      local ticks = ticks_while(("for _ in topic:records { follow = true, to = %d } do end"):format(N))
+      assert.is_true(ticks > N / 512 - 2, ticks)
     end)
 
     it("one at a time", function()

@@ -6,17 +6,20 @@ local phase = require "resty.sediment.phase"
 local PIECE = 512                         -- records of no size
 local BYTES_PER_RECORD = 256              -- as many bytes cost about as much as a record does
 
--- Without OpenResty's patches to nginx, ngx.sleep(0) logs a warning and does not poll for I/O.
+-- Without OpenResty's patches to nginx, ngx.sleep(0) logs a warning and does not poll for I/O. A longer sleep is opt-in, because it would
+-- never end there in a program that waits by repeating ngx.sleep(0).
 local SLICE_MS, SLEEP = 3, 0.001
 
 -- The function to call for each record, with its size in bytes.
-local function new()
+local function new(polls)
   local done, resumed = 0, 0
   return function(bytes)
     done = done + 1 + bytes / BYTES_PER_RECORD
     if done < PIECE then return end
     done = 0
-    if core.monotonic_ms() - resumed < SLICE_MS or not phase.can_yield() then return end
+    if not phase.can_yield() then return end
+    if not polls then return ngx.sleep(0) end
+    if core.monotonic_ms() - resumed < SLICE_MS then return end
     ngx.sleep(SLEEP)
     resumed = core.monotonic_ms()
   end

@@ -128,9 +128,13 @@ local function in_nginx(state, writer, options, poller_of)
   return state
 end
 
+local function host(options)
+  return { pace = pacer.new(type(options) == "table" and (options.follow or options.at)), scheduler = scheduler }
+end
+
 -- store:table(name, options) of the plain store. `store_handle` is the store's.
 local function open(store_handle, store, name, options)
-  local state, message, code = state_table.open_paced({ pace = pacer.new(), scheduler = scheduler }, store, name, without_haste(options))
+  local state, message, code = state_table.open_paced(host(options), store, name, without_haste(options))
   if not state then return nil, message, code end
   return in_nginx(state, topic_handle.new(store_handle, name, nil, state.topic), options, function()
     local topic = state.topic
@@ -149,7 +153,7 @@ end
 
 --- The same over a log that is read by other functions and watched by the poller that poller_of() returns. The options are checked.
 local function over(log, store, name, options, poller_of)
-  local state, message, code = state_table.open_over(log, { pace = pacer.new(), scheduler = scheduler }, store, name, options)
+  local state, message, code = state_table.open_over(log, host(options), store, name, options)
   if not state then return nil, message, code end
   in_nginx(state, state.topic, options, poller_of)
   for _, method in ipairs { "update", "wait", "put", "delete" } do guarded(state, method) end
