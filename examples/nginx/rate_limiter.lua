@@ -45,7 +45,12 @@ function rate_limiter.close() assert(requests:close()) end
 function rate_limiter.limit(client)
   last_id = last_id + 1
   local id = tostring(last_id)
-  local offset, message = requests:put(client, ("%.3f %.3f %s %s"):format(ngx.now(), used[client] or 0, mine, id))
+  local offset, message, code
+  repeat                                  -- The record must sum up all earlier ones; a conflict updates the table.
+    local before, last = requests:entry(client)
+    local record = ("%.3f %.3f %s %s"):format(ngx.now(), before or 0, mine, id)
+    offset, message, code = requests:put(client, record, { if_offset = last or false })
+  until code ~= "conflict"
   if not offset then
     ngx.log(ngx.ERR, "not counted: ", message)
     return                                -- it had better serve too much than nothing
