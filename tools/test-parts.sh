@@ -48,6 +48,7 @@ specs() {                                 # specs GROUP VARIANT FILE...
 kills='--seconds 6 --folder "$KEEP_DIR"'
 
 suite=full
+check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
 check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
 check install/rock_luajit "sh tools/check-install.sh rock $luajit"
 check install/git_lua5.4 "sh tools/check-install.sh git $lua54"
@@ -109,7 +110,7 @@ interrupted syscalls '--seeds 600'
 interrupted 5.4/memory ''
 
 suite=quick
-for linter in clang-tidy lua-language-server clang-format luacheck; do
+for linter in lua-language-server clang-format luacheck; do
     check tidy/lint-$linter "sh tools/lint.sh $linter"
 done
 check tidy/luacheck 'env -u LUA_PATH -u LUA_CPATH luacheck --quiet --no-color . bin/sediment'

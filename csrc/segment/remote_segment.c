@@ -84,6 +84,11 @@ static int remote_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) 
   return 0;
 }
 
+static int remote_unlink(sdm_fs *fs, const char *path) {
+  (void)fs;
+  return sdm_fail(SDM_READONLY, "%s is in the remote tier", path);
+}
+
 static void remote_close(sdm_file *f) { sdm_free(f); }
 
 static int remote_read(sdm_file *file, void *bytes, size_t size, int64_t position, size_t *got) {
@@ -114,6 +119,7 @@ int sdm_remote_segment_new(sdm_remote *remote, const sdm_manifest *m, const sdm_
   if (!r) return sdm_no_memory();
   r->fs = (sdm_fs){.open = remote_open,
                    .close = remote_close,
+                   .unlink = remote_unlink,
                    .read = remote_read,
                    .info = remote_info,
                    .quick_info = remote_info,

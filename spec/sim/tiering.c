@@ -16,7 +16,7 @@ static const char USAGE[] =
 #define EPOCH 1700000000000
 #define SETTING(name, value)                                                                       \
   {                                                                                                \
-    name, { .type = SDM_VALUE_STRING, .string = value }                                            \
+    name, { .type = SDM_VALUE_STRING, .string = (value) }                                          \
   }
 
 enum { RETENTION_MS = 25 }; /* The clock advances by one millisecond per record. */
@@ -64,7 +64,7 @@ static int64_t check_records(const history *h, sdm_log *log, int64_t end) {
   for (next = start; (rc = sdm_reader_next(reader, &r)) == 1 && next < end; next++) {
     REQUIRE(r.offset == next && r.value_size == 8 && memcmp(r.value, &next, 8) == 0);
   }
-  REQUIRE(rc >= 0 && next >= end);
+  REQUIRE((rc >= 0 || rc == SDM_CORRUPT) && next >= end); /* Unflushed batches can be torn. */
   sdm_reader_close(reader);
   return start;
 }

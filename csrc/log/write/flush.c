@@ -33,6 +33,7 @@ static int collect(sdm_log *l, const sdm_log_config *cfg, sync_job *job) {
 }
 
 static int sync_segment(sdm_segment *s, bool closed, bool *lost) {
+  if (sdm_segment_is_remote(s)) return 0;
   int rc = 0;
   for (int k = 0; rc == 0 && k < (closed ? SDM_FILE_KINDS : 1); k++) {
     sdm_file *f;

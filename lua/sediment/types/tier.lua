@@ -32,3 +32,5 @@ function store:claim_tier(options) end
 ---@field fetch_errors integer
 ---@field delete_errors integer
 ---@field failed? sediment.code why the last upload or deletion failed
+
+return store
