@@ -11,6 +11,7 @@ cd "$work"
 prefix=$work/prefix abi=$("$lua" -e 'print(_VERSION:match "%d%.%d")')
 rocks=sediment
 if pkg-config --exists rdkafka; then rocks='sediment sediment-kafka'; fi
+if pkg-config --exists 'libcurl >= 7.88' expat; then rocks="$rocks sediment-s3"; fi
 
 fail() { echo "$*"; exit 1; }
 
@@ -52,7 +53,18 @@ check_modules() {
         > example.lua
     run_lua example.lua > example.out
     [ -s example.out ] || fail "the README's example printed nothing"
-    [ "$rocks" = sediment ] || run_lua -e 'require "sediment.kafka"'
+    case $rocks in *kafka*) run_lua -e 'require "sediment.kafka"' ;; esac
+}
+
+# The core looks for s3.so in its own directory.
+check_s3() {
+    modules=$prefix/lib/lua/$abi/sediment
+    if readelf -d "$modules/core.so" | grep -E 'libcurl|libexpat'; then
+        fail 'the core depends on the libraries of the S3 module'
+    fi
+    case $rocks in
+    *s3) run_lua -e "assert(package.loadlib('$modules/s3.so', 'sediment_s3_request_1'))" ;;
+    esac
 }
 
 # Kafka wrote these 31 records, using all four codecs.
@@ -87,6 +99,7 @@ check_uninstall() {
 
 "install_from_$method"
 check_modules
+check_s3
 check_command
 check_docs
 if [ "$method" = make ]; then

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Compiles one rock and copies it into the directories that LuaRocks provides.
-#     tools/install-rock.sh sediment|sediment-kafka
+#     tools/install-rock.sh sediment|sediment-kafka|sediment-s3
 # The rockspec sets LUA, LUA_INCDIR, LUADIR, LIBDIR, BINDIR and the compiler's variables.
 set -eu
 cd "$(dirname "$0")/.."
@@ -19,6 +19,12 @@ fi
 
 if [ "$1" = sediment ]; then
     module=sediment/core.so files=$(find lua -name '*.lua' ! -path 'lua/sediment/kafka/*')
+elif [ "$1" = sediment-s3 ]; then
+    module=sediment/s3.so files=
+    pkg-config --exists 'libcurl >= 7.88' expat || {
+        echo 'sediment-s3 needs libcurl 7.88 or later and Expat; see docs/install.md' >&2
+        exit 1
+    }
 else
     module=sediment/kafka/core.so files=$(find lua/sediment/kafka -name '*.lua')
 fi

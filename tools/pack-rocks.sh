@@ -23,9 +23,9 @@ with_source() {                           # with_source ROCKSPEC URL
                 !/^--/' "$1"
 }
 
-for rock in sediment sediment-kafka; do
+for rock in sediment sediment-kafka sediment-s3; do
     with_source $rock-scm-1.rockspec "git+file://$PWD" > "$out/git/$rock-scm-1.rockspec"
-    # The two C modules must have the same version.
+    # The C modules must have the same version.
     with_source $rock-scm-1.rockspec "file://$out/$source.tar.gz" |
         sed -e "s/^version = .*/version = \"$version-1\"/" \
             -e "s/^  \"sediment\",/  \"sediment == $version\",/" > "$out/$rock-$version-1.rockspec"
