@@ -1,9 +1,13 @@
 #include "inspect/files.h"
 
+#include <stdio.h>
+
 #include "base/mem.h"
 #include "catalog/store.h"
 #include "format/batch_records.h"
+#include "segment/remote_segment.h"
 #include "segment/scanner.h"
+#include "store/topic.h"
 
 int sdm_store_list(sdm_store *s, const char *directory, sdm_names *out) {
   int rc = sdm_store_check(s);
@@ -20,7 +24,8 @@ int sdm_store_file_info(sdm_store *s, const char *path, sdm_file_info *out) {
 }
 
 struct sdm_file_scan {
-  sdm_store *store; /* keeps the file system table alive */
+  sdm_store *store;    /* keeps the file system table alive */
+  sdm_segment *remote; /* likewise */
   sdm_file *file;
   sdm_scanner scanner;
   sdm_batch batch;
@@ -29,14 +34,17 @@ struct sdm_file_scan {
   sdm_buf plain;
 };
 
-int sdm_file_scan_open(sdm_store *s, const char *path, sdm_file_scan **out) {
+static int open_scan(sdm_store *s, sdm_segment *remote, const char *path, sdm_file_scan **out) {
   sdm_file_info info;
   sdm_file_scan *scan = sdm_calloc(1, sizeof *scan);
   if (!scan) return sdm_no_memory();
   scan->store = sdm_store_ref(s);
+  scan->remote = remote ? sdm_segment_ref(remote) : NULL;
+  sdm_fs *fs = remote ? remote->fs : s->env.fs;
   int rc = sdm_store_check(s);
-  if (rc == 0) rc = sdm_fs_open_in(s->env.fs, s->env.root, path, SDM_OPEN_READ, &scan->file);
-  if (rc == 0) rc = s->env.fs->info(scan->file, &info);
+  if (rc == 0)
+    rc = sdm_fs_open_in(fs, remote ? remote->dir : s->env.root, path, SDM_OPEN_READ, &scan->file);
+  if (rc == 0) rc = fs->info(scan->file, &info);
   if (rc != 0) {
     sdm_file_scan_close(scan);
     return rc;
@@ -46,16 +54,37 @@ int sdm_file_scan_open(sdm_store *s, const char *path, sdm_file_scan **out) {
   return 0;
 }
 
+int sdm_file_scan_open(sdm_store *s, const char *path, sdm_file_scan **out) {
+  return open_scan(s, NULL, path, out);
+}
+
+int sdm_file_scan_open_remote(sdm_topic *t, int32_t partition, int64_t base_offset,
+                              sdm_file_scan **out) {
+  char name[32];
+  sdm_log *l;
+  sdm_segment *s = NULL;
+  snprintf(name, sizeof name, "%020lld.log", (long long)base_offset);
+  int rc = sdm_topic_log(t, partition, sdm_store_now(t->store), &l);
+  if (rc == 0) rc = sdm_log_find(l, base_offset, &s, &(int64_t){0});
+  if (rc != 0) return rc;
+  bool found = s && s->base_offset == base_offset && sdm_segment_is_remote(s);
+  rc = found ? open_scan(t->store, s, name, out)
+             : sdm_fail(SDM_NOT_FOUND, "%s/%s is not a remote segment", l->dir, name);
+  sdm_segment_unref(s);
+  return rc;
+}
+
 void sdm_file_scan_close(sdm_file_scan *scan) {
   if (!scan) return;
   sdm_scanner_free(&scan->scanner);
   sdm_buf_free(&scan->plain);
   if (scan->file) scan->file->fs->close(scan->file);
+  sdm_segment_unref(scan->remote);
   sdm_store_unref(scan->store);
   sdm_free(scan);
 }
 
-int sdm_file_scan_batch(sdm_file_scan *scan, sdm_batch *out, int64_t *position) {
+static int next_batch(sdm_file_scan *scan, sdm_batch *out, int64_t *position) {
   sdm_failure why = {0};
   *position = scan->scanner.position;
   int rc = sdm_scan_batch(&scan->scanner, &scan->batch, &scan->unopened);
@@ -63,6 +92,11 @@ int sdm_file_scan_batch(sdm_file_scan *scan, sdm_batch *out, int64_t *position) 
   if (rc >= 0) return rc;
   sdm_failure_note(&why, rc);
   return sdm_scan_padding(&scan->scanner) == 1 ? 0 : sdm_failure_tell(&why);
+}
+
+int sdm_file_scan_batch(sdm_file_scan *scan, sdm_batch *out, int64_t *position) {
+  sdm_fetch_begin(0);
+  return sdm_fetch_end(next_batch(scan, out, position));
 }
 
 int sdm_file_scan_record(sdm_file_scan *scan, sdm_record *out) {

@@ -1,4 +1,6 @@
 /* Collects the facts that the predictions start from. */
+#include <string.h>
+
 #include "base/mem.h"
 #include "cleaner/age.h"
 #include "cleaner/cleanable.h"
@@ -12,6 +14,7 @@
 #include "segment/walk.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
+#include "tier/tier.h"
 
 static bool is_compacted(const sdm_survey *s) { return s->cfg.cleanup_policy & SDM_POLICY_COMPACT; }
 
@@ -48,6 +51,7 @@ static int scan_closed(const sdm_survey *s, sdm_segment *segment, sdm_segment_fo
 static int64_t first_record_timestamp(sdm_segment *segment, int64_t size, int64_t fallback) {
   sdm_scanner scan = {0};
   sdm_batch b;
+  if (sdm_segment_is_remote(segment)) return fallback;
   bool found = sdm_segment_scan(segment, &scan, 0, size) == 0 && sdm_scan_header(&scan, &b) == 1 &&
                b.count > 0 && !sdm_batch_is(&b, SDM_ATTR_DELETE_HORIZON | SDM_ATTR_APPEND_TIME);
   sdm_scanner_free(&scan);
@@ -83,7 +87,7 @@ static int describe_segment(const sdm_survey *s, size_t i, const sdm_end *end) {
   if (first_batch > 0) {
     out->overdue_at = sdm_survey_time(s, i, sdm_overdue_time, first_batch, f->now);
   }
-  return active ? 0 : scan_closed(s, segment, out);
+  return active || sdm_segment_is_remote(segment) ? 0 : scan_closed(s, segment, out);
 }
 
 static int describe_log(const sdm_survey *s) {
@@ -150,6 +154,7 @@ static int predict(sdm_survey *s) {
   note_last_run(&s->out->retention_failure, status.retention_failed);
   if (rc == 0) rc = open_policy(s);
   if (rc == 0) rc = sdm_forecast_retention(s);
+  if (rc == 0) rc = sdm_forecast_tier(s);
   if (rc == 0 && is_compacted(s)) rc = sdm_forecast_compaction(s);
   if (rc == 0) rc = ask_about_key(s);
   if (rc == 0) sdm_forecast_retention_after_rewrite(s);
@@ -171,6 +176,16 @@ static int attempt(sdm_log *l, void *context) {
   return rc;
 }
 
+static int check_tiering(sdm_topic *t, sdm_survey *s) {
+  sdm_tier_status tier;
+  bool was_enabled = sdm_config_is_tiered(&t->entry.config);
+  if (!was_enabled && !s->cfg.remote_enable) return 0;
+  int rc = sdm_tier_get_status(t->store, &tier);
+  if (rc != 0) return rc;
+  s->tier_is_read_only = strcmp(tier.role, "copy") == 0;
+  return s->request->set.count > 0 ? sdm_config_check_tiering(&s->cfg, was_enabled, *tier.url) : 0;
+}
+
 int sdm_topic_forecast(sdm_topic *t, const sdm_forecast_request *request, sdm_forecast **out) {
   sdm_survey s = {.request = request};
   int rc = sdm_topic_log(t, request->partition, sdm_store_now(t->store), &s.log);
@@ -181,6 +196,7 @@ int sdm_topic_forecast(sdm_topic *t, const sdm_forecast_request *request, sdm_fo
   rc = sdm_config_effective(&assumed, &t->store->defaults, &s.cfg);
   sdm_mutex_unlock(&t->store->lock);
   s.cleaning = sdm_store_clean_options(t->store, false);
+  if (rc == 0) rc = check_tiering(t, &s);
   if (rc == 0) rc = sdm_log_steadily(s.log, attempt, &s);
   if (rc == 0) *out = s.out;
   return rc;

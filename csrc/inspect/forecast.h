@@ -17,7 +17,8 @@ typedef struct sdm_segment_forecast {
   int64_t first_horizon, last_horizon; /* of its tombstones */
   int64_t expires_at;                  /* its deletion, unless the log is rewritten first */
   bool held;                           /* the policy script keeps it from being compacted */
-  sdm_prediction deletion, compaction;
+  const char *tier; /* "local", "both" or "remote"; NULL unless the topic is tiered */
+  sdm_prediction deletion, compaction, eviction;
 } sdm_segment_forecast;
 
 typedef struct sdm_forecast {
@@ -26,6 +27,7 @@ typedef struct sdm_forecast {
   double dirty_ratio;
   int64_t key_versions, key_deleted_at; /* the policy script's ruling on the requested key */
   sdm_failure cleaner_failure, retention_failure;
+  int tier_failure; /* the code of the last tiering round, or 0 */
   size_t count;
   sdm_segment_forecast segments[]; /* the last one is the active segment */
 } sdm_forecast;

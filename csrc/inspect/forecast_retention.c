@@ -60,6 +60,8 @@ static int predict(const sdm_survey *s, size_t i, int64_t newer_bytes, int64_t f
   int64_t closed = sdm_closed_at(s->out, i);
   if (segment->next_offset <= s->out->log_start && closed <= p->not_after)
     *p = exactly("log_start", closed);
+  if (!s->cfg.remote_enable && sdm_segment_is_remote(s->segments[i]))
+    *p = exactly("tiering_disabled", s->out->now);
   return rc;
 }
 

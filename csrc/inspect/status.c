@@ -49,3 +49,16 @@ sdm_log_status sdm_log_get_status(sdm_log *l) {
   sdm_log_get_counters(l, &status.counters);
   return status;
 }
+
+int sdm_log_evicted_size(sdm_log *l, int64_t *out) {
+  sdm_segment **segments;
+  size_t count;
+  int rc = sdm_log_segment_refs(l, INT64_MAX, &segments, &count);
+  if (rc != 0) return rc;
+  *out = 0;
+  for (size_t i = 0; i < count; i++) {
+    if (sdm_segment_is_remote(segments[i])) *out += segments[i]->size;
+  }
+  sdm_segments_unref(segments, count);
+  return 0;
+}

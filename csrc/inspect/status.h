@@ -19,4 +19,7 @@ typedef struct sdm_log_status {
 
 sdm_log_status sdm_log_get_status(sdm_log *l);
 
+/* The size of the segments that are only in the remote tier. */
+int sdm_log_evicted_size(sdm_log *l, int64_t *out);
+
 #endif

@@ -11,6 +11,7 @@ typedef struct sdm_survey {
   sdm_log *log;
   sdm_log_config cfg;
   sdm_clean_options cleaning;
+  bool tier_is_read_only;
   sdm_policy *policy;
   sdm_segment **segments;
   const sdm_forecast_request *request;
@@ -36,6 +37,7 @@ int sdm_survey_script(const sdm_survey *s, const sdm_policy_segment *segment,
 
 /* The steps, in the order in which they run. */
 int sdm_forecast_retention(const sdm_survey *s);
+int sdm_forecast_tier(const sdm_survey *s);
 int sdm_forecast_compaction(const sdm_survey *s);
 void sdm_forecast_retention_after_rewrite(const sdm_survey *s);
 

@@ -82,3 +82,31 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Group {{ $labels.group }} may lose unread records of {{ $labels.topic }}"
+
+      - alert: SedimentTierFailed
+        expr: sediment_remote_failed == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} cannot update the remote tier"
+
+      - alert: SedimentTierCopyLag
+        expr: sediment_remote_copy_lag_segments > 2
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} has a backlog of uploads"
+
+      - alert: SedimentTierFetchErrors
+        expr: increase(sediment_remote_fetch_errors_total[10m]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} has failed remote reads"
+
+      - alert: SedimentTierDeletionPending
+        expr: sediment_remote_pending_deletions > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Deleted topics still have remote objects"

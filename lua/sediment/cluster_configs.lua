@@ -8,20 +8,15 @@ local cluster_configs = {}
 local TYPES = {
   ["follower.replication.throttled.replicas"] = "text",
   ["leader.replication.throttled.replicas"] = "text",
-  ["local.retention.bytes"] = "size",
-  ["local.retention.ms"] = "duration",
   ["message.downconversion.enable"] = "boolean",
   ["message.format.version"] = "text",
   ["message.timestamp.difference.max.ms"] = "duration",
   ["min.insync.replicas"] = "integer",
-  ["remote.log.copy.disable"] = "boolean",
-  ["remote.log.delete.on.disable"] = "boolean",
-  ["remote.storage.enable"] = "boolean",
   ["replication"] = "replicas",
   ["unclean.leader.election.enable"] = "boolean",
 }
 local SYNONYMS = { ["replication.factor"] = "replication", replicas = "replication" }
-local PARSED_LIKE = { boolean = "preallocate", size = "retention.bytes", duration = "retention.ms" }
+local PARSED_LIKE = { boolean = "preallocate", duration = "retention.ms" }
 
 ---@param name string dotted
 ---@return string? type nil unless only a cluster has the config
@@ -48,8 +43,7 @@ local function parse(name, value)
     if number and number % 1 == 0 then return number end
     error(("config '%s': %s is not an integer"):format(name, tostring(value)), 0)
   end
-  -- local.retention.ms can be -2, which is in the range of no local duration.
-  local like = PARSED_LIKE[kind == "duration" and number and "size" or kind]
+  local like = PARSED_LIKE[kind]
   local ok, parsed = pcall(core.configs, { [like] = value })
   if ok then return parsed[like] end
   error((tostring(parsed):gsub("'" .. like .. "'", "'" .. name .. "'")), 0)
@@ -69,6 +63,32 @@ function cluster_configs.split(given)
     else common[key] = value end
   end
   return common, cluster_only
+end
+
+---@param name string dotted
+---@return boolean
+function cluster_configs.needs_tier(name)
+  return (name:find "^local%.retention%." or name:find "^remote%.") ~= nil
+end
+
+--- Parses configs for a local store, and sets aside those that it cannot use. Raises usage errors.
+---@param given table
+---@param has_tier? fun(): boolean
+---@return table<string, any> values by dotted name
+---@return integer? partitions
+---@return nil replication
+---@return table usable as given
+---@return table<string, any> ignored
+function cluster_configs.read_locally(given, has_tier)
+  local usable, ignored = cluster_configs.split(given)
+  local values, partitions = core.configs(usable)
+  for key in pairs(usable) do
+    local name = key:gsub("_", ".")
+    if cluster_configs.needs_tier(name) and not (has_tier and has_tier()) then
+      ignored[name], values[name], usable[key] = values[name], nil, nil
+    end
+  end
+  return values, partitions, nil, usable, ignored
 end
 
 return cluster_configs

@@ -7,6 +7,7 @@ local check = require "sediment.check"
 local core = require "sediment.core"
 local group_status = require "sediment.consumer.group_status"
 local positions = require "sediment.admin.positions"
+local tiering = require "sediment.admin.tiering"
 local unicode = require "sediment.unicode"
 
 local metrics = {}
@@ -43,6 +44,24 @@ local PARTITION = {
   { "dedupe_buffer_utilization_ratio", "gauge", "Share of the key map that the last compaction filled.", field "dedupe_utilization" },
   { "oldest_record_age_seconds", "gauge", "Age of the first record in the log.", field "oldest_age" },
   { "size_limit_bytes", "gauge", "retention.bytes plus segment.bytes, if the topic has a size cap.", field "size_limit" },
+}
+
+local function remote(name) return function(s) return s.remote and s.remote[name] end end
+local function copy_lag(name) return function(s) return s.uploads and s.remote and s.remote[name] end end
+
+-- Only a store with a remote tier has these.
+local REMOTE = {
+  { "local_log_start_offset", "gauge", "First offset on the local disk.", remote "local_start_offset" },
+  { "remote_log_end_offset", "gauge", "Offset after the last uploaded segment.", remote "end_offset" },
+  { "remote_size_bytes", "gauge", "Bytes in uploaded segments.", remote "size" },
+  { "remote_segments", "gauge", "Uploaded segments.", remote "segments" },
+  { "remote_copy_lag_bytes", "gauge", "Bytes in closed segments that await their upload.", copy_lag "pending_size" },
+  { "remote_copy_lag_segments", "gauge", "Closed segments that await their upload.", copy_lag "pending_segments" },
+  { "remote_copied_bytes_total", "counter", "Bytes uploaded.", remote "copied_bytes" },
+  { "remote_copy_errors_total", "counter", "Failed uploads.", remote "copy_errors" },
+  { "remote_fetch_errors_total", "counter", "Failed remote reads.", remote "fetch_errors" },
+  { "remote_delete_errors_total", "counter", "Failed deletions of remote segments.", remote "delete_errors" },
+  { "remote_failed", "gauge", "1 if the last update of the tier failed.", function(s) return s.remote and flag(s.remote.failed) end },
 }
 
 local function number(value)
@@ -130,15 +149,28 @@ end
 -- A topic's stats, with the other fields that PARTITION reads.
 local function measure(topic, now)
   local stats, config = call.must(topic:stats()), call.must(topic:config())
-  local policy = config["cleanup.policy"]
+  local policy, local_limit = config["cleanup.policy"], tiering.local_limit(config, "bytes")
+  local limit = local_limit or policy:find "delete" and config["retention.bytes"] or -1
   for p, s in pairs(stats.partitions) do
     for name, value in pairs(call.must(core.partition_status(topic, p))) do s[name] = value end
     local oldest = s.log_end_offset > s.log_start_offset and positions.timestamp_at(topic, p, s.log_start_offset)
     s.oldest_age = oldest and math.max(0, now - oldest) / 1000
-    s.size_limit = policy:find "delete" and config["retention.bytes"] >= 0 and config["retention.bytes"] + 0.0 + config["segment.bytes"]
+    s.size_limit = limit >= 0 and limit + 0.0 + config["segment.bytes"]
+    s.uploads = local_limit ~= nil
     s.uncleanable = policy:find "compact" and s.uncleanable
   end
   return stats
+end
+
+local function add_partitions(lines, definitions, list)
+  for _, metric in ipairs(definitions) do
+    local name, kind, help, of = metric[1], metric[2], metric[3], metric[4]
+    head(lines, name, kind, help)
+    for _, item in ipairs(list) do
+      local value = of(item[3])
+      if value then lines[#lines + 1] = ('sediment_%s{topic="%s",partition="%d"} %s'):format(name, item[1], item[2], number(value)) end
+    end
+  end
 end
 
 local function text_of(store)
@@ -151,13 +183,11 @@ local function text_of(store)
   end)
   local list, topics = sorted(stats.topics)
   local lines, uncleanable, bytes, unretained = {}, 0, 0, 0
-  for _, metric in ipairs(PARTITION) do
-    local name, kind, help, of = metric[1], metric[2], metric[3], metric[4]
-    head(lines, name, kind, help)
-    for _, item in ipairs(list) do
-      local value = of(item[3])
-      if value then lines[#lines + 1] = ('sediment_%s{topic="%s",partition="%d"} %s'):format(name, item[1], item[2], number(value)) end
-    end
+  add_partitions(lines, PARTITION, list)
+  local tier = tiering.of(store)
+  if tier then
+    add_partitions(lines, REMOTE, list)
+    gauge(lines, "remote_pending_deletions", "Topics whose remote objects are yet to be deleted.", tier.pending_deletions)
   end
   for _, item in ipairs(list) do
     if item[3].uncleanable then uncleanable, bytes = uncleanable + 1, bytes + item[3].size end

@@ -25,6 +25,16 @@ describe("the command's input", function()
     assert.matches("not a number of replicas", (apply "return { t = { replication = 0 } }"))
   end)
 
+  it("may set tiering configs once the store has a remote tier", function()
+    local file = 'return { t = { remote_storage_enable = true, local_retention_ms = "1h" } }'
+    assert.matches("remote.storage.enable is ignored; .* remote.storage.url", (apply(file)))
+    assert.equal(-2, store:topic("t"):config()["local.retention.ms"])
+    local url = "remote.storage.url=file://" .. directory .. "/tier"
+    support.succeeded(scripts.sediment(directory, "defaults", "--store=store", "--set", url))
+    assert.same({ "", 0 }, { apply(file) })
+    assert.equal(3600000, store:topic("t"):config()["local.retention.ms"])
+  end)
+
   it("may spell --from in any usual way", function()
     local topic = store:topic("t", { message_timestamp_after_max_ms = "forever" })
     for _, age in ipairs { 7200, 0 } do

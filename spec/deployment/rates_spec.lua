@@ -21,8 +21,11 @@ return {
     cleanup_policy = "compact", min_cleanable_dirty_ratio = 0, segment_bytes = "16KiB",
     segment_ms = "36500d", message_timestamp_after_max_ms = "36500d",
   },
-  requests = { retention_ms = -1, segment_bytes = "16KiB" },
-  scratch = {},
+  requests = {
+    retention_ms = -1, segment_bytes = "8KiB",
+    remote_storage_enable = true, local_retention_bytes = 0,
+  },
+  scratch = { cleanup_policy = "compact" },
 }]]
 
 FILES["policy.lua"] = "return { key = function() end }"
@@ -66,7 +69,10 @@ local COMMANDS = {
   "run print.lua --group scratch", "groups", "groups print", "groups scratch --delete",
   "policy scratch policy.lua", "policy", "policy scratch --delete", "maintain", "verify",
   "backup backup-ROUND", "verify --store backup-ROUND", "copy store requests copy",
-  "topics scratch --delete",
+  "import scratch backup-ROUND/rates-0", "produce scratch policy.lua --key k", "erase scratch k",
+  "get rates USD", "dump rates", "segments requests --batches", "explain rates", "plan", "defaults",
+  "compact rates", "metrics", "report -o report.html", "help", "completion bash", "tier",
+  'restore "file://$PWD/tier" restored-ROUND', "topics scratch --delete",
 }
 
 local function contents(state)
@@ -100,7 +106,8 @@ describe("the exchange rates job, deployed", function()
       cp "$root/examples/ecb.lua" lua && touch running]]
     shell(([[gzip -dc "$root/examples/data/eurofxref-hist.csv.gz" |
       awk 'NR == 1 || (NR - 2) %% %d == 0' > rates.csv]]):format(DAY_STEP))
-    shell "chmod -R a+rX . && install -d -o nobody -g $(id -g nobody) -m 770 store"
+    shell "chmod -R a+rX . && install -d -o nobody -g $(id -g nobody) -m 770 store tier"
+    sediment 'defaults --set "remote.storage.url=file://$PWD/tier"'
     sediment "apply topics.lua"
   end
 
@@ -187,12 +194,13 @@ describe("the exchange rates job, deployed", function()
     assert.same(kept, contents(store:table "rates"))
     assert.equal(demo:topic("rates"):latest(), store:topic("rates"):latest())
     assert.is_true(store:topic("rates"):stats().partitions[0].clean_offset > 0, "it was compacted")
+    assert.equal("remote", store:topic("requests"):segments()[1].tier)
 
     sediment "run print.lua -q >> printed"
     assert.equal(days * CLIENTS, tonumber(shell "wc -l < printed"))
     assert.equal(days * CLIENTS, tonumber(shell "sort -u printed | wc -l"))
     sediment "verify"
-    assert.equal("", shell "find store -user root -o ! -group $(id -g nobody) -o -perm /007")
+    assert.equal("", shell "find store tier -user root -o ! -group $(id -g nobody) -o -perm /007")
     if ALL then
       print(("\n%d days, %d records, %d currencies in both tables")
         :format(days, store:topic("rates"):latest(), select(2, output:gsub("=", ""))))

@@ -51,6 +51,8 @@ describe("a cluster", function()
     it("says unsupported to what is the brokers' affair", function()
       local topic, store = topic_of()
       fails("unsupported", store:defaults())
+      fails("unsupported", store:tier())
+      fails("unsupported", store:claim_tier())
       fails("unsupported", store:unset_defaults { "retention.ms" })
       for _, method in ipairs { "roll", "retain", "compact", "segments" } do fails("unsupported", topic[method](topic)) end
       for _, method in ipairs { "maintain", "import", "backup", "verify", "metrics" } do

@@ -140,3 +140,51 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, group: g, topic: t }
             exp_annotations: { summary: "Group g may lose unread records of t" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_remote_failed{topic="t",partition="0"}
+        values: 0+0x29 1+0x30
+    alert_rule_test:
+      - { alertname: SedimentTierFailed, eval_time: 34m }
+      - alertname: SedimentTierFailed
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: critical, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 cannot update the remote tier" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_remote_copy_lag_segments{topic="t",partition="0"}
+        values: 2+0x29 3+0x30
+    alert_rule_test:
+      - { alertname: SedimentTierCopyLag, eval_time: 59m }
+      - alertname: SedimentTierCopyLag
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 has a backlog of uploads" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_remote_fetch_errors_total{topic="t",partition="0"}
+        values: 4+0x29 5+0x30
+    alert_rule_test:
+      - { alertname: SedimentTierFetchErrors, eval_time: 30m }
+      - alertname: SedimentTierFetchErrors
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: { severity: warning, topic: t, partition: "0" }
+            exp_annotations: { summary: "t-0 has failed remote reads" }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_remote_pending_deletions
+        values: 0+0x29 1+0x60
+    alert_rule_test:
+      - { alertname: SedimentTierDeletionPending, eval_time: 89m }
+      - alertname: SedimentTierDeletionPending
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations: { summary: "Deleted topics still have remote objects" }

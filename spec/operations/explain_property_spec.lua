@@ -20,9 +20,11 @@ local function generator(seed)
 end
 
 -- Every time is a multiple of STEP, so that rules start to apply only at such a time or 1 ms later.
-local function build(seed)
+local function build(seed, tiered)
   local random, pick = generator(seed)
-  local path, store = support.begin()
+  local path = support.path()
+  local url = tiered and "file://" .. support.foreign() or nil
+  local store = support.open(path, { options = { remote_storage_url = url } })
   local config = {
     cleanup_policy = pick("delete", "compact", "compact", "compact,delete"),
     retention_ms = pick(-1, 300, 900),
@@ -33,6 +35,12 @@ local function build(seed)
     max_compaction_lag_ms = pick("forever", 600),
     delete_retention_ms = pick(0, 400, 800),
   }
+  if tiered then
+    support.damaged() -- Kafka cannot open the directory without its remote segments.
+    config.cleanup_policy, config.remote_storage_enable = "delete", true
+    config.local_retention_ms = pick(-2, 0, 100, 250)
+    config.local_retention_bytes = config.retention_bytes == 0 and -2 or pick(-2, -2, 0, 200)
+  end
   if random(4) == 1 then
     assert(store:policy("p", SCRIPTS[random(config.cleanup_policy == "delete" and 3 or 4)]))
     config.policy_script = "p"
@@ -62,6 +70,10 @@ local function outcome(run, topic, scripted)
   local start = stats.log_start_offset
   if run.key then return left < run.records, left == 0 end
   if run.action == "delete" then return start > run.from, start >= run.to end
+  if run.action == "evict" then
+    local first = stats.remote.local_start_offset
+    return first > run.from, first >= run.to
+  end
   if run.action == "purge" then return false, tombstones == 0 end
   -- A script does not move the clean offset; the runs of the keys cover these two cases.
   if scripted or run.rule == "latest_value" then return false, true end
@@ -86,8 +98,8 @@ describe("the predictions of explain", function()
 
   it("come true", function()
     local exact, rules = 0, {}
-    for seed = 1, tonumber(os.getenv "SEEDS" or 45) do
-      local path = build(seed)
+    for seed = 1, tonumber(os.getenv "SEEDS" or 60) do
+      local path = build(seed, seed % 4 == 0)
       local reader = support.open(path, { readonly = true })
       local runs, start = predictions(reader:topic "t"), support.now
       reader:close()
@@ -98,8 +110,9 @@ describe("the predictions of explain", function()
       for tick = 0, SPAN / STEP * 2 do
         support.now = start + math.floor(tick / 2) * STEP + tick % 2
         repeat
+          local before = #topic:segments() -- A roll for eviction is not in the report.
           local report = assert(store:maintain())
-        until report.segments + report.cleaned + report.rolled == 0
+        until report.segments + report.cleaned + report.rolled == 0 and #topic:segments() == before
         for _, run in ipairs(runs) do
           local any, all = outcome(run, topic, scripted)
           local early = any and support.now < (run.not_before or math.huge)
@@ -130,7 +143,8 @@ describe("the predictions of explain", function()
     for rule in
       (
         "retention_time retention_size active_segment older_segment dirty_ratio "
-        .. "compaction_lag delete_horizon latest_value policy_script"
+        .. "compaction_lag delete_horizon latest_value policy_script "
+        .. "local_retention_time local_retention_size"
       ):gmatch "%S+"
     do
       assert.is_true(rules[rule], rule)

@@ -30,6 +30,12 @@ describe("monitoring", function()
     )
   end
 
+  local function with_tier()
+    support.open(path, { options = { remote_storage_url = "file://" .. support.foreign() } })
+    assert(store:topic("tiered", { remote_storage_enable = true }))
+    return store:metrics()
+  end
+
   it("measures ages by the store's clock", function()
     local text = store:metrics()
     assert.equal(5, sample(text, "oldest_record_age_seconds"))
@@ -53,18 +59,19 @@ describe("monitoring", function()
   end)
 
   it("documents every metric, and alerts only on metrics that exist", function()
-    local text = store:metrics()
+    assert.not_matches("remote", store:metrics())
+    local text = with_tier()
     for name in text:gmatch "# TYPE sediment_(%S+)" do
       assert.truthy(manual.read("docs/monitoring.md"):find("`" .. name .. "`"), name)
     end
     for name in manual.read("examples/prometheus/alerts.yml"):gmatch "sediment_([%w_]+)" do
-      assert.truthy(sample(text, name), name)
+      assert.truthy(text:find("\nsediment_" .. name .. "[ {]"), name)
     end
   end)
 
   it("passes promtool", function()
     if scripts.shell "command -v promtool" == "" then return pending "promtool is not installed" end
-    disk.write(path .. ".prom", store:metrics())
+    disk.write(path .. ".prom", with_tier())
     assert.equal("", scripts.shell("promtool check metrics 2>&1 < " .. path .. ".prom"))
     assert.matches(
       "SUCCESS",

@@ -85,17 +85,10 @@ static int report_records(lua_State *L, sdm_file_scan *scan, const sdm_batch *b)
   return rc;
 }
 
-/* core.scan_file(store, path, visit [, keys]) -> true
-** Calls visit(batch) for each batch. With a set of keys, calls visit(key, offset, has_value,
-** transactional) for each of their records instead. */
-static int scan_file(lua_State *L) {
-  sdm_file_scan *scan = NULL;
+static int report_all(lua_State *L, sdml_held *held, sdm_file_scan *scan) {
   sdm_batch b;
   int64_t position;
-  lua_settop(L, 4);
-  const char *path = sdml_text(L, 2, 2, "path");
-  sdml_held *held = sdml_hold(L, close_scan);
-  int rc = sdm_file_scan_open(sdml_store_check(L, 1)->store, path, &scan);
+  int rc = 0;
   held->memory = scan;
   while (rc >= 0 && (rc = sdm_file_scan_batch(scan, &b, &position)) == 1) {
     if (lua_istable(L, 4))
@@ -109,11 +102,34 @@ static int scan_file(lua_State *L) {
   return 1;
 }
 
+/* core.scan_file(store, path, visit [, keys]) -> true
+** Calls visit(batch) for each batch. With a set of keys, calls visit(key, offset, has_value,
+** transactional) for each of their records instead. */
+static int scan_file(lua_State *L) {
+  sdm_file_scan *scan = NULL;
+  lua_settop(L, 4);
+  const char *path = sdml_text(L, 2, 2, "path");
+  sdml_held *held = sdml_hold(L, close_scan);
+  int rc = sdm_file_scan_open(sdml_store_check(L, 1)->store, path, &scan);
+  return rc != 0 ? sdml_fail(L, rc) : report_all(L, held, scan);
+}
+
+/* core.scan_remote(topic, partition, visit, base offset): the same for a remote segment */
+static int scan_remote(lua_State *L) {
+  sdm_file_scan *scan = NULL;
+  int64_t partition = sdml_int(L, 2, 2, "partition"), base = sdml_int(L, 4, 4, "offset");
+  sdml_held *held = sdml_hold(L, close_scan);
+  int rc =
+      sdm_file_scan_open_remote(sdml_topic_check(L, 1)->topic, (int32_t)partition, base, &scan);
+  return rc != 0 ? sdml_fail(L, rc) : report_all(L, held, scan);
+}
+
 void sdml_add_files(lua_State *L) {
   static const luaL_Reg functions[] = {
       {"list_files", list_files},
       {"file_size", file_size},
       {"scan_file", scan_file},
+      {"scan_remote", scan_remote},
       {NULL, NULL},
   };
   sdml_functions(L, functions);

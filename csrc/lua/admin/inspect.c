@@ -50,6 +50,8 @@ static void push_segment(lua_State *L, const sdm_segment_forecast *s) {
   set_time(L, "expires_at", s->expires_at);
   set_prediction(L, "deletion", &s->deletion);
   set_prediction(L, "compaction", &s->compaction);
+  set_prediction(L, "eviction", &s->eviction);
+  set_text(L, "tier", s->tier);
   lua_pushboolean(L, s->held);
   lua_setfield(L, -2, "held");
 }
@@ -67,6 +69,7 @@ static void push_forecast(lua_State *L, const sdm_forecast *f) {
   set_number(L, "dirty_ratio", f->dirty_ratio);
   if (f->cleaner_failure.code) set_text(L, "cleaner_failure", f->cleaner_failure.message);
   if (f->retention_failure.code) set_text(L, "retention_failure", f->retention_failure.message);
+  if (f->tier_failure < 0) set_text(L, "tier_failure", sdm_code_name(f->tier_failure));
   lua_createtable(L, (int)f->count, 0);
   for (size_t i = 0; i < f->count; i++) {
     push_segment(L, &f->segments[i]);
@@ -160,6 +163,17 @@ static int timestamp_at(lua_State *L) {
   return rc == 1 && r.timestamp >= 0;
 }
 
+/* core.evicted_size(topic, partition) */
+static int evicted_size(lua_State *L) {
+  sdm_log *log;
+  int64_t size = 0;
+  int rc = check_log(L, &log);
+  if (rc == 0) rc = sdm_log_evicted_size(log, &size);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, size);
+  return 1;
+}
+
 /* core.topic_name(topic) */
 static int topic_name(lua_State *L) {
   lua_pushstring(L, sdm_topic_name(sdml_topic_check(L, 1)->topic));
@@ -195,6 +209,7 @@ void sdml_add_inspect(lua_State *L) {
       {"purge", purge},
       {"partition_status", partition_status},
       {"timestamp_at", timestamp_at},
+      {"evicted_size", evicted_size},
       {NULL, NULL},
   };
   sdml_functions(L, functions);

@@ -4,6 +4,7 @@ local core = require "sediment.core"
 local files = require "sediment.admin.files"
 local group_status = require "sediment.consumer.group_status"
 local positions = require "sediment.admin.positions"
+local tiering = require "sediment.admin.tiering"
 
 local capacity = {}
 
@@ -14,6 +15,7 @@ local SMALLEST_BATCH = 61
 local INDEX_ENTRIES = 8 + 12 -- offset index and time index
 local DIGEST_SHARE = 8 / 16384
 local PER_SEGMENT = 256 -- the digest's header and the last time index entry
+local MANIFEST_ENTRY = 512 -- twice its size, since the manifest is replaced by a new file
 local PER_PARTITION = 80 * 1024 -- control page, state file and metadata
 
 ---@class sediment.bound in bytes
@@ -56,6 +58,26 @@ local function why_uncapped(config)
   return "its policy script can override retention.bytes"
 end
 
+--- Local retention applies whatever the cleanup policy and the policy script say.
+---@param config table<string, any>
+---@param copies integer
+---@param tier? table
+---@param remote? table
+---@return sediment.bound?
+---@return string? why there is none
+local function local_bound(config, copies, tier, remote)
+  local limit = not (tier and tier.role == "copy") and tiering.local_limit(config, "bytes")
+  if limit and limit < 0 then return nil, "local.retention.bytes is not set" end
+  local assumed =
+    { ["retention.bytes"] = limit, ["cleanup.policy"] = "delete", ["policy.script"] = "" }
+  if limit then config = setmetatable(assumed, { __index = config }) end
+  local bound = capacity.bound(config, copies)
+  if not bound then return nil, why_uncapped(config) .. (remote and "; uploads are off" or "") end
+  local manifests = remote and remote.segments * MANIFEST_ENTRY or 0
+  bound.indexes, bound.total = bound.indexes + manifests, bound.total + manifests
+  return bound
+end
+
 ---@param store sediment.store
 ---@param plan table
 ---@return table<string, integer> bytes by topic
@@ -79,11 +101,14 @@ function capacity.plan(store)
   local is_local, groups = call.is_local(store), must(group_status.all(store))
   local sizes = is_local and measure(store, plan) or {}
   local now = is_local and core.now(store) or os.time() * 1000
+  plan.tier = tiering.of(store)
   call.each_topic(store, function(name, topic)
     local config, stats = must(topic:config()), must(topic:stats())
     local replication = is_local and 1 or must(require("sediment.kafka.topics").replicas(topic, 0))
     local partitions = #stats.partitions + 1
-    local bound = capacity.bound(config, partitions * replication)
+    local remote = tiering.totals(stats)
+    local bound, uncapped = local_bound(config, partitions * replication, plan.tier, remote)
+    if remote then remote.worst_case = (capacity.bound(config, partitions) or {}).total end
     by_topic[name] = positions.of_topic(groups, name, topic, stats, now)
     table.insert(plan.topics, {
       topic = name,
@@ -91,7 +116,8 @@ function capacity.plan(store)
       replication = replication,
       actual = sizes[name],
       worst_case = bound,
-      uncapped = not bound and why_uncapped(config) or nil,
+      uncapped = uncapped,
+      remote = remote,
     })
     if bound then
       plan.worst_case = plan.worst_case + bound.total

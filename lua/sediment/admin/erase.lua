@@ -77,6 +77,9 @@ end
 ---@param p integer
 local function erase_partition(job, p)
   local topic, report = job.topic, job.report
+  if must(core.evicted_size(topic, p)) > 0 then
+    call.fail("busy", "topic '%s' still has remote segments; run maintenance first", job.name)
+  end
   job.ends[p] = must(topic:flush(p))
   local found, appended = trace(job, ("%s-%d"):format(job.name, p)), report.tombstones
   for _, key in ipairs(call.sorted_keys(found.last)) do
@@ -180,7 +183,9 @@ local function may_hold_copies(job, directory)
   if topic then topic:flush(directory.partition) end
   local found = check.catch(trace, job, directory.name)
   job.report.files = job.report.files + (found and found.files or 0)
-  return not found or found.first ~= nil
+  -- Segments in the remote tier are not searched.
+  local evicted = topic and core.evicted_size(topic, directory.partition) or 0
+  return not found or found.first ~= nil or evicted > 0
 end
 
 --- Otherwise a key that is not in the log was never read by a script. A mistyped key then does not

@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local key_fates = require "sediment.admin.key_fates"
 local loss = require "sediment.admin.loss"
 local reasons = require "sediment.admin.reasons"
+local tiering = require "sediment.admin.tiering"
 
 local explain = {}
 
@@ -38,7 +39,9 @@ local function add(runs, action, fate, extent, now)
   local run, first, last = runs[#runs], finite(fate.not_before), finite(fate.not_after)
   local expiry = (extent.segment or extent).expires_at
   local estimate = action == "delete" and first ~= last and finite(expiry) or nil
+  local tier = (extent.segment or extent).tier
   local continues = run
+    and run.tier == tier
     and run.action == action
     and run.rule == fate.rule
     and not run.estimate == not estimate
@@ -50,6 +53,7 @@ local function add(runs, action, fate, extent, now)
     run = {
       action = action,
       rule = fate.rule,
+      tier = tier,
       from = extent.base_offset,
       records = 0,
       bytes = 0,
@@ -77,6 +81,9 @@ local function segment_runs(forecast, context)
   local compacted = context.config["cleanup.policy"]:find "compact"
   for _, s in ipairs(forecast.segments) do
     if s.deletion then add(runs, "delete", s.deletion, s, now) end
+  end
+  for _, s in ipairs(forecast.segments) do
+    if s.eviction then add(runs, "evict", s.eviction, s, now) end
   end
   for _, s in ipairs(compacted and forecast.segments or {}) do
     if s.compaction and s.compaction.not_before <= s.expires_at then
@@ -123,6 +130,7 @@ local function public_segments(forecast)
       base_offset = s.base_offset,
       next_offset = s.next_offset,
       size = s.size,
+      tier = s.tier,
       records = s.records,
       first_timestamp = s.first_timestamp,
       max_timestamp = s.max_timestamp,
@@ -174,7 +182,8 @@ function explain.topic(topic, given)
       warning = reasons.maintenance(status),
     },
   }
-  local cuts = {}
+  result.tier = context.config["remote.storage.enable"] and tiering.of(store) or nil
+  local cuts, tier_failure = {}, nil
   for p = options.partition or 0, options.partition or count - 1 do
     if options.on_progress then options.on_progress(p, count) end
     local forecast, runs = predict(context, p)
@@ -187,8 +196,10 @@ function explain.topic(topic, given)
         { partition = p, runs = runs, segments = public_segments(forecast) }
       )
       cuts[#cuts + 1] = loss.cut(p, forecast)
+      tier_failure = tier_failure or forecast.tier_failure
     end
   end
+  if result.tier then result.tier.warning = reasons.tier(result.tier.role, tier_failure) end
   if options.set then result.loss = loss.total(store, context.name, cuts) end
   return result
 end

@@ -3,6 +3,7 @@ local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local group_status = require "sediment.consumer.group_status"
 local offsets = require "sediment.offsets"
+local tiering = require "sediment.admin.tiering"
 
 local positions = {}
 
@@ -40,14 +41,15 @@ end
 ---@param position sediment.position
 ---@param config table<string, any>
 ---@param stats sediment.partition_stats
+---@param size? integer over both tiers
 ---@param now integer
 ---@return number?
-local function retention_used(position, config, stats, now)
+local function retention_used(position, config, stats, size, now)
   local ms, bytes, used = config["retention.ms"], config["retention.bytes"], 0
   if not config["cleanup.policy"]:find "delete" or ms < 0 and bytes < 0 then return nil end
   if ms >= 0 and position.timestamp then used = (now - position.timestamp) / math.max(ms, 1) end
-  if bytes >= 0 and stats.size and position.lag > 0 then
-    local unread = position.lag / (stats.log_end_offset - stats.log_start_offset) * stats.size
+  if bytes >= 0 and size and position.lag > 0 then
+    local unread = position.lag / (stats.log_end_offset - stats.log_start_offset) * size
     used = math.max(used, unread / math.max(bytes, 1))
   end
   return math.max(used, position.lost > 0 and 1 or 0)
@@ -79,7 +81,8 @@ function positions.of_topic(groups, name, topic, stats, now)
         lost = commit and math.max(0, s.log_start_offset - commit.offset) or 0,
       }
       position.timestamp = lag > 0 and positions.timestamp_at(topic, p, position.offset) or nil
-      position.retention_used = retention_used(position, config, s, now)
+      local size = tiering.log_size(topic, p, s)
+      position.retention_used = retention_used(position, config, s, size, now)
       list[#list + 1] = position
     end
   end

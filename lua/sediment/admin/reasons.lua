@@ -1,4 +1,5 @@
 -- Puts the predictions of `explain` into words.
+local tiering = require "sediment.admin.tiering"
 local units = require "sediment.admin.units"
 
 local reasons = {}
@@ -93,9 +94,57 @@ local RULES = {
     false,
     "Fix the cause, then run `sediment maintain`.",
   },
+  local_retention_time = {
+    "Segments are uploaded once they are closed. They leave the local disk, oldest first, when "
+      .. "their newest record (<newest>) is older than local.retention.ms (<local.retention.ms>).",
+    "local.retention.ms",
+    "Lower local.retention.ms, or set local.retention.bytes.",
+  },
+  local_retention_size = {
+    "Segments are uploaded once they are closed. They leave the local disk when the newer ones "
+      .. "reach local.retention.bytes (<local.retention.bytes>). The disk holds <local_size>.",
+    "local.retention.bytes",
+    "Lower local.retention.bytes or segment.bytes, or set local.retention.ms.",
+  },
+  local_unlimited = {
+    "Segments are uploaded once they are closed, but no limit applies to their local copies.",
+    "local.retention.bytes",
+    "Set local.retention.bytes or local.retention.ms.",
+  },
+  upload_disabled = {
+    "remote.log.copy.disable is set, so segments are neither uploaded nor evicted.",
+    "remote.log.copy.disable",
+    "Unset remote.log.copy.disable, and set local.retention.bytes or local.retention.ms.",
+  },
+  tier_read_only = {
+    "A copy of a store neither uploads nor evicts segments.",
+    false,
+    "If the original is gone, run `sediment tier --claim`.",
+  },
+  tier_failed = {
+    "Segments stay local until their upload is verified, and the last attempt to update the "
+      .. "remote tier failed (<tier_failure>).",
+    false,
+    "Run `sediment maintain` to retry and see the cause.",
+  },
+  evict_open_transaction = {
+    "Uploads stop at the imported transaction that is open at offset <first_open>.",
+    false,
+    "Import the partition into a new topic with --abort-open.",
+  },
+  tiering_disabled = {
+    "With remote.storage.enable off, the records that are only in the remote tier are deleted.",
+    "remote.storage.enable",
+    "Use remote.log.copy.disable to stop uploads without deleting records.",
+  },
 }
 
-local VERBS = { delete = "deleted", compact = "compacted", purge = "tombstones removed" }
+local VERBS = {
+  delete = "deleted",
+  compact = "compacted",
+  purge = "tombstones removed",
+  evict = "leaves the local disk",
+}
 
 ---@param ms integer
 ---@param now integer
@@ -111,6 +160,7 @@ end
 ---@return string
 local function when(run, now, verb)
   local first, last = run.not_before, run.not_after
+  if run.action == "evict" and not last then return "stays on the local disk, with no deadline" end
   if not first then return "retained until records or settings change" end
   if run.estimate then
     local expiry = moment(run.estimate, now)
@@ -128,15 +178,17 @@ end
 ---@param forecast table
 ---@return table<string, string?>
 local function facts_of(run, forecast)
-  local size, blocker = 0, forecast.segments[1]
+  local size, local_size, blocker = 0, 0, forecast.segments[1]
   for _, s in ipairs(forecast.segments) do
-    size = size + s.size
+    size, local_size = size + s.size, local_size + (s.tier == "remote" and 0 or s.size)
     local own_rule = s.deletion and s.deletion.rule ~= "older_segment"
     if s.next_offset <= run.from and own_rule then blocker = s end
   end
   local rolls = forecast.roll_at < math.huge
   return {
     size = units.size(size),
+    local_size = units.size(local_size),
+    tier_failure = forecast.tier_failure,
     newest = units.time(run.newest),
     blocker = ("%.0f"):format(blocker.base_offset),
     blocker_rule = blocker.deletion and blocker.deletion.rule or "latest_value",
@@ -159,7 +211,8 @@ function reasons.describe(run, forecast, context)
   local facts = facts_of(run, forecast)
   facts.topic = context.name
   local function lookup(name)
-    local value = context.config[name]
+    local unit = name:match "^local%.retention%.(%a+)$"
+    local value = unit and tiering.local_limit(context.config, unit) or context.config[name]
     if name:find "%.ms$" then return units.duration(value) end
     if name:find "%.bytes$" then return units.size(value) end
     return name:find "%.ratio$" and units.percent(value) or value or facts[name]
@@ -189,6 +242,17 @@ function reasons.maintenance(status)
     "No process is running maintenance%s. Nothing is removed until a program opens the "
     .. "store or you run `sediment maintain`."
   ):format(since and ", and none has run since " .. units.time(since) or "")
+end
+
+--- Explains why objects are not uploaded or deleted on time, if that is so.
+---@param role string
+---@param failure? string an error code
+---@return string?
+function reasons.tier(role, failure)
+  local limited = tiering.role_warning(role)
+  if not failure or limited and failure == "fenced" then return limited end
+  return ("The remote tier is failing (%s), which delays uploads and the deletion of objects. "
+    .. "`sediment maintain` prints the cause."):format(failure)
 end
 
 return reasons

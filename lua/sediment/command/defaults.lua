@@ -1,6 +1,7 @@
 -- sediment defaults
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local check = require "sediment.check"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local notices = require "sediment.command.notices"
@@ -12,10 +13,12 @@ local defaults = { summary = "Show or change the store's saved default configs."
 
 defaults.description = [[
 Saved defaults apply to every topic that does not set the config itself, including existing topics.
-Without options, lists them.]]
+Without options, lists them. The store options offsets.retention.minutes and remote.storage.url are
+saved in the same way.]]
 
 local must = call.must
 local OFFSETS_RETENTION = "offsets.retention.minutes"
+local REMOTE_URL = "remote.storage.url"
 
 ---@param command table
 function defaults.define(command)
@@ -23,6 +26,15 @@ function defaults.define(command)
   arguments.set(command, "Save a default, such as retention.ms=30d.")
   command:option("--unset", "Remove a saved default. Can be repeated."):argname("NAME"):count "*"
   arguments.json(command)
+end
+
+--- The library raises a string for an invalid name or value, and an object for other failures.
+---@param f function
+---@param ... any
+local function as_usage(f, ...)
+  local valid, result, message, code = pcall(check.catch, f, ...)
+  if not valid then return nil, check.bare(result), "usage" end
+  return result, message, code
 end
 
 ---@param store sediment.store
@@ -33,8 +45,8 @@ local function change(store, given)
   call.each_topic(store, function(name, topic) before[name] = must(topic:config()) end)
   if set then
     notices.topics("sediment defaults", { { name = "*", given = set } })
-    local options = { [OFFSETS_RETENTION] = set[OFFSETS_RETENTION] }
-    set[OFFSETS_RETENTION] = nil
+    local options = { [OFFSETS_RETENTION] = set[OFFSETS_RETENTION], [REMOTE_URL] = set[REMOTE_URL] }
+    set[OFFSETS_RETENTION], set[REMOTE_URL] = nil, nil
     local saving = { background = false, defaults = set, options = options }
     must(must(sediment.open(must(stores.path(given)), saving)):close())
   end
@@ -50,9 +62,16 @@ end
 
 ---@param given table
 function defaults.execute(given)
+  for name in pairs(given.set or {}) do
+    if name:find "^remote%.storage%.s3%." or name:find "^AWS%." then
+      return nil, "S3 settings and credentials are never saved; use the AWS_* variables", "usage"
+    end
+  end
   local changes = given.set or given.unset[1]
   local options = { readonly = not changes, create = given.set and not stores.exist(given) }
-  return stores.with(given, options, function(store)
+  -- A malformed URL then leaves no new store behind.
+  options.options = options.create and { [REMOTE_URL] = given.set[REMOTE_URL] } or nil
+  return as_usage(stores.with, given, options, function(store)
     if changes then change(store, given) end
     local saved, rows = must(store:defaults()), { { "config", "value" } }
     for _, name in ipairs(call.sorted_keys(saved)) do

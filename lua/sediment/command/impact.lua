@@ -1,6 +1,7 @@
 -- Describes what a change destroys. Nothing here fails: a corrupt topic must remain deletable.
 local offsets = require "sediment.offsets"
 local text = require "sediment.command.text"
+local tiering = require "sediment.admin.tiering"
 
 local impact = {}
 
@@ -11,12 +12,13 @@ local impact = {}
 ---@return boolean
 local function has(config, policy) return config["cleanup.policy"]:find(policy) ~= nil end
 
---- Offsets only bound the number of records where compaction has left gaps.
+--- Offsets only bound the number of records where compaction or a restore has left gaps.
 ---@param count integer
 ---@param config? sediment.config_values
 ---@return string
 local function records(count, config)
   local exact = count == 0 or config and not has(config, "compact")
+    and not config["remote.storage.enable"]
   return (exact and "" or "up to ") .. text.count(count, "record")
 end
 
@@ -30,13 +32,15 @@ function impact.topic(store, name)
   local stats = topic and topic:stats()
   if not topic or not stats then return ("topic '%s' (size unknown)"):format(name), false end
   local partitions, count, bytes = 0, 0, 0
-  for _, s in pairs(stats.partitions) do
-    partitions, bytes = partitions + 1, bytes and s.size and bytes + s.size
+  for p, s in pairs(stats.partitions) do
+    partitions, bytes = partitions + 1, bytes and s.size and bytes + tiering.log_size(topic, p, s)
     count = count + s.log_end_offset - s.log_start_offset
   end
   local parts = { records(count, (topic:config())) }
   parts[#parts + 1] = bytes and text.size(bytes)
   parts[#parts + 1] = text.count(partitions, "partition")
+  local remote = tiering.totals(stats)
+  parts[#parts + 1] = remote and text.size(remote.size) .. " in the remote tier"
   if name == offsets.TOPIC then parts[#parts + 1] = "the offsets of every consumer group" end
   return ("topic '%s' (%s)"):format(name, table.concat(parts, ", ")), count == 0
 end
@@ -74,6 +78,20 @@ function impact.policy(store, script)
   return warnings
 end
 
+--- Like offset_for_time, but rounds down to a remote segment's start instead of fetching it.
+---@param topic sediment.topic
+---@param time integer
+---@param p integer
+---@return integer?, string?
+local function offset_at(topic, time, p)
+  local tiered = (topic:config() or {})["remote.storage.enable"]
+  for _, s in ipairs(tiered and topic:segments(p) or {}) do
+    if s.tier == "remote" and s.max_timestamp >= time then return s.base_offset end
+  end
+  local offset, failure = topic:offset_for_time(time, p)
+  return offset, failure
+end
+
 --- How many offsets precede the first record that is younger than `ms`.
 ---@param topic sediment.topic
 ---@param ms integer
@@ -81,7 +99,7 @@ end
 local function older_than(topic, ms)
   local count = 0
   for p = 0, (topic:partitions() or 0) - 1 do
-    local first, failure = topic:offset_for_time(math.max(0, os.time() * 1000 - ms), p)
+    local first, failure = offset_at(topic, math.max(0, os.time() * 1000 - ms), p)
     local start, stop = topic:earliest(p), first or topic:latest(p)
     if not first and failure or not start or not stop then return nil end
     count = count + math.max(0, stop - start)
@@ -123,6 +141,23 @@ local function losses(topic, old, new)
   return list
 end
 
+---@param topic sediment.topic
+---@param old sediment.config_values
+---@param new sediment.config_values
+---@return string?
+local function remote_loss(topic, old, new)
+  if not old["remote.storage.enable"] or not new["remote.log.delete.on.disable"] then return nil end
+  if new["remote.storage.enable"] and old["remote.log.delete.on.disable"] then return nil end
+  local count
+  for _, s in pairs((topic:stats() or {}).partitions or {}) do
+    if s.remote then count = (count or 0) + s.remote.local_start_offset - s.log_start_offset end
+  end
+  return ("with remote.log.delete.on.disable, turning off remote.storage.enable %s the records "
+    .. "that are only in the remote tier%s"):format(
+    new["remote.storage.enable"] and "would delete" or "deletes",
+    count and " (" .. records(count, old) .. " now)" or "")
+end
+
 local DECIDES = { ["cleanup.policy"] = true, ["policy.script"] = true }
 for _, bound in ipairs(BOUNDS) do DECIDES[bound[2]] = true end
 
@@ -138,11 +173,13 @@ local function of_alteration(store, step)
   local subject, is_empty = impact.topic(store, step.name)
   local list = is_empty and {} or losses(topic, old, new)
   for _, name in ipairs(is_empty and {} or step.reset) do
+    if name == "remote.storage.enable" then new[name] = false end
     if DECIDES[name] then
       list[#list + 1] = ("resetting %s may delete records that '%s' retains"):format(
         name, text.value(old[name]))
     end
   end
+  if not is_empty then list[#list + 1] = remote_loss(topic, old, new) end
   if step.set.partitions and (has(old, "compact") or has(new, "compact")) then
     list[#list + 1] = "adding partitions to a compacted topic moves keys but not their records, "
       .. "so old values and deleted keys can reappear"

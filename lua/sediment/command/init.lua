@@ -5,11 +5,11 @@
 -- signal ended a run in order. Data go to stdout, all else to stderr.
 local COMMANDS = {
   "topics", "defaults", "apply", "policy", "produce", "cat", "get", "dump", "run", "groups", "segments", "explain", "plan", "maintain",
-  "compact", "erase", "verify", "metrics", "report", "backup", "import", "copy", "help", "completion",
+  "compact", "erase", "verify", "metrics", "report", "backup", "tier", "restore", "import", "copy", "help", "completion",
 }
 local DIRECTORIES = {
   get = "keys.", dump = "keys.", erase = "keys.", segments = "storage.", explain = "storage.", plan = "storage.", compact = "storage.",
-  import = "storage.", metrics = "monitor.", report = "monitor.", completion = "help.",
+  import = "storage.", metrics = "monitor.", report = "monitor.", completion = "help.", restore = "tier.",
 }
 
 local DESCRIPTION = [[

@@ -5,8 +5,9 @@ local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
+local transfers = require "sediment.command.tier.transfers"
 
-local maintain = { summary = "Run pending maintenance: roll, retention, compaction, deletion, flush." }
+local maintain = { summary = "Run pending maintenance: roll, retention, compaction, upload, deletion, flush." }
 
 maintain.description = [[
 Runs the maintenance that applications normally run in the background, using the topic configs saved
@@ -22,16 +23,22 @@ local function tell(r)
     text.count(r.rolled, "segment"), text.count(r.segments, "segment"), text.size(r.bytes), text.count(r.cleaned, "partition"),
     text.count(r.tombstones_removed, "tombstone"), text.count(r.files_deleted, "file"), text.count(r.expired, "key"),
     text.count(r.offsets_expired, "commit")))
+  if r.remote then transfers.print(r.remote) end
 end
 
 function maintain.execute(given)
   return stores.with(given, {}, function(store)
+    local before = transfers.snapshot(store)
     local report, message, code = meter.on_terminal(given, store.maintain, store)
     if not report then return nil, message, code end
+    report.remote = before and transfers.since(store, before)
     if given.json then json.print(report) else tell(report) end
-    if report.segments + report.cleaned == 0 and core.is_terminal(io.stderr) then
+    local evicted = report.remote and report.remote.evicted_segments or 0
+    if report.segments + report.cleaned + evicted == 0 and core.is_terminal(io.stderr) then
       text.complain("sediment maintain", "`sediment explain TOPIC` says what retains a topic's data")
     end
+    -- A failure of the tier counts once, however many partitions it affects.
+    if report.failed == 1 and before then return nil, report.reason end
     if report.failed > 0 then return nil, ("%s failed: %s"):format(text.count(report.failed, "partition"), report.reason) end
     if report.uncleanable == 0 then return 0 end
     return nil, ("%s cannot be compacted because of corruption; " ..

@@ -1,4 +1,5 @@
 -- Reports input that is valid but may not do what the user expects.
+local cluster_configs = require "sediment.cluster_configs"
 local text = require "sediment.command.text"
 
 local notices = {}
@@ -28,6 +29,7 @@ function notices.topics(command, definitions)
     for name in pairs(topic.ignored or {}) do
       lines[#lines + 1] = ("notice: topic '%s': %s is ignored; it applies only to a Kafka cluster")
         :format(topic.name, name)
+        .. (cluster_configs.needs_tier(name) and " or a store with remote.storage.url" or "")
     end
     for key, value in pairs(topic.given) do
       local name, n = key:gsub("_", "."), tonumber(value)

@@ -93,14 +93,9 @@ end
 local function definition_of(name, given, path, read_configs)
   local configs, policy = policies.take(given, path)
   if not configs then return nil, policy end
-  read_configs = read_configs or core.configs
-  local ignored
-  local ok, config, partitions, replication = pcall(function()
-    if read_configs == core.configs then configs, ignored = cluster_configs.split(configs) end
-    return read_configs(configs)
-  end)
+  local ok, config, partitions, replication, usable, ignored = pcall(read_configs or cluster_configs.read_locally, configs)
   if not ok then return nil, check.bare(config) end
-  return { name = name, config = config, partitions = partitions, replication = replication, given = configs, policy = policy,
+  return { name = name, config = config, partitions = partitions, replication = replication, given = usable or configs, policy = policy,
            ignored = ignored }
 end
 

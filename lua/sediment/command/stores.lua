@@ -37,12 +37,28 @@ function stores.exist(given)
   return path ~= nil and stores.exists(path) and not core.is_empty_directory(path)
 end
 
+-- In doubt this is true, so that the store rejects a config instead of the command ignoring it.
+local function has_tier(path)
+  if not stores.exists(path .. "/sediment.topics") then return false end
+  local store = sediment.open(path, { readonly = true, background = false })
+  if not store then return true end
+  local tier, failure = store:tier()
+  store:close()
+  return (tier or failure) ~= nil
+end
+
 --- What tells what configs of the store's topics mean: a cluster has more of them.
 function stores.configs(given)
   local path = stores.path(given) or ""
   local there, configs = false, nil
   if address.is_cluster(path) then there, configs = pcall(require, "sediment.kafka.configs") end
-  return there and configs.read or core.configs
+  if there then return configs.read end
+  local known
+  local function is_tiered()
+    if known == nil then known = has_tier(path) end
+    return known
+  end
+  return function(values) return require "sediment.cluster_configs".read_locally(values, is_tiered) end
 end
 
 -- A partition's folder is taken for a store now and then.
@@ -71,7 +87,7 @@ end
 function stores.open(given, options)
   local path, message, code = stores.path(given)
   if not path then return nil, message, code end
-  local all = { background = false, create = options.create or false, readonly = options.readonly }
+  local all = { background = false, create = options.create or false, readonly = options.readonly, options = options.options }
   local store
   store, message, code = (address.is_cluster(path) and open_cluster or open_folder)(path, given, all)
   if not store and options.on_readonly and (message:find "Permission denied" or message:find "Read%-only file system") then

@@ -5,6 +5,7 @@ local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
+local tiering = require "sediment.admin.tiering"
 
 local topics = { summary = "List, describe, create, alter or delete topics." }
 
@@ -29,11 +30,12 @@ local function totals_of(name, stats, config)
     records = records + s.log_end_offset - s.log_start_offset
   end
   return { topic = name, partitions = partitions, segments = segments, offsets = records, size = bytes,
-           cleanup_policy = config["cleanup.policy"] }
+           cleanup_policy = config["cleanup.policy"], remote = tiering.totals(stats) }
 end
 
 local function row_of(t)
-  return { t.topic, text.grouped(t.partitions), grouped(t.segments), text.grouped(t.offsets), size(t.size), t.cleanup_policy }
+  return { t.topic, text.grouped(t.partitions), grouped(t.segments), text.grouped(t.offsets), size(t.size), t.cleanup_policy,
+           t.remote and size(t.remote.size) }
 end
 
 local function list(store, as_json)
@@ -49,7 +51,8 @@ local function list(store, as_json)
     elseif config then rows[#rows + 1] = row_of(totals_of(name, stats, config))
     elseif code ~= "unknown_topic" then return nil, message, code end           -- else it was deleted just now
   end
-  if #rows > 1 then text.print_rows(rows, { false, true, true, true, true }) end
+  for _, row in ipairs(rows) do rows[1][7] = rows[1][7] or row[7] and "remote" end
+  if #rows > 1 then text.print_rows(rows, { false, true, true, true, true, false, true }) end
   return 0
 end
 
@@ -86,6 +89,11 @@ local function describe(store, name, as_json)
   end
   print_partitions(stats)
   print()
+  local tier = tiering.totals(stats) and tiering.of(store)
+  if tier then
+    require "sediment.command.tier".print_partitions(tiering.add_partitions({}, name, topic), tier.role)
+    print()
+  end
   print_configs(configs)
   return 0
 end
@@ -95,6 +103,10 @@ local function delete(store, name)
   local done, message, code = store:delete_topic(name)
   if not done then return nil, message, code end
   text.complain("sediment topics", "deleted " .. contents)
+  local tier = store:tier()
+  if tier and tier.pending_deletions > 0 then
+    text.complain("sediment topics", tiering.role_warning(tier.role) or "remote objects remain until the next maintenance")
+  end
   return 0
 end
 

@@ -11,7 +11,8 @@ local verify = { summary = "Check a store for corruption." }
 verify.description = [[
 Reads every record, index and metadata file. It changes nothing, and the store may be in use. The
 harm column is "data" if records are lost or unreadable, and "derived" for a file such as an index,
-which is rebuilt at the next open. Exits with status 1 if it finds problems.]]
+which is rebuilt at the next open. It downloads the segments that are only in the remote tier. Exits
+with status 1 if it finds problems or cannot reach the tier.]]
 
 function verify.define(command)
   command:argument("topic", "This topic only."):argname("TOPIC"):args "?"
@@ -27,8 +28,19 @@ local function print_problem(problem)
   print(text.escaped(("%s: %s: %s (%s)"):format(problem.harm, place, problem.message, problem.code)))
 end
 
+local OUTAGES = { unavailable = true, timeout = true, unauthorized = true }
+
+local function note_outage(problems)
+  for _, problem in ipairs(problems) do
+    if OUTAGES[problem.code] then
+      return text.complain("sediment verify", "the remote tier is not accessible, so its segments were not checked; they may be intact")
+    end
+  end
+end
+
 local function tell(given, report, message, code)
   if not report then return nil, message, code end
+  note_outage(report.problems)
   if given.json then
     json.print(report)
     return report.ok and 0 or 1

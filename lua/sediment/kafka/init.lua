@@ -72,6 +72,8 @@ core.store.backup = unsupported("store", "backup", "the brokers manage the files
 core.store.verify = unsupported("store", "verify", "the brokers manage the files; records are checked as they are read")
 core.store.defaults = unsupported("store", "defaults", "topic defaults are broker configs; see topic:describe()")
 core.store.unset_defaults = unsupported("store", "unset_defaults", "topic defaults are broker configs")
+core.store.tier = unsupported("store", "tier", "the brokers manage tiered storage")
+core.store.claim_tier = unsupported("store", "claim_tier", "the brokers manage tiered storage")
 core.store.metrics = unsupported("store", "metrics", "the brokers export their own metrics; " ..
   "store:stats() and consumer:lag() return the offsets")
 

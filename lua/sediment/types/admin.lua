@@ -10,7 +10,8 @@
 ---@field on_progress? fun(done: integer, total: integer)
 
 ---@class sediment.run consecutive segments, or records of a key, that one rule retains
----@field action "delete"|"compact"|"purge"
+---@field action "delete"|"compact"|"purge"|"evict"
+---@field tier? "local"|"both"|"remote" in a tiered topic
 ---@field rule string
 ---@field from integer
 ---@field to integer exclusive
@@ -37,6 +38,7 @@
 ---@field now integer
 ---@field maintenance { running: boolean, last_ms: integer?, warning: string? }
 ---@field partitions { partition: integer, runs: sediment.run[], segments: table[] }[]
+---@field tier? { url: string, role: string, warning: string? } for a tiered topic
 ---@field loss? sediment.loss with the option `set`
 
 ---@class sediment.erasure

@@ -138,10 +138,13 @@ function ends.source(path, name, config)
 end
 
 -- What of the source's configs the target can have; the others are told.
-local function fitting(configs, path, tell)
+local function fitting(configs, source, path, tell)
   local read, given = stores.configs { store = path }, {}
   for name, value in pairs(configs) do
-    local known = cluster_configs.is_portable(name) and pcall(read, { [name] = value })
+    local valid, values = pcall(read, { [name] = value })
+    local known = cluster_configs.is_portable(name) and valid and values[name] ~= nil
+    -- Brokers reject a tiered topic unless they are set up for it.
+    if address.is_cluster(path) and not source.is_cluster and cluster_configs.needs_tier(name) then known = false end
     -- Kafka has taken nothing below since 4.0, and would refuse the topic.
     if known and address.is_cluster(path) and name == "segment.bytes" and value < 1048576 then known = false end
     if known then given[name] = value else tell(name, value) end
@@ -154,7 +157,7 @@ local function make_topic(store, name, source, path, wants)
   local count
   if configs then count, message, code = source:count() end
   if not count then return nil, message, code end
-  local given = fitting(configs, path, wants.tell)
+  local given = fitting(configs, source, path, wants.tell)
   given.partitions, given.replication = count, wants.replication
   return store:topic(name, given)
 end

@@ -51,7 +51,7 @@ local function show(report)
   print "  the values in backups, copies, freed disk blocks and programs that have read them"
   for _, name in ipairs(report.other_topics) do
     print(
-      ("  possible copies in topic '%s', which has the same key or is unreadable"):format(
+      ("  possible copies in topic '%s', which has the same key or could not be searched"):format(
         text.escaped(name)
       )
     )
@@ -69,6 +69,10 @@ function erase.execute(given)
       json.print(report)
     else
       show(report)
+      local tier = store:tier()
+      if tier and tier.pending_deletions > 0 then
+        print "  possible copies in remote objects that await deletion; see `sediment tier`"
+      end
     end
     return 0
   end)

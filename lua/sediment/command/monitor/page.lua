@@ -3,6 +3,7 @@ local html = require "sediment.command.monitor.html"
 local plan_command = require "sediment.command.storage.plan"
 local text = require "sediment.command.text"
 local timeline = require "sediment.command.monitor.timeline"
+local tiering = require "sediment.admin.tiering"
 local units = require "sediment.admin.units"
 
 local page = {}
@@ -14,10 +15,13 @@ local HEAD = [[<!DOCTYPE html><html lang="en"><head><meta charset="utf-8">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
 <title>Sediment: %s</title>]]
 
+local LEGEND_ENTRY = '<svg width="12" height="12"><path class="%s" d="%s"/></svg>%s'
 local LEGEND = {
   { "clean", "M0 0h12v12H0z", "clean" },
   { "dirty", "M0 0h12v12H0z", "dirty (not compacted)" },
   { "active", "M0 0h12v12H0z", "active" },
+  { "uploaded", "M0 0h12v12H0z", "uploaded", tiered = true },
+  { "remote", "M0 0h12v12H0z", "remote", tiered = true },
   { "boundary", "M6 0v12", "retention boundary" },
   { "now", "M6 0v12", "now" },
   { "consumer", "M6 12L0 1h12z", "consumer group" },
@@ -56,6 +60,8 @@ local function alerts_of(plan)
   end
   for _, t in ipairs(plan.topics) do
     maintenance = maintenance or t.explanation and t.explanation.maintenance.warning
+    local warning = t.explanation and t.explanation.tier and t.explanation.tier.warning
+    if warning and not seen[warning] then alerts[#alerts + 1], seen[warning] = warning, true end
     alerts[#alerts + 1] = t.failure and t.topic .. ": " .. t.failure
     for _, row in ipairs(by_rule(t.explanation and t.explanation.partitions or {})) do
       alerts[#alerts + 1] = row.run.rule:find "failed"
@@ -102,6 +108,26 @@ local function write_disk(write, plan)
       )
     else
       write("<small>No size cap: %s</small>", t.uncapped)
+    end
+  end
+  write "</table></div></section>"
+end
+
+---@param write sediment.html_writer
+---@param plan table
+local function write_tier(write, plan)
+  write '<section class="card"><h2>Remote tier</h2>'
+  write("<small>%s (%s)</small>", plan.tier.url, plan.tier.role)
+  write '<div class="scroll"><table><tr><th>Topic<th class="n">Segments<th class="n">Uploaded'
+  write '<th class="n">Pending<th class="n">Worst case<th>Local retention'
+  for _, t in ipairs(plan.topics) do
+    local r, ms = t.remote, tiering.local_limit(t.config, "ms")
+    if r then
+      local bytes = units.size(tiering.local_limit(t.config, "bytes"))
+      write('<tr><td>%s<td class="n">%s', t.topic, text.grouped(r.segments))
+      write('<td class="n">%s<td class="n">%s', units.size(r.size), units.size(r.pending_size))
+      write('<td class="n">%s<td>', units.size(r.worst_case))
+      write("%s", ms and ("time %s, size %s"):format(units.duration(ms), bytes) or "uploads off")
     end
   end
   write "</table></div></section>"
@@ -204,14 +230,12 @@ function page.render(path, plan)
     write "</section>"
   end
   write_disk(write, plan)
+  if plan.tier then write_tier(write, plan) end
   write '<p class="legend"><small>Segments by partition and record time:'
   for _, entry in ipairs(LEGEND) do
-    write(
-      '<svg width="12" height="12"><path class="%s" d="%s"/></svg>%s',
-      entry[1],
-      entry[2],
-      entry[3]
-    )
+    if plan.tier or not entry.tiered then
+      write(LEGEND_ENTRY, entry[1], entry[2], entry[3])
+    end
   end
   write "</small></p>"
   for i, t in ipairs(plan.topics) do

@@ -5,6 +5,7 @@ local units = require "sediment.admin.units"
 local timeline = {}
 
 local WIDTH, LEFT, RIGHT, TOP, ROW, NARROWEST = 1040, 44, 960, 20, 20, 5
+local TIER_STATES = { both = "uploaded", remote = "remote" }
 local MINUTE, DAY = 60000, 86400000
 local STEPS = { MINUTE, 5 * MINUTE, 15 * MINUTE, DAY / 24, DAY / 8, DAY / 2, DAY, 2 * DAY, 7 * DAY }
 
@@ -74,10 +75,11 @@ local function bars_of(axis, segments, narrowest)
   local bars, bar = {}, {}
   for _, s in ipairs(segments) do
     local from, to = x_of(axis, s.first_timestamp), x_of(axis, s.max_timestamp)
-    local joins = bar.state == s.state
+    local state = TIER_STATES[s.tier] or s.state
+    local joins = bar.state == state
       and math.max(to, bar.to) - math.min(from, bar.from) < narrowest
     if not joins then
-      bar = { state = s.state, from = from, to = to, base = s.base_offset, count = 0, size = 0 }
+      bar = { state = state, from = from, to = to, base = s.base_offset, count = 0, size = 0 }
       bars[#bars + 1] = bar
     end
     bar.from, bar.to = math.min(from, bar.from), math.max(to, bar.to)

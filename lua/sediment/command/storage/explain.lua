@@ -16,6 +16,7 @@ will be removed if nothing more is appended, and the setting that would change t
 nothing. On a cluster, only --set retention.ms is supported.]]
 
 local must = call.must
+local TIERS = { ["local"] = "local", both = "local and remote", remote = "remote" }
 
 ---@param command table
 function explain.define(command)
@@ -47,6 +48,7 @@ end
 local function print_run(name, run)
   local amount = text.count(run.records, "record") .. ", " .. text.size(run.bytes)
   if run.segments then amount = text.count(run.segments, "segment") .. ", " .. amount end
+  if run.tier then amount = amount .. ", " .. TIERS[run.tier] end
   print(("%s offsets %.0f-%.0f (%s): %s"):format(name, run.from, run.to - 1, amount, run.rule))
   print_wrapped("  when:  ", run.when)
   print_wrapped("  why:   ", run.reason)
@@ -90,6 +92,7 @@ local function show(result, key)
     )
   end
   if any and result.maintenance.warning then print_wrapped("Note:", result.maintenance.warning) end
+  if result.tier and result.tier.warning then print_wrapped("Note:", result.tier.warning) end
   if result.loss then print_loss(result.loss) end
 end
 

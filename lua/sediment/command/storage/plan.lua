@@ -13,7 +13,8 @@ local plan = { summary = "Compute worst-case disk use." }
 plan.description = [[
 For each topic, shows (retention.bytes + segment.bytes) x partitions, plus indexes and compaction
 headroom, beside the actual use. Lists the topics without a size cap, and the groups whose lag is
-close to retention. With --retention-bytes it is a calculator and needs no store.]]
+close to retention. For a tiered topic, local.retention.bytes is the cap, and the remote use is
+shown separately. With --retention-bytes it is a calculator and needs no store.]]
 
 local CALCULATOR = { "retention_bytes", "segment_bytes", "partitions", "replication", "compact" }
 
@@ -46,8 +47,9 @@ end
 
 ---@param given table
 local function calculate(given)
-  if given.store or not given.retention_bytes then
-    return nil, "the calculator requires --retention-bytes and takes no --store", "usage"
+  if given.store then return nil, "the calculator takes no --store", "usage" end
+  if not given.retention_bytes then
+    return nil, "the calculator requires --retention-bytes", "usage"
   end
   local valid, config = pcall(core.configs, {
     retention_bytes = given.retention_bytes,
@@ -77,6 +79,20 @@ local function calculate(given)
     text.print_rows(rows, { false, true })
   end
   return 0
+end
+
+---@param result table
+local function show_remote(result)
+  local rows = { { "topic", "remote", "pending upload", "remote worst case" } }
+  for _, t in ipairs(result.topics) do
+    local r = t.remote
+    rows[#rows + 1] = r
+      and { t.topic, units.size(r.size), units.size(r.pending_size), units.size(r.worst_case) }
+  end
+  if not rows[2] then return end
+  print()
+  text.print_rows(rows, { false, true, true, true })
+  print "The local worst case of a tiered topic holds only while its uploads keep up."
 end
 
 ---@param result table
@@ -114,6 +130,7 @@ local function show(result)
   for _, at in ipairs(result.groups_at_risk) do
     print("Lag near retention: " .. plan.describe_risk(at))
   end
+  show_remote(result)
 end
 
 ---@param at sediment.position

@@ -29,6 +29,7 @@ local function print_batch(b)
   local last = { text.time(b.max_timestamp) }
   last[2] = b.control and "control" or b.transactional and "transactional" or nil
   last[#last + 1] = b.delete_horizon and "delete horizon " .. units.time(b.delete_horizon)
+  last[#last + 1] = b.tier
   local offsets, notes =
     ("%.0f-%.0f"):format(b.base_offset, b.last_offset), table.concat(last, "  ")
   io.stdout:write(
@@ -46,9 +47,10 @@ local function print_batch(b)
 end
 
 ---@param store sediment.store
+---@param topic sediment.topic
 ---@param list table[]
 ---@param as_json boolean
-local function print_batches(store, list, as_json)
+local function print_batches(store, topic, list, as_json)
   if not as_json then
     io.stdout:write(
       BATCH:format(
@@ -64,14 +66,20 @@ local function print_batches(store, list, as_json)
     )
   end
   for _, segment in ipairs(list) do
-    files.unless_missing(core.scan_file(store, segment.path:match "[^/]+/[^/]+$", function(batch)
+    local function visit(batch)
+      batch.tier = segment.tier
       batch.partition, batch.segment = segment.partition, segment.base_offset
       if as_json then
         json.print(batch)
       else
         print_batch(batch)
       end
-    end))
+    end
+    local path = segment.tier ~= "remote" and segment.path:match "[^/]+/[^/]+$"
+    -- A local file may have moved to the tier since it was listed.
+    if not (path and files.unless_missing(core.scan_file(store, path, visit))) and segment.tier then
+      files.unless_missing(core.scan_remote(topic, segment.partition, visit, segment.base_offset))
+    end
   end
 end
 
@@ -86,7 +94,9 @@ local function print_segments(list)
       text.size(s.size),
       text.time(s.max_timestamp),
       s.state,
+      s.tier,
     }
+    if s.tier then rows[1][7] = "tier" end
   end
   text.print_rows(rows, { true, true, true, true })
 end
@@ -101,7 +111,7 @@ function segments.execute(given)
       end
     end
     if given.batches then
-      print_batches(store, list, given.json)
+      print_batches(store, topic, list, given.json)
     elseif not given.json then
       print_segments(list)
     else

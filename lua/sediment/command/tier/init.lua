@@ -1,0 +1,94 @@
+-- sediment tier
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local json = require "sediment.command.json"
+local meter = require "sediment.command.meter"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+local tiering = require "sediment.admin.tiering"
+
+local tier = { summary = "Show the state of tiered storage, or claim the remote tier." }
+
+tier.description = [[
+Shows what each tiered partition has uploaded, what is pending, and whether its last attempt failed.
+Only --claim contacts the tier. To set one up, run `sediment defaults --set remote.storage.url=URL`
+and `sediment topics TOPIC --set remote.storage.enable=true`.]]
+
+local must = call.must
+local NO_TIER = "the store has no remote tier; set one with "
+  .. "`sediment defaults --set remote.storage.url=URL`"
+
+---@param command table
+function tier.define(command)
+  arguments.store(command)
+  command:flag("--claim", "Make this store the tier's owner, in place of the original store.")
+  command:flag("--force", "With --claim: discard what other stores have uploaded in the meantime.")
+  arguments.json(command)
+end
+
+---@param r table
+---@param role string
+---@return string
+local function state_of(r, role)
+  if role == "copy" then return "read-only" end
+  if r.failed then return "failed: " .. r.failed end
+  return r.copy_disabled and "uploads disabled" or r.pending_segments > 0 and "pending" or "ok"
+end
+
+--- Prints the result of tiering.add_partitions.
+---@param partitions table[]
+---@param role string
+function tier.print_partitions(partitions, role)
+  local rows = {
+    { "partition", "remote offsets", "segments", "size", "local start", "pending", "state" },
+  }
+  local failed = false
+  for i, r in ipairs(partitions) do
+    failed = failed or r.failed
+    rows[i + 1] = {
+      ("%s-%d"):format(r.topic, r.partition),
+      r.segments > 0 and ("%.0f-%.0f"):format(r.start_offset, r.end_offset - 1) or "-",
+      text.grouped(r.segments),
+      text.size(r.size),
+      text.grouped(r.local_start_offset),
+      text.size(r.pending_size),
+      state_of(r, role),
+    }
+  end
+  text.print_rows(rows, { false, true, true, true, true, true })
+  if failed and role ~= "copy" then print "`sediment maintain` retries and prints the cause." end
+end
+
+---@param status table
+local function show(status)
+  print(("%s (%s)"):format(text.escaped(status.url), status.role))
+  if status.partitions[1] then
+    tier.print_partitions(status.partitions, status.role)
+  else
+    print "No topic sets remote.storage.enable."
+  end
+  if status.pending_deletions > 0 then
+    local topics = text.count(status.pending_deletions, "topic")
+    print("Maintenance has yet to delete the objects of " .. topics .. ".")
+  end
+  local warning = tiering.role_warning(status.role)
+  if warning then print(warning) end
+end
+
+---@param given table
+function tier.execute(given)
+  if given.force and not given.claim then return nil, "--force requires --claim", "usage" end
+  return stores.with(given, { readonly = not given.claim }, function(store)
+    if not must(store:tier()) then return nil, NO_TIER end
+    if given.claim then
+      must(meter.on_terminal(given, store.claim_tier, store, { force = given.force }))
+    end
+    local status = must(store:tier())
+    status.partitions = {}
+    call.each_topic(store, function(...) tiering.add_partitions(status.partitions, ...) end)
+    if given.json then json.print(status) else show(status) end
+    return 0
+  end)
+end
+
+return tier
