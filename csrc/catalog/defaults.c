@@ -128,7 +128,7 @@ int sdm_store_defaults(sdm_store *s, sdm_described *out, size_t capacity) {
   return (int)count;
 }
 
-int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count) {
+int sdm_defaults_unset(sdm_store *s, const char *const *names, size_t count) {
   int rc = sdm_store_check_writable(s);
   if (rc == 0) rc = sdm_store_topics_lock(s);
   if (rc < 0) return rc;

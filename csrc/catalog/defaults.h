@@ -11,4 +11,6 @@ int sdm_defaults_merge(sdm_store *s, const sdm_store_options *given);
 int sdm_defaults_save_url(sdm_store *s, const char *url);
 bool sdm_store_has_tier(sdm_store *s);
 
+int sdm_defaults_unset(sdm_store *s, const char *const *names, size_t count);
+
 #endif

@@ -15,6 +15,8 @@
 #include "store/delete_async.h"
 #include "store/flusher.h"
 #include "store/snapshot_file.h"
+#include "catalog/defaults.h"
+#include "tier/tier.h"
 
 /* ---- handles ---- */
 
@@ -552,4 +554,12 @@ int sdm_topic_append_batch(sdm_topic *t, const sdm_record *records, size_t count
   if (rc == 0) *where = partition;
   if (rc == 0 && flags & SDM_SYNC) restore_metadata(t, l, now);
   return rc;
+}
+
+int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count) {
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < count; i++) {
+    if (sdm_options_is(names[i], SDM_REMOTE_URL)) rc = sdm_tier_check_no_deletions(s);
+  }
+  return rc == 0 ? sdm_defaults_unset(s, names, count) : rc;
 }

@@ -24,6 +24,13 @@ int sdm_tier_get_status(sdm_store *s, sdm_tier_status *out) {
   return 0;
 }
 
+int sdm_tier_check_no_deletions(sdm_store *s) {
+  sdm_tier_status status = {0};
+  int rc = sdm_tier_get_status(s, &status);
+  if (rc != 0 || status.pending_deletions == 0 || strcmp(status.role, "owner") != 0) return rc;
+  return sdm_fail(SDM_BUSY, "%s still has objects to delete; run maintain first", status.url);
+}
+
 static void count_segments(sdm_segment **segments, size_t count, int64_t start,
                            int64_t uploaded_end, sdm_remote_stats *out) {
   out->local_start = start;

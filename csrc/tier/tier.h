@@ -32,6 +32,9 @@ typedef struct sdm_tier_status {
 
 int sdm_tier_get_status(sdm_store *s, sdm_tier_status *out);
 
+/* Returns SDM_BUSY if forgetting the URL would leave deleted records in the tier. */
+int sdm_tier_check_no_deletions(sdm_store *s);
+
 typedef struct sdm_remote_stats {
   int64_t local_start;    /* the first offset on the local disk */
   int64_t remote_end;     /* the offset after the uploaded segments, or the log start */

@@ -125,7 +125,10 @@ describe("a faulty tier", function()
     local report = f.store:maintain()
     assert.same({ "unauthorized", 1 }, { report.code, f:stats().copy_errors })
     assert.is_nil((report.reason .. f.store:metrics()):find "hidden")
-    f:reopen()
+    support.open(f.path, { options = {
+      ["remote.storage.s3.access.key.id"] = os.getenv "AWS_ACCESS_KEY_ID",
+      ["remote.storage.s3.secret.access.key"] = os.getenv "AWS_SECRET_ACCESS_KEY",
+    } })
     assert.equal("remote local", f:maintain():tiers())
     assert.equal(1, disk.run('grep -rq -e hidden -e "$AWS_SECRET_ACCESS_KEY" ' .. f.path))
   end)

@@ -61,7 +61,33 @@ describe("tiered storage", function()
     assert.equal(1, #f:fill(1):maintain():keys "log$")
     assert.equal("0-9", offsets(f.topic))
     assert(f.store:delete_topic "t")
+    assert.equal("busy", select(3, f.store:unset_defaults { "remote.storage.url" }))
     assert.same({ "sediment.tier" }, f:maintain():keys())
+    assert(f.store:unset_defaults { "remote.storage.url" })
+  end)
+
+  it("follows a tier that has moved to a directory", function()
+    local f, moved = fixture.new():fill(1):maintain(), support.foreign()
+    local options = { options = { ["remote.storage.url"] = "file://" .. moved } }
+    f.store:close()
+    assert.equal("unavailable", select(3, sediment.open(f.path, options)))
+    for _, key in ipairs(f:keys()) do
+      fixture.sh("mkdir -p " .. (moved .. key):match ".*/")
+      disk.write(moved .. key, f:read(key))
+      f:write(key)
+    end
+    f:reopen(options)
+    assert.equal("0-19", offsets(f:fill(1):maintain().topic))
+  end)
+
+  it("compacts a topic that was tiered a moment ago", function()
+    local f = fixture.new():fill(1):maintain():fill(2)
+    assert(f.topic:alter {
+      remote_storage_enable = false, remote_log_delete_on_disable = true,
+      cleanup_policy = "compact",
+    })
+    f.topic:compact { force = true }
+    assert.equal("20-29", offsets(f:maintain():maintain().topic))
   end)
 
   it("keeps remote records readable when copying is disabled", function()
