@@ -22,3 +22,10 @@ generate() {                              # generate ENDING EXPECTED_STATUS
 
 generate closed 0
 generate killed 137
+
+[ "$version" -ge 3 ] || exit 0
+mkdir "$work/tiered" && cd "$work/tiered"
+"$lua" "$here/write_tiered.lua" "$PWD"
+"$lua" "${2:-$here/../..}/bin/sediment" run count.lua --store store
+tar -czSf "$here/data/tiered-$version.tar.gz" --format=posix --sort=name \
+    --numeric-owner --owner=0 --group=0 count.lua store tier

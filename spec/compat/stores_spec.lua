@@ -110,7 +110,7 @@ local function describe_fixture(archive, boot)
   end)
 end
 
-local archives = disk.list(DATA, ".tar.gz")
+local archives = disk.list(DATA, "format-")
 assert(#archives > 0, "no fixtures in " .. DATA)
 for _, archive in ipairs(archives) do
   for _, boot in ipairs { "the same boot", "another boot" } do
