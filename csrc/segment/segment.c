@@ -99,9 +99,10 @@ int sdm_segment_open_as(sdm_fs *fs, const char *dir, int64_t base_offset, const 
   return 0;
 }
 
+/* Not SDM_OPEN_FRESH: once a file was truncated to zero, ext4 writes all of it back in close(), which would stall the next roll. */
 static int create_file(sdm_segment *s, sdm_file_kind kind) {
   char *path = sdm_segment_path(s->dir, s->base_offset, kind, "");
-  int rc = path ? s->fs->open(s->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_FRESH, &s->files[kind]) : sdm_no_memory();
+  int rc = path ? s->fs->open(s->fs, path, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &s->files[kind]) : sdm_no_memory();
   sdm_free(path);
   return rc;
 }

@@ -16,7 +16,7 @@
 #include "store/upkeep.h"
 #include "tier/tier.h"
 
-enum { TICK_MAX_MS = 500, TICK_MIN_MS = 10 };
+enum { TICK_MAX_MS = 500, TICK_MIN_MS = 10, RELEASE_MS = 10000 };
 
 struct sdm_background {
   sdm_store *store;
@@ -28,7 +28,7 @@ struct sdm_background {
   sdm_tier_thread *tier;
   int64_t started_ms;                      /* delays count from here, so that a change of leader does not restart them */
   sdm_cleaners *cleaners;                  /* the round that is going on */
-  int64_t next_retention, next_cleaning, next_checkpoint, next_flush;   /* by the monotonic clock */
+  int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release;   /* by the monotonic clock */
 };
 
 static bool stopping(sdm_background *b) {
@@ -104,10 +104,25 @@ static void clean(sdm_background *b, const sdm_options *o) {
   note_compacted(b);
 }
 
+/* Closes the segments that other processes have rolled. Otherwise a later append might be the last to close a deleted one, and wait while it is freed. */
+static void release_rolled(sdm_store *s) {
+  sdm_log **logs;
+  size_t count;
+  if (sdm_store_log_refs(s, &logs, &count) < 0) return;
+  for (size_t i = 0; i < count; i++) {
+    sdm_log *l = logs[i];
+    if (sdm_log_check(l) < 0 || l->generation == l->control->generation || sdm_log_lock_settled(l) < 0) continue;
+    sdm_log_sync_locked(l);
+    sdm_log_unlock(l);
+  }
+  sdm_logs_unref(logs, count);
+}
+
 static void work(sdm_background *b) {
   sdm_store *s = b->store;
   sdm_options o = sdm_store_copy_options(s);
   int64_t uptime = sdm_monotonic_ms() - b->started_ms;
+  if (due(&b->next_release, RELEASE_MS)) release_rolled(s);
   if (sdm_store_refresh(s) < 0 || !sdm_election_poll(s, &b->election)) return;       /* in every process, which so lets go of what others have deleted */
   sdm_store_restore_metadata(&s->env, NULL);
   sdm_store_update_logs(s, sdm_store_now(s));
@@ -146,6 +161,7 @@ int sdm_background_start(sdm_store *s) {
   if (!b) return sdm_no_memory();
   b->store = s;
   b->started_ms = sdm_monotonic_ms();
+  b->next_release = b->started_ms + RELEASE_MS;
   sdm_mutex_init(&b->lock);
   int rc = sdm_cond_init(&b->wake);
   if (rc == 0 && (rc = sdm_thread_start(&b->thread, run, b)) < 0) sdm_cond_destroy(&b->wake);

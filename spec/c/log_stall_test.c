@@ -37,10 +37,17 @@ static int counting_path_info(sdm_fs *fs, const char *path, sdm_file_info *out) 
   return real.path_info(fs, path, out);
 }
 
+/* ext4 would write a truncated segment back when a roll closes it. */
+static int checking_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) {
+  CHECK(!(flags & SDM_OPEN_FRESH) || strcmp(path + strlen(path) - 4, ".log") != 0);
+  return real.open(fs, path, flags, out);
+}
+
 /* Without `thread`, deferred work stays undone, as if the process had crashed first. */
 static void begin(fixture *f, bool thread) {
   fixture_begin(f);
   real = f->fs;
+  f->fs.open = checking_open;
   f->fs.sync = counting_sync;
   f->fs.sync_dir = counting_sync_dir;
   f->fs.read = counting_read;
