@@ -23,7 +23,7 @@
 
 /* ---- (1) ---- */
 
-enum { GROUP = 32 };
+enum { GROUP = 64 };
 
 typedef struct key_group {               /* keys whose slots are on their way into the cache */
   struct sdm_hash128 hashes[GROUP];
@@ -44,19 +44,32 @@ static int64_t put_group(sdm_pass *p, key_group *g, int64_t mapped, bool *full) 
   return mapped;
 }
 
+static void add_key(sdm_pass *p, key_group *g, const sdm_record *r) {
+  if (r->key_size < 0) p->keyless = true;
+  if (r->offset < p->from || r->key_size < 0) return;
+  struct sdm_hash128 hash = sdm_hash128(r->key, (size_t)r->key_size);
+  sdm_offset_map_prefetch(&p->map, hash);
+  g->hashes[g->count] = hash;
+  g->offsets[g->count++] = r->offset;
+}
+
+/* A loop of its own, so that the iterator stays in registers and unused fields are not computed. */
+__attribute__((flatten, noinline)) static void add_short_keys(sdm_pass *restrict p, key_group *restrict g, sdm_record_iter *restrict it) {
+  sdm_record r;
+  while (g->count < GROUP - 1 && sdm_short_record_next(it, &r)) add_key(p, g, &r);
+}
+
 static int map_batch(sdm_pass *p, const uint8_t *bytes, const sdm_batch *b, int64_t *mapped, bool *full) {
   sdm_record_iter it;
   sdm_record r;
   key_group g;
   g.count = 0;
   int rc = sdm_record_iter_open(&it, b, bytes, &p->plain);
-  while (rc >= 0 && !*full && (sdm_short_record_next(&it, &r) || (rc = sdm_record_next(&it, &r)) == 1)) {
-    if (r.key_size < 0) p->keyless = true;
-    if (r.offset < p->from || r.key_size < 0) continue;
-    g.hashes[g.count] = sdm_hash128(r.key, (size_t)r.key_size);
-    g.offsets[g.count] = r.offset;
-    sdm_offset_map_prefetch(&p->map, g.hashes[g.count]);
-    if (++g.count == GROUP) *mapped = put_group(p, &g, *mapped, full);
+  while (rc >= 0 && !*full) {
+    add_short_keys(p, &g, &it);
+    if ((rc = sdm_record_next(&it, &r)) != 1) break;
+    add_key(p, &g, &r);
+    if (g.count == GROUP) *mapped = put_group(p, &g, *mapped, full);
   }
   if (rc == SDM_CORRUPT) p->report->corrupt++;
   if (rc < 0) return rc;

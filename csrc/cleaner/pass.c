@@ -34,9 +34,18 @@ static int check_place(sdm_pass *p, const sdm_batch *b) {
                   p->scan.file->path, (long long)p->scan.position, (long long)b->base_offset, (long long)sdm_batch_last_offset(b));
 }
 
+static int scan_unless_dropped(sdm_pass *p, sdm_batch *b, const uint8_t **bytes) {
+  int64_t position = p->scan.position;
+  int rc = p->map.marks ? sdm_scan_header(&p->scan, b) : 0;
+  *bytes = NULL;
+  if (rc < 0 || (rc == 1 && sdm_rewrite_drops(&p->rewrite, b))) return rc;
+  p->scan.position = position;
+  return sdm_scan_batch(&p->scan, b, bytes);
+}
+
 int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes) {
   int rc = sdm_pass_go_on(p);
-  if (rc == 0) rc = sdm_scan_batch(&p->scan, b, bytes);
+  if (rc == 0) rc = scan_unless_dropped(p, b, bytes);
   if (rc == 1) rc = check_place(p, b);
   if (rc == 1) p->moved += b->size;
   if (rc == 0 && p->scan.torn) rc = sdm_fail(SDM_CORRUPT, "%s is truncated in the batch at position %lld", p->scan.file->path, (long long)p->scan.position);

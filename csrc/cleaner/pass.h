@@ -38,7 +38,8 @@ int sdm_pass_go_on(sdm_pass *p);
 
 int sdm_pass_scan(sdm_pass *p, sdm_segment *s);
 
-/* 1: the next batch of it, as of sdm_scan_batch, in its place; 0: the end. SDM_CORRUPT is counted in the report. */
+/* 1: the next batch of it, as of sdm_scan_batch, in its place; 0: the end. SDM_CORRUPT is counted in the report. *bytes is NULL where
+** sdm_rewrite_drops says so. */
 int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes);
 
 /* Base offset of the segment behind the i-th, or the bound. */

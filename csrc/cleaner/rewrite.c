@@ -127,6 +127,12 @@ static bool is_marked(const sdm_rewrite *w, const sdm_batch *b) {
   return b->base_offset >= w->map->marked_from && sdm_batch_last_offset(b) < w->map->marked_to;
 }
 
+bool sdm_rewrite_drops(const sdm_rewrite *w, const sdm_batch *b) {
+  if (b->producer_id != SDM_NO_PRODUCER || sdm_batch_is(b, SDM_ATTR_CONTROL) || !is_marked(w, b)) return false;
+  int64_t end = sdm_batch_last_offset(b) + 1;
+  return end != w->bound && sdm_offset_map_next_marked(w->map, b->base_offset, end) >= end;
+}
+
 /* The mapping has checked these records. Skipping stops early at an unusual length. */
 static void skip_to(sdm_record_iter *it, int64_t offset) {
   const uint8_t *p = it->p, *end = it->end;
@@ -136,6 +142,7 @@ static void skip_to(sdm_record_iter *it, int64_t offset) {
     int64_t length = sdm_take_short(&body);
     if (length < 0 || length > end - body) break;
     p = body + length;
+    if (end - p > 4 * length) __builtin_prefetch(p + 4 * length);      /* Each length leads to the next, so misses would not overlap. */
   }
   it->left -= (int32_t)(last - it->last_offset);
   it->last_offset = last;

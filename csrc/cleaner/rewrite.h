@@ -37,6 +37,9 @@ static inline bool sdm_is_erasable(const sdm_batch *b, const sdm_record *r, int6
 
 void sdm_rewrite_free(sdm_rewrite *w);
 
+/* Whether the header shows that nothing of the batch stays. The mapping has verified such a batch, and sdm_rewrite_batch does not need its bytes. */
+bool sdm_rewrite_drops(const sdm_rewrite *w, const sdm_batch *b);
+
 /* Writes what stays of the batch (its CRC was verified) to the output. SDM_CORRUPT when its records do not add up. */
 int sdm_rewrite_batch(sdm_rewrite *w, const uint8_t *bytes, const sdm_batch *b, sdm_output *out);
 

@@ -80,7 +80,7 @@ SDM_INLINE bool sdm_short_record_next(sdm_record_iter *it, sdm_record *out) {
   if (SDM_UNLIKELY(length < 0 || length > it->end - p)) return false;
   const uint8_t *end = p++ + length;
   uint64_t zigzag = *p++;
-  for (int shift = 7; zigzag >> shift; shift += 7) {
+  for (int shift = 7; SDM_UNLIKELY(zigzag >> shift); shift += 7) {
     if (SDM_UNLIKELY(shift > 49)) return false;
     zigzag += ((uint64_t)*p++ - 1) << shift; /* The -1 clears the continuation bit. */
   }
@@ -88,20 +88,20 @@ SDM_INLINE bool sdm_short_record_next(sdm_record_iter *it, sdm_record *out) {
   int64_t delta = sdm_take_short(&p);
   if (SDM_UNLIKELY(delta < 0 || delta > it->batch.last_offset_delta)) return false;
   int64_t offset = it->batch.base_offset + delta, key_size = sdm_take_short(&p);
-  int64_t key_bytes = key_size < 0 ? 0 : key_size;
-  if (SDM_UNLIKELY(key_size < -1 || key_bytes + 2 > end - p)) return false;
-  const uint8_t *key = key_size < 0 ? NULL : p;
-  p += key_bytes;
+  const uint8_t *key = NULL, *value = NULL;
+  if (SDM_UNLIKELY(key_size + 2 > end - p)) return false;
+  if (SDM_LIKELY(key_size >= 0)) key = p, p += key_size;
+  else if (key_size != -1 || end - p < 2) return false;
   int64_t value_size = sdm_take_short(&p);
-  if (SDM_UNLIKELY(value_size < -1 || (value_size < 0 ? 0 : value_size) + 1 != end - p))
-    return false;
+  if (SDM_LIKELY(value_size >= 0 && value_size + 1 == end - p)) value = p;
+  else if (value_size != -1 || end - p != 1) return false;
   if (SDM_UNLIKELY(end[-1] != 0 || offset <= it->last_offset)) return false;
   if (SDM_UNLIKELY(it->left == 1 && end != it->end)) return false;
   if (SDM_UNLIKELY(it->batch.attributes & SDM_ATTR_APPEND_TIME)) time = it->batch.max_timestamp;
   *out = (sdm_record){.offset = offset,
                       .timestamp = time,
                       .key = key,
-                      .value = value_size < 0 ? NULL : p,
+                      .value = value,
                       .headers = end,
                       .key_size = (int32_t)key_size,
                       .value_size = (int32_t)value_size};
