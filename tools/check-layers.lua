@@ -26,7 +26,7 @@ local BESIDE = {
     base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
     ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
-    ["store/delete_async.h"] = true, ["store/upkeep.h"] = true,
+    ["store/upkeep.h"] = true,
     ["store/topic.h"] = true, ["tier/tier.h"] = true, ["log/read/reader.h"] = true,
   },
 }

@@ -13,7 +13,7 @@
 
 enum {
   RUN_WORDS = 128,      /* of the three runs in a long input: joining them costs 5% of folding them */
-  RUN_WORDS_MIN = 4     /* below that the join costs more than the waiting */
+  SHORT_BYTES = 256     /* below that, three runs are too long to wait for */
 };
 
 static const uint32_t POLYNOMIAL = 0x82F63B78;
@@ -75,7 +75,8 @@ static bool hardware(void) {
   return __builtin_cpu_supports("sse4.2") && __builtin_cpu_supports("pclmul");
 }
 
-INLINE uint32_t fold64(uint32_t crc, uint64_t v) { return (uint32_t)_mm_crc32_u64(crc, v); }
+/* The intrinsic makes gcc clear the upper half after each step, which adds a cycle to its three. */
+INLINE uint32_t fold64(uint32_t crc, uint64_t v) { __asm__("crc32q %1, %q0" : "+r"(crc) : "r"(v)); return crc; }
 INLINE uint32_t fold32(uint32_t crc, uint32_t v) { return _mm_crc32_u32(crc, v); }
 INLINE uint32_t fold16(uint32_t crc, uint16_t v) { return _mm_crc32_u16(crc, v); }
 INLINE uint32_t fold8(uint32_t crc, uint8_t v) { return _mm_crc32_u8(crc, v); }
@@ -133,16 +134,17 @@ INLINE uint32_t fold_runs(uint32_t crc, const uint8_t *p, size_t words) {
   return fold64(0, multiply(crc, shift[2 * words]) ^ multiply(crc2, shift[words])) ^ crc3;
 }
 
-HARDWARE static uint32_t crc32c_hardware(uint32_t crc, const void *bytes, size_t size) {
-  const uint8_t *p = bytes;
-  crc = ~crc;
-  while (size >= 24 * RUN_WORDS_MIN) {
-    size_t words = size < 24 * RUN_WORDS ? size / 24 : RUN_WORDS;
-    crc = fold_runs(crc, p, words);
-    p += 24 * words;
-    size -= 24 * words;
-  }
-  for (; size >= 8; size -= 8, p += 8) crc = fold64(crc, load64(p));
+INLINE uint32_t fold_words(uint32_t crc, const uint8_t **p, size_t words) {
+#pragma GCC unroll 4
+  for (size_t i = 0; i < words; i++) crc = fold64(crc, load64(*p + 8 * i));
+  *p += 8 * words;
+  return crc;
+}
+
+/* Fewer than SHORT_BYTES. A single append waits for this, so it is split into independent runs: the odd bytes, then 32 at a time. */
+HARDWARE static uint32_t finish_short(uint32_t crc, const uint8_t *p, size_t size) {
+  if (size & 16) crc = fold_words(crc, &p, 2);
+  if (size & 8) crc = fold_words(crc, &p, 1);
   if (size & 4) {
     uint32_t v;
     memcpy(&v, p, 4);
@@ -155,8 +157,25 @@ HARDWARE static uint32_t crc32c_hardware(uint32_t crc, const void *bytes, size_t
     crc = fold16(crc, v);
     p += 2;
   }
-  if (size & 1) crc = fold8(crc, *p);
-  return ~crc;
+  if (size & 1) crc = fold8(crc, *p++);
+  uint64_t shifted = 0;
+  for (size_t words = size / 32 * 4; words > 0; words -= 4) {
+    shifted ^= multiply(crc, shift[words]);
+    crc = fold_words(0, &p, 4);
+  }
+  return ~(crc ^ fold64(0, shifted));
+}
+
+HARDWARE static uint32_t crc32c_hardware(uint32_t crc, const void *bytes, size_t size) {
+  const uint8_t *p = bytes;
+  crc = ~crc;
+  while (size >= SHORT_BYTES) {
+    size_t words = size < 24 * RUN_WORDS ? size / 24 : RUN_WORDS;
+    crc = fold_runs(crc, p, words);
+    p += 24 * words;
+    size -= 24 * words;
+  }
+  return finish_short(crc, p, size);
 }
 
 #endif
@@ -220,6 +239,9 @@ __attribute__((constructor)) static void prepare(void) {
 }
 
 uint32_t sdm_crc32c(uint32_t crc, const void *bytes, size_t size) {
+#ifdef HAVE_HARDWARE
+  if (size < SHORT_BYTES && implementation == crc32c_hardware) return finish_short(~crc, bytes, size);
+#endif
 #ifdef HAVE_WIDE
   if (size >= wide_from) return crc32c_wide(crc, bytes, size);
 #endif

@@ -90,11 +90,15 @@ SDM_INLINE bool sdm_short_record_next(sdm_record_iter *it, sdm_record *out) {
   int64_t offset = it->batch.base_offset + delta, key_size = sdm_take_short(&p);
   const uint8_t *key = NULL, *value = NULL;
   if (SDM_UNLIKELY(key_size + 2 > end - p)) return false;
-  if (SDM_LIKELY(key_size >= 0)) key = p, p += key_size;
-  else if (key_size != -1 || end - p < 2) return false;
+  if (SDM_LIKELY(key_size >= 0))
+    key = p, p += key_size;
+  else if (key_size != -1 || end - p < 2)
+    return false;
   int64_t value_size = sdm_take_short(&p);
-  if (SDM_LIKELY(value_size >= 0 && value_size + 1 == end - p)) value = p;
-  else if (value_size != -1 || end - p != 1) return false;
+  if (SDM_LIKELY(value_size >= 0 && value_size + 1 == end - p))
+    value = p;
+  else if (value_size != -1 || end - p != 1)
+    return false;
   if (SDM_UNLIKELY(end[-1] != 0 || offset <= it->last_offset)) return false;
   if (SDM_UNLIKELY(it->left == 1 && end != it->end)) return false;
   if (SDM_UNLIKELY(it->batch.attributes & SDM_ATTR_APPEND_TIME)) time = it->batch.max_timestamp;

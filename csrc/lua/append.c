@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "format/batch_records.h"
 #include "lua/local.h"
+#include "store/topic.h"
 
 /* max.message.bytes applies after compression, so with a codec the bound is what a batch of that size may decompress to. */
 size_t sdml_size_limit(void *topic, sdm_codec codec) {
@@ -17,7 +18,7 @@ size_t sdml_size_limit(void *topic, sdm_codec codec) {
   return compressed ? sdm_batch_records_max(limit) : (size_t)limit;
 }
 
-static int append_one(lua_State *L, bool async) {
+__attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   int64_t now, offset;
   int32_t where;
   sdm_record r;
@@ -39,16 +40,15 @@ static bool takes_plain_appends(const sdml_topic *t) { return t->topic && !t->st
 
 /* Returns the offset or an error. */
 static inline int64_t append_plain(sdml_topic *t, const char *key, int32_t key_size, const char *value, int32_t value_size, int32_t *where) {
-  int64_t offset;
   sdm_record r = { .key = key, .value = value, .key_size = key_size, .value_size = value_size, .timestamp = sdm_wall_ms() };
-  int rc = sdm_topic_append(t->topic, &r, SDM_ANY_PARTITION, 0, r.timestamp, &offset, where);
-  return rc < 0 ? rc : offset;
+  return sdm_topic_append_now(t->topic, &r, where);
 }
 
 int sdml_topic_append(lua_State *L) {
   size_t key_size, value_size;
   int32_t where = 0;
-  sdml_topic *t = sdml_self(L, SDML_TOPIC);
+  sdml_topic *t = lua_touserdata(L, 1);
+  if (!t || lua_rawlen(L, 1) != sizeof *t || t->object.class != SDML_TOPIC) return append_one(L, false);
   if (lua_gettop(L) != 3 || lua_type(L, 2) != LUA_TSTRING || lua_type(L, 3) != LUA_TSTRING || !takes_plain_appends(t)) return append_one(L, false);
   const char *key = lua_tolstring(L, 2, &key_size), *value = lua_tolstring(L, 3, &value_size);
   if ((key_size | value_size) >= PLAIN_BYTES_MAX) return append_one(L, false);

@@ -1,7 +1,6 @@
 /* Waiting: for records, what topics, partitions and iterators share of it; for any of several partitions; for a flush, by looking. A wait blocks the Lua state's thread, but not its signals. */
 #include "lua/local.h"
 #include "store/topic.h"
-#include "store/delete_async.h"
 
 int sdml_push_waited(lua_State *L, int rc, sdm_log *log) {
   int64_t end = -1;

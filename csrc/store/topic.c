@@ -12,7 +12,6 @@
 #include "log/write/write.h"
 #include "os/mapping.h"
 #include "store/catch_up.h"
-#include "store/delete_async.h"
 #include "store/flusher.h"
 #include "store/snapshot_file.h"
 #include "catalog/defaults.h"
@@ -38,7 +37,7 @@ static int take_entry(sdm_topic *t, const sdm_topic_entry *e) {
   if (rc < 0) return rc;
   t->entry = *e;
   t->config = cfg;
-  t->append_cache.log = NULL;
+  t->appender.log = NULL;
   t->generation = t->store->topics_generation;
   for (int32_t i = 0; i < t->log_count; i++) {
     if (t->logs[i]) sdm_log_set_config(t->logs[i], &cfg);
@@ -108,7 +107,7 @@ static int partition_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log *
     t->logs[partition] = NULL;
   }
   if (!t->logs[partition]) {
-    t->append_cache.log = NULL;
+    t->appender.log = NULL;
     int rc = sdm_store_log(t->store, &t->entry, partition, now, &t->logs[partition]);
     if (rc < 0) return rc;
   }
@@ -514,15 +513,25 @@ __attribute__((noinline)) static int append_one(sdm_topic *t, const sdm_record *
   return rc;
 }
 
-/* As sdm_log_append_short, for a handle that is up to date. It may choose the partition even if it declines. */
+__attribute__((noinline)) static bool prepare_appender(sdm_topic *t, sdm_log *l, int64_t timestamp, int64_t now) {
+  sdm_store_saw(t->store, now);
+  return l && l->writable && t->catch_up_enabled && sdm_appender_prepare(&t->appender, l, &t->config, timestamp, now);
+}
+
+static inline bool is_current(const sdm_topic *t) {
+  const sdm_store *s = t->store;
+  return s->fork_count == sdm_fork_count() && !atomic_load_explicit(&s->closed, memory_order_relaxed) && t->generation == sdm_store_generation(s);
+}
+
+/* As sdm_appender_append, for a handle that is up to date. It may choose the partition even if it declines. */
 static inline int64_t append_short(sdm_topic *t, const sdm_record *r, int32_t *partition, int64_t only_at, int64_t now) {
-  sdm_store *s = t->store;
-  if (s->fork_count != sdm_fork_count() || atomic_load_explicit(&s->closed, memory_order_relaxed)) return SDM_DECLINED;
-  if (!s->env.writable || !t->catch_up_enabled || t->generation != sdm_store_generation(s)) return SDM_DECLINED;
+  sdm_appender *a = &t->appender;
+  if (r->header_count != 0 || !is_current(t)) return SDM_DECLINED;
   if (*partition == SDM_ANY_PARTITION) *partition = choose(t, r);
-  if ((uint32_t)*partition >= (uint32_t)t->entry.partitions || !t->logs[*partition]) return SDM_DECLINED;
-  atomic_store_explicit(&s->last_now, now, memory_order_relaxed);
-  return sdm_log_append_short(t->logs[*partition], &t->config, r, only_at, now, &t->append_cache);
+  if ((uint32_t)*partition >= (uint32_t)t->entry.partitions) return SDM_DECLINED;
+  sdm_log *l = t->logs[*partition];
+  bool prepared = l && a->log == l && a->now == now && a->timestamp == r->timestamp;
+  return prepared || prepare_appender(t, l, r->timestamp, now) ? sdm_appender_append(a, r, only_at) : SDM_DECLINED;
 }
 
 int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsigned flags, int64_t now, int64_t *offset, int32_t *where) {
@@ -531,6 +540,20 @@ int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsig
   *offset = at;
   *where = partition;
   return 0;
+}
+
+__attribute__((noinline)) static int64_t append_anywhere(sdm_topic *t, const sdm_record *r, int32_t *where) {
+  int64_t offset = 0;
+  int rc = sdm_topic_append(t, r, SDM_ANY_PARTITION, 0, r->timestamp, &offset, where);
+  return rc < 0 ? rc : offset;
+}
+
+int64_t sdm_topic_append_now(sdm_topic *t, const sdm_record *r, int32_t *where) {
+  sdm_appender *a = &t->appender;
+  if (t->entry.partitions != 1 || !a->log || a->now != r->timestamp || a->timestamp != r->timestamp || !is_current(t)) return append_anywhere(t, r, where);
+  *where = 0;
+  int64_t offset = sdm_appender_append(a, r, SDM_ANY_END);
+  return offset == SDM_DECLINED ? append_anywhere(t, r, where) : offset;
 }
 
 int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t since, unsigned flags, int64_t now, int64_t *offset) {

@@ -14,7 +14,7 @@ struct sdm_topic {
   int32_t log_count;
   uint32_t round_robin;
   sdm_buf scratch;
-  sdm_append_cache append_cache;
+  sdm_appender appender;
   int64_t metadata_checked_ms;
   bool catch_up_enabled;
 };
@@ -28,6 +28,16 @@ int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, in
 
 /* Like sdm_topic_log for every partition, with one check of the topic. Returns their number. */
 int sdm_topic_logs(sdm_topic *t, int64_t now, sdm_log *const **out);
+
+/* As sdm_topic_flush_begin, and the thread then tries to delete the records before `before`. Once
+** the ticket is done, sdm_log_delete_records returns the result. It syncs only if that attempt has
+** failed. */
+int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int64_t now,
+                           uint64_t *ticket);
+
+/* As sdm_topic_append without partition or flags, for a record whose timestamp is the current time.
+** Returns the offset or an error. Passing fewer arguments is measurably faster. */
+int64_t sdm_topic_append_now(sdm_topic *t, const sdm_record *r, int32_t *where);
 
 /* A new topic's entry, which nothing lists yet; under the topics lock. */
 int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out);

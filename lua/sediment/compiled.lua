@@ -65,7 +65,7 @@ local function install_iterator()
   local tonumber = tonumber
 
   -- `plain` keeps the reader alive.
-  core.wrap_iterators(function(plain, reader)
+  local function wrap(plain, reader)
     local view = cast(View, reader)
     return function()
       if step(view) == 0 then return plain() end
@@ -76,7 +76,9 @@ local function install_iterator()
       view.busy = false
       return offset, key, value, timestamp, nil
     end
-  end)
+  end
+  jit.off(wrap) -- Creating a closure cannot be compiled; the closure itself can.
+  core.wrap_iterators(wrap)
 end
 
 if compiled.ffi then

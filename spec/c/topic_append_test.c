@@ -97,3 +97,14 @@ TEST(counters_account_for_every_byte_and_outlast_a_restart) {
   }
   store_remove(&f);
 }
+
+TEST(the_short_path_repairs_what_a_crashed_writer_left) {
+  store_fixture f = {0};
+  store_open(&f, (sdm_store_options){0});
+  for (int i = 0; i < 3; i++) must(store_append(&f, &RECORD, T0));
+  sdm_control_end(f.log->control)->staged_bytes += 5;
+  f.log->control->lock.word = 2; /* No live process has this ticket. */
+  must(store_append(&f, &RECORD, T0));
+  CHECK_INT(sdm_control_end(f.log->control)->staged_bytes, 4 * 9);
+  store_remove(&f);
+}

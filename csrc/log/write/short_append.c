@@ -7,83 +7,73 @@
 
 #define LOAD(field) atomic_load_explicit(&(field), memory_order_relaxed)
 
-enum { FRAMING_MAX = 16 }; /* of a short record */
+enum { FRAMING_MAX = 16, RECORDS_MAX = SDM_STAGE_BYTES / 7 };
 
-static bool is_acceptable(const sdm_log_config *cfg, const sdm_record *r, int64_t now) {
-  if (cfg->flush_messages != INT64_MAX || (r->timestamp | now) < 0) return false;
-  if (r->key_size < 0 && (cfg->cleanup_policy & SDM_POLICY_COMPACT)) return false;
-  return SDM_LIKELY(r->timestamp == now) ||
-         (!cfg->log_append_time && now - r->timestamp <= cfg->timestamp_before_max_ms &&
-          r->timestamp - now <= cfg->timestamp_after_max_ms);
-}
+static int64_t least(int64_t a, int64_t b) { return a < b ? a : b; }
 
-static bool is_healthy(const sdm_log *l, sdm_control *c) {
-  uint32_t trouble = (uint32_t)LOAD(c->failed) | LOAD(c->deleted) | LOAD(c->unfinished);
-  return (trouble | LOAD(c->unlinked)) == 0 && LOAD(c->incarnation) == l->incarnation;
-}
-
-static bool has_room(const sdm_log *l, const sdm_log_config *cfg, const sdm_end *e, int64_t size) {
-  return size <= SDM_STAGE_CAPACITY && size <= LOAD(l->env->batch_size) &&
-         size <= cfg->max_message_bytes && e->position <= cfg->segment_bytes - size;
-}
-
-/* These answers change only with the clock, the timestamp, the configs or a written batch. */
-static bool may_join(const sdm_log *l, const sdm_log_config *cfg, const sdm_end *e,
-                     int64_t timestamp, int64_t now) {
-  if (e->staged_append_time != cfg->log_append_time) return false;
-  if (cfg->log_append_time && e->staged_max_timestamp != now) return false;
-  if (sdm_sub_sat(now, e->staged_since_ms) > LOAD(l->env->linger_ms)) return false;
-  return !sdm_log_should_roll(e, cfg, 0, timestamp, sdm_add_sat(e->sealed_end, SDM_STAGE_BYTES),
-                              now);
-}
-
-static bool may_join_cached(sdm_log *l, const sdm_log_config *cfg, uint64_t commit,
-                            int64_t timestamp, int64_t now, sdm_append_cache *cache) {
-  if (SDM_LIKELY(cache->log == l && cache->commit == commit && cache->now == now &&
-                 cache->timestamp == timestamp)) {
-    return true;
+bool sdm_appender_prepare(sdm_appender *a, sdm_log *l, const sdm_log_config *cfg, int64_t timestamp,
+                          int64_t now) {
+  if (cfg->flush_messages != INT64_MAX || (timestamp | now) < 0) return false;
+  if (timestamp != now && (cfg->log_append_time || now - timestamp > cfg->timestamp_before_max_ms ||
+                           timestamp - now > cfg->timestamp_after_max_ms)) {
+    return false;
   }
-  if (!may_join(l, cfg, &l->control->slots[commit & 1], timestamp, now)) return false;
-  *cache = (sdm_append_cache){l, commit, now, timestamp};
+  *a = (sdm_appender){.log = l, .cfg = cfg, .timestamp = timestamp, .now = now};
   return true;
 }
 
-static int64_t add_locked(sdm_log *l, const sdm_log_config *cfg, const sdm_record *r,
-                          int64_t only_at, int64_t now, sdm_append_cache *cache) {
-  sdm_control *c = l->control;
-  uint64_t commit = LOAD(c->commit);
-  sdm_end *e = &c->slots[commit & 1];
-  uint32_t count = LOAD(e->staged_count);
-  int64_t used = SDM_BATCH_HEADER + (int64_t)LOAD(e->staged_bytes), offset = e->sealed_end + count;
-  if (SDM_UNLIKELY(count == 0 || !is_healthy(l, c) || offset >= LOAD(c->reserved_end) ||
-                   (only_at != SDM_ANY_END && only_at != offset) ||
-                   !has_room(l, cfg, e, used + FRAMING_MAX + r->key_size + r->value_size) ||
-                   !may_join_cached(l, cfg, commit, r->timestamp, now, cache))) {
+/* What this checks stays true until the buffer is written, which changes the commit number. */
+__attribute__((noinline)) static bool join_buffer(sdm_appender *a) {
+  const sdm_log_config *cfg = a->cfg;
+  sdm_control *c = a->log->control;
+  sdm_end *e = sdm_control_end(c);
+  int64_t last = sdm_add_sat(e->sealed_end, RECORDS_MAX);
+  if (LOAD(e->staged_count) == 0 || last >= LOAD(c->reserved_end)) return false;
+  if (e->staged_append_time != cfg->log_append_time) return false;
+  if (cfg->log_append_time && e->staged_max_timestamp != a->now) return false;
+  if (sdm_sub_sat(a->now, e->staged_since_ms) > LOAD(a->log->env->linger_ms)) return false;
+  if (sdm_log_check_page(a->log) < 0 || sdm_log_should_roll(e, cfg, 0, a->timestamp, last, a->now))
+    return false;
+  a->room = least(least(SDM_STAGE_CAPACITY, LOAD(a->log->env->batch_size)),
+                  least(cfg->max_message_bytes, cfg->segment_bytes - e->position)) -
+            SDM_BATCH_HEADER - FRAMING_MAX;
+  a->timestamp_delta = sdm_sub_sat(a->timestamp, e->staged_timestamp);
+  a->end = e;
+  a->commit = LOAD(c->commit);
+  return true;
+}
+
+SDM_INLINE int64_t add_locked(sdm_appender *a, sdm_control *c, const sdm_record *r,
+                              int64_t only_at) {
+  if (SDM_UNLIKELY((uint32_t)LOAD(c->failed) | LOAD(c->deleted) | LOAD(c->unfinished) |
+                   LOAD(c->unlinked)))
     return SDM_DECLINED;
-  }
-  uint8_t *start = sdm_control_stage(c) + used;
-  uint8_t *end =
-      sdm_short_record_encode(start, r, count, sdm_sub_sat(r->timestamp, e->staged_timestamp));
-  if (!end) return SDM_DECLINED;
-  e->modified_ms = now;
+  if (SDM_UNLIKELY(!a->end || a->commit != LOAD(c->commit)) && !join_buffer(a)) return SDM_DECLINED;
+  sdm_end *e = a->end;
+  int64_t used = LOAD(e->staged_bytes), count = LOAD(e->staged_count),
+          offset = e->sealed_end + count;
+  if (SDM_UNLIKELY(used + r->key_size + r->value_size > a->room)) return SDM_DECLINED;
+  if (only_at != SDM_ANY_END && only_at != offset) return SDM_DECLINED;
+  uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER + used;
+  uint8_t *end = sdm_short_record_encode(start, r, (uint64_t)count, a->timestamp_delta);
+  if (SDM_UNLIKELY(!end)) return SDM_DECLINED;
+  e->modified_ms = a->now;
   sdm_stage_publish(c, e, r, offset, start, (size_t)(end - start));
-  if (LOAD(c->dirty_since_ms) < 0) atomic_store(&c->dirty_since_ms, now);
-  int rc = sdm_log_check_page(l);
+  if (SDM_UNLIKELY(LOAD(c->dirty_since_ms) < 0)) atomic_store(&c->dirty_since_ms, a->now);
+  int rc = sdm_log_check_page(a->log);
   return rc < 0 ? rc : offset;
 }
 
-int64_t sdm_log_append_short(sdm_log *l, const sdm_log_config *cfg, const sdm_record *r,
-                             int64_t only_at, int64_t now, sdm_append_cache *cache) {
-  sdm_control *c = l->control;
+int64_t sdm_appender_append(sdm_appender *a, const sdm_record *r, int64_t only_at) {
+  sdm_control *c = a->log->control;
   bool died;
-  if (SDM_UNLIKELY(r->header_count != 0 || LOAD(l->closed) || !is_acceptable(cfg, r, now)))
-    return SDM_DECLINED;
-  int rc = sdm_ranked_lock(&c->lock, SDM_RANK_CONTROL, l->owner, &died);
-  if (rc < 0) return rc;
+  if (r->key_size < 0 && (a->cfg->cleanup_policy & SDM_POLICY_COMPACT)) return SDM_DECLINED;
+  int rc = sdm_ranked_lock(&c->lock, SDM_RANK_CONTROL, a->log->owner, &died);
+  if (SDM_UNLIKELY(rc < 0)) return rc;
   if (SDM_UNLIKELY(died)) atomic_store(&c->unfinished, 1);
-  int64_t offset = add_locked(l, cfg, r, only_at, now, cache);
+  int64_t offset = add_locked(a, c, r, only_at);
   sdm_shared_mutex_unlock(&c->lock);
   /* Unlocking is sequentially consistent, so a reader that this load misses sees the record. */
-  if (atomic_load(&c->awaited) != 0 && offset >= 0) sdm_log_tell_news(c);
+  if (SDM_UNLIKELY(atomic_load(&c->awaited) != 0) && offset >= 0) sdm_log_tell_news(c);
   return offset;
 }

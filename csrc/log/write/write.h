@@ -49,17 +49,22 @@ int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, i
 
 enum { SDM_ANY_END = -1, SDM_DECLINED = INT32_MIN };
 
-/* The state for which the time limits were last checked. Zero it when the configs change. */
-typedef struct sdm_append_cache {
-  const sdm_log *log;
+/* Remembers what was checked for a run of appends with the same log, configs and times. */
+typedef struct sdm_appender {
+  sdm_log *log; /* NULL: not prepared */
+  const sdm_log_config *cfg;
+  int64_t timestamp, now;
+  sdm_end *end; /* NULL, or the slot of `commit`, for which the rest holds */
   uint64_t commit;
-  int64_t now, timestamp;
-} sdm_append_cache;
+  int64_t room, timestamp_delta;
+} sdm_appender;
 
-/* Returns the record's offset, an error, or SDM_DECLINED if it needs sdm_log_append. The log must
-** be writable and belong to this process. */
-int64_t sdm_log_append_short(sdm_log *l, const sdm_log_config *cfg, const sdm_record *r,
-                             int64_t only_at, int64_t now, sdm_append_cache *cache);
+/* Returns false if such appends need sdm_log_append. The log must be open for writing. */
+bool sdm_appender_prepare(sdm_appender *a, sdm_log *l, const sdm_log_config *cfg, int64_t timestamp,
+                          int64_t now);
+
+/* Returns the record's offset, an error, or SDM_DECLINED if it needs sdm_log_append. */
+int64_t sdm_appender_append(sdm_appender *a, const sdm_record *r, int64_t only_at);
 
 /* ---- flush.c ---- */
 int sdm_log_flush_to_disk(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *durable);
