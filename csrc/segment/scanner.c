@@ -160,9 +160,10 @@ static int read_chunk(sdm_scanner *s, chunk *c) {
   int rc;
   int64_t most = s->limit - c->from < SDM_DIGEST_CHUNK + SDM_BATCH_HEADER ? s->limit - c->from : SDM_DIGEST_CHUNK + SDM_BATCH_HEADER;
   s->position = c->from;
+  c->count = 0;
   if ((rc = peek_any(s, &b, SDM_BATCH_HEADER)) == 1 && c->from + b.size < c->to) rc = look(s, most, s->ahead);
   if (rc == SDM_IO || rc == SDM_NO_MEMORY) return rc;
-  for (c->count = 0; s->position < c->to && c->count < CHUNK_BATCHES; c->count++) {
+  for (; s->position < c->to && c->count < CHUNK_BATCHES; c->count++) {
     if ((rc = peek_any(s, &b, SDM_BATCH_HEADER)) != 1) break;
     c->positions[c->count] = s->position;
     c->bases[c->count] = b.base_offset;

@@ -108,3 +108,14 @@ TEST(the_short_path_repairs_what_a_crashed_writer_left) {
   CHECK_INT(sdm_control_end(f.log->control)->staged_bytes, 4 * 9);
   store_remove(&f);
 }
+
+TEST(the_short_path_stores_nothing_in_a_truncated_control_file) {
+  store_fixture f = {0};
+  store_open(&f, (sdm_store_options){0});
+  for (int i = 0; i < 3; i++) must(store_append(&f, &RECORD, T0));
+  *sdm_control_end_marker(f.log->control) = 0;
+  CHECK_INT(store_append(&f, &RECORD, T0), SDM_CORRUPT);
+  CHECK_INT(f.log->control->log_end, 3);
+  *sdm_control_end_marker(f.log->control) = SDM_END_MARKER;
+  store_remove(&f);
+}

@@ -32,8 +32,7 @@ __attribute__((noinline)) static bool join_buffer(sdm_appender *a) {
   if (e->staged_append_time != cfg->log_append_time) return false;
   if (cfg->log_append_time && e->staged_max_timestamp != a->now) return false;
   if (sdm_sub_sat(a->now, e->staged_since_ms) > LOAD(a->log->env->linger_ms)) return false;
-  if (sdm_log_check_page(a->log) < 0 || sdm_log_should_roll(e, cfg, 0, a->timestamp, last, a->now))
-    return false;
+  if (sdm_log_should_roll(e, cfg, 0, a->timestamp, last, a->now)) return false;
   a->room = least(least(SDM_STAGE_CAPACITY, LOAD(a->log->env->batch_size)),
                   least(cfg->max_message_bytes, cfg->segment_bytes - e->position)) -
             SDM_BATCH_HEADER - FRAMING_MAX;
@@ -48,6 +47,7 @@ SDM_INLINE int64_t add_locked(sdm_appender *a, sdm_control *c, const sdm_record 
   if (SDM_UNLIKELY((uint32_t)LOAD(c->failed) | LOAD(c->deleted) | LOAD(c->unfinished) |
                    LOAD(c->unlinked)))
     return SDM_DECLINED;
+  if (SDM_UNLIKELY(sdm_log_check_page(a->log) < 0)) return SDM_DECLINED;
   if (SDM_UNLIKELY(!a->end || a->commit != LOAD(c->commit)) && !join_buffer(a)) return SDM_DECLINED;
   sdm_end *e = a->end;
   int64_t used = LOAD(e->staged_bytes), count = LOAD(e->staged_count),
