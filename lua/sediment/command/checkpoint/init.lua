@@ -139,12 +139,10 @@ function Checkpoint:begin(state, from, reason)
     end
   end
   self.backlog = self.location.inputs()
-  self.budget = Budget.new(core.monotonic_ms())
   local saved
   if from == nil then saved, reason = load(self) end
   if saved then restore(self, saved.anchors) end
-  -- Reading a state takes about as long as saving it.
-  self.budget:spend(self.budget.since, core.monotonic_ms())
+  self.budget = Budget.new(core.monotonic_ms())
   self.caught_up, self.unsaved = saved and saved.caught_up or self.began, not saved
   seek(self, saved and saved.positions or {})
   if from ~= nil then must(self.source:seek(from)) end
