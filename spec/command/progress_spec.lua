@@ -27,7 +27,7 @@ describe("the progress of a run", function()
     for _ = 1, seconds * 10 do
       for _ = 1, a_second / 10 do
         ahead = ahead - 1
-        p:add { key = ("k"):rep(10), value = ("v"):rep(90) }
+        p:add_many(1, 100)
       end
       now = now + 100
     end

@@ -47,7 +47,10 @@ describe("on a cluster", function()
     local consumer = assert(store:consumer { topics = { name } })
     -- Waiting for each record makes the result independent of how much has been prefetched.
     local source = consumer.backend.feed.source
-    consumer.backend.feed.source = { next = function() return source:next(5000) end }
+    consumer.backend.feed.source = {
+      next = function() return source:next(5000) end,
+      fill = function(_, ...) return source:fill(...) end,
+    }
     local records = consumer:poll()
     consumer.backend.feed.source = source
     assert.equal(math.ceil(50 * MIB / 900000), #records)
