@@ -215,6 +215,7 @@ static int find_bad(sdm_scanner *s, const chunk *c) {
 /* Holds the batches of the chunk around `position` against the digest. */
 static int check_chunk(sdm_scanner *s) {
   chunk c;
+  c.count = 0;
   int64_t at = s->position;
   if (!find_chunk(s->digest, at, &c)) return 0;
   int rc = read_chunk(s, &c);

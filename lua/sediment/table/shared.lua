@@ -63,7 +63,7 @@ function Table:get(key)
   local buffer = self.buffer
   if buffer then
     local size = copy_value(self.map, key, #key, buffer, BUFFER_BYTES)
-    if size >= 0 then return ffi.string(buffer, size) end
+    if size >= 0 then return (ffi.string(buffer, size)) end -- A tail call aborts traces.
     if size == -1 then return nil end
   end
   return (entry(self, key))
