@@ -19,6 +19,25 @@ describe("a consumer of many partitions", function()
     assert.equal(91, #consumer:poll())
   end)
 
+  it("still reads the others while it tails one partition", function()
+    local topic, store = support.topic { partitions = 70 }
+    local consumer = store:consumer { topics = { "t" } }
+    local function tail(polls)
+      local count = 0
+      for _ = 1, polls do
+        topic:append("k", "busy", { partition = 3 })
+        count = count + #consumer:poll()
+      end
+      return count
+    end
+    assert.equal(50, tail(50))
+    topic:append("k", "rare", { partition = 9 })
+    assert.equal(6, tail(5))
+    assert.equal(50, tail(50))
+    topic:append("k", "rare", { partition = 9 })
+    assert.equal("rare", consumer:poll()[1].value)
+  end)
+
   it("notices a short-lived writer of a store that had long been closed", function()
     local path, store = support.begin { partitions = 2 }
     store:close()

@@ -6,6 +6,10 @@ local core = require "sediment.core"
 -- least this often.
 local CHECKS_PER_RECORD, CHECKS_PER_POLL, CHECK_MS = 0.01, 16, 50
 
+-- The same applies to polls that are not full, once many checks in a row have found the same one of
+-- many partitions.
+local HOT_STREAK, MANY = 32, 64
+
 ---@class sediment.consumer.schedule
 ---@field queue table<integer, table>
 ---@field first integer
@@ -14,6 +18,8 @@ local CHECKS_PER_RECORD, CHECKS_PER_POLL, CHECK_MS = 0.01, 16, 50
 ---@field topics { name: string, handle: any, shares: table, ends: (integer|false)[] }[]
 ---@field credit number
 ---@field checked_ms integer
+---@field hot? table
+---@field streak integer
 local Schedule = {}
 Schedule.__index = Schedule
 
@@ -23,6 +29,7 @@ Schedule.__index = Schedule
 function Schedule.new(shares)
   local self = setmetatable({
     queue = {}, first = 1, last = 0, size = #shares, topics = {}, credit = 0, checked_ms = 0,
+    streak = 0,
   }, Schedule)
   local topic
   for _, share in ipairs(shares) do
@@ -74,6 +81,9 @@ function Schedule:check(handles)
     topic.handle = handle
   end
   self.credit, self.checked_ms = 0, core.monotonic_ms()
+  if self:length() == 0 then return end
+  self.streak = self:length() == 1 and self:front() == self.hot and self.streak + 1 or 0
+  self.hot = self:front()
 end
 
 --- Whether a poll of `max` records should check first, so that no partition starves.
@@ -83,8 +93,15 @@ function Schedule:is_check_due(max)
   local queued = self:length()
   if queued == self.size and self.checked_ms > 0 then return false end
   self.credit = self.credit + CHECKS_PER_POLL + max * CHECKS_PER_RECORD
-  return queued == 0 or self.credit >= self.size - queued or
-    core.monotonic_ms() - self.checked_ms >= CHECK_MS
+  return self.credit >= self.size - queued or core.monotonic_ms() - self.checked_ms >= CHECK_MS
+end
+
+--- Queues the share that has been the only busy one, if there is such a share.
+---@return boolean
+function Schedule:wake_hot()
+  if self.size <= MANY or self.streak < HOT_STREAK then return false end
+  self:wake(self.hot)
+  return true
 end
 
 return Schedule
