@@ -10,17 +10,19 @@
 #include "os/thread.h"
 
 enum { BLOCK = 256 << 10, BLOCKS = 128, RUN_MAX = 48, THREADS_MAX = 8 };
-enum { UNREAD_MAX = 2 * RUN_MAX, UNREAD_MS = 10000, FAILURE_MS = 1000 };
-enum { LIFETIME_MS = 300000 }; /* so that a repaired object is fetched again */
+enum { UNREAD_MAX = 2 * RUN_MAX, UNREAD_MS = 10000 };
+enum { FAILURE_MS = 1000, REPORTED_MS = 10 }; /* a failure waits for the readers that poll for it */
+enum { LIFETIME_MS = 300000 };                /* so that a repaired object is fetched again */
 
 typedef enum block_state { EMPTY, LOADING, READY, FAILED } block_state;
 
 typedef struct block {
   block_state state;
   uint64_t object, used; /* `used` orders the blocks for eviction */
-  int64_t index, loaded_ms;
+  int64_t index, loaded_ms, expires_ms;
   int run;     /* the length of the run that loaded it */
   bool unread; /* evicting it would waste a download */
+  bool wanted; /* a read has asked for it, rather than only readahead */
   bool starts_next_run;
   uint8_t *data; /* a sdm_failure if FAILED */
 } block;
@@ -79,8 +81,9 @@ static int fetch(const sdm_cached_object *o, sdm_object_request *r, const int64_
 static void finish_block(run *r, block_state state) {
   block *b = r->blocks[r->finished++];
   sdm_mutex_lock(&r->cache->lock);
-  b->state = state;
+  b->state = state == FAILED && !b->wanted ? EMPTY : state;
   b->loaded_ms = sdm_monotonic_ms();
+  b->expires_ms = b->loaded_ms + (state == FAILED ? FAILURE_MS : LIFETIME_MS);
   sdm_cond_broadcast(&r->cache->changed);
   sdm_mutex_unlock(&r->cache->lock);
 }
@@ -119,8 +122,7 @@ static void *load(void *argument) {
 static block *find(cache *c, uint64_t object, int64_t index) {
   for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
     if (b->state == EMPTY || b->object != object || b->index != index) continue;
-    int64_t age = b->state == LOADING ? 0 : sdm_monotonic_ms() - b->loaded_ms;
-    if (age < (b->state == FAILED ? FAILURE_MS : LIFETIME_MS)) return b;
+    if (b->state == LOADING || sdm_monotonic_ms() < b->expires_ms) return b;
     b->state = EMPTY;
   }
   return NULL;
@@ -148,7 +150,14 @@ static int claim_blocks(run *r, int64_t first, int length, bool needed) {
     block *b = find(c, r->object.id, i) ? NULL : evict(c, needed && i == first);
     if (!b) break;
     if (!b->data && !(b->data = malloc(BLOCK))) return sdm_no_memory();
-    *b = (block){LOADING, r->object.id, ++c->clock, i, 0, length, true, false, b->data};
+    *b = (block){LOADING,
+                 r->object.id,
+                 ++c->clock,
+                 i,
+                 .run = length,
+                 .unread = true,
+                 .wanted = needed && i == first,
+                 .data = b->data};
     r->blocks[r->count++] = b;
   }
   if (r->count > 1) r->blocks[0]->starts_next_run = true;
@@ -196,14 +205,24 @@ static void mark_read(cache *c, const sdm_cached_object *o, block *b) {
   start_run(c, o, next, b->run * 4, false);
 }
 
+static void expire_within(block *b, int64_t ms) {
+  b->expires_ms = smaller(b->expires_ms, sdm_monotonic_ms() + ms);
+}
+
+/* A read that waits reports only a fetch that failed meanwhile: the tier may be back since. */
 static int read_blocks(cache *c, const sdm_cached_object *o, uint8_t *to, int64_t at, int64_t end,
                        bool wait) {
-  while (at < end) {
+  for (int64_t awaited = -1; at < end;) {
     block *b = find(c, o->id, at / BLOCK);
+    if (b && b->state == FAILED && wait && at != awaited) {
+      b->state = EMPTY;
+      b = NULL;
+    }
     int rc = b ? 0 : request_block(c, o, at / BLOCK);
     if (rc < 0) return rc;
+    if (b) b->wanted = true;
     if (b && b->state == FAILED) {
-      if (wait) b->state = EMPTY; /* Otherwise it stays a moment, for all who are polling. */
+      expire_within(b, REPORTED_MS);
       return sdm_failure_tell((sdm_failure *)b->data);
     }
     if (b && b->state == READY) {
@@ -212,6 +231,7 @@ static int read_blocks(cache *c, const sdm_cached_object *o, uint8_t *to, int64_
       at += n;
       mark_read(c, o, b);
     } else if (wait) {
+      awaited = at;
       sdm_cond_wait(&c->changed, &c->lock, 1000);
     } else {
       return sdm_fail(SDM_WOULD_BLOCK, "%s must be fetched from the remote tier", o->key);

@@ -133,6 +133,20 @@ describe("a faulty tier", function()
     assert.equal(1, disk.run('grep -rq -e hidden -e "$AWS_SECRET_ACCESS_KEY" ' .. f.path))
   end)
 
+  it("does not report the failure of an earlier fetch to a later read", function()
+    local f = fixture.new():fill(1):maintain()
+    local function use_secret(secret)
+      support.open(f.path, { options = {
+        ["remote.storage.s3.access.key.id"] = os.getenv "AWS_ACCESS_KEY_ID",
+        ["remote.storage.s3.secret.access.key"] = secret,
+      } })
+    end
+    use_secret "wrong"
+    assert.equal("unauthorized", select(3, f.store:table("t", { shared = true })))
+    use_secret(os.getenv "AWS_SECRET_ACCESS_KEY")
+    assert.equal("0-9", offsets(f.topic))
+  end)
+
   it("times out on a stalled server", function()
     local f = fixture.new():fill(1):maintain():fill(1)
     f:reopen { options = { ["remote.storage.timeout.ms"] = 200 } }
