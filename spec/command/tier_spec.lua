@@ -52,6 +52,14 @@ describe("with a remote tier, the command", function()
     prints('"topic":"t"', "tier --store ../n --json")
   end)
 
+  it("says why it rejects a config", function()
+    complains(1, "compacted topic", "topics t --set cleanup.policy=compact")
+    complains(1, "delete.on.disable", "topics t --set remote.storage.enable=false")
+    complains(1, "must not exceed", "topics t --set retention.bytes=1")
+    complains(1, "compacted topic",
+      "topics c --create --set cleanup.policy=compact --set remote.storage.enable=true")
+  end)
+
   it("reports on both tiers during an outage", function()
     append(4, 4)
     unmount()
