@@ -88,6 +88,6 @@ int main(int argc, char **argv) {
   for (int rewrite = 0; rewrite < 2; rewrite++) {
     for (uint64_t changes = 1; kill_after(root, rewrite, changes); changes += every) kills++;
   }
-  printf("shared table steps: %llu passed, 0 failed\n", (unsigned long long)kills);
+  printf("table_steps: %llu passed, 0 failed\n", (unsigned long long)kills);
   return 0;
 }
