@@ -106,9 +106,11 @@ static void take_counters(const sdm_control *c, sdm_log_stats *out) {
   out->cleaned_ms = atomic_load(&c->cleaned_ms);
 }
 
-static void take_found(const sdm_log *l, sdm_log_stats *out) {
+static void take_found(const sdm_log *l, int64_t end, sdm_log_stats *out) {
   out->truncated_bytes = l->bare_left_out;
   if (l->bare_state.sequence > 0) out->purge_floor = l->bare_state.purge_floor;
+  int64_t cleaned = atomic_load(&l->bare_cleaned_end);
+  out->rewritten_end = cleaned < end ? cleaned : end;
 }
 
 static int last_stable(sdm_log *l, int64_t end, int64_t *out) {
@@ -129,7 +131,7 @@ int sdm_log_get_bounds(sdm_log *l, sdm_log_bounds *out) {
   if (rc < 0) return rc;
   int64_t start = sdm_log_start(l);
   if (l->control) take_counters(l->control, &s);
-  else take_found(l, &s);
+  else take_found(l, end, &s);
   *out = (sdm_log_bounds){start, end, least(s.purge_floor, stable - 1), least(s.rewritten_end, stable)};
   return 0;
 }
@@ -146,7 +148,7 @@ int sdm_log_get_stats(sdm_log *l, int64_t now, sdm_log_stats *out) {
   s.durable_offset = s.log_end_offset;
   s.clean_offset = sdm_first_dirty(l);
   if (l->control) take_counters(l->control, &s);
-  else take_found(l, &s);
+  else take_found(l, s.log_end_offset, &s);
   sdm_log_get_config(l, &cfg);
   if (!(cfg.cleanup_policy & SDM_POLICY_COMPACT)) s.uncleanable = 0;
   else {
