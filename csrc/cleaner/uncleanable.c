@@ -20,11 +20,14 @@ int sdm_cleaning_ended(sdm_log *l, int64_t now, int rc) {
     atomic_store(&c->clean_failures, 0);
   }
   atomic_store(&c->uncleanable, rc < 0 ? rc : 0);
+  atomic_store(&c->counters.clean_error, rc < 0 ? rc : 0);
   return rc;
 }
 
 int sdm_retention_ended(sdm_log *l, int rc) {
-  if (l->control && !says_nothing(rc)) atomic_store(&l->control->retention_failed, rc < 0 ? rc : 0);
+  if (!l->control || says_nothing(rc)) return rc;
+  atomic_store(&l->control->retention_failed, rc < 0 ? rc : 0);
+  atomic_store(&l->control->counters.retention_error, rc < 0 ? rc : 0);
   return rc;
 }
 

@@ -38,14 +38,17 @@ int sdm_store_get_status(sdm_store *s, sdm_store_status *out) {
 }
 
 sdm_log_status sdm_log_get_status(sdm_log *l) {
-  sdm_log_status status = {0};
+  sdm_log_status status = {.cleaned_ms = -1};
   sdm_control leftover, *c = l->control;
   if (!c) {
     c = &leftover;
     if (!read_page(l->fs, l->dir, c, sizeof *c) || !sdm_control_valid(c, c->boot_id)) return status;
   }
-  status.uncleanable = c->uncleanable;
-  status.retention_failed = c->retention_failed;
+  status.uncleanable = c->uncleanable ? c->uncleanable : c->counters.clean_error;
+  status.retention_failed = c->retention_failed ? c->retention_failed : c->counters.retention_error;
+  status.cleaned_ms = c->cleaned_ms;
+  status.corrupt_batches = c->corrupt_batches;
+  status.keyless_dropped = c->keyless_dropped;
   sdm_log_get_counters(l, &status.counters);
   return status;
 }

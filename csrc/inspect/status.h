@@ -13,7 +13,8 @@ typedef struct sdm_store_status {
 int sdm_store_get_status(sdm_store *s, sdm_store_status *out);
 
 typedef struct sdm_log_status {
-  int uncleanable, retention_failed;
+  int uncleanable, retention_failed; /* unlike in sdm_log_stats, a restart does not clear them */
+  int64_t cleaned_ms, corrupt_batches, keyless_dropped;
   sdm_log_counters counters;
 } sdm_log_status;
 

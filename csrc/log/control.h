@@ -72,6 +72,7 @@ typedef struct sdm_shared_counters {     /* counters.h */
   _Atomic uint64_t remote_copied_bytes, remote_copy_errors, remote_fetch_errors, remote_delete_errors;
   _Atomic uint64_t remote_failed;        /* the negated code of the last round's failure */
   _Atomic uint64_t remote_synced;        /* the version of the manifest that the tier has, without orphans */
+  _Atomic int32_t clean_error, retention_error; /* uncleanable and retention_failed, kept across restarts */
 } sdm_shared_counters;
 
 typedef struct sdm_control {

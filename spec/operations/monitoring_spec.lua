@@ -58,6 +58,28 @@ describe("monitoring", function()
     assert.matches('{"group":"g\\"\\u000a",', scripts.sediment(path, "metrics", "--json"), 1, true)
   end)
 
+  it("reports the last compaction of a closed store", function()
+    store:close()
+    local text = support.succeeded(scripts.sediment(path, "metrics"))
+    assert.equal((support.now - 5000) / 1000, sample(text, "cleaned_timestamp_seconds"))
+  end)
+
+  it("reports failed maintenance until it succeeds, also across restarts", function()
+    local function restart()
+      assert(store:close())
+      store = support.open(path)
+      assert(store:topic("t"):append("k", "v") and store:topic("t"):roll())
+      local text = store:metrics()
+      return { sample(text, "uncleanable"), sample(text, "unretained_partitions") }
+    end
+    assert(store:policy("p", "return { segment = error, key = error }"))
+    assert(store:topic("t"):alter { policy_script = "p" })
+    assert.is_nil(store:topic("t"):retain() or store:topic("t"):compact { force = true })
+    assert.same({ 1, 1 }, restart())
+    assert(store:policy("p", "return { key = function() end }") and store:maintain())
+    assert.same({ 0, 0 }, restart())
+  end)
+
   it("documents every metric, and alerts only on metrics that exist", function()
     assert.not_matches("remote", store:metrics())
     local text = with_tier()

@@ -136,6 +136,9 @@ static int partition_status(lua_State *L) {
   sdml_set_int(L, "bytes_compacted", c->bytes_compacted);
   sdml_set_int(L, "flushes", c->flushes);
   sdml_set_int(L, "cleans", c->cleans);
+  sdml_set_int(L, "cleaned_ms", status.cleaned_ms);
+  sdml_set_int(L, "corrupt_batches", status.corrupt_batches);
+  sdml_set_int(L, "keyless_dropped", status.keyless_dropped);
   set_number(L, "flush_seconds", c->flush_seconds);
   set_number(L, "last_clean_seconds", c->last_clean_seconds);
   set_number(L, "longest_clean_seconds", c->longest_clean_seconds);
