@@ -2,6 +2,7 @@
 local csv = {}
 
 local CHUNK, SAMPLE_LINES, MAX_ROW_BYTES = 64 * 1024, 20, 16 * 1024 * 1024
+local MAX_FIELDS = 100000
 local QUOTE, CR, LF = 34, 13, 10
 
 ---@class sediment.csv_options
@@ -85,6 +86,9 @@ local function parse_row(self)
   local fields, stop, delimiter = {}, self.position - 1, self.delimiter:byte()
   local field, byte
   repeat
+    if fields[MAX_FIELDS] then
+      return fields, stop, ("the row has over %d fields"):format(MAX_FIELDS)
+    end
     field, stop = parse_field(self, stop + 1)
     if not field then return fields, stop, ("field %d has no closing quote"):format(#fields + 1) end
     fields[#fields + 1], byte = field, self.buffer:byte(stop)

@@ -72,9 +72,62 @@ describe("sediment produce", function()
     assert.matches("pass %-%-format json", stderr('[\n{"id": 1}]', "--key", "id"))
     assert.not_matches("warning", stderr("id,name\n", "--key", "id", "-f", "lines"))
     assert.not_matches("warning", stderr("valid,idle\n", "--key", "id"))
+    assert.not_matches("warning", stderr("on\n", "--key", "on"))
+  end)
+
+  it("treats lines alike with and without a header", function()
+    local input = "a::1::2\r\n::\n \n\r\nb::\r\nc:: \n"
+    for _, words in ipairs { { "-K::" }, { "-K::", "-Z" }, { "-kk" }, { "-kk", "-Z" }, { "-Z" } } do
+      assert.equal(produce(input, "-Ha=b", words[1], words[2]), (produce(input, words[1], words[2])))
+    end
+    fails("line 3: the key delimiter '::' is missing (1 record", "a::1\n\nb:2\nc::3\n", "-K::")
+  end)
+
+  it("reads concatenated files that each have a byte order mark", function()
+    local mark = "\239\187\191"
+    assert.equal("1=2 1=2", (produce((mark .. "a,b\n1,2\n"):rep(2), "-fcsv", "-ka", "--value=b")))
+    assert.equal("nil={} nil={}", (produce((mark .. "{}\n"):rep(2), "-fjson")))
+    assert.equal("nil=a nil=a", (produce(("\255\254a\0\n\0"):rep(2))))
+    assert.equal("nil=a" .. mark .. " nil=\239", (produce("a" .. mark .. "\n\239")))
+    for cut = 0, 3 do
+      assert.equal("nil=a", (produce(("\n"):rep(65536 - cut) .. mark .. "a")))
+    end
+  end)
+
+  it("warns when the first row of data looks like a header", function()
+    local function stderr(input) return (select(2, produce(input, "-f", "csv"))) end
+    assert.matches("line 2: .*%-%-header%-line 2", stderr "Rates, monthly\nid,rate\na,1\nb,2\n")
+    assert.matches("line 3: .*%-%-header%-line 3", stderr "Report\n\nid\n1\n2\n")
+    assert.not_matches("warning", stderr "id,rate\n1,n/a\n2,1\n3,2\n")
+    assert.not_matches("warning", stderr "id,rate\na,\nb,1\nc,2\n")
+    fails("no header at or after line 5", "a,b\n1,2\n", "-f", "csv", "--header-line", "5")
+  end)
+
+  it("truncates fractions of a millisecond", function()
+    for unit, time in pairs {
+      s = "1700000000.1239",
+      ms = "1700000000123.999",
+      us = "1700000000123999",
+      ns = "1700000000123999999",
+    } do
+      produce("t\n" .. time, "-f", "csv", "--timestamp", "t", "--timestamp-unit", unit)
+      assert.equal(1700000000123, table.remove(support.contents(topic)).timestamp)
+    end
+    produce('{"key":"k","value":"v","offset":0,"timestamp":5}', "-fjson", "--timestamp-unit=s")
+    assert.equal(5000, table.remove(support.contents(topic)).timestamp)
+  end)
+
+  it("rejects an endless row without parsing all of it", function()
+    fails("line 1: the row has over 100000 fields", (","):rep(200000), "-f", "csv")
+    -- The syntax error at the end shows whether the scanner got there.
+    fails("line 1: the object exceeds", '{"a":[' .. ("1,"):rep(2 ^ 22) .. ("?"):rep(2 ^ 24), "-fjson")
+    local large = '{"a":"' .. ('\\"}{\\\\'):rep(2 ^ 18) .. '","k":1}\n'
+    assert.equal("1=1 1=1", (produce(large:rep(2), "-fjson", "-kk", "--value=k")))
   end)
 
   it("suggests a delimiter that it does not detect", function()
+    assert.matches("pass %-%-delimiter '|'", (select(2, produce("id|name\n1|Ana\n", "-f", "csv"))))
+    assert.equal(2, select(3, produce("a\n", "-f", "csv", "--delimiter", "||")))
     fails("pass --delimiter '|'", "id|name\n1|Ana\n", "-f", "csv", "-k", "id")
   end)
 
@@ -126,6 +179,7 @@ describe("sediment produce", function()
       "json"
     )
     fails("found the end of the input (1 record", "[{},", "-f", "json")
+    fails("field 'u' is not an object", '{"u":[5]}', "-f", "json", "-k", "u.id")
     fails("levels of nesting", '{"a":' .. ("["):rep(1000), "-f", "json")
     fails("--timestamp-unit s", '{"t":1700000000}', "-f", "json", "--timestamp", "t")
     fails("in, line 3: ", "a\n\n" .. ("x"):rep(300001) .. "\nb\n")

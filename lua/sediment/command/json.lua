@@ -11,6 +11,7 @@ json.null = setmetatable({}, { __tostring = function() return "null" end })
 ---@param bytes string
 ---@return string
 function json.quote(bytes)
+  if bytes:find "^[ !#-[^-~]*$" then return '"' .. bytes .. '"' end
   if not unicode.is_valid(bytes) then bytes = unicode.escape_invalid(bytes) end
   return text.json_member("", bytes):sub(#'"":' + 1)
 end

@@ -2,6 +2,7 @@
 local csv = require "sediment.csv"
 local fields = require "sediment.command.produce.fields"
 local json = require "sediment.command.json"
+local text = require "sediment.command.text"
 
 local LOOKAHEAD = 12
 
@@ -50,6 +51,27 @@ local function guess_header(rows)
   return 1
 end
 
+---@param field? string
+---@return boolean
+local function is_numeric(field) return (field or ""):find "^[-+]?%.?%d" ~= nil end
+
+--- Whether a row has no numbers or dates, but has words in a column that has only those below.
+---@param rows table[]
+---@param index integer
+---@return boolean
+local function looks_like_header(rows, index)
+  local found = false
+  for column, name in ipairs(rows[index + 2] and rows[index] or {}) do
+    if is_numeric(name) then return false end
+    local numeric = name ~= ""
+    for i = index + 1, #rows do
+      numeric = numeric and is_numeric(rows[i][column])
+    end
+    found = found or numeric
+  end
+  return found
+end
+
 ---@param reader sediment.csv_reader
 ---@param given table
 ---@return table[] rows those that were read
@@ -86,10 +108,11 @@ local function layout_of(sink, header)
   while header[#header] == "" do
     header[#header] = nil
   end
+  local piped = #header == 1 and not given.delimiter and header[1]:find "|"
+  local advice = piped and "; pass --delimiter '|'" or ""
   for _, role in ipairs(fields.ROLES) do
     if given[role] then
       local column, problem = fields.find(header, given[role])
-      local advice = #header == 1 and header[1]:find "|" and "; pass --delimiter '|'" or ""
       layout[role] = column or sink.reject("%s%s", problem, advice)
       if header[column] ~= given[role] and not given.value then
         sink:warn(
@@ -100,6 +123,7 @@ local function layout_of(sink, header)
       end
     end
   end
+  if piped then sink:warn("the header is read as one field%s", advice) end
   for i, name in ipairs(given.value and {} or header) do
     if seen[name] and name ~= "" then sink.reject("several fields are named '%s'", name) end
     if tonumber(name) then
@@ -137,7 +161,7 @@ local function append_row(sink, layout, row)
   end
   if #row ~= width then
     local advice = sink.count == 0 and "; see --header-line and --delimiter" or ""
-    sink.reject("the header has %d fields, but this row has %d%s", width, #row, advice)
+    sink.reject("the header has %s, but this row has %d%s", text.count(width, "field"), #row, advice)
   end
   if row[1]:find "^[Tt][Oo][Tt][Aa][Ll]:?$" then
     sink:warn "this row looks like a total, but is read as data"
@@ -159,12 +183,20 @@ return function(source, sink)
   local options = { delimiter = sink.given.delimiter, trim = true, max_row_bytes = sink.row_limit }
   local reader = assert(csv.reader(source --[[@as file*]], options))
   local rows, header = find_header(reader, sink.given)
+  if not rows[1] and sink.given.header_line and source.bytes > 0 then
+    sink.reject("there is no header at or after line %.0f", sink.given.header_line)
+  end
   if not rows[1] then return end
   enter(sink, rows[header])
   local layout = layout_of(sink, rows[header])
   layout.semicolons = reader.delimiter == ";"
   if header > 1 then
     sink:warn "using this line as the header and skipping the title; see --header-line"
+  end
+  if looks_like_header(rows, header + 1) then
+    sink.line = rows[header + 1].line
+    local warning = "this row is read as data; if it is the header, pass --header-line %d"
+    sink:warn(warning, sink.line)
   end
   for i = header + 1, #rows do
     append_row(sink, layout, rows[i])

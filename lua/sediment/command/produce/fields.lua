@@ -38,7 +38,17 @@ function fields.check_utf8(sink, bytes)
   sink.reject "the text is not UTF-8; convert it, for example with `iconv -f windows-1252 -t utf-8`"
 end
 
-local PER_MS = { s = 0.001, ms = 1, us = 1000, ns = 1000000 }
+local DIGITS_BELOW_MS = { s = -3, ms = 0, us = 3, ns = 6 }
+
+--- Moves the decimal point in the text, because a double cannot hold nanoseconds since 1970.
+---@param number string
+---@param unit string
+---@return number
+local function to_ms(number, unit)
+  local whole, fraction = number:match "^(%d+)%.?(%d*)$"
+  local digits = (whole .. fraction .. "000"):sub(1, math.max(0, #whole - DIGITS_BELOW_MS[unit]))
+  return tonumber("0" .. digits) --[[@as number]]
+end
 
 ---@param sink sediment.sink
 ---@param word string
@@ -57,7 +67,7 @@ function fields.timestamp(sink, word)
     sink:warn("timestamp %s is read as milliseconds, which is a time in 1970", trimmed)
   end
   local ms, problem = text.parse_time((trimmed:gsub("^(%d%d%d%d)/(%d%d)/", "%1-%2-")))
-  if n then ms = math.floor(n / PER_MS[unit or "ms"] + 0.01) end
+  if n then ms = to_ms(trimmed, unit or "ms") end
   if not ms or ms < 0 or ms > 2 ^ 53 then
     local advice = " is not a time since 1970; use 2026-10-30, 2026-10-30T12:00:00Z or milliseconds"
     sink.reject("%s", problem or ("timestamp " .. check.shown(word) .. advice))

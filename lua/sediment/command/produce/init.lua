@@ -107,6 +107,9 @@ local function check_usage(given)
     return "__consumer_offsets is reserved for internal use"
   end
   if given.key and given.key_delimiter then return "pass either --key or --key-delimiter" end
+  if given.delimiter and not given.delimiter:find '^[^"\r\n]$' then
+    return "--delimiter must be one byte other than a quote or a line break"
+  end
   for name, formats in pairs(APPLIES_TO) do
     if given[name] and not formats:find(given.format) then
       return ("--%s requires --format %s"):format(name:gsub("_", "-"), formats)

@@ -2,6 +2,8 @@
 local fields = require "sediment.command.produce.fields"
 local scanner = require "sediment.command.produce.json_scanner"
 
+local LARGE_OBJECT = 2 ^ 20
+
 local RECORD_MEMBERS = {}
 for name in
   ("topic partition offset timestamp key key_base64 value value_base64 headers"):gmatch "%S+"
@@ -97,7 +99,8 @@ local function append_record(sink, members)
   end
   local time = bytes_of(sink, members.timestamp)
   -- With an offset it comes from a log, where any number is in milliseconds.
-  local exact = time and members.offset and #time < 16 and time:find "^%-?%d+$" and tonumber(time)
+  local from_log = members.offset and not sink.given.timestamp_unit
+  local exact = time and from_log and #time < 16 and time:find "^%-?%d+$" and tonumber(time)
   local key, value = member(sink, members, "key"), member(sink, members, "value")
   sink:append(
     key,
@@ -118,6 +121,7 @@ local function field(sink, path, names, values)
   if index then return bytes_of(sink, values[index]) end
   local outer, inner = path:match "^([^.]+)%.(.+)$"
   index = outer and fields.find(names, outer) or sink.reject("%s", problem)
+  if not values[index]:find "^{" then sink.reject("field '%s' is not an object", outer) end
   return field(sink, inner, split(values[index]))
 end
 
@@ -196,6 +200,10 @@ local function read_object(stream)
     if type(result) ~= "table" then error(result, 0) end
     if result.at <= #stream.buffer or not refill(stream) then
       reject(stream, result.at, result.expected)
+    end
+    -- Scanning is slow, so a large object is scanned again only once its end has arrived.
+    while #stream.buffer > LARGE_OBJECT and not scanner.is_closed(stream.buffer) do
+      if not refill(stream) then break end
     end
   end
 end

@@ -108,6 +108,13 @@ function scanner.scan(s, at, names, values, depth)
   end
 end
 
+--- Whether the object at the start of the text has its closing brace. It need not be valid.
+---@param s string
+---@return boolean
+function scanner.is_closed(s)
+  return s:gsub("\\.", ""):gsub('"[^"]*"?', ""):find "^%b{}" ~= nil
+end
+
 --- Removes the white space between the tokens of valid JSON.
 ---@param raw string
 ---@return string

@@ -24,15 +24,11 @@ end
 ---@return string
 local function append_chunk(sink, chunk, from)
   local given = sink.given
-  local plain = not (
-    given.key
-    or given.key_delimiter
-    or given.header[1]
-    or sink.config["cleanup.policy"]:find "compact"
-  )
-  if sink.is_local and plain then
+  local key, delimiter = given.key, given.key_delimiter
+  local lacks_key = not (key or delimiter) and sink.config["cleanup.policy"]:find "compact"
+  if sink.is_local and not given.header[1] and not lacks_key then
     local lines, records, rest, message, code =
-      core.append_lines(sink.topic, chunk, given.partition, from)
+      core.append_lines(sink.topic, chunk, given.partition, from, key, delimiter, given.tombstones)
     sink.line, sink.count = sink.line + lines - (rest and 0 or 1), sink.count + records
     return call.must(rest, message, code)
   end
@@ -56,7 +52,7 @@ local function warn_if_key_is_field(sink, head)
       names[#names + 1], names[name] = name, true
     end
   end
-  if not fields.find(names, sink.given.key) then return end
+  if not (is_json or names[2]) or not fields.find(names, sink.given.key) then return end
   local warning = "every line gets the key '%s'; to use the field of that name, pass --format %s"
   sink:warn(warning, sink.given.key, is_json and "json" or "csv")
 end

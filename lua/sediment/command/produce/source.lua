@@ -10,12 +10,14 @@ local unicode = require "sediment.unicode"
 ---@field on_read fun() called before each read, also while the input is idle
 ---@field held string bytes that cannot be decoded yet
 ---@field started? boolean
+---@field partial_mark string the start of a line that may turn out to be a byte order mark
+---@field in_line? boolean the text so far ends in the middle of a line
 ---@field ended? boolean
 ---@field high? integer in UTF-16, the position of the high byte in each pair: 0 or 1
 local Source = {}
 Source.__index = Source
 
-local IDLE_MS = 100
+local IDLE_MS, MARK = 100, "\239\187\191"
 local SIGNATURES = {
   ["^\31\139"] = "compressed with gzip; pipe it through zcat",
   ["^\40\181\47\253"] = "compressed with zstd; pipe it through zstdcat",
@@ -31,21 +33,33 @@ local SIGNATURES = {
 function Source.new(file, on_read)
   local size = file ~= io.stdin and file:setvbuf "no" and file:seek "end" or 0
   if size > 0 then file:seek "set" end
-  local self =
-    { file = file, bytes = 0, size = size > 0 and size or nil, on_read = on_read, held = "" }
+  local self = { file = file, bytes = 0, on_read = on_read, held = "", partial_mark = "" }
+  self.size = size > 0 and size or nil
   return setmetatable(self, Source)
 end
 
 ---@param self sediment.input
 ---@param head string
----@return string head without its byte order mark
 local function detect(self, head)
   for signature, what in pairs(SIGNATURES) do
     if head:find(signature) then call.fail("unsupported", "the input is %s", what) end
   end
   if head:find "^\255\254" or head:find "^%Z%z%Z%z" then self.high = 1 end
   if head:find "^\254\255" or head:find "^%z%Z%z%Z" then self.high = 0 end
-  return (head:gsub(self.high and "^[\254\255][\254\255]" or "^\239\187\191", ""))
+end
+
+--- Concatenated files have a byte order mark at the start of later lines too.
+---@param self sediment.input
+---@param text string
+---@return string
+local function without_marks(self, text)
+  local before = self.in_line and " " or "\n"
+  if self.partial_mark ~= "" then text = self.partial_mark .. text end
+  if text:find(MARK, 1, true) then text = (before .. text):gsub("\n" .. MARK, "\n"):sub(2) end
+  self.partial_mark = not self.ended and (before .. text:sub(-3)):match "\n(\239\187?)$" or ""
+  if self.partial_mark ~= "" then text = text:sub(1, -1 - #self.partial_mark) end
+  if text ~= "" then self.in_line = text:sub(-1) ~= "\n" end
+  return text
 end
 
 ---@param self sediment.input
@@ -78,9 +92,10 @@ local function poll(self)
       self.held = bytes
       return ""
     end
-    self.started, bytes = true, detect(self, bytes)
+    self.started = true
+    detect(self, bytes)
   end
-  return self.high and from_utf16(self, bytes) or bytes
+  return without_marks(self, self.high and from_utf16(self, bytes) or bytes)
 end
 
 --- Returns `size` bytes or more, or fewer if they do not arrive promptly; nil at the end.
