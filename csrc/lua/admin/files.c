@@ -76,7 +76,7 @@ static int report_records(lua_State *L, sdm_file_scan *scan, const sdm_batch *b)
       lua_pushvalue(L, 3);
       lua_pushlstring(L, r.key, (size_t)r.key_size);
       sdml_pushint(L, r.offset);
-      lua_pushboolean(L, r.value_size >= 0);
+      lua_pushboolean(L, r.value_size >= 0 || r.header_count > 0);
       lua_pushboolean(L, sdm_batch_is(b, SDM_ATTR_TRANSACTIONAL));
       lua_call(L, 4, 0);
     }
@@ -103,8 +103,8 @@ static int report_all(lua_State *L, sdml_held *held, sdm_file_scan *scan) {
 }
 
 /* core.scan_file(store, path, visit [, keys]) -> true
-** Calls visit(batch) for each batch. With a set of keys, calls visit(key, offset, has_value,
-** transactional) for each of their records instead. */
+** Calls visit(batch) for each batch. With a set of keys, calls visit(key, offset, has_data,
+** transactional) for each of their records instead. A tombstone's headers count as data. */
 static int scan_file(lua_State *L) {
   sdm_file_scan *scan = NULL;
   lua_settop(L, 4);

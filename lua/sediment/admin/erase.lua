@@ -9,6 +9,8 @@ local units = require "sediment.admin.units"
 local erase = {}
 
 local must, ATTEMPTS = call.must, 20
+local OWN_SUFFIXES = { [""] = true, [".cleaned"] = true, [".swap"] = true, [".deleted"] = true }
+local NOT_ERASED = "the keys are deleted but not erased: "
 
 ---@class sediment.erasure_job
 ---@field topic sediment.topic
@@ -32,11 +34,11 @@ local function trace_files(job, paths, before)
   local found = { files = 0, values = 0, last = {} }
   for _, path in ipairs(paths) do
     local in_log = path:find "%.log$"
-    local function visit(key, offset, has_value, transactional)
+    local function visit(key, offset, has_data, transactional)
       if in_log then
-        found.last[key] = { offset = offset, deleted = not (has_value or transactional) }
+        found.last[key] = { offset = offset, deleted = not (has_data or transactional) }
       end
-      if not has_value or in_log and offset >= before then return end
+      if not has_data or in_log and offset >= before then return end
       found.values = found.values + (in_log and 1 or 0)
       found.first = found.first or { path = path, offset = offset }
     end
@@ -75,7 +77,8 @@ end
 --- A key can be in any partition, since partitions can be added or chosen by the writer.
 ---@param job sediment.erasure_job
 ---@param p integer
-local function erase_partition(job, p)
+---@return { rewrite: boolean, purge: boolean } work that remains
+local function delete_keys(job, p)
   local topic, report = job.topic, job.report
   if must(core.evicted_size(topic, p)) > 0 then
     call.fail("busy", "topic '%s' still has remote segments; run maintenance first", job.name)
@@ -89,13 +92,24 @@ local function erase_partition(job, p)
       report.tombstones = report.tombstones + 1
     end
   end
-  if found.values > 0 or report.tombstones > appended then
-    must(topic:flush(p))
-    must(topic:roll(p))
-    must(core.compact_partition(topic, p))
-  end
-  if found.first then must(core.purge(topic, p)) end
+  local rewrite = found.values > 0 or report.tombstones > appended
+  if rewrite then must(topic:flush(p)) end
   report.records = report.records + found.values
+  return { rewrite = rewrite, purge = found.first ~= nil }
+end
+
+---@param job sediment.erasure_job
+---@param p integer
+---@param work { rewrite: boolean, purge: boolean }
+local function remove_values(job, p, work)
+  local _, message, code = check.catch(function()
+    if work.rewrite then
+      must(job.topic:roll(p))
+      must(core.compact_partition(job.topic, p))
+    end
+    if work.purge then must(core.purge(job.topic, p)) end
+  end)
+  if code then call.fail(code, "%s%s", NOT_ERASED, message) end
 end
 
 ---@param job sediment.erasure_job
@@ -114,6 +128,8 @@ local function obstacle(job, p, found)
   if found.first.path:find "%.stray$" then
     return "recovery set this file aside; delete it", "policy"
   end
+  local suffix = found.first.path:match "%.log([^/]*)$"
+  if not OWN_SUFFIXES[suffix] then return "the store does not use this file; delete it", "policy" end
   local unknown = "another process is using the file; try again"
   if not p or not found.first.path:find "%.log$" then return unknown, "busy" end
   local forecast, config = forecast_of(job, p), must(job.topic:config())
@@ -150,7 +166,7 @@ local function verify(job, directory, p, present)
     local cause, code = obstacle(job, p, found)
     call.fail(
       code,
-      "the keys are deleted but not erased: %s still holds a value at offset %.0f: %s",
+      NOT_ERASED .. "%s still holds a value at offset %.0f: %s",
       found.first.path,
       found.first.offset,
       cause
@@ -186,6 +202,19 @@ local function may_hold_copies(job, directory)
   -- Segments in the remote tier are not searched.
   local evicted = topic and core.evicted_size(topic, directory.partition) or 0
   return not found or found.first ~= nil or evicted > 0
+end
+
+--- Directories that belong to no topic, such as a copy of a partition, are only reported too.
+---@param job sediment.erasure_job
+---@return string[]
+local function foreign_copies(job)
+  local list = {}
+  for _, name in ipairs((select(2, files.directories(job.store)))) do
+    local found = check.catch(trace, job, name)
+    if found and found.first then list[#list + 1] = name end
+  end
+  table.sort(list)
+  return list
 end
 
 --- Otherwise a key that is not in the log was never read by a script. A mistyped key then does not
@@ -237,15 +266,18 @@ function erase.topic(topic, keys, options)
   if not must(topic:config())["cleanup.policy"]:find "compact" then
     call.fail("policy", "topic '%s' is not compacted, so single keys cannot be erased", job.name)
   end
-  local count, present, others = must(topic:partitions()), {}, {}
-  local done, total = 0, count + #files.directories(job.store)
+  local count, present, others, work = must(topic:partitions()), {}, {}, {}
+  local done, total = 0, 2 * count + #files.directories(job.store)
   local function step(f, ...)
     if progress then progress(done, total) end
     done = math.min(done + 1, total)
     return f(job, ...)
   end
   for p = 0, count - 1 do
-    step(erase_partition, p)
+    work[p] = step(delete_keys, p)
+  end
+  for p = 0, count - 1 do
+    step(remove_values, p, work[p])
   end
   for p = 0, count - 1 do
     step(verify, ("%s-%d"):format(job.name, p), p, present)
@@ -264,7 +296,7 @@ function erase.topic(topic, keys, options)
   for _, key in ipairs(call.sorted_keys(job.keys)) do
     if not present[key] then table.insert(report.absent, key) end
   end
-  report.other_topics = call.sorted_keys(others)
+  report.other_topics, report.other_directories = call.sorted_keys(others), foreign_copies(job)
   return report
 end
 

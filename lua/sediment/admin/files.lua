@@ -20,16 +20,20 @@ end
 
 ---@param store sediment.store
 ---@return sediment.partition_directory[]
+---@return string[] others the names of all other directories
 function files.directories(store)
-  local list = {}
+  local list, others = {}, {}
   for _, name in ipairs(call.must(core.list_files(store, ""))) do
     local topic, number = name:match "^(.+)%-(%d+)$"
     topic = topic or name:match "^(.+)%-%d+%.[^.]+%-delete$"
-    if topic and select(2, core.file_size(store, name)) == true then
+    local is_directory = select(2, core.file_size(store, name)) == true
+    if is_directory and topic then
       list[#list + 1] = { name = name, topic = topic, partition = tonumber(number or "") }
+    elseif is_directory then
+      others[#others + 1] = name
     end
   end
-  return list
+  return list, others
 end
 
 --- The paths of a directory's entries, relative to the store.

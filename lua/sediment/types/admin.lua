@@ -49,6 +49,7 @@
 ---@field horizon? integer when the tombstones have expired
 ---@field absent string[] keys without any record
 ---@field other_topics string[] topics that have the same keys or could not be read
+---@field other_directories string[] directories of no topic that hold segments with the keys
 
 ---@class sediment.topic
 local topic = {} -- luacheck: ignore 241

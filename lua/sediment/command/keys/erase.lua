@@ -56,6 +56,9 @@ local function show(report)
       )
     )
   end
+  for _, name in ipairs(report.other_directories) do
+    print(("  copies in the directory '%s', which belongs to no topic"):format(text.escaped(name)))
+  end
 end
 
 ---@param given table
