@@ -9,7 +9,7 @@ local PROBE = [[<iframe src="report.html" width="1100" height="900" onload="meas
 <script>
 function measure(frame) {
   const page = frame.contentDocument, all = s => [...page.querySelectorAll(s)];
-  const x = s => page.querySelector(".timeline " + s).getBoundingClientRect().x;
+  const x = s => page.querySelector("#topic-2 .timeline " + s).getBoundingClientRect().x;
   const order = [".clean", ".boundary", ".consumer", ".dirty", ".active"].map(x);
   document.body.textContent = "RESULT " + encodeURIComponent(JSON.stringify({
     partitions: all(".partition").length,
@@ -24,6 +24,37 @@ function measure(frame) {
 
 describe("sediment report", function()
   after_each(support.cleanup)
+
+  local function page_of(path)
+    return (support.succeeded(scripts.sediment(path, "report", "--output", "-")))
+  end
+
+  it("leaves out a policy script's error, which may quote a key", function()
+    local path, store, topic = support.begin { cleanup_policy = "compact" }
+    assert(topic:append("SECRET", "v") and topic:roll())
+    for _, level in ipairs { 0, 1 } do
+      assert(store:policy("p", ("return { key = function(k) error(k.key, %d) end }"):format(level)))
+      assert(topic:alter { policy_script = "p" })
+      assert.matches("policy script fails", page_of(path))
+      assert.not_matches("SECRET", page_of(path))
+    end
+  end)
+
+  it("lets no name change the look of the text around it", function()
+    local path, store, topic = support.begin { retention_bytes = 1 }
+    local group = "`sediment x` 2020-01-01T00:00:00Z \226\128\174"
+    assert(topic:append("k", "v"))
+    assert(store:consumer({ group = group, topics = { "t" } }):commit { t = { [0] = 0 } })
+    local html = page_of(path)
+    assert.matches("&#39;`sediment x` 2020-01-01T00:00:00Z \\u202e&#39;", html, 1, true)
+    assert.not_matches("\226\128\174", html)
+  end)
+
+  it("shows the largest topic first", function()
+    local path, store = support.begin {}
+    assert(store:topic("z", { partitions = 2 }))
+    assert.matches('id="topic%-1" open>%s*<summary><h2>z<', page_of(path))
+  end)
 
   it("draws 1,000 partitions in Chromium, with names as text and without values", function()
     if scripts.shell 'command -v "${CHROMIUM:-chromium}"' == "" then

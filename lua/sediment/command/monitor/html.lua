@@ -7,9 +7,25 @@ local ENTITIES =
   { ["&"] = "&amp;", ["<"] = "&lt;", [">"] = "&gt;", ['"'] = "&quot;", ["'"] = "&#39;" }
 local unpack = table.unpack or rawget(_G, "unpack")
 
+-- U+202A to U+202E and U+2066 to U+2069 would reorder the text that follows a name.
+local BIDI_CONTROLS = { "\226(\128)([\170-\174])", "\226(\129)([\166-\169])" }
+
+---@param second string
+---@param third string
+---@return string
+local function code_point(second, third)
+  return ("\\u%04x"):format(0x2000 + second:byte() % 64 * 64 + third:byte() % 64)
+end
+
 ---@param plain string
 ---@return string
-local function escape(plain) return (text.printable(plain):gsub("[&<>\"']", ENTITIES)) end
+local function escape(plain)
+  local shown = text.printable(plain)
+  for _, pattern in ipairs(BIDI_CONTROLS) do
+    shown = shown:gsub(pattern, code_point)
+  end
+  return (shown:gsub("[&<>\"']", ENTITIES))
+end
 
 ---@alias sediment.html_writer fun(template: string, ...: string|number)
 

@@ -69,14 +69,6 @@ local function alerts_of(plan)
     end
   end
   alerts[#alerts + 1] = maintenance
-  table.sort(plan.groups_at_risk, function(a, b) return a.retention_used > b.retention_used end)
-  for _, at in ipairs(plan.groups_at_risk) do
-    local id = at.topic .. " " .. at.group
-    if not seen[id] then
-      alerts[#alerts + 1] = "Lag near retention: " .. plan_command.describe_risk(at) .. "."
-    end
-    seen[id] = true
-  end
   return alerts
 end
 
@@ -210,9 +202,12 @@ end
 ---@return string
 function page.render(path, plan)
   local write, parts = html.writer()
-  local alerts, rows = alerts_of(plan), 0
-  local function rank(t) return (t.topic:find "^__" and "1" or "0") .. t.topic end
-  table.sort(plan.topics, function(a, b) return rank(a) < rank(b) end)
+  local alerts, risks, rows = alerts_of(plan), plan_command.risks(plan.groups_at_risk), 0
+  local function rank(t) return t.topic:find "^__" and -1 or t.actual or 0 end
+  table.sort(plan.topics, function(a, b)
+    if rank(a) == rank(b) then return a.topic < b.topic end
+    return rank(a) > rank(b)
+  end)
   write(HEAD, path)
   write(html.STYLE)
   write("</head><body><h1>Sediment store %s</h1>", path)
@@ -221,11 +216,14 @@ function page.render(path, plan)
     text.count(#plan.topics, "topic"),
     units.time(plan.now)
   )
-  if alerts[1] then
+  if alerts[1] or risks[1] then
     write '<section class="card alerts scroll"><h2>Needs attention</h2>'
     for _, alert in ipairs(alerts) do
       write "<p>"
       html.prose(write, alert)
+    end
+    for _, risk in ipairs(risks) do
+      write("<p>%s.", risk)
     end
     write "</section>"
   end

@@ -23,6 +23,25 @@ function report.define(command)
   arguments.quiet(command)
 end
 
+--- A script's error message may quote a key, and the page must not contain any.
+---@param message string
+---@param name string the topic
+---@return string
+local function redacted(message, name)
+  local summary = ("its policy script fails; `sediment explain %s` prints the error."):format(name)
+  return (message:gsub("policy script .*", summary))
+end
+
+---@param t table a topic of the plan
+local function redact(t)
+  t.failure = t.failure and redacted(t.failure, t.topic)
+  for _, partition in ipairs(t.explanation and t.explanation.partitions or {}) do
+    for _, run in ipairs(partition.runs) do
+      if run.rule:find "failed" then run.reason = redacted(run.reason, t.topic) end
+    end
+  end
+end
+
 ---@param store sediment.store
 ---@param advance function
 ---@return table plan with a config, an explanation and positions for each topic
@@ -37,6 +56,7 @@ local function gather(store, advance)
     local function on_progress(done, total) advance(i - 1 + done / total, #plan.topics) end
     t.config, t.positions = must(topic:config()), positions[t.topic]
     t.explanation, t.failure = topic:explain { now = plan.now, on_progress = on_progress }
+    redact(t)
   end
   return plan
 end

@@ -127,15 +127,15 @@ local function show(result)
   for _, t in ipairs(result.topics) do
     if t.uncapped then print(("No size cap: %s (%s)"):format(t.topic, t.uncapped)) end
   end
-  for _, at in ipairs(result.groups_at_risk) do
-    print("Lag near retention: " .. plan.describe_risk(at))
+  for _, risk in ipairs(plan.risks(result.groups_at_risk)) do
+    print(risk)
   end
   show_remote(result)
 end
 
 ---@param at sediment.position
 ---@return string
-function plan.describe_risk(at)
+local function describe_risk(at)
   local place = ("group '%s' on %s-%d"):format(text.escaped(at.group), at.topic, at.partition)
   if at.lost > 0 then
     return place .. " has already lost " .. text.count(at.lost, "unread offset")
@@ -145,6 +145,29 @@ function plan.describe_risk(at)
     text.grouped(at.lag),
     at.retention_used * 100
   )
+end
+
+--- A line for each group and topic, about its worst partition. The worst line is first.
+---@param positions sediment.position[]
+---@return string[]
+function plan.risks(positions)
+  local worst, index, lines = {}, {}, {}
+  for _, at in ipairs(positions) do
+    local id = at.topic .. " " .. at.group
+    local risk = index[id] or { id = id, at = at, others = -1 }
+    if not index[id] then worst[#worst + 1], index[id] = risk, risk end
+    if at.retention_used > risk.at.retention_used then risk.at = at end
+    risk.others = risk.others + 1
+  end
+  table.sort(worst, function(a, b)
+    if a.at.retention_used == b.at.retention_used then return a.id < b.id end
+    return a.at.retention_used > b.at.retention_used
+  end)
+  for i, risk in ipairs(worst) do
+    local more = risk.others > 0 and " (and " .. text.count(risk.others, "more partition") .. ")"
+    lines[i] = "Lag near retention: " .. describe_risk(risk.at) .. (more or "")
+  end
+  return lines
 end
 
 ---@param given table
