@@ -18,11 +18,14 @@
 
 static bool is_compacted(const sdm_survey *s) { return s->cfg.cleanup_policy & SDM_POLICY_COMPACT; }
 
-static int has_tombstone(const sdm_batch *b, const uint8_t *bytes, sdm_buf *plain) {
+static int has_tombstone(const sdm_batch *b, const uint8_t *bytes, sdm_buf *plain, bool *values) {
   sdm_record_iter it;
   sdm_record r;
   int rc = sdm_record_iter_open(&it, b, bytes, plain);
-  while (rc == 0 && sdm_record_next(&it, &r) == 1) rc = r.value_size < 0;
+  while ((rc == 0 || (rc == 1 && !*values)) && sdm_record_next(&it, &r) == 1) {
+    if (r.value_size < 0) rc = 1;
+    *values = *values || r.value_size >= 0;
+  }
   return rc;
 }
 
@@ -35,7 +38,11 @@ static int scan_closed(const sdm_survey *s, sdm_segment *segment, sdm_segment_fo
                          sdm_log_is_dense(s->log, segment) ? SDM_WALK_DENSE : 0);
   while (rc >= 0 && (rc = sdm_walk_next(&walk, &b, &bytes)) == SDM_WALK_BATCH) {
     int64_t horizon = sdm_later(sdm_batch_horizon(&b), s->out->now);
-    if (horizon == SDM_NO_HORIZON || (rc = has_tombstone(&b, bytes, &walk.plain)) != 1) continue;
+    if (horizon == SDM_NO_HORIZON) {
+      out->has_values = out->has_values || b.count > 0;
+      continue;
+    }
+    if ((rc = has_tombstone(&b, bytes, &walk.plain, &out->has_values)) != 1) continue;
     out->last_horizon =
         out->first_horizon == SDM_NEVER ? horizon : sdm_later(out->last_horizon, horizon);
     out->first_horizon = sdm_earlier(out->first_horizon, horizon);

@@ -17,6 +17,7 @@ typedef struct sdm_segment_forecast {
   int64_t first_horizon, last_horizon; /* of its tombstones */
   int64_t expires_at;                  /* its deletion, unless the log is rewritten first */
   bool held;                           /* the policy script keeps it from being compacted */
+  bool has_values;                     /* known only for closed segments of a compacted topic */
   const char *tier; /* "local", "both" or "remote"; NULL unless the topic is tiered */
   sdm_prediction deletion, compaction, eviction;
 } sdm_segment_forecast;

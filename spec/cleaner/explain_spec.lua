@@ -63,6 +63,14 @@ describe("topic:explain", function()
     assert.same({}, topic:explain({ key = "other" }).partitions)
   end)
 
+  it("does not say that a segment of tombstones is retained for its values", function()
+    local topic = support.topic { cleanup_policy = "compact" }
+    assert(topic:append("k", nil) and topic:roll() and topic:compact())
+    assert.equal("delete_horizon 86400000", (summary(topic)))
+    assert(topic:append("other", "v") and topic:roll() and topic:compact { force = true })
+    assert.equal("latest_value, delete_horizon 86400000", (summary(topic)))
+  end)
+
   it("estimates a deletion that follows a compaction", function()
     local topic = support.topic { cleanup_policy = "compact,delete", retention_ms = "1d" }
     segment(topic, "k", "v", { timestamp = support.now - HOUR })
@@ -126,6 +134,9 @@ describe("topic:explain", function()
     end
     local loss = topic:explain({ set = { retention_ms = "1d" } }).loss
     assert.same({ { group = "slow", records = 2 } }, loss.groups)
+    assert.same(loss, topic:explain({ key = "absent", set = { retention_ms = "1d" } }).loss)
+    local _, runs = summary(topic, { set = { retention_ms = "1d" } })
+    assert.matches("^Apply the settings", runs[1].advice)
     assert.equal(0, topic:retain().segments)
     topic:alter { retention_ms = "1d" }
     assert.same({ segments = loss.segments, bytes = loss.bytes }, topic:retain())

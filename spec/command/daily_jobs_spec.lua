@@ -78,6 +78,23 @@ describe("the command", function()
     assert.equal(1, status)
   end)
 
+  it("says that retention does not apply to a topic that is only compacted", function()
+    commands.fill(3, { cleanup_policy = "compact", retention_ms = "1d" })
+    assert.matches("cleanup.policy lacks delete", output("explain", "t", "--set=retention.ms=1"))
+    assert.equal("", (select(2, run("topics", "t", "--unset", "retention.ms"))))
+  end)
+
+  it("lists a lagging group once per topic in the plan", function()
+    local topic = commands.fill(0, { partitions = 3, retention_ms = -1, retention_bytes = 1 })
+    for _, p in ipairs { 0, 1, 1, 2 } do
+      assert(topic:append("k", "v", { partition = p }))
+    end
+    output("groups", "g", "--seek=earliest", "-tt")
+    local _, count = output("plan"):gsub("Lag near retention", "")
+    assert.equal(1, count)
+    assert.matches("'g' on t%-1 .*%(and 2 more partitions%)", output "plan")
+  end)
+
   it("imports a partition", function()
     assert.matches("imported t%-0", output("import", "t", (support.kafka_directory "compacted")))
     assert.is_true(store:topic("t"):latest() > 0)

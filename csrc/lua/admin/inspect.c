@@ -52,6 +52,8 @@ static void push_segment(lua_State *L, const sdm_segment_forecast *s) {
   set_prediction(L, "compaction", &s->compaction);
   set_prediction(L, "eviction", &s->eviction);
   set_text(L, "tier", s->tier);
+  lua_pushboolean(L, s->has_values);
+  lua_setfield(L, -2, "has_values");
   lua_pushboolean(L, s->held);
   lua_setfield(L, -2, "held");
 }

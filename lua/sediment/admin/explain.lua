@@ -86,9 +86,10 @@ local function segment_runs(forecast, context)
     if s.eviction then add(runs, "evict", s.eviction, s, now) end
   end
   for _, s in ipairs(compacted and forecast.segments or {}) do
+    local only_tombstones = s.first_horizon < NEVER and not s.has_values
     if s.compaction and s.compaction.not_before <= s.expires_at then
       add(runs, "compact", s.compaction, s, now)
-    elseif s.size > 0 and s.expires_at == NEVER then
+    elseif s.size > 0 and s.expires_at == NEVER and not only_tombstones then
       add(runs, "compact", KEPT, s, now)
     end
   end
@@ -195,8 +196,11 @@ function explain.topic(topic, given)
         result.partitions,
         { partition = p, runs = runs, segments = public_segments(forecast) }
       )
-      cuts[#cuts + 1] = loss.cut(p, forecast)
       tier_failure = tier_failure or forecast.tier_failure
+    end
+    if options.set then
+      forecast = forecast or must(core.forecast(topic, p, context.now, context.set))
+      cuts[#cuts + 1] = loss.cut(p, forecast)
     end
   end
   if result.tier then result.tier.warning = reasons.tier(result.tier.role, tier_failure) end

@@ -228,7 +228,8 @@ function reasons.describe(run, forecast, context)
   run.reason = reason:gsub("<([%w._]+)>", lookup)
   run.setting, run.advice = remedy[2] or nil, remedy[3]:gsub("<([%w._]+)>", lookup)
   if (run.estimate or run.not_after) == forecast.now then
-    run.advice = "Run `sediment maintain` to do it now."
+    local start = next(context.set) and "Apply the settings and run" or "Run"
+    run.advice = start .. " `sediment maintain` to do it now."
   end
 end
 

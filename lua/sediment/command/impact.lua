@@ -158,8 +158,10 @@ local function remote_loss(topic, old, new)
     count and " (" .. records(count, old) .. " now)" or "")
 end
 
+-- For a bound, the cleanup policy under which it applies.
+---@type table<string, true|"compact"|"delete">
 local DECIDES = { ["cleanup.policy"] = true, ["policy.script"] = true }
-for _, bound in ipairs(BOUNDS) do DECIDES[bound[2]] = true end
+for _, bound in ipairs(BOUNDS) do DECIDES[bound[2]] = bound[1] end
 
 ---@param store sediment.store
 ---@param step { name: string, old: table?, set: sediment.config_values, reset: string[] }
@@ -174,7 +176,8 @@ local function of_alteration(store, step)
   local list = is_empty and {} or losses(topic, old, new)
   for _, name in ipairs(is_empty and {} or step.reset) do
     if name == "remote.storage.enable" then new[name] = false end
-    if DECIDES[name] then
+    local policy = DECIDES[name]
+    if policy == true or policy and has(new, policy) then
       list[#list + 1] = ("resetting %s may delete records that '%s' retains"):format(
         name, text.value(old[name]))
     end

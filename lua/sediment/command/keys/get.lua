@@ -62,9 +62,11 @@ local function look_up(topic, given)
   if not record then return nil, ("topic '%s' has no key '%s'"):format(given.topic, given.key) end
   if given.history then return 0 end
   if partitions[2] then
+    local list = table.concat(partitions, ", ", 1, math.min(#partitions, 10))
+      .. (partitions[11] and ", ..." or "")
     local warning =
       "warning: the key is in partitions %s; using the record with the latest timestamp"
-    text.complain("sediment get", warning:format(table.concat(partitions, ", ")))
+    text.complain("sediment get", warning:format(list))
   end
   if not record.value then return nil, ("key '%s' was deleted"):format(given.key) end
   show(given, record)

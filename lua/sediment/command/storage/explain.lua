@@ -96,15 +96,25 @@ local function show(result, key)
   if result.loss then print_loss(result.loss) end
 end
 
+---@param topic sediment.topic
+---@param set table<string, any>
+---@return boolean
+local function has_retention(topic, set)
+  return (set["cleanup.policy"] or must(topic:config())["cleanup.policy"]):find "delete" ~= nil
+end
+
 ---@param store sediment.store
 ---@param topic sediment.topic
 ---@param given table
----@return table?
-local function on_cluster(store, topic, given)
-  local set = given.set and core.configs(given.set) or {}
+---@param set table<string, any>
+---@return table
+local function on_cluster(store, topic, given, set)
   local ms = set["retention.ms"]
-  if not ms or next(set, (next(set))) or given.key or given.partition then return nil end
-  local deletes = ms >= 0 and must(topic:config())["cleanup.policy"]:find "delete"
+  if not ms or next(set, (next(set))) or given.key or given.partition then
+    local reason = "a Kafka cluster does not report its segments"
+    call.fail("unsupported", "%s, so only --set retention.ms=... works, and only alone", reason)
+  end
+  local deletes = ms >= 0 and has_retention(topic, set)
   local cuts = loss.cuts_by_time(topic, deletes and os.time() * 1000 - ms or 0)
   return { topic = given.topic, loss = loss.total(store, given.topic, cuts) }
 end
@@ -114,20 +124,23 @@ function explain.execute(given)
   if given.set and given.set.partitions then
     return nil, "--set takes configs, not partitions", "usage"
   end
-  local valid, problem = pcall(core.configs, given.set or {})
-  if not valid then return nil, problem, "usage" end
+  local valid, set = pcall(core.configs, given.set or {})
+  if not valid then return nil, set, "usage" end
   return stores.with(given, { readonly = true }, function(store)
     local topic = must(store:topic(given.topic))
     local result = meter.run(given, function(advance)
       local options =
         { key = given.key, set = given.set, partition = given.partition, on_progress = advance }
-      return not call.is_local(store) and on_cluster(store, topic, given)
+      return not call.is_local(store) and on_cluster(store, topic, given, set)
         or must(topic:explain(options))
     end)
     if given.json then
       json.print(result)
     else
       show(result, given.key)
+      if (set["retention.ms"] or set["retention.bytes"]) and not has_retention(topic, set) then
+        print "Retention limits do not apply, because cleanup.policy lacks delete."
+      end
     end
     return 0
   end)
