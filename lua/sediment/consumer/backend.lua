@@ -104,6 +104,9 @@ local function take_turns(self, list, room, bytes_left, one_share)
     else
       touch(self, share)
       local count, bytes, at_end = Share.read(self, share, list, room, bytes_left)
+      -- It keeps its turn, or the fetches of many shares would evict each other from the cache.
+      if at_end == "would_block" and list[1] then return 0, bytes_left end
+      if at_end == "would_block" then return nil, bytes, at_end end
       if count and at_end then schedule:pop(math.max(share.position, share.seen or 0))
       else end_turn(self, share, count and bytes or TURN_BYTES) end
       if not count and not list[1] then return nil, bytes, at_end end
