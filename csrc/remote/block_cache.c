@@ -11,6 +11,7 @@
 
 enum { BLOCK = 256 << 10, BLOCKS = 128, RUN_MAX = 48, THREADS_MAX = 8 };
 enum { UNREAD_MAX = 2 * RUN_MAX, UNREAD_MS = 10000 };
+enum { HELD_MAX = 80, PIN_MS = 1000, STALL_MS = 10 };
 enum { FAILURE_MS = 1000, REPORTED_MS = 10 }; /* a failure waits for the readers that poll for it */
 enum { LIFETIME_MS = 300000 };                /* so that a repaired object is fetched again */
 
@@ -19,10 +20,11 @@ typedef enum block_state { EMPTY, LOADING, READY, FAILED } block_state;
 typedef struct block {
   block_state state;
   uint64_t object, used; /* `used` orders the blocks for eviction */
-  int64_t index, loaded_ms, expires_ms;
-  int run;     /* the length of the run that loaded it */
-  bool unread; /* evicting it would waste a download */
-  bool wanted; /* a read has asked for it, rather than only readahead */
+  int64_t index, loaded_ms, expires_ms, pinned_until_ms;
+  uint64_t call; /* the last one that asked for it */
+  int run;       /* the length of the run that loaded it */
+  bool unread;   /* evicting it would waste a download */
+  bool wanted;   /* a read has asked for it, rather than only readahead */
   bool starts_next_run;
   uint8_t *data; /* a sdm_failure if FAILED */
 } block;
@@ -33,6 +35,7 @@ typedef struct cache {
   sdm_cond changed;
   uint64_t clock;
   int threads;
+  int64_t loaded_ms; /* of the latest block */
   bool ended_a_scan; /* the next object is probably scanned too */
   block blocks[BLOCKS];
 } cache;
@@ -44,6 +47,12 @@ typedef struct run {
   int count, finished;
   block *blocks[RUN_MAX];
 } run;
+
+typedef struct reading {
+  cache *cache;
+  const sdm_cached_object *object;
+  uint64_t call; /* 0 if it waits */
+} reading;
 
 static cache *_Atomic current;
 
@@ -82,7 +91,7 @@ static void finish_block(run *r, block_state state) {
   block *b = r->blocks[r->finished++];
   sdm_mutex_lock(&r->cache->lock);
   b->state = state == FAILED && !b->wanted ? EMPTY : state;
-  b->loaded_ms = sdm_monotonic_ms();
+  b->loaded_ms = r->cache->loaded_ms = sdm_monotonic_ms();
   b->expires_ms = b->loaded_ms + (state == FAILED ? FAILURE_MS : LIFETIME_MS);
   sdm_cond_broadcast(&r->cache->changed);
   sdm_mutex_unlock(&r->cache->lock);
@@ -128,36 +137,38 @@ static block *find(cache *c, uint64_t object, int64_t index) {
   return NULL;
 }
 
+static bool is_pinned(const block *b, int64_t now) {
+  return b->state != EMPTY && now < b->pinned_until_ms;
+}
+
 /* Readahead never displaces other readahead, or many readers would download everything twice. */
-static block *evict(cache *c, bool needed) {
+static block *evict(const reading *by, bool needed) {
+  cache *c = by->cache;
   block *best = NULL;
   uint64_t best_rank = UINT64_MAX;
   int64_t now = sdm_monotonic_ms(), unread = 0;
   for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
     bool awaited = b->state != EMPTY && b->unread && now - b->loaded_ms < UNREAD_MS;
-    uint64_t rank = b->state == EMPTY ? 0 : b->used + (awaited ? c->clock : 0);
+    bool held = is_pinned(b, now) || (b->state != EMPTY && by->call && b->call == by->call);
+    uint64_t rank = b->state == EMPTY ? 0 : b->used + (held ? 2 : awaited) * c->clock;
     unread += awaited || b->state == LOADING;
-    if (b->state == LOADING || rank >= best_rank) continue;
+    if (b->state == LOADING || rank >= best_rank || (!needed && (held || awaited))) continue;
     best = b;
     best_rank = rank;
   }
   return needed || unread < UNREAD_MAX ? best : NULL;
 }
 
-static int claim_blocks(run *r, int64_t first, int length, bool needed) {
+static int claim_blocks(const reading *by, run *r, int64_t first, int length, bool needed) {
   cache *c = r->cache;
   for (int64_t i = first; i < first + length && i * BLOCK < r->object.size; i++) {
-    block *b = find(c, r->object.id, i) ? NULL : evict(c, needed && i == first);
+    block *b = find(c, r->object.id, i) ? NULL : evict(by, needed && i == first);
     if (!b) break;
     if (!b->data && !(b->data = malloc(BLOCK))) return sdm_no_memory();
-    *b = (block){LOADING,
-                 r->object.id,
-                 ++c->clock,
-                 i,
-                 .run = length,
-                 .unread = true,
-                 .wanted = needed && i == first,
-                 .data = b->data};
+    *b = (block){LOADING, r->object.id, ++c->clock, i, .run = length, .data = b->data};
+    b->unread = true;
+    b->wanted = needed && i == first;
+    b->call = b->wanted ? by->call : 0;
     r->blocks[r->count++] = b;
   }
   if (r->count > 1) r->blocks[0]->starts_next_run = true;
@@ -165,13 +176,15 @@ static int claim_blocks(run *r, int64_t first, int length, bool needed) {
 }
 
 /* Does nothing if all threads are busy. */
-static int start_run(cache *c, const sdm_cached_object *o, int64_t first, int length, bool needed) {
+static int start_run(const reading *by, int64_t first, int length, bool needed) {
+  cache *c = by->cache;
+  const sdm_cached_object *o = by->object;
   sdm_thread thread;
   if (c->threads >= THREADS_MAX) return 0;
   run *r = sdm_calloc(1, sizeof *r);
   if (!r) return sdm_no_memory();
   *r = (run){.cache = c, .object = *o, .position = first * BLOCK};
-  int rc = claim_blocks(r, first, (int)smaller(length, RUN_MAX), needed);
+  int rc = claim_blocks(by, r, first, (int)smaller(length, RUN_MAX), needed);
   r->size = smaller((int64_t)r->count * BLOCK, o->size - r->position);
   if (rc == 0 && r->count > 0 && (rc = sdm_thread_start(&thread, load, r)) == 0) {
     sdm_remote_ref(o->remote); /* The thread needs the lock before it can drop this. */
@@ -184,17 +197,21 @@ static int start_run(cache *c, const sdm_cached_object *o, int64_t first, int le
   return rc;
 }
 
-static int request_block(cache *c, const sdm_cached_object *o, int64_t index) {
+static int request_block(const reading *r, int64_t index) {
+  cache *c = r->cache;
+  const sdm_cached_object *o = r->object;
   block *before = find(c, o->id, index - 1);
   int length = before ? before->run * 4 : 1;
   if (index == 0 && c->ended_a_scan && o->size > 4 * BLOCK) {
     length = RUN_MAX;
     c->ended_a_scan = false;
   }
-  return start_run(c, o, index, length, true);
+  return start_run(r, index, length, true);
 }
 
-static void mark_read(cache *c, const sdm_cached_object *o, block *b) {
+static void mark_read(const reading *r, block *b) {
+  cache *c = r->cache;
+  const sdm_cached_object *o = r->object;
   int64_t next = b->index + 1;
   b->used = ++c->clock;
   b->unread = false;
@@ -202,25 +219,52 @@ static void mark_read(cache *c, const sdm_cached_object *o, block *b) {
   if (!b->starts_next_run) return;
   b->starts_next_run = false;
   while (find(c, o->id, next)) next++;
-  start_run(c, o, next, b->run * 4, false);
+  start_run(r, next, b->run * 4, false);
 }
 
 static void expire_within(block *b, int64_t ms) {
   b->expires_ms = smaller(b->expires_ms, sdm_monotonic_ms() + ms);
 }
 
+/* A call that will be repeated needs all its blocks at once, so it pins them. Many such calls would
+** evict each other's blocks for ever. The fuller the cache is, the more blocks a call must therefore
+** have already to fetch another. */
+static int postpone(const reading *r, int64_t index, bool loading) {
+  cache *c = r->cache;
+  int64_t now = sdm_monotonic_ms(), held = 0, others = 0;
+  for (const block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
+    held += b->state != EMPTY && b->call == r->call;
+    others += b->call != r->call && is_pinned(b, now);
+  }
+  if (held > HELD_MAX) {
+    return sdm_fail(SDM_TOO_LARGE,
+                    "%s has a batch or a corrupt range too large to fetch without blocking",
+                    r->object->key);
+  }
+  bool stalled = c->threads == 0 && now - c->loaded_ms > STALL_MS;
+  bool admitted = stalled || others < smaller(24 + 8 * held, BLOCKS - held);
+  int rc = !loading && admitted ? request_block(r, index) : 0;
+  for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
+    if (b->call == r->call) b->pinned_until_ms = now + PIN_MS;
+  }
+  if (rc < 0) return rc;
+  return sdm_fail(SDM_WOULD_BLOCK, "%s must be fetched from the remote tier", r->object->key);
+}
+
 /* A read that waits reports only a fetch that failed meanwhile: the tier may be back since. */
-static int read_blocks(cache *c, const sdm_cached_object *o, uint8_t *to, int64_t at, int64_t end,
-                       bool wait) {
+static int read_blocks(const reading *r, uint8_t *to, int64_t at, int64_t end) {
+  cache *c = r->cache;
   for (int64_t awaited = -1; at < end;) {
-    block *b = find(c, o->id, at / BLOCK);
-    if (b && b->state == FAILED && wait && at != awaited) {
+    block *b = find(c, r->object->id, at / BLOCK);
+    if (b && b->state == FAILED && !r->call && at != awaited) {
       b->state = EMPTY;
       b = NULL;
     }
-    int rc = b ? 0 : request_block(c, o, at / BLOCK);
-    if (rc < 0) return rc;
-    if (b) b->wanted = true;
+    if (b) {
+      b->wanted = true;
+      b->call = r->call;
+      b->pinned_until_ms = 0;
+    }
     if (b && b->state == FAILED) {
       expire_within(b, REPORTED_MS);
       return sdm_failure_tell((sdm_failure *)b->data);
@@ -229,13 +273,14 @@ static int read_blocks(cache *c, const sdm_cached_object *o, uint8_t *to, int64_
       int64_t n = smaller(end - at, BLOCK - at % BLOCK);
       to = mempcpy(to, b->data + at % BLOCK, (size_t)n);
       at += n;
-      mark_read(c, o, b);
-    } else if (wait) {
-      awaited = at;
-      sdm_cond_wait(&c->changed, &c->lock, 1000);
-    } else {
-      return sdm_fail(SDM_WOULD_BLOCK, "%s must be fetched from the remote tier", o->key);
+      mark_read(r, b);
+      continue;
     }
+    if (r->call) return postpone(r, at / BLOCK, b != NULL);
+    int rc = b ? 0 : request_block(r, at / BLOCK);
+    if (rc < 0) return rc;
+    awaited = at;
+    sdm_cond_wait(&c->changed, &c->lock, 1000);
   }
   return 0;
 }
@@ -252,31 +297,37 @@ static int copy_out(void *context, const void *bytes, size_t size) {
   return 0;
 }
 
-int sdm_block_cache_read(const sdm_cached_object *o, void *bytes, size_t size, int64_t position,
-                         bool wait) {
-  if (wait && sdm_remote_is_directory(o->remote)) { /* The page cache does this job. */
-    destination d = {bytes, 0};
-    sdm_object_request r = {SDM_OBJECT_GET, .position = position, .size = (int64_t)size,
-                            .sink = copy_out, .context = &d};
-    return fetch(o, &r, &d.size);
-  }
-  if (!wait && size > (size_t)BLOCKS / 2 * BLOCK) {
-    return sdm_fail(SDM_TOO_LARGE, "%s has a batch too large to fetch without blocking", o->key);
-  }
+static int read_cached(const sdm_cached_object *o, void *bytes, size_t size, int64_t position,
+                       uint64_t *call) {
   cache *c = get_cache();
   if (!c) return sdm_no_memory();
   sdm_mutex_lock(&c->lock);
-  int rc = read_blocks(c, o, bytes, position, position + (int64_t)size, wait);
+  if (call && !*call) *call = ++c->clock;
+  int rc =
+      read_blocks(&(reading){c, o, call ? *call : 0}, bytes, position, position + (int64_t)size);
   sdm_mutex_unlock(&c->lock);
   return rc;
 }
 
-void sdm_block_cache_drop(uint64_t id) {
+int sdm_block_cache_read(const sdm_cached_object *o, void *bytes, size_t size, int64_t position) {
+  if (!sdm_remote_is_directory(o->remote)) return read_cached(o, bytes, size, position, NULL);
+  destination d = {bytes, 0}; /* The page cache does the job. */
+  sdm_object_request r = {SDM_OBJECT_GET, .position = position, .size = (int64_t)size,
+                          .sink = copy_out, .context = &d};
+  return fetch(o, &r, &d.size);
+}
+
+int sdm_block_cache_try(const sdm_cached_object *o, void *bytes, size_t size, int64_t position,
+                        uint64_t *call) {
+  return read_cached(o, bytes, size, position, call);
+}
+
+void sdm_block_cache_expire(uint64_t id, int64_t ms) {
   cache *c = current ? get_cache() : NULL;
   if (!c) return;
   sdm_mutex_lock(&c->lock);
   for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
-    if (b->object == id && b->state == READY) b->state = EMPTY;
+    if (b->object == id && b->state == READY) expire_within(b, ms);
   }
   sdm_mutex_unlock(&c->lock);
 }

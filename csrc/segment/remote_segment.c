@@ -15,6 +15,8 @@ typedef struct remote_fs {
   sdm_uploaded_segment uploaded;
   uint64_t id;      /* plus the kind, an object's id in the cache */
   size_t key_start; /* in a path, after the URL */
+  atomic_uint lost; /* a bit for each kind of optional file that is missing or truncated */
+  sdm_bookmarks *_Atomic bookmarks;
 } remote_fs;
 
 typedef struct remote_file {
@@ -27,6 +29,7 @@ typedef struct remote_file {
 static _Thread_local struct {
   bool active;
   unsigned flags;
+  uint64_t call; /* for the cache */
   int code;
   char *message;
 } scope;
@@ -93,14 +96,19 @@ static void remote_close(sdm_file *f) { sdm_free(f); }
 
 static int remote_read(sdm_file *file, void *bytes, size_t size, int64_t position, size_t *got) {
   const remote_file *f = (remote_file *)file;
+  remote_fs *r = (remote_fs *)file->fs;
   size_t left = position < f->object.size ? (size_t)(f->object.size - position) : 0;
   *got = size < left ? size : left;
   if (scope.code != 0 || *got == 0) return scope.code != 0 ? SDM_IO : 0;
-  int rc =
-      sdm_block_cache_read(&f->object, bytes, *got, position, !(scope.flags & SDM_FETCH_NO_WAIT));
+  bool optional = f->kind != SDM_FILE_LOG && !(scope.flags & SDM_FETCH_STRICT);
+  if (optional && (r->lost & 1u << f->kind)) return sdm_fail(SDM_IO, "%s is lost", file->path);
+  int rc = scope.flags & SDM_FETCH_NO_WAIT
+               ? sdm_block_cache_try(&f->object, bytes, *got, position, &scope.call)
+               : sdm_block_cache_read(&f->object, bytes, *got, position);
   if (rc == 0) return 0;
-  bool optional = rc == SDM_CORRUPT && f->kind != SDM_FILE_LOG && !(scope.flags & SDM_FETCH_STRICT);
-  if (scope.active && !optional) {
+  if (optional && rc == SDM_CORRUPT) {
+    r->lost |= 1u << f->kind;
+  } else if (scope.active) {
     scope.code = rc;
     scope.message = sdm_strdup(sdm_errmsg());
   }
@@ -109,6 +117,7 @@ static int remote_read(sdm_file *file, void *bytes, size_t size, int64_t positio
 
 static void release(sdm_fs *fs) {
   sdm_remote_unref(((remote_fs *)fs)->remote);
+  sdm_bookmarks_free(((remote_fs *)fs)->bookmarks);
   sdm_free(fs);
 }
 
@@ -145,8 +154,35 @@ int sdm_remote_segment_new(sdm_remote *remote, const sdm_manifest *m, const sdm_
   return 0;
 }
 
+/* A reader that cannot wait needs the corrupt bytes a moment longer, to skip them. */
 void sdm_remote_segment_drop_cache(const sdm_segment *s) {
+  remote_fs *r = (remote_fs *)s->fs;
+  r->lost = 0;
   for (unsigned kind = 0; kind < SDM_FILE_KINDS; kind++) {
-    sdm_block_cache_drop(((remote_fs *)s->fs)->id + kind);
+    sdm_block_cache_expire(r->id + kind, scope.flags & SDM_FETCH_NO_WAIT ? 1000 : 0);
   }
+}
+
+sdm_bookmarks *sdm_remote_segment_bookmarks(const sdm_segment *s) {
+  return sdm_segment_is_remote(s) ? ((remote_fs *)s->fs)->bookmarks : NULL;
+}
+
+static sdm_bookmarks *create_bookmarks(const sdm_segment *s) {
+  if (!sdm_segment_is_remote(s)) return NULL;
+  remote_fs *r = (remote_fs *)s->fs;
+  sdm_bookmarks *none = NULL, *fresh = r->bookmarks ? NULL : sdm_bookmarks_new(s->size);
+  if (!atomic_compare_exchange_strong(&r->bookmarks, &none, fresh)) sdm_bookmarks_free(fresh);
+  return r->bookmarks;
+}
+
+void sdm_remote_segment_passed_batch(const sdm_segment *s, sdm_index_entry batch) {
+  sdm_bookmarks *b = sdm_fetch_failed() ? NULL : create_bookmarks(s);
+  if (!b) return;
+  sdm_bookmarks_note_batch(b, batch);
+  scope.call = 0; /* A repeated search does not need the earlier blocks. */
+}
+
+void sdm_remote_segment_passed_time(const sdm_segment *s, int64_t ms, int64_t offset) {
+  sdm_bookmarks *b = create_bookmarks(s);
+  if (b) sdm_bookmarks_note_time(b, ms, offset);
 }

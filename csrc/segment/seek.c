@@ -1,11 +1,20 @@
 #include "segment/seek.h"
 
+#include "segment/remote_segment.h"
 #include "segment/segment_digest.h"
+
+static bool look_up(sdm_segment *s, int64_t offset, int64_t limit, sdm_index_entry *e) {
+  if (!sdm_segment_is_remote(s)) return sdm_segment_lookup(s, offset, limit, e);
+  sdm_bookmarks *bookmarks = sdm_remote_segment_bookmarks(s);
+  if (offset <= s->base_offset || !sdm_segment_lookup(s, offset, limit, e)) e->position = 0;
+  if (bookmarks) sdm_bookmarks_find_batch(bookmarks, offset, e);
+  return e->position > 0;
+}
 
 int sdm_seek_near(sdm_segment *s, sdm_scanner *scan, int64_t offset, int64_t limit) {
   sdm_index_entry e;
   sdm_batch b;
-  if ((offset > s->base_offset || !sdm_segment_is_remote(s)) && sdm_segment_lookup(s, offset, limit, &e)) {
+  if (look_up(s, offset, limit, &e)) {
     int rc = sdm_segment_scan(s, scan, e.position, limit);
     if (rc < 0) return rc;
     if (sdm_scan_header(scan, &b) == 1 && sdm_batch_last_offset(&b) == e.offset) {
@@ -106,7 +115,11 @@ int sdm_seek(sdm_segment *s, sdm_scanner *scan, int64_t offset, int64_t limit, b
   if (rc < 0) return rc;
   q.expected = dense ? where_it_begins(&q) : -1;
   if (q.expected >= 0) q.seen = q.expected;
-  while ((rc = pass(&q)) == 1) {}
+  for (int64_t noted = scan->position; (rc = pass(&q)) == 1;) {
+    if (q.before == INT64_MAX || q.before - noted < SDM_BOOKMARK_STRIDE) continue;
+    noted = q.before;
+    sdm_remote_segment_passed_batch(s, (sdm_index_entry){q.seen - 1, noted});
+  }
   *expected = q.expected;
   return rc;
 }

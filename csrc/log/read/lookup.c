@@ -6,13 +6,14 @@
 #include "segment/seek.h"
 
 /* The first record in [from, to) with a timestamp of at least ms. */
-static int first_since(sdm_log *l, int64_t from, int64_t to, int64_t ms, unsigned flags, int64_t *offset) {
+static int first_since(sdm_log *l, sdm_segment *s, int64_t from, int64_t to, int64_t ms, unsigned flags, int64_t *offset) {
   sdm_reader *r;
   sdm_record record;
   int rc = sdm_reader_open(l, from, to, SDM_READ_UNCOMMITTED | flags, &r);
   if (rc < 0) return rc;
   while ((rc = sdm_reader_next(r, &record)) == 1 && record.timestamp < ms) {}
   if (rc == 1) *offset = record.offset;
+  else if ((flags & SDM_READ_NO_WAIT) && sdm_reader_position(r) > from) sdm_remote_segment_passed_time(s, ms, sdm_reader_position(r));
   sdm_reader_close(r);
   return rc;
 }
@@ -47,8 +48,11 @@ static int look_into(sdm_log *l, sdm_segment *s, int64_t to, int64_t ms, unsigne
   sdm_fetch_begin(flags & SDM_READ_NO_WAIT ? SDM_FETCH_NO_WAIT : 0);
   int64_t from = ms > 0 ? nothing_newer_before(l, s, ms - 1) : s->base_offset;
   if ((rc = sdm_log_fetch_end(l, to - 1, 0)) < 0) return rc;
+  sdm_bookmarks *bookmarks = sdm_remote_segment_bookmarks(s);
+  int64_t searched = bookmarks ? sdm_bookmarks_find_time(bookmarks, ms) : 0;
+  if (from < searched) from = searched;
   if (from < start) from = start;
-  return from < to ? first_since(l, from, to, ms, flags, offset) : 0;
+  return from < to ? first_since(l, s, from, to, ms, flags, offset) : 0;
 }
 
 typedef struct question {

@@ -317,7 +317,7 @@ static int end_fetch(sdm_reader *r, int64_t next, int rc) {
     leave_segment(r);
   } else if (rc == SDM_CORRUPT && r->segment && sdm_segment_is_remote(r->segment)) {
     if (r->log->writable) r->log->control->counters.remote_fetch_errors++;
-    if (!r->fetch_flags) sdm_remote_segment_drop_cache(r->segment);
+    sdm_remote_segment_drop_cache(r->segment);
   }
   return sdm_log_fetch_end(r->log, next, rc);
 }
