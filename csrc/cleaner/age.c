@@ -23,6 +23,11 @@ void sdm_active_times(sdm_log *l, const sdm_segment *active, sdm_end *out) {
 
 int64_t sdm_plausible_timestamp(sdm_log *l, sdm_segment *const *segments, size_t count,
                                 int64_t timestamp, int64_t now) {
+  return sdm_plausible_under(NULL, l, segments, count, timestamp, now);
+}
+
+int64_t sdm_plausible_under(const sdm_log_config *assumed, sdm_log *l, sdm_segment *const *segments,
+                            size_t count, int64_t timestamp, int64_t now) {
   sdm_log_config cfg;
   sdm_end end;
   int64_t latest = sdm_add_sat(now, CLOCK_SKEW_MS);
@@ -31,6 +36,7 @@ int64_t sdm_plausible_timestamp(sdm_log *l, sdm_segment *const *segments, size_t
   int64_t foreign_end = l->control ? l->control->foreign_end : saved_state(l).foreign_end;
   if (segments[0]->base_offset < foreign_end) return timestamp;
   sdm_log_get_config(l, &cfg);
+  if (assumed) cfg = *assumed;
   /* If the topic accepts records from further ahead, the segment may hold valid ones. */
   int64_t lead = cfg.log_append_time ? 0 : cfg.timestamp_after_max_ms - CLOCK_SKEW_MS;
   if (lead < 0) lead = 0;

@@ -7,13 +7,17 @@
 /* Like sdm_log_last_end. Without a control page, the times are those that recovery would set. */
 void sdm_active_times(sdm_log *l, const sdm_segment *active, sdm_end *out);
 
-/* In both functions, `segments` runs from the segment in question to the active one. */
+/* In these functions, `segments` runs from the segment in question to the active one. */
 
 /* Returns `timestamp`, unless it is further ahead than the topic accepts. Then it was appended
 ** under a wrong clock, and would block this and every later segment until its time comes. It is
 ** replaced by the first plausible time at which the log was written afterwards. */
 int64_t sdm_plausible_timestamp(sdm_log *l, sdm_segment *const *segments, size_t count,
                                 int64_t timestamp, int64_t now);
+
+/* The same under an assumed config, or under the log's if that is NULL. */
+int64_t sdm_plausible_under(const sdm_log_config *assumed, sdm_log *l, sdm_segment *const *segments,
+                            size_t count, int64_t timestamp, int64_t now);
 
 /* The same for the segment's largest timestamp. */
 int sdm_segment_age_origin(sdm_log *l, sdm_segment *const *segments, size_t count, int64_t now,

@@ -7,7 +7,7 @@ int64_t sdm_survey_time(const sdm_survey *s, size_t i, sdm_time_rule *rule, int6
                         int64_t from) {
   for (;;) {
     int64_t origin =
-        sdm_plausible_timestamp(s->log, s->segments + i, s->out->count - i, timestamp, from);
+        sdm_plausible_under(&s->cfg, s->log, s->segments + i, s->out->count - i, timestamp, from);
     int64_t at = rule(&s->cfg, origin);
     if (at <= from) return from;
     from = at;

@@ -37,6 +37,15 @@ describe("topic:explain", function()
     assert.equal("future_timestamp 3600011, older_segment 3600011", (summary(topic)))
   end)
 
+  it("predicts the effect of its advice on a future timestamp", function()
+    local topic = support.topic { retention_ms = 10, message_timestamp_after_max_ms = "400d" }
+    segment(topic, "k", "v", { timestamp = support.now + 300 * DAY })
+    local set = { message_timestamp_after_max_ms = "1h" }
+    assert.equal("future_timestamp 11", (summary(topic, { set = set })))
+    assert(topic:alter(set))
+    assert.equal(1, topic:retain({ now = support.now + 11 }).segments)
+  end)
+
   it("sees through a wrong clock without write access", function()
     local path, store, topic = support.begin { retention_ms = 10 }
     support.now = support.now + 300 * DAY
