@@ -78,7 +78,8 @@ describe("sediment produce", function()
   it("treats lines alike with and without a header", function()
     local input = "a::1::2\r\n::\n \n\r\nb::\r\nc:: \n"
     for _, words in ipairs { { "-K::" }, { "-K::", "-Z" }, { "-kk" }, { "-kk", "-Z" }, { "-Z" } } do
-      assert.equal(produce(input, "-Ha=b", words[1], words[2]), (produce(input, words[1], words[2])))
+      local with_header = produce(input, "-Ha=b", words[1], words[2])
+      assert.equal(with_header, (produce(input, words[1], words[2])))
     end
     fails("line 3: the key delimiter '::' is missing (1 record", "a::1\n\nb:2\nc::3\n", "-K::")
   end)
@@ -120,7 +121,8 @@ describe("sediment produce", function()
   it("rejects an endless row without parsing all of it", function()
     fails("line 1: the row has over 100000 fields", (","):rep(200000), "-f", "csv")
     -- The syntax error at the end shows whether the scanner got there.
-    fails("line 1: the object exceeds", '{"a":[' .. ("1,"):rep(2 ^ 22) .. ("?"):rep(2 ^ 24), "-fjson")
+    local endless = '{"a":[' .. ("1,"):rep(2 ^ 22) .. ("?"):rep(2 ^ 24)
+    fails("line 1: the object exceeds", endless, "-fjson")
     local large = '{"a":"' .. ('\\"}{\\\\'):rep(2 ^ 18) .. '","k":1}\n'
     assert.equal("1=1 1=1", (produce(large:rep(2), "-fjson", "-kk", "--value=k")))
   end)

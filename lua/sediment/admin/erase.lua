@@ -129,7 +129,9 @@ local function obstacle(job, p, found)
     return "recovery set this file aside; delete it", "policy"
   end
   local suffix = found.first.path:match "%.log([^/]*)$"
-  if not OWN_SUFFIXES[suffix] then return "the store does not use this file; delete it", "policy" end
+  if not OWN_SUFFIXES[suffix] then
+    return "the store does not use this file; delete it", "policy"
+  end
   local unknown = "another process is using the file; try again"
   if not p or not found.first.path:find "%.log$" then return unknown, "busy" end
   local forecast, config = forecast_of(job, p), must(job.topic:config())

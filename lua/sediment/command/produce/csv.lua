@@ -161,7 +161,8 @@ local function append_row(sink, layout, row)
   end
   if #row ~= width then
     local advice = sink.count == 0 and "; see --header-line and --delimiter" or ""
-    sink.reject("the header has %s, but this row has %d%s", text.count(width, "field"), #row, advice)
+    local expected = text.count(width, "field")
+    sink.reject("the header has %s, but this row has %d%s", expected, #row, advice)
   end
   if row[1]:find "^[Tt][Oo][Tt][Aa][Ll]:?$" then
     sink:warn "this row looks like a total, but is read as data"
