@@ -75,7 +75,8 @@ faults sim/flips_readonly '' flips '--every 40 --seed 3 --readonly'
 faults sim/errors '' errors '--every 8 --seeds 12'
 faults sim/errors_asan asan errors '--every 40 --seeds 4'
 c_tests tsan tsan
-specs tsan tsan spec/api/agents_spec.lua spec/tiering/lifecycle_spec.lua
+specs tsan tsan spec/api/agents_spec.lua spec/tiering/lifecycle_spec.lua \
+    spec/cleaner/large_segment_spec.lua
 c_tests asan asan
 # The other directories run the binding in child processes, which have no sanitizer.
 for feature in log recovery cleaner interop store table consumer api tiering; do

@@ -10,104 +10,14 @@
 #include "cleaner/cleanable.h"
 #include "cleaner/judge.h"
 #include "cleaner/maintenance.h"
-#include "cleaner/pass.h"
+#include "cleaner/map_keys.h"
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
-#include "format/batch_records.h"
-#include "format/short_record.h"
 #include "log/counters.h"
 #include "log/offsets.h"
 #include "log/write/swap.h"
 #include "log/write/write.h"
 #include "remote/manifest.h"
-
-/* ---- (1) ---- */
-
-enum { GROUP = 64 };
-
-typedef struct key_group {               /* keys whose slots are on their way into the cache */
-  struct sdm_hash128 hashes[GROUP];
-  int64_t offsets[GROUP];
-  size_t count;
-} key_group;
-
-/* Returns the offset up to which everything is mapped, exclusive; *full when it stopped short. */
-static int64_t put_group(sdm_pass *p, key_group *g, int64_t mapped, bool *full) {
-  for (size_t i = 0; i < g->count; i++) {
-    if (!sdm_offset_map_put(&p->map, g->hashes[i], g->offsets[i])) {
-      *full = true;
-      break;
-    }
-    mapped = g->offsets[i] + 1;
-  }
-  g->count = 0;
-  return mapped;
-}
-
-static void add_key(sdm_pass *p, key_group *g, const sdm_record *r) {
-  if (r->key_size < 0) p->keyless = true;
-  if (r->offset < p->from || r->key_size < 0) return;
-  struct sdm_hash128 hash = sdm_hash128(r->key, (size_t)r->key_size);
-  sdm_offset_map_prefetch(&p->map, hash);
-  g->hashes[g->count] = hash;
-  g->offsets[g->count++] = r->offset;
-}
-
-/* A loop of its own, so that the iterator stays in registers and unused fields are not computed. */
-__attribute__((flatten, noinline)) static void add_short_keys(sdm_pass *restrict p, key_group *restrict g, sdm_record_iter *restrict it) {
-  sdm_record r;
-  while (g->count < GROUP - 1 && sdm_short_record_next(it, &r)) add_key(p, g, &r);
-}
-
-static int map_batch(sdm_pass *p, const uint8_t *bytes, const sdm_batch *b, int64_t *mapped, bool *full) {
-  sdm_record_iter it;
-  sdm_record r;
-  key_group g;
-  g.count = 0;
-  int rc = sdm_record_iter_open(&it, b, bytes, &p->plain);
-  while (rc >= 0 && !*full) {
-    add_short_keys(p, &g, &it);
-    if ((rc = sdm_record_next(&it, &r)) != 1) break;
-    add_key(p, &g, &r);
-    if (g.count == GROUP) *mapped = put_group(p, &g, *mapped, full);
-  }
-  if (rc == SDM_CORRUPT) p->report->corrupt++;
-  if (rc < 0) return rc;
-  if (!*full) *mapped = put_group(p, &g, *mapped, full);
-  if (!*full) *mapped = sdm_batch_last_offset(b) + 1;
-  return 0;
-}
-
-static int map_segment(sdm_pass *p, sdm_segment *s, int64_t *mapped, bool *full) {
-  sdm_batch b;
-  const uint8_t *bytes;
-  int rc = sdm_pass_scan(p, s);
-  while (rc == 0 && !*full && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
-    rc = 0;
-    if (sdm_batch_last_offset(&b) < p->from) continue;
-    if (sdm_batch_is(&b, SDM_ATTR_CONTROL) || sdm_txn_is_aborted(&p->transactions, &b)) *mapped = sdm_batch_last_offset(&b) + 1;
-    else if ((rc = map_batch(p, bytes, &b, mapped, full)) < 0) rc = sdm_fail_within(rc, "%s: ", p->scan.file->path);
-  }
-  p->report->bytes_read += p->scan.position;
-  return rc;
-}
-
-/* *mapped becomes the offset that this pass cleans to, exclusive. */
-static int build_map(sdm_pass *p, int64_t *mapped) {
-  bool full = false;
-  int rc = 0;
-  *mapped = p->from;
-  sdm_offset_map_expect(&p->map, p->bound - p->from);
-  for (size_t i = 0; rc == 0 && !full && i < p->count; i++) {
-    int64_t next = sdm_pass_next_base(p, i);
-    if (next <= p->from) continue;
-    rc = map_segment(p, p->segments[i], mapped, &full);
-    sdm_segment_rest(p->segments[i]);
-    if (rc == 0 && !full) *mapped = next;
-  }
-  if (rc == 0 && !p->keyless) sdm_offset_map_mark(&p->map, p->from, *mapped);      /* Keyless records must be decoded to be counted. */
-  return rc;
-}
 
 /* ---- (2) and (3) ---- */
 
@@ -263,7 +173,7 @@ static int rewrite_all(sdm_pass *p, int64_t end, bool purge) {
 static int run_pass(sdm_pass *p, const sdm_clean_options *o, int64_t *cleaned_to) {
   int rc = sdm_pass_begin(p);
   if (rc == 0) rc = sdm_offset_map_init(&p->map, o->map_bytes, o->load_factor);
-  if (rc == 0) rc = build_map(p, cleaned_to);
+  if (rc == 0) rc = sdm_map_keys(p, cleaned_to);
   if (rc == 0) sdm_count_dedupe(p->log, (double)(p->map.count * sizeof *p->map.slots) / (double)o->map_bytes);
   if (rc == 0) rc = sdm_log_flush_closed(p->log, p->bound);        /* what supersedes a record must not be lost after it */
   if (rc == 0) {
@@ -288,7 +198,8 @@ static int run_purge(sdm_pass *p, int64_t erase_below) {
 }
 
 static sdm_pass new_pass(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t from, int64_t bound, int64_t now, sdm_compact_report *report) {
-  return (sdm_pass){.log = l, .cfg = cfg, .throttle = o->throttle, .report = report, .from = from, .bound = bound, .now = now};
+  return (sdm_pass){.log = l, .cfg = cfg, .throttle = o->throttle, .report = report, .from = from, .bound = bound, .now = now,
+                    .two_threads = o->two_threads && !o->throttle && l->fs->descriptor};
 }
 
 /* Tombstones past their horizon go without new dirty data. The log may start in the active segment: that one stays as it is all the same. */

@@ -11,6 +11,7 @@ typedef struct sdm_pass {
   const sdm_log_config *cfg;
   sdm_compact_report *report;
   sdm_throttle *throttle;
+  bool two_threads;                      /* never with a throttle or on a simulated disk */
   int64_t moved;                         /* bytes read and written since the last rest */
   sdm_segment **segments;                /* those below `bound`, ascending */
   size_t count;
