@@ -1,4 +1,5 @@
-/* Open addressing with linear probing. Invariant: count <= limit < capacity, so every probe ends. */
+/* Open addressing with linear probing. Invariant: count <= limit < capacity, so every probe ends.
+** A key's probe passes only keys whose `hi` is at least its own (ordered hashing), so a search for an absent key ends early even in a full table. */
 #include "cleaner/offset_map.h"
 
 #include "base/err.h"
@@ -42,7 +43,7 @@ static bool resize(sdm_offset_map *m, size_t bytes) {
   if (m->bytes >= m->budget || !set_table(m, bytes)) return false;
   for (uint64_t i = 0; i < old.capacity && old.count > 0; i++) {
     const sdm_offset_slot *s = &old.slots[i];
-    if (s->offset) *sdm_offset_map_find(m, (struct sdm_hash128){s->lo, s->hi}) = *s;
+    if (s->offset) sdm_offset_map_set(m, *s);
     if (i * sizeof *s < released + HUGE_PAGE) continue;
     sdm_pages_free((char *)old.slots + released, HUGE_PAGE);
     released += HUGE_PAGE;
@@ -69,7 +70,7 @@ bool sdm_offset_map_merge(sdm_offset_map *m, const sdm_offset_map *later) {
     if (!resize(m, 2 * m->bytes)) return false;
   }
   for (const sdm_offset_slot *s = later->slots; s < end; s++) {
-    if (s->offset) *sdm_offset_map_find(m, (struct sdm_hash128){s->lo, s->hi}) = *s;
+    if (s->offset) sdm_offset_map_set(m, *s);
   }
   m->count = count;
   return true;

@@ -39,11 +39,30 @@ static inline sdm_offset_slot *sdm_offset_map_home(const sdm_offset_map *m, stru
   return m->slots + (uint64_t)(((unsigned __int128)h.lo * m->capacity) >> 64);
 }
 
+static inline sdm_offset_slot *sdm_offset_map_after(const sdm_offset_map *m, sdm_offset_slot *s) { return s + 1 == m->slots + m->capacity ? m->slots : s + 1; }
+
+static inline bool sdm_offset_slot_has(const sdm_offset_slot *s, struct sdm_hash128 h) { return s->lo == h.lo && s->hi == h.hi && s->offset != 0; }
+
+/* The key's slot, or the one that it would take. */
 static inline sdm_offset_slot *sdm_offset_map_find(const sdm_offset_map *m, struct sdm_hash128 h) {
-  for (sdm_offset_slot *s = sdm_offset_map_home(m, h);;) {
-    if ((s->lo == h.lo && s->hi == h.hi) || s->offset == 0) return s;
-    if (++s == m->slots + m->capacity) s = m->slots;
+  sdm_offset_slot *s = sdm_offset_map_home(m, h);
+  while (s->hi > h.hi || (s->hi == h.hi && s->lo != h.lo && s->offset != 0)) s = sdm_offset_map_after(m, s);
+  return s;
+}
+
+/* Returns whether the key is new. There must be room for it. */
+static inline bool sdm_offset_map_set(sdm_offset_map *m, sdm_offset_slot entry) {
+  struct sdm_hash128 h = {entry.lo, entry.hi};
+  sdm_offset_slot *s = sdm_offset_map_find(m, h);
+  bool is_new = !sdm_offset_slot_has(s, h);
+  for (; is_new && s->offset != 0; s = sdm_offset_map_after(m, s)) {
+    if (s->hi >= entry.hi) continue;
+    sdm_offset_slot displaced = *s;
+    *s = entry;
+    entry = displaced;
   }
+  *s = entry;
+  return is_new;
 }
 
 /* Brings the key's slot and the next into the cache ahead of their use. */
@@ -56,9 +75,7 @@ static inline void sdm_offset_map_prefetch(const sdm_offset_map *m, struct sdm_h
 /* Notes that the key was last seen at `offset`. False: the map is full. It then rejects known keys too, so that a pass ends where Kafka's does. */
 static inline bool sdm_offset_map_put(sdm_offset_map *m, struct sdm_hash128 h, int64_t offset) {
   if (m->count >= m->limit && !sdm_offset_map_grow(m)) return false;
-  sdm_offset_slot *s = sdm_offset_map_find(m, h);
-  m->count += s->offset == 0;
-  *s = (sdm_offset_slot){h.lo, h.hi, offset + 1};
+  m->count += sdm_offset_map_set(m, (sdm_offset_slot){h.lo, h.hi, offset + 1});
   return true;
 }
 
@@ -66,7 +83,10 @@ static inline bool sdm_offset_map_put(sdm_offset_map *m, struct sdm_hash128 h, i
 bool sdm_offset_map_merge(sdm_offset_map *m, const sdm_offset_map *later);
 
 /* -1: not there */
-static inline int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_hash128 h) { return sdm_offset_map_find(m, h)->offset - 1; }
+static inline int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_hash128 h) {
+  const sdm_offset_slot *s = sdm_offset_map_find(m, h);
+  return sdm_offset_slot_has(s, h) ? s->offset - 1 : -1;
+}
 
 /* Marks the offsets in the map, which all lie in [from, to), so that superseded records can be skipped without a look at their keys. The marked range stays
 ** empty if the budget has no room for it. */
