@@ -55,7 +55,7 @@ static int map_control(sdm_store *s, bool alone, sdm_file_info *info) {
   int rc = sdm_fs_open_in(fs, s->env.root, SDM_STORE_CONTROL_NAME, flags, &f);
   if (rc == SDM_NOT_FOUND && !alone) return replaced_while_open(s, SDM_STORE_CONTROL_NAME);
   if (rc < 0) return rc;
-  if (alone) rc = fs->allocate(f, CONTROL_BYTES); /* A restored copy may be sparse. */
+  if (alone) rc = fs->allocate(f, 0, CONTROL_BYTES); /* A restored copy may be sparse. */
   if (rc == 0) rc = fs->info(f, info);
   if (rc == 0 && info->size < CONTROL_BYTES) rc = replaced_while_open(s, SDM_STORE_CONTROL_NAME);
   if (rc == 0) rc = fs->map(f, CONTROL_BYTES, true, &map);

@@ -38,7 +38,7 @@ int sdm_control_map_locked(sdm_fs *fs, const char *dir, uint64_t incarnation, sd
   rc = fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, true);
   if (rc == 0) rc = fs->info(f, &info);
   if (rc == 0 && info.size >= SDM_CONTROL_BYTES) rc = fs->read(f, &found, sizeof found, offsetof(sdm_control, incarnation), &(size_t){0});
-  if (rc == 0 && found != incarnation) rc = fs->allocate(f, SDM_CONTROL_BYTES);      /* also when it is long enough: it may have come back with holes */
+  if (rc == 0 && found != incarnation) rc = fs->allocate(f, 0, SDM_CONTROL_BYTES);      /* also when it is long enough: it may have come back with holes */
   return finish_mapping(f, rc, true, file, out);
 }
 

@@ -14,7 +14,7 @@ static int open_reserve(sdm_env *env, sdm_file **out) {
 bool sdm_reserve_keep(sdm_env *env) {
   sdm_file *f;
   if (open_reserve(env, &f) < 0) return false;
-  bool kept = env->fs->allocate(f, RESERVE_BYTES) == 0;
+  bool kept = env->fs->allocate(f, 0, RESERVE_BYTES) == 0;
   if (!kept) env->fs->truncate(f, 0);
   env->fs->close(f);
   atomic_store(&env->reserve_used, !kept);

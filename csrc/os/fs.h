@@ -54,7 +54,7 @@ struct sdm_fs {
   int (*write)(sdm_file *f, const void *bytes, size_t size, int64_t position);
   int (*sync)(sdm_file *f);                                                     /* data and size are durable on return */
   int (*truncate)(sdm_file *f, int64_t size);
-  int (*allocate)(sdm_file *f, int64_t size);                                   /* grows to size, its blocks reserved (no SIGBUS) */
+  int (*allocate)(sdm_file *f, int64_t from, int64_t size);                     /* grows to size, its blocks from `from` on reserved (no SIGBUS) */
   int (*info)(sdm_file *f, sdm_file_info *out);
   int (*quick_info)(sdm_file *f, sdm_file_info *out);                           /* size and links only; cheap enough to precede each write */
   int (*set_modified)(sdm_file *f, int64_t ms);                                 /* another user's file can only advance to the system time */

@@ -147,9 +147,9 @@ static int allocate_by_writing(sdm_file *f, int64_t size) {
   return rc;
 }
 
-static int posix_allocate(sdm_file *f, int64_t size) {
+static int posix_allocate(sdm_file *f, int64_t from, int64_t size) {
   int rc;
-  UNINTERRUPTED(rc, fallocate(fd_of(f), 0, 0, (off_t)size));
+  UNINTERRUPTED(rc, fallocate(fd_of(f), 0, (off_t)from, (off_t)(size - from)));
   if (rc < 0 && (errno == EOPNOTSUPP || errno == ENOSYS)) return allocate_by_writing(f, size);
   return rc == 0 ? 0 : sdm_fail_errno(errno, "reserve %lld bytes for %s", (long long)size, f->path);
 }

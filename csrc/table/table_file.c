@@ -120,7 +120,8 @@ int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes) {
   uint64_t step = (heap_bytes < DOUBLE_UP_TO ? heap_bytes : DOUBLE_UP_TO) + heap_bytes / 32;
   uint64_t size = heap_bytes + (step < STEP_MAX ? step : STEP_MAX);
   if (size > f->header.heap_limit) size = f->header.heap_limit;
-  int rc = f->file->fs->allocate(f->file, (int64_t)(heap_start(&f->header) + size));
+  int64_t heap = (int64_t)heap_start(&f->header), from = heap + (int64_t)f->state.heap_allocated;
+  int rc = f->file->fs->allocate(f->file, from, heap + (int64_t)size);
   if (rc < 0) return rc;
   f->state.heap_allocated = size;
   atomic_store(&f->page->heap_allocated, size);
@@ -171,7 +172,7 @@ static int initialize(sdm_table_file *f, const sdm_table_header *header) {
   sdm_file_info info = {0};
   *h = *header;
   if (!has_valid_sizes(h)) return sdm_fail(SDM_TOO_LARGE, "%s would be too large", f->file->path);
-  int rc = f->file->fs->allocate(f->file, (int64_t)heap_start(h));
+  int rc = f->file->fs->allocate(f->file, 0, (int64_t)heap_start(h));
   if (rc == 0) rc = f->file->fs->info(f->file, &info);
   if (rc == 0) rc = sdm_random(&h->seed, sizeof h->seed);
   if (rc == 0) rc = map(f, true);

@@ -62,9 +62,9 @@ static int faulty_remove_dir(sdm_fs *fs, const char *path) {
   return rc < 0 ? rc : sdm_fs_posix()->remove_dir(fs, path);
 }
 
-static int faulty_allocate(sdm_file *f, int64_t size) {
+static int faulty_allocate(sdm_file *f, int64_t from, int64_t size) {
   int rc = fault();
-  return rc < 0 ? rc : sdm_fs_posix()->allocate(f, size);
+  return rc < 0 ? rc : sdm_fs_posix()->allocate(f, from, size);
 }
 
 sdm_fs *faults_fs(int code, int countdown) {

@@ -55,7 +55,7 @@ static int point_write(sdm_file *f, const void *bytes, size_t size, int64_t posi
 
 static int point_sync(sdm_file *f) { POINT(CALL_SYNC, real.sync(f)); }
 static int point_truncate(sdm_file *f, int64_t size) { POINT(CALL_TRUNCATE, real.truncate(f, size)); }
-static int point_allocate(sdm_file *f, int64_t size) { POINT(CALL_ALLOCATE, real.allocate(f, size)); }
+static int point_allocate(sdm_file *f, int64_t from, int64_t size) { POINT(CALL_ALLOCATE, real.allocate(f, from, size)); }
 static int point_set_modified(sdm_file *f, int64_t ms) { POINT(CALL_SET_MODIFIED, real.set_modified(f, ms)); }
 static int point_lock(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait) { POINT(CALL_LOCK, real.lock(f, byte, mode, wait)); }
 static int point_map(sdm_file *f, size_t size, bool writable, void **out) { POINT(CALL_MAP, real.map(f, size, writable, out)); }

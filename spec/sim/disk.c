@@ -300,7 +300,8 @@ static int sim_truncate(sdm_file *f, int64_t size) {
   return rc;
 }
 
-static int sim_allocate(sdm_file *f, int64_t size) {
+static int sim_allocate(sdm_file *f, int64_t from, int64_t size) {
+  (void)from;
   int rc = call(disk_of(f->fs), SIM_ALLOCATE, f->path, NULL);
   if (rc == 0 && (size_t)size > node_of(f)->size) set_size(disk_of(f->fs), node_of(f), (size_t)size);
   return rc;
