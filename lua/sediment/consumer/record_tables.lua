@@ -4,8 +4,8 @@ local core = require "sediment.core"
 local compiled = require "sediment.compiled"
 
 local record_tables = {
-  --- See csrc/lua/bulk/poll.c.
-  fill = function(...) return core.pooled(core.fill, ...) end,
+  --- fill(f, ...) calls `f`, which is core.fill (csrc/lua/bulk/poll.c) or that of a cluster.
+  fill = core.pooled,
   --- See buffer:call in csrc/lua/bulk/buffer.c.
   call = function(buffer, ...) return core.pooled(buffer.call, buffer, ...) end,
 }
@@ -49,16 +49,21 @@ end
 local KEPT_BYTES = 1024 * 1024
 local spare -- Taken while in use, because a finalizer may poll too.
 
-function record_tables.fill(reader, list, room, bytes_left, topic, p)
-  if type(list) ~= "table" then return core.fill(reader, list, room, bytes_left) end
+local function move_to_list(buffer, list, topic, p, count, bytes, ...)
+  if count then
+    local view, length = ffi.cast(View, buffer), #list
+    for i = 1, count do list[length + i] = record_at(buffer, view, i, topic, p) end
+  end
+  if count and bytes <= KEPT_BYTES then buffer:clear() else buffer:free() end
+  spare = buffer
+  return count, bytes, ...
+end
+
+function record_tables.fill(f, source, list, room, bytes_left, topic, p)
+  if type(list) ~= "table" then return f(source, list, room, bytes_left, topic, p) end
   local buffer = spare or core.buffer()
   spare = nil
-  local count, bytes, message, code = core.fill(reader, buffer, room, bytes_left)
-  local view, length = ffi.cast(View, buffer), #list
-  for i = 1, count do list[length + i] = record_at(buffer, view, i, topic, p) end
-  if bytes > KEPT_BYTES then buffer:free() else buffer:clear() end
-  spare = buffer
-  return count, bytes, message, code
+  return move_to_list(buffer, list, topic, p, f(source, buffer, room, bytes_left, topic, p))
 end
 
 ---@param cursor { at: integer }

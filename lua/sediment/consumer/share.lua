@@ -175,7 +175,7 @@ function Share.take(self, share, list, room, bytes_left)
   local buffer, topic, p, count, bytes = self.buffer, share.topic, share.partition, 0, 0
   while true do
     local reader, skipped = share.reader, nil
-    local added, size, message, code = record_tables.fill(reader, buffer or list, room - count, bytes_left - bytes, topic, p)
+    local added, size, message, code = record_tables.fill(core.fill, reader, buffer or list, room - count, bytes_left - bytes, topic, p)
     if buffer and added > 0 then list[#list + 1] = { topic = topic, partition = p, first = #buffer - added + 1, last = #buffer } end
     count, bytes = count + added, bytes + size
     if added > 0 or not message then share.position = reader:position() end

@@ -6,12 +6,12 @@
 local core = require "sediment.kafka.core"
 local collector = require "sediment.consumer.collector"
 local Places = require "sediment.kafka.consumer.places"
+local record_tables = require "sediment.consumer.record_tables"
 local record_size = require "sediment.record_size"
 
 local Feed = setmetatable({}, Places)
 Feed.__index = Feed
 
-local pooled = require("sediment.core").pooled
 local place_at = Places.at
 
 local SLICE_MS, LOOK_MS = 200, 10000      -- between hooks; between looks for new partitions, without a group
@@ -133,7 +133,7 @@ local function add_run(self, list, record, room, bytes_left)
   local size, count, bytes = record_size(record.key, record.value, record.headers), 0, 0
   if room > 1 and not (self.ready[self.next] or place.damage or place.needs_seek) then
     count, bytes = note_filled(self, place,
-      pooled(self.source.fill, self.source, buffer or list, room - 1, bytes_left - size, place.topic, place.partition))
+      record_tables.fill(self.source.fill, self.source, buffer or list, room - 1, bytes_left - size, place.topic, place.partition))
   end
   if buffer then list[#list + 1] = { topic = place.topic, partition = place.partition, first = #buffer - count, last = #buffer } end
   self.filled = place
