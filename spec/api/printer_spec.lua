@@ -20,6 +20,15 @@ local function random_bytes()
   return kind > 1 and table.concat(parts) or nil
 end
 
+local file = assert(io.tmpfile())
+
+local function printed(printer, buffer, i)
+  local start = file:seek "end"
+  assert(printer:write(file, buffer, i, i, 7))
+  file:seek("set", start)
+  return file:read "*a"
+end
+
 it("the printer agrees with the Lua formatting of random records", function()
   math.randomseed(tonumber(os.getenv "SEED") or 1)
   local buffer, member = core.buffer(), text.json_member
@@ -29,11 +38,11 @@ it("the printer agrees with the Lua formatting of random records", function()
     buffer:add(n + 1, key, value, n, { { key or "", value }, { "h" } })
     assert.equal(("7\t%.0f\t%s\t%s\t%s\n"):format(
       n + 1, text.time(n), text.escaped(key or "null"), text.escaped(value or "null")),
-      plain:format(buffer, i, i, 7))
+      printed(plain, buffer, i))
     assert.equal(('{"topic":"t","partition":7,"offset":%.0f,"timestamp":%.0f,%s,%s,' ..
       '"headers":[{%s,%s},{"name":"h","value":null}]}\n'):format(n + 1, n, member("key", key),
       member("value", value), member("name", key or ""), member("value", value)),
-      json:format(buffer, i, i, 7))
+      printed(json, buffer, i))
   end
   local tables = {}
   for i = 1, #buffer do tables[i] = buffer:record(i) end

@@ -1,20 +1,17 @@
 /* Input and progress of the command. */
-#include <lualib.h>
 #include <string.h>
 
 #include "lua/local.h"
+#include "lua/stream.h"
 #include "os/activity.h"
 #include "os/stream.h"
-
-/* The file must be open. On both Luas its userdata begins with the stream. */
-static FILE *check_stream(lua_State *L) { return *(FILE **)luaL_checkudata(L, 1, LUA_FILEHANDLE); }
 
 /* core.read_available(file, timeout_ms) -> bytes, "" on timeout | nil at the end | failure */
 static int read_available(lua_State *L) {
   char bytes[65536];
   size_t got;
-  int rc =
-      sdm_stream_read(check_stream(L), bytes, sizeof bytes, (int)luaL_checkinteger(L, 2), &got);
+  int rc = sdm_stream_read(sdml_stream_check(L, 1), bytes, sizeof bytes,
+                           (int)luaL_checkinteger(L, 2), &got);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushlstring(L, bytes, got);
   return rc;
@@ -22,7 +19,7 @@ static int read_available(lua_State *L) {
 
 /* core.is_terminal(file) */
 static int is_terminal(lua_State *L) {
-  lua_pushboolean(L, sdm_stream_is_terminal(check_stream(L)));
+  lua_pushboolean(L, sdm_stream_is_terminal(sdml_stream_check(L, 1)));
   return 1;
 }
 

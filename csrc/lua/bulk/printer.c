@@ -3,6 +3,7 @@
 
 #include "lua/bulk/bulk.h"
 #include "lua/bulk/line.h"
+#include "lua/stream.h"
 
 static const char CLASS[] = "sediment.printer";
 
@@ -56,20 +57,22 @@ static int print(printer *p, int32_t partition, const sdm_record *r) {
   return sdml_line_append(&p->format, partition, r, &p->text);
 }
 
-/* printer:format(buffer, first, last, partition [, end offset]) -> text */
-static int printer_format(lua_State *L) {
+/* printer:write(file, buffer, first, last, partition [, end offset]) -> true | nil, message
+** It creates no string, because LuaJIT would map and unmap memory for each large one. */
+static int printer_write(lua_State *L) {
   printer *p = sdml_self(L, CLASS);
-  sdml_span s = sdml_span_check(L, 2);
-  int32_t partition = (int32_t)luaL_checkinteger(L, 5);
-  int64_t to = luaL_optinteger(L, 6, SDM_TO_END);
+  FILE *stream = sdml_stream_check(L, 2);
+  sdml_span s = sdml_span_check(L, 3);
+  int32_t partition = (int32_t)luaL_checkinteger(L, 6);
+  int64_t to = luaL_optinteger(L, 7, SDM_TO_END);
   sdm_buf_clear(&p->text);
   for (size_t i = s.start; i < s.end && p->left > 0; i++) {
     sdm_record r = sdml_buffer_at(s.buffer, i);
     int rc = r.offset < to ? print(p, partition, &r) : 0;
     if (rc < 0) return sdml_fail(L, rc);
   }
-  lua_pushlstring(L, p->text.size ? (const char *)p->text.data : "", p->text.size);
-  return 1;
+  bool written = p->text.size == 0 || fwrite(p->text.data, p->text.size, 1, stream) == 1;
+  return luaL_fileresult(L, written, NULL);
 }
 
 /* printer:status() -> records left to print [, offset and timestamp of the suspect record] */
@@ -84,7 +87,7 @@ static int printer_status(lua_State *L) {
 
 void sdml_add_printer(lua_State *L) {
   static const luaL_Reg methods[] = {
-      {"format", printer_format}, {"status", printer_status}, {NULL, NULL}};
+      {"write", printer_write}, {"status", printer_status}, {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", printer_gc}, {NULL, NULL}};
   sdml_class(L, CLASS, methods, meta);
   lua_pop(L, 1);

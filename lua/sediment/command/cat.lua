@@ -47,10 +47,9 @@ local function print_all(from, given, ends)
     for _, span in ipairs(spans) do
       local to = ends[span.partition]
       local offset, timestamp
-      local lines = printer:format(from.buffer, span.first, span.last, span.partition, to)
+      output.checked(io.stdout, printer:write(io.stdout, from.buffer, span.first, span.last, span.partition, to))
       left, offset, timestamp = printer:status()
       warned = warned or offset and notices.timestamp("sediment cat", { offset = offset, timestamp = timestamp })
-      io.stdout:write(lines)
       if to and from.buffer:offset(span.last) + 1 >= to then must(from:pause(span.topic, span.partition, true)) end
     end
     must(output.flush())

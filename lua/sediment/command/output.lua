@@ -31,6 +31,7 @@ local function checked(file, ok, ...)
   end
   return ok, ...
 end
+output.checked = checked
 
 --- A method call keeps the argument numbers right in usage errors.
 ---@param file any
