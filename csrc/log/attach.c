@@ -32,6 +32,13 @@ static bool read_root_header(sdm_fs *fs, const char *root, root_header *out) {
          memcmp(out->magic, SDM_STORE_PAGE_MAGIC, sizeof out->magic) == 0;
 }
 
+void sdm_live_boot_id(sdm_fs *fs, const char *root, uint8_t boot_id[SDM_BOOT_ID]) {
+  root_header header;
+  if (has_live_writer(fs, root) && read_root_header(fs, root, &header)) {
+    memcpy(boot_id, header.boot_id, SDM_BOOT_ID);
+  }
+}
+
 static bool is_this_boot(const sdm_log *l, const uint8_t *boot_id) {
   uint8_t own[SDM_BOOT_ID];
   if (l->env) return memcmp(boot_id, l->env->boot_id, SDM_BOOT_ID) == 0;

@@ -14,4 +14,7 @@ int sdm_attach_current_page(sdm_log *l, int tries);
 /* For any other store, after its files were scanned: the page must continue them exactly. */
 int sdm_attach_leftover_page(sdm_log *l);
 
+/* Overwrites `boot_id` with that of the store's writers, if one is running. */
+void sdm_live_boot_id(sdm_fs *fs, const char *root, uint8_t boot_id[SDM_BOOT_ID]);
+
 #endif
