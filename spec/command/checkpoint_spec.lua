@@ -72,6 +72,17 @@ describe("a checkpointed run", function()
     resumes(support.succeeded(run()), run())
   end)
 
+  it("refills nested tables that init has created, so that locals stay valid", function()
+    write [[
+      init = function(state) state.by = { { n = 0 } } COUNTER = state.by[1] end,
+      on_record = function() COUNTER.n = COUNTER.n + 1 end,
+      on_done = function(state) print(state.by[1].n) end]]
+    for total = 2, 6, 2 do
+      commands.fill(2)
+      resumes(total .. "\n", run())
+    end
+  end)
+
   it("names a value that cannot be saved, and commits nothing", function()
     commands.fill(1)
     write "on_record = function(_, state) state.users = { {}, { greet = print } } end"
@@ -144,6 +155,14 @@ describe("a checkpointed run", function()
     assert(os.execute(("cd '%s' && rm -r store && mv backup store"):format(directory)))
     support.open(directory .. "/store"):topic("t"):append("k", "other")
     restarts("3\n", "truncated", standalone())
+  end)
+
+  it("keeps its state directory out of the partition directory", function()
+    write(COUNT)
+    commands.fill(1)
+    for _, inside in ipairs { "store/t-0", "store/t-0/state", "./store/../store/t-0/state/" } do
+      assert.matches("must be outside", (select(2, standalone("--state-dir=" .. inside))))
+    end
   end)
 
   it("starts again when a broker's cleaner has passed its position", function()

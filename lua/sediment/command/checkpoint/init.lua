@@ -4,6 +4,7 @@
 -- only mirror the checkpoint, for monitoring. Methods return nil, message, code on failure.
 local core = require "sediment.core"
 local check = require "sediment.check"
+local anchors = require "sediment.command.checkpoint.anchors"
 local Budget = require "sediment.command.checkpoint.budget"
 local inputs = require "sediment.command.checkpoint.inputs"
 
@@ -21,8 +22,8 @@ local must = check.or_throw
 ---@field backlog sediment.checkpoint.input[] the partitions yet to be read up to their `log_end`
 ---@field began integer when the backlog was determined, in Unix seconds
 ---@field caught_up integer every record appended before this time has been read
----@field state table
----@field anchors table<string, table> the tables that `init` put directly into the state
+---@field roots table[] the state, and the tables that `init` put into it
+---@field paths sediment.checkpoint.path[] where it put them
 ---@field unsaved boolean
 local Checkpoint = {}
 Checkpoint.__index = Checkpoint
@@ -87,22 +88,6 @@ local function load(self)
   return not reason and saved or nil, reason
 end
 
---- Fills the tables that `init` created in place, because the script may have kept them in locals.
----@param self sediment.checkpoint
----@param names string[] the anchors at the time of the save
-local function restore(self, names)
-  local roots, used = { self.state }, {}
-  for i, name in ipairs(names) do
-    local anchor = self.anchors[name]
-    roots[i + 1] = anchor and not used[anchor] and anchor or {}
-    used[roots[i + 1]] = true
-  end
-  for _, root in ipairs(roots) do
-    for key in next, root do root[key] = nil end
-  end
-  self.file:decode(roots)
-end
-
 ---@param self sediment.checkpoint
 ---@param saved table<string, table<integer, sediment.checkpoint.position>>
 local function seek(self, saved)
@@ -132,16 +117,12 @@ end
 ---@param from any start there with an empty state; nil resumes
 ---@param reason? string why, if `from` is given
 function Checkpoint:begin(state, from, reason)
-  self.state, self.anchors, self.began = state, {}, os.time()
-  for name, value in next, state do
-    if type(name) == "string" and type(value) == "table" and value ~= state then
-      self.anchors[name] = value
-    end
-  end
+  self.began = os.time()
+  self.roots, self.paths = anchors.find(state)
   self.backlog = self.location.inputs()
   local saved
   if from == nil then saved, reason = load(self) end
-  if saved then restore(self, saved.anchors) end
+  if saved then self.file:decode(anchors.emptied(state, saved.anchors)) end
   self.budget = Budget.new(core.monotonic_ms())
   self.caught_up, self.unsaved = saved and saved.caught_up or self.began, not saved
   seek(self, saved and saved.positions or {})
@@ -208,13 +189,9 @@ function Checkpoint:may_save() return self.budget:available(core.monotonic_ms())
 
 ---@param self sediment.checkpoint
 local function write(self)
-  local header, roots, seen = {}, { self.state }, {}
+  local header, roots = {}, table.move(self.roots, 1, #self.roots, 1, {}) -- Saving extends it.
   local saved = settings_of(self.script) --[[@as table]]
-  saved.positions, saved.caught_up, saved.anchors = self.positions, self.caught_up, {}
-  for name, anchor in pairs(self.anchors) do
-    if not seen[anchor] then saved.anchors[#roots], roots[#roots + 1] = name, anchor end
-    seen[anchor] = true
-  end
+  saved.positions, saved.caught_up, saved.anchors = self.positions, self.caught_up, self.paths
   for _, partitions in pairs(self.location.kind == "store" and self.positions or {}) do
     for p, position in pairs(partitions) do
       header[#header + 1] = { partitions[0].id, p, inputs.checked(position) }

@@ -78,14 +78,22 @@ function location.of_store(store, topics, group, given)
   return self
 end
 
+---@param path string it need not exist, if its parent does
+---@param dir string a real path
+---@return boolean
+local function is_within(path, dir)
+  local real = core.real_path(path) or core.real_path(path:gsub("[^/]+/*$", "") .. ".") or ""
+  return (real .. "/"):sub(1, #dir + 1) == dir .. "/"
+end
+
 ---@param from table the source that reads the directory
 ---@param group string
 ---@param given table the command line
 ---@return sediment.checkpoint.location
 function location.of_directory(from, group, given)
   local dir = core.real_path(given.partition) or given.partition
-  if given.state_dir and core.real_path(given.state_dir) == dir then
-    must(nil, "--state-dir must not be the partition directory", "usage")
+  if given.state_dir and is_within(given.state_dir, dir) then
+    must(nil, "--state-dir must be outside the partition directory", "usage")
   end
   return {
     kind = "directory", store = open_state_directory(given.state_dir), name = dir .. "\0" .. group,
