@@ -68,6 +68,18 @@ describe("a table in nginx", function()
     assert.not_matches("[warn]", nginx:log():gsub("[^\n]*global Lua variable", ""), 1, true)
   end)
 
+  it("does not repeat long work in each call that cannot yield", function()
+    for i = 1, 200000 do topic:append(i, "v") end
+    start [[state = assert(store:table("t", { shared = true }))
+      local methods, steps = getmetatable(state.map).__index, 0
+      local step = methods.step
+      function methods.step(...) steps = steps + 1 return step(...) end
+      package.loaded["resty.sediment.phase"].can_block = function() return false end
+      code = select(3, state:update())
+      result = code .. " " .. steps]]
+    assert.equal("busy 1", run "return result")
+  end)
+
   it("leaves a long build to the background, and reads wait for it", function()
     for i = 1, 100000 do topic:append(i, "v") end
     start [[state = assert(store:table("t", { shared = true }))

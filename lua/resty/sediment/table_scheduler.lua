@@ -12,6 +12,7 @@ local STEPS_WITHOUT_YIELD = 16
 local FOLLOW_MS, RETRY_SECONDS = 1000, 1
 
 local deferred = {} -- state -> true, or the coroutine that is working on it
+local lagging = {} -- state -> true while the background does work that a caller had to give up
 local slice_began = 0
 
 local function is_open(state)
@@ -34,7 +35,9 @@ function scheduler.check_can_wait(call) phase.to_wait(call, 2) end
 ---@return boolean resumes
 function scheduler.pause(state, status, count)
   if not phase.can_yield() then
-    return count < STEPS_WITHOUT_YIELD or (phase.can_block() and not state.opening)
+    if phase.can_block() and not state.opening then return true end
+    if count >= STEPS_WITHOUT_YIELD then lagging[state] = true end
+    return not lagging[state]
   end
   if status == steps.LOCKED or core.monotonic_ms() - slice_began >= SLICE_MS then
     ngx.sleep(SLEEP)
@@ -46,7 +49,7 @@ end
 local function finish(state)
   deferred[state] = coroutine.running()
   local ok, result, message = pcall(state.catch_up, state, true)
-  deferred[state] = nil
+  deferred[state], lagging[state] = nil, nil
   if not (ok and result) and is_open(state) then log_failure(state, message or tostring(result)) end
 end
 
