@@ -6,7 +6,7 @@ local history = {}
 local function scan(self, p, start, time)
   local reader, message, code = self.log.reader(self.topic, p, start, false)
   if not reader then return nil, message, code end
-  local found = { records = {}, last = -1, gap = math.huge, later = math.huge }
+  local found = { records = {}, last = -1, has_gap = false, later = math.huge }
   local expected = start
   while true do
     local offset, key, value, timestamp, headers = reader:next()
@@ -15,7 +15,7 @@ local function scan(self, p, start, time)
       return nil, key, value
     end
     local position = offset or reader:position() or expected
-    if position > expected then found.gap = math.min(found.gap, expected) end
+    found.has_gap = found.has_gap or position > expected
     found.position = position
     if not offset then break end
     if timestamp > time and offset == found.last + 1 then found.adjacent = offset end
@@ -48,7 +48,8 @@ local function loss(self, p, found, time, now)
   local start, log_end, floor, cleaned_end = self.log.bounds(self.topic, p)
   if not start then return nil, log_end, floor end
   if start > 0 and time < now then return ("records before %.0f were deleted"):format(start) end
-  if found.gap > found.last + 1 then return false end
+  -- Timestamps need not rise with offsets, so a gap anywhere can hide a record from that time.
+  if not found.has_gap then return false end
   if not cleaned_end then
     local code
     floor, cleaned_end, code = cluster_bounds(self, found, now)
