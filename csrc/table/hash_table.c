@@ -100,8 +100,18 @@ int sdm_table_find(sdm_table_file *f, const void *key, size_t size, sdm_table_en
   return rc == 1 ? out->value_size >= 0 : rc;
 }
 
+/* Neighboring slots point to unrelated parts of the heap. */
+static void prefetch_entry(const sdm_table_file *f, uint64_t index) {
+  if (index >= f->header.slot_count) return;
+  uint64_t position = slot_position(atomic_load_explicit(&f->slots[index], memory_order_relaxed));
+  if (position >= f->header.heap_limit) return;
+  for (int line = 0; line < 3; line++) __builtin_prefetch(f->heap + position + 64 * line);
+}
+
 int sdm_table_next(sdm_table_file *f, uint64_t *cursor, sdm_table_entry *out) {
+  enum { AHEAD = 16 };
   for (; *cursor < f->header.slot_count; ++*cursor) {
+    prefetch_entry(f, *cursor + AHEAD);
     uint64_t slot = atomic_load_explicit(&f->slots[*cursor], memory_order_acquire);
     if (slot_parity(*cursor, slot) != 0) return sdm_table_file_corrupt(f);
     if (slot_position(slot) == SDM_TABLE_NONE) continue;

@@ -7,6 +7,7 @@
 #include "base/xxh.h"
 #include "catalog/membership.h"
 #include "format/snapshot.h"
+#include "log/attach.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
 
@@ -66,7 +67,10 @@ void sdm_table_free(sdm_table *t) {
 bool sdm_table_is_writable(const sdm_table *t) { return t->store->env.writable; }
 
 static int open_file(sdm_table *t, const char *path, sdm_table_file **out) {
-  return sdm_table_file_open(t->store->env.fs, path, &t->identity, t->store->env.writable, out);
+  const sdm_env *env = &t->store->env;
+  /* A container may be shown another boot id than the writers. */
+  if (!env->writable) sdm_live_boot_id(env->fs, env->root, t->identity.boot_id);
+  return sdm_table_file_open(env->fs, path, &t->identity, env->writable, out);
 }
 
 static bool has_name(const sdm_table *t, const sdm_table_file *f, const char *path) {
@@ -238,6 +242,8 @@ int sdm_table_step(sdm_table *t, bool wait, sdm_table_change *change, void *cont
   if (rc != 0) return rc;
   rc = step_locked(t, change, context);
   if (t->file && t->file->corrupt) rc = sdm_table_discard(t, sdm_table_file_corrupt(t->file));
+  /* An unfinished build serves nobody, and would keep the space from the log. */
+  if (rc == SDM_DISK_FULL && t->file && !t->file->state.ready) remove_files(t);
   sdm_shared_mutex_unlock(mutex_of(t));
   if (rc < 0) t->full = false; /* A smaller change may still succeed. */
   return rc;

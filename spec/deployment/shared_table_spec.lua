@@ -13,6 +13,8 @@ describe("a deployed shared table", function()
     state:put("a", "1") ]]
   local READ = [[state = assert(open({ readonly = %s }):table("t", { shared = true }))
     io.write(state:get "a", state:get "b", " ", state:stats().origin)]]
+  local OTHER_BOOT = sandbox.mounted("cat /proc/sys/kernel/random/uuid > id && "
+    .. "mount --bind id /proc/sys/kernel/random/boot_id")
 
   it("is read by a user who cannot write", function()
     assert.equal("", box:lua(CREATE .. 'topic:append("b", "2")'))
@@ -21,19 +23,51 @@ describe("a deployed shared table", function()
 
   it("is rebuilt after a reboot", function()
     assert.equal("", box:lua(CREATE .. 'state:put("b", "2")'))
-    local rebooted = sandbox.mounted("cat /proc/sys/kernel/random/uuid > id && "
-      .. "mount --bind id /proc/sys/kernel/random/boot_id")
-    assert.equal("12 log", box:lua(READ:format "true", rebooted))
-    assert.equal("12 log", box:lua(READ:format "false", rebooted))
+    assert.equal("12 log", box:lua(READ:format "true", OTHER_BOOT))
+    assert.equal("12 log", box:lua(READ:format "false", OTHER_BOOT))
   end)
 
-  it("reports a full disk, stays readable, and continues later", function()
-    assert.equal("disk_full 1 5001", box:lua(CREATE .. [[
-      for i = 1, 5000 do assert(topic:append(i, ("v"):rep(100))) end
-      os.execute "cat /dev/zero > store/filler 2> /dev/null"
+  it("is read in a container with another boot id while a writer is running", function()
+    local store = support.open(box.path)
+    local state = store:topic("t", {}) and store:table("t", { shared = true })
+    assert(state:put("a", "1") and state:put("b", "2"))
+    assert.equal("12 shared", box:lua(READ:format "true", OTHER_BOOT))
+  end)
+
+  local FILL = [[for i = 1, %d do assert(topic:append(i, ("v"):rep(100))) end ]]
+  local EXHAUST = [[os.execute "cat /dev/zero > store/filler 2> /dev/null" ]]
+  local function disk_of(size)
+    return sandbox.mounted("mkdir store && mount -t tmpfs -o size=" .. size .. " tmpfs store")
+  end
+
+  it("stays current on a full disk, and continues in its file later", function()
+    local program = CREATE .. FILL:format(5000) .. 'topic:append "a" ' .. EXHAUST .. [[
+      local function show(t) print(t:get "a", t:get "b", t:count(), t:stats().note_code) end
+      print(state:update() > 0)
+      show(state)
+      local second = assert(store:table("t", { shared = true }))
+      show(second)
+      os.remove "store/filler"
+      assert(state:put("b", "2", { if_offset = false }))
+      show(state)
+      show(second)
+      print(state:update(), second:update() > 0, second:stats().file_bytes > 500000)]]
+    assert.equal("true\nnil\tnil\t5000\tdisk_full\nnil\tnil\t5000\tdisk_full\n"
+      .. "nil\t2\t5001\tnil\nnil\t2\t5001\tdisk_full\n0\ttrue\ttrue",
+      box:lua(program, disk_of "4m"))
+  end)
+
+  it("reports a full disk if too many records do not fit, and stays readable", function()
+    assert.equal("disk_full 1 110001", box:lua(CREATE .. FILL:format(110000) .. EXHAUST .. [[
       io.write(select(3, state:update()), " ", state:get "a", " ")
       os.remove "store/filler"
-      io.write(assert(state:update()) and state:count())]],
-      sandbox.mounted "mkdir store && mount -t tmpfs -o size=4m tmpfs store"))
+      io.write(assert(state:update()) and state:count())]], disk_of "64m"))
+  end)
+
+  it("frees the space of a build that fills the disk", function()
+    local program = 'store = open() topic = store:topic("t", {}) ' .. FILL:format(20000) .. [[
+      state = assert(store:table("t", { shared = true }))
+      print(state:count(), state:stats().note_code) ]] .. FILL:format(5000)
+    assert.equal("20000\tdisk_full", box:lua(program, disk_of "4m"))
   end)
 end)

@@ -98,6 +98,11 @@ for _, kind in ipairs { "snapshot", "shared" } do
       assert.equal('"text"', open():get "d")
     end)
 
+    it("keeps the digits of numeric JSON keys", function()
+      assert(open({ format = "json" }):put("a", { [1700000000123456] = 1, b = 1 }))
+      assert.same({ ["1700000000123456"] = 1, b = 1 }, cjson.decode(open():get "a"))
+    end)
+
     it("returns JSON integers as integers", function()
       local state = open { format = "json" }
       assert(state:put("a", 5) and state:put("b", { list = { -7, 1.5, 1e300 } }))
@@ -125,11 +130,21 @@ for _, kind in ipairs { "snapshot", "shared" } do
         { format = "json" },
         { decode = function(value) return cjson.decode(value) end },
         { decode = function(value) return tonumber(value) or error "no number" end },
+        { decode = function(value) return tonumber(value) or error("no number", 2) end },
         { decode = function(value) return value + 1 end },
       } do
         assert.matches("topic 't', partition 0, offset 1, key 'b'",
           raised(function() open(options):get "b" end))
       end
+    end)
+
+    it("escapes a binary key in errors", function()
+      local key = "a\0\n"
+      assert.matches([[key 'a\x00\x0A' is absent]],
+        select(2, open():delete(key, { if_offset = 1 })), 1, true)
+      topic:append(key, "oops")
+      assert.matches([[key 'a\x00\x0A')]],
+        raised(function() open({ format = "json" }):get(key) end), 1, true)
     end)
 
     it("filters by a literal prefix", function()
@@ -193,6 +208,16 @@ describe("a table at a past time", function()
     topic:append("c", nil, { timestamp = 60 })
     support.purge(topic)
     assert.same({ "offset_out_of_range", "a=2" }, { at(55), at(support.now) })
+  end)
+
+  it("fails if compaction may have removed a record that arrived late", function()
+    topic = store:delete_topic "t" and store:topic("t", { cleanup_policy = "compact" })
+    for _, record in ipairs { { "a", 10 }, { "b", 90 }, { "late", 10 }, { "late", 90 } } do
+      topic:append(record[1], "1", { timestamp = record[2] })
+    end
+    assert.equal("a=1 late=1", at(50))
+    support.purge(topic)
+    assert.equal("offset_out_of_range", at(50))
   end)
 
   it("fails if records were deleted", function()

@@ -86,6 +86,18 @@ describe("a shared table", function()
     assert.same({ 2, 102 }, { state:get "key1", calls })
   end)
 
+  it("does not return a modified value after a write to its key", function()
+    local state = store:table("t", { shared = true, format = "json" })
+    assert(state:put("a", { n = 1 }))
+    state:get "a".n = 2
+    assert(open():put("a", '{"n":1}'))
+    local value = state:get "a"
+    assert.equal(1, value.n)
+    value.n = 2
+    assert.equal("conflict", select(3, state:put("a", value, { if_offset = 0 })))
+    assert.equal(1, state:get "a".n)
+  end)
+
   it("rejects options that it cannot honor", function()
     local options = { on_change = print, index = {}, snapshot = true, at = { time = 1 } }
     for name, value in pairs(options) do

@@ -1,6 +1,6 @@
 -- Converts between a record's bytes and the value that a table returns.
-local check = require "sediment.check"
 local core = require "sediment.core"
+local shown_key = require "sediment.table.shown_key"
 
 local codec = {}
 
@@ -26,7 +26,9 @@ end
 ---@param decode function
 ---@return fun(value: string, key: string, partition: integer, offset: integer): any
 local function decoder(topic, decode)
-  local call = takes_one_argument(decode) and function(value) return decode(value) end or decode
+  -- Without a Lua caller, error(message, 2) would have no position and look like level 0.
+  local call = takes_one_argument(decode) and function(value) return (decode(value)) end
+    or function(value, key) return (decode(value, key)) end
   return function(value, key, partition, offset)
     local ok, result = xpcall(call, classify, value, key)
     if ok then return result end
@@ -34,28 +36,31 @@ local function decoder(topic, decode)
     if result.exact then error(result.failure, 0) end
     local failure = result.failure:gsub("^.-sediment/table/codec%.lua:%d+: ", "")
     error(("%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"):format(
-      failure, topic, partition, offset, check.shown(key)), 0)
+      failure, topic, partition, offset, shown_key(key)), 0)
   end
 end
 
 local function loses_digits(value)
   if type(value) == "number" then return tonumber(("%.14g"):format(value)) ~= value end
   if type(value) ~= "table" then return false end
-  for _, item in next, value do
-    if loses_digits(item) then return true end
+  for key, item in next, value do
+    if loses_digits(item) or loses_digits(key) then return true end
   end
   return false
 end
+
+local function all_digits(number) return core.key(number) or ("%.17g"):format(number) end
 
 -- lua-cjson rounds numbers to 14 digits, which would corrupt ids and microsecond timestamps.
 local function encode_exactly(json, value)
   local text = json.encode(value) -- This also rejects cycles.
   if not loses_digits(value) then return text end
-  if type(value) == "number" then return core.key(value) or ("%.17g"):format(value) end
+  if type(value) == "number" then return all_digits(value) end
   local items, is_array, last = {}, text:sub(1, 1) == "[", 0
   for key, item in next, value do
     if not is_array then
-      items[#items + 1] = json.encode(tostring(key)) .. ":" .. encode_exactly(json, item)
+      local name = type(key) == "number" and all_digits(key) or key
+      items[#items + 1] = json.encode(name) .. ":" .. encode_exactly(json, item)
     elseif type(key) == "number" then
       last = math.max(last, key)
     end

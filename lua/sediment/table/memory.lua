@@ -478,7 +478,7 @@ local function new(self, options)
     starts = {}, seen = {},               -- partition -> log start that the values go by, nil: start over; keys not to be swept
     read_at = {},                         -- partition -> when the last update began, by the monotonic clock
     is_inside = is_being_updated, read_on = read_on, iterate = all_values,
-    refusal = refusal, apply_own = apply_own, offset_of = offset_of,
+    before_write = refusal, apply_own = apply_own, offset_of = offset_of,
     origin = "log", note = false, note_code = false,
     snapshot_name = options.snapshot_name or false, schema = options.schema, snapshot_every = options.snapshot_every,
     saved = false, stale = false,         -- the snapshot that it began with, if that has values left; one that it could not begin with

@@ -12,15 +12,32 @@ local update_readonly = lazy.func "sediment.table.shared.readonly"
 local Table, check_open = class.new()
 
 local REPAIRS, POLL_MS, BUFFER_BYTES = 10, 500, 8192
+local OVERFLOW_RECORDS = 100000
 
 local ffi = compiled.ffi
 local copy_value = ffi and compiled.bind("map_get", "int", "void *, const char *, int, char *, int")
 
+local function can_overflow(self)
+  local missing = 0
+  for p = 0, (self.topic:partitions() or 0) - 1 do
+    local start, log_end = self.log.bounds(self.topic, p)
+    if not start or self.closed then return false end
+    missing = missing + log_end - math.max(start, self.map:position(p, true) or 0)
+  end
+  return missing <= OVERFLOW_RECORDS
+end
+
+-- On a full disk, a writer keeps the records that do not fit in memory, as a read-only user does.
 local function catch_up(self, finish)
   local done, message, code = self.driver(self, finish)
-  if done and self.writable and not self.source then
-    self.source = self.map
+  if not self.writable then return done, message, code end
+  if done and self.source ~= self.map then
+    self.source, self.overlay = self.map, false
     self.buffer = ffi and not self.decode and ffi.new("char[?]", BUFFER_BYTES) or false
+  elseif code == "disk_full" and can_overflow(self) then
+    self.disk_full = message
+    done, message, code = update_readonly(self)
+    if done then self.buffer = false end
   end
   return done, message, code
 end
@@ -28,10 +45,9 @@ end
 local function update(self, finish)
   local done, message, code = catch_up(self, finish)
   if not done then return nil, message, code end
-  if self.writable then return self.map:changes() end
   local changes = self.unreported
   self.unreported, self.changes = 0, self.changes + changes
-  return changes
+  return changes + (self.writable and self.map:changes() or 0)
 end
 
 -- Reads raise their failures, because nil would mean that the key is absent.
@@ -179,6 +195,7 @@ function Table:stats()
     local built
     stats.changes, built, stats.note, stats.note_code = self.map:history()
     if built then stats.origin = "log" end
+    if self.source ~= self.map then stats.note, stats.note_code = self.disk_full, "disk_full" end
   elseif not (self.source --[[@as table]]).base then
     stats.origin, stats.note_code = "log", "readonly"
     stats.note = "the table is in private memory until a writer builds the shared file"
@@ -188,16 +205,22 @@ end
 
 function Table:close()
   check.receiver(self, Table, "close", 2)
-  self.closed, self.source, self.overlay, self.cached_decode = true, false, false, false
+  self.closed, self.source, self.overlay = true, false, false
+  self.cached_decode, self.evict = false, false
   if self.map then self.map:close() end
   return true
 end
 
-local function no_refusal() end
+-- The caller may have modified the cached value, and the write may fail or yield.
+local function before_write(self, key)
+  if self.evict then self.evict(key) end
+end
+
 local function read_on(self) return update(self) end
 local function offset_of(self, key) return (select(2, entry(self, key))) end
 
 local function apply_own(self, _, _, _, _, status)
+  if self.source ~= self.map then return false end
   if status ~= steps.REWRITING then return status == steps.DONE end
   if self.scheduler.defer(self) then self.scheduler.pause(self, status, 0) end
   return true
@@ -215,12 +238,13 @@ return function(self, options)
   self.map, self.writable = map, map and map:is_writable()
   self.driver = self.writable and (self.log.update_shared or steps.update) or update_readonly
   self.scheduler = self.scheduler or steps.blocking
-  self.cached_decode = self.decode and cache(self.decode, options.cache_bytes)
-  self.source, self.buffer, self.opening = false, false, true
+  self.cached_decode, self.evict = false, false
+  if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
+  self.source, self.buffer, self.disk_full, self.opening = false, false, false, true
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
   self.verified = {} -- kafka/table/shared.lua
   self.iterate, self.catch_up, self.offset_of = iterate, catch_up, offset_of
-  self.refusal, self.read_on, self.apply_own = no_refusal, read_on, apply_own
+  self.before_write, self.read_on, self.apply_own = before_write, read_on, apply_own
   setmetatable(self, Table)
   local changes
   changes, message, code = self:update()

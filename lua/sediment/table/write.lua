@@ -1,12 +1,14 @@
 -- put and delete, for both kinds of table. A table provides:
 --
---   refusal(self)                  message and code if it cannot be written now
+--   before_write(self, key)        returns a message and code if it cannot be written now
 --   read_on(self, p)               applies the partition's new records
 --   apply_own(self, key, value, offset, p, ...)
 --                                  applies the result of core.table_append; false if it is not next
 local check = require "sediment.check"
 local core = require "sediment.core"
+local lazy = require "sediment.lazy"
 
+local shown_key = lazy.func "sediment.table.shown_key"
 local table_append = core.table_append
 local TRIES = 100
 
@@ -76,7 +78,7 @@ local function check_condition(self, key, p, expected)
   end
   local found = self.offset_of(self, key) or false
   if found == expected then return since end
-  return nil, ("key %s is %s, not %s"):format(check.shown(key), describe(found),
+  return nil, ("key %s is %s, not %s"):format(shown_key(key), describe(found),
     describe(expected)), "conflict"
 end
 
@@ -102,7 +104,7 @@ local function write_if(self, method, key, value, options)
       checked(method, pcall(append, self, key, value, options, since))
     if offset ~= false then return catch_up(self, key, value, offset, where, result, start) end
   end
-  return nil, "key " .. check.shown(key) .. " keeps being changed by other writers", "conflict"
+  return nil, "key " .. shown_key(key) .. " keeps being changed by other writers", "conflict"
 end
 
 ---@param self table
@@ -114,7 +116,7 @@ end
 ---@return integer|string|nil partition or the message
 ---@return string? code
 return function(self, method, key, value, options)
-  local message, code = self.refusal(self)
+  local message, code = self.before_write(self, key)
   if message then return nil, message, code end
   if self.encode and method == "put" then
     local ok, text = pcall(self.encode, value)

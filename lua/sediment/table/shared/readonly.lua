@@ -1,5 +1,5 @@
--- Updates the overlay of a shared table that this process may not write. The rules are those of
--- table/memory.lua. Functions return true, false if the overlay is unusable, or a failure.
+-- Updates the overlay of a shared table whose file this process cannot write. The rules are those
+-- of table/memory.lua. Functions return true, false if the overlay is unusable, or a failure.
 local core = require "sediment.core"
 local Overlay = require "sediment.table.shared.overlay"
 local record_size = require "sediment.record_size"
