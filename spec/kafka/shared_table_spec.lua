@@ -64,6 +64,15 @@ describe("a cluster's shared table", function()
     assert.equal("x=2 y=2 z=2", contents(open()))
   end)
 
+  it("is rebuilt if the topic is recreated between two updates", function()
+    local state = open()
+    assert(store:delete_topic(name))
+    topic = assert(store:topic(name, CONFIG))
+    for _, key in ipairs { "x", "y", "z" } do assert(topic:append(key, "2")) end
+    assert(state:update())
+    assert.same({ "x=2 y=2 z=2", "x=2 y=2 z=2" }, { contents(state), contents(open()) })
+  end)
+
   it("serves a read-only store", function()
     local readonly = assert(sediment.open(real.PATH, { state_dir = dir, readonly = true }))
     local early = open(readonly)

@@ -8,6 +8,8 @@ local steps = require "sediment.table.shared.steps"
 local shared = {}
 
 local TRIES, RECORDS_PER_STEP, RENEW_MS, CLOCK_SKEW_MS = 100, 512, 1000, 2000
+local RECREATED = "the topic was deleted and recreated"
+local TOO_OLD = "compaction may have removed unread tombstones (delete.retention.ms)"
 local jobs = 0
 
 --- Converts the time at which a partition was read to the monotonic clock.
@@ -43,12 +45,15 @@ local function change(job, method, ...)
   end
 end
 
-local function apply_all(job, p, reader)
+local function apply_all(job, p, reader, last, hash)
   local count, renewed = 0, core.monotonic_ms()
   while true do
     local offset, key, value, timestamp = reader:next()
     if not offset and key then return nil, key, value end
     if not offset then return reader:position() end
+    if offset == last and job.state.map:hash(key, value, timestamp) ~= hash then
+      return change(job, "discard", RECREATED)
+    end
     local done, message, code = change(job, "apply", p, offset, key, value, timestamp)
     count = count + 1 + #(value or "") / 256
     if done and count >= RECORDS_PER_STEP then
@@ -62,16 +67,19 @@ local function apply_all(job, p, reader)
 end
 
 -- Returns the position reached. Whoever had the lease before may have fetched everything.
+-- It reads the last applied record again, since a recreated topic would otherwise be mixed into a
+-- file that outlives this process.
 local function fetch(job, p, log_end)
   local state = job.state
   local position, message, code = change(job, "lease", job.id, true)
-  if position then position = state.map:position(p, true) end
+  local _, start, last, hash
+  if position then position, _, start, last, hash = state.map:position(p, true) end
   if position and position < log_end then
-    local reader
-    reader, message, code = state.log.reader(state.topic, p, position, false)
+    local from, reader = last >= math.max(start, 0) and last or position, nil
+    reader, message, code = state.log.reader(state.topic, p, from, false)
     position = nil
     if reader then
-      position, message, code = apply_all(job, p, reader)
+      position, message, code = apply_all(job, p, reader, last, hash)
       reader:close()
     end
   end
@@ -79,9 +87,6 @@ local function fetch(job, p, log_end)
   if code == "offset_out_of_range" then return false end
   return position, message, code
 end
-
-local RECREATED = "the topic was deleted and recreated"
-local TOO_OLD = "compaction may have removed unread tombstones (delete.retention.ms)"
 
 local function read_to_end(job, p)
   local state = job.state
