@@ -43,6 +43,23 @@ describe("resty.sediment over a cluster", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("raises busy for a read of an unfinished shared table where it cannot wait", function()
+    assert(topic:append("a", "1"))
+    start {
+      init_worker = ([[
+        store = assert(sediment.open(%q, { state_dir = "%%(folder)/state" }))
+        state = assert(store:table(topic.name, { shared = true }))
+        assert(state:update())
+        state.source, state.buffer = false, false]]):format(PATH),
+      server = [[location /filter {
+        return 204;
+        header_filter_by_lua_block { failure = select(2, pcall(state.get, state, "a")) }
+      }]],
+    }
+    nginx:get "/filter"
+    assert.equal("busy1", run [[ return tostring(failure.code) .. state:get "a" ]])
+  end)
+
   describe("has the calls of a store", function()
     before_each(function() start() end)
 

@@ -26,6 +26,9 @@ end
 ---@return boolean
 function scheduler.may_block() return not phase.can_yield() end
 
+---@return boolean
+function scheduler.can_wait() return phase.can_yield() or phase.can_block() end
+
 ---@param call string
 function scheduler.check_can_wait(call) phase.to_wait(call, 2) end
 

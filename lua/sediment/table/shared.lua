@@ -29,6 +29,7 @@ end
 
 -- On a full disk, a writer keeps the records that do not fit in memory, as a read-only user does.
 local function catch_up(self, finish)
+  if self.log ~= core and not self.scheduler.can_wait() then return steps.postpone(self) end
   local done, message, code = self.driver(self, finish)
   if not self.writable then return done, message, code end
   if done and self.source ~= self.map then

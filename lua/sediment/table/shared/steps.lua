@@ -6,15 +6,26 @@ local steps = {
 
 ---@class sediment.table.scheduler
 ---@field may_block fun(): boolean whether to wait for the lock, rather than poll it
+---@field can_wait fun(): boolean whether a call may wait for the network
 ---@field pause fun(state: table, status: integer, count: integer): boolean false ends the update
 ---@field defer fun(state: table): boolean whether it will finish the work in the background
 
 ---@type sediment.table.scheduler
 steps.blocking = {
   may_block = function() return true end,
+  can_wait = function() return true end,
   pause = function() return true end,
   defer = function() return false end,
 }
+
+--- Leaves an update to the background.
+---@param state table
+---@return nil, string, string
+function steps.postpone(state)
+  state.scheduler.defer(state)
+  return nil, "the table " .. state.name .. " is catching up in the background, and this phase "
+    .. "cannot wait for it", "busy"
+end
 
 --- Call between two steps. Returns nil, message, code if the update must end here.
 ---@param state table
@@ -25,9 +36,7 @@ function steps.pause(state, status, count)
   local resumes = state.scheduler.pause(state, status, count)
   if state.closed then return nil, "the table was closed during the update", "closed" end
   if resumes then return true end
-  state.scheduler.defer(state)
-  return nil, "the table " .. state.name .. " is catching up in the background, and this phase "
-    .. "cannot wait for it", "busy"
+  return steps.postpone(state)
 end
 
 --- Updates a table from a local store.
