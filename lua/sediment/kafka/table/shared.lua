@@ -75,7 +75,8 @@ local function fetch(job, p, log_end)
   local _, start, last, hash
   if position then position, _, start, last, hash = state.map:position(p, true) end
   if position and position < log_end then
-    local from, reader = last >= math.max(start, 0) and last or position, nil
+    local from = last >= math.max(start, 0) and last or position
+    local reader
     reader, message, code = state.log.reader(state.topic, p, from, false)
     position = nil
     if reader then
