@@ -57,8 +57,10 @@ static int earliest_horizon(sdm_log *l, sdm_segment *s, int64_t offset, int64_t 
   int rc = sdm_log_segment_limit(l, s, &limit);
   if (rc == 0) rc = sdm_segment_sweep(s, &scan, limit);
   if (rc < 0) return rc;
-  while ((rc = sdm_scan_batch(&scan, &b, &bytes)) == 1) {
+  while ((rc = sdm_scan_header(&scan, &b)) == 1) {
     if (sdm_batch_horizon(&b) >= *out) continue;
+    scan.position -= b.size;
+    if ((rc = sdm_scan_batch(&scan, &b, &bytes)) != 1) break;
     if ((rc = holds_tombstone(&b, bytes, offset, &plain)) < 0) break;
     if (rc == 1) *out = sdm_batch_horizon(&b);
   }

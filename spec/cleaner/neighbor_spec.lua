@@ -52,6 +52,11 @@ describe("a compacted topic", function()
     end)
   end
 
+  it("reads only batch headers when no compaction is due", function()
+    compact()
+    assert.is_true(io_bytes("rchar", function() assert(store:maintain()) end) < 100000)
+  end)
+
   it("merges small segments, and purges a tombstone without writing the others", function()
     assert(topic:append "a" and topic:roll() and topic:append("b", "v") and topic:roll())
     assert.is_true(io_bytes("wchar", function() support.purge(topic) end) < 10000)
