@@ -48,6 +48,7 @@ local function show(report)
     print("  each key in its tombstone, until the delete horizon " .. units.time(report.horizon))
   end
   print "  each key in table snapshots, until their tables write them again"
+  print "  the values in open tables, and in snapshots that they write before their next update"
   print "  the values in backups, copies, freed disk blocks and programs that have read them"
   for _, name in ipairs(report.other_topics) do
     print(
