@@ -58,7 +58,7 @@ run() {
     S3_SERVER=$(mktemp -d) && mkdir -p "$S3_SERVER/data/sediment" || exit 1
     trap 'stop; rm -rf "$S3_SERVER"' EXIT
     unset $(env | sed -n 's/^\(AWS_[A-Z0-9_]*\)=.*/\1/p')
-    export S3_SERVER AWS_ENDPOINT_URL="http://127.0.0.1:$(free_port)" no_proxy=127.0.0.1 \
+    export S3_SERVER AWS_ENDPOINT_URL="http://127.0.0.1:$(free_port)" no_proxy="*" \
         AWS_ACCESS_KEY_ID=test-access-key AWS_SECRET_ACCESS_KEY="secret-${S3_SERVER##*.}"
     start && attend "$@"
 }

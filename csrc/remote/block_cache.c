@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "os/thread.h"
+#include "remote/lines.h"
 
 enum { BLOCK = 256 << 10, BLOCKS = 128, RUN_MAX = 48, THREADS_MAX = 8 };
 enum { UNREAD_MAX = 2 * RUN_MAX, UNREAD_MS = 10000 };
@@ -73,18 +74,28 @@ static cache *get_cache(void) {
 
 static int64_t smaller(int64_t a, int64_t b) { return a < b ? a : b; }
 
-/* Only a reachable tier can prove that an object is lost. */
+/* A reader may skip a lost object, so only a tier that returns its marker can prove the loss. */
+static int check_reachable(sdm_remote *remote, const char *url) {
+  sdm_buf text = SDM_BUF_INIT;
+  int rc = sdm_object_get(&(sdm_objects){remote, NULL}, NULL, SDM_TIER_MARKER, 4096, &text);
+  if (rc == 0) rc = sdm_lines_open(&(sdm_lines){0}, (char *)text.data, text.size, "sediment-tier");
+  sdm_buf_free(&text);
+  if (rc != SDM_NOT_FOUND && rc != SDM_CORRUPT) return rc;
+  return sdm_fail(SDM_UNAVAILABLE, "%s has no valid " SDM_TIER_MARKER, url);
+}
+
 static int fetch(const sdm_cached_object *o, sdm_object_request *r, const int64_t *received) {
   char url[SDM_URL_MAX + 1];
+  sdm_object_request stat = {SDM_OBJECT_STAT, .key = o->key};
   r->key = o->key;
   int rc = sdm_remote_request(o->remote, r);
   if (rc != SDM_NOT_FOUND && (rc != 0 || *received == r->size)) return rc;
   sdm_remote_url(o->remote, url);
-  if (rc == 0) return sdm_fail(SDM_CORRUPT, "%s/%s is truncated", url, o->key);
-  rc =
-      sdm_remote_request(o->remote, &(sdm_object_request){SDM_OBJECT_STAT, .key = SDM_TIER_MARKER});
-  if (rc == SDM_NOT_FOUND) return sdm_fail(SDM_UNAVAILABLE, "%s has no " SDM_TIER_MARKER, url);
-  return rc < 0 ? rc : sdm_fail(SDM_CORRUPT, "%s/%s is missing", url, o->key);
+  if ((rc = check_reachable(o->remote, url)) == 0) rc = sdm_remote_request(o->remote, &stat);
+  if (rc == SDM_NOT_FOUND) return sdm_fail(SDM_CORRUPT, "%s/%s is missing", url, o->key);
+  if (rc != 0) return rc;
+  if (stat.size < o->size) return sdm_fail(SDM_CORRUPT, "%s/%s is truncated", url, o->key);
+  return sdm_fail(SDM_UNAVAILABLE, "%s/%s: the response was incomplete", url, o->key);
 }
 
 static void finish_block(run *r, block_state state) {

@@ -78,7 +78,9 @@ static int store(const sdm_objects *o, const char *dir, const char *name, sdm_ob
   r->size = sum.size;
   r->crc = sum.crc;
   int rc = send(o, dir, name, r);
-  return rc == 0 ? sdm_object_verify(o, dir, name, sum) : rc;
+  if (rc != 0 || (rc = sdm_object_verify(o, dir, name, sum)) != SDM_NOT_FOUND) return rc;
+  return sdm_fail(SDM_CORRUPT, "the remote object %s%s%s is missing after its upload",
+                  dir ? dir : "", dir ? "/" : "", name);
 }
 
 static int read_memory(void *data, void *bytes, size_t size, int64_t position) {

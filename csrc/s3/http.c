@@ -17,7 +17,7 @@
 #define CRC_HEADER "x-amz-checksum-crc32c"
 static const char BASE64[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-enum { ATTEMPTS = 5, BACKOFF_MS = 100, BODY_MAX = 8 << 20, POOL = 8 };
+enum { ATTEMPTS = 5, BACKOFF_MS = 100, BODY_MAX = 8 << 20, POOL = 8, EXIT_WAIT_MS = 3000 };
 
 typedef struct transfer {
   CURL *curl;
@@ -32,14 +32,18 @@ typedef struct transfer {
   char error_code[64];
 } transfer;
 
-/* Idle handles keep their connections. A forked child must not use its parent's. */
+/* Idle handles keep their connections. */
 static CURL *_Atomic pool[POOL];
-static _Atomic uint32_t pool_forks;
+static atomic_int in_flight;
+
+/* A forked child has neither its parent's connections nor its threads. */
+static void forget_requests(void) {
+  for (int i = 0; i < POOL; i++) pool[i] = NULL;
+  in_flight = 0;
+}
 
 static CURL *take_handle(void) {
   CURL *curl = NULL;
-  for (int i = 0; pool_forks != sdm_fork_count() && i < POOL; i++) pool[i] = NULL;
-  pool_forks = sdm_fork_count();
   for (int i = 0; !curl && i < POOL; i++) curl = atomic_exchange(&pool[i], NULL);
   return curl ? curl : curl_easy_init();
 }
@@ -47,6 +51,33 @@ static CURL *take_handle(void) {
 static void return_handle(CURL *curl) {
   for (int i = 0; curl && i < POOL; i++) curl = atomic_exchange(&pool[i], curl);
   curl_easy_cleanup(curl);
+}
+
+/* At exit the TLS library frees its state, which would crash a thread that is still in a request.
+** This handler is registered after the library's, so it runs first. */
+static atomic_bool exiting;
+static _Thread_local bool is_exiting_thread;
+
+static void stop_requests(void) {
+  exiting = is_exiting_thread = true;
+  for (int i = 0; in_flight > 0 && i < EXIT_WAIT_MS; i++) sdm_sleep(0.001);
+}
+
+static int check_exit(void) {
+  return exiting && !is_exiting_thread ? sdm_fail(SDM_CLOSED, "the process is exiting") : 0;
+}
+
+/* Counts the request as in flight even if it fails. */
+static int begin_request(CURL **curl) {
+  static atomic_flag registered = ATOMIC_FLAG_INIT;
+  in_flight++;
+  int rc = check_exit();
+  if (rc == 0 && !(*curl = take_handle())) rc = sdm_no_memory();
+  if (rc == 0 && !atomic_flag_test_and_set(&registered)) {
+    sdm_after_fork(forget_requests);
+    atexit(stop_requests);
+  }
+  return rc;
 }
 
 static long status_of(const transfer *t) {
@@ -106,6 +137,7 @@ static int on_progress(void *context, curl_off_t download_size, curl_off_t downl
   (void)download_size, (void)upload_size;
   if (downloaded + uploaded > t->moved) t->moved_ms = sdm_monotonic_ms();
   t->moved = downloaded + uploaded;
+  if (t->rc != 0 || (t->rc = check_exit()) != 0) return 1;
   if (t->request->cancel && atomic_load(t->request->cancel)) {
     t->rc = sdm_fail(SDM_CLOSED, "the store is closing");
   } else if (sdm_monotonic_ms() - t->moved_ms > t->target->timeout_ms) {
@@ -221,18 +253,22 @@ static int attempt(transfer *t, const char *url) {
   return rc;
 }
 
+/* A download that advances is resumed any number of times. */
 int s3_send(const s3_target *target, const char *url, sdm_object_request *r, sdm_buf *body) {
-  transfer t = {take_handle(), target, r, body, .moved_ms = sdm_monotonic_ms()};
-  if (!t.curl) return sdm_no_memory();
-  int rc = attempt(&t, url);
-  for (int n = 0; rc < 0 && t.retry && n + 1 < ATTEMPTS; n++) {
+  transfer t = {NULL, target, r, body, .rc = 0};
+  int rc = begin_request(&t.curl);
+  for (int failures = 0; rc == 0; rc = check_exit()) {
+    int64_t delivered = t.delivered;
     uint16_t jitter = 0;
-    sdm_random(&jitter, sizeof jitter);
-    int pause_ms = jitter % (BACKOFF_MS << n);
-    sdm_sleep(pause_ms / 1000.0);
     t.moved_ms = sdm_monotonic_ms();
     rc = attempt(&t, url);
+    failures = t.delivered > delivered ? 1 : failures + 1;
+    if (rc == 0 || !t.retry || failures == ATTEMPTS) break;
+    sdm_random(&jitter, sizeof jitter);
+    int pause_ms = jitter % (BACKOFF_MS << (failures - 1));
+    sdm_sleep(pause_ms / 1000.0);
   }
   return_handle(t.curl);
+  in_flight--;
   return rc;
 }
