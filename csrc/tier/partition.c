@@ -171,6 +171,19 @@ static int evict_expired(sdm_tier_partition *p) {
   return rc == 0 ? list_segments(p) : rc;
 }
 
+/* Segments that were uploaded before a failure are recorded, or a full or unreliable tier would
+** never get past the first batch. Returns 1 if there may be more, 0, or an error. */
+static int upload_and_publish(sdm_tier_partition *p, int64_t end) {
+  sdm_failure first = {0};
+  size_t count = p->manifest.count;
+  int rc = upload_batch(p, end);
+  if (p->manifest.count == count || rc == SDM_CLOSED || rc == SDM_TIMEOUT) return rc;
+  if (rc >= 0) return (rc = publish(p)) == 0 ? 1 : rc;
+  sdm_failure_note(&first, rc);
+  if (publish(p) == 0) evict_expired(p);
+  return sdm_failure_tell(&first);
+}
+
 /* It stops at the segments that were closed when it began, so that other partitions get a turn. */
 static int synchronize(sdm_tier_partition *p) {
   sdm_manifest *m = &p->manifest;
@@ -186,8 +199,7 @@ static int synchronize(sdm_tier_partition *p) {
   if (rc == 0 && !(current && confirmed)) rc = publish(p);
   /* A full tier needs this before the uploads. The second attempt reports a failure. */
   if (rc == 0 && m->count < count) sdm_tier_delete_orphans(p->session, p->dir, m);
-  while (rc == 0 && (rc = evict_expired(p)) == 0 && (rc = upload_batch(p, end)) > 0)
-    rc = publish(p);
+  while (rc == 0 && (rc = evict_expired(p)) == 0 && (rc = upload_and_publish(p, end)) == 1) rc = 0;
   if (rc != 0) return rc;
   p->deleting = true;
   rc = sdm_tier_delete_orphans(p->session, p->dir, m);

@@ -105,7 +105,17 @@ describe("a faulty tier", function()
     assert.same(before, f:maintain():keys())
   end)
 
-  if not fixture.on_s3 then return end
+  if not fixture.on_s3 then
+    return it("records the uploads that precede a failure", function()
+      local f = fixture.new():fill(1):maintain():fill(3)
+      local obstacle = f.root .. "/" .. f:keys("log$")[1]:match ".*/" .. disk.log(30)
+      fixture.sh("mkdir " .. obstacle)
+      assert.equal(1, f.store:maintain().failed)
+      assert.equal("remote remote remote local local", f:tiers())
+      assert(os.remove(obstacle))
+      assert.equal("0-39", offsets(f:maintain().topic))
+    end)
+  end
 
   it("finds an orphan on the second page of a listing", function()
     local f = fixture.new():fill(1):maintain()
@@ -121,6 +131,7 @@ describe("a faulty tier", function()
     local f = fixture.new(nil, { options = {
       ["remote.storage.s3.access.key.id"] = "hidden-id",
       ["remote.storage.s3.secret.access.key"] = "hidden-key",
+      ["remote.storage.s3.session.token"] = "hidden-token",
     } }):fill(1)
     local report = f.store:maintain()
     assert.same({ "unauthorized", 1 }, { report.code, f:stats().copy_errors })
