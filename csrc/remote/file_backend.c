@@ -105,19 +105,24 @@ static int perform(sdm_fs *fs, char *path, size_t root_size, sdm_object_request 
 
 static int create_root(sdm_fs *fs, const char *root) {
   int rc = fs->path_info(fs, root, &(sdm_file_info){0});
-  if (rc == SDM_NOT_FOUND) rc = fs->make_dir(fs, root);
+  if (rc == SDM_NOT_FOUND && (rc = fs->make_dir(fs, root)) == SDM_NOT_FOUND) {
+    return sdm_fail(SDM_UNAVAILABLE,
+                    "the parent directory of the remote tier %s does not exist; mount or create it",
+                    root);
+  }
   return rc == 0 ? sdm_fs_sync_parent(fs, root) : rc;
 }
 
 /* The pin keeps the request in the directory that has the marker, even if it is unmounted. */
 int sdm_file_backend_request(sdm_fs *fs, const char *root, sdm_object_request *r) {
   bool is_marker = strcmp(r->key, SDM_TIER_MARKER) == 0;
+  bool needs_marker = !is_marker && strcmp(r->key, SDM_TIER_TOPICS) != 0; /* See the claim. */
   sdm_fs *pinned = NULL;
   char *path = sdm_format("%s/%s", root, r->key);
   if (!path) return sdm_no_memory();
   int rc = is_marker && r->op == SDM_OBJECT_PUT ? create_root(fs, root) : 0;
   if (rc == 0) rc = sdm_fs_pin(fs, root, SDM_PIN_HOLD, &pinned);
-  if (rc == 0 && !is_marker)
+  if (rc == 0 && needs_marker)
     rc = sdm_fs_info_in(pinned, root, SDM_TIER_MARKER, &(sdm_file_info){0});
   if (rc == SDM_NOT_FOUND && !is_marker) {
     rc = sdm_fail(SDM_UNAVAILABLE, "the remote tier %s has no " SDM_TIER_MARKER "; is it mounted?",

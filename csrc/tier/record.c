@@ -127,3 +127,19 @@ int sdm_tier_marker_put(const sdm_objects *o, const sdm_tier_record *r) {
   sdm_buf_free(&text);
   return rc;
 }
+
+int sdm_tier_description_fetch(const sdm_objects *o, const char *name, sdm_topics_file *out) {
+  sdm_buf text = SDM_BUF_INIT;
+  if (strlen(name) != SDM_UUID_TEXT) return 0;
+  int rc = sdm_object_get(o, SDM_TIER_TOPICS, name, 1 << 20, &text);
+  if (rc == 0) rc = sdm_topics_decode(out, (char *)text.data, text.size);
+  for (size_t i = 0; rc == 0 && i < out->count; i++) {
+    const sdm_topic_entry *e = out->entries[i];
+    bool tiered = e->state == SDM_TOPIC_LIVE && sdm_config_is_tiered(&e->config);
+    if (!tiered || e->partitions > SDM_PARTITIONS_MAX) rc = sdm_fail(SDM_CORRUPT, "it is invalid");
+  }
+  sdm_buf_free(&text);
+  if (rc != 0) sdm_topics_free(out);
+  if (rc != SDM_CORRUPT) return rc;
+  return sdm_fail_within(rc, "the remote object " SDM_TIER_TOPICS "/%s: ", name);
+}

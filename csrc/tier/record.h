@@ -3,6 +3,7 @@
 #ifndef SDM_TIER_RECORD_H
 #define SDM_TIER_RECORD_H
 
+#include "catalog/topics_file.h"
 #include "remote/manifest.h"
 
 typedef enum sdm_tier_role {
@@ -43,6 +44,9 @@ int sdm_tier_record_write(sdm_fs *fs, const char *root, sdm_tier_record *r);
 /* Sets only the ids. Returns SDM_NOT_FOUND if the location has no marker. */
 int sdm_tier_marker_fetch(const sdm_objects *o, sdm_tier_record *out);
 int sdm_tier_marker_put(const sdm_objects *o, const sdm_tier_record *r);
+
+/* Reads topics/`name`. `out` stays empty if that is not the name of a description. */
+int sdm_tier_description_fetch(const sdm_objects *o, const char *name, sdm_topics_file *out);
 
 int sdm_tier_random_id(int64_t *out);
 

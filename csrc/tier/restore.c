@@ -138,19 +138,16 @@ static int restore_topic(restore *r, const sdm_topic_entry *e) {
 
 static int fetch_topic(restore *r, const char *name) {
   sdm_topics_file one = {0};
-  int rc = sdm_object_get(&r->objects, SDM_TIER_TOPICS, name, 1 << 20, &r->text);
-  if (rc == 0) rc = sdm_topics_decode(&one, (char *)r->text.data, r->text.size);
+  int rc = sdm_tier_description_fetch(&r->objects, name, &one);
   for (size_t i = 0; rc == 0 && i < one.count; i++) {
     const sdm_topic_entry *e = one.entries[i];
-    bool valid = sdm_topic_is_tiered(e) && e->partitions <= SDM_PARTITIONS_MAX;
-    rc = valid && !sdm_topics_find(&r->topics, e->name)
-             ? sdm_topics_add(&r->topics, e)
-             : sdm_fail(SDM_CORRUPT, "topic '%s' is invalid, or described twice", e->name);
+    rc = sdm_topics_find(&r->topics, e->name)
+             ? sdm_fail(SDM_CORRUPT, "the remote tier describes topic '%s' twice", e->name)
+             : sdm_topics_add(&r->topics, e);
+    r->topics.defaults = one.defaults;
   }
-  r->topics.defaults = one.defaults;
   sdm_topics_free(&one);
-  return rc == SDM_CORRUPT ? sdm_fail_within(rc, "the remote object " SDM_TIER_TOPICS "/%s: ", name)
-                           : rc;
+  return rc;
 }
 
 static int fetch_topics(restore *r, const char *url) {
@@ -158,9 +155,7 @@ static int fetch_topics(restore *r, const char *url) {
   int rc = sdm_tier_marker_fetch(&r->objects, &r->record);
   if (rc == SDM_NOT_FOUND) sdm_fail(rc, "%s is not a remote tier: it has no " SDM_TIER_MARKER, url);
   if (rc == 0) rc = sdm_object_list(&r->objects, SDM_TIER_TOPICS, &names);
-  for (size_t i = 0; rc == 0 && i < names.count; i++) {
-    if (strlen(names.items[i]) == SDM_UUID_TEXT) rc = fetch_topic(r, names.items[i]);
-  }
+  for (size_t i = 0; rc == 0 && i < names.count; i++) rc = fetch_topic(r, names.items[i]);
   sdm_names_clear(&names);
   sdm_remote_url(r->objects.remote, r->topics.defaults.remote_url);
   return rc;

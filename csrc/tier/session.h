@@ -5,7 +5,6 @@
 #include "catalog/store.h"
 #include "tier/record.h"
 
-#define SDM_TIER_TOPICS "topics"
 #define SDM_TIER_POLICY "sediment.policy"
 
 typedef struct sdm_tier_session {

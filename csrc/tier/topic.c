@@ -72,7 +72,7 @@ int sdm_tier_publish_topic(sdm_tier_session *t, const sdm_topic_entry *e) {
   int rc = describe(t, e, &d);
   if (rc != 0 || d.known->published == d.hash) return finish(&d, rc);
   sdm_uuid_encode(&e->id, id);
-  d.known->partitions = e->partitions;
+  if (d.known->partitions < e->partitions) d.known->partitions = e->partitions;
   d.known->published = 0;
   rc = sdm_tier_save_record(t);
   if (rc == 0) rc = withdraw_namesakes(t, d.known);

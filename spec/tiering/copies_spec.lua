@@ -46,6 +46,35 @@ describe("a second store on one tier", function()
     end)
   end
 
+  for name, change in pairs {
+    ["created a topic"] = function() f:fill(1, 0, f.store:topic("u", f.config)) end,
+    ["added partitions"] = function() assert(f.topic:alter { partitions = 2 }) end,
+    ["deleted the topic"] = function() assert(f.store:delete_topic "t") end,
+  } do
+    it("needs force to claim the tier after the original " .. name, function()
+      COPIES.backup(f, path)
+      change()
+      f:maintain().path = path
+      f:reopen()
+      assert.equal("fenced", select(3, f.store:claim_tier()))
+      assert(f.store:claim_tier { force = true })
+      f:fill(1, 0, f.store:topic("u", f.config)):maintain()
+      assert.equal(2, #assert(sediment.restore(f.url, path .. "2")))
+      assert(f.store:delete_topic "t" and f.store:delete_topic "u")
+      assert.same({ "sediment.tier" }, f:maintain():keys())
+    end)
+  end
+
+  it("claims a tier that has lost its marker, but not an empty location", function()
+    f:write "sediment.tier"
+    assert(f.store:claim_tier { force = true })
+    for _, key in ipairs(f:keys()) do f:write(key) end
+    assert.equal("unavailable", select(3, f.store:claim_tier { force = true }))
+    assert.same({}, f:keys())
+    assert(f.topic:delete_records(20) and f.store:claim_tier { force = true })
+    assert.equal("20-29", offsets(f:fill(1):maintain().topic))
+  end)
+
   it("cannot take the URL of another store", function()
     local before = f:fingerprint()
     local store, _, code =

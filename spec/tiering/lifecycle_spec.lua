@@ -80,6 +80,18 @@ describe("tiered storage", function()
     assert.equal("0-19", offsets(f:fill(1):maintain().topic))
   end)
 
+  it("keeps its URL when the new one is not its tier", function()
+    local f = fixture.new():fill(1):maintain()
+    local options = { options = { ["remote.storage.url"] = f.url .. "x" } }
+    assert.equal("unavailable", select(3, sediment.open(f.path, options)))
+    assert.same({ f.url, "0-9" }, { f.store:tier().url, offsets(f.topic) })
+  end)
+
+  it("does not create the parents of a directory, which may be a mount point", function()
+    local options = { ["remote.storage.url"] = "file://" .. support.foreign() .. "a/b" }
+    assert.equal("unavailable", select(3, sediment.open(support.path(), { options = options })))
+  end)
+
   it("compacts a topic that was tiered a moment ago", function()
     local f = fixture.new():fill(1):maintain():fill(2)
     assert(f.topic:alter {
@@ -125,6 +137,7 @@ describe("tiered storage", function()
   it("rejects invalid URLs without repeating them", function()
     local path = support.path()
     for _, url in ipairs { "ftp://secret", "file://secret", "s3://a:secret@b", "s3://", "/secret",
+      "file:///" .. path .. "/secret", "file://" .. path:gsub("/store$", "/./store/secret"),
       "file://" .. path .. "/secret", "file:///a\nsecret", "file:///" .. ("secret"):rep(1e5) } do
       local message = raised(sediment.open, path, { options = { ["remote.storage.url"] = url } })
       assert.matches("remote.storage.url", message)
