@@ -4,7 +4,7 @@
 
 #include "cleaner/pass.h"
 
-/* Fills p->map as far as it has room. *end becomes the offset that the pass cleans to, exclusive. */
+/* Fills p->map as far as it has room. The pass then cleans the offsets below *end. */
 int sdm_map_keys(sdm_pass *p, int64_t *end);
 
 #endif
