@@ -28,13 +28,28 @@ static size_t first_pending(const sdm_tier_partition *p) {
   return i;
 }
 
+/* A delayed request or a power failure can bring back any earlier manifest of this store. Such a
+** manifest has no segment and no deletion that the local one lacks. */
+static bool is_superseded(const sdm_manifest *remote, const sdm_manifest *local) {
+  for (size_t i = 0; i < remote->count; i++) {
+    const sdm_uploaded_segment *u = &remote->segments[i];
+    const sdm_uploaded_segment *ours = sdm_manifest_find(local, u->base_offset);
+    if (ours ? ours->objects[SDM_FILE_LOG].crc != u->objects[SDM_FILE_LOG].crc
+             : u->next_offset > local->log_start) {
+      return false;
+    }
+  }
+  return remote->log_start <= local->log_start;
+}
+
 /* A clone or an older state of this store has the same owner id, but not the same history. */
 static int check_remote_manifest(sdm_tier_partition *p) {
   const sdm_manifest *local = &p->manifest;
   sdm_manifest remote;
   int rc = sdm_manifest_fetch(&p->session->objects, p->dir, &remote);
   if (rc == SDM_CORRUPT && local->version != 0) rc = 0;
-  bool known = remote.version == local->version || remote.version == local->parent;
+  bool known = remote.version == local->version || remote.version == local->parent ||
+               is_superseded(&remote, local);
   if (rc == 1 && !known && remote.owner == p->session->record.owner && remote.count > 0) {
     rc = sdm_fail(SDM_FENCED,
                   "the remote tier has a newer manifest than %s: the store was cloned or "

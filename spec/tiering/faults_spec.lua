@@ -95,6 +95,16 @@ describe("a faulty tier", function()
     end)
   end
 
+  it("replaces an old manifest that a delayed request has brought back", function()
+    local f = fixture.new():fill(2):maintain()
+    local key = f:keys("manifest$")[1]
+    local old = f:read(key)
+    assert(f:fill(1):maintain().topic:delete_records(10))
+    f:maintain():write(key, old)
+    assert.equal("10-39", offsets(f:fill(1):maintain().topic))
+    assert.equal(disk.read(f.path .. "/t-0/sediment.manifest"), f:read(key))
+  end)
+
   it("removes orphaned objects and leaves foreign ones", function()
     local f = fixture.new():fill(1):maintain()
     local directory = f:keys("log$")[1]:match ".*/"
