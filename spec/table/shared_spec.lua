@@ -86,6 +86,16 @@ describe("a shared table", function()
     assert.same({ 2, 102 }, { state:get "key1", calls })
   end)
 
+  it("keeps about 2 MB of decoded JSON by default", function()
+    fill(10000, '{"id":1,"tags":["a","b"],"geo":{"x":1,"y":2},"roles":[{"a":1},{"b":2}]}')
+    local state = store:table("t", { shared = true, format = "json" })
+    collectgarbage()
+    local before = collectgarbage "count"
+    for i = 1, 10000 do assert(state:get("key" .. i)) end
+    collectgarbage()
+    assert.is_true(collectgarbage "count" - before < 2000)
+  end)
+
   it("does not return a modified value after a write to its key", function()
     local state = store:table("t", { shared = true, format = "json" })
     assert(state:put("a", { n = 1 }))

@@ -1,6 +1,8 @@
 -- A bounded cache of decoded values. An entry is used only for the same record, so it is never
 -- stale. Two generations approximate LRU without a list.
-local ENTRY_BYTES = 128
+
+-- Added to the size of key and value. A decoded table is much larger than its text.
+local ENTRY_BYTES, TABLE_BYTES = 128, 1024
 
 -- The offset alone is ambiguous across partitions, and in a cluster's recreated topic.
 local function matches(entry, bytes, offset)
@@ -8,7 +10,7 @@ local function matches(entry, bytes, offset)
 end
 
 ---@param decode function
----@param limit integer bytes of keys and encoded values
+---@param limit integer in bytes
 ---@return fun(value: string, key: string, partition: integer, offset: integer): any
 ---@return fun(key: string)|false evict
 return function(decode, limit)
@@ -22,7 +24,7 @@ return function(decode, limit)
     if not matches(entry, bytes, offset) then
       entry = { bytes, offset, decode(bytes, key, partition, offset) }
     end
-    local cost = ENTRY_BYTES + #key + #bytes
+    local cost = (type(entry[3]) == "table" and TABLE_BYTES or ENTRY_BYTES) + #key + #bytes
     if size + cost > limit / 2 then young, old, size = {}, young, 0 end
     young[key], size = entry, size + cost
     return entry[3]
