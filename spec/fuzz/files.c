@@ -127,7 +127,8 @@ static void table(const uint8_t *p, size_t size) {
   if (sdm_snapshot_head_decode(p, size, &h) < 0) return;
   for (uint32_t i = 0; i < h.partitions && i < 10; i++) (void)sdm_snapshot_place_at(&h, i);
   for (p += h.size; sdm_snapshot_entry_decode(p, end, &e); p += e.size) {
-    MUST(e.at == p && e.size > 0 && e.key >= p && e.key_size >= 0 && e.key + e.key_size == e.value && e.value < p + e.size);
+    MUST(e.at == p && e.size > 0 && e.key >= p && e.key_size >= 0 && e.key + e.key_size <= e.value && e.value < p + e.size);
+    MUST(e.key + e.key_size < e.value || (e.offset == -1 && e.timestamp == -1));      /* only they can lie between */
     MUST(sdm_snapshot_entry_decode(p, p + e.size, &again) && again.size == e.size);
     MUST(!sdm_snapshot_entry_decode(p, p + e.size - 1, &again));
   }
