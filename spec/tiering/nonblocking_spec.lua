@@ -58,12 +58,14 @@ describe("a read that must not block", function()
     while count < 140 do count = count + #assert(repeated(consumer.poll, consumer)) end
   end)
 
-  it("serves more readers at once than the cache has blocks", function()
-    local f, readers = large_segment(), {}
-    for offset = 0, 399, 2 do readers[offset] = f.topic:records { from = offset } end
+  it("serves readers that together need more blocks than the cache has", function()
+    local f, readers = fixture.new():fill(10, 900000):maintain(), {}
+    core.never_wait_for_tier(f.store)
+    for offset = 0, 99 do readers[offset] = f.topic:records { from = offset } end
     fixture.eventually(function()
       for offset, read in pairs(readers) do
         if read() == offset then readers[offset] = nil end
+        core.sleep_ms(1) -- The fetches finish between the calls, as in a busy worker.
       end
       return not next(readers)
     end)
