@@ -237,9 +237,9 @@ static void expire_within(block *b, int64_t ms) {
   b->expires_ms = smaller(b->expires_ms, sdm_monotonic_ms() + ms);
 }
 
-/* A call that will be repeated needs all its blocks at once, so it pins them. Many such calls would
-** evict each other's blocks for ever. The fuller the cache is, the more blocks a call must therefore
-** have already to fetch another. */
+/* A call that will be repeated needs all its blocks at once, so it pins them. Many such calls
+** could still evict each other's blocks for ever, so the fuller the cache is, the more blocks a
+** call must already have to fetch another. */
 static int postpone(const reading *r, int64_t index, bool loading) {
   cache *c = r->cache;
   int64_t now = sdm_monotonic_ms(), held = 0, others = 0;

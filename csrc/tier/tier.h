@@ -5,8 +5,8 @@
 #include "remote/request.h"
 #include "sediment.h"
 
-/* Saves remote.storage.url if the options have a new one. A directory is set up now, and a tier that
-** has moved is checked. A new S3 tier is not contacted before the first round. */
+/* Saves remote.storage.url if the options have a new one. A directory is set up now, and a tier
+** that has moved is checked. A new S3 tier is not contacted before the first round. */
 int sdm_tier_configure(sdm_store *s, const sdm_settings *options);
 
 /* Uploads, applies local retention, and deletes obsolete objects. A thorough round waits for any
