@@ -154,6 +154,7 @@ static int rewrite_all(sdm_pass *p, int64_t end, bool purge) {
   size_t count = 0;
   int rc = 0;
   p->merge_below = merge_limit(p);
+  p->output.syncs_early = p->two_threads;
   while (count < p->count && p->segments[count]->base_offset < end) count++;
   for (size_t i = 0, n; rc == 0 && i < count; i += n) {
     bool held = is_held(p, i);
