@@ -141,7 +141,8 @@ static int rename_one(retention *r, size_t i) {
 /* One that fails half-way is in the list still: the next to lock looks at the folder anew. */
 static int rename_oldest(retention *r, size_t n, sdm_retain_report *report) {
   for (size_t i = 0; i < n; i++) {
-    int rc = sdm_log_lock(r->log);
+    int rc = sdm_retired_make_way(r->log, r->segments[i]);
+    if (rc == 0) rc = sdm_log_lock(r->log);
     if (rc < 0) return rc;
     rc = sdm_log_sync_locked(r->log);
     if (rc == 0 && (rc = rename_one(r, i)) < 0) atomic_store(&r->log->control->unfinished, 1);

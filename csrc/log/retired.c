@@ -115,6 +115,11 @@ static int64_t time_to_retire(sdm_control *c, int64_t now) {
   return c->retired_ms;
 }
 
+int sdm_retired_make_way(sdm_log *l, const sdm_segment *s) {
+  bool taken = is_there(l, s->base_offset, SDM_FILE_LOG, ".deleted") && is_there(l, s->base_offset, SDM_FILE_LOG, "");
+  return taken ? sdm_segment_unlink(l->fs, l->dir, s->base_offset, ".deleted") : 0;
+}
+
 int sdm_retire(sdm_log *l, sdm_segment *s, int64_t now) {
   int rc = set_time(l, s->base_offset, "", time_to_retire(l->control, now));
   if (rc == SDM_NOT_FOUND) rc = 0;         /* a deletion that failed half-way goes on */

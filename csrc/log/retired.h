@@ -10,6 +10,10 @@ int sdm_retired_find(sdm_log *l, int64_t offset, sdm_segment **out, int64_t *nex
 /* Takes a segment's files out of the way: renamed to .deleted, their time set to now. Holds control->lock. */
 int sdm_retire(sdm_log *l, sdm_segment *s, int64_t now);
 
+/* Unlinks what an earlier compaction retired under the names of this live segment. Replacing those files in sdm_retire would stall appends.
+** Holds control->maintenance, but not control->lock. */
+int sdm_retired_make_way(sdm_log *l, const sdm_segment *s);
+
 /* Unlinks the files of segments that were retired before now - delay_ms; counts segments. Holds control->maintenance. */
 int sdm_retired_unlink(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments);
 

@@ -1,4 +1,5 @@
 /* With background work, an append neither syncs nor waits for another thread's sync. */
+#include "cleaner/retention.h"
 #include "log/open/open.h"
 #include "log/state.h"
 #include "log/write/deferred.h"
@@ -160,6 +161,30 @@ TEST(maintenance_never_syncs_under_the_append_lock) {
   watched = NULL;
   CHECK(syncs > 5);
   CHECK_INT(locked_syncs, 0);
+  fixture_end(&f);
+}
+
+/* Replacing a file frees the old one and writes the new one back, which takes as long as a sync. */
+static int checking_rename(sdm_fs *fs, const char *from, const char *to) {
+  if (watched->control->lock.word != 0)
+    CHECK_INT(real.path_info(fs, to, &(sdm_file_info){0}), SDM_NOT_FOUND);
+  return real.rename(fs, from, to);
+}
+
+TEST(retention_replaces_no_file_under_the_append_lock) {
+  fixture f;
+  sdm_retain_report report = {0};
+  begin(&f, false);
+  for (int i = 0; i < 3; i++) add_segment(&f);
+  fixture_swap(&f, 0, fixture_base(&f, 2));
+  CHECK(fixture_size(&f, "00000000000000000000.log.deleted") > 0);
+  watched = f.log;
+  f.fs.rename = checking_rename;
+  f.cfg.retention_bytes = 0;
+  CHECK_INT(sdm_retain(f.log, &f.cfg, f.now, &report), 0);
+  CHECK_INT(report.segments, 2);
+  f.fs.rename = real.rename;
+  watched = NULL;
   fixture_end(&f);
 }
 
