@@ -144,7 +144,7 @@ static double maximum(const double values[ROUNDS]) {
 int main(void) {
   double results[MODES][RESULTS][ROUNDS];
   if (workload_make(&w, "W1") < 0) bench_die("W1");
-  printf("| Topic | Million/s | p99.9 | Longest | Longest in any round | Fsyncs "
+  printf("| Topic | Million/s | p99.9 | Median of maxima | Overall maximum | Fsyncs "
          "|\n|---|---|---|---|---|---|\n");
   for (int n = 0; n < MODES * ROUNDS; n++)
     measure(&modes[n % MODES].config, results[n % MODES], n / MODES);

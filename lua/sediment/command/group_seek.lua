@@ -37,9 +37,8 @@ function seek.execute(given)
     return nil, "--topic, --partition and --dry-run require --seek", "usage"
   end
   if given.delete then return nil, "--seek cannot be combined with --delete", "usage" end
-  if not given.group or not given.topic[1] then
-    return nil, "--seek requires a group name and --topic", "usage"
-  end
+  if not given.group then return nil, "--seek requires a group name", "usage" end
+  if not given.topic[1] then return nil, "--seek requires --topic", "usage" end
   return stores.with(given, { readonly = given.dry_run }, function(store)
     local options = { topics = given.topic, partition = given.partition, dry_run = given.dry_run }
     local rows = { { "topic", "partition", "previous", "new", "lag" } }
