@@ -177,7 +177,7 @@ local function of_alteration(store, step)
   for _, name in ipairs(is_empty and {} or step.reset) do
     if name == "remote.storage.enable" then new[name] = false end
     local policy = DECIDES[name]
-    if policy == true or policy and has(new, policy) then
+    if policy == true or type(policy) == "string" and has(new, policy) then
       list[#list + 1] = ("resetting %s may delete records that '%s' retains"):format(
         name, text.value(old[name]))
     end
