@@ -63,6 +63,7 @@ TEST(a_failed_roll_leaves_no_empty_segment) {
     fixture_begin(&f);
     fixture_open(&f);
     fixture_add(&f, 1);
+    f.log->capacity = f.log->count; /* so that listing the new segment allocates too */
     countdown = nth;
     sdm_set_allocator(fail_one_allocation, &countdown);
     int rc = sdm_log_roll(f.log, f.now, &(int64_t){0});
