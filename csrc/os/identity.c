@@ -6,8 +6,6 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/xxh.h"
-
 /* Inode numbers repeat across file systems, so the creation time is added. */
 static uint64_t creation_time(int fd) {
   enum { BTIME = 0x800 };
@@ -31,16 +29,15 @@ static uint64_t subvolume(int fd) {
   return id;
 }
 
-int sdm_directory_identity(sdm_fs *fs, const char *path, int64_t *out) {
+int sdm_directory_identity(sdm_fs *fs, const char *path, sdm_identity *out) {
   sdm_file_info info = {0};
   sdm_file *f;
   int rc = fs->path_info(fs, path, &info);
-  uint64_t facts[3] = {info.inode};
+  *out = (sdm_identity){.inode = info.inode};
   if (rc == 0 && fs->descriptor && (rc = fs->open(fs, path, SDM_OPEN_DIRECTORY, &f)) == 0) {
-    facts[1] = creation_time(fs->descriptor(f));
-    facts[2] = subvolume(fs->descriptor(f));
+    out->created = creation_time(fs->descriptor(f));
+    out->subvolume = subvolume(fs->descriptor(f));
     fs->close(f);
   }
-  *out = (int64_t)sdm_hash64(facts, sizeof facts);
   return rc;
 }

@@ -4,7 +4,11 @@
 
 #include "os/fs.h"
 
-/* The number survives renames, bind mounts and reboots. A block-level clone shares it. */
-int sdm_directory_identity(sdm_fs *fs, const char *path, int64_t *out);
+typedef struct sdm_identity {
+  uint64_t inode, created, subvolume;
+} sdm_identity;
+
+/* It survives renames, bind mounts and reboots. A block-level clone shares it. */
+int sdm_directory_identity(sdm_fs *fs, const char *path, sdm_identity *out);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "config/config.h"
+#include "base/xxh.h"
 #include "os/identity.h"
 #include "remote/lines.h"
 
@@ -83,6 +84,13 @@ int sdm_tier_record_encode(const sdm_tier_record *r, sdm_buf *out) {
   return rc == 0 ? sdm_lines_add_checksum(out) : rc;
 }
 
+static int hash_identity(sdm_fs *fs, const char *path, int64_t *out) {
+  sdm_identity identity;
+  int rc = sdm_directory_identity(fs, path, &identity);
+  *out = (int64_t)sdm_hash64(&identity, sizeof identity);
+  return rc;
+}
+
 /* A store that cannot prove its role is a copy. */
 int sdm_tier_record_read(sdm_fs *fs, const char *root, sdm_tier_record *out) {
   char *path = sdm_format("%s/" SDM_TIER_MARKER, root), *text = NULL;
@@ -90,7 +98,7 @@ int sdm_tier_record_read(sdm_fs *fs, const char *root, sdm_tier_record *out) {
   int64_t directory = 0;
   *out = (sdm_tier_record){0};
   int rc = path ? sdm_fs_read_all(fs, path, SIZE_MAX_BYTES, &text, &size) : sdm_no_memory();
-  if (rc == 0) rc = sdm_directory_identity(fs, root, &directory);
+  if (rc == 0) rc = hash_identity(fs, root, &directory);
   if (rc == 0) rc = sdm_tier_record_decode(text, size, out);
   if (out->directory != directory) out->role = SDM_ROLE_COPY;
   sdm_free(text);
@@ -100,7 +108,7 @@ int sdm_tier_record_read(sdm_fs *fs, const char *root, sdm_tier_record *out) {
 
 int sdm_tier_record_write(sdm_fs *fs, const char *root, sdm_tier_record *r) {
   sdm_buf text = SDM_BUF_INIT;
-  int rc = sdm_directory_identity(fs, root, &r->directory);
+  int rc = hash_identity(fs, root, &r->directory);
   if (rc == 0) rc = sdm_tier_record_encode(r, &text);
   if (rc == 0) rc = sdm_fs_replace(fs, root, SDM_TIER_MARKER, text.data, text.size);
   sdm_buf_free(&text);

@@ -1,4 +1,4 @@
-#include "os/stamp.h"
+#include "log/stamp.h"
 
 #include "base/clock.h"
 #include "base/xxh.h"
