@@ -135,8 +135,8 @@ int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e) {
   return sdm_table_file_corrupt(f);
 }
 
-void sdm_table_prefetch(const sdm_table_file *f, const void *key, size_t size) {
-  __builtin_prefetch((const void *)&f->slots[home_slot(f, hash_key(f, key, size))]);
+const void *sdm_table_home(const sdm_table_file *f, const void *key, size_t size) {
+  return (const void *)&f->slots[home_slot(f, hash_key(f, key, size))];
 }
 
 int sdm_table_clear_slots(sdm_table_file *f) {

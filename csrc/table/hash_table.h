@@ -11,6 +11,7 @@
 enum {
   SDM_TABLE_NO_ROOM = 2,        /* a result: the file must be rewritten first */
   SDM_TABLE_STEP = 256 << 10,   /* the work done under the lock at a time, in bytes */
+  SDM_TABLE_GROUP = 32,         /* the entries whose slots are prefetched together */
   SDM_TABLE_ENTRY_COST = 128,   /* the work per entry, in addition to its size */
   SDM_TABLE_ENTRY_OVERHEAD = 40 /* the most that an entry adds to its key and value */
 };
@@ -36,8 +37,13 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
 /* Returns 1 if the entry is the newest of its key, 0 if not, or SDM_CORRUPT. */
 int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e);
 
-/* Starts loading the key's slot into the cache. */
-void sdm_table_prefetch(const sdm_table_file *f, const void *key, size_t size);
+/* The address of the first slot that the key may be in, for prefetching. */
+const void *sdm_table_home(const sdm_table_file *f, const void *key, size_t size);
+
+/* A prefetch that misses the TLB stalls the processor. Adjacent ones share that wait. */
+static inline void sdm_table_prefetch_all(const void *const *slots, int count) {
+  for (int i = 0; i < count; i++) __builtin_prefetch(slots[i]);
+}
 
 /* Clears some slots of a new file. Returns 1 when all are done, 0 if not, or an error. */
 int sdm_table_clear_slots(sdm_table_file *f);

@@ -1,6 +1,6 @@
 #include "table/rewrite.h"
 
-enum { SLOTS_MIN = 128, HEAP_MIN = 1 << 20, WASTE_MIN = 256 << 10, PREFETCH = 16 };
+enum { SLOTS_MIN = 128, HEAP_MIN = 1 << 20, WASTE_MIN = 256 << 10 };
 
 /* A table that is being built grows faster, since nobody reads it yet. */
 static uint64_t slots_for(const sdm_table_state *s) {
@@ -29,17 +29,20 @@ static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_
 }
 
 static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t *work) {
-  sdm_table_entry group[PREFETCH];
+  sdm_table_entry group[SDM_TABLE_GROUP];
+  const void *old_slots[SDM_TABLE_GROUP], *new_slots[SDM_TABLE_GROUP];
   uint64_t position = to->state.copied;
   int count = 0, rc = 0;
-  while (count < PREFETCH && position < from->state.heap_used && *work < SDM_TABLE_STEP) {
-    sdm_table_entry *e = &group[count++];
+  while (count < SDM_TABLE_GROUP && position < from->state.heap_used && *work < SDM_TABLE_STEP) {
+    sdm_table_entry *e = &group[count];
     if ((rc = sdm_table_entry_at(from, position, e)) != 0) return rc;
-    sdm_table_prefetch(from, e->key, (size_t)e->key_size);
-    sdm_table_prefetch(to, e->key, (size_t)e->key_size);
+    old_slots[count] = sdm_table_home(from, e->key, (size_t)e->key_size);
+    new_slots[count++] = sdm_table_home(to, e->key, (size_t)e->key_size);
     position += e->size;
     *work += SDM_TABLE_ENTRY_COST + e->size;
   }
+  sdm_table_prefetch_all(old_slots, count);
+  sdm_table_prefetch_all(new_slots, count);
   for (int i = 0; rc == 0 && i < count; i++) rc = copy_entry(from, to, &group[i]);
   return rc;
 }

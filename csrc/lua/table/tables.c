@@ -20,7 +20,7 @@ static int table_append(lua_State *L) {
   int rc = sdml_gather_one(L, &t->gathered, now, &w.record, &o);
   if (rc != 0) return sdml_fail(L, rc);
   if (m && m->table->file && w.record.key) {
-    sdm_table_prefetch(m->table->file, w.record.key, (size_t)w.record.key_size);
+    __builtin_prefetch(sdm_table_home(m->table->file, w.record.key, (size_t)w.record.key_size));
   }
   w.partition = o.partition;
   w.flags = o.flags;

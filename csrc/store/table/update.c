@@ -2,12 +2,22 @@
 ** partition is current only at or past the cleaned end. */
 #include "store/table/update.h"
 
+#include <string.h>
+
 #include "log/read/reader.h"
 #include "store/topic.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
 
-enum { READER_COST = SDM_TABLE_STEP / 16 };
+enum { READER_COST = SDM_TABLE_STEP / 16, GROUP_BYTES = 4096 };
+
+/* Records whose slots are prefetched together. They are copies, since a read invalidates them. */
+typedef struct group {
+  int count;
+  int64_t used;
+  sdm_record records[SDM_TABLE_GROUP];
+  uint8_t bytes[GROUP_BYTES];
+} group;
 
 typedef struct update {
   sdm_topic *topic;
@@ -92,16 +102,52 @@ static int open_reader(sdm_table *t, update *u, sdm_log *log, int64_t from, int6
   return sdm_reader_open(log, from, to, SDM_READ_NO_WAIT, &t->reader); /* It holds the lock. */
 }
 
+static int apply_group(sdm_table *t, uint32_t index, sdm_table_partition *p, group *g) {
+  const void *slots[SDM_TABLE_GROUP];
+  int count = g->count, rc = 0;
+  g->count = 0;
+  g->used = 0;
+  for (int i = 0; i < count; i++) {
+    const sdm_record *r = &g->records[i];
+    slots[i] = r->key_size < 0 ? NULL : sdm_table_home(t->file, r->key, (size_t)r->key_size);
+  }
+  sdm_table_prefetch_all(slots, count);
+  for (int i = 0; rc == 0 && i < count; i++) rc = sdm_table_apply(t, index, p, &g->records[i]);
+  return rc;
+}
+
+static const void *keep(group *g, const void *bytes, int32_t size) {
+  if (size <= 0) return bytes;
+  g->used += size;
+  return memcpy(g->bytes + g->used - size, bytes, (size_t)size);
+}
+
+/* Returns false if the group must be applied before the next read. */
+static bool add_to_group(group *g, const sdm_record *r) {
+  sdm_record *copy = &g->records[g->count++];
+  *copy = *r;
+  if (g->count == SDM_TABLE_GROUP || g->used + r->key_size + r->value_size >= GROUP_BYTES) {
+    return false;
+  }
+  copy->key = keep(g, r->key, r->key_size);
+  copy->value = keep(g, r->value, r->value_size);
+  return true;
+}
+
 static int read_records(sdm_table *t, update *u, sdm_table_partition *p) {
   sdm_table_progress *progress = u->progress;
   sdm_record r;
-  int rc;
-  while ((rc = sdm_reader_next(t->reader, &r)) == 1) {
-    rc = sdm_table_apply(t, progress->partition, p, &r);
+  group g;
+  int rc, status;
+  g.count = 0;
+  g.used = 0;
+  while ((status = sdm_reader_next(t->reader, &r)) == 1) {
+    if (!add_to_group(&g, &r) && (rc = apply_group(t, progress->partition, p, &g)) != 0) return rc;
     u->budget -= (int64_t)SDM_TABLE_ENTRY_COST + r.key_size + r.value_size + r.headers_size;
-    if (rc != 0 || u->budget <= 0) return rc;
+    if (u->budget <= 0) break;
   }
-  if (rc < 0) return rc;
+  if ((rc = apply_group(t, progress->partition, p, &g)) != 0) return rc;
+  if (status != 0) return status < 0 ? status : 0;
   p->position = sdm_reader_position(t->reader);
   /* An open transaction ends the read early. */
   if (t->reader_end >= progress->target) progress->target = p->position;
