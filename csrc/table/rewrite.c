@@ -1,6 +1,7 @@
 #include "table/rewrite.h"
 
 enum { SLOTS_MIN = 128, HEAP_MIN = 1 << 20, WASTE_MIN = 256 << 10 };
+enum { GROWTH_STEP = 8, GROWTH_MAX = 10 }; /* The margin absorbs changes in the estimate. */
 
 /* A table that is being built grows faster, since nobody reads it yet. */
 static uint64_t slots_for(const sdm_table_state *s) {
@@ -12,9 +13,28 @@ void sdm_table_choose_size(const sdm_table_state *s, uint64_t extra_bytes, sdm_t
   h->heap_limit = HEAP_MIN + 4 * (s->live_bytes + extra_bytes);
 }
 
+/* The later records may all repeat keys, so one rewrite makes room for only a multiple of the keys
+** seen. The sizes are counted down from the estimate, which keeps the last copy small. */
+bool sdm_table_presize(const sdm_table_state *s, double fraction_read, sdm_table_header *h) {
+  bool keys_repeat = s->keys <= s->changes / 4 * 3;
+  if (s->ready || fraction_read <= 0 || keys_repeat) return false;
+  double growth = 1 / fraction_read, slots_per_key = 2;
+  while (growth > GROWTH_MAX) {
+    growth /= GROWTH_STEP;
+    slots_per_key = 1 / 0.7; /* The next rewrite starts when it has grown that much. */
+  }
+  double slots = (double)s->keys * growth * slots_per_key;
+  if (slots <= (double)h->slot_count) return false;
+  h->slot_count = SLOTS_MIN + (uint64_t)slots / 2 * 2;
+  h->heap_limit += (uint64_t)((double)s->live_bytes * growth * 2);
+  return true;
+}
+
 /* The thresholds leave room for the writes that arrive during the rewrite. */
 bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s) {
-  uint64_t size = h->slot_count * 8 + s->heap_used, needed = slots_for(s) * 8 + s->live_bytes;
+  bool presized = !s->ready && h->slot_count > slots_for(s); /* Its spare slots are not waste. */
+  uint64_t slots = presized ? slots_for(s) : h->slot_count;
+  uint64_t size = slots * 8 + s->heap_used, needed = slots_for(s) * 8 + s->live_bytes;
   return s->next_seed != 0 || s->slots_used > h->slot_count / 10 * 7 ||
          s->heap_used > h->heap_limit / 4 * 3 || size > needed / 20 * 29 + WASTE_MIN;
 }

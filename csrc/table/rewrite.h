@@ -11,6 +11,9 @@
 /* Sets the slot count and heap limit for the keys of `s`, and an entry of `extra_bytes`. */
 void sdm_table_choose_size(const sdm_table_state *s, uint64_t extra_bytes, sdm_table_header *h);
 
+/* Enlarges those sizes for the keys that a build has yet to read. Returns whether it did. */
+bool sdm_table_presize(const sdm_table_state *s, double fraction_read, sdm_table_header *h);
+
 bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s);
 
 /* Returns 1 when `to` can replace `from`, 0 if more remains, SDM_TABLE_NO_ROOM or an error. */

@@ -166,8 +166,13 @@ static int start_rewrite(sdm_table *t) {
   sdm_table_header h = t->file->header;
   if (h.partitions < t->identity.partitions) h.partitions = t->identity.partitions;
   sdm_table_choose_size(&t->file->state, t->extra_bytes, &h);
+  bool presized = !t->short_of_space && sdm_table_presize(&t->file->state, t->fraction_read, &h);
   assign(&t->next, NULL);
   int rc = sdm_table_file_create(t->store->env.fs, t->next_path, &h, &t->next);
+  if (rc < 0 && presized) {
+    t->short_of_space = true;
+    return SDM_TABLE_NO_ROOM;
+  }
   if (rc == 0) rc = check_topic_exists(t);
   if (rc != 0) return rc;
   t->file->state.next_seed = t->next->header.seed;
@@ -237,13 +242,21 @@ static int lock(sdm_table *t, bool wait) {
   return rc;
 }
 
+/* An unfinished build serves nobody, and would keep the space from the log. It may have been
+** presized, so it gets one more try without that. */
+static int abandon_build(sdm_table *t) {
+  bool retry = !t->short_of_space && t->fraction_read > 0;
+  t->short_of_space = true;
+  t->retry_ms = 0;
+  return remove_files(t) == 0 && retry ? SDM_TABLE_MORE : SDM_DISK_FULL;
+}
+
 int sdm_table_step(sdm_table *t, bool wait, sdm_table_change *change, void *context) {
   int rc = lock(t, wait);
   if (rc != 0) return rc;
   rc = step_locked(t, change, context);
   if (t->file && t->file->corrupt) rc = sdm_table_discard(t, sdm_table_file_corrupt(t->file));
-  /* An unfinished build serves nobody, and would keep the space from the log. */
-  if (rc == SDM_DISK_FULL && t->file && !t->file->state.ready) remove_files(t);
+  if (rc == SDM_DISK_FULL && t->file && !t->file->state.ready) rc = abandon_build(t);
   sdm_shared_mutex_unlock(mutex_of(t));
   if (rc < 0) t->full = false; /* A smaller change may still succeed. */
   return rc;

@@ -28,6 +28,8 @@ typedef struct sdm_table { /* for one thread at a time */
   bool full;                 /* nothing can be applied before `file` is rewritten */
   uint64_t extra_bytes;      /* the record that did not fit */
   int64_t retry_ms;          /* no optional rewrite starts before this monotonic time */
+  double fraction_read;      /* of the log, by the build; an estimate, or 0 if unknown */
+  bool short_of_space;       /* this handle no longer presizes files */
   int discards;              /* rebuilds since the table was last current */
   bool built;                /* this handle has taken part in a build */
   sdm_failure note;          /* why it last discarded a file */

@@ -64,6 +64,20 @@ describe("a deployed shared table", function()
       io.write(assert(state:update()) and state:count())]], disk_of "64m"))
   end)
 
+  -- The first records suggest 200,000 keys, whose slots take 3.2 MB.
+  for _, room in ipairs { 4100000, 5000000, 5600000 } do
+    it("is built in " .. room .. " bytes although its estimated size does not fit", function()
+      assert.equal("26000\tnil", box:lua([[store = open() topic = store:topic("t", {})
+        for i = 1, 200000 do assert(topic:append(i % 26000, i > 26000 and "" or "v")) end
+        assert(store:close())
+        store = open()
+        os.execute "head -c ]] .. room .. [[ /dev/zero > store/room" ]] .. EXHAUST .. [[
+        os.remove "store/room"
+        state = assert(store:table("t", { shared = true }))
+        print(state:count(), state:stats().note_code)]], disk_of "32m"))
+    end)
+  end
+
   it("frees the space of a build that fills the disk", function()
     local program = 'store = open() topic = store:topic("t", {}) ' .. FILL:format(20000) .. [[
       state = assert(store:table("t", { shared = true }))

@@ -155,6 +155,13 @@ static int read_records(sdm_table *t, update *u, sdm_table_partition *p) {
   return 0;
 }
 
+/* Assumes that the partitions are alike, because opening them all would make a long step. */
+static double fraction_read(const sdm_table *t, const update *u, const sdm_table_partition *p) {
+  double offsets = (double)(t->reader_end - p->start) + 1;
+  double part = (double)(p->position - p->start) / offsets;
+  return (u->progress->partition + part) / t->identity.partitions;
+}
+
 static int update_partition(sdm_table *t, update *u) {
   sdm_table_progress *progress = u->progress;
   sdm_table_partition p;
@@ -170,6 +177,7 @@ static int update_partition(sdm_table *t, update *u) {
     if (u->budget <= 0) return SDM_TABLE_MORE;
     rc = open_reader(t, u, log, p.position, b.log_end_offset);
     if (rc == 0) rc = read_records(t, u, &p);
+    t->fraction_read = fraction_read(t, u, &p);
     if (rc == 0) continue;
     if (rc == SDM_WOULD_BLOCK) return SDM_TABLE_LOCKED;
     close_reader(t);

@@ -1,0 +1,76 @@
+local core = require "sediment.core"
+local of = require "state"
+local steps = require "sediment.table.shared.steps"
+local support = require "support"
+
+describe("building a shared table", function()
+  local path, store, topic
+  before_each(function() path, store, topic = of.begin() end)
+  after_each(support.cleanup)
+
+  local function fill(records, keys, partitions)
+    for first = 0, records - 1, 1000 do
+      local batch = {}
+      for i = 1, 1000 do batch[i] = { key = "k" .. (first + i) % keys, value = "value" } end
+      assert(topic:append_batch(batch, { partition = first / 1000 % (partitions or 1) }))
+    end
+  end
+
+  -- Returns the hash seed, which identifies the file, and the file's size.
+  local function inspect()
+    local file = assert(io.open(path .. "/" .. of.snapshots(path)[1], "rb"))
+    local seed, size = file:read(64):sub(57), file:seek "end"
+    file:close()
+    return seed, size
+  end
+
+  -- Returns the bytes of the files that were replaced, the largest size, and the final size.
+  local function build()
+    local map = assert(core.map_open(topic))
+    local replaced, largest, seed, size = 0, 0, nil, 0
+    local status, id, p, target
+    repeat
+      status, id, p, target = assert(map:step(true, id, p, target))
+      local old_seed, old_size = seed, size
+      seed, size = inspect()
+      if seed ~= old_seed then replaced = replaced + old_size end
+      largest = math.max(largest, size)
+    until status == steps.DONE
+    map:close()
+    return replaced, largest, size
+  end
+
+  local function count() return assert(store:table("t", { shared = true })):count() end
+
+  for _, case in ipairs { { 40000, 1 }, { 60000, 1 }, { 90000, 1 }, { 160000, 4 } } do
+    local keys, partitions = case[1], case[2]
+    it(("copies few of %d distinct keys in %d partitions"):format(keys, partitions), function()
+      topic:alter { partitions = partitions }
+      fill(keys, keys, partitions)
+      local replaced, _, size = build()
+      assert.is_true(replaced < size / 3)
+      assert.is_true(size < 55 * keys)
+      assert.equal(keys, count())
+    end)
+  end
+
+  for _, keys in ipairs { 1000, 4000, 26000 } do
+    it(("sizes the file for %d keys that a long log repeats"):format(keys), function()
+      fill(200000, keys)
+      local _, largest, size = build()
+      assert.is_true(largest < 220 * keys + 350000)
+      assert.is_true(size < 75 * keys + 350000)
+      assert.equal(keys, count())
+    end)
+  end
+
+  it("applies records of all sizes in order", function()
+    for i = 1, 3000 do
+      local key = ("k"):rep(i % 200)
+      local value = i % 7 > 0 and ("%d,"):format(i):rep(i % 13 == 0 and i % 1500 or i % 40) or nil
+      assert(topic:append(key, value))
+    end
+    local shared = assert(store:table("t", { shared = true }))
+    assert.is_true(of.contents(shared) == of.contents(assert(store:table "t")))
+  end)
+end)
