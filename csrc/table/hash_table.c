@@ -142,11 +142,14 @@ const void *sdm_table_home(const sdm_table_file *f, const void *key, size_t size
 int sdm_table_clear_slots(sdm_table_file *f) {
   uint64_t index = f->state.slots_cleared, end = index + SDM_TABLE_STEP / sizeof *f->slots;
   if (index == f->header.slot_count) return 1;
-  for (; index < end && index < f->header.slot_count; index++) {
+  if (end > f->header.slot_count) end = f->header.slot_count;
+  int rc = sdm_table_allocate_slots(f, index, end);
+  if (rc < 0) return rc;
+  for (; index < end; index++) {
     atomic_store_explicit(&f->slots[index], seal_slot(index, 0), memory_order_relaxed);
   }
   f->state.slots_cleared = index;
-  int rc = sdm_table_commit(f);
+  rc = sdm_table_commit(f);
   return rc < 0 ? rc : index == f->header.slot_count;
 }
 

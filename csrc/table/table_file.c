@@ -128,6 +128,11 @@ int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes) {
   return 0;
 }
 
+int sdm_table_allocate_slots(sdm_table_file *f, uint64_t from, uint64_t to) {
+  uint64_t start = slots_start(&f->header);
+  return f->file->fs->allocate(f->file, (int64_t)(start + from * 8), (int64_t)(start + to * 8));
+}
+
 sdm_table_file *sdm_table_file_ref(sdm_table_file *f) {
   f->refs++;
   return f;
@@ -172,7 +177,9 @@ static int initialize(sdm_table_file *f, const sdm_table_header *header) {
   sdm_file_info info = {0};
   *h = *header;
   if (!has_valid_sizes(h)) return sdm_fail(SDM_TOO_LARGE, "%s would be too large", f->file->path);
-  int rc = f->file->fs->allocate(f->file, 0, (int64_t)heap_start(h));
+  /* The slots stay a hole until they are cleared, because reserving them all takes too long. */
+  int rc = f->file->fs->allocate(f->file, 0, (int64_t)slots_start(h));
+  if (rc == 0) rc = sdm_table_allocate_slots(f, h->slot_count - 1, h->slot_count);
   if (rc == 0) rc = f->file->fs->info(f->file, &info);
   if (rc == 0) rc = sdm_random(&h->seed, sizeof h->seed);
   if (rc == 0) rc = map(f, true);

@@ -101,5 +101,6 @@ int sdm_table_load(sdm_table_file *f);
 int sdm_table_commit(sdm_table_file *f);
 int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_table_partition *p);
 int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes);
+int sdm_table_allocate_slots(sdm_table_file *f, uint64_t from, uint64_t to);
 
 #endif

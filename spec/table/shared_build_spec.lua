@@ -1,5 +1,6 @@
 local core = require "sediment.core"
 local of = require "state"
+local scripts = require "scripts"
 local steps = require "sediment.table.shared.steps"
 local support = require "support"
 
@@ -63,6 +64,20 @@ describe("building a shared table", function()
       assert.equal(keys, count())
     end)
   end
+
+  it("reserves disk space a little at a time", function()
+    fill(200000, 200000)
+    local map, used = assert(core.map_open(topic)), 0
+    local status, id, p, target
+    repeat
+      status, id, p, target = assert(map:step(true, id, p, target))
+      local before = used
+      used = tonumber(scripts.shell("LC_ALL=C du -kc " .. scripts.quote(path) .. "/*.shared*")
+        :match "(%d+)%s+total")
+      assert.is_true(used - before < 1500)
+    until status == steps.DONE
+    map:close()
+  end)
 
   it("applies records of all sizes in order", function()
     for i = 1, 3000 do
