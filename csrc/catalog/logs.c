@@ -32,6 +32,14 @@ static sdm_log *find(sdm_store *s, const sdm_uuid *id, int32_t partition) {
   return NULL;
 }
 
+/* The kernel searches a file's locks in a list, so a lock for each of many topics would make opening quadratic. One lock for all of them would
+** keep others from recovering a partition, so it is taken only if none needs that. */
+static void merge_locks(sdm_store *s) {
+  enum { MANY = 128 };
+  if (s->claims_all || s->topics.count < MANY || s->log_count < MANY) return;
+  if (s->control && atomic_load(&s->control->recovered)) s->claims_all = sdm_log_claim_all(&s->env);
+}
+
 static int add(sdm_store *s, const sdm_uuid *id, sdm_log *l) {
   sdm_open_log *logs = sdm_grown(s->logs, s->log_count, &s->log_capacity, sizeof *logs);
   if (!logs) return sdm_no_memory();
@@ -39,6 +47,7 @@ static int add(sdm_store *s, const sdm_uuid *id, sdm_log *l) {
   size_t i = locate(s, id, l->partition);
   memmove(&logs[i + 1], &logs[i], (s->log_count++ - i) * sizeof *logs);
   logs[i] = (sdm_open_log){*id, l};
+  merge_locks(s);
   return 0;
 }
 

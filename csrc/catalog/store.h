@@ -30,6 +30,7 @@ typedef struct sdm_store_control {         /* sediment.control in the root */
   sdm_shared_mutex topics_lock;            /* sediment.topics */
   _Atomic uint64_t topics_generation;      /* of sediment.topics: others look again when it differs from theirs */
   _Atomic uint32_t topics_doubtful;        /* 1: saving it failed, so what it says may not be durable */
+  _Atomic uint32_t recovered;              /* 1: the first writer could open every partition, or is still at it */
   _Atomic uint64_t leader, heartbeat;      /* election.h: a ticket and a counter */
   _Atomic int64_t retained_ms, compacted_ms;       /* catch_up.h; 0: no schedule. They outlast the incarnation */
   uint64_t file_inode;                     /* distinguishes the page from a copy of it */
@@ -73,6 +74,7 @@ struct sdm_store {
   sdm_options options;
   bool own_remote_url;                     /* a read-only open has overridden the saved one */
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
+  bool claims_all;                         /* sdm_log_claim_all has succeeded */
   sdm_open_log *logs;                      /* ascending by topic id, then partition */
   size_t log_count, log_capacity;
 };

@@ -59,6 +59,7 @@ struct sdm_fs {
   int (*quick_info)(sdm_file *f, sdm_file_info *out);                           /* size and links only; cheap enough to precede each write */
   int (*set_modified)(sdm_file *f, int64_t ms);                                 /* another user's file can only advance to the system time */
   int (*lock)(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait);        /* OFD lock of one byte; SDM_LOCKED without wait */
+  int (*share_range)(sdm_file *f, int64_t first, int64_t count);                /* a shared lock, without waiting; NULL on a simulated disk */
   int (*probe_lock)(sdm_file *f, int64_t first, int64_t count);                 /* the sdm_lock_mode that another descriptor holds there */
   int (*map)(sdm_file *f, size_t size, bool writable, void **out);              /* shared; may reach the disk at any time in any order */
   int (*map_sync)(sdm_file *f, void *map, size_t size);

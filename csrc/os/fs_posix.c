@@ -194,15 +194,18 @@ static int posix_set_modified(sdm_file *f, int64_t ms) {
   return errno == EPERM ? touch_if_older(f, ms) : sdm_fail_errno(errno, "set the time of %s", f->path);
 }
 
-static int posix_lock(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait) {
+static int lock_range(sdm_file *f, int64_t first, int64_t count, sdm_lock_mode mode, bool wait) {
   static const short types[] = {F_UNLCK, F_RDLCK, F_WRLCK};
-  struct flock l = {.l_type = types[mode], .l_whence = SEEK_SET, .l_start = (off_t)byte, .l_len = 1};
+  struct flock l = {.l_type = types[mode], .l_whence = SEEK_SET, .l_start = (off_t)first, .l_len = (off_t)count};
   int rc;
   UNINTERRUPTED(rc, fcntl(fd_of(f), wait ? F_OFD_SETLKW : F_OFD_SETLK, &l));
   if (rc == 0) return 0;
   if (errno == EAGAIN || errno == EACCES) return sdm_fail(SDM_LOCKED, "%s is locked by another process", f->path);
   return sdm_fail_errno(errno, "lock %s (a store needs a file system with OFD locks, such as ext4, XFS, Btrfs or tmpfs)", f->path);
 }
+
+static int posix_lock(sdm_file *f, int64_t byte, sdm_lock_mode mode, bool wait) { return lock_range(f, byte, 1, mode, wait); }
+static int posix_share_range(sdm_file *f, int64_t first, int64_t count) { return lock_range(f, first, count, SDM_LOCK_SHARED, false); }
 
 static int posix_probe_lock(sdm_file *f, int64_t first, int64_t count) {
   struct flock l = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = (off_t)first, .l_len = (off_t)count};
@@ -344,7 +347,7 @@ static sdm_fs posix = {
   .allocate = posix_allocate, .info = posix_info, .set_modified = posix_set_modified, .lock = posix_lock, .map = posix_map,
   .map_sync = posix_map_sync, .unmap = posix_unmap, .path_info = posix_path_info, .rename = posix_rename, .link = posix_link, .unlink = posix_unlink,
   .make_dir = posix_make_dir, .remove_dir = posix_remove_dir, .list = posix_list, .sync_dir = posix_sync_dir,
-  .boot_id = posix_boot_id, .quick_info = posix_quick_info, .probe_lock = posix_probe_lock, .descriptor = fd_of,
+  .boot_id = posix_boot_id, .quick_info = posix_quick_info, .share_range = posix_share_range, .probe_lock = posix_probe_lock, .descriptor = fd_of,
 };
 
 sdm_fs *sdm_fs_posix(void) { return &posix; }

@@ -68,14 +68,16 @@ static int remove_clean_mark(sdm_store *s) {
 /* What only the first process of an incarnation does, before anybody else gets in: end what the
 ** last one began. What cannot go now keeps nobody from opening: upkeep tries it again. */
 static int put_right(sdm_store *s, int64_t now) {
-  int64_t folders = 0;
+  int64_t folders = 0, failed = 0;
   sdm_fs_remove_scratch(s->env.fs, s->env.root);
   sdm_store_finish_deletions(s, now);
   sdm_folders_unlink(s, INT64_MAX, &folders);
   sdm_folders_drop_unlisted(s);
   sdm_snapshots_drop_unlisted(s);
   sdm_offsets_remember(&s->env);
-  int rc = sdm_store_open_all(s, now, NULL, NULL);
+  atomic_store(&s->control->recovered, 1);
+  int rc = sdm_store_open_all(s, now, &(sdm_failure){0}, &failed);
+  if (rc < 0 || failed > 0) atomic_store(&s->control->recovered, 0);
   sdm_offsets_forget(&s->env);
   return rc;
 }

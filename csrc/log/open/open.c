@@ -21,13 +21,20 @@ static int check_place(sdm_log *l) {
   return rc == 0 ? sdm_log_topic_deleted(l) : rc < 0 ? rc : 0;
 }
 
+enum { FIRST = 1024, PARTITION_BITS = 20, TOPIC_BITS = 32 };
+
 /* Each process that has a partition open holds a byte of the store's lock file. Those of a topic
 ** lie together, and take the kernel one entry. */
 static int64_t byte_of(const sdm_log *l) {
-  enum { FIRST = 1024, PARTITION_BITS = 20 };
-  uint64_t topic = sdm_hash64(l->topic, strlen(l->topic)) >> 32;
+  uint64_t topic = sdm_hash64(l->topic, strlen(l->topic)) >> (64 - TOPIC_BITS);
   return FIRST + (int64_t)(topic << PARTITION_BITS |
                            ((uint64_t)l->partition & ((1 << PARTITION_BITS) - 1)));
+}
+
+bool sdm_log_claim_all(sdm_env *env) {
+  sdm_file *f = env->lock_file;
+  if (!f || !f->fs->share_range) return false;
+  return f->fs->share_range(f, FIRST, (int64_t)1 << (TOPIC_BITS + PARTITION_BITS)) == 0;
 }
 
 /* The page is not of this incarnation. Somebody has the partition open all the same: then it was
