@@ -106,11 +106,15 @@ int sdm_store_log(sdm_store *s, const sdm_topic_entry *topic, int32_t partition,
   return 0;
 }
 
-int sdm_store_log_refs(sdm_store *s, sdm_log ***out, size_t *count) {
+int sdm_store_log_refs(sdm_store *s, sdm_log ***out, size_t *count) { return sdm_store_select_logs(s, NULL, 0, out, count); }
+
+int sdm_store_select_logs(sdm_store *s, sdm_log_filter *wanted, int64_t now, sdm_log ***out, size_t *count) {
   sdm_mutex_lock(&s->lock);
   sdm_log **logs = sdm_malloc(s->log_count * sizeof(*logs));
-  for (size_t i = 0; logs && i < s->log_count; i++) logs[i] = sdm_log_ref(s->logs[i].log);
-  *count = s->log_count;
+  *count = 0;
+  for (size_t i = 0; logs && i < s->log_count; i++) {
+    if (!wanted || wanted(s->logs[i].log, now)) logs[(*count)++] = sdm_log_ref(s->logs[i].log);
+  }
   sdm_mutex_unlock(&s->lock);
   if (!logs) return sdm_no_memory();
   *out = logs;

@@ -131,6 +131,8 @@ int sdm_store_open_all(sdm_store *s, int64_t now, sdm_failure *first, int64_t *f
                                                               for one that cannot be opened is told */
 int sdm_store_update_logs(sdm_store *s, int64_t now);       /* opens new partitions and applies changed configs; call it before deleting by them */
 int sdm_store_log_refs(sdm_store *s, sdm_log ***out, size_t *count);
+typedef bool sdm_log_filter(const sdm_log *l, int64_t now);          /* is called with store->lock held */
+int sdm_store_select_logs(sdm_store *s, sdm_log_filter *wanted, int64_t now, sdm_log ***out, size_t *count);      /* NULL selects all */
 void sdm_logs_unref(sdm_log **logs, size_t count);
 
 #endif

@@ -33,6 +33,7 @@ typedef struct retention {
   size_t count;
   sdm_end end;                           /* as the segments were listed */
   int64_t newer_bytes;                   /* of the segments that the walk by size has not reached */
+  int64_t next_ms;                       /* when the segment that ended the walk by time expires */
   ruled *rulings;                        /* of a script; NULL: none is asked about segments */
   size_t ruling_count;
 } retention;
@@ -75,7 +76,9 @@ static int over_size(retention *r, size_t i) {
 static int too_old(retention *r, size_t i) {
   int64_t newest;
   int rc = sdm_segment_age_origin(r->log, r->segments + i, r->count - i, r->now, &newest);
-  return rc < 0 ? rc : r->now >= sdm_expiry_time(r->cfg, newest);
+  if (rc < 0) return rc;
+  r->next_ms = sdm_expiry_time(r->cfg, newest);
+  return r->now >= r->next_ms;
 }
 
 /* A truncated time index makes a segment look older. Counting its records takes the largest timestamp from the batches instead. */
@@ -235,9 +238,10 @@ static int apply_all(retention *r, sdm_retain_report *report) {
   return r->rulings ? apply_script(r, report) : apply_configs(r, report);
 }
 
-static int retain_all(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report) {
-  retention r = {.log = l, .cfg = cfg, .now = now};
+static int retain_all(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report, int64_t *next_ms) {
+  retention r = {.log = l, .cfg = cfg, .now = now, .next_ms = SDM_NEVER};
   int rc = apply_all(&r, report);
+  *next_ms = cfg->policy_script[0] ? now : r.next_ms;
   int64_t unlinked = 0;
   sdm_free(r.rulings);
   if (rc == 0 && sdm_reserve_is_used(l->env)) rc = sdm_retired_unlink(l, now, 0, &unlinked);     /* the disk is full: room is needed now */
@@ -245,18 +249,18 @@ static int retain_all(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_re
   return rc;
 }
 
-static int retain_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report) {
-  return sdm_retention_ended(l, retain_all(l, cfg, now, report));
+static int retain_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report, int64_t *next_ms) {
+  return sdm_retention_ended(l, retain_all(l, cfg, now, report, next_ms));
 }
 
-static int unlink_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *segments) {
-  return sdm_retired_unlink(l, now, sdm_reserve_is_used(l->env) ? 0 : cfg->file_delete_delay_ms, segments);
+static int unlink_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *segments, bool *found) {
+  return sdm_retired_sweep(l, now, sdm_reserve_is_used(l->env) ? 0 : cfg->file_delete_delay_ms, segments, found);
 }
 
 int sdm_retain(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report) {
   int rc = sdm_maintenance_lock(l);
   if (rc < 0) return rc;
-  rc = retain_locked(l, cfg, now, report);
+  rc = retain_locked(l, cfg, now, report, &(int64_t){0});
   sdm_maintenance_unlock(l);
   return sdm_log_explain(l, rc);
 }
@@ -264,18 +268,18 @@ int sdm_retain(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_re
 int sdm_retention_unlink(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *segments) {
   int rc = sdm_maintenance_lock(l);
   if (rc < 0) return rc;
-  rc = unlink_locked(l, cfg, now, segments);
+  rc = unlink_locked(l, cfg, now, segments, &(bool){false});
   sdm_maintenance_unlock(l);
   return sdm_log_explain(l, rc);
 }
 
-int sdm_retain_unless_busy(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+int64_t sdm_retain_unless_busy(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   sdm_retain_report report = {0};
-  int64_t segments = 0;
-  int rc = sdm_maintenance_try(l);
-  if (rc <= 0) return rc;
-  rc = retain_locked(l, cfg, now, &report);
-  int after = unlink_locked(l, cfg, now, &segments);
+  int64_t segments = 0, next_ms;
+  bool found_retired;
+  if (sdm_maintenance_try(l) <= 0) return now;
+  int rc = retain_locked(l, cfg, now, &report, &next_ms);
+  int after = unlink_locked(l, cfg, now, &segments, &found_retired);
   sdm_maintenance_unlock(l);
-  return rc < 0 ? rc : after;
+  return rc < 0 || after < 0 || found_retired ? now : next_ms;
 }

@@ -58,6 +58,8 @@ int sdm_log_in_place(const sdm_log *l) {
 void sdm_log_set_config(sdm_log *l, const sdm_log_config *cfg) {
   sdm_mutex_lock(&l->lock);
   l->config = *cfg;
+  l->config_version++;
+  l->tiered = cfg->remote_enable;
   sdm_mutex_unlock(&l->lock);
 }
 

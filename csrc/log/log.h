@@ -50,6 +50,11 @@ typedef struct sdm_env {
   sdm_remote *remote;
 } sdm_env;
 
+typedef struct sdm_idle {                  /* idle.h; zeroed is not idle */
+  uint64_t generation, config_version;
+  int64_t log_start, log_end, from_ms, until_ms;
+} sdm_idle;
+
 struct sdm_transactions;                   /* transactions.h */
 
 struct sdm_log {
@@ -70,6 +75,9 @@ struct sdm_log {
   sdm_file *control_file;
   sdm_control *control;                    /* NULL: bare */
   uint64_t control_inode;                  /* of the page's file */
+  _Atomic uint64_t config_version;         /* counts the assignments to `config` */
+  atomic_bool tiered;                      /* config.remote_enable, without the lock */
+  sdm_idle timers_idle, retention_idle;    /* of the background thread */
 
   sdm_mutex sync_lock;                     /* of threads that sync files: taken before control->lock */
   atomic_bool flusher_stuck;               /* who flushes for all did not come back in time */

@@ -143,6 +143,10 @@ static int unlink_if_due(sdm_log *l, int64_t base, int64_t now, int64_t before, 
 }
 
 int sdm_retired_unlink(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments) {
+  return sdm_retired_sweep(l, now, delay_ms, segments, &(bool){false});
+}
+
+int sdm_retired_sweep(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments, bool *found) {
   sdm_names names = {0};
   sdm_file_kind kind;
   int64_t base, last = -1;
@@ -153,5 +157,6 @@ int sdm_retired_unlink(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segme
     rc = unlink_if_due(l, base, now, sdm_sub_sat(now, delay_ms), segments);
   }
   sdm_names_clear(&names);
+  *found = last >= 0;
   return rc;
 }

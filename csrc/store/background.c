@@ -9,6 +9,7 @@
 #include "cleaner/erase.h"
 #include "cleaner/retention.h"
 #include "log/counters.h"
+#include "log/idle.h"
 #include "log/write/deferred.h"
 #include "store/background.h"
 #include "store/cleaners.h"
@@ -45,43 +46,59 @@ static bool due(int64_t *next, int64_t interval_ms) {
   return true;
 }
 
-typedef void log_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now);
+/* What the jobs of one tick have in common. */
+typedef struct schedule {
+  sdm_options options;
+  bool flush;
+} schedule;
 
-static void seal_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+typedef void log_job(const schedule *t, sdm_log *l, int64_t now);
+
+/* Every partition is visited at the retention interval, which also finishes what a crashed process has left. */
+static int64_t next_visit(const schedule *t, int64_t now, int64_t deadline) {
+  int64_t latest = sdm_add_sat(now, t->options.retention_check_interval_ms);
+  return deadline < latest ? deadline : latest;
+}
+
+static bool needs_timers(const sdm_log *l, int64_t now) { return !sdm_is_idle(l, &l->timers_idle, now); }
+static bool needs_retention(const sdm_log *l, int64_t now) { return !sdm_is_idle(l, &l->retention_idle, now); }
+
+static void timers_job(const schedule *t, sdm_log *l, int64_t now) {
   sdm_maintain_report report = {0};
-  sdm_log_age(l, cfg, s->env.linger_ms, now, &report);
+  sdm_log_config cfg;
+  l->timers_idle = sdm_idle_begin(l, now);
+  sdm_log_get_config(l, &cfg);
+  sdm_log_age(l, &cfg, l->env->linger_ms, now, &report);
   if (atomic_load(&l->control->undigested) >= 0) sdm_log_defer(l);
+  if (t->flush) sdm_log_flush_if_due(l, &cfg, now, &report);
+  l->timers_idle.until_ms = next_visit(t, now, sdm_log_next_timer(l, &cfg, now));
 }
 
-static void flush_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
-  sdm_maintain_report report = {0};
-  (void)s;
-  sdm_log_flush_if_due(l, cfg, now, &report);
-}
-
-static void retain_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
-  (void)s;
-  sdm_retain_unless_busy(l, cfg, now);
-  sdm_erase_deleted_prefix(l, cfg, now);
+static void retain_job(const schedule *t, sdm_log *l, int64_t now) {
+  sdm_log_config cfg;
+  l->retention_idle = sdm_idle_begin(l, now);
+  sdm_log_get_config(l, &cfg);
+  l->retention_idle.until_ms = next_visit(t, now, sdm_retain_unless_busy(l, &cfg, now));
+  sdm_erase_deleted_prefix(l, &cfg, now);
   sdm_count_maintenance(l, now);
 }
 
-static void each_log(sdm_background *b, log_job *job) {
+static void retain_compacted_job(const schedule *t, sdm_log *l, int64_t now) {
+  sdm_log_config cfg;
+  sdm_log_get_config(l, &cfg);
+  if (cfg.cleanup_policy & SDM_POLICY_COMPACT) retain_job(t, l, now);
+}
+
+static void each_log(sdm_background *b, const schedule *t, sdm_log_filter *wanted, log_job *job) {
   sdm_store *s = b->store;
   sdm_log **logs;
   size_t count;
-  if (sdm_store_log_refs(s, &logs, &count) < 0) return;
+  if (sdm_store_select_logs(s, wanted, sdm_store_now(s), &logs, &count) < 0) return;
   for (size_t i = 0; i < count && !stopping(b) && sdm_store_update_logs(s, sdm_store_now(s)) == 0; i++) {
-    sdm_log_config cfg;
     sdm_election_heartbeat(s);
-    sdm_log_get_config(logs[i], &cfg);
-    if (sdm_log_check(logs[i]) == 0) job(s, logs[i], &cfg, sdm_store_now(s));
+    if (sdm_log_check(logs[i]) == 0) job(t, logs[i], sdm_store_now(s));
   }
   sdm_logs_unref(logs, count);
-}
-
-static void retain_compacted_job(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now) {
-  if (cfg->cleanup_policy & SDM_POLICY_COMPACT) retain_job(s, l, cfg, now);
 }
 
 static void note_compacted(sdm_background *b) {
@@ -90,28 +107,34 @@ static void note_compacted(sdm_background *b) {
 
 /* One round after another: at once where the last one found something, as then there may be more, and after log.cleaner.backoff.ms where it did not. As in Kafka
 ** it is the cleaner's interval that compacted partitions are retained at. */
-static void clean(sdm_background *b, const sdm_options *o) {
+static void clean(sdm_background *b, const schedule *t) {
+  const sdm_options *o = &t->options;
   if (b->cleaners && sdm_cleaners_done(b->cleaners)) {
     if (!sdm_cleaners_end(b->cleaners)) b->next_cleaning = sdm_add_sat(sdm_monotonic_ms(), o->cleaner_backoff_ms);
     b->cleaners = NULL;
     note_compacted(b);
   }
   if (b->cleaners || !o->cleaner_enable || sdm_monotonic_ms() < b->next_cleaning) return;
-  each_log(b, retain_compacted_job);
+  each_log(b, t, needs_retention, retain_compacted_job);
   b->cleaners = sdm_cleaners_begin(b->store, sdm_store_now(b->store), o);
   if (b->cleaners) return;
   b->next_cleaning = sdm_add_sat(sdm_monotonic_ms(), o->cleaner_backoff_ms);
   note_compacted(b);
 }
 
+static bool has_rolled(const sdm_log *l, int64_t now) {
+  (void)now;
+  return l->generation != l->control->generation;
+}
+
 /* Closes the segments that other processes have rolled. Otherwise a later append might be the last to close a deleted one, and wait while it is freed. */
 static void release_rolled(sdm_store *s) {
   sdm_log **logs;
   size_t count;
-  if (sdm_store_log_refs(s, &logs, &count) < 0) return;
+  if (sdm_store_select_logs(s, has_rolled, 0, &logs, &count) < 0) return;
   for (size_t i = 0; i < count; i++) {
     sdm_log *l = logs[i];
-    if (sdm_log_check(l) < 0 || l->generation == l->control->generation || sdm_log_lock_settled(l) < 0) continue;
+    if (sdm_log_check(l) < 0 || sdm_log_lock_settled(l) < 0) continue;
     sdm_log_sync_locked(l);
     sdm_log_unlock(l);
   }
@@ -126,14 +149,14 @@ static void work(sdm_background *b) {
   if (sdm_store_refresh(s) < 0 || !sdm_election_poll(s, &b->election)) return;       /* in every process, which so lets go of what others have deleted */
   sdm_store_restore_metadata(&s->env, NULL);
   sdm_store_update_logs(s, sdm_store_now(s));
-  each_log(b, seal_job);
   int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;
-  if (due(&b->next_flush, flush_interval)) each_log(b, flush_job);
+  schedule t = {o, due(&b->next_flush, flush_interval)};
+  each_log(b, &t, needs_timers, timers_job);
   if (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms)) {
-    each_log(b, retain_job);
+    each_log(b, &t, NULL, retain_job);
     if (!stopping(b)) sdm_store_end_retention(s, sdm_store_now(s), &(sdm_failure){0}, &(sdm_maintain_report){0});
   }
-  if (uptime >= o.cleaner_backoff_ms) clean(b, &o);
+  if (uptime >= o.cleaner_backoff_ms) clean(b, &t);
   if (uptime >= o.flush_checkpoint_interval_ms && due(&b->next_checkpoint, o.flush_checkpoint_interval_ms)) sdm_store_checkpoint(s);
 }
 

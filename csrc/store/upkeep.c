@@ -101,9 +101,21 @@ int sdm_log_age(sdm_log *l, const sdm_log_config *cfg, int64_t linger_ms, int64_
   return rc;
 }
 
+static bool awaits_flush(const sdm_control *c, const sdm_log_config *cfg) {
+  return cfg->flush_ms != INT64_MAX && atomic_load(&c->durable_end) < atomic_load(&c->log_end);
+}
+
+int64_t sdm_log_next_timer(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+  sdm_end e;
+  if (sdm_log_read_end(l, &e, NULL) < 0 || sdm_stage_size(&e) > 0 || is_future(e.first_append_ms, now)) return now;
+  if (awaits_flush(l->control, cfg) || atomic_load(&l->control->undigested) >= 0) return now;
+  return e.position == 0 || e.first_append_ms < 0 ? SDM_NEVER : sdm_roll_time(cfg, e.first_append_ms, e.jitter_ms);
+}
+
 int sdm_log_flush_if_due(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_maintain_report *report) {
   int64_t since = atomic_load(&l->control->dirty_since_ms), durable;
   if (since > now) atomic_store(&l->control->dirty_since_ms, now);         /* the clock stepped back: the wait begins anew */
+  if (since < 0 && awaits_flush(l->control, cfg)) atomic_store(&l->control->dirty_since_ms, now);     /* An append raced with the end of a flush. */
   if (since < 0 || cfg->flush_ms == INT64_MAX || sdm_sub_sat(now, since) < cfg->flush_ms) return 0;
   int rc = sdm_log_flush_to_disk(l, cfg, now, &durable);
   report->flushed += rc == 0;

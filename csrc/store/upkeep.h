@@ -13,6 +13,9 @@ int sdm_log_age(sdm_log *l, const sdm_log_config *cfg, int64_t linger_ms, int64_
 
 int sdm_log_flush_if_due(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_maintain_report *report);
 
+/* The time before which those two have nothing to do, unless the partition or its configs change. */
+int64_t sdm_log_next_timer(sdm_log *l, const sdm_log_config *cfg, int64_t now);
+
 /* The store-wide part of a retention check: deleted topics and stale snapshots. */
 void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_maintain_report *report);
 

@@ -21,9 +21,7 @@ static uint64_t activity(sdm_store *s) {
   sdm_mutex_lock(&s->lock);
   for (size_t i = 0; i < s->log_count; i++) {
     sdm_log *l = s->logs[i].log;
-    sdm_log_config cfg;
-    sdm_log_get_config(l, &cfg);
-    if (cfg.remote_enable) sum += l->control->generation + (uint64_t)sdm_log_start(l);
+    if (l->tiered) sum += l->control->generation + (uint64_t)sdm_log_start(l);
   }
   sdm_mutex_unlock(&s->lock);
   return sum;

@@ -105,7 +105,7 @@ int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_l
   if (!l) return sdm_no_memory();
   l->env = env;
   l->remote = sdm_remote_ref(env->remote);
-  l->config = *cfg;
+  sdm_log_set_config(l, cfg);
   l->writable = env->writable;
   if (!env->writable) l->pinned = sdm_fs_ref(l->fs);
   int rc = env->writable ? open_writable(l, cfg, now) : sdm_bare_open(l);
