@@ -171,10 +171,13 @@ static int rewrite_all(sdm_pass *p, int64_t end, bool purge) {
 
 /* ---- passes ---- */
 
-static int run_pass(sdm_pass *p, const sdm_clean_options *o, int64_t *cleaned_to) {
+/* `density` is the number of keys per offset in the previous pass, or 0. */
+static int run_pass(sdm_pass *p, const sdm_clean_options *o, int64_t *cleaned_to, double *density) {
   int rc = sdm_pass_begin(p);
   if (rc == 0) rc = sdm_offset_map_init(&p->map, o->map_bytes, o->load_factor);
+  if (rc == 0) sdm_offset_map_reserve(&p->map, *density * (double)(p->bound - p->from));
   if (rc == 0) rc = sdm_map_keys(p, cleaned_to);
+  if (rc == 0 && *cleaned_to > p->from) *density = (double)p->map.count / (double)(*cleaned_to - p->from);
   if (rc == 0) sdm_count_dedupe(p->log, (double)(p->map.count * sizeof *p->map.slots) / (double)o->map_bytes);
   if (rc == 0) rc = sdm_log_flush_closed(p->log, p->bound);        /* what supersedes a record must not be lost after it */
   if (rc == 0) {
@@ -227,10 +230,11 @@ static int clean_by_map(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_o
   int rc = sdm_cleanable_range(l, cfg, now, &c);
   if (rc < 0) return rc;
   if (c.dirty_bytes > 0 && (o->force || sdm_cleaning_due(&c, cfg))) {
+    double density = 0;
     report->partitions++;
     for (int64_t from = c.first_dirty; rc == 0 && from < c.bound && (from == c.first_dirty || !o->once);) {
       sdm_pass p = new_pass(l, cfg, o, from, c.bound, now, report);
-      rc = run_pass(&p, o, &from);
+      rc = run_pass(&p, o, &from, &density);
     }
     return rc;
   }

@@ -8,11 +8,14 @@
 
 enum { FIRST_BYTES = 1 << 16, HUGE_PAGE = 2 << 20 };
 
+/* A full map has the slowest lookups, so its marks may exceed the budget by this fraction. */
+enum { MARKS_SHARE = 32 };
+
 /* Probes get long in a crowded table, so the configured load applies only once it cannot grow. */
 #define GROWING_LOAD 0.6
 
 static bool set_table(sdm_offset_map *m, size_t bytes) {
-  if (bytes > m->budget) bytes = m->budget;
+  if (bytes > m->budget - m->budget / 3) bytes = m->budget;      /* A last small step would cost as much as all others. */
   sdm_offset_slot *slots = sdm_pages_alloc(bytes);
   if (!slots) return false;
   m->slots = slots;
@@ -79,12 +82,18 @@ bool sdm_offset_map_merge(sdm_offset_map *m, const sdm_offset_map *later) {
 /* Many records may share few keys, so this stops at three huge pages. */
 void sdm_offset_map_expect(sdm_offset_map *m, int64_t keys) {
   enum { FEW = 10000, MANY = 50000 };
-  if (keys > FEW && m->count == 0) resize(m, keys > MANY ? 3 * HUGE_PAGE : HUGE_PAGE);
+  if (keys > FEW && m->count == 0 && m->bytes == FIRST_BYTES) resize(m, keys > MANY ? 3 * HUGE_PAGE : HUGE_PAGE);
+}
+
+void sdm_offset_map_reserve(sdm_offset_map *m, double keys) {
+  double bytes = keys / GROWING_LOAD * sizeof *m->slots;
+  if (bytes > (double)m->bytes) resize(m, bytes < (double)m->budget ? ((size_t)bytes / HUGE_PAGE + 1) * HUGE_PAGE : m->budget);
 }
 
 void sdm_offset_map_mark(sdm_offset_map *m, int64_t from, int64_t to) {
   size_t words = (size_t)(to - from) / 64 + 1;
-  if (words > (m->budget - m->bytes) / sizeof *m->marks || !(m->marks = sdm_calloc(words, sizeof *m->marks))) return;
+  size_t room = m->budget - m->bytes + m->budget / MARKS_SHARE;
+  if (words > room / sizeof *m->marks || !(m->marks = sdm_calloc(words, sizeof *m->marks))) return;
   for (const sdm_offset_slot *s = m->slots; s < m->slots + m->capacity; s++) {
     uint64_t bit = (uint64_t)(s->offset - 1 - from), used = bit < (uint64_t)(to - from);
     m->marks[bit / 64 * used] |= used << bit % 64;

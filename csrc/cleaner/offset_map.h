@@ -33,6 +33,9 @@ void sdm_offset_map_free(sdm_offset_map *m);
 /* Skips the first steps of growth if up to `keys` may come. */
 void sdm_offset_map_expect(sdm_offset_map *m, int64_t keys);
 
+/* Grows in one step for an estimated number of keys, as far as the budget allows. */
+void sdm_offset_map_reserve(sdm_offset_map *m, double keys);
+
 bool sdm_offset_map_grow(sdm_offset_map *m);
 
 static inline sdm_offset_slot *sdm_offset_map_home(const sdm_offset_map *m, struct sdm_hash128 h) {
@@ -89,7 +92,7 @@ static inline int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_has
 }
 
 /* Marks the offsets in the map, which all lie in [from, to), so that superseded records can be skipped without a look at their keys. The marked range stays
-** empty if the budget has no room for it. */
+** empty if they would exceed the budget by more than a 32nd. */
 void sdm_offset_map_mark(sdm_offset_map *m, int64_t from, int64_t to);
 
 /* The first marked offset from `offset` on; `end` or more if there is none before that. Both lie in the marked range, or at its end. */

@@ -76,7 +76,8 @@ static bool stays(sdm_rewrite *w, const sdm_batch *b, const sdm_record *r, int64
 static size_t decide_group(sdm_rewrite *w, const sdm_batch *b, size_t from, size_t to) {
   struct sdm_hash128 hashes[GROUP];
   size_t kept = 0;
-  for (size_t i = from; w->map && i < to; i++) {
+  bool mapped = w->map && w->records[from].offset < w->mapped_end;
+  for (size_t i = from; mapped && i < to; i++) {
     const sdm_record *r = &w->records[i];
     if (r->key_size < 0) continue;
     hashes[i - from] = sdm_hash128(r->key, (size_t)r->key_size);
@@ -84,7 +85,7 @@ static size_t decide_group(sdm_rewrite *w, const sdm_batch *b, size_t from, size
   }
   for (size_t i = from; i < to; i++) {
     const sdm_record *r = &w->records[i];
-    int64_t latest = w->map && r->key_size >= 0 ? sdm_offset_map_get(w->map, hashes[i - from]) : -1;
+    int64_t latest = mapped && r->key_size >= 0 ? sdm_offset_map_get(w->map, hashes[i - from]) : -1;
     w->stays[i] = stays(w, b, r, latest);
     kept += w->stays[i];
   }

@@ -13,10 +13,30 @@ TEST(the_map_fills_its_whole_budget) {
     CHECK_INT(count, slots * 3 / 4);
     for (int64_t k = 0; k <= count; k++)
       CHECK_INT(sdm_offset_map_get(&m, key(k)), k < count ? k : -1);
-    sdm_offset_map_mark(&m, 0, count);
-    CHECK_INT(m.marked_to, 0);
     sdm_offset_map_free(&m);
   }
+}
+
+TEST(the_marks_of_a_full_map_take_at_most_a_32nd_more) {
+  enum { BUDGET = 1 << 16, BITS = BUDGET / 32 * 8 };
+  for (int64_t to = BITS - 1; to <= BITS; to++) {
+    sdm_offset_map m;
+    CHECK_INT(sdm_offset_map_init(&m, BUDGET, 0.75), 0);
+    sdm_offset_map_mark(&m, 0, to);
+    CHECK_INT(m.marked_to, to < BITS ? to : 0);
+    sdm_offset_map_free(&m);
+  }
+}
+
+TEST(a_reserved_map_needs_no_growth_and_stays_within_its_budget) {
+  enum { BUDGET = 32 << 20, KEYS = 200000 };
+  sdm_offset_map m;
+  CHECK_INT(sdm_offset_map_init(&m, BUDGET, 0.9), 0);
+  sdm_offset_map_reserve(&m, KEYS);
+  CHECK(m.limit >= KEYS && m.bytes < BUDGET);
+  sdm_offset_map_reserve(&m, 1e30);
+  CHECK_INT(m.bytes, BUDGET);
+  sdm_offset_map_free(&m);
 }
 
 TEST(marks_are_the_latest_offsets) {
