@@ -41,23 +41,6 @@ static size_t group_size(const sdm_pass *p, size_t i, size_t end) {
   return n;
 }
 
-/* A dry run stops at the first change. */
-static int rewrite_segment(sdm_pass *p, sdm_segment *s, sdm_output *out) {
-  sdm_batch b;
-  const uint8_t *bytes;
-  p->rewrite.dry = out->dry;
-  int rc = sdm_pass_scan(p, s);
-  while (rc == 0 && !(out->dry && p->rewrite.changed) && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
-    int64_t size = out->size;
-    out->cold = sdm_cache_was_cold(&p->scan.cache, p->scan.position - b.size / 2);
-    rc = sdm_rewrite_batch(&p->rewrite, bytes, &b, out);
-    if (rc == SDM_CORRUPT) p->report->corrupt++;
-    if (!out->dry) p->moved += out->size - size;
-  }
-  sdm_segment_rest(s);
-  return rc;
-}
-
 /* Returns 1 if the segment has nothing to remove: the pass has then dealt with it. Returns 0 with the pass as it was, or an error. */
 static int skip_if_unchanged(sdm_pass *p, sdm_segment *s) {
   sdm_rewrite before = p->rewrite, *w = &p->rewrite;
@@ -66,7 +49,7 @@ static int skip_if_unchanged(sdm_pass *p, sdm_segment *s) {
   int rc = sdm_txn_save(&p->transactions, &met);
   if (rc < 0) return rc;
   w->changed = false;
-  rc = rewrite_segment(p, s, &dry);
+  rc = sdm_pass_rewrite(p, s, &dry);
   sdm_output_free(&dry);
   bool unchanged = rc == 0 && !w->changed;
   w->changed = before.changed;
@@ -122,7 +105,7 @@ static int clean_group(sdm_pass *p, size_t i, size_t *n) {
     p->rewrite.stayed_end = 0;
     if ((*n == 1 || s->size >= p->merge_below) && (rc = skip_if_unchanged(p, s)) != 0) break;
     if (written++ == 0) rc = sdm_output_open(&p->output, p->log, s->base_offset, p->cfg);
-    if (rc == 0) rc = rewrite_segment(p, s, &p->output);
+    if (rc == 0) rc = sdm_pass_rewrite(p, s, &p->output);
     p->report->bytes_read += s->size;
   }
   *n = written + (rc == 1);

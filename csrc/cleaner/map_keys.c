@@ -4,7 +4,7 @@
 #include "format/short_record.h"
 #include "os/thread.h"
 
-enum { GROUP = 64, SPLIT_BYTES_MIN = 16 << 20 };
+enum { GROUP = 64 };
 
 typedef struct mapper {
   sdm_pass *pass;
@@ -94,13 +94,12 @@ static void *map_second_half(void *argument) {
   return NULL;
 }
 
-/* The position of a batch near the middle, or 0 if a second thread would not help. A cold segment
-** is limited by the disk, and two maps have to share the budget. */
+/* The position of a batch near the middle, or 0 if a second thread would not help. Two maps
+** have to share the budget. */
 static int64_t split_position(const sdm_pass *p) {
   const sdm_digest *d = p->scan.digest;
-  bool helps = p->two_threads && p->scan.limit >= SPLIT_BYTES_MIN && !p->scan.cache.active &&
-               p->map.bytes < p->map.budget / 2 && !p->transactions.known;
-  return helps && d && d->count > 1 ? d->entries[d->count / 2].position : 0;
+  bool helps = sdm_pass_may_split(p) && p->map.bytes < p->map.budget / 2;
+  return helps && d->count > 1 ? d->entries[d->count / 2].position : 0;
 }
 
 static int map_beside(mapper *m, half *h, int64_t middle) {

@@ -1,6 +1,7 @@
 #include "cleaner/pass.h"
 
 #include "base/clock.h"
+#include "os/thread.h"
 #include "segment/segment_digest.h"
 
 #define LONGEST_NAP 0.1                  /* seconds */
@@ -18,11 +19,15 @@ int sdm_pass_go_on(sdm_pass *p) {
   return rc;
 }
 
+/* Asking the kernel which pages are cached takes time, so a cached segment that is scanned again is not checked again. */
 int sdm_pass_scan(sdm_pass *p, sdm_segment *s) {
+  bool cached = p->scanned == s && p->cached;
   p->scanned = s;
   p->dense = sdm_log_is_dense(p->log, s);
   p->expected = s->base_offset;
-  return sdm_segment_sweep(s, &p->scan, s->size);
+  int rc = cached ? sdm_segment_scan(s, &p->scan, 0, s->size) : sdm_segment_sweep(s, &p->scan, s->size);
+  p->cached = rc == 0 && !p->scan.cache.active;
+  return rc;
 }
 
 /* No CRC covers a base offset: what is out of place is damage, and must not be written as if it was not. */
@@ -36,7 +41,7 @@ static int check_place(sdm_pass *p, const sdm_batch *b) {
 
 static int scan_unless_dropped(sdm_pass *p, sdm_batch *b, const uint8_t **bytes) {
   int64_t position = p->scan.position;
-  int rc = p->map.marks ? sdm_scan_header(&p->scan, b) : 0;
+  int rc = p->rewrite.map && p->rewrite.map->marks ? sdm_scan_header(&p->scan, b) : 0;
   *bytes = NULL;
   if (rc < 0 || (rc == 1 && sdm_rewrite_drops(&p->rewrite, b))) return rc;
   p->scan.position = position;
@@ -50,6 +55,98 @@ int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes) {
   if (rc == 1) p->moved += b->size;
   if (rc == 0 && p->scan.torn) rc = sdm_fail(SDM_CORRUPT, "%s is truncated in the batch at position %lld", p->scan.file->path, (long long)p->scan.position);
   if (rc == SDM_CORRUPT) p->report->corrupt++;
+  return rc;
+}
+
+bool sdm_pass_may_split(const sdm_pass *p) {
+  enum { BYTES_MIN = 16 << 20 };
+  return p->two_threads && p->cached && p->scan.limit >= BYTES_MIN && p->scan.digest && !p->transactions.known;
+}
+
+/* Rewrites the batches that start at or before the byte `last`. */
+static int rewrite_batches(sdm_pass *p, int64_t last, sdm_output *out) {
+  sdm_batch b;
+  const uint8_t *bytes;
+  int rc = 0;
+  while (rc == 0 && p->scan.position <= last && !(out->dry && p->rewrite.changed) && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
+    int64_t size = out->size;
+    out->cold = sdm_cache_was_cold(&p->scan.cache, p->scan.position - b.size / 2);
+    rc = sdm_rewrite_batch(&p->rewrite, bytes, &b, out);
+    if (rc == SDM_CORRUPT) p->report->corrupt++;
+    if (!out->dry) p->moved += out->size - size;
+  }
+  return rc;
+}
+
+/* A slice of the segment that a second thread rewrites into memory, while the first rewrites the slice before it. */
+enum { SLICE_BYTES = 4 << 20 };
+
+typedef struct slice {
+  sdm_pass pass;
+  sdm_compact_report report;
+  int64_t start;                         /* the position of its first batch */
+  bool complete;
+} slice;
+
+/* The batch at the boundary is left to the first thread, so that the offsets are checked across it. */
+static void *rewrite_slice(void *argument) {
+  slice *h = argument;
+  sdm_pass *p = &h->pass;
+  sdm_batch b;
+  if (sdm_scan_header(&p->scan, &b) != 1) return NULL;
+  h->start = p->scan.position;
+  p->expected = sdm_batch_last_offset(&b) + 1;
+  h->complete = rewrite_batches(p, h->start + SLICE_BYTES, &p->output) == 0;
+  return NULL;
+}
+
+static int adopt_slice(sdm_pass *p, slice *h, sdm_output *out) {
+  const sdm_buf *batches = &h->pass.output.pending;
+  sdm_batch b;
+  int rc = 0;
+  for (size_t at = 0; rc == 0 && at < batches->size; at += (size_t)b.size) {
+    if ((rc = sdm_batch_decode(batches->data + at, batches->size - at, &b)) < 0) return rc;
+    rc = sdm_output_add(out, batches->data + at, &b);
+  }
+  sdm_rewrite_collect(&p->rewrite, &h->pass.rewrite);
+  p->scan.position = h->pass.scan.position;
+  p->expected = h->pass.expected;
+  return rc;
+}
+
+/* Returns 1 if both slices were rewritten. If the second failed, it returns 0; the first thread then continues alone, and reports any error. */
+static int rewrite_two_slices(sdm_pass *p, slice *h, int64_t boundary, sdm_output *out) {
+  sdm_thread thread;
+  h->complete = false;
+  sdm_buf_clear(&h->pass.output.pending);
+  sdm_scanner_start(&h->pass.scan, p->scan.file, boundary, p->scan.limit);
+  h->pass.scan.digest = p->scan.digest;
+  if (sdm_thread_start(&thread, rewrite_slice, h) < 0) return 0;
+  int rc = rewrite_batches(p, boundary, out);
+  sdm_thread_join(&thread);
+  if (rc < 0 || !h->complete || p->scan.position != h->start) return rc;
+  return (rc = adopt_slice(p, h, out)) < 0 ? rc : 1;
+}
+
+static int rewrite_in_slices(sdm_pass *p, sdm_output *out) {
+  const sdm_digest *d = p->scan.digest;
+  slice h = {.pass = {.log = p->log, .scanned = p->scanned, .dense = p->dense, .report = &h.report, .rewrite = sdm_rewrite_like(&p->rewrite),
+                      .output = {.in_memory = true}}};
+  int rc = 1;
+  for (size_t i = 0; rc == 1 && i < d->count; i++) {
+    if (d->entries[i].position >= p->scan.position + SLICE_BYTES) rc = rewrite_two_slices(p, &h, d->entries[i].position, out);
+  }
+  sdm_pass_end(&h.pass);
+  return rc < 0 ? rc : 0;
+}
+
+/* Versions are counted in the order of the log, so a policy script leaves no work for a second thread. */
+int sdm_pass_rewrite(sdm_pass *p, sdm_segment *s, sdm_output *out) {
+  p->rewrite.dry = out->dry;
+  int rc = sdm_pass_scan(p, s);
+  if (rc == 0 && !out->dry && !p->rewrite.versions && sdm_pass_may_split(p)) rc = rewrite_in_slices(p, out);
+  if (rc == 0) rc = rewrite_batches(p, INT64_MAX, out);
+  sdm_segment_rest(s);
   return rc;
 }
 

@@ -22,6 +22,7 @@ typedef struct sdm_pass {
   sdm_segment *scanned;                  /* the segment in hand; its offsets have no gaps; where its next batch begins, or at least begins */
   bool dense;
   int64_t expected;
+  bool cached;                           /* all of `scanned` was in the page cache */
   sdm_buf plain;                         /* records of a compressed batch */
   sdm_offset_map map;
   bool keyless;                          /* the mapping met a record without a key */
@@ -42,6 +43,12 @@ int sdm_pass_scan(sdm_pass *p, sdm_segment *s);
 /* 1: the next batch of it, as of sdm_scan_batch, in its place; 0: the end. SDM_CORRUPT is counted in the report. *bytes is NULL where
 ** sdm_rewrite_drops says so. */
 int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes);
+
+/* Whether a second thread would help with the segment being scanned. A cold one is limited by the disk. */
+bool sdm_pass_may_split(const sdm_pass *p);
+
+/* Writes what stays of the segment. A dry run stops at the first change. */
+int sdm_pass_rewrite(sdm_pass *p, sdm_segment *s, sdm_output *out);
 
 /* Base offset of the segment behind the i-th, or the bound. */
 static inline int64_t sdm_pass_next_base(const sdm_pass *p, size_t i) { return i + 1 < p->count ? p->segments[i + 1]->base_offset : p->bound; }

@@ -1,4 +1,4 @@
--- topic:compact maps the two halves of a large segment on two threads.
+-- topic:compact maps and rewrites a large segment on two threads.
 local disk = require "disk"
 local support = require "support"
 
