@@ -52,6 +52,7 @@ return {
     setup = function(w)
       w.store = assert(sediment.open "store")
       w.topic = w.store:topic "t"
+      w.topic:wait(w.topic:latest(), 700) -- The first tick visits every partition.
     end,
     function(w) return not w.topic:wait(w.topic:latest(), 1000) end },
   { "topics", "tps", closed = true },

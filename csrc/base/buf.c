@@ -37,10 +37,11 @@ int sdm_buf_printf(sdm_buf *b, const char *format, ...) {
   va_list args, again;
   va_start(args, format);
   va_copy(again, args);
-  int n = vsnprintf(NULL, 0, format, args);
+  size_t room = b->capacity - b->size;
+  int n = vsnprintf(room ? (char *)b->data + b->size : NULL, room, format, args);
   int rc = n < 0 ? sdm_fail(SDM_MISUSE, "text cannot be formatted: %s", format) : sdm_buf_reserve(b, (size_t)n + 1);
   if (rc == 0) {
-    vsnprintf((char *)b->data + b->size, (size_t)n + 1, format, again);
+    if ((size_t)n >= room) vsnprintf((char *)b->data + b->size, (size_t)n + 1, format, again);
     b->size += (size_t)n;
   }
   va_end(again);
