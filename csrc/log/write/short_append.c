@@ -57,6 +57,9 @@ SDM_INLINE int64_t add_locked(sdm_appender *a, sdm_control *c, const sdm_record 
   uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER + used;
   uint8_t *end = sdm_short_record_encode(start, r, (uint64_t)count, a->timestamp_delta);
   if (SDM_UNLIKELY(!end)) return SDM_DECLINED;
+  /* The next record's checksum waits for its stores, so their cache lines are fetched now. */
+  __builtin_prefetch(end + 128, 1);
+  __builtin_prefetch(end + 192, 1);
   e->modified_ms = a->now;
   sdm_stage_publish(c, e, r, offset, start, (size_t)(end - start));
   if (SDM_UNLIKELY(LOAD(c->dirty_since_ms) < 0)) atomic_store(&c->dirty_since_ms, a->now);
