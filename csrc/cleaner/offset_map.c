@@ -15,7 +15,7 @@ enum { MARKS_SHARE = 32 };
 #define GROWING_LOAD 0.6
 
 static bool set_table(sdm_offset_map *m, size_t bytes) {
-  if (bytes > m->budget - m->budget / 3) bytes = m->budget;      /* A last small step would cost as much as all others. */
+  if (bytes > m->budget) bytes = m->budget;
   sdm_offset_slot *slots = sdm_pages_alloc(bytes);
   if (!slots) return false;
   m->slots = slots;
