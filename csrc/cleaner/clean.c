@@ -41,6 +41,12 @@ static size_t group_size(const sdm_pass *p, size_t i, size_t end) {
   return n;
 }
 
+/* Between the records of a dense segment, an offset without a mark is superseded. A dry run might read most of the segment to find that out. */
+static bool has_superseded(const sdm_pass *p, size_t i) {
+  const sdm_segment *s = p->segments[i];
+  return !p->transactions.known && sdm_log_is_dense(p->log, s) && sdm_offset_map_has_hole(&p->map, s->base_offset, sdm_pass_next_base(p, i));
+}
+
 /* Returns 1 if the segment has nothing to remove: the pass has then dealt with it. Returns 0 with the pass as it was, or an error. */
 static int skip_if_unchanged(sdm_pass *p, sdm_segment *s) {
   sdm_rewrite before = p->rewrite, *w = &p->rewrite;
@@ -103,7 +109,7 @@ static int clean_group(sdm_pass *p, size_t i, size_t *n) {
   while (rc == 0 && written < *n) {
     sdm_segment *s = p->segments[i + written];
     p->rewrite.stayed_end = 0;
-    if ((*n == 1 || s->size >= p->merge_below) && (rc = skip_if_unchanged(p, s)) != 0) break;
+    if ((*n == 1 || s->size >= p->merge_below) && !has_superseded(p, i + written) && (rc = skip_if_unchanged(p, s)) != 0) break;
     if (written++ == 0) rc = sdm_output_open(&p->output, p->log, s->base_offset, p->cfg);
     if (rc == 0) rc = sdm_pass_rewrite(p, s, &p->output);
     p->report->bytes_read += s->size;

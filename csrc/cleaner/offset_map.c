@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "os/host.h"
 
-enum { FIRST_BYTES = 1 << 16, HUGE_PAGE = 2 << 20 };
+enum { FIRST_BYTES = 1 << 16, HUGE_PAGE = 2 << 20, LARGE_BYTES = 32 << 20 };
 
 /* A full map has the slowest lookups, so its marks may exceed the budget by this fraction. */
 enum { MARKS_SHARE = 32 };
@@ -57,7 +57,9 @@ static bool resize(sdm_offset_map *m, size_t bytes) {
 
 bool sdm_offset_map_grow(sdm_offset_map *m) {
   while (m->count >= m->limit) {
-    if (!resize(m, 2 * m->bytes)) return false;
+    /* Copying a large table once more for a last small step costs more than the spare slots. */
+    bool last = m->bytes >= LARGE_BYTES && m->bytes > m->budget / 3;
+    if (!resize(m, last ? m->budget : 2 * m->bytes)) return false;
   }
   return true;
 }
@@ -100,6 +102,15 @@ void sdm_offset_map_mark(sdm_offset_map *m, int64_t from, int64_t to) {
   }
   m->marked_from = from;
   m->marked_to = to;
+}
+
+bool sdm_offset_map_has_hole(const sdm_offset_map *m, int64_t from, int64_t to) {
+  int64_t end = to < m->marked_to ? to : m->marked_to;
+  for (int64_t bit = from > m->marked_from ? from - m->marked_from : 0; bit < end - m->marked_from; bit = (bit | 63) + 1) {
+    uint64_t rest = ~m->marks[bit >> 6] >> (bit & 63);
+    if (rest) return sdm_offset_map_next_marked(m, m->marked_from + bit + __builtin_ctzll(rest), end) < end;
+  }
+  return false;
 }
 
 int64_t sdm_offset_map_next_marked(const sdm_offset_map *m, int64_t offset, int64_t end) {

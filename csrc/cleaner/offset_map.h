@@ -95,6 +95,9 @@ static inline int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_has
 ** empty if they would exceed the budget by more than a 32nd. */
 void sdm_offset_map_mark(sdm_offset_map *m, int64_t from, int64_t to);
 
+/* Whether an offset without a mark precedes a marked one, both in [from, to) and in the marked range. */
+bool sdm_offset_map_has_hole(const sdm_offset_map *m, int64_t from, int64_t to);
+
 /* The first marked offset from `offset` on; `end` or more if there is none before that. Both lie in the marked range, or at its end. */
 int64_t sdm_offset_map_next_marked(const sdm_offset_map *m, int64_t offset, int64_t end);
 

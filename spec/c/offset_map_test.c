@@ -58,3 +58,19 @@ TEST(marks_are_the_latest_offsets) {
   CHECK_INT(sdm_offset_map_next_marked(&m, TO, TO), TO);
   sdm_offset_map_free(&m);
 }
+
+TEST(a_hole_is_an_unmarked_offset_before_a_marked_one) {
+  enum { FROM = 10, MISSING = 100, END = 200, TO = 300 };
+  sdm_offset_map m;
+  CHECK_INT(sdm_offset_map_init(&m, 1 << 20, 0.9), 0);
+  CHECK(!sdm_offset_map_has_hole(&m, 0, TO));
+  for (int64_t offset = FROM; offset < END; offset++) {
+    if (offset != MISSING) CHECK(sdm_offset_map_put(&m, key(offset), offset));
+  }
+  sdm_offset_map_mark(&m, FROM, TO);
+  for (int64_t from = 0; from <= TO + 70; from++) {
+    for (int64_t to = from; to <= TO + 70; to++)
+      CHECK_INT(sdm_offset_map_has_hole(&m, from, to), from <= MISSING && to > MISSING + 1);
+  }
+  sdm_offset_map_free(&m);
+}
