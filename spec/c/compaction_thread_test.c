@@ -24,7 +24,8 @@ static void fill(store_fixture *f) {
   for (int batch = 0; batch < BATCHES; batch++) {
     for (int i = 0; i < PER_BATCH; i++) {
       keys[i] = test_random_below(&random, KEYS);
-      bool tombstone = test_random_below(&random, 50) == 0;
+      /* The last tombstone, which sets the purge floor, lies in a slice of the second thread. */
+      bool tombstone = batch < BATCHES / 3 && test_random_below(&random, 50) == 0;
       records[i] = (sdm_record){.timestamp = T0, .key = &keys[i], .key_size = sizeof *keys};
       records[i].value = tombstone ? NULL : value;
       records[i].value_size = tombstone ? -1 : (int32_t)sizeof value;
