@@ -253,8 +253,8 @@ static int retain_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm
   return sdm_retention_ended(l, retain_all(l, cfg, now, report, next_ms));
 }
 
-static int unlink_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *segments, bool *found) {
-  return sdm_retired_sweep(l, now, sdm_reserve_is_used(l->env) ? 0 : cfg->file_delete_delay_ms, segments, found);
+static int unlink_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *segments, int64_t *next_ms) {
+  return sdm_retired_sweep(l, now, sdm_reserve_is_used(l->env) ? 0 : cfg->file_delete_delay_ms, segments, next_ms);
 }
 
 int sdm_retain(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report) {
@@ -268,18 +268,18 @@ int sdm_retain(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_re
 int sdm_retention_unlink(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *segments) {
   int rc = sdm_maintenance_lock(l);
   if (rc < 0) return rc;
-  rc = unlink_locked(l, cfg, now, segments, &(bool){false});
+  rc = unlink_locked(l, cfg, now, segments, &(int64_t){0});
   sdm_maintenance_unlock(l);
   return sdm_log_explain(l, rc);
 }
 
 int64_t sdm_retain_unless_busy(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   sdm_retain_report report = {0};
-  int64_t segments = 0, next_ms;
-  bool found_retired;
+  int64_t segments = 0, next_ms, unlink_ms;
   if (sdm_maintenance_try(l) <= 0) return now;
   int rc = retain_locked(l, cfg, now, &report, &next_ms);
-  int after = unlink_locked(l, cfg, now, &segments, &found_retired);
+  int after = unlink_locked(l, cfg, now, &segments, &unlink_ms);
   sdm_maintenance_unlock(l);
-  return rc < 0 || after < 0 || found_retired ? now : next_ms;
+  if (rc < 0 || after < 0) return now;
+  return next_ms < unlink_ms ? next_ms : unlink_ms;
 }

@@ -127,7 +127,7 @@ int sdm_retire(sdm_log *l, sdm_segment *s, int64_t now) {
 }
 
 /* A time that is still to come is of a clock that ran ahead and was set right: the wait begins now. */
-static int unlink_if_due(sdm_log *l, int64_t base, int64_t now, int64_t before, int64_t *segments) {
+static int unlink_if_due(sdm_log *l, int64_t base, int64_t now, int64_t before, int64_t *segments, int64_t *oldest) {
   sdm_file_info info;
   char *path = sdm_segment_path(l->dir, base, SDM_FILE_TIMEINDEX, ".deleted");
   int rc = path ? l->fs->path_info(l->fs, path, &info) : sdm_no_memory();
@@ -136,27 +136,31 @@ static int unlink_if_due(sdm_log *l, int64_t base, int64_t now, int64_t before, 
   if (remains && is_there(l, base, SDM_FILE_TIMEINDEX, "")) return 0;        /* it is just going: its .log is renamed first */
   if (rc < 0 && !remains) return rc;
   bool ahead = rc == 0 && info.modified_ms > now;
-  if (rc == 0 && (ahead ? now : info.modified_ms) > before) return ahead ? set_time(l, base, ".deleted", now) : 0;
+  int64_t retired_ms = rc == 0 && !ahead ? info.modified_ms : now;
+  if (rc == 0 && retired_ms > before) {
+    if (retired_ms < *oldest) *oldest = retired_ms;
+    return ahead ? set_time(l, base, ".deleted", now) : 0;
+  }
   rc = sdm_segment_unlink(l->fs, l->dir, base, ".deleted");
   if (rc == 0 && !remains) (*segments)++;
   return rc;
 }
 
 int sdm_retired_unlink(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments) {
-  return sdm_retired_sweep(l, now, delay_ms, segments, &(bool){false});
+  return sdm_retired_sweep(l, now, delay_ms, segments, &(int64_t){0});
 }
 
-int sdm_retired_sweep(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments, bool *found) {
+int sdm_retired_sweep(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments, int64_t *next_ms) {
   sdm_names names = {0};
   sdm_file_kind kind;
-  int64_t base, last = -1;
+  int64_t base, last = -1, oldest = INT64_MAX;
   int rc = l->fs->list(l->fs, l->dir, &names);
   for (size_t i = 0; rc == 0 && i < names.count; i++) {
     if (!retired(names.items[i], &base, &kind) || base == last) continue;
     last = base;
-    rc = unlink_if_due(l, base, now, sdm_sub_sat(now, delay_ms), segments);
+    rc = unlink_if_due(l, base, now, sdm_sub_sat(now, delay_ms), segments, &oldest);
   }
   sdm_names_clear(&names);
-  *found = last >= 0;
+  *next_ms = sdm_add_sat(oldest, delay_ms);
   return rc;
 }

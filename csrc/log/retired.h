@@ -16,6 +16,6 @@ int sdm_retired_make_way(sdm_log *l, const sdm_segment *s);
 
 /* Unlinks the files of segments that were retired before now - delay_ms; counts segments. Holds control->maintenance. */
 int sdm_retired_unlink(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments);
-int sdm_retired_sweep(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments, bool *found);    /* the same; *found: there were some, due or not */
+int sdm_retired_sweep(sdm_log *l, int64_t now, int64_t delay_ms, int64_t *segments, int64_t *next_ms);    /* the same; tells when the next files are due */
 
 #endif

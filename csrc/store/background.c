@@ -10,6 +10,7 @@
 #include "cleaner/retention.h"
 #include "log/counters.h"
 #include "log/idle.h"
+#include "log/reserve.h"
 #include "log/write/deferred.h"
 #include "store/background.h"
 #include "store/cleaners.h"
@@ -61,7 +62,9 @@ static int64_t next_visit(const schedule *t, int64_t now, int64_t deadline) {
 }
 
 static bool needs_timers(const sdm_log *l, int64_t now) { return !sdm_is_idle(l, &l->timers_idle, now); }
-static bool needs_retention(const sdm_log *l, int64_t now) { return !sdm_is_idle(l, &l->retention_idle, now); }
+
+/* On a full disk, deleted files do not wait for their delay. */
+static bool needs_retention(const sdm_log *l, int64_t now) { return sdm_reserve_is_used(l->env) || !sdm_is_idle(l, &l->retention_idle, now); }
 
 static void timers_job(const schedule *t, sdm_log *l, int64_t now) {
   sdm_maintain_report report = {0};

@@ -74,7 +74,21 @@ TEST(an_idle_partition_expires_and_its_files_are_unlinked_on_time) {
   tick_at(&f, T0 + 1001);
   CHECK_INT(sdm_log_start(f.log), 1);
   CHECK(has_retired_segment(&f));
+  tick_at(&f, T0 + 1001 + 59999);
+  CHECK(has_retired_segment(&f));
+  CHECK_INT(f.log->control->counters.maintained_ms, T0 + 1001);
   tick_at(&f, T0 + 1001 + 60000);
+  CHECK(!has_retired_segment(&f));
+  store_remove(&f);
+}
+
+TEST(an_idle_partition_gives_up_its_deleted_files_when_the_disk_is_full) {
+  store_fixture f;
+  begin(&f, "retention.ms", "1000");
+  tick_at(&f, T0 + 1001);
+  CHECK(has_retired_segment(&f));
+  f.store->env.reserve_used = true;
+  tick_at(&f, T0 + 1002);
   CHECK(!has_retired_segment(&f));
   store_remove(&f);
 }
