@@ -82,13 +82,10 @@ typedef struct half {
   bool complete;
 } half;
 
-/* The batch in the middle is left to the first half, so that the offsets are checked across it. */
 static void *map_second_half(void *argument) {
   half *h = argument;
-  sdm_batch b;
-  if (sdm_scan_header(&h->pass.scan, &b) != 1) return NULL;
+  if (!sdm_pass_skip_boundary(&h->pass)) return NULL;
   h->start = h->pass.scan.position;
-  h->pass.expected = sdm_batch_last_offset(&b) + 1;
   sdm_offset_map_expect(&h->pass.map, h->pass.scan.digest->next_offset - h->pass.expected);
   h->complete = map_batches(&h->mapper, INT64_MAX) == 0 && !h->mapper.full;
   return NULL;

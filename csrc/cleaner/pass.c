@@ -63,6 +63,13 @@ bool sdm_pass_may_split(const sdm_pass *p) {
   return p->two_threads && p->cached && p->scan.limit >= BYTES_MIN && p->scan.digest && !p->transactions.known;
 }
 
+bool sdm_pass_skip_boundary(sdm_pass *p) {
+  sdm_batch b;
+  if (sdm_scan_header(&p->scan, &b) != 1) return false;
+  p->expected = sdm_batch_last_offset(&b) + 1;
+  return true;
+}
+
 /* Rewrites the batches that start at or before the byte `last`. */
 static int rewrite_batches(sdm_pass *p, int64_t last, sdm_output *out) {
   sdm_batch b;
@@ -88,14 +95,11 @@ typedef struct slice {
   bool complete;
 } slice;
 
-/* The batch at the boundary is left to the first thread, so that the offsets are checked across it. */
 static void *rewrite_slice(void *argument) {
   slice *h = argument;
   sdm_pass *p = &h->pass;
-  sdm_batch b;
-  if (sdm_scan_header(&p->scan, &b) != 1) return NULL;
+  if (!sdm_pass_skip_boundary(p)) return NULL;
   h->start = p->scan.position;
-  p->expected = sdm_batch_last_offset(&b) + 1;
   h->complete = rewrite_batches(p, h->start + SLICE_BYTES, &p->output) == 0;
   return NULL;
 }

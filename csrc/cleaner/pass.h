@@ -47,6 +47,10 @@ int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes);
 /* Whether a second thread would help with the segment being scanned. A cold one is limited by the disk. */
 bool sdm_pass_may_split(const sdm_pass *p);
 
+/* Starts a second thread's scan. It leaves the batch at the boundary to the first thread, so that the offsets are checked across it. Returns false if
+** that batch cannot be read. */
+bool sdm_pass_skip_boundary(sdm_pass *p);
+
 /* Writes what stays of the segment. A dry run stops at the first change. */
 int sdm_pass_rewrite(sdm_pass *p, sdm_segment *s, sdm_output *out);
 
