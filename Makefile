@@ -178,6 +178,7 @@ $(KAFKA_TEST_SRC:spec/c/%.c=$(O)/spec/%): $(O)/spec/%: $(O)/spec/obj/%.o $(O)/sp
 	$(LINK) $(TEST_WRAP) -o $@ $^ $(KAFKA_LIBS) -lpthread -ldl
 
 $(O)/spec/kafka_pipeline_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_metadata -Wl,--wrap=rd_kafka_poll -Wl,--wrap=rd_kafka_flush
+$(O)/spec/kafka_reclaimer_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_message_destroy
 
 $(O)/spec/power_loss_test $(O)/spec/backup_test $(O)/spec/snapshot_test: $(O)/spec/sim/disk.o $(O)/spec/sim/disk_crash.o
 

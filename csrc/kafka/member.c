@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "kafka/fetching.h"
 #include "kafka/inner.h"
+#include "kafka/reclaimer.h"
 
 struct sdk_member {
   sdk_client *client;
@@ -25,6 +26,7 @@ struct sdk_member {
   int sought;                             /* partitions of `own` that have an offset */
   unsigned epoch;
   sdk_fetching fetching;
+  sdk_reclaimer reclaimer;
 };
 
 /* ---- what is its own ---- */
@@ -119,7 +121,7 @@ int sdk_member_new(sdk_client *c, const char *group, const char *const *topics, 
 /* ---- records ---- */
 
 static void let_go_of_message(sdk_member *m) {
-  if (m->message) rd_kafka_message_destroy(m->message);
+  if (m->message) sdk_reclaimer_add(&m->reclaimer, m->message);
   m->message = NULL;
 }
 
@@ -148,6 +150,7 @@ int sdk_member_next(sdk_member *m, int timeout_ms, sdk_record *out) {
   out->topic = NULL;
   if (!message) message = rd_kafka_consumer_poll(m->rk, timeout_ms);
   sdk_fetching_note(&m->fetching, m->rk, message);
+  if (!message) sdk_reclaimer_flush(&m->reclaimer);
   if (m->changed) {
     m->changed = false;
     m->waiting = message;
@@ -332,6 +335,7 @@ static void let_go_of_messages(sdk_member *m) {
   m->message = m->waiting;
   m->waiting = NULL;
   let_go_of_message(m);
+  sdk_reclaimer_reset(&m->reclaimer);
 }
 
 int sdk_member_leave(sdk_member *m, int slice_ms) {

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "kafka/fetching.h"
 #include "kafka/inner.h"
+#include "kafka/reclaimer.h"
 
 typedef struct part {
   rd_kafka_topic_t *topic;
@@ -24,6 +25,7 @@ struct sdk_reader {
   rd_kafka_message_t *taken[TAKEN_MAX];   /* from the queue; those in [next, end) have not been returned yet */
   int next, end;
   sdk_fetching fetching;
+  sdk_reclaimer reclaimer;
   int flags;
   part *parts;
   size_t count, capacity;
@@ -77,13 +79,14 @@ int sdk_reader_new(sdk_client *c, int flags, sdk_reader **out) {
 }
 
 static void let_go_of_message(sdk_reader *r) {
-  for (int i = 0; i < r->end; i++) rd_kafka_message_destroy(r->taken[i]);
+  for (int i = 0; i < r->end; i++) sdk_reclaimer_add(&r->reclaimer, r->taken[i]);
   r->next = r->end = 0;
 }
 
 void sdk_reader_free(sdk_reader *r) {
   if (!r) return;
   let_go_of_message(r);
+  sdk_reclaimer_reset(&r->reclaimer);
   for (size_t i = 0; i < r->count; i++) {
     if (r->parts[i].running) rd_kafka_consume_stop(r->parts[i].topic, r->parts[i].partition);
     rd_kafka_topic_destroy(r->parts[i].topic);
@@ -154,23 +157,30 @@ static int judge(sdk_reader *r, const rd_kafka_message_t *m, const sdk_record *o
   return sdk_fail(r->client, m->err, rd_kafka_message_errstr(m), "read %s-%d", of->topic, (int)of->partition);
 }
 
-static bool take_one(sdk_reader *r, int timeout_ms) {
-  rd_kafka_message_t *m = rd_kafka_consume_queue(r->queue, timeout_ms);
-  sdk_fetching_note(&r->fetching, r->rk, m);
-  if (!m) return false;
-  for (size_t at = 0; at < m->len && at < 128; at += 64) __builtin_prefetch((const char *)m->payload + at);
-  r->taken[r->end++] = m;
-  return true;
+/* Adds the size of their values to `bytes`. Returns whether there were any. */
+static bool take_some(sdk_reader *r, int timeout_ms, size_t max, size_t *bytes) {
+  ssize_t count = rd_kafka_consume_batch_queue(r->queue, timeout_ms, r->taken + r->end, max);
+  if (count <= 0) sdk_fetching_note(&r->fetching, r->rk, NULL);
+  for (ssize_t i = 0; i < count; i++) {
+    const rd_kafka_message_t *m = r->taken[r->end++];
+    sdk_fetching_note(&r->fetching, r->rk, m);
+    for (size_t at = 0; at < m->len && at < 128; at += 64) __builtin_prefetch((const char *)m->payload + at);
+    *bytes += m->len;
+  }
+  return count > 0;
 }
 
-/* Taking and destroying messages in runs is faster than alternating that with the caller's work. */
+/* Taking messages in runs is faster than alternating that with the caller's work. Each call of librdkafka reads the clock, and small steps
+** limit the memory that large messages take. */
 static void take_many(sdk_reader *r, int timeout_ms) {
-  enum { BYTES_MAX = 1 << 20 };
+  enum { STEP = 16, BYTES_MAX = 1 << 20 };
+  size_t bytes = 0;
   let_go_of_message(r);
-  for (size_t bytes = 0; r->end < TAKEN_MAX && bytes < BYTES_MAX && take_one(r, 0);) bytes += r->taken[r->end - 1]->len;
+  while (r->end + STEP <= TAKEN_MAX && bytes < BYTES_MAX && take_some(r, 0, STEP, &bytes)) continue;
   if (r->end > 0) return;
+  sdk_reclaimer_flush(&r->reclaimer);
   rd_kafka_poll(r->rk, 0);
-  if (timeout_ms > 0) take_one(r, timeout_ms);
+  if (timeout_ms > 0) take_some(r, timeout_ms, 1, &bytes);
 }
 
 int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out) {

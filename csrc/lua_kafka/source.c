@@ -179,50 +179,39 @@ static int source_next(lua_State *L) {
   return push_event(L, o, take(o, (int)sdml_int(L, 2, 2, "wait_ms"), &r), &r);
 }
 
-/* Adds the record to the buffer, or else to the list at index 2. Returns its size, or a failure. */
-static int64_t add(lua_State *L, int names, int index, sdml_buffer *buffer, const sdk_record *r) {
+/* Returns the record's size, or a failure. */
+static int64_t add(sdml_buffer *buffer, const sdk_record *r) {
   sdk_header h;
   sdm_record plain = { .offset = r->offset, .timestamp = r->timestamp, .key = r->key, .value = r->value, .key_size = (int32_t)r->key_size,
                        .value_size = (int32_t)r->value_size };
   int64_t size = sdml_record_size(&plain);
-  int rc = buffer ? sdml_buffer_add(buffer, &plain) : 0;
-  size_t headers = 0;
-  for (; rc == 0 && r->headers && sdk_header_at(r->headers, headers, &h); headers++) {
+  int rc = sdml_buffer_add(buffer, &plain);
+  for (size_t i = 0; rc == 0 && r->headers && sdk_header_at(r->headers, i, &h); i++) {
     sdm_header header = { .name = h.name, .name_size = (int32_t)strlen(h.name), .value = h.value, .value_size = (int32_t)h.value_size };
     size += SDML_HEADER_OVERHEAD + header.name_size + (int64_t)sdml_length(header.value_size);
-    if (buffer) rc = sdml_buffer_add_header(buffer, &header);
+    rc = sdml_buffer_add_header(buffer, &header);
   }
-  if (buffer) return rc < 0 ? rc : size;
-  sdml_push_record_table(L, names, &plain);
-  if (headers > 0) {
-    sdkl_push_headers(L, r->headers);
-    lua_setfield(L, -2, "headers");
-  }
-  lua_rawseti(L, 2, index);
-  return size;
+  return rc < 0 ? rc : size;
 }
 
-/* source:fill(list or record buffer, room, bytes_left, topic, partition) adds the queued records while they belong to that partition.
+/* source:fill(record buffer, room, bytes_left, topic, partition) adds the queued records while they belong to that partition.
 ** Returns their number, their size, the last offset, and then what `next` would return for the event that stopped it. */
 static int source_fill(lua_State *L) {
   sdk_record r;
-  lua_settop(L, 6);
-  int names = sdml_push_field_names(L), length = (int)lua_rawlen(L, 2), rc = SDK_NOTHING;
-  sdml_buffer *buffer = lua_istable(L, 2) ? NULL : luaL_checkudata(L, 2, SDML_BUFFER);
+  int rc = SDK_NOTHING;
+  sdml_buffer *buffer = luaL_checkudata(L, 2, SDML_BUFFER);
   int64_t room = sdml_int(L, 3, 3, "room"), bytes_left = sdml_int(L, 4, 4, "bytes"), partition = sdml_int(L, 6, 6, "partition");
   int64_t count = 0, bytes = 0, last = -1;
   const char *topic = sdml_text(L, 5, 5, "topic");
   sdkl_source *o = idle_self(L);
-  o->busy = true;
-  for (; count < room && bytes < bytes_left && o->store->client; count++, rc = SDK_NOTHING) {
+  for (; count < room && bytes < bytes_left; count++, rc = SDK_NOTHING) {
     rc = take(o, 0, &r);
     if (rc != SDK_RECORD || r.partition != partition || strcmp(r.topic, topic) != 0) break;
-    int64_t size = add(L, names, ++length, buffer, &r);
+    int64_t size = add(buffer, &r);
     if (size < 0) return sdml_fail(L, (int)size);
     bytes += size;
     last = r.offset;
   }
-  o->busy = false;
   sdml_pushint(L, count);
   sdml_pushint(L, bytes);
   sdml_pushint(L, last);

@@ -79,6 +79,20 @@ static int buffer_record(lua_State *L) {
   return 1;
 }
 
+/* buffer:list(list, topic, partition) appends the table of each record to the list */
+static int buffer_list(lua_State *L) {
+  sdml_buffer *b = luaL_checkudata(L, 1, SDML_BUFFER);
+  luaL_checktype(L, 2, LUA_TTABLE);
+  lua_settop(L, 4);
+  int names = sdml_push_field_names(L), length = (int)lua_rawlen(L, 2);
+  for (size_t i = 0; i < b->count; i++) {
+    sdm_record r = sdml_buffer_at(b, i);
+    sdml_push_polled(L, names, &r);
+    lua_rawseti(L, 2, ++length);
+  }
+  return 0;
+}
+
 /* buffer:measure(first, last) -> bytes of keys and values, the oldest timestamp or -1 */
 static int buffer_measure(lua_State *L) {
   sdml_span s = sdml_span_check(L, 1);
@@ -157,11 +171,17 @@ static int buffer_call(lua_State *L) {
 }
 
 void sdml_add_buffer(lua_State *L) {
-  static const luaL_Reg methods[] = {{"clear", buffer_clear},   {"free", buffer_gc},
-                                     {"add", buffer_add},       {"offset", buffer_offset},
-                                     {"record", buffer_record}, {"measure", buffer_measure},
-                                     {"fit", buffer_fit},       {"append", buffer_append},
-                                     {"call", buffer_call},     {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"clear", buffer_clear},
+                                     {"free", buffer_gc},
+                                     {"add", buffer_add},
+                                     {"offset", buffer_offset},
+                                     {"record", buffer_record},
+                                     {"measure", buffer_measure},
+                                     {"fit", buffer_fit},
+                                     {"append", buffer_append},
+                                     {"call", buffer_call},
+                                     {"list", buffer_list},
+                                     {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {"__len", buffer_length}, {NULL, NULL}};
   sdml_class(L, SDML_BUFFER, methods, meta);
   lua_pop(L, 1);

@@ -4,11 +4,32 @@ local core = require "sediment.core"
 local compiled = require "sediment.compiled"
 
 local record_tables = {
-  --- fill(f, ...) calls `f`, which is core.fill (csrc/lua/bulk/poll.c) or that of a cluster.
+  --- fill(f, ...) calls `f`, which is core.fill (csrc/lua/bulk/poll.c).
   fill = core.pooled,
   --- See buffer:call in csrc/lua/bulk/buffer.c.
   call = function(buffer, ...) return core.pooled(buffer.call, buffer, ...) end,
 }
+
+---@type fun(buffer: any, list: table[], topic: string, p: integer)
+local add_tables = function(buffer, ...) core.pooled(buffer.list, buffer, ...) end
+
+local KEPT_BYTES = 1024 * 1024
+local spare -- Taken while in use, because a finalizer may poll too.
+
+local function move_to_list(buffer, list, topic, p, count, bytes, ...)
+  if count then add_tables(buffer, list, topic, p) end
+  if count and bytes <= KEPT_BYTES then buffer:clear() else buffer:free() end
+  spare = buffer
+  return count, bytes, ...
+end
+
+--- Like `fill`, for an `f` that only fills record buffers.
+function record_tables.fill_buffered(f, source, list, room, bytes_left, topic, p)
+  if type(list) ~= "table" then return f(source, list, room, bytes_left, topic, p) end
+  local buffer = spare or core.buffer()
+  spare = nil
+  return move_to_list(buffer, list, topic, p, f(source, buffer, room, bytes_left, topic, p))
+end
 
 local ffi = compiled.ffi
 if not ffi then return record_tables end
@@ -46,25 +67,12 @@ local function record_at(buffer, view, index, topic, p)
   }
 end
 
-local KEPT_BYTES = 1024 * 1024
-local spare -- Taken while in use, because a finalizer may poll too.
-
-local function move_to_list(buffer, list, topic, p, count, bytes, ...)
-  if count then
-    local view, length = ffi.cast(View, buffer), #list
-    for i = 1, count do list[length + i] = record_at(buffer, view, i, topic, p) end
-  end
-  if count and bytes <= KEPT_BYTES then buffer:clear() else buffer:free() end
-  spare = buffer
-  return count, bytes, ...
+function add_tables(buffer, list, topic, p)
+  local view, length = ffi.cast(View, buffer), #list
+  for i = 1, #buffer do list[length + i] = record_at(buffer, view, i, topic, p) end
 end
 
-function record_tables.fill(f, source, list, room, bytes_left, topic, p)
-  if type(list) ~= "table" then return f(source, list, room, bytes_left, topic, p) end
-  local buffer = spare or core.buffer()
-  spare = nil
-  return move_to_list(buffer, list, topic, p, f(source, buffer, room, bytes_left, topic, p))
-end
+record_tables.fill = record_tables.fill_buffered
 
 ---@param cursor { at: integer }
 local function call_each(cursor, buffer, last, f, state, topic, p)

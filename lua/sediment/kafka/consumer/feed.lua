@@ -5,6 +5,7 @@
 -- store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
 local collector = require "sediment.consumer.collector"
+local new_list = require("sediment.core").new_list
 local Places = require "sediment.kafka.consumer.places"
 local record_tables = require "sediment.consumer.record_tables"
 local record_size = require "sediment.record_size"
@@ -20,6 +21,7 @@ local ANSWER_MS = 500                     -- for the answer to such a look
 local DIVIDE_MS = 5000                    -- for a group to divide its partitions anew: heartbeats are 3 s apart
 Feed.JOIN_MS = 60000                      -- how long a group may wait for its members: librdkafka's, and Java's, are missed after 45 s
 local MAX_BYTES = 50 * 1024 * 1024        -- Kafka's fetch.max.bytes
+local RUN_BYTES = 512 * 1024              -- limits the copies that one fill keeps in its record buffer
 
 -- ---------------------------------------------------------------------------------------------------------------------------- coming
 
@@ -132,8 +134,8 @@ local function add_run(self, list, record, room, bytes_left)
   if buffer then buffer:add(record.offset, record.key, record.value, record.timestamp, record.headers) else list[#list + 1] = record end
   local size, count, bytes = record_size(record.key, record.value, record.headers), 0, 0
   if room > 1 and not (self.ready[self.next] or place.damage or place.needs_seek) then
-    count, bytes = note_filled(self, place,
-      record_tables.fill(self.source.fill, self.source, buffer or list, room - 1, bytes_left - size, place.topic, place.partition))
+    count, bytes = note_filled(self, place, record_tables.fill_buffered(self.source.fill, self.source,
+      buffer or list, room - 1, math.min(bytes_left - size, RUN_BYTES), place.topic, place.partition))
   end
   if buffer then list[#list + 1] = { topic = place.topic, partition = place.partition, first = #buffer - count, last = #buffer } end
   self.filled = place
@@ -143,7 +145,7 @@ end
 -- What is there, as far as there is room.
 local function gather(self, max)
   if not self.buffer then collector.prepay(self.last_count, self.last_bytes) end
-  local list, count, bytes = {}, 0, 0
+  local list, count, bytes = new_list(math.min(max, self.last_count)), 0, 0
   while count < max and bytes < MAX_BYTES and not (self.one_place and count > 0) do
     local record = take(self)
     if record then
