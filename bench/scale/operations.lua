@@ -153,6 +153,10 @@ return {
   { "topic:alter", "tp", function(w) return w.topic:alter { retention_ms = "60d" } end },
   { "topic:retain", "ps", function(w) return w.topic:retain() end },
   { "topics new --create", "t" },
+  { "create a quarter more topics", "t", function(w)
+    for i = 1, math.ceil(#w.store:topics() / 4) do assert(w.store:topic("new-" .. i, {})) end
+    return true
+  end },
   { "import imported backup/t-0", "tsk" },
   { "compact t --roll", "tpsk" },
   { "maintain", "tpsgk" },

@@ -49,6 +49,14 @@ int sdm_buf_printf(sdm_buf *b, const char *format, ...) {
   return rc;
 }
 
+int sdm_buf_concat(sdm_buf *b, const char *const *texts) {
+  size_t before = b->size;
+  int rc = 0;
+  for (; rc == 0 && *texts; texts++) rc = sdm_buf_append(b, *texts, strlen(*texts));
+  if (rc < 0) b->size = before;
+  return rc;
+}
+
 void sdm_buf_free(sdm_buf *b) {
   sdm_free(b->data);
   *b = (sdm_buf)SDM_BUF_INIT;

@@ -14,6 +14,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "base/mem.h"
 #include "base/xxh.h"
 
@@ -162,9 +163,10 @@ int sdm_topics_decode(sdm_topics_file *f, const char *text, size_t size) {
 }
 
 static int encode_entry(const sdm_topic_entry *e, sdm_buf *out) {
-  char id[SDM_UUID_TEXT + 1];
+  char id[SDM_UUID_TEXT + 1], count[SDM_DECIMAL_MAX + 1];
   sdm_uuid_encode(&e->id, id);
-  int rc = sdm_buf_printf(out, "topic %s %s %" PRId32 " %s\n", e->name, id, e->partitions, e->state == SDM_TOPIC_LIVE ? "live" : "deleted");
+  const char *state = e->state == SDM_TOPIC_LIVE ? " live\n" : " deleted\n";
+  int rc = SDM_BUF_CONCAT(out, "topic ", e->name, " ", id, " ", sdm_decimal(count, e->partitions), state);
   return rc < 0 ? rc : sdm_config_encode(&e->config, out, "  ");
 }
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "base/mem.h"
 #include "config/config_amount.h"
 #include "config/config_names.h"
@@ -305,31 +306,32 @@ void sdm_config_describe(const sdm_config_set *topic, const sdm_config_set *stor
 
 /* ---- text ---- */
 
+enum { VALUE_TEXT_SIZE = 40 };
+
 /* The decimal point is a dot whatever the program's locale. */
-static int encode_number(sdm_buf *out, double d) {
-  char text[40];
-  int n = snprintf(text, sizeof text, "%.17g", d);
+static const char *number_text(char text[VALUE_TEXT_SIZE], double d) {
+  int n = snprintf(text, VALUE_TEXT_SIZE, "%.17g", d);
   for (int i = 0; i < n; i++) {
     if (text[i] == ',') text[i] = '.';
   }
-  return sdm_buf_printf(out, "%s\n", text);
+  return text;
 }
 
-static int encode_value(const sdm_rule *r, const sdm_config_set *set, size_t i, sdm_buf *out) {
+static const char *value_text(const sdm_rule *r, const sdm_config_set *set, size_t i, char text[VALUE_TEXT_SIZE]) {
   switch (r->kind) {
-    case SDM_RULE_INT: return sdm_buf_printf(out, "%" PRId64 "\n", set->integer[i]);
-    case SDM_RULE_DOUBLE: return encode_number(out, set->number[i]);
-    case SDM_RULE_BOOL: return sdm_buf_printf(out, "%s\n", set->integer[i] ? "true" : "false");
-    case SDM_RULE_SCRIPT: return sdm_buf_printf(out, "%s\n", set->policy_script);
-    default: return sdm_buf_printf(out, "%s\n", sdm_rule_word(r, set->integer[i]));
+    case SDM_RULE_INT: return sdm_decimal(text, set->integer[i]);
+    case SDM_RULE_DOUBLE: return number_text(text, set->number[i]);
+    case SDM_RULE_BOOL: return set->integer[i] ? "true" : "false";
+    case SDM_RULE_SCRIPT: return set->policy_script;
+    default: return sdm_rule_word(r, set->integer[i]);
   }
 }
 
 int sdm_config_encode(const sdm_config_set *set, sdm_buf *out, const char *indent) {
   for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    char text[VALUE_TEXT_SIZE];
     if (!set->has[i]) continue;
-    int rc = sdm_buf_printf(out, "%s%s ", indent, RULES[i].name);
-    if (rc == 0) rc = encode_value(&RULES[i], set, i, out);
+    int rc = SDM_BUF_CONCAT(out, indent, RULES[i].name, " ", value_text(&RULES[i], set, i, text), "\n");
     if (rc < 0) return rc;
   }
   return 0;

@@ -10,14 +10,13 @@ static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 
 /* 128 bits are 21 digits of 6 bits and one of 2, whose other 4 bits are 0. */
 void sdm_uuid_encode(const sdm_uuid *id, char text[SDM_UUID_TEXT + 1]) {
-  unsigned bits = 0;
-  int held = 0;
   char *out = text;
-  for (int i = 0; i < 16; i++) {
-    bits = (bits << 8 | id->bytes[i]) & 0xffff;
-    for (held += 8; held >= 6; held -= 6) *out++ = digits[bits >> (held - 6) & 63];
+  for (int i = 0; i < 15; i += 3) {
+    int bits = id->bytes[i] << 16 | id->bytes[i + 1] << 8 | id->bytes[i + 2];
+    for (int shift = 18; shift >= 0; shift -= 6) *out++ = digits[bits >> shift & 63];
   }
-  *out++ = digits[bits << 4 & 63];
+  *out++ = digits[id->bytes[15] >> 2];
+  *out++ = digits[id->bytes[15] << 4 & 63];
   *out = 0;
 }
 

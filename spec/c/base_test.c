@@ -4,6 +4,7 @@
 
 #include "base/buf.h"
 #include "base/clock.h"
+#include "base/decimal.h"
 #include "base/err.h"
 #include "base/mem.h"
 #include "base/xxh.h"
@@ -118,6 +119,17 @@ TEST(buffers_grow) {
   CHECK(b.data != NULL);
   sdm_buf_free(&b);
   CHECK(!b.data && b.capacity == 0);
+}
+
+TEST(buffers_concatenate_texts_and_decimals) {
+  char low[SDM_DECIMAL_MAX + 1], high[SDM_DECIMAL_MAX + 1];
+  sdm_buf b = SDM_BUF_INIT;
+  CHECK_INT(SDM_BUF_CONCAT(&b, sdm_decimal(low, INT64_MIN), "", " ", sdm_decimal(high, INT64_MAX)), 0);
+  CHECK_BYTES(b.data, b.size, "-9223372036854775808 9223372036854775807", 40);
+  CHECK_STR(sdm_decimal(low, 0), "0");
+  CHECK_STR(sdm_decimal(low, -1), "-1");
+  CHECK_STR(sdm_decimal(low, 100), "100");
+  sdm_buf_free(&b);
 }
 
 TEST(times_saturate) {

@@ -1,6 +1,7 @@
 #include "lua/bulk/line.h"
 
 #include "base/bytes.h"
+#include "base/decimal.h"
 #include "lua/bulk/escape.h"
 
 #define PUT(out, literal) ((uint8_t *)mempcpy(out, literal, sizeof(literal) - 1))
@@ -8,36 +9,17 @@
 /* Upper bounds of the punctuation and numbers in a line, and around one header. */
 enum { LINE_OVERHEAD = 256 + SDML_ESCAPE_SLACK, HEADER_OVERHEAD = 48 };
 
-static uint8_t *put_digits(uint8_t *out, uint64_t n, int count) {
-  static const char PAIRS[] = "00010203040506070809101112131415161718192021222324"
-                              "25262728293031323334353637383940414243444546474849"
-                              "50515253545556575859606162636465666768697071727374"
-                              "75767778798081828384858687888990919293949596979899";
-  int i = count;
-  for (; i >= 2; i -= 2, n /= 100) memcpy(out + i - 2, PAIRS + 2 * (n % 100), 2);
-  if (i == 1) *out = (uint8_t)('0' + n);
-  return out + count;
-}
-
-static uint8_t *put_integer(uint8_t *out, int64_t value) {
-  uint64_t n = value < 0 ? -(uint64_t)value : (uint64_t)value;
-  int count = 1;
-  if (value < 0) *out++ = '-';
-  for (uint64_t limit = 10; n >= limit; limit *= 10) count++;
-  return put_digits(out, n, count);
-}
-
 /* Counts 400-year eras from March of the year 0, which puts leap days at the end of a year. */
 static uint8_t *put_date(uint8_t *out, uint64_t second) {
   uint64_t days = second / 86400 + 719468, day_of_era = days % 146097;
   uint64_t year = (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
   uint64_t day = day_of_era - (365 * year + year / 4 - year / 100), month = (5 * day + 2) / 153;
-  out = put_integer(out, (int64_t)(days / 146097 * 400 + year + (month >= 10)));
-  out = put_digits(PUT(out, "-"), (month + 2) % 12 + 1, 2);
-  out = put_digits(PUT(out, "-"), day - (153 * month + 2) / 5 + 1, 2);
-  out = put_digits(PUT(out, "T"), second / 3600 % 24, 2);
-  out = put_digits(PUT(out, ":"), second / 60 % 60, 2);
-  return PUT(put_digits(PUT(out, ":"), second % 60, 2), ".");
+  out = sdm_put_decimal(out, (int64_t)(days / 146097 * 400 + year + (month >= 10)));
+  out = sdm_put_digits(PUT(out, "-"), (month + 2) % 12 + 1, 2);
+  out = sdm_put_digits(PUT(out, "-"), day - (153 * month + 2) / 5 + 1, 2);
+  out = sdm_put_digits(PUT(out, "T"), second / 3600 % 24, 2);
+  out = sdm_put_digits(PUT(out, ":"), second / 60 % 60, 2);
+  return PUT(sdm_put_digits(PUT(out, ":"), second % 60, 2), ".");
 }
 
 static uint8_t *put_time(sdml_line_format *f, uint8_t *out, int64_t ms) {
@@ -47,7 +29,7 @@ static uint8_t *put_time(sdml_line_format *f, uint8_t *out, int64_t ms) {
     f->date_size = (size_t)(put_date(f->date, (uint64_t)f->second) - f->date);
   }
   memcpy(out, f->date, sizeof f->date);
-  return PUT(put_digits(out + f->date_size, (uint64_t)ms % 1000, 3), "Z");
+  return PUT(sdm_put_digits(out + f->date_size, (uint64_t)ms % 1000, 3), "Z");
 }
 
 static uint8_t *put_text(uint8_t *out, const void *bytes, int32_t size) {
@@ -55,8 +37,8 @@ static uint8_t *put_text(uint8_t *out, const void *bytes, int32_t size) {
 }
 
 static uint8_t *put_plain(sdml_line_format *f, uint8_t *out, int32_t p, const sdm_record *r) {
-  out = put_integer(out, p);
-  out = put_integer(PUT(out, "\t"), r->offset);
+  out = sdm_put_decimal(out, p);
+  out = sdm_put_decimal(PUT(out, "\t"), r->offset);
   out = put_time(f, PUT(out, "\t"), r->timestamp);
   out = put_text(PUT(out, "\t"), r->key, r->key_size);
   return PUT(put_text(PUT(out, "\t"), r->value, r->value_size), "\n");
@@ -94,9 +76,9 @@ static uint8_t *put_headers(uint8_t *out, const sdm_record *r, bool json) {
 
 static uint8_t *put_json(sdml_line_format *f, uint8_t *out, int32_t p, const sdm_record *r) {
   out = put_member(PUT(out, "{\"topic"), f->topic, (int32_t)f->topic_size);
-  out = put_integer(PUT(out, ",\"partition\":"), p);
-  out = put_integer(PUT(out, ",\"offset\":"), r->offset);
-  out = put_integer(PUT(out, ",\"timestamp\":"), r->timestamp);
+  out = sdm_put_decimal(PUT(out, ",\"partition\":"), p);
+  out = sdm_put_decimal(PUT(out, ",\"offset\":"), r->offset);
+  out = sdm_put_decimal(PUT(out, ",\"timestamp\":"), r->timestamp);
   out = put_member(PUT(out, ",\"key"), r->key, r->key_size);
   out = put_member(PUT(out, ",\"value"), r->value, r->value_size);
   if (r->header_count > 0) out = PUT(put_headers(PUT(out, ",\"headers\":["), r, true), "]");
@@ -107,14 +89,14 @@ static uint8_t *put_token(sdml_line_format *f, uint8_t *out, int32_t p, const sd
                           char token) {
   switch (token) {
   case 's': return put_raw(out, r->value, r->value_size);
-  case 'S': return put_integer(out, r->value_size);
+  case 'S': return sdm_put_decimal(out, r->value_size);
   case 'R': sdm_put32(out, (uint32_t)r->value_size); return out + 4;
   case 'k': return put_raw(out, r->key, r->key_size);
-  case 'K': return put_integer(out, r->key_size);
+  case 'K': return sdm_put_decimal(out, r->key_size);
   case 't': return put_raw(out, f->topic, (int32_t)f->topic_size);
-  case 'p': return put_integer(out, p);
-  case 'o': return put_integer(out, r->offset);
-  case 'T': return put_integer(out, r->timestamp);
+  case 'p': return sdm_put_decimal(out, p);
+  case 'o': return sdm_put_decimal(out, r->offset);
+  case 'T': return sdm_put_decimal(out, r->timestamp);
   case 'h': return put_headers(out, r, false);
   default: return PUT(out, "%");
   }
