@@ -91,6 +91,14 @@ static void close_reader(sdkl_reader *r) {
   stop_reading(r);
 }
 
+/* LuaJIT may never collect an iterator. One whose record is being pushed closes itself afterwards. */
+void sdkl_close_readers(sdkl_store *s) {
+  for (sdkl_reader *r = s->newest, *older; r; r = older) {
+    older = r->older;
+    if (!r->busy) close_reader(r);
+  }
+}
+
 /* Not one whose record is just being pushed. */
 static void park_oldest(sdkl_store *s) {
   sdkl_reader *r = s->oldest;
@@ -238,6 +246,7 @@ static int give(lua_State *L, sdkl_reader *r, const sdk_record *record) {
   r->busy = true;
   int pushed = sdkl_push_record(L, record);
   r->busy = false;
+  if (!r->store->client) close_reader(r);
   return pushed;
 }
 

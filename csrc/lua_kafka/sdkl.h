@@ -97,6 +97,7 @@ int sdkl_out_of_range(const sdkl_topic *t, int32_t partition, int64_t offset, in
 void sdkl_open_topic(lua_State *L);
 void sdkl_open_append(lua_State *L);
 void sdkl_open_reader(lua_State *L);
+void sdkl_close_readers(sdkl_store *s);
 int sdkl_topic_open(lua_State *L);                             /* core.topic_of, core.name, core.replicas, core.bounds */
 int sdkl_topic_name(lua_State *L);
 int sdkl_replicas(lua_State *L);

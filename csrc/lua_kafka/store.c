@@ -26,6 +26,7 @@ static void let_go(sdkl_store *s) {
   sdk_client *client = s->client;
   s->client = NULL;
   s->plain.closed = true;
+  sdkl_close_readers(s);
   if (client && sdkl_is_here(s)) sdk_client_close(client);
 }
 

@@ -44,6 +44,19 @@ end
 describe("a backlog in a cluster", function()
   after_each(real.close_all)
 
+  it("leaves no thread when the store closes with unfinished iterators", function()
+    local before = threads()
+    local store, name = filled()
+    local iterators = {}
+    for p = 0, PARTITIONS - 1 do
+      iterators[p] = assert(store:topic(name)):records { partition = p }
+      for offset = 0, 2000 do assert.equal(offset, (iterators[p]())) end
+    end
+    assert(store:close())
+    assert.is_true(real.await(10, function() return threads() <= before end))
+    assert.error_matches(iterators[0], "use after close")
+  end)
+
   for _, grouped in ipairs { false, true } do
     local who = grouped and "a member" or "a consumer without a group"
 
