@@ -28,7 +28,7 @@ commits every commit_every records and at the end, and the next run resumes ther
 least once: if a run is killed, uncommitted records are redelivered. With checkpoint = true, the
 script's state is saved with each commit. See docs/cli.md for the script format.]]
 
-local MOST = 500                          -- records that are read at once
+local MOST, FAST_MOST = 500, 1000         -- records that are read at once; for a fast script, which gains from fewer reads
 local SLICE_MS = 200                      -- how long a wait goes on before signals are looked at
 local STRIDE_MS = 20                      -- a slow script gets fewer records at once, so that progress stays current
 local KEY_SHOWN, MESSAGE_SHOWN = 256, 4096  -- bytes of each in the report of a failed record
@@ -105,7 +105,7 @@ local function handle(self, span, first)
     self.handled[topic][p], self.since = buffer:offset(at - 1) + 1, self.since + at - first
     self.progress:add_many(at - first, (buffer:measure(first, at - 1)))
   end
-  self.stride = core.monotonic_ms() - began < STRIDE_MS and math.min(MOST, 2 * self.stride) or 1
+  self.stride = core.monotonic_ms() - began < STRIDE_MS and math.min(FAST_MOST, 2 * self.stride) or 1
   return done and at, message, code
 end
 
@@ -133,7 +133,8 @@ end
 -- What on_corrupt raises is the script's failure.
 local function read(self)
   local every = self.script.commit_every
-  local most = every and math.min(MOST, every - self.since % every) or MOST
+  local most = math.max(MOST, self.stride)
+  if every then most = math.min(most, every - self.since % every) end
   local from = self.checkpoint or self.source
   local ok, list, message, code = pcall(from.read, from, most, self.follow and SLICE_MS or 0)
   if not ok then return nil, tostring(list), "script" end
