@@ -29,7 +29,7 @@ typedef struct sdkl_reader {
 
 /* ---- pushing records ---- */
 
-void sdkl_push_headers(lua_State *L, const sdk_headers *headers) {
+static void push_headers(lua_State *L, const sdk_headers *headers) {
   sdk_header h;
   lua_createtable(L, (int)sdk_header_count(headers), 0);
   for (int i = 0; sdk_header_at(headers, (size_t)i, &h); i++) {
@@ -54,7 +54,7 @@ int sdkl_push_record(lua_State *L, const sdk_record *r) {
   push_bytes(L, r->key, r->key_size);
   push_bytes(L, r->value, r->value_size);
   sdml_pushint(L, r->timestamp);
-  if (sdk_header_count(r->headers) > 0) sdkl_push_headers(L, r->headers);
+  if (sdk_header_count(r->headers) > 0) push_headers(L, r->headers);
   else lua_pushnil(L);
   return 5;
 }

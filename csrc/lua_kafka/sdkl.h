@@ -113,7 +113,6 @@ int sdkl_reports(lua_State *L);
 int sdkl_give_up(lua_State *L);
 int sdkl_topic_records(lua_State *L);
 int sdkl_reader_open(lua_State *L);                            /* core.reader */
-void sdkl_push_headers(lua_State *L, const sdk_headers *headers);
 int sdkl_push_record(lua_State *L, const sdk_record *r);       /* offset, key, value, timestamp, headers */
 
 /* ---- admin.c, groups.c: functions of the module ---- */
