@@ -1,4 +1,5 @@
-# Sourced by run-tests.sh: runs one part and records its result. Uses $logs and $results.
+# Sourced by run-tests.sh: runs one part and records its result.
+# Uses $logs, $results and $failures.
 #
 # A part's KIND says how it is counted:
 #     status    one test case, decided by the exit status
@@ -12,6 +13,7 @@ record() {                                # record PART PASSED FAILED SKIPPED SE
     if [ "$3" -gt 0 ]; then
         report="FAILED $1: $2 passed, $3 failed ($logs/$1.log)
 $(tail -n 25 "$logs/$1.log" | sed 's/^/    | /')"
+        printf '%s\n' "$report" >> "$failures"
     elif [ "$2" -eq 0 ] && [ "$4" -gt 0 ]; then
         report="skipped $1: $(tail -n 1 "$logs/$1.log")"
     else

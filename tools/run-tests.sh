@@ -24,7 +24,7 @@ TMPDIR=$(mktemp -d "$KEEP_DIR/sediment-test.XXXXXX") || exit 1
 export KEEP_DIR TMPDIR
 trap 'rm -rf "$TMPDIR"' EXIT
 chmod 755 "$TMPDIR"
-state=$TMPDIR/runner results=$TMPDIR/runner/results
+state=$TMPDIR/runner results=$TMPDIR/runner/results failures=$TMPDIR/runner/failures
 mkdir -p "$state" "$logs/build" "$logs/deps" && : > "$results" || exit 1
 
 wanted() {                                # wanted SUITE PART
@@ -107,6 +107,8 @@ main() {
     select_parts
     if [ -s "$state/parts" ] && build product '' all; then run_parts; fi
     echo "finished in $(($(date +%s) - started)) s"
+    # CI services often keep only the end of a long log.
+    [ ! -s "$failures" ] || { printf '\nFailures:\n'; cat "$failures"; }
     sort "$results" | awk -f tools/test-summary.awk
 }
 

@@ -46,6 +46,18 @@ describe("the test runner", function()
     end)
   end
 
+  it("repeats every failure after the last part, where a truncated log still shows it", function()
+    local _, output = run {
+      "quick|a/first|status|||echo one reason; false",
+      "quick|a/good|status|||true",
+      "quick|b/second|cases|||echo another reason; echo 2 passed, 1 failed",
+    }
+    local ending = output:match "\nfinished in .*"
+    assert.matches("\nFAILED a/first: 0 passed, 1 failed [^\n]*\n    | one reason\n", ending)
+    assert.matches("\nFAILED b/second: 2 passed, 1 failed [^\n]*\n    | another reason\n", ending)
+    assert.not_matches("a/good", ending)
+  end)
+
   it("does not run a stale program after a failed build", function()
     assert.equal("0 passed, 2 failed; exit 1", (run { "quick|c/a|status||broken|true" }))
   end)
