@@ -84,7 +84,7 @@ describe("a cluster", function()
       for _ = 1, 3 do use() end
       collectgarbage()
       collectgarbage()
-      assert.is_true(threads() <= before)
+      assert.is_true(real.await(10, function() return threads() <= before end))
     end)
   end)
 

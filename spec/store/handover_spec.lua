@@ -81,7 +81,7 @@ describe("a store that several programs use", function()
     eventually("deleted what is old", function() return old:earliest() == offset + 1 end)
   end
 
-  local function files_of(pid) return scripts.shell(("ls -l /proc/%s/fd && cat /proc/%s/maps"):format(pid, pid)) end
+  local function files_of(pid) return scripts.shell(("ls -l /proc/%s/fd 2> /dev/null; cat /proc/%s/maps"):format(pid, pid)) end
 
   -- Returns when the thread of a process has looked whether there is work for it: then it lets go of a topic that others have deleted, too.
   local function see_a_look(store, other)

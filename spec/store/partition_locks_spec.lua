@@ -10,7 +10,9 @@ local sediment = require "sediment"
 local store = assert(sediment.open(arg[1], { background = false }))
 local function locks()
   local pid = io.open("/proc/self/stat"):read "*n"
-  local fd = io.popen(("find /proc/%d/fd -lname '*/sediment.lock' -printf %%f"):format(pid))
+  -- find may report the other end of its own pipe, which this process is still closing.
+  local find = "find /proc/%d/fd -lname '*/sediment.lock' -printf %%f 2> /dev/null"
+  local fd = io.popen(find:format(pid))
   return select(2, io.open("/proc/self/fdinfo/" .. fd:read "*a"):read("*a"):gsub("OFDLCK", ""))
 end
 local ok, _, code = assert(load(arg[2]))(store)
