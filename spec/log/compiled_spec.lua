@@ -59,7 +59,11 @@ describe("a store on the system clock", function()
     end
     local function trace(f, argument)
       events = {}
+      -- Turning the compiler on resets its shared hot counters. A count left by other code could
+      -- start a trace at the entry of f, which aborts at f's own loop.
+      jit.off()
       jit.flush()
+      jit.on()
       jit.attach(note, "trace")
       f(argument)
       jit.attach(note)
