@@ -375,6 +375,10 @@ describe("a consumer group", function()
         assert.is_truthy(({ ["status 0\n"] = true, ["status 137\n"] = true })[pipe:read "*a":gsub("[^\n]*Killed[^\n]*\n", "")])
         pipe:close()
       end
+      -- A member exits when its own share is done, so the last one to die can leave records behind.
+      local _, last = run((text:gsub("DIES", "-1")))
+      assert.equal("status 0\n", last:read "*a")
+      last:close()
       local seen, n = {}, 0
       for line in io.lines(ledger) do
         done = done + 1
