@@ -326,6 +326,20 @@ describe("sediment copy", function()
 
   local function started(...) return scripts.start_sediment(directory, "copy", "from", "t", "to", ...) end
 
+  -- The copy signals itself before its second batch. A signal from outside may come after the end.
+  local function interrupted(signal)
+    disk.write(directory .. "/interrupted.lua", ([[
+      local batches = require "sediment.command.copy.batches"
+      local last, calls = batches.last, 0
+      function batches.last(...)
+        calls = calls + 1
+        if calls == 2 then io.popen "kill -%s $PPID":close() end
+        return last(...)
+      end
+      os.exit(require "sediment.command"(arg), true)]]):format(signal))
+    return scripts.run(directory, "interrupted.lua", "copy", "from", "t", "to")
+  end
+
   it("leaves nothing out and has nothing twice, however often it is killed", function()
     local topic = store:topic("t", { partitions = 2, retention_ms = -1 })
     for p = 0, 1 do
@@ -335,12 +349,14 @@ describe("sediment copy", function()
         assert(topic:append_batch(batch, { partition = p }))
       end
     end
-    math.randomseed(os.time())
-    local into, within = target(), 0
+    math.randomseed(tonumber(os.getenv "SEED") or 1)
+    assert.equal(137, select(2, interrupted "KILL"))
+    local into = target()
     local function copied()
       local there = into:topic "t"
       return there and there:latest(0) + (there:partitions() > 1 and there:latest(1) or 0) or 0
     end
+    assert.is_true(copied() > 0 and copied() < 100000)
     repeat
       local pipe, pid = started "--no-verify"
       local enough = copied() + math.random(0, 20000)
@@ -348,28 +364,19 @@ describe("sediment copy", function()
       disk.run("kill -9 " .. pid .. " 2> /dev/null")
       pipe:read "*a"
       pipe:close()
-      if copied() < 100000 then within = within + 1 end
     until copied() >= 100000
-    assert.is_true(within >= 1, "no run was killed while it copied")
     copies()
     same_contents(topic, target():topic "t")
   end)
-
-  local function as_soon_as_it_copies(signal, pid)
-    local log = directory .. "/to/t-0/00000000000000000000.log"
-    disk.run(("timeout 30 sh -c 'until [ -s \"%s\" ]; do :; done'; kill -%s %d"):format(log, signal, pid))
-  end
 
   it("ends in order at a signal, and the next run goes on", function()
     local topic = store:topic("t", { retention_ms = -1 })
     local batch = {}
     for i = 1, 1000 do batch[i] = { key = "k" .. i, value = ("v"):rep(200), timestamp = T + i } end
     for _ = 1, 200 do topic:append_batch(batch) end
-    local pipe, pid = started()
-    as_soon_as_it_copies("INT", pid)
-    local said = pipe:read "*a"
-    pipe:close()
-    assert.matches("; the next run resumes there\nstatus 130\n$", said)
+    local said, status = interrupted "INT"
+    assert.matches("; the next run resumes there\n$", said)
+    assert.equal(130, status)
     assert.is_true(target():topic("t"):latest() < 200000)
     copies()
     assert.equal(200000, target():topic("t"):latest())
@@ -388,10 +395,7 @@ describe("sediment copy", function()
       consumer:commit { t = { [0] = offset } }
       consumer:close()
     end
-    local pipe, pid = started()
-    as_soon_as_it_copies("KILL", pid)
-    pipe:read "*a"
-    pipe:close()
+    assert.equal(137, select(2, interrupted "KILL"))
     disk.run("find '" .. directory .. "/to' -name sediment.control -delete")
     copies("--group", "g3", "--group", "g40000", "--group", "g99999", "--group", "g100000")
     local copied = target():topic "t"
