@@ -164,16 +164,22 @@ int sdk_fail_uncertain(int code) { return sdm_fail_within(code, "the record may 
 /* The code does not decide: a broker can reject the retry of a record that it has already written. */
 static int may_be_there(int code, bool maybe) { return maybe ? sdk_fail_uncertain(code) : code; }
 
+/* A record queued just as librdkafka removes a deleted topic's partition fails with _DESTROY. */
+static int fail_record(sdk_client *c, rd_kafka_resp_err_t err, const char *topic, int32_t partition) {
+  if (err == RD_KAFKA_RESP_ERR__DESTROY && !c->closed) err = RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC;
+  return sdk_fail_at(c, err, "append to ", topic, partition, LOOK_MS);
+}
+
 int sdk_fail_delivery(sdk_client *c, rd_kafka_resp_err_t err, const char *topic, int32_t partition, bool maybe) {
-  return may_be_there(sdk_fail_at(c, err, "append to ", topic, partition, LOOK_MS), maybe);
+  return may_be_there(fail_record(c, err, topic, partition), maybe);
 }
 
 static int failure(sdk_append *a) {
-  int code = sdk_fail_at(a->client, a->err, "append to ", a->topic, a->failed, LOOK_MS);
+  int code = fail_record(a->client, a->err, a->topic, a->failed);
   int64_t left = a->until - sdm_monotonic_ms();
   if (code != SDM_TIMEOUT || a->failed < 0 || left < 1) return code;
   int known = sdk_fail_by_replicas(a->client, "append to ", a->topic, a->failed, left < LOOK_MS ? (int)left : LOOK_MS);
-  return known < 0 ? known : sdk_fail_at(a->client, a->err, "append to ", a->topic, a->failed, LOOK_MS);
+  return known < 0 ? known : fail_record(a->client, a->err, a->topic, a->failed);
 }
 
 /* The producer goes: its sequence numbers have a gap. */

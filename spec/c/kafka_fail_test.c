@@ -126,6 +126,15 @@ TEST(the_persistence_status_decides_what_may_be_in_the_log) {
   sdk_client_close(c);
 }
 
+TEST(a_record_of_a_removed_partition_fails_as_an_unknown_topic) {
+  sdk_client *c = plain_client();
+  sdk_client_never_waits(c);
+  CHECK_INT(sdk_fail_delivery(c, ERR(_DESTROY), "t", 0, false), SDM_UNKNOWN_TOPIC);
+  CHECK_INT(sdk_fail_delivery(c, ERR(_DESTROY), "t", 0, true), SDM_UNKNOWN_TOPIC);
+  CHECK(mock_says("the record may be in the log"));
+  sdk_client_close(c);
+}
+
 TEST(what_is_missing_may_be_known_to_another_broker) {
   sdk_client *c = plain_client();
   int64_t now = sdm_monotonic_ms();
