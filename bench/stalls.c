@@ -122,16 +122,18 @@ static void measure(const sdm_settings *config, double results[RESULTS][ROUNDS],
   end();
 }
 
-static void measure_rolls(int mode) {
+static void measure_rolls(bool preallocate) {
   static const uint32_t records[2] = {80000, 8000000};
+  static const char *const sizes[2] = {"10MiB", "1GiB"};
   double ms[2][ROUNDS];
   for (int n = 0; n < 2 * ROUNDS; n++) {
-    begin(&modes[mode].config);
+    const sdm_setting config[] = {SET("segment.bytes", sizes[n % 2]), preallocated[0]};
+    begin(&(sdm_settings){config, preallocate ? 2 : 1});
     for (uint32_t i = 0; i < records[n % 2]; i++) append(i);
     ms[n % 2][n / 2] = timed_roll() * 1e3;
     end();
   }
-  printf("%s: a roll takes %.2f ms at 10 MB and %.2f ms at 1 GB\n", modes[mode].name,
+  printf("%s: a roll takes %.2f ms at 10 MB and %.2f ms at 1 GB\n", modes[preallocate].name,
          bench_median(ms[0], ROUNDS), bench_median(ms[1], ROUNDS));
 }
 
@@ -154,8 +156,8 @@ int main(void) {
            bench_median(results[i][LONGEST], ROUNDS), maximum(results[i][LONGEST]),
            maximum(results[i][SYNCS]));
   }
-  measure_rolls(0);
-  measure_rolls(1);
+  measure_rolls(false);
+  measure_rolls(true);
   workload_free(&w);
   return 0;
 }

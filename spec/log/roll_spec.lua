@@ -102,6 +102,18 @@ describe("rolling", function()
     assert.equal(12, #disk.read((s.path:gsub("%.log$", ".timeindex"))))
   end)
 
+  it("with preallocate sets the new file's length without allocating its blocks", function()
+    local size = 64 * 1024 * 1024
+    local topic = support.topic { preallocate = true, segment_bytes = size }
+    topic:append("a", "1")
+    topic:roll()
+    local stat = assert(io.popen(("stat -c '%%s %%b' '%s'"):format(topic:segments()[2].path)))
+    local length, blocks = stat:read("*n", "*n")
+    stat:close()
+    assert.equal(size, length)
+    assert.is_true(blocks * 512 < size / 16)
+  end)
+
   it("of an idle log is maintain's, segment.ms after its first append", function()
     local topic, store = support.topic { segment_ms = 1000, retention_ms = -1 }
     assert.equal(0, store:maintain({ now = support.now + 100000 }).rolled)      -- an empty one stays

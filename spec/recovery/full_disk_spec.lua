@@ -75,6 +75,19 @@ describe("on a full disk", function()
     works_again(store, t)
   end)
 
+  it("a preallocated segment that runs out of space keeps its records", function()
+    if not mounted then return pending "needs the right to mount" end
+    kept = {}
+    disk.write(folder .. "/other", ("x"):rep(500000))
+    local store = support.open(path)
+    local t = assert(store:topic("t", { preallocate = true, segment_bytes = 10 ^ 7 }))
+    assert(append(t, "before") and t:roll())
+    fill(t)
+    check(t)
+    assert(os.remove(folder .. "/other"))
+    works_again(store, t)
+  end)
+
   it("maintain makes room", function()
     local store, t = full()
     if not store then return end

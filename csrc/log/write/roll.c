@@ -115,9 +115,11 @@ static void begin_segment(sdm_end *next, const sdm_log_config *cfg, int64_t base
   next->jitter_ms = sdm_draw_jitter(cfg);
 }
 
+/* Sets only the length, as Kafka does: allocating and freeing blocks takes time that grows with
+** segment.bytes, and can wait behind other writes to the disk. */
 static void preallocate(const sdm_log_config *cfg, sdm_segment *s) {
   sdm_file *f;
-  if (cfg->preallocate && sdm_segment_file(s, SDM_FILE_LOG, &f) == 0) s->fs->allocate(f, 0, cfg->segment_bytes);
+  if (cfg->preallocate && sdm_segment_file(s, SDM_FILE_LOG, &f) == 0) s->fs->truncate(f, cfg->segment_bytes);
 }
 
 /* An empty active segment that begins at `base` already is as good as a fresh one. */
