@@ -326,18 +326,8 @@ describe("sediment copy", function()
 
   local function started(...) return scripts.start_sediment(directory, "copy", "from", "t", "to", ...) end
 
-  -- The copy signals itself before its second batch. A signal from outside may come after the end.
   local function interrupted(signal)
-    disk.write(directory .. "/interrupted.lua", ([[
-      local batches = require "sediment.command.copy.batches"
-      local last, calls = batches.last, 0
-      function batches.last(...)
-        calls = calls + 1
-        if calls == 2 then io.popen "kill -%s $PPID":close() end
-        return last(...)
-      end
-      os.exit(require "sediment.command"(arg), true)]]):format(signal))
-    return scripts.run(directory, "interrupted.lua", "copy", "from", "t", "to")
+    return scripts.interrupted_copy(directory, signal, "from", "t", "to")
   end
 
   it("leaves nothing out and has nothing twice, however often it is killed", function()

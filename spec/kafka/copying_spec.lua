@@ -266,8 +266,10 @@ describe("sediment copy and a cluster", function()
   end)
 
   local function kill_loop(from, to, topic, count, target)
-    local within, previous = 0, 0
-    for _ = 1, 4 do
+    assert.equal(137, select(2, scripts.interrupted_copy(directory, "KILL", from, name, to)))
+    local previous = target():topic(name):latest(0)
+    assert.is_true(previous > 0 and previous < count)
+    for _ = 1, 3 do
       local pipe, pid = scripts.start_sediment(directory, "copy", from, name, to, "--no-verify")
       -- Until there is more than before, so that it dies while it copies.
       for _ = 1, 400 do
@@ -278,12 +280,9 @@ describe("sediment copy and a cluster", function()
       disk.run(("sleep %.3f; kill -9 %d 2> /dev/null"):format(math.random() * 0.05, pid))
       pipe:read "*a"
       pipe:close()
-      local now = target():topic(name):latest(0)
-      if now > previous and now < count then within = within + 1 end
-      previous = now
-      if now >= count then break end
+      previous = target():topic(name):latest(0)
+      if previous >= count then break end
     end
-    assert.is_true(within >= 1, "no run was killed while it copied")
     copies(from, to)
     same_contents(topic, target():topic(name))
   end

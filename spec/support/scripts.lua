@@ -61,5 +61,20 @@ function scripts.start_sediment(directory, ...)
   return pipe, assert(tonumber(pipe:read "*l"))
 end
 
+--- Runs `sediment copy` and signals it before its second batch; returns the output and the status.
+--- The process signals itself, because a signal from outside may arrive after the copy has ended.
+function scripts.interrupted_copy(directory, signal, ...)
+  disk.write(directory .. "/interrupted.lua", ([[
+    local batches = require "sediment.command.copy.batches"
+    local last, calls = batches.last, 0
+    function batches.last(...)
+      calls = calls + 1
+      if calls == 2 then io.popen "kill -%s $PPID":close() end
+      return last(...)
+    end
+    os.exit(require "sediment.command"(arg), true)]]):format(signal))
+  return scripts.run(directory, "interrupted.lua", "copy", ...)
+end
+
 scripts.root, scripts.shell, scripts.quote = root, shell, quote
 return scripts
