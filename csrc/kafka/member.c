@@ -214,9 +214,15 @@ static rd_kafka_resp_err_t restart(sdk_member *m, const char *topic, int32_t par
   return err;
 }
 
+/* Before 2.1, rd_kafka_seek_partitions waits for as many microseconds as it is given milliseconds. */
+static int seek_timeout(int ms) {
+  if (rd_kafka_version() >= 0x02010000 || ms <= 0) return ms;
+  return ms < INT32_MAX / 1000 ? ms * 1000 : INT32_MAX;
+}
+
 static rd_kafka_resp_err_t seek(sdk_member *m, const char *topic, int32_t partition, int64_t offset, int timeout_ms) {
   rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
-  rd_kafka_resp_err_t err = sdk_taken(rd_kafka_seek_partitions(m->rk, list, timeout_ms));
+  rd_kafka_resp_err_t err = sdk_taken(rd_kafka_seek_partitions(m->rk, list, seek_timeout(timeout_ms)));
   if (!err) err = list->elems[0].err;
   rd_kafka_topic_partition_list_destroy(list);
   return err;

@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
@@ -45,11 +46,23 @@ static sdk_member *new_member(sdk_client *c, const entry *of, const char *reset)
   return m;
 }
 
+/* librdkafka's main thread logs a seek before it answers, so this stands in for a busy machine. */
+static void delay_seeks(const rd_kafka_t *rk, int level, const char *facility, const char *line) {
+  (void)rk, (void)level, (void)facility;
+  if (strstr(line, ": Seek ")) usleep(50000);
+}
+
+static void make_seeks_slow(sdk_client *c) {
+  CHECK_INT(rd_kafka_conf_set(c->conf, "debug", "topic", NULL, 0), RD_KAFKA_CONF_OK);
+  rd_kafka_conf_set_log_cb(c->conf, delay_seeks);
+}
+
 static void enter(entry *e, int i) {
   snprintf(e->group, sizeof e->group, "g%d", i);
   snprintf(e->topic, sizeof e->topic, "t%d", i);
   mock_topic(&yard.m, e->topic, 2);
   e->c = mock_client(&yard.m, i == FOR_COMMITS ? hasty : quick, MOCK_TIMEOUT_MS);
+  if (i == FOR_SEEKS) make_seeks_slow(e->c);
   e->m = new_member(e->c, e, i == WITHOUT_COMMIT ? "error" : "earliest");
   mock_fill(e->c, e->topic, 0, 0, IN_0);
   mock_fill(e->c, e->topic, 1, 0, IN_1);
