@@ -235,7 +235,9 @@ int sdm_roster_probe(sdm_store *s, const void *group, size_t size, int first, in
   sdm_free(path);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
   for (int slot = first; rc >= 0 && slot <= last; slot++) {
-    rc = fs->probe_lock(f, byte_of(slot), 1);
+    rc = fs->probe_lock(f, byte_of(slot), last - slot + 1);
+    if (rc == SDM_LOCK_NONE) break; /* Members take the lowest slots, so most are free. */
+    if (rc >= 0 && slot < last) rc = fs->probe_lock(f, byte_of(slot), 1);
     held += rc == SDM_LOCK_EXCLUSIVE;
   }
   fs->close(f);

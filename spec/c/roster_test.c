@@ -134,6 +134,25 @@ TEST(a_slot_is_one_handles_at_a_time) {
   end(s);
 }
 
+TEST(a_probe_counts_the_held_slots_of_its_range) {
+  enum { LAST = SDM_ROSTER_SLOTS - 1 };
+  static const int slots[] = {0, 1, 7, LAST};
+  sdm_roster *members[4];
+  begin("probe");
+  sdm_store *s = open_store();
+  for (int i = 0; i < 4; i++) {
+    members[i] = open_roster(s, "g");
+    CHECK_INT(sdm_roster_probe(s, "g", 1, 0, LAST), i);
+    CHECK_INT(sdm_roster_claim(members[i], slots[i]), 1);
+  }
+  CHECK_INT(sdm_roster_probe(s, "g", 1, 0, LAST), 4);
+  CHECK_INT(sdm_roster_probe(s, "g", 1, 1, 7), 2);
+  CHECK_INT(sdm_roster_probe(s, "g", 1, 2, 6), 0);
+  CHECK_INT(sdm_roster_probe(s, "g", 1, 7, 7), 1);
+  for (int i = 0; i < 4; i++) sdm_roster_close(members[i]);
+  end(s);
+}
+
 /* Who waited for the lock of a file that was removed meanwhile goes on with the new one, and has no slot in it. */
 TEST(a_file_that_is_removed_is_left) {
   begin("removed");

@@ -299,6 +299,15 @@ describe("a consumer group", function()
     end
   end)
 
+  it("counts its members even if the file is corrupt", function()
+    local a, b, c = member(), member(), member()
+    b:close()
+    disk.write(path .. "/" .. disk.list(path, "sediment.group-")[1], "")
+    assert.equal(2, group.members(store, "g"))
+    assert(a:close() and c:close())
+    assert.equal(0, group.members(store, "g"))
+  end)
+
   describe("over processes", function()
     it("has each its share, and takes over from one that closes", function()
       local a = member()

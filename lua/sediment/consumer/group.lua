@@ -358,7 +358,7 @@ local function count_living(self, roster)
   local text, token, code = roster:read()
   if not text then return nil, token, code end
   local members = decode(self.name, text)
-  for slot = 0, #members == 0 and group.MOST - 1 or -1 do members[#members + 1] = { slot = slot, id = "" } end
+  if #members == 0 then return core.roster_probe(self.store, self.name, 0, group.MOST - 1) end
   local list, message
   list, message, code = living(self, roster, members)
   if not list then return nil, message, code end
