@@ -162,6 +162,15 @@ return {
   { "maintain", "tpsgk" },
   { "store:maintain, nothing due", "tpsg", function(w) return w.store:maintain() end },
   { "erase t k19000", "tpsk" },
+  { "compaction that rewrites each segment", "s", function(w) return w.dirty:compact() end,
+    setup = function(w)
+      -- Half of each segment survives, which is too much to merge it with the next.
+      w.dirty = assert(w.store:topic("dirty", { cleanup_policy = "compact", segment_bytes = 1000 }))
+      for i = 1, 4 * #w.topic:segments(0) do
+        assert(w.dirty:append(i % 2 == 0 and "same" or i, ("v"):rep(200)))
+      end
+      assert(w.dirty:roll())
+    end },
   { "topic:delete_records", "tps",
     function(w) return w.topic:delete_records(w.topic:latest()) end },
   { "topics t --delete", "tpsk" },

@@ -154,35 +154,67 @@ static int add_from_disk(sdm_log *l, int64_t base, list *out) {
   return rc;
 }
 
-static int by_base(const void *a, const void *b) {
-  int64_t x = (*(sdm_segment *const *)a)->base_offset, y = (*(sdm_segment *const *)b)->base_offset;
-  return (x > y) - (x < y);
-}
-
-static bool apply_edits(sdm_log *l, list *out) {
+/* Opens the added segments, and the active one, which may have been closed since. */
+static bool open_edited(sdm_log *l, list *out) {
   sdm_control *c = l->control;
-  int rc = 0;
-  for (size_t i = 0; rc == 0 && i < l->count; i++) {
-    sdm_segment *s = l->segments[i];
-    if (is_replaced(c, l->generation, s->base_offset)) continue;
-    if (s == l->active) rc = add_from_disk(l, s->base_offset, out);
-    else if ((rc = list_add(out, s)) == 0) sdm_segment_ref(s);
-  }
+  int64_t active_base = sdm_control_end(c)->active_base, last = -1;
+  if (l->count == 0 || l->active->base_offset > active_base) return false;
+  int rc = is_replaced(c, l->generation, l->active->base_offset) ? 0 : add_from_disk(l, l->active->base_offset, out);
   for (uint64_t g = l->generation; rc == 0 && g++ < c->generation;) {
     int64_t added = c->edits[g % SDM_EDITS].added;
     if (added >= 0 && !is_replaced(c, g, added)) rc = add_from_disk(l, added, out);
   }
-  if (rc < 0 || out->count == 0) return false;
-  qsort((void *)out->items, out->count, sizeof *out->items, by_base);
-  return out->items[out->count - 1]->base_offset == sdm_control_end(c)->active_base;
+  for (size_t i = 0; i < out->count; i++) {
+    if (out->items[i]->base_offset > last) last = out->items[i]->base_offset;
+  }
+  return rc == 0 && last == active_base;
 }
 
+static bool make_room(sdm_log *l, size_t more) {
+  while (l->capacity < l->count + more) {
+    sdm_segment **items = sdm_grown(l->segments, l->capacity, &l->capacity, sizeof *items);
+    if (!items) return false;
+    l->segments = items;
+  }
+  return true;
+}
+
+static size_t count_below(const sdm_log *l, int64_t base) { return base > 0 ? (size_t)(sdm_segments_floor(l->segments, l->count, base - 1) + 1) : 0; }
+
+/* Replaces the segments with bases in [from, to) by `fresh`, if any, and takes over its reference. The list must have room. */
+static void splice(sdm_log *l, int64_t from, int64_t to, sdm_segment *fresh) {
+  size_t first = count_below(l, from), end = to > from ? count_below(l, to) : first, rest = first + (fresh != NULL); /* A corrupt page can hold any range. */
+  for (size_t i = first; i < end; i++) {
+    atomic_store_explicit(&l->segments[i]->listed, false, memory_order_release);
+    sdm_segment_unref(l->segments[i]);
+  }
+  memmove((void *)(l->segments + rest), (void *)(l->segments + end), (l->count - end) * sizeof *l->segments);
+  l->count = rest + l->count - end;
+  if (!fresh) return;
+  atomic_store_explicit(&fresh->listed, true, memory_order_release);
+  l->segments[first] = fresh;
+}
+
+static void activate_last(sdm_log *l) {
+  SDM_ASSERT(l->count > 0);
+  sdm_segment *active = l->active;
+  l->active = sdm_segment_ref(l->segments[l->count - 1]);
+  sdm_segment_unref(active);
+}
+
+/* Edits in place, because a compaction comes here once for each segment. Whatever can fail happens before the first change. */
 static bool catch_up(sdm_log *l) {
+  sdm_control *c = l->control;
   list fresh = {0};
   sdm_mutex_lock(&l->lock);
-  bool done = edits_are_known(l->control, l->generation) && apply_edits(l, &fresh);
-  if (done) install(l, &fresh);
-  else sdm_segments_unref(fresh.items, fresh.count);
+  bool done = edits_are_known(c, l->generation) && open_edited(l, &fresh) && make_room(l, fresh.count);
+  for (uint64_t g = l->generation; done && g++ < c->generation;) splice(l, c->edits[g % SDM_EDITS].from, c->edits[g % SDM_EDITS].to, NULL);
+  for (size_t i = 0; done && i < fresh.count; i++) {
+    sdm_segment *s = fresh.items[i];
+    splice(l, s->base_offset, s->base_offset + 1, sdm_segment_ref(s));
+  }
+  if (done) activate_last(l);
+  sdm_segments_unref(fresh.items, fresh.count);
   sdm_mutex_unlock(&l->lock);
   return done;
 }
@@ -231,34 +263,17 @@ bool sdm_log_is_dense(const sdm_log *l, const sdm_segment *s) {
   return s->base_offset >= atomic_load_explicit(cleaned_end, memory_order_acquire);
 }
 
-static void splice(sdm_log *l, size_t first, size_t end, sdm_segment *fresh) {
-  for (size_t i = first; i < end; i++) {
-    if (!fresh) l->control->counters.bytes_deleted += (uint64_t)l->segments[i]->size;
-    atomic_store_explicit(&l->segments[i]->listed, false, memory_order_release);
-    sdm_segment_unref(l->segments[i]);
-  }
-  size_t rest = first + (fresh != NULL);
-  memmove((void *)(l->segments + rest), (void *)(l->segments + end), (l->count - end) * sizeof *l->segments);
-  l->count = rest + l->count - end;
-  SDM_ASSERT(l->count > 0);
-  if (!fresh) return;
-  atomic_store_explicit(&fresh->listed, true, memory_order_release);
-  l->segments[first] = fresh;
-  sdm_segment *active = l->active;
-  l->active = sdm_segment_ref(l->segments[l->count - 1]);
-  sdm_segment_unref(active);
-}
-
 int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fresh) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   sdm_mutex_lock(&l->lock);
-  sdm_segment **items = sdm_grown(l->segments, l->count, &l->capacity, sizeof *items);
-  if (items) {
-    l->segments = items;
-    splice(l, (size_t)(sdm_segments_floor(items, l->count, from - 1) + 1), (size_t)(sdm_segments_floor(items, l->count, to - 1) + 1), fresh);
+  bool has_room = make_room(l, 1);
+  for (size_t i = count_below(l, from), end = count_below(l, to); has_room && !fresh && i < end; i++) {
+    l->control->counters.bytes_deleted += (uint64_t)l->segments[i]->size;
   }
+  if (has_room) splice(l, from, to, fresh);
+  if (has_room && fresh) activate_last(l);
   sdm_mutex_unlock(&l->lock);
-  if (!items) return sdm_no_memory();
+  if (!has_room) return sdm_no_memory();
   l->generation = sdm_control_note_edit(l->control, &(sdm_edit){.from = from, .to = to, .added = fresh ? fresh->base_offset : -1});
   return 0;
 }

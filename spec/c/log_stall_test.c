@@ -209,3 +209,49 @@ TEST(another_process_looks_only_at_the_segments_that_changed) {
   sdm_log_unref(other);
   fixture_end(&f);
 }
+
+TEST(another_process_arrives_at_the_same_list_after_any_edits) {
+  fixture f;
+  sdm_log *other;
+  uint32_t seed = 1;
+  begin(&f, false);
+  CHECK_INT(sdm_log_open(&f.env, FIXTURE_TOPIC, 0, &f.cfg, f.now, &other), 0);
+  for (int step = 0; step < 400; step++) {
+    seed = seed * 1103515245 + 12345;
+    uint32_t choice = seed >> 16;
+    size_t count = f.log->count, first = count > 3 ? choice / 32 % (count - 2) : 0;
+    sdm_segment **list = f.log->segments;
+    if (count < 4 || choice % 8 < 4)
+      add_segment(&f);
+    else if (choice % 8 == 4)
+      fixture_retire(&f, list[1]->base_offset);
+    else
+      fixture_swap(&f, list[first]->base_offset, list[first + 1 + choice % 2]->base_offset);
+    if (choice / 8 % 4 != 0) continue;
+    CHECK_INT(sdm_log_lock(other), 0);
+    CHECK_INT(sdm_log_sync_locked(other), 0);
+    sdm_log_unlock(other);
+    if (!CHECK(other->count == f.log->count)) break;
+    CHECK(other->active == other->segments[other->count - 1]);
+    for (size_t i = 0; i < other->count; i++) {
+      const sdm_segment *mine = other->segments[i], *theirs = f.log->segments[i];
+      CHECK(mine->listed && mine->base_offset == theirs->base_offset);
+      CHECK(mine->inode == theirs->inode);
+    }
+  }
+  sdm_log_unref(other);
+  fixture_end(&f);
+}
+
+TEST(a_corrupt_edit_leaves_the_list_alone) {
+  fixture f;
+  begin(&f, false);
+  for (int i = 0; i < 5; i++) add_segment(&f);
+  CHECK_INT(sdm_log_lock(f.log), 0);
+  sdm_control_note_edit(f.log->control, &(sdm_edit){.from = 4, .to = INT64_MIN, .added = -1});
+  CHECK_INT(sdm_log_sync_locked(f.log), 0);
+  sdm_log_unlock(f.log);
+  CHECK_INT(f.log->count, 5 + 1);
+  CHECK(fixture_check_from(&f, f.log, 0));
+  fixture_end(&f);
+}
