@@ -1,8 +1,10 @@
 /* What is the same for every implementation of the table in fs.h. */
 #include "os/fs.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 
@@ -30,6 +32,15 @@ void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir) {
     sdm_free(path);
   }
   sdm_names_clear(&names);
+}
+
+/* The size is taken first, so that bytes appended during the call are not skipped. */
+int64_t sdm_fs_skip_hole(sdm_file *f, int64_t position) {
+  sdm_file_info info;
+  if (!f->fs->descriptor || f->fs->quick_info(f, &info) < 0) return position;
+  int64_t data = lseek(f->fs->descriptor(f), (off_t)position, SEEK_DATA);
+  if (data < 0 && errno == ENXIO) data = info.size;
+  return data > position ? data : position;
 }
 
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size) {

@@ -105,6 +105,8 @@ void sdm_fs_remove_scratch(sdm_fs *fs, const char *dir);   /* those that crashed
 /* Conveniences over the table. */
 int sdm_fs_open_in(sdm_fs *fs, const char *dir, const char *name, int flags, sdm_file **out);
 int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info *out);
+/* Returns the end of the hole at `position`, or `position` if there is none or it is unknown. */
+int64_t sdm_fs_skip_hole(sdm_file *f, int64_t position);
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size);   /* NUL added; SDM_CORRUPT over limit */
 int sdm_fs_replace(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size);  /* tmp, sync, rename, sync dir */
 int sdm_fs_sync_parent(sdm_fs *fs, const char *path);      /* so that the absolute path lasts; where its folder cannot be opened to sync it, nothing can be done */

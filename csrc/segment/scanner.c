@@ -318,6 +318,15 @@ static bool all_zeros(const uint8_t *p, size_t n) {
   return n == 0;
 }
 
+/* Returns the first position after the window that may hold a nonzero byte. Only zeros that were
+** read suggest a hole, so a scan of other data makes no extra system calls. */
+static int64_t next_data(const sdm_scanner *s) {
+  size_t last = s->window.size < SDM_BATCH_HEADER ? s->window.size : SDM_BATCH_HEADER;
+  int64_t end = s->window_start + (int64_t)s->window.size;
+  if (end >= s->limit || !all_zeros(s->window.data + s->window.size - last, last)) return end;
+  return sdm_fs_skip_hole(s->file, end);
+}
+
 enum { ANYWHERE = -1 };
 
 /* Whether sizes lead on from `first`, which is at `position`, to `to`; ANYWHERE: past what a record can hold, or to an end: that of the file, a batch that is
@@ -372,7 +381,7 @@ static int search(sdm_scanner *s, int64_t offset, int64_t to) {
     int rc = look(s, SDM_BATCH_HEADER, WINDOW);
     if (rc <= 0) return rc;
     if (!skip_to_magic(s)) {
-      s->position--;
+      s->position = next_data(s) - MAGIC_AT - 1; /* A batch may begin inside the hole. */
       continue;
     }
     if (s->spent > s->limit * LOOKS + WINDOW) {
@@ -411,7 +420,7 @@ int64_t sdm_scan_rest(sdm_scanner *s) {
   while (s->position < s->limit && (rc = look(s, 1, WINDOW)) == 1) {
     size_t have = s->window.size - (size_t)(s->position - s->window_start), used = up_to_last_nonzero(here(s), have);
     if (used > 0) rest = s->position - from + (int64_t)used;
-    s->position += (int64_t)have;
+    s->position = next_data(s);
   }
   s->position = from;
   return rc < 0 ? rc : rest;
