@@ -38,3 +38,17 @@ int sdm_padding_recover(sdm_segment *s, int64_t next_base) {
   if (rc == 1) rc = truncate_durably(s, scan.position);
   return rc == SDM_CORRUPT || rc == SDM_UNSUPPORTED ? 0 : rc;
 }
+
+int64_t sdm_padding_size(sdm_segment *s, int64_t position, int64_t written) {
+  sdm_scanner scan = {0};
+  sdm_batch b;
+  sdm_file *f;
+  if (written >= s->size || sdm_segment_file(s, SDM_FILE_LOG, &f) < 0) return 0;
+  sdm_scanner_start(&scan, f, position, s->size);
+  int64_t rest = sdm_scan_rest(&scan), end = position + rest;
+  /* A batch usually ends in a zero of its own, and so may a partial write. */
+  if (rest > 0 && sdm_scan_header(&scan, &b) == 1 && scan.position > end) end = scan.position;
+  sdm_scanner_free(&scan);
+  if (rest < 0 || (rest > 0 && s->size - end < SDM_BATCH_HEADER)) return 0;
+  return s->size - (end > written ? end : written);
+}

@@ -12,4 +12,8 @@ int sdm_padding_drop(sdm_segment *s, int64_t position);
 /* Durably removes padding that has come back. */
 int sdm_padding_recover(sdm_segment *s, int64_t next_base);
 
+/* Returns how many zeros at the end of the file were never written, given that its valid batches
+** end at `position` and that its first `written` bytes were written. Returns 0 on a read error. */
+int64_t sdm_padding_size(sdm_segment *s, int64_t position, int64_t written);
+
 #endif

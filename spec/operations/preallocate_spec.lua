@@ -50,6 +50,7 @@ describe("a preallocated segment", function()
   end
 
   local function recovered(copy) return assert(support.open(copy):topic "t") end
+  local function truncated(t) return t:stats().partitions[0].truncated_bytes end
 
   -- /proc/self/io includes the children that have been waited for.
   local function command(...) return support.succeeded(scripts.sediment(scripts.root, ...)) end
@@ -116,5 +117,50 @@ describe("a preallocated segment", function()
         assert.equal("b=2 c=3", support.words(recovered(copy):records(options)))
       end)
     end
+  end)
+
+  for _, power_failure in ipairs { false, true } do
+    describe(power_failure and "after a power failure" or "after a process crash", function()
+      it("reports no truncated bytes if nothing was lost", function()
+        local copy = crashed(power_failure)
+        assert.equal(0, truncated(recovered(copy)))
+        assert.equal(used, #disk.read(copy .. LOG))
+      end)
+
+      it("reports a partial write, also after the hole", function()
+        for _, gap in ipairs { 0, SEGMENT / 2 } do
+          local copy = crashed(power_failure)
+          overwrite(copy .. LOG, used + gap, "partial")
+          assert.equal(gap + 7, truncated(recovered(copy)))
+        end
+      end)
+    end)
+  end
+
+  it("reports no truncated bytes after a crash if a config has changed", function()
+    assert(topic:alter { preallocate = false })
+    assert.equal(0, truncated(recovered(crashed())))
+    assert(topic:alter { preallocate = true, segment_bytes = MIB })
+    assert.equal(0, truncated(recovered(crashed())))
+  end)
+
+  it("reports records that have turned into zeros", function()
+    local copy = crashed()
+    overwrite(copy .. LOG, 0, ("\0"):rep(used))
+    assert.equal(used, truncated(recovered(copy)))
+
+    copy = crashed(true)
+    overwrite(copy .. LOG, 0, ("\0"):rep(used))
+    disk.write(copy .. "/recovery-point-offset-checkpoint", "0\n1\nt 0 2\n")
+    assert.is_true(truncated(recovered(copy)) >= used)
+  end)
+
+  it("reports zeros after a power failure once a clean shutdown has trimmed it", function()
+    store:close()
+    assert.equal(used, #disk.read(path .. LOG))
+    assert(recovered(path):append_batch { { key = "c", value = "3" } })
+    local copy, size = crashed(true), #disk.read(path .. LOG)
+    overwrite(copy .. LOG, used, ("\0"):rep(size - used))
+    assert.equal(size - used, truncated(recovered(copy)))
   end)
 end)

@@ -48,7 +48,8 @@ describe("opening, where others have failed,", function()
       local reopened = support.open(copy):topic "t"
       assert.equal("a=1 b=1", support.words(reopened:records()))
       assert.equal(size, #disk.read(copy .. file))
-      assert.equal(8192 + 4096 - size, stats(reopened).truncated_bytes)
+      -- The file has grown past its preallocated length, so a power failure may have lost writes.
+      assert.equal(lost_power and 8192 + 4096 - size or 0, stats(reopened).truncated_bytes)
       assert(reopened:append("c", "1"))
       assert.equal("a=1 b=1 c=1", support.words(reopened:records()))
     end

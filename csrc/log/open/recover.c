@@ -16,9 +16,9 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "format/epochs.h"
 #include "format/state_file.h"
 #include "log/offsets.h"
+#include "log/open/leader_epoch.h"
 #include "log/remote_segments.h"
 #include "log/stage.h"
 #include "log/state.h"
@@ -50,7 +50,7 @@ typedef struct recovery {
   int64_t *bases;
   size_t count;
   sdm_end end;                           /* what is found */
-  int64_t truncated, corrupt;
+  int64_t truncated, padding, corrupt;   /* padding: unused space within `truncated` */
   bool damaged_end;                      /* the last segment has damage in it: no more appends to it */
   bool broker;                           /* one has worked in the folder since Sediment did */
   bool fresh;                            /* no record was ever in it */
@@ -59,19 +59,6 @@ typedef struct recovery {
 } recovery;
 
 /* ---- what was there ---- */
-
-/* Batches go on in the epoch of the last leader that a broker's directory had. A file that cannot be understood is as good as none. */
-static int read_leader_epoch(recovery *r) {
-  char *path = sdm_format("%s/%s", r->log->dir, SDM_EPOCHS_NAME), *text = NULL;
-  sdm_epochs epochs = {0};
-  size_t size;
-  int rc = path ? sdm_fs_read_all(r->log->fs, path, SDM_EPOCHS_MAX, &text, &size) : sdm_no_memory();
-  if (rc == 0 && (rc = sdm_epochs_decode(&epochs, text, size)) == 0 && epochs.count > 0) r->leader_epoch = epochs.entries[epochs.count - 1].epoch;
-  sdm_epochs_free(&epochs);
-  sdm_free(text);
-  sdm_free(path);
-  return rc == SDM_NOT_FOUND || rc == SDM_CORRUPT ? 0 : rc;
-}
 
 /* The slot that cannot be read may have been the newer one: what it said of segments and of an orderly close is not known. */
 static void doubt_state(recovery *r) {
@@ -100,7 +87,7 @@ static int read_before(recovery *r) {
   int rc = sdm_log_state_read(l->fs, l->dir, &r->state);
   if (rc < 0) return rc;
   if (!r->same_boot && r->state.damaged) doubt_state(r);
-  if ((rc = read_leader_epoch(r)) < 0 || (rc = sdm_log_uploaded_range(l, &r->uploaded_start, &r->uploaded_end)) < 0) return rc;
+  if ((rc = sdm_leader_epoch_read(l, &r->leader_epoch)) < 0 || (rc = sdm_log_uploaded_range(l, &r->uploaded_start, &r->uploaded_end)) < 0) return rc;
   r->unsaved = sdm_control_valid(r->before, l->env->boot_id) && r->before->state_sequence < r->state.sequence;
   if (r->state.clean) r->same_boot = r->staged = false;      /* nothing was appended since, and the state file has a checksum */
   if ((rc = sdm_offsets_find(l->env, SDM_LOG_START_CHECKPOINT, l->topic, l->partition, &r->log_start)) < 0) return rc;
@@ -121,8 +108,19 @@ static int64_t next_free_offset(const recovery *r, int64_t found) {
 
 /* ---- one segment ---- */
 
+/* Either config may have changed since the roll. After a power failure both must indicate
+** preallocation, because lost writes can also read as zeros. */
+static int64_t written_size(const recovery *r, const sdm_segment *s) {
+  const sdm_end *page = sdm_control_end(r->before);
+  bool enabled = r->cfg->preallocate, full_length = s->size == r->cfg->segment_bytes;
+  bool padded = r->same_boot ? enabled || full_length : enabled && full_length;
+  if (!padded || s->base_offset != r->bases[r->count - 1]) return s->size;
+  return page->active_base == s->base_offset ? page->position : 0;
+}
+
 static int cut(recovery *r, sdm_segment *s, int64_t position) {
   sdm_file *f;
+  r->padding = sdm_padding_size(s, position, written_size(r, s));
   int rc = sdm_segment_unshare(s);
   if (rc == 0 && (rc = sdm_segment_file(s, SDM_FILE_LOG, &f)) == 0) rc = r->log->fs->truncate(f, position);
   if (rc == 0) rc = r->log->fs->sync(f);   /* for good, as in a roll */
@@ -375,6 +373,7 @@ static int recover_last(recovery *r, int64_t base) {
     if (rc == 0) take_scan(r, s, &found);
     if (rc == 0 && found.position < s->size) keep_damage(r, s);
   }
+  if (r->same_boot || r->end.sealed_end >= r->recovery_point) r->truncated -= r->padding;
   if (rc == 0 && sync_failed(r)) rc = sdm_segment_write_anew(s);
   sdm_segment_unref(s);
   return rc;

@@ -1,0 +1,10 @@
+/* The leader epoch in which a broker's directory continues. */
+#ifndef SDM_LOG_OPEN_LEADER_EPOCH_H
+#define SDM_LOG_OPEN_LEADER_EPOCH_H
+
+#include "log/log.h"
+
+/* Reads the last epoch. A missing or corrupt checkpoint leaves *epoch unchanged. */
+int sdm_leader_epoch_read(const sdm_log *l, int32_t *epoch);
+
+#endif
