@@ -24,6 +24,7 @@ typedef struct sdm_file_info {
   uint64_t device, inode;   /* tell two files of one name apart */
   uint64_t links;           /* names that lead to it */
   bool directory;
+  int64_t unallocated;      /* bytes of `size` that occupy no disk space */
 } sdm_file_info;
 
 enum {                      /* how a file is opened */

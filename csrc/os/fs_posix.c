@@ -161,6 +161,8 @@ static void fill_info(const struct stat *st, sdm_file_info *out) {
   out->inode = (uint64_t)st->st_ino;
   out->links = (uint64_t)st->st_nlink;
   out->directory = S_ISDIR(st->st_mode);
+  int64_t allocated = (int64_t)st->st_blocks * 512;
+  out->unallocated = out->size > allocated ? out->size - allocated : 0;
 }
 
 static int posix_info(sdm_file *f, sdm_file_info *out) {

@@ -163,4 +163,13 @@ describe("a preallocated segment", function()
     overwrite(copy .. LOG, used, ("\0"):rep(size - used))
     assert.equal(size - used, truncated(recovered(copy)))
   end)
+
+  it("counts in a plan only with the space that it occupies", function()
+    local capacity = require "sediment.admin.capacity"
+    assert(topic:alter { cleanup_policy = "delete", retention_bytes = SEGMENT })
+    local plan = capacity.plan(store)
+    assert.is_true(plan.actual < SEGMENT / 8)
+    assert.is_true(plan.topics[1].actual >= used)
+    assert.equal(2 * SEGMENT, plan.topics[1].worst_case.log)
+  end)
 end)

@@ -32,7 +32,7 @@ static int list_files(lua_State *L) {
   return 1;
 }
 
-/* core.file_size(store, path) -> size, whether it is a directory */
+/* core.file_size(store, path) -> size, whether it is a directory, unallocated bytes */
 static int file_size(lua_State *L) {
   sdm_file_info info;
   const char *path = sdml_text(L, 2, 2, "path");
@@ -40,7 +40,8 @@ static int file_size(lua_State *L) {
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, info.size);
   lua_pushboolean(L, info.directory);
-  return 2;
+  sdml_pushint(L, info.unallocated);
+  return 3;
 }
 
 static void close_scan(void *scan) { sdm_file_scan_close(scan); }

@@ -34,7 +34,7 @@ function capacity.bound(config, copies)
     return nil
   end
   local segment = config["segment.bytes"] + 0.0 -- Integer arithmetic could wrap around.
-  local log = retention + segment * (config["preallocate"] and 2 or 1)
+  local log = retention + segment
   local entries = log / math.max(config["index.interval.bytes"], SMALLEST_BATCH)
   -- Two consecutive segments that rolled by size together exceed segment.bytes.
   local segments = 2 * log / segment + 2

@@ -46,15 +46,15 @@ function files.paths(store, directory)
   return paths
 end
 
---- The size of the files in a directory, without subdirectories.
+--- The size of the files in a directory, without subdirectories and the holes of sparse files.
 ---@param store sediment.store
 ---@param directory string
 ---@return integer
 function files.size(store, directory)
   local total = 0
   for _, path in ipairs(files.paths(store, directory)) do
-    local size, is_directory = core.file_size(store, path)
-    if size and not is_directory then total = total + size end
+    local size, is_directory, unallocated = core.file_size(store, path)
+    if size and not is_directory then total = total + size - unallocated end
   end
   return total
 end
