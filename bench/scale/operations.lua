@@ -158,10 +158,6 @@ return {
     return true
   end },
   { "import imported backup/t-0", "tsk" },
-  { "compact t --roll", "tpsk" },
-  { "maintain", "tpsgk" },
-  { "store:maintain, nothing due", "tpsg", function(w) return w.store:maintain() end },
-  { "erase t k19000", "tpsk" },
   { "compaction that rewrites each segment", "s", function(w) return w.dirty:compact() end,
     setup = function(w)
       -- Half of each segment survives, which is too much to merge it with the next.
@@ -171,6 +167,10 @@ return {
       end
       assert(w.dirty:roll())
     end },
+  { "compact t --roll", "tpsk" },
+  { "maintain", "tpsgk" },
+  { "store:maintain, nothing due", "tpsg", function(w) return w.store:maintain() end },
+  { "erase t k19000", "tpsk" },
   { "topic:delete_records", "tps",
     function(w) return w.topic:delete_records(w.topic:latest()) end },
   { "topics t --delete", "tpsk" },
