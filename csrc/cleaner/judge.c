@@ -160,7 +160,11 @@ static int hold_segments(judging *j) {
   }
   int rc = sdm_log_segment_refs(p->log, INT64_MAX, &all, &count);
   if (rc < 0) return rc;
+  /* The pass's references are borrowed meanwhile: a second one would keep every segment's files open. */
+  size_t shared = 0;
+  while (shared < p->count && shared < count && all[shared] == p->segments[shared]) sdm_segment_unref(all[shared++]);
   rc = ask_of_segments(j, all, count);
+  while (shared > 0) sdm_segment_ref(all[--shared]);
   sdm_segments_unref(all, count);
   return rc;
 }

@@ -170,10 +170,10 @@ void sdm_segment_unref(sdm_segment *s) {
   sdm_free(s);
 }
 
-static int open_file(sdm_segment *s, sdm_file_kind kind) {
+static int open_file(sdm_segment *s, sdm_file_kind kind, sdm_file **out) {
   char *path = sdm_segment_path(s->dir, s->base_offset, kind, s->suffix);
   if (!path) return sdm_no_memory();
-  int rc = s->fs->open(s->fs, path, s->writable ? SDM_OPEN_WRITE : SDM_OPEN_READ, &s->files[kind]);
+  int rc = s->fs->open(s->fs, path, s->writable ? SDM_OPEN_WRITE : SDM_OPEN_READ, out);
   sdm_free(path);
   return rc;
 }
@@ -201,11 +201,24 @@ int sdm_segment_file(sdm_segment *s, sdm_file_kind kind, sdm_file **out) {
   int rc = 0;
   sdm_mutex_lock(&s->lock);
   if (!s->files[kind]) {
-    rc = open_file(s, kind);
+    rc = open_file(s, kind, &s->files[kind]);
     if (rc == 0 && kind == SDM_FILE_LOG) rc = check_same_file(s);
   }
   if (rc == 0) *out = s->files[kind];
   sdm_mutex_unlock(&s->lock);
+  return rc;
+}
+
+/* A compaction or backup holds all the segments that it flushes, so sdm_segment_rest could not close their files. */
+int sdm_segment_sync(sdm_segment *s, sdm_file_kind kind, bool *lost) {
+  sdm_file *own = NULL;
+  sdm_mutex_lock(&s->lock);
+  sdm_file *shared = s->files[kind];
+  int rc = shared ? 0 : open_file(s, kind, &own);
+  sdm_mutex_unlock(&s->lock);
+  if (rc < 0) return rc;
+  *lost = (rc = s->fs->sync(shared ? shared : own)) < 0;
+  if (own) s->fs->close(own);
   return rc;
 }
 

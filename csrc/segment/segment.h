@@ -73,6 +73,8 @@ void sdm_segment_unref(sdm_segment *s);  /* NULL is fine */
 
 /* The file, opened now if need be; borrowed, valid as long as the caller's reference on the segment. */
 int sdm_segment_file(sdm_segment *s, sdm_file_kind kind, sdm_file **out);
+/* Syncs the file without leaving it open, if it was not. *lost: the sync itself failed. */
+int sdm_segment_sync(sdm_segment *s, sdm_file_kind kind, bool *lost);
 int sdm_segment_check_name(const sdm_segment *s, const char *path);        /* SDM_NOT_FOUND: no file there, or another than its .log */
 void sdm_segment_close_files(sdm_segment *s);      /* while nobody reads it */
 

@@ -43,6 +43,45 @@ assert(bare:latest() == 2 * count + 2)
 print "all done"
 ]]
 
+-- Runs the code in arg[2] on segments that this process has written and not flushed.
+local UNFLUSHED = [[
+local store = assert(require("sediment").open(arg[1], { background = false }))
+local topic = assert(store:topic("t", { cleanup_policy = "compact", segment_bytes = 1000 }))
+for i = 1, 1600 do
+  assert(topic:append(i % 2 == 0 and "same" or i, i % 16 ~= 1 and ("v"):rep(200) or nil))
+end
+assert(topic:roll() and #topic:segments() > 300)
+assert(assert(load("local store, topic = ... " .. arg[2]))(store, topic))
+assert(store:close())
+print "all done"
+]]
+
+describe("hundreds of unflushed segments with 256 files to open", function()
+  after_each(support.cleanup)
+
+  for name, code in pairs {
+    compact = "return topic:compact()",
+    ["compact with a policy script"] = [[
+      assert(store:policy("p", "return { segment = function() end, key = function() end }"))
+      assert(topic:alter { policy_script = "p" })
+      return topic:compact()]],
+    ["compact away tombstones"] = [[
+      assert(topic:compact())
+      return topic:compact { force = true, now = os.time() * 1000 + 1e9 }]],
+    erase = [[return topic:erase "same"]],
+    explain = "return topic:explain()",
+    backup = [[return store:backup(arg[1] .. ".backup")]],
+    verify = "return store:verify()",
+  } do
+    it("can " .. name, function()
+      local path = support.path()
+      local command = disk.script(path .. ".lua", UNFLUSHED)
+      disk.run(("ulimit -n 256; %s '%s' '%s' > '%s.out' 2>&1"):format(command, path, code, path))
+      assert.equal("all done\n", disk.read(path .. ".out"))
+    end)
+  end
+end)
+
 describe("1,200 segments with 256 files to open", function()
   after_each(support.cleanup)
 

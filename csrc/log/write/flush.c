@@ -36,9 +36,7 @@ static int sync_segment(sdm_segment *s, bool closed, bool *lost) {
   if (sdm_segment_is_remote(s)) return 0;
   int rc = 0;
   for (int k = 0; rc == 0 && k < (closed ? SDM_FILE_KINDS : 1); k++) {
-    sdm_file *f;
-    rc = sdm_segment_file(s, (sdm_file_kind)k, &f);
-    if (rc == 0) *lost = (rc = s->fs->sync(f)) < 0;
+    rc = sdm_segment_sync(s, (sdm_file_kind)k, lost);
     if (rc == SDM_NOT_FOUND) rc = 0;       /* deleted or replaced meanwhile: whoever did it has made the new one durable */
   }
   return rc;
