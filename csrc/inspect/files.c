@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "catalog/store.h"
 #include "format/batch_records.h"
+#include "os/thread.h"
 #include "segment/remote_segment.h"
 #include "segment/scanner.h"
 #include "store/topic.h"
@@ -94,9 +95,36 @@ static int next_batch(sdm_file_scan *scan, sdm_batch *out, int64_t *position) {
   return sdm_scan_padding(&scan->scanner) == 1 ? 0 : sdm_failure_tell(&why);
 }
 
+/* Forgets what was read. Returns 1 if the file still ends in padding, else 0 or an error. */
+static int restart(sdm_file_scan *scan, int64_t position) {
+  sdm_file_info info;
+  int rc = scan->file->fs->info(scan->file, &info);
+  if (rc < 0) return rc;
+  int64_t tail = info.size - SDM_BATCH_HEADER;
+  if (tail > position) {
+    sdm_scanner_start(&scan->scanner, scan->file, tail, info.size);
+    rc = sdm_scan_padding(&scan->scanner);
+  }
+  sdm_scanner_start(&scan->scanner, scan->file, position, info.size);
+  return rc;
+}
+
+/* The size of a preallocated file does not show where its writer is, so a batch that looks corrupt
+** there may be in flight. It is read again, for up to a second while the file has padding. */
+static int next_settled_batch(sdm_file_scan *scan, sdm_batch *out, int64_t *position) {
+  enum { ATTEMPTS = 200, PAUSE_MS = 5 };
+  int rc = next_batch(scan, out, position), padded = 1;
+  for (int i = 0; rc == SDM_CORRUPT && padded && i < ATTEMPTS; i++) {
+    if (i > 0) sdm_sleep(PAUSE_MS / 1e3);
+    padded = restart(scan, *position);
+    rc = padded < 0 ? padded : next_batch(scan, out, position);
+  }
+  return rc;
+}
+
 int sdm_file_scan_batch(sdm_file_scan *scan, sdm_batch *out, int64_t *position) {
   sdm_fetch_begin(0);
-  return sdm_fetch_end(next_batch(scan, out, position));
+  return sdm_fetch_end(next_settled_batch(scan, out, position));
 }
 
 int sdm_file_scan_record(sdm_file_scan *scan, sdm_record *out) {

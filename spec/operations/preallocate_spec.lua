@@ -172,4 +172,18 @@ describe("a preallocated segment", function()
     assert.is_true(plan.topics[1].actual >= used)
     assert.equal(2 * SEGMENT, plan.topics[1].worst_case.log)
   end)
+
+  for _, rolls in ipairs { false, true } do
+    it("is scanned while a writer " .. (rolls and "rolls it" or "appends to it"), function()
+      local offsets = {}
+      assert(require("sediment.core").scan_file(store, LOG:sub(2), function(batch)
+        offsets[#offsets + 1] = batch.base_offset
+        if #offsets > 1 then return end
+        -- The scan has already read zeros where this batch begins.
+        assert(topic:append_batch { { key = "c", value = ("v"):rep(900000) } })
+        if rolls then assert(topic:roll()) end
+      end))
+      assert.same({ 1, 2 }, offsets)
+    end)
+  end
 end)
