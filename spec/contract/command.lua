@@ -31,7 +31,7 @@ it("run gives every record to a script once, and goes on where it was", function
   write((COUNT:gsub("TOPIC", name):gsub("GROUP", contract.fresh "g")))
   local said, complaint, status = run()
   assert.same({ "5", 0 }, { said:match "^%d+", status }, complaint)
-  assert.matches("^sediment run: 5 records in %d+%.%d s[^;]*; committed for group ", complaint)
+  assert.matches("^sediment run: 5 records in %d+%.%d s; committed for group ", scripts.without_rate(complaint))
   topic:append("k", "6")
   assert.equal("1\t6\n", (run()))
   assert.equal("0\tnil\n", (run()))

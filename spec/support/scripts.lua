@@ -76,5 +76,10 @@ function scripts.interrupted_copy(directory, signal, ...)
   return scripts.run(directory, "interrupted.lua", "copy", ...)
 end
 
+--- Removes the rate that a command's summary includes once it has run for 100 ms.
+function scripts.without_rate(text)
+  return (text:gsub("( in %d+%.%d s) %([%d,]+/s, %d+%.%d MB/s%)", "%1"))
+end
+
 scripts.root, scripts.shell, scripts.quote = root, shell, quote
 return scripts
