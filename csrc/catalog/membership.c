@@ -4,8 +4,8 @@
 
 static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
 
-/* The version also covers the locking protocol of the partitions' pages. */
-enum { VERSION = 4, CONTROL_BYTES = 4096 };
+/* The page's version keeps writers of different formats apart. Format 1 began at version 2. */
+enum { VERSION = SDM_FORMAT_VERSION + 1, CONTROL_BYTES = 4096 };
 _Static_assert(sizeof(sdm_store_control) <= CONTROL_BYTES / 2, "the table locks follow");
 
 enum { LOCK_FILE = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS };

@@ -162,7 +162,9 @@ int luaopen_sediment_core(lua_State *L) {
   sdml_open_ffi(L);
   lua_pushliteral(L, SDM_VERSION);
   lua_setfield(L, -2, "_VERSION");
-  lua_pushinteger(L, 3);                  /* Raise it, here and in init.lua, when the Lua files need something new from this module. */
+  lua_pushinteger(L, SDM_FORMAT_VERSION);
+  lua_setfield(L, -2, "format_version");
+  lua_pushinteger(L, 4);                  /* Raise it, here and in init.lua, in each release that changes this module. */
   lua_setfield(L, -2, "interface");
   return 1;
 }

@@ -20,11 +20,10 @@ if not found then
   error((other or "") .. tostring(core), 2)
 end
 
-local VERSION = "0.1.0"
-local INTERFACE = 3
-if core._VERSION ~= VERSION or core.interface ~= INTERFACE then
-  error("sediment: the Lua files are version " .. VERSION .. ", the C module is " .. tostring(core._VERSION) ..
-        (" (interfaces %d and %d)"):format(INTERFACE, core.interface or 1) ..
+local INTERFACE = 4
+if core.interface ~= INTERFACE then
+  error(("sediment: the Lua files need interface %d, the C module %s has interface %d"):format(
+          INTERFACE, tostring(core._VERSION), core.interface or 1) ..
         ": they come from different installations (a running nginx keeps the old C module until a full restart)")
 end
 
@@ -93,7 +92,7 @@ local function open(...) return results(opened(pcall(open_either, ...))) end
 ---@field restore fun(url: string, dir: string, options?: table): table[]?, string?, string?
 ---@field open_partition fun(dir: string): sediment.partition?, string?, string?
 return {
-  _VERSION = VERSION,
+  _VERSION = core._VERSION,
   open = open,
   restore = core.restore,
   open_partition = core.open_partition,

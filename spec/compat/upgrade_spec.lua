@@ -6,7 +6,7 @@ local sediment = require "sediment"
 local server = require "nginx.server"
 local support = require "support"
 
-local RELEASE = "60d653d"
+local RELEASES = { { commit = "60d653d", format = 1 }, { commit = "829903c", format = 3 } }
 local VERSION_OFFSET = 8
 
 -- Appends one record and keeps the store open until the process is killed or DIR/hold is removed.
@@ -19,15 +19,15 @@ local WRITER = [[
   os.execute(("while [ -e '%s/../hold' ]; do sleep 0.01; done > /dev/null 2>&1"):format(arg[1]))
   assert(store:close())]]
 
-local function build_release()
-  local output = scripts.shell(("sh tools/build-commit.sh %s -O0 2>&1; echo $?"):format(RELEASE))
+local function build_release(commit)
+  local output = scripts.shell(("sh tools/build-commit.sh %s -O0 2>&1; echo $?"):format(commit))
   local tree, status = output:match "([^\n]*)\n(%d+)\n$"
   assert(status == "0" or status == "77", output)
   return status == "0" and tree
 end
 
-describe("an upgrade", function()
-  local old, new = build_release(), scripts.root
+local function describe_upgrade(release)
+  local old, new = build_release(release.commit), scripts.root
   local directory, path, nginx
 
   local function launch(tree, program, argument)
@@ -60,7 +60,7 @@ describe("an upgrade", function()
 
   local function with_release(name, test)
     it(name, function()
-      if not old then return pending("needs commit " .. RELEASE .. " in the git history") end
+      if not old then return pending("needs commit " .. release.commit .. " in the git history") end
       test()
     end)
   end
@@ -88,7 +88,7 @@ describe("an upgrade", function()
   for _, case in ipairs { { "from", old, new }, { "back to", new, old } } do
     local direction, first, second = case[1], case[2], case[3]
     for _, ending in ipairs { "closed", "killed" } do
-      with_release(direction .. " format 1 is locked until the writer is " .. ending, function()
+      with_release(direction .. " it is locked until the writer is " .. ending, function()
         local writer = start_writer(first, "first")
         assert.matches("^locked\t.*version", start_writer(second, "rejected").first_line)
         assert.equal("0=first", records(second))
@@ -101,7 +101,9 @@ describe("an upgrade", function()
 
   with_release("can be rolled back once the saved defaults are unset", function()
     assert(support.open(path, { defaults = { retention_ms = -1 } }):close())
-    assert.matches("^corrupt\t", start_writer(old, "rejected").first_line)
+    if release.format == 1 then
+      assert.matches("^corrupt\t", start_writer(old, "rejected").first_line)
+    end
     local store = support.open(path)
     assert(store:unset_defaults { "retention.ms" })
     assert(store:close())
@@ -173,4 +175,8 @@ describe("an upgrade", function()
       end)
     end)
   end)
-end)
+end
+
+for _, release in ipairs(RELEASES) do
+  describe("an upgrade from format " .. release.format, function() describe_upgrade(release) end)
+end

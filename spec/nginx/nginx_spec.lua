@@ -193,7 +193,7 @@ describe("resty.sediment", function()
     local lua = 'lua_package_path "%slua/?.lua;%slua/?/init.lua;;"; lua_package_cpath "%s/build/luajit/?.so;;";'
     start { lua = lua:format(folder, folder, scripts.root), http = 'init_by_lua_block { require "resty.sediment" }' }
     local file = folder .. "lua/sediment/init.lua"
-    disk.write(file, (disk.read(file):gsub('VERSION = "[%d.]+"', 'VERSION = "9.9.9"', 1)))
+    disk.write(file, (disk.read(file):gsub("INTERFACE = %d+", "INTERFACE = 999", 1)))
     nginx:signal "HUP"
     local command = "timeout 20 sh -c 'until grep -q \"they come from different installations\" \"%s/error.log\"; do sleep 0.01; done'"
     assert.equal(0, disk.run(command:format(nginx.folder)))

@@ -36,6 +36,12 @@ local function needed(word)
   return COMMANDS
 end
 
+local function show_version(as_json)
+  local core = require "sediment.core"
+  print(as_json and ('{"format_version":%d,"version":"%s"}'):format(core.format_version, core._VERSION) or "sediment " .. core._VERSION)
+  os.exit(0)
+end
+
 local function define(argparse, modules, names)
   local parser = argparse("sediment", DESCRIPTION, EPILOG)
   parser.error = usage_error
@@ -43,9 +49,8 @@ local function define(argparse, modules, names)
   parser:help_description_margin(22)
   parser:command_target "command"
   parser:require_command(true)
-  parser:option("--version", "Show the version and exit."):args(0):action(function()
-    print("sediment " .. require "sediment"._VERSION)
-    os.exit(0)
+  parser:option("--version", "Show the version and exit; --json adds the format version."):args(0):action(function()
+    show_version(false)
   end)
   for _, name in ipairs(names) do
     local module = require("sediment.command." .. (DIRECTORIES[name] or "") .. name)
@@ -87,6 +92,8 @@ return function(arguments)
   output.install()
   require "sediment"
   require "sediment.core".let_interrupt()                -- until a run asks for it
+  local first_two = table.concat(arguments, " ", 1, math.min(#arguments, 2))
+  if first_two == "--version --json" or first_two == "--json --version" then show_version(true) end
   local found, argparse = pcall(require, "argparse")
   if not found then
     text.complain("sediment", "the command needs the Lua library argparse (Debian: lua-argparse, LuaRocks: argparse)")
