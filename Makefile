@@ -32,7 +32,7 @@ SILENT := $(findstring s,$(filter-out --%,$(firstword -$(MAKEFLAGS))))
 show = $(if $(VERBOSE)$(SILENT),,@echo '  $(1) $(patsubst $(O)/%,%,$@)';)
 
 # These goals compile nothing themselves, so they leave the record of detected codecs alone.
-PROBE := $(filter-out clean help deps env rock install-rock uninstall torture kills fuzz nginx \
+PROBE := $(filter-out clean help deps env rock install-rock uninstall torture kills lifecycle fuzz nginx \
   kafka bench-nginx bench-kafka,$(GOALS))
 
 O := build$(if $(V),/$(V))
@@ -279,6 +279,14 @@ kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SE
 	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \
 	  $(addprefix --seconds ,$(or $(SECONDS),$(if $(KILLS),,60))) \
 	  $$(command -v musl-gcc > /dev/null && echo --musl build/musl/kills)
+
+.PHONY: lifecycle
+lifecycle:  ## check random histories against a model (SECONDS=60 SEED=1 LUA= SCRIPT= TREE=)
+	@$(CHECK_NUMBERS) FAULTS '$(FAULTS)'
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built
+	@SEDIMENT_LUA='$(LUA)' '$(LUA)' spec/lifecycle/main.lua --seed $(SEED) $(addprefix --seconds ,$(SECONDS)) \
+	  $(addprefix --faults ,$(FAULTS)) $(if $(SCRIPT),--script '$(SCRIPT)') $(if $(TREE),--tree '$(TREE)')
 
 .PHONY: nginx
 nginx:  ## reload, upgrade and kill nginx under load (SECONDS=60 SEED=1)

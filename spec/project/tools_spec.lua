@@ -22,7 +22,7 @@ describe("the numbers that make is given", function()
 
   it("are looked at before anything else, and so is what must be installed", function()
     local numbers = { torture = "SECONDS", kills = "SECONDS", fuzz = "SECONDS", nginx = "SECONDS", ["bench-nginx"] = "SECONDS", kafka = "N",
-                      ["bench-kafka"] = "COUNT" }
+                      ["bench-kafka"] = "COUNT", lifecycle = "SECONDS" }
     for target, name in pairs(numbers) do
       local said = run(("make -s -B %s %s=abc CC=false"):format(target, name))
       assert.equal(name .. ": an integer from 1 to 999999999 expected, got 'abc'", said:match "^[^\n]*")

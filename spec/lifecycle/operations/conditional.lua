@@ -1,0 +1,85 @@
+-- Conditional writes: two writers that race, and read-modify-write with an offset read earlier.
+local draw = require "lifecycle.draw"
+local fault = require "lifecycle.fault"
+local handles = require "lifecycle.handles"
+local model = require "lifecycle.model"
+
+local steps, remote = {}, {}
+
+function remote.entry(worker, step)
+  local state = handles.open(worker, step)
+  worker.must(state:update())
+  local value, offset = state:entry(step.key)
+  return { value = handles.decode(value), offset = offset or false }
+end
+
+--- Edits a decoded value in place, as programs do.
+function remote.put_if(worker, step)
+  local state, handle = handles.open(worker, step)
+  local value = handle.json and state:get(step.key)
+  if value then value.id = step.value else value = handles.encode(handle, step.value) end
+  worker.must(state:put(step.key, value, { if_offset = step.offset }))
+end
+
+local function read_entry(world, step, topic)
+  local entry = handles.call(world, step, topic, "entry")
+  if entry then model.check_key(topic, "an open table", step.key, entry.value) end
+  return entry
+end
+
+local function draw_step(r)
+  return draw.keyed(r, { table = r:among("WRITABLE", handles.WRITABLE) })
+end
+
+steps.race = {
+  weight = 3,
+  draw = function(r)
+    local step = draw_step(r)
+    step.rival, step.together = r:among("WRITABLE", handles.WRITABLE), r:chance(0.5) or nil
+    return step
+  end,
+  run = function(world, step, topic)
+    local rival = { topic = step.topic, key = step.key, table = step.rival or "memory" }
+    rival.process = step.process == 1 and 2 or 1
+    local writers, winners = { step, rival }, {}
+    for _, writer in ipairs(writers) do
+      if handles.justified(world, writer, topic).raised then return "skipped" end
+      local entry = read_entry(world, writer, topic)
+      if not entry then return end
+      writer.offset, writer.value = entry.offset, world:new_value()
+    end
+    for _, writer in ipairs(step.together and writers or {}) do
+      world:send(writer.process, "put_if", writer)
+    end
+    for _, writer in ipairs(writers) do
+      if not step.together then world:send(writer.process, "put_if", writer) end
+      winners[#winners + 1] = world:receive(writer.process, { conflict = true }) and writer or nil
+    end
+    if #winners ~= 1 then fault("%s of two writers won one if_offset", #winners) end
+    world:observe(topic, handles.allow(world, winners[1], winners[1].value))
+    model.promise(topic, step.key, winners[1].value)
+  end,
+}
+
+--- Uses the entry that the previous `put_if` of this key read, as a client with an old ETag does.
+steps.put_if = {
+  weight = 4, draw = draw_step,
+  run = function(world, step, topic)
+    if handles.justified(world, step, topic).raised then return "skipped" end
+    topic.entries = topic.entries or {}
+    local entry = topic.entries[step.key] or read_entry(world, step, topic)
+    if not entry then return end
+    local is_current = entry.value == model.values(topic)[step.key]
+    step.offset, step.value = entry.offset, world:new_value()
+    if handles.call(world, step, topic, "put_if", { conflict = not is_current }) then
+      if not is_current then
+        fault("if_offset of %s replaced %s", entry.value, model.values(topic)[step.key])
+      end
+      world:observe(topic, handles.allow(world, step, step.value))
+      model.promise(topic, step.key, step.value)
+    end
+    topic.entries[step.key] = read_entry(world, step, topic)
+  end,
+}
+
+return { steps = steps, remote = remote }

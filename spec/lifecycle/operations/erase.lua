@@ -1,0 +1,43 @@
+-- Erasing a key.
+local draw = require "lifecycle.draw"
+local fault = require "lifecycle.fault"
+local jobs = require "lifecycle.operations.jobs"
+local model = require "lifecycle.model"
+
+local steps, remote = {}, {}
+
+function remote.erase(worker, step) worker.must(worker.topic(step.topic):erase(step.key)) end
+
+steps.erase = {
+  weight = 2,
+  draw = function(r)
+    return draw.keyed(r, {
+      command = r:chance(0.3) or nil, unknown = r:chance(0.2) or nil, crash = draw.crash(r, 10),
+    })
+  end,
+  run = function(world, step, topic)
+    if step.unknown then step.key = "unknown" end
+    local old, done = model.values(topic)[step.key]
+    jobs.erasing(world, topic, step.key)
+    if step.command then
+      local words = { "erase", topic.name, step.key, "--store", "store" }
+      done = world:command(words, not topic.compact, step.crash)
+    else
+      done = world:call(step.process, "erase", step, { policy = not topic.compact }, step.crash)
+    end
+    if not topic.compact then return end
+    local now = world:time(not step.command and step.process)
+    local function append(r) return r.key == step.key and not r.value end
+    world:observe(topic, { append = append, now = now, clean = now })
+    if not done then
+      local value = model.values(topic)[step.key]
+      if value and value ~= old then fault("an interrupted erase of %s left %s", old, value) end
+      return
+    end
+    for _, r in ipairs(topic.records) do
+      if r.key == step.key and r.value then fault("erase left %s", r.label) end
+    end
+  end,
+}
+
+return { steps = steps, remote = remote }

@@ -1,0 +1,235 @@
+-- Jobs with a checkpoint. A job's state is the list of the records that it has read, so the test
+-- sees whether it resumed, started over, skipped a record or read one twice.
+local disk = require "disk"
+local draw = require "lifecycle.draw"
+local fault = require "lifecycle.fault"
+local model = require "lifecycle.model"
+
+local jobs = { steps = {} }
+
+local SCRIPT = [[
+local model = require "lifecycle.model"
+local field, follow = %q, %s
+return {
+  topics = { %s }, checkpoint = true, commit_every = 2, schema = %d, %s
+  init = function(state)
+    state.read, state[field] = {}, 0
+  end,
+  on_record = function(record, state)
+    record.value = model.decode(record.value)
+    state.read[#state.read + 1] = { key = record.key, model.label(record.topic, record) }
+    state[field] = state[field] + 1
+    if follow then print("at " .. record.key, record.value) io.flush() end
+  end,
+  on_done = function(state)
+    for _, read in ipairs(state.read) do print("read " .. read[1]) end
+  end,
+}]]
+
+--- The model of a job:
+---   held      by label, the keys of the records that its state must have
+---   maybe     the same for those that a killed run may have saved
+---   read      labels of the records that it has read, or that were gone before it began
+---   ids       the identities of the topics that its checkpoint belongs to, by name
+---   may_reset its checkpoint may have been discarded for a good reason
+---   uncertain a killed run may have replaced its checkpoint
+---   stopped   its last run refused to resume
+---   kept      the operator has kept its state despite missed deletions
+local function job_of(world, step)
+  local name = (step.precious and "totals_" or "job_") .. step.topic
+  world.stored.jobs = world.stored.jobs or {}
+  world.stored.jobs[name] = world.stored.jobs[name] or {
+    name = name, precious = step.precious, held = {}, maybe = {}, read = {}, schema = 1, field = 1,
+    inputs = { step.topic },
+  }
+  return world.stored.jobs[name]
+end
+
+--- `erase` may remove a checkpoint if the key occurs in it or in the log.
+function jobs.erasing(world, topic, key)
+  local in_log = false
+  for _, r in ipairs(topic.records) do in_log = in_log or r.key == key end
+  for _, r in ipairs(topic.removed) do
+    in_log = in_log or r.key == key and r.cause == "retention"
+  end
+  for _, job in pairs(topic.compact and world.stored.jobs or {}) do
+    local occurs = in_log
+    for _, set in ipairs { job.held, job.maybe } do
+      for _, each in pairs(set) do occurs = occurs or each == key end
+    end
+    if occurs and not job.precious and (job.ids or {})[topic.name] then job.may_reset = true end
+  end
+end
+
+--- Returns these flags:
+---   obstacle       the job may be unable to resume
+---   irreplaceable  the log cannot rebuild its state
+---   expired        retention has removed records that it has not read
+local function situation(world, job)
+  local flags = {}
+  for _, name in ipairs(job.inputs) do
+    local topic = world.stored.topics[name]
+    local lost = model.unread(topic, job.read)
+    if topic.id ~= job.ids[name] or lost.deletions or topic.compact and lost.records then
+      flags.obstacle = true
+    end
+    for _, r in ipairs(topic.removed) do
+      local was_read = job.read[r.label] or job.maybe[r.label]
+      if r.cause == "retention" and not was_read then flags.expired = true end
+    end
+  end
+  local replaceable = {}
+  for _, name in ipairs(job.inputs) do
+    local topic = world.stored.topics[name]
+    for _, r in ipairs(topic.records) do replaceable[r.label] = true end
+    for _, r in ipairs(job.precious and {} or topic.removed) do
+      replaceable[r.label] = r.cause ~= "retention"
+    end
+  end
+  for label in pairs(job.held) do
+    flags.irreplaceable = flags.irreplaceable or not replaceable[label]
+  end
+  return flags
+end
+
+local function present_records(world, job)
+  local present = {}
+  for _, name in ipairs(job.inputs) do
+    for _, r in ipairs(world.stored.topics[name].records) do present[r.label] = r.key end
+  end
+  return present
+end
+
+local function check_state(world, job, output, errors)
+  local present, state = present_records(world, job), {}
+  for label in output:gmatch "read ([^\n]*)" do
+    if state[label] then fault("the job counted %s twice", label) end
+    state[label] = present[label] or job.held[label] or job.maybe[label]
+    if not state[label] then fault("the job's state has %s, which it cannot have read", label) end
+  end
+  for label in pairs(present) do
+    if not state[label] then fault("the job skipped %s", label) end
+  end
+  for label in pairs(job.may_reset and {} or job.held) do
+    if not state[label] then fault("the job lost its state, with %s: %s", label, errors) end
+  end
+  for _, name in ipairs(job.kept and {} or job.inputs) do
+    local stale = model.missed_deletion(world.stored.topics[name], state)
+    if stale then fault("the job missed the deletion of %s", stale.label) end
+  end
+  return state
+end
+
+local function write_script(world, job, step)
+  local topics = '"' .. table.concat(job.inputs, '", "') .. '"'
+  local text = SCRIPT:format("count" .. job.field, tostring(step.op == "follow_job"), topics,
+    job.schema, job.precious and "rebuild = false," or "")
+  disk.write(world:path(job.name .. ".lua"), text)
+end
+
+--- Applies the step's edit to the script. A stopped job can drop the topic that was added.
+local function edit(world, job, step)
+  local other = step.topic == "a" and "b" or "a"
+  if step.edit == "field" then job.field = job.field + 1 end
+  if step.edit == "schema" then job.schema = job.schema + 1 end
+  if step.edit == "topics" and world.stored.topics[other] then
+    local undo = job.stopped and not job.ids[other] and not job.uncertain
+    job.inputs[2] = not undo and other or nil
+  end
+  write_script(world, job, step)
+end
+
+local function input_ids(world, job)
+  local ids = {}
+  for _, name in ipairs(job.inputs) do ids[name] = world.stored.topics[name].id end
+  return ids
+end
+
+local function note_success(world, job, state)
+  job.held, job.maybe, job.read, job.ids, job.ran = state, {}, {}, input_ids(world, job), true
+  job.may_reset, job.uncertain, job.stopped = nil, nil, nil
+  for _, name in ipairs(job.inputs) do model.mark_read(world.stored.topics[name], job.read) end
+end
+
+local CHOICES = { from = "--from=earliest", keep = "--keep-state" }
+
+--- `choice` is the operator's answer if the previous run stopped. `while_running(process)` must
+--- make a following job exit.
+local function run(world, step, while_running)
+  step.precious = step.precious and world:has_release "0.3.0"
+  local job = job_of(world, step)
+  edit(world, job, step)
+  job.ids = job.ids or input_ids(world, job)
+  local choice = step.edit == "from" and "from" or job.stopped and step.choice
+  local reset, flags = choice == "from" or step.edit == "schema", situation(world, job)
+  local may_rebuild = not choice and flags.obstacle and not flags.irreplaceable
+  job.may_reset = job.may_reset or reset or may_rebuild
+  job.kept = job.kept or choice == "keep"
+  local words = { "run", job.name .. ".lua", "--store", "store", CHOICES[choice] }
+  if while_running then words[#words + 1] = "--follow" end
+  local process = world:start_command(words, step.crash)
+  if while_running then while_running(process) end
+  local may_stop = not reset and not choice and (flags.obstacle or job.uncertain)
+  local output, errors = world:finish_command(process, may_stop)
+  if errors == "failed" then job.stopped = true end
+  if errors == "killed" then
+    for label, key in pairs(present_records(world, job)) do job.maybe[label] = key end
+    job.uncertain = job.uncertain or reset or flags.obstacle or flags.expired
+  end
+  if not output then return end
+  job.kept = job.kept and not reset
+  local state = check_state(world, job, output, errors)
+  local must_warn = flags.expired and job.ran and not (job.may_reset or job.uncertain or choice)
+  if must_warn and not errors:find "warning" then
+    fault("the job did not warn about records that expired unread: %s", errors)
+  end
+  note_success(world, job, state)
+end
+
+local function draw_job(r)
+  return {
+    topic = draw.topic(r), precious = r:sometimes("rebuild = false", 0.5),
+    edit = r:chance(0.3) and r:among("edit", { "from", "field", "topics", "schema" }) or nil,
+    choice = r:pick { "from", "keep", "keep", false } or nil,
+  }
+end
+
+jobs.steps.job = {
+  weight = 5,
+  draw = function(r)
+    local step = draw_job(r)
+    step.crash = draw.crash(r, 11)
+    return step
+  end,
+  run = function(world, step) run(world, step) end,
+}
+
+--- A job follows its topic while partitions are added and records arrive.
+jobs.steps.follow_job = {
+  weight = 1,
+  draw = function(r)
+    local step = draw_job(r)
+    step.key, step.grow = draw.key(r), r:chance(0.6) or nil
+    return step
+  end,
+  run = function(world, step, topic)
+    run(world, step, function(process)
+      local function append_and_wait()
+        local before = world.serial
+        world:perform { op = "append", topic = topic.name, key = step.key }
+        local line = ("at %s\tv%d\n"):format(step.key, before + 1)
+        local function arrived() return process.text:find(line, 1, true) end
+        local found = process:await(arrived, world.patience)
+        if not found and not process.status then fault("a following job does not get %s", line) end
+        return found
+      end
+      if not append_and_wait() then return end
+      if step.grow then world:perform { op = "add_partitions", topic = topic.name } end
+      append_and_wait()
+      process.success = 143
+      process:signal "TERM"
+    end)
+  end,
+}
+
+return jobs
