@@ -58,6 +58,22 @@ int sdm_run_file_open(sdm_store *s, const void *name, size_t size, sdm_run_file 
   return rc;
 }
 
+int sdm_run_file_inspect(sdm_store *s, const char *file, sdm_run_file **out) {
+  const char *suffix = suffix_of(file);
+  if (!suffix || *suffix) return sdm_fail(SDM_NOT_FOUND, "%s is not a checkpoint", file);
+  sdm_run_file *f = sdm_calloc(1, sizeof *f);
+  if (!f) return sdm_no_memory();
+  f->store = sdm_store_ref(s);
+  memcpy(f->name, file, NAME_SIZE);
+  *out = f;
+  return 0;
+}
+
+int sdm_run_file_lock(sdm_run_file *f) {
+  int rc = sdm_store_check_writable(f->store);
+  return rc < 0 || f->lock ? rc : take_lock(f, BYTE_FILES);
+}
+
 void sdm_run_file_close(sdm_run_file *f) {
   if (!f) return;
   if (f->lock) f->lock->fs->close(f->lock);
@@ -114,14 +130,25 @@ int sdm_run_file_write(sdm_run_file *f, const sdm_buf *bytes, int64_t now) {
   return rc < 0 ? rc : sdm_fs_replace(env->fs, env->root, f->name, bytes->data, bytes->size);
 }
 
-/* Selects the checkpoints to remove: all, those that read `topic_id`, or else the obsolete ones. */
+/* Selects the checkpoints to remove: all, or the obsolete ones, or none. */
 typedef struct selection {
-  bool all;
-  const sdm_uuid *topic_id;
+  bool all, obsolete;
   int64_t now;
 } selection;
 
-static int is_obsolete(sdm_store *s, const sdm_run_input *input, int64_t now) {
+enum { INPUT_OVERTAKEN = 1, INPUT_INCOMPLETE = 2 };
+
+/* The next run may be weeks away, so a log that retention can shorten counts as incomplete. */
+static bool is_complete(sdm_log *log, const sdm_log_bounds *bounds) {
+  sdm_log_config cfg;
+  sdm_log_get_config(log, &cfg);
+  bool expires = (cfg.cleanup_policy & SDM_POLICY_DELETE) &&
+                 (cfg.retention_ms >= 0 || cfg.retention_bytes >= 0);
+  return bounds->log_start_offset == 0 && !expires && !cfg.policy_script[0];
+}
+
+/* Returns the input's INPUT_ flags. */
+static int input_state(sdm_store *s, const sdm_run_input *input, int64_t now) {
   sdm_topic_entry topic = {.state = SDM_TOPIC_DELETED};
   sdm_log *log;
   sdm_log_bounds bounds;
@@ -131,13 +158,17 @@ static int is_obsolete(sdm_store *s, const sdm_run_input *input, int64_t now) {
   const sdm_topic_entry *listed = sdm_topics_find_id(&s->topics, &input->topic_id);
   if (listed) topic = *listed;
   sdm_mutex_unlock(&s->lock);
-  if (topic.state != SDM_TOPIC_LIVE) return 1;
-  if (input->partition < 0 || input->partition >= topic.partitions) return 1;
+  if (topic.state != SDM_TOPIC_LIVE) return INPUT_INCOMPLETE;
+  if (input->partition < 0 || input->partition >= topic.partitions) return INPUT_INCOMPLETE;
   rc = sdm_store_log(s, &topic, input->partition, now, &log);
   if (rc < 0) return rc;
   rc = sdm_log_get_bounds(log, &bounds);
+  if (rc >= 0 && !is_complete(log, &bounds))
+    rc = INPUT_INCOMPLETE;
+  else if (rc >= 0)
+    rc = bounds.purge_floor >= input->checked ? INPUT_OVERTAKEN : 0;
   sdm_log_unref(log);
-  return rc < 0 ? rc : bounds.purge_floor >= input->checked;
+  return rc;
 }
 
 static int is_selected(sdm_store *s, const char *name, const selection *which) {
@@ -145,18 +176,20 @@ static int is_selected(sdm_store *s, const char *name, const selection *which) {
     int rc = sdm_fs_info_in(s->env.fs, s->env.root, name, &(sdm_file_info){0});
     return rc == 0 ? 1 : rc == SDM_NOT_FOUND ? 0 : rc;
   }
+  if (!which->obsolete) return 0;
   sdm_buf header = SDM_BUF_INIT;
   size_t count = 0;
   int rc = read_file(s, name, true, &header);
   if (rc == 0) rc = sdm_run_header_check(header.data, header.size, &count);
-  if (rc == SDM_CORRUPT) rc = 1;
-  for (size_t i = 0; rc == 0 && i < count; i++) {
+  int states = 0;
+  for (size_t i = 0; rc >= 0 && i < count && !(states & INPUT_INCOMPLETE); i++) {
     sdm_run_input input = sdm_run_input_at(header.data, i);
-    rc = which->topic_id ? memcmp(&input.topic_id, which->topic_id, sizeof input.topic_id) == 0
-                         : is_obsolete(s, &input, which->now);
+    rc = input_state(s, &input, which->now);
+    if (rc > 0) states |= rc;
   }
   sdm_buf_free(&header);
-  return rc == SDM_NOT_FOUND || rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
+  if (rc == SDM_NOT_FOUND || rc == SDM_UNKNOWN_TOPIC || rc == SDM_CORRUPT) return 0;
+  return rc < 0 ? rc : states == INPUT_OVERTAKEN;
 }
 
 static int unlink_durably(const sdm_env *env, const char *name) {
@@ -166,6 +199,8 @@ static int unlink_durably(const sdm_env *env, const char *name) {
   if (rc == 0) rc = env->fs->sync_dir(env->fs, env->root, NULL);
   return rc < 0 ? rc : 1;
 }
+
+int sdm_run_file_unlink(sdm_run_file *f) { return unlink_durably(&f->store->env, f->name); }
 
 static int remove_if_selected(sdm_store *s, const char *name, const selection *which) {
   sdm_run_file f = {.store = s};
@@ -188,8 +223,7 @@ static int remove_selected(sdm_store *s, const selection *which) {
     const char *suffix = suffix_of(names.items[i]);
     if (!suffix || (*suffix && strcmp(suffix, ".tmp") != 0)) continue;
     int rc = remove_if_selected(s, names.items[i], *suffix ? &(selection){.all = true} : which);
-    bool required = which->topic_id && !*suffix;
-    if (required || (rc != SDM_BUSY && rc != SDM_UNSUPPORTED)) sdm_failure_note(&first, rc);
+    if (rc != SDM_BUSY && rc != SDM_UNSUPPORTED) sdm_failure_note(&first, rc);
     removed += rc == 1 && !*suffix;
   }
   sdm_names_clear(&names);
@@ -203,13 +237,13 @@ int sdm_run_file_remove(sdm_store *s, const void *name, size_t size) {
   return rc < 0 ? rc : remove_if_selected(s, f.name, &(selection){.all = true});
 }
 
-int sdm_run_files_erase(sdm_topic *input) {
-  int rc = sdm_store_check_writable(input->store);
-  return rc < 0 ? rc : remove_selected(input->store, &(selection){.topic_id = &input->entry.id});
+int sdm_run_files_remove_unfinished(sdm_store *s) {
+  int rc = sdm_store_check_writable(s);
+  return rc < 0 ? rc : remove_selected(s, &(selection){0});
 }
 
 int sdm_run_files_remove_obsolete(sdm_store *s, int64_t now) {
-  return remove_selected(s, &(selection){.now = now});
+  return remove_selected(s, &(selection){.obsolete = true, .now = now});
 }
 
 int sdm_run_files_back_up(sdm_store *s, sdm_fs *fs, const char *to) {

@@ -20,11 +20,19 @@ int sdm_run_file_read(sdm_run_file *f, sdm_buf *bytes, sdm_run_graphs *graphs);
 ** it never outlives a record that the script has read or appended. */
 int sdm_run_file_write(sdm_run_file *f, const sdm_buf *bytes, int64_t now);
 
-/* These return how many checkpoints they removed, or SDM_BUSY if one is in use. */
-int sdm_run_file_remove(sdm_store *s, const void *name, size_t size);
-int sdm_run_files_erase(sdm_topic *input);
+/* Opens a checkpoint by the name of its file, without a lock, to read it. To remove it, take
+** sdm_run_file_lock first, which fails with SDM_BUSY while a run has it. */
+int sdm_run_file_inspect(sdm_store *s, const char *file, sdm_run_file **out);
+int sdm_run_file_lock(sdm_run_file *f);
+int sdm_run_file_unlink(sdm_run_file *f); /* returns 1 */
 
-/* Removes the checkpoints that no run can resume from, and the files of interrupted saves. */
+/* Returns how many checkpoints it removed, or SDM_BUSY if it is in use. */
+int sdm_run_file_remove(sdm_store *s, const void *name, size_t size);
+
+/* Removes the files of interrupted saves. */
+int sdm_run_files_remove_unfinished(sdm_store *s);
+
+/* The same, and the checkpoints that no run can resume from and that the logs can rebuild. */
 int sdm_run_files_remove_obsolete(sdm_store *s, int64_t now);
 
 /* Call it before copying the logs, so that no copied checkpoint is ahead of them. */

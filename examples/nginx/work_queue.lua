@@ -1,5 +1,5 @@
 -- Jobs in a topic of at least as many partitions as there are workers: each worker does those of its own, one after the other, from timers.
---   jobs        key the job's name, value its text; kept for a week             cleanup_policy = "delete"
+--   jobs        key the job's name, value its text; kept until it is done       cleanup_policy = "delete"
 --   results     the last result of each job, kept for good                      cleanup_policy = "compact"
 --   positions   how far each partition has been done                            cleanup_policy = "compact"
 --
@@ -10,6 +10,7 @@ local sediment = require "resty.sediment"
 local work_queue = {}
 
 local ATTEMPTS = 3
+local TRIM_EVERY = 1000                   -- finished jobs are deleted in steps, because that syncs
 
 local jobs, results, positions, done
 
@@ -64,6 +65,7 @@ local function consume(_, p)
   for offset, name, text, _, headers in jobs:records { partition = p, from = first_of(p), follow = true } do
     handle(name or ("unnamed-%d-%.0f"):format(p, offset), text, attempt_of(headers))
     assert(positions:append(p, offset + 1))
+    if offset + 1 - jobs:earliest(p) >= TRIM_EVERY then assert(jobs:delete_records(offset + 1, p)) end
     if ngx.worker.exiting() then return end
   end
 end
@@ -80,7 +82,8 @@ end
 function work_queue.start(folder)
   local store = assert(sediment.open(folder))
   work_queue.store = store
-  jobs = assert(store:topic("jobs", { retention_ms = "7d" }))
+  -- Retention would also delete jobs that are still waiting.
+  jobs = assert(store:topic("jobs", { retention_ms = -1, retention_bytes = -1, segment_bytes = "64MiB" }))
   if jobs:partitions() < ngx.worker.count() then assert(jobs:alter { partitions = ngx.worker.count() }) end
   results = assert(store:topic("results", { cleanup_policy = "compact" }))
   positions = assert(store:topic("positions", { cleanup_policy = "compact", segment_bytes = "1MiB" }))

@@ -16,6 +16,7 @@ local OFFSET_KEY, GROUP_KEY = 1, 2        -- versions that keys begin with; 0 wa
 local OFFSET_VALUE, GROUP_VALUE = 4, 3
 local TOPIC_ID_TAG = 0
 local PURGE_FLOOR_TAG = 10000             -- Sediment's own; Kafka skips tags that it does not know.
+local PERMANENT_TAG = 10001               -- Empty; the group's commits do not expire.
 
 -- ---------------------------------------------------------------------------------------------------------------------------- the format
 
@@ -34,12 +35,13 @@ function offsets.decode_key(key)
   return p and { group = group, topic = topic, partition = p }
 end
 
---- The value of an offset. `commit`: { offset=, metadata=, timestamp=, topic_id=, purge_floor= }.
+--- The value of an offset. `commit`: { offset=, metadata=, timestamp=, topic_id=, purge_floor=, permanent= }.
 function offsets.value(commit)
   local id, metadata = commit.topic_id, commit.metadata or ""
   local floor = commit.purge_floor and bytes.varint(PURGE_FLOOR_TAG) .. bytes.varint(8) .. bytes.i64(commit.purge_floor)
-  local tags = id and bytes.varint(floor and 2 or 1) .. bytes.varint(TOPIC_ID_TAG) .. bytes.varint(#id) .. id .. (floor or "")
-    or bytes.varint(0)
+  local permanent = commit.permanent and bytes.varint(PERMANENT_TAG) .. bytes.varint(0)
+  local tags = id and bytes.varint(1 + (floor and 1 or 0) + (permanent and 1 or 0)) .. bytes.varint(TOPIC_ID_TAG) .. bytes.varint(#id) ..
+    id .. (floor or "") .. (permanent or "") or bytes.varint(0)
   return bytes.i16(OFFSET_VALUE) .. bytes.i64(commit.offset) .. bytes.i32(-1) .. bytes.varint(#metadata + 1) .. metadata ..
          bytes.i64(commit.timestamp) .. tags
 end
@@ -51,6 +53,7 @@ local function read_tags(r, commit)
     if not data then return end
     if tag == TOPIC_ID_TAG and not data:find "^%z+$" then commit.topic_id = data end
     if tag == PURGE_FLOOR_TAG then commit.purge_floor = bytes.reader(data):i64() end
+    if tag == PERMANENT_TAG then commit.permanent = true end
   end
 end
 
@@ -226,6 +229,21 @@ function offsets.of_group(store, group)
   return setmetatable({ store = store, group = group, topic_name = offsets.TOPIC, own = offsets.group_key(group) }, Commits)
 end
 
+--- Exempts from expiry what is committed for the group through this handle. A cluster's brokers apply their own rule.
+function offsets.make_permanent(store, group)
+  if getmetatable(store).__name == "sediment.store" then core.life(store).permanent_group = group end
+end
+
+--- Whether { topic = { [partition] = commit } } has a commit that exempts its group from expiry.
+function offsets.has_permanent(topics)
+  for _, partitions in pairs(topics) do
+    for _, commit in pairs(partitions) do
+      if commit.permanent then return true end
+    end
+  end
+  return false
+end
+
 -- false: nothing was ever committed.
 local function current(self) return kept(self.store) end
 
@@ -283,8 +301,9 @@ function Commits:put(list)
   if not topic then return nil, message, code end
   self.topic = topic
   local records, now = {}, core.now(self.store)
+  local permanent = core.life(self.store).permanent_group == self.group
   for i, commit in ipairs(list) do
-    commit.timestamp = now
+    commit.timestamp, commit.permanent = now, permanent
     records[i] = { key = offsets.key(self.group, commit.topic, commit.partition), value = offsets.value(commit) }
   end
   if #records == 0 then return true end

@@ -20,6 +20,11 @@ local DUE_MAX = 100000                    -- calls of on_done that may wait for 
 local SLICE_MS = 200                      -- between two of them the signals' handlers have their turn
 local ROUNDS = 10                         -- of close: so often what on_done begins is waited for as well
 local FOREVER = math.huge
+local CONFIRM_ROUNDS = 1000               -- on_done may append again, but not without end
+
+-- For `sediment run`: the reports of every store with an append since the last pending.confirm_all.
+-- The references are strong, so that a store is not collected with appends in flight.
+local watched
 
 -- ------------------------------------------------------------------------------------------------------------------------------- reports
 
@@ -35,6 +40,7 @@ local function new_reports(store, pull)
     open = 0,                             -- how many are not done
     fresh = 0,                            -- reports that no deliver has counted
     untold = 0, failure = nil,            -- how many failures nobody has heard of, and what the last one answers
+    unhandled = 0,                        -- failures whose on_done has raised
     due = {}, first = 1, last = 0,        -- whose on_done is to be called
   }, Reports)
 end
@@ -69,6 +75,7 @@ function Reports:enter(p)
   if p.is_done then return end
   if not p.place then self:reserve(p) end
   p.under_way, self.open = true, self.open + 1
+  if watched then watched[self] = true end
 end
 
 --- It has no place any more.
@@ -79,7 +86,7 @@ end
 
 -- A failure is told by on_done, or by wait; else close tells it, and what fails in there.
 local function note_failure(self, p)
-  self.failure = { p[2], p[3] }
+  self.failure, self.unconfirmed = { p[2], p[3] }, true
   p.untold = self.closing or not p.on_done
   if p.untold then self.untold = self.untold + 1 end
 end
@@ -94,6 +101,7 @@ function Reports:settle(p, result, second, code)
   if p.place then self:leave(p) end
   p.is_done, p[1], p[2], p[3] = true, result, second, code
   if p.quiet then return end
+  if watched then watched[self] = true end
   self.fresh = self.fresh + 1
   if not result then note_failure(self, p) end
   if p.on_done then self.last = self.last + 1 self.due[self.last] = p end
@@ -114,7 +122,10 @@ local function call_due(self, last)
   while self.first <= last do
     local p = self.due[self.first]
     self.due[self.first], self.first = nil, self.first + 1
+    local failed = p[1] and 0 or 1        -- A callback that raises has not dealt with the failure.
+    self.unhandled = self.unhandled + failed
     p.on_done(result_of(p))
+    self.unhandled = self.unhandled - failed
   end
 end
 
@@ -219,11 +230,39 @@ function pending.flush(reports, timeout_ms)
   return done, message, code
 end
 
---- Waits for the appends in flight. Fails if one has failed that neither on_done nor wait has reported.
-function pending.confirm(reports)
-  local done, message, code = pending.flush(reports)
-  if not done or not reports or reports.untold == 0 then return done, message, code end
-  return nil, "append_async failed: " .. reports.failure[1], reports.failure[2]
+--- Starts tracking the appends to all stores and clusters, for pending.confirm_all.
+function pending.watch_all() watched = watched or {} end
+
+local function confirm(reports)
+  local done, message, code = true, nil, nil
+  if pending.count(reports) > 0 then done, message, code = pending.flush(reports) end
+  if not done then return nil, message, code end
+  if reports.untold + reports.unhandled > 0 then return nil, "append_async failed: " .. reports.failure[1], reports.failure[2] end
+  if pending.count(reports) == 0 then watched[reports], reports.unconfirmed = nil, nil end
+  return true
+end
+
+--- Waits for the appends in flight, and for those that their callbacks begin. Fails if one has
+--- failed that neither on_done nor wait has reported, even if its store is closed by now.
+function pending.confirm_all()
+  for _ = 1, CONFIRM_ROUNDS do
+    local list = {}
+    for reports in pairs(watched) do list[#list + 1] = reports end
+    if not list[1] then return true end
+    for _, reports in ipairs(list) do
+      local done, message, code = confirm(reports)
+      if not done then return nil, message, code end
+    end
+  end
+  return nil, ("append_async: on_done is still appending after %d rounds"):format(CONFIRM_ROUNDS), "busy"
+end
+
+--- Whether an append has failed since the last pending.confirm_all, reported or not.
+function pending.has_unconfirmed_failure()
+  for reports in pairs(watched) do
+    if reports.unconfirmed then return true end
+  end
+  return false
 end
 
 -- Calls all that are due, whatever one raises; the first of that, in a table.

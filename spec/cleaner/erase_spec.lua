@@ -92,6 +92,23 @@ describe("topic:erase", function()
     assert.equal("", traces())
   end)
 
+  it("deletes a key for good in every partition, whatever its timestamps", function()
+    assert(topic:alter { partitions = 4, cleanup_policy = "compact" })
+    for p, ms in pairs { [1] = 3000000, [3] = -5 } do
+      assert(topic:append("ana", "SECRET", { partition = p, timestamp = support.now + ms }))
+    end
+    assert(topic:append("ana", "SECRET", { partition = 2 }))
+    assert(topic:append("ana", nil, { partition = 2 }))
+    local live = assert(store:table "t")
+    assert.equal(3, topic:erase("ana").tombstones)
+    assert(live:update())
+    assert.same({}, { live:get "ana", (store:table("t"):get "ana") })
+    support.now = support.now + 2 * 86400000
+    assert(topic:compact { force = true })
+    assert.equal("rui=public", support.words(topic:records { partition = "all" }))
+    assert.equal(1, store:table("t"):count())
+  end)
+
   it("fails during the compaction lag, and succeeds after it", function()
     topic:alter { min_compaction_lag_ms = "1h" }
     fails("policy", "min.compaction.lag.ms %(1h%) prevents compaction until 2023%-11%-14T23:13:20Z")

@@ -1,7 +1,6 @@
 -- `sediment run` with checkpoint = true; contract/checkpoints.lua has what clusters share.
 local Budget = require "sediment.command.checkpoint.budget"
 local commands = require "commands"
-local core = require "sediment.core"
 local disk = require "disk"
 local inputs = require "sediment.command.checkpoint.inputs"
 local scripts = require "scripts"
@@ -111,14 +110,14 @@ describe("a checkpointed run", function()
     restarts("3\n", "schema changed from '' to '2'", run())
     disk.write(file(), disk.read(file()):sub(1, -2))
     restarts("3\n", "corrupt", run())
-    assert.equal(0, core.checkpoints_erase(store:topic("other", {})))
-    assert.equal(1, core.checkpoints_erase(topic))
-    restarts("3\n", "no checkpoint", run())
+    assert(topic:alter { cleanup_policy = "compact" })
+    assert.equal(1, topic:erase("k1").checkpoints)
+    restarts("3\n", "no checkpoint", run "none")
     assert(store:delete_group "s")
     assert.falsy(file())
   end)
 
-  it("outlives retention and a restore from backup, but not its topic", function()
+  it("outlives retention, a restore from backup and its topic", function()
     local topic = commands.fill(3)
     write(COUNT)
     run()
@@ -131,7 +130,7 @@ describe("a checkpointed run", function()
     assert.matches("t%-0: offsets 3 to 4 were deleted before they were read", warning)
     store:delete_topic "t"
     assert(store:maintain())
-    assert.falsy(file())
+    assert.truthy(file())
   end)
 
   it("starts again when compaction overtakes it while it runs", function()
@@ -154,7 +153,8 @@ describe("a checkpointed run", function()
     store:close()
     assert(os.execute(("cd '%s' && rm -r store && mv backup store"):format(directory)))
     support.open(directory .. "/store"):topic("t"):append("k", "other")
-    restarts("3\n", "truncated", standalone())
+    assert.matches("truncated.*the checkpoint is unchanged", (select(2, standalone())))
+    assert.equal("3\n", (standalone "--keep-state"))
   end)
 
   it("keeps its state directory out of the partition directory", function()

@@ -62,12 +62,58 @@ it("rejects a second run, and saves what a following run has handled", function(
   assert.same({ "abcdefg\n", "", 0 }, { run "g" })
 end)
 
-it("starts again when the topic was recreated", function()
+it("stops when the topic was recreated, until it is told to keep or discard the state", function()
   run()
   assert(store:delete_topic(name))
   topic = assert(store:topic(name, { partitions = 2 }))
   fill "51627384"
-  local output, notice = run()
-  assert.equal("12345678\n", output)
-  assert.matches("recreated; starting again from an empty state", notice)
+  local _, message, status = run()
+  assert.matches("recreated.*%-%-keep%-state.*%-%-from earliest", message)
+  assert.equal(1, status)
+  assert.equal("abcdef12345678\n", (run "--keep-state"))
+  assert.same({ "abcdef12345678\n", "", 0 }, { run() })
+  assert.equal("12345678\n", (run("--from", "earliest")))
+end)
+
+it("reads and commits a partition that is added while it follows", function()
+  local pipe, pid = scripts.start_sediment(arguments("echo", "--follow"))
+  for _ = 1, 6 do pipe:read "*l" end
+  assert(topic:alter { partitions = 3 })
+  assert(topic:append("k", "g", { partition = 2 }))
+  local followed = pipe:read "*l"
+  os.execute("kill " .. pid)
+  assert.same({ "g", "abcdefg\nstatus 143\n" }, { followed, pipe:read "*a" })
+  pipe:close()
+  assert.equal(1, store:group(group).offsets[name][2].offset)
+  assert.same({ "abcdefg\n", "", 0 }, { run() })
+end)
+
+it("warns once about records that were deleted unread, with or without a checkpoint", function()
+  for _, script in ipairs { SCRIPT, (SCRIPT:gsub("checkpoint = true", "checkpoint = false")) } do
+    disk.write(directory .. "s.lua", script)
+    run()
+    local from = topic:latest(0)
+    fill "1234"
+    assert(topic:delete_records(from + 1, 0) and topic:delete_records(from + 2, 1))
+    local output, warnings, status = run()
+    assert.same({ "4\n", 0 }, { output:sub(-2), status })
+    assert.matches(("%%-0: offsets %d to %d were deleted"):format(from, from), warnings)
+    assert.matches(("%%-1: offsets %d to %d were deleted"):format(from, from + 1), warnings)
+    assert.equal(2, select(2, warnings:gsub("\n", "")))
+    assert.equal("", (select(2, run())))
+  end
+end)
+
+it("commits nothing if an append to another store has failed", function()
+  local _, _, target = contract.topic { max_message_bytes = 200 }
+  disk.write(directory .. "s.lua", [[
+    local source, location, name, size = ...
+    local target = require("sediment").open(location):topic(name)
+    local function forward() target:append_async("k", ("x"):rep(size)) end
+    return { topics = { source }, on_record = forward }]])
+  local _, message, status = run(contract.location(), target, "1000")
+  assert.matches("append_async failed", message)
+  assert.equal(1, status)
+  assert.equal(0, select(3, run(contract.location(), target, "1")))
+  assert.equal(6, store:topic(target):latest())
 end)

@@ -110,6 +110,27 @@ describe("an example for nginx", function()
     assert.equal("done: nil", outcomes:get "unnamed-0-6")
   end)
 
+  it("work_queue deletes finished jobs, and no others however old", function()
+    local source = disk.read(scripts.root .. "/examples/nginx/work_queue.lua")
+    disk.write(folder .. ".lua", (source:gsub("TRIM_EVERY = 1000", "TRIM_EVERY = 4")))
+    local path = support.path()
+    local options = { workers = 1, init_worker = ("dofile(%q).start(%q)"):format(folder .. ".lua", path) }
+    support.now = os.time() * 1000
+    local store = support.open(path)
+    local jobs, results = store:topic("jobs", { retention_ms = "7d" }), store:topic("results", { cleanup_policy = "compact" })
+    local function finish(count)
+      local nginx = server.start(options)
+      results:wait(count - 1, 20000)
+      nginx:stop()
+    end
+    assert(jobs:append("first", "text"))
+    finish(1)
+    for i = 1, 5 do assert(jobs:append(i, "text")) end
+    assert(store:maintain { now = (os.time() + 30 * 86400) * 1000 })
+    finish(6)
+    assert.same({ 6, 4 }, { results:latest(), jobs:earliest() })
+  end)
+
   it("feature_flags shows every worker the same, also after a restart", function()
     local function checkouts()
       local counts = {}

@@ -42,6 +42,28 @@ static int checkpoint_open(lua_State *L) {
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }
 
+/* core.checkpoint_inspect(store, file name) -> checkpoint, not locked | nil, message, code */
+static int checkpoint_inspect(lua_State *L) {
+  const char *file = sdml_text(L, 2, 2, "file");
+  checkpoint *c = sdml_new(L, sizeof *c, CLASS, 1);
+  c->store = sdml_store_check(L, 1);
+  int rc = sdm_run_file_inspect(c->store->store, file, &c->file);
+  return rc < 0 ? sdml_fail(L, rc) : 1;
+}
+
+static int checkpoint_lock(lua_State *L) { return push_count(L, sdm_run_file_lock(self(L)->file)); }
+
+static int checkpoint_unlink(lua_State *L) {
+  return push_count(L, sdm_run_file_unlink(self(L)->file));
+}
+
+/* checkpoint:bytes() -> the file as `load` has read it, even if it is corrupt */
+static int checkpoint_bytes(lua_State *L) {
+  const sdm_buf *bytes = &self(L)->bytes;
+  lua_pushlstring(L, bytes->size ? (const char *)bytes->data : "", bytes->size);
+  return 1;
+}
+
 static int checkpoint_close(lua_State *L) {
   checkpoint *c = sdml_self(L, CLASS);
   sdm_run_file_close(c->file);
@@ -50,12 +72,12 @@ static int checkpoint_close(lua_State *L) {
   return 0;
 }
 
-/* checkpoint:load() -> 0 | nil, message, code */
+/* checkpoint:load([whether integers may be rounded]) -> 0 | nil, message, code */
 static int checkpoint_load(lua_State *L) {
   checkpoint *c = self(L);
   free_bytes(c);
   int rc = sdm_run_file_read(c->file, &c->bytes, &c->unread);
-  if (LUA_VERSION_NUM < 503 && rc == 0 && c->unread.wide) {
+  if (LUA_VERSION_NUM < 503 && rc == 0 && c->unread.wide && !lua_toboolean(L, 2)) {
     rc = sdm_fail(SDM_UNSUPPORTED, "it has an integer beyond 2^53, which LuaJIT cannot represent");
   }
   return push_count(L, rc);
@@ -114,9 +136,9 @@ static int checkpoint_remove(lua_State *L) {
   return push_count(L, sdm_run_file_remove(sdml_store_check(L, 1)->store, name, size));
 }
 
-/* core.checkpoints_erase(input topic) -> how many were removed | nil, message, code */
-static int checkpoints_erase(lua_State *L) {
-  return push_count(L, sdm_run_files_erase(sdml_topic_check(L, 1)->topic));
+/* core.checkpoints_remove_unfinished(store) -> 0 | nil, message, code */
+static int checkpoints_remove_unfinished(lua_State *L) {
+  return push_count(L, sdm_run_files_remove_unfinished(sdml_store_check(L, 1)->store));
 }
 
 /* core.real_path(path) -> the absolute path without links | nil */
@@ -129,17 +151,18 @@ static int real_path(lua_State *L) {
 }
 
 void sdml_add_checkpoints(lua_State *L) {
-  static const luaL_Reg methods[] = {{"load", checkpoint_load},
-                                     {"decode", checkpoint_decode},
-                                     {"save", checkpoint_save},
-                                     {"close", checkpoint_close},
-                                     {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"load", checkpoint_load},   {"decode", checkpoint_decode},
+                                     {"save", checkpoint_save},   {"bytes", checkpoint_bytes},
+                                     {"lock", checkpoint_lock},   {"remove", checkpoint_unlink},
+                                     {"close", checkpoint_close}, {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", checkpoint_close}, {NULL, NULL}};
-  static const luaL_Reg functions[] = {{"checkpoint_open", checkpoint_open},
-                                       {"checkpoint_remove", checkpoint_remove},
-                                       {"checkpoints_erase", checkpoints_erase},
-                                       {"real_path", real_path},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"checkpoint_open", checkpoint_open},
+      {"checkpoint_remove", checkpoint_remove},
+      {"checkpoint_inspect", checkpoint_inspect},
+      {"checkpoints_remove_unfinished", checkpoints_remove_unfinished},
+      {"real_path", real_path},
+      {NULL, NULL}};
   sdml_class(L, CLASS, methods, meta);
   lua_pop(L, 1);
   sdml_functions(L, functions);

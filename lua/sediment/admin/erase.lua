@@ -2,6 +2,7 @@
 -- record: before the log start, in a retired segment, or in the directory of a deleted topic.
 local call = require "sediment.admin.call"
 local check = require "sediment.check"
+local checkpoints = require "sediment.admin.checkpoints"
 local core = require "sediment.core"
 local files = require "sediment.admin.files"
 local units = require "sediment.admin.units"
@@ -219,17 +220,6 @@ local function foreign_copies(job)
   return list
 end
 
---- Otherwise a key that is not in the log was never read by a script. A mistyped key then does not
---- cost the scripts their state.
----@param topic sediment.topic
----@return boolean
-local function has_lost_keys(topic)
-  for _, s in pairs(must(topic:stats()).partitions) do
-    if s.purge_floor >= 0 or s.log_start_offset > 0 then return true end
-  end
-  return false
-end
-
 ---@param keys any
 ---@return table<string, true>
 local function key_set(keys)
@@ -254,6 +244,7 @@ function erase.topic(topic, keys, options)
     records = 0,
     files = 0,
     checkpoints = 0,
+    kept_checkpoints = {},
     absent = {},
     other_topics = {},
   }
@@ -285,9 +276,7 @@ function erase.topic(topic, keys, options)
     step(verify, ("%s-%d"):format(job.name, p), p, present)
   end
   must(core.purge(topic))
-  if next(present) or has_lost_keys(topic) then
-    report.checkpoints = must(core.checkpoints_erase(topic))
-  end
+  checkpoints.erase(job, next(present) ~= nil)
   for _, directory in ipairs(files.directories(job.store)) do
     if directory.topic ~= job.name then
       if step(may_hold_copies, directory) then others[directory.topic] = true end

@@ -179,6 +179,9 @@ function positions.seek(store, group, to, options)
     end
   end
   if options.dry_run then return moves end
+  if call.is_local(store) and offsets.has_permanent(must(offsets.of_group(store, group):all())) then
+    offsets.make_permanent(store, group)
+  end
   local consumer = must(store:consumer { group = group, topics = call.sorted_keys(commits) })
   local done, why, what = consumer:commit(commits, { sync = true })
   consumer:close()

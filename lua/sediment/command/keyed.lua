@@ -4,8 +4,10 @@
 ---@param script table
 ---@param states table by key; may hold states that a checkpoint has restored
 ---@param store? sediment.store
+---@param fields? sediment.checkpoint.fields
 ---@return fun(record: table)
-return function(script, states, store)
+---@return fun() upgrade gives all restored states the fields that an edited `init` adds
+return function(script, states, store, fields)
   local key, init, on_record = script.key, script.init, script.on_record
   local initialized = init and next(states) and {} or states
 
@@ -17,13 +19,23 @@ return function(script, states, store)
     -- A restored key gets its `init` too, since that is the script's only access to the store.
     local state = {}
     if init then init(state, store, name) end
+    if fields then fields:restore_key(name, state, states[name]) end
     state = states[name] or state
     states[name], initialized[name] = state, state
     return state
   end
 
+  -- `on_done` also sees the keys that get no record. `init` may have side effects, so one key
+  -- decides whether it is called for the others.
+  local function upgrade()
+    for name in pairs(states) do
+      if not initialized[name] then first_use(name) end
+      if not (fields and fields.grew) then return end
+    end
+  end
+
   return function(record)
     local name = key(record)
     if name ~= nil then on_record(record, initialized[name] or first_use(name)) end
-  end
+  end, upgrade
 end

@@ -7,10 +7,13 @@ local arguments = require "sediment.command.arguments"
 local Checkpoint = require "sediment.command.checkpoint"
 local location = require "sediment.command.checkpoint.location"
 local dead_letters = require "sediment.command.dead_letters"
+local Expiry = require "sediment.command.expiry"
 local impact = require "sediment.command.impact"
 local keyed = require "sediment.command.keyed"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
+local offsets = require "sediment.offsets"
+local pending = require "sediment.pending"
 local plan = require "sediment.command.plan"
 local Progress = require "sediment.command.progress"
 local script = require "sediment.command.script"
@@ -42,6 +45,8 @@ function run.define(command)
   command:option("--group", "The consumer group. Default: the script's group field, " ..
     "or its file name."):argname("NAME"):convert(arguments.name)
   command:flag("--no-commit", "Run without a group: ignore committed offsets and checkpoints, and save neither.")
+  command:flag("--keep-state", "Continue from the checkpoint even if the script's settings have changed, " ..
+    "a topic was recreated, or unread deletions were compacted away.")
   command:option("--state-dir", "Where to keep the checkpoint of a run over a cluster or --partition; a local store keeps its own. " ..
     "Default: $XDG_STATE_HOME/sediment, or ~/.local/state/sediment."):argname("DIR"):convert(arguments.name)
   command:flag("-q --quiet", "Do not show progress.")
@@ -70,19 +75,20 @@ end
 -- ---------------------------------------------------------------------------------------------------------------------------- all of them
 
 -- Appends come first because their callbacks may print.
-local function write_out(self)
+local function write_out(self, is_last)
   local done, message, code = true, nil, nil
-  if self.group then done, message, code = stores.confirm_appends(self.store) end
+  if self.group or self.checkpoint or is_last then done, message, code = pending.confirm_all() end
   if done and self.dead then done, message, code = self.dead:flush() end
   if not done then return nil, message, code end
   return output.flush()
 end
 
 -- What is handled is committed; in the middle of what was read, that much of it. Its results must be written out first.
-local function commit(self)
-  local written, why, what = write_out(self)
+local function commit(self, is_last)
+  local written, why, what = write_out(self, is_last)
   if not written then return nil, why, what end
   local handled = self.in_hand and self.handled or nil
+  if not handled and (self.group or self.checkpoint or is_last) then self.expiry:check_positions() end
   local done, message, code
   if self.checkpoint then done, message, code = self.checkpoint:save(handled)
   else done, message, code = self.source:commit(handled) end
@@ -145,6 +151,7 @@ end
 local function step(self)
   local list, message, code = read(self)
   if not list then return nil, message, code end
+  self.expiry:check_read(list)
   local done
   done, message, code = work_through(self, list)
   if done == nil then return nil, message, code end
@@ -187,7 +194,7 @@ local function end_well(self)
     local undone = self.source.group and "; records since the last commit are not committed" or ""
     if not done then return nil, message .. "\n  in on_done" .. undone end
   end
-  local done, message, code = (self.checkpoint and write_out or commit)(self)
+  local done, message, code = (self.checkpoint and write_out or commit)(self, true)
   if not done then return nil, message, code end
   self.progress:finish(last_words(self))
   local signal = core.caught_signal()
@@ -195,6 +202,7 @@ local function end_well(self)
 end
 
 local AGAIN = { resync = true, offset_out_of_range = true }
+local REDELIVERED = "the records since the last commit are delivered again by the next run"
 
 -- Something failed: what was handled before it is committed, unless the script has not made anything of it yet (commit_every = false).
 local function end_badly(self, message, code)
@@ -203,8 +211,10 @@ local function end_badly(self, message, code)
   if self.checkpoint then return nil, message .. (code == "resync" and "" or "\n  the next run resumes from the last checkpoint"), code end
   if AGAIN[code] then message = message .. "\n  (--from earliest starts over)" end
   if not self.source.group or not self.script.commit_every then return nil, message, code end
+  -- The script may have failed on the report of an append that belongs to an earlier record.
+  if pending.has_unconfirmed_failure() then return nil, message .. "\n  " .. REDELIVERED, code end
   local done, why = commit(self)
-  if why == message then why = "the records since the last commit are delivered again by the next run" end
+  if why == message then why = REDELIVERED end
   return nil, message .. (done and "\n  earlier records are committed; the next run resumes there" or "\n  " .. why), code
 end
 
@@ -266,23 +276,44 @@ local function init(self)
   return true
 end
 
+local function prepare(self)
+  local checkpoint, upgrade = self.checkpoint, nil
+  self.on_record = self.script.on_record
+  if self.script.key then self.on_record, upgrade = keyed(self.script, self.states, self.store, checkpoint and checkpoint.fields) end
+  if upgrade and checkpoint and checkpoint.edited then
+    local done, message, code = self.script:call(upgrade)
+    if not done then return nil, message .. "\n  in init", code end
+  end
+  if checkpoint and checkpoint.urgent then return checkpoint:save() end
+  return true
+end
+
 local function start_work(self)
-  self.on_record = self.script.key and keyed(self.script, self.states, self.store) or self.script.on_record
+  local done, message, code = prepare(self)
+  if not done then return nil, message, code end
   self.progress = Progress.new("sediment run", function() return self.source:lag() end, self.quiet)
+  self.expiry = Expiry.new(self.source, function(topic, p)
+    if self.checkpoint then return self.checkpoint:position(topic, p).offset end
+    return self.source:committed(topic, p)
+  end, function(what)
+    self.progress:erase()
+    text.complain("sediment run", what)
+  end)
   return work(self)
 end
 
 local function work_from_checkpoint(self, from, reason)
   local done, message, code = init(self)
   if done then done, message, code = self.checkpoint:begin(self.states, from, reason) end
+  if done then from = nil end
   if done then done, message, code = start_work(self) end
   if code ~= "resync" then return done, message, code end
-  return work_from_checkpoint(self, "earliest", "resync: " .. message:gsub("^resync: ", ""):match "^[^;]*")
+  return work_from_checkpoint(self, from, from and reason or "resync: " .. message:gsub("^resync: ", ""):match "^[^;]*")
 end
 
 local function perform_with_checkpoint(self, given)
   local group = given.group or self.script.group
-  self.checkpoint = Checkpoint.new(self.script, self.source, function(what) text.complain("sediment run", what) end)
+  self.checkpoint = Checkpoint.new(self.script, self.source, function(what) text.complain("sediment run", what) end, given.keep_state)
   local done, message, code = self.checkpoint:open(function()
     if not self.store then return location.of_directory(self.source, group, given) end
     return location.of_store(self.store, self.script.reads, group, given)
@@ -314,6 +345,7 @@ local function over_store(self, store, given)
   if #self.script.reads == 0 then
     return nil, self.script.chunk .. ": no input topic: set topics or from to a topic other than dead_letter"
   end
+  if self.group then offsets.make_permanent(store, self.group) end
   local done, message, code = make_topics(self)
   if not done then return nil, message, code end
   if self.script.dead_letter then
@@ -356,6 +388,10 @@ function run.execute(given)
   end, stores.configs(given))
   if not self.script then return nil, message end
   if given.no_commit then self.script.checkpoint = false end
+  if given.keep_state and (not self.script.checkpoint or given.from and given.from ~= "committed") then
+    return nil, "--keep-state requires checkpoint = true, and cannot be combined with --from or --no-commit", "usage"
+  end
+  pending.watch_all()
   core.catch_signals()
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end

@@ -64,7 +64,7 @@ local function environment(path, arguments, print_line)
   return env
 end
 
---- Runs the file: the table that it returns, and its chunk's name. `arguments` are its `...`. nil, message.
+--- Runs the file: the table that it returns, its chunk's name and its text. `arguments` are its `...`. nil, message.
 function script.evaluate(path, arguments, print_line)
   local source, why = read(path)
   if not source then return nil, why end
@@ -85,7 +85,7 @@ function script.evaluate(path, arguments, print_line)
     local advice = word.name:find "^math%." and " in this Lua" or "; a string needs quotes"
     return nil, ("%s:%d: '%s' is not defined%s"):format(chunk, word.line, word.name, advice)
   end
-  return result, chunk
+  return result, chunk, source
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------- definitions
@@ -122,7 +122,7 @@ end
 local FIELDS = {                          -- the type of a field, or what else it may be
   topics = "table", from = "table", group = "string", key = "function", init = "function", on_record = "function", on_done = "function",
   commit_every = "number", dead_letter = "string", on_corrupt = "function", isolation = "word",
-  checkpoint = "boolean", schema = "string",
+  checkpoint = "boolean", schema = "string", rebuild = "boolean",
 }
 local WORDS = {
   commit_every = { [false] = "false" }, on_corrupt = { fail = '"fail"', skip = '"skip"' },
@@ -153,6 +153,7 @@ local function check_fields(given)
   end
   if not given.on_record then return nil, "on_record: function expected, got nil" end
   if given.schema and given.checkpoint == nil then return nil, "schema: requires checkpoint = true" end
+  if given.rebuild ~= nil and given.checkpoint == nil then return nil, "rebuild: requires checkpoint = true" end
   local every = given.commit_every
   if every and (every < 1 or every % 1 ~= 0) then return nil, "commit_every: an integer of 1 or more, or false, expected" end
   return true
@@ -217,9 +218,10 @@ end
 
 --- A script for `sediment run`: its functions and settings by their names, `definitions` of topics, `reads` {names}. nil, message.
 function script.load(path, arguments, print_line, read_configs)
-  local given, chunk = script.evaluate(path, arguments, print_line)
+  local given, chunk, source = script.evaluate(path, arguments, print_line)
   if not given then return nil, chunk end
   local self = setmetatable({ path = path, chunk = chunk, handler = function(raised) return locate(chunk, raised) end }, Script)
+  self.source, self.digest, self.file = source, core.digest("", { { value = source } }), core.real_path(path) or path
   local ok, message = fill(self, given, read_configs)
   if not ok then return nil, chunk .. ": " .. message end
   return self

@@ -7,6 +7,8 @@
 --   commit([handled])       all that was read, or { topic = { [p] = offset } }; true without a group
 --   seek_partition(topic, p, offset), pause(topic, p, paused), resume_all()
 --   positions()             { topic = { [p] = the next offset } }
+--   moved()                 { { topic =, partition =, offset = } }: at least the positions that differ from their commits
+--   committed(topic, p)     the group's offset, if any
 --   lag()                   how many offsets are ahead
 --   note_end()              where the logs end now
 --   end_at(topic, p, to)    replaces one of those ends
@@ -122,6 +124,17 @@ function Stored:positions()
   return done and positions, message, code
 end
 
+local function listed(self)
+  local list = {}
+  for name, partitions in pairs(self:positions() or {}) do
+    for p, offset in pairs(partitions) do list[#list + 1] = { topic = name, partition = p, offset = offset } end
+  end
+  return list
+end
+
+function Stored:moved() return self.group and self.consumer.backend:moved() or listed(self) end
+function Stored:committed(name, p) return (self.consumer:committed(name, p)) end
+
 -- Those of { topic = { [p] = offset } } that are this consumer's.
 local function own(handled, held)
   local mine = {}
@@ -138,10 +151,11 @@ local function own(handled, held)
 end
 
 -- A partition that went to another member meanwhile is read again by that one, from the last commit; what is left is committed without it.
+-- A consumer that only commits does not know of added partitions until it refreshes its assignment.
 function Stored:commit(handled)
   if not self.group then return true end
   local done, message, code = self.consumer:commit(handled)
-  if code ~= "fenced" then return done, message, code end
+  if code ~= "fenced" and code ~= "unknown_partition" then return done, message, code end
   local held
   held, message, code = self.consumer:assignment()
   if not held then return nil, message, code end
@@ -282,6 +296,8 @@ end
 
 function Bare:seek_partition(_, _, offset) return self:seek(offset) end
 function Bare:positions() return { [self.topic] = { [self.partition] = self.position } } end
+function Bare.committed() return nil end
+Bare.moved = listed
 function Bare:log() return self.handle, self.index end
 function Bare:end_at(_, _, to) self.ending = to end
 

@@ -5,7 +5,6 @@ local sediment = require "sediment"
 local address = require "sediment.address"
 local core = require "sediment.core"
 local client = require "sediment.command.client"
-local pending = require "sediment.pending"
 
 local stores = {}
 
@@ -96,12 +95,6 @@ function stores.open(given, options)
   end
   if not store then return explain(path, message, code) end
   return store
-end
-
---- Waits for the asynchronous appends to a local store or a cluster. nil, message, code.
-function stores.confirm_appends(store)
-  local binding = getmetatable(store).__name == "sediment.store" and core or require "sediment.kafka.core"
-  return pending.confirm(pending.reports_of(binding.life(store)))
 end
 
 local function finish(store, ok, result, message, code)

@@ -2,6 +2,7 @@
 --
 -- Kafka's rule: what a group has committed expires offsets.retention.minutes after its last member has left. A member that is killed
 -- leaves no note; so the first look that finds a group without members and without a note writes one, and the time runs from there.
+-- The commits of `sediment run` are exempt: a job may run once a month.
 local core = require "sediment.core"
 local check = require "sediment.check"
 local group = require "sediment.consumer.group"
@@ -79,7 +80,7 @@ function groups.describe(store, name)
   local commits = found[name] and found[name].topics or {}
   if (members or 0) == 0 and not next(commits) then return groups.not_found(name) end
   for _, partitions in pairs(commits) do
-    for _, commit in pairs(partitions) do commit.topic_id = nil end
+    for _, commit in pairs(partitions) do commit.topic_id, commit.permanent = nil, nil end
   end
   return { members = members, offsets = commits }
 end
@@ -124,6 +125,7 @@ local function expire_commits(commits, now, keep_ms)
     done, message, code = commits:forget()              -- what is left is the group's own record
     return done and 0, message, code
   end
+  if offsets.has_permanent(all) then return 0 end
   local since
   since, message, code = commits:empty_since()
   if message then return nil, message, code end
@@ -135,12 +137,13 @@ end
 
 -- Whether anything may be due, by what was seen without the group's lock: most groups have nothing, and cost nothing.
 local function may_be_due(g, now, keep_ms)
-  return next(g.stale) or not next(g.topics) or not g.empty_since or g.empty_since + keep_ms <= now
+  if next(g.stale) or not next(g.topics) then return true end
+  return (not g.empty_since or g.empty_since + keep_ms <= now) and not offsets.has_permanent(g.topics)
 end
 
 -- How many offsets of one group went.
 local function expire_group(store, name, g, now, keep_ms)
-  if not may_be_due(g, now, keep_ms) then return 0 end
+  if name == core.life(store).permanent_group or not may_be_due(g, now, keep_ms) then return 0 end
   return group.alone(store, name, function(members)
     if members > 0 and not next(g.stale) then return 0 end
     local commits = offsets.of_group(store, name)

@@ -46,6 +46,7 @@
 ---@field tombstones integer appended
 ---@field files integer segment files verified
 ---@field checkpoints integer script checkpoints removed
+---@field kept_checkpoints string[] groups whose checkpoints remain and may hold the keys
 ---@field horizon? integer when the tombstones have expired
 ---@field absent string[] keys without any record
 ---@field other_topics string[] topics that have the same keys or could not be read

@@ -45,6 +45,14 @@ function anchors.find(state)
   return roots, paths
 end
 
+---@param state any
+---@param path any[]
+---@return table? found
+function anchors.at(state, path)
+  for _, key in ipairs(path) do state = type(state) == "table" and rawget(state, key) end
+  return type(state) == "table" and state or nil
+end
+
 --- Empties the state and the tables at the saved paths, and returns them as roots to fill.
 ---@param state table
 ---@param paths sediment.checkpoint.path[]
@@ -52,11 +60,8 @@ end
 function anchors.emptied(state, paths)
   local roots, used = { state }, { [state] = true }
   for i, path in ipairs(paths) do
-    local found = state ---@type any
-    for _, key in ipairs(type(path) == "table" and path or { path }) do
-      found = type(found) == "table" and rawget(found, key)
-    end
-    roots[i + 1] = type(found) == "table" and not used[found] and found or {}
+    local found = anchors.at(state, type(path) == "table" and path or { path })
+    roots[i + 1] = found and not used[found] and found or {}
     used[roots[i + 1]] = true
   end
   for _, root in ipairs(roots) do

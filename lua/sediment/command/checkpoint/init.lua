@@ -6,9 +6,14 @@ local core = require "sediment.core"
 local check = require "sediment.check"
 local anchors = require "sediment.command.checkpoint.anchors"
 local Budget = require "sediment.command.checkpoint.budget"
+local Expiry = require "sediment.command.expiry"
+local Fields = require "sediment.command.checkpoint.fields"
 local inputs = require "sediment.command.checkpoint.inputs"
+local resume = require "sediment.command.checkpoint.resume"
 
-local must = check.or_throw
+local must, position_of = check.or_throw, inputs.position
+
+local NEVER = 2 ^ 53 - 1 -- A purge floor that no log reaches: maintenance leaves the file alone.
 
 ---@class sediment.checkpoint
 ---@field script table
@@ -24,86 +29,38 @@ local must = check.or_throw
 ---@field caught_up integer every record appended before this time has been read
 ---@field roots table[] the state, and the tables that `init` put into it
 ---@field paths sediment.checkpoint.path[] where it put them
+---@field fields sediment.checkpoint.fields
+---@field retired table<string, true> the topics in `positions` that the script no longer reads
+---@field keep_state? boolean --keep-state
+---@field incomplete_log? boolean the state was kept although the log could not rebuild it
+---@field edited boolean the script differs from the one that saved the checkpoint
 ---@field unsaved boolean
+---@field urgent boolean the file must be replaced before any record is read
 local Checkpoint = {}
 Checkpoint.__index = Checkpoint
-
-local SETTINGS = { "schema", "topics", "isolation", "key" }
-
---- What a saved state depends on, besides the records.
----@param script table
----@return table<string, string>
-local function settings_of(script)
-  local topics = table.move(script.reads, 1, #script.reads, 1, {})
-  table.sort(topics)
-  return {
-    schema = script.schema or "", topics = table.concat(topics, ", "),
-    isolation = script.isolation or "committed", key = script.key and "a function" or "none",
-  }
-end
-
----@param positions table
----@param of { topic: string, partition: integer }
----@return sediment.checkpoint.position?
-local function position_of(positions, of) return (positions[of.topic] or {})[of.partition] end
-
----@param self sediment.checkpoint
----@param saved table
----@return string? reason why the run cannot resume
-local function obstacle(self, saved)
-  local settings, unmatched = settings_of(self.script), 0
-  for _, name in ipairs(SETTINGS) do
-    if saved[name] ~= settings[name] then
-      return ("the script's %s changed from %s to %s"):format(
-        name, check.shown(saved[name]), check.shown(settings[name]))
-    end
-  end
-  for _, partitions in pairs(saved.positions) do
-    for _ in pairs(partitions) do unmatched = unmatched + 1 end
-  end
-  for _, input in ipairs(self.backlog) do
-    local position = position_of(saved.positions, input)
-    if position then
-      local reason = inputs.obstacle(input, position, (os.time() - saved.caught_up) * 1000)
-      if reason then return reason end
-      unmatched = unmatched - 1
-    end
-  end
-  return unmatched > 0 and "a topic was recreated with fewer partitions" or nil
-end
-
----@param self sediment.checkpoint
----@return table? saved, string? reason
-local function load(self)
-  local loaded, message, code = self.file:load()
-  if code == "not_found" then
-    local has_run = self.location.has_commits and self.location.has_commits()
-    return nil, has_run and "resync: the group has commits, but no checkpoint" or nil
-  end
-  if code == "corrupt" then return nil, "the checkpoint is corrupt (" .. message .. ")" end
-  must(loaded, message and "cannot read the checkpoint: " .. message ..
-    "\n  (--from earliest starts over)", code)
-  local saved = self.file:decode {}
-  local reason = obstacle(self, saved)
-  return not reason and saved or nil, reason
-end
 
 ---@param self sediment.checkpoint
 ---@param saved table<string, table<integer, sediment.checkpoint.position>>
 local function seek(self, saved)
-  self.positions = {}
+  self.positions, self.retired = {}, {}
   for _, input in ipairs(self.backlog) do
-    local position = position_of(saved, input) or { offset = input.start, floor = input.floor }
+    local first = saved[input.topic] and 0 or input.start -- An added partition began at 0.
+    local position = position_of(saved, input) or { offset = first, first = first }
     if position.offset < input.start then
-      self.notify(("warning: %s: offsets %.0f to %.0f were deleted before they were read, " ..
-        "so the state lacks them"):format(input.name, position.offset, input.start - 1))
-      position.offset = input.start
+      self.notify(Expiry.warning(input.topic, input.partition, position.offset, input.start))
+      position.offset, self.unsaved = input.start, true
     end
     position.id, position.floor = input.id, input.floor
     self.positions[input.topic] = self.positions[input.topic] or {}
     self.positions[input.topic][input.partition] = position
     must(self.source:pause(input.topic, input.partition, true))
     must(self.source:seek_partition(input.topic, input.partition, position.offset))
+  end
+  -- The state still counts the records of a topic that the script no longer reads.
+  for topic, partitions in pairs(saved) do
+    if not self.positions[topic] then
+      self.positions[topic], self.retired[topic] = partitions, true
+    end
   end
   -- The source detects changes from its seek on; this covers the time since the checks.
   for _, input in ipairs(self.location.kind == "store" and self.location.inputs() or {}) do
@@ -112,24 +69,50 @@ local function seek(self, saved)
   end
 end
 
+---@param self sediment.checkpoint
+---@param state table
+---@param saved? table
+local function restore(self, state, saved)
+  local function decode() self.file:decode(anchors.emptied(state, assert(saved).anchors)) end
+  self.roots, self.paths = anchors.find(state)
+  self.fields = Fields.new(self.script.source, saved)
+  if not self.script.key then return self.fields:restore(state, saved and decode) end
+  if saved then decode() end
+  if next(state) == nil then self.fields = Fields.new(self.script.source) end
+end
+
 --- Positions the source, and replaces the contents of `state` if there is a usable checkpoint.
+--- Call `save` next if `urgent` is set.
 ---@param state table as the script's `init` left it
 ---@param from any start there with an empty state; nil resumes
----@param reason? string why, if `from` is given
+---@param reason? string why; without `from`, what has interrupted the run
 function Checkpoint:begin(state, from, reason)
-  self.began = os.time()
-  self.roots, self.paths = anchors.find(state)
-  self.backlog = self.location.inputs()
-  local saved
-  if from == nil then saved, reason = load(self) end
-  if saved then self.file:decode(anchors.emptied(state, saved.anchors)) end
+  local script, saved = self.script, nil
+  self.began, self.backlog = os.time(), self.location.inputs()
+  if from == nil then saved, reason = resume.load(self, reason) end
+  restore(self, state, saved)
+  local before = saved or {}
   self.budget = Budget.new(core.monotonic_ms())
-  self.caught_up, self.unsaved = saved and saved.caught_up or self.began, not saved
-  seek(self, saved and saved.positions or {})
+  self.caught_up, self.incomplete_log = before.caught_up or self.began, before.incomplete_log
+  self.edited = before.digest ~= nil and before.digest ~= script.digest
+  self.urgent = reason ~= nil or saved ~= nil and saved.rebuild ~= script.rebuild
+  -- Another job that finds nothing to read does not claim the checkpoint; a moved script does.
+  self.unsaved = self.urgent or not before.file or self.edited ~= (before.file ~= script.file)
+  seek(self, before.positions or {})
   if from ~= nil then must(self.source:seek(from)) end
-  if not reason then return true end
-  self.notify(reason .. "; starting again from an empty state")
-  return self:save()
+  local outcome = saved and "; keeping the state" or "; starting again from an empty state"
+  if reason then self.notify(reason .. outcome) end
+  return true
+end
+
+--- The position of a partition, which may have been added during the run.
+---@param topic string
+---@param p integer
+---@return sediment.checkpoint.position
+function Checkpoint:position(topic, p)
+  local partitions = self.positions[topic]
+  partitions[p] = partitions[p] or { offset = 0, floor = -1, id = partitions[0].id }
+  return partitions[p]
 end
 
 --- Reads one partition after another, so that the order of records does not depend on where
@@ -178,8 +161,12 @@ function Checkpoint:read(max, timeout_ms)
   if self.location.kind == "store" then return list end
   -- Other logs can be replaced, or lose their tail, without any change of their id.
   for _, span in ipairs(list) do
-    local position = position_of(self.positions, span)
-    if position then position.witness = inputs.witness(self.source.buffer:record(span.last)) end
+    local position, buffer = self:position(span.topic, span.partition), self.source.buffer
+    if position.witness and buffer:offset(span.first) <= position.witness.offset then
+      must(nil, ("%s-%d was truncated or recreated"):format(span.topic, span.partition),
+        "offset_out_of_range")
+    end
+    position.witness = inputs.witness(buffer:record(span.last))
   end
   return list
 end
@@ -190,11 +177,17 @@ function Checkpoint:may_save() return self.budget:available(core.monotonic_ms())
 ---@param self sediment.checkpoint
 local function write(self)
   local header, roots = {}, table.move(self.roots, 1, #self.roots, 1, {}) -- Saving extends it.
-  local saved = settings_of(self.script) --[[@as table]]
+  local script = self.script
+  local saved = resume.settings(script) --[[@as table]]
   saved.positions, saved.caught_up, saved.anchors = self.positions, self.caught_up, self.paths
-  for _, partitions in pairs(self.location.kind == "store" and self.positions or {}) do
+  saved.group, saved.file, saved.digest = self.location.group, script.file, script.digest
+  saved.rebuild, saved.incomplete_log = script.rebuild, self.incomplete_log
+  saved.fields, saved.key_fields = self.fields.common ~= false and (self.fields.common or {}),
+    self.fields.by_key
+  for topic, partitions in pairs(self.location.kind == "store" and self.positions or {}) do
+    local is_kept = script.rebuild == false or self.incomplete_log or self.retired[topic]
     for p, position in pairs(partitions) do
-      header[#header + 1] = { partitions[0].id, p, inputs.checked(position) }
+      header[#header + 1] = { partitions[0].id, p, is_kept and NEVER or inputs.checked(position) }
     end
   end
   local done, message, code = self.file:save(header, { saved }, roots)
@@ -217,10 +210,7 @@ function Checkpoint:save(handled)
   if self.location.kind == "directory" then check_directory(self) end
   local offsets = handled or must(self.source:positions())
   for topic, partitions in pairs(offsets) do
-    for p, offset in pairs(partitions) do
-      local position = self.positions[topic][p] or { offset = offset, floor = -1 }
-      self.positions[topic][p], position.offset = position, offset
-    end
+    for p, offset in pairs(partitions) do self:position(topic, p).offset = offset end
   end
   if self.unsaved then write(self) end
   if self.committer and next(offsets) then
@@ -254,9 +244,11 @@ end
 ---@param script table
 ---@param source table
 ---@param notify fun(message: string)
+---@param keep_state? boolean
 ---@return sediment.checkpoint
-function Checkpoint.new(script, source, notify)
-  return setmetatable({ script = script, source = source, notify = notify }, Checkpoint)
+function Checkpoint.new(script, source, notify, keep_state)
+  local self = { script = script, source = source, notify = notify, keep_state = keep_state }
+  return setmetatable(self, Checkpoint)
 end
 
 return Checkpoint

@@ -20,6 +20,7 @@ local inputs = {}
 ---@class sediment.checkpoint.position
 ---@field offset integer the next offset to read
 ---@field floor integer the purge floor that the state already accounts for
+---@field first? integer the log start when the state was empty; 0 by default
 ---@field id? string
 ---@field witness? { offset: integer, digest: string } a record that identifies the log
 
@@ -106,6 +107,11 @@ function inputs.witness(record)
   return { offset = record.offset, digest = core.digest("", { record }, true) }
 end
 
+---@param positions table<string, table<integer, sediment.checkpoint.position>>
+---@param of { topic: string, partition: integer }
+---@return sediment.checkpoint.position?
+function inputs.position(positions, of) return (positions[of.topic] or {})[of.partition] end
+
 --- The lowest purge floor at which a tombstone may have been missed.
 ---@param position sediment.checkpoint.position
 ---@return integer
@@ -136,19 +142,41 @@ local function has_gaps(input, from)
   return from < input.log_end
 end
 
+--- Returns why the log lacks a record from `first` on, or nil if it has them all.
+---@param input sediment.checkpoint.input
+---@param first integer
+---@param compaction_counts boolean
+---@return string?
+function inputs.loss(input, first, compaction_counts)
+  if input.start > first then
+    return ("offsets %.0f to %.0f of %s were deleted"):format(first, input.start - 1, input.name)
+  end
+  if compaction_counts and has_gaps(input, math.max(first, input.start)) then
+    return input.name .. " was compacted, and the script has rebuild = false"
+  end
+end
+
+--- Returns why a position belongs to another log, or nil if it is in this one.
+---@param input sediment.checkpoint.input
+---@param position sediment.checkpoint.position
+---@return string?
+function inputs.replaced(input, position)
+  if position.id and position.id ~= input.id then
+    return ("topic '%s' was deleted and recreated"):format(input.topic)
+  end
+  if position.offset > input.log_end or not is_same_log(input, position.witness) then
+    return input.name .. " was truncated or recreated"
+  end
+end
+
 --- Returns why a run cannot resume at a position, or nil if it can.
 ---@param input sediment.checkpoint.input
 ---@param position sediment.checkpoint.position
 ---@param age_ms number the time since the run was last at the end of the log
 ---@return string?
 function inputs.obstacle(input, position, age_ms)
-  local offset = position.offset
-  if position.id and position.id ~= input.id then
-    return ("topic '%s' was deleted and recreated"):format(input.topic)
-  end
-  if offset > input.log_end or not is_same_log(input, position.witness) then
-    return input.name .. " was truncated or recreated"
-  end
+  local offset, replaced = position.offset, inputs.replaced(input, position)
+  if replaced then return replaced end
   local missed = input.floor >= inputs.checked(position) or input.compacted and
     (offset < input.start or input.is_overdue and input.is_overdue(age_ms) and
       has_gaps(input, offset))

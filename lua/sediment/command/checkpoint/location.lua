@@ -13,7 +13,8 @@ local location = {}
 ---@field kind "store"|"cluster"|"directory"
 ---@field store any holds the file; unless `kind` is "store", the caller closes it
 ---@field name string
----@field inputs fun(): sediment.checkpoint.input[]
+---@field group string
+---@field inputs fun(topics?: string[]): sediment.checkpoint.input[]
 ---@field has_commits? fun(): boolean
 ---@field committer? fun(): table opens an object that copies positions to the consumer group
 
@@ -58,8 +59,8 @@ end
 ---@return sediment.checkpoint.location
 function location.of_store(store, topics, group, given)
   local is_cluster = address.is_cluster((stores.path(given)))
-  local self = { kind = "store", store = store, name = group }
-  function self.inputs() return inputs.of_store(store, topics, is_cluster) end
+  local self = { kind = "store", store = store, name = group, group = group }
+  function self.inputs(names) return inputs.of_store(store, names or topics, is_cluster) end
   function self.has_commits()
     local known = store:group(group)
     return known ~= nil and next(known.offsets) ~= nil
@@ -97,7 +98,7 @@ function location.of_directory(from, group, given)
   end
   return {
     kind = "directory", store = open_state_directory(given.state_dir), name = dir .. "\0" .. group,
-    inputs = function() return inputs.of_directory(dir, from) end,
+    group = group, inputs = function() return inputs.of_directory(dir, from) end,
   }
 end
 

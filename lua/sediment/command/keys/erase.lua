@@ -50,6 +50,9 @@ local function show(report)
   print "  each key in table snapshots, until their tables write them again"
   print "  the values in open tables, and in snapshots that they write before their next update"
   print "  the values in backups, copies, freed disk blocks and programs that have read them"
+  for _, name in ipairs(report.kept_checkpoints) do
+    print(("  possible copies in the checkpoint of the job '%s'"):format(text.escaped(name)))
+  end
   for _, name in ipairs(report.other_topics) do
     print(
       ("  possible copies in topic '%s', which has the same key or could not be searched"):format(
