@@ -1,31 +1,38 @@
 #!/bin/sh
-# Writes the fixtures of a format version with a built checkout (default: this one).
+# Writes the missing fixtures of a format version with a built checkout (default: this one).
 #     spec/compat/generate.sh VERSION [CHECKOUT]
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 version=${1:?usage: generate.sh VERSION [CHECKOUT]}
+checkout=$(cd "${2:-$here/../..}" && pwd)
 lua=${LUA54:-lua5.4}
-paths=$(sh "${2:-$here/../..}/tools/env.sh" "$lua")
+paths=$(sh "$checkout/tools/env.sh" "$lua")
 eval "$paths"
+export LUA_PATH="$here/../?.lua;$LUA_PATH" PATH="$checkout/bin:$PATH" SEDIMENT_LUA="$lua"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-generate() {                              # generate ENDING EXPECTED_STATUS
-    mkdir "$work/$1"
+# Versions before format 4 do not report their format.
+writes=$(sediment --version --json | sed -n 's/.*"format_version":\([0-9]*\).*/\1/p')
+if [ "${writes:-$((version < 4 ? version : 3))}" != "$version" ]; then
+    echo "$checkout does not write format $version" >&2
+    exit 1
+fi
+
+generate() {                              # generate NAME WRITER ENDING
+    archive=$here/data/$1.tar.gz
+    if [ -e "$archive" ]; then echo "$1 exists; remove it to write it again"; return; fi
+    mkdir "$work/$1" && cd "$work/$1"
     status=0
-    LUA_PATH="$here/../?.lua;$LUA_PATH" "$lua" "$here/write_store.lua" "$work/$1" "$1" || status=$?
-    [ "$status" = "$2" ]
+    "$lua" "$here/$2.lua" "$PWD" "$3" || status=$?
+    [ "$status" = "$([ "$3" = killed ] && echo 137 || echo 0)" ]
+    [ "$2" != write_tiered ] || sediment run count.lua --store store
     # The POSIX format keeps the fractions of modification times, which delayed deletion uses.
-    tar -czSf "$here/data/format-$version-$1.tar.gz" --format=posix --sort=name \
-        --numeric-owner --owner=0 --group=0 -C "$work/$1" contents store
+    tar -czSf "$archive" --format=posix --sort=name --numeric-owner --owner=0 --group=0 -- *
 }
 
-generate closed 0
-generate killed 137
-
-[ "$version" -ge 3 ] || exit 0
-mkdir "$work/tiered" && cd "$work/tiered"
-"$lua" "$here/write_tiered.lua" "$PWD"
-"$lua" "${2:-$here/../..}/bin/sediment" run count.lua --store store
-tar -czSf "$here/data/tiered-$version.tar.gz" --format=posix --sort=name \
-    --numeric-owner --owner=0 --group=0 count.lua store tier
+for ending in closed killed; do
+    generate "format-$version-$ending" write_store "$ending"
+    [ "$version" -lt 3 ] || generate "state-$version-$ending" write_state "$ending"
+done
+[ "$version" -lt 3 ] || generate "tiered-$version" write_tiered closed

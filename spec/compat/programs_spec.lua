@@ -1,27 +1,29 @@
--- Programs written against release 0.1 print what they printed with that release.
+-- Programs written against a release print what they printed with that release.
 local disk = require "disk"
 local support = require "support"
 
-local function output_of(command)
+local function run(release, command)
   local directory = support.foreign()
   local status = disk.run(([[
-    root=$PWD release=$PWD/spec/compat/v0.1
+    root=$PWD release=$PWD/spec/compat/v%s
     export SEDIMENT_LUA='%s'
     eval "$(sh tools/env.sh "$SEDIMENT_LUA")"
-    cd '%s' && { %s; } > stdout 2> stderr]]):format(disk.lua(), directory, command))
+    cd '%s' && { %s; } > stdout 2> stderr]]):format(release, disk.lua(), directory, command))
   local output = disk.read(directory .. "stdout")
   assert.equal(0, status, output .. disk.read(directory .. "stderr"))
   return output
 end
-
-local function expected(program) return disk.read("spec/compat/v0.1/" .. program .. ".expected") end
 
 local function c_program(include)
   return ([[${CC:-cc} -Wall -Werror -I"%s" -o api "$release/api.c" "$root/build/libsediment.a" \
     $(make -s -C "$root" list-libs) && ./api]]):format(include)
 end
 
-describe("a program for release 0.1", function()
+local function describe_programs(release)
+  local function read(name) return disk.read(("spec/compat/v%s/%s"):format(release, name)) end
+  local function expected(program) return read(program .. ".expected") end
+  local function output_of(command) return run(release, command) end
+
   after_each(function() support.cleanup() end)
 
   it("runs against the Lua API", function()
@@ -42,8 +44,12 @@ describe("a program for release 0.1", function()
 
   it("finds every function of the released C header in the library", function()
     local symbols = output_of 'nm "$root/build/libsediment.a"'
-    for name in disk.read("spec/compat/v0.1/include/sediment.h"):gmatch "(sdm_[%w_]+)%(" do
+    for name in read("include/sediment.h"):gmatch "(sdm_[%w_]+)%(" do
       assert.truthy(symbols:find(" T " .. name .. "\n", 1, true), name)
     end
   end)
-end)
+end
+
+for _, release in ipairs { "0.1", "0.2" } do
+  describe("a program for release " .. release, function() describe_programs(release) end)
+end
