@@ -17,6 +17,19 @@ describe("a backup", function()
 
   local function words(store, name) return support.words(assert(store:topic(name)):records()) end
 
+  it("of a closed store succeeds if its last change was a roll", function()
+    local store = support.open(path)
+    assert(store:topic("t", { segment_ms = 100 }):append("k", "v") and store:close())
+    support.now = support.now + 200
+    store = support.open(path)
+    assert.equal(1, store:maintain().rolled)
+    assert(store:close())
+    assert(support.open(path, { readonly = true }):backup(copy))
+    local restored = support.open(copy)
+    assert.equal(1, restored:topic("t"):append("k", "next"))
+    assert.same({ "k=v k=next", {} }, { words(restored, "t"), restored:verify().problems })
+  end)
+
   local function links(file)
     local p = io.popen("stat -c %h '" .. file .. "'")
     local count = tonumber(p:read "*a")

@@ -252,6 +252,7 @@ static int read_closed(backup *b) {
   int rc = sdm_log_state_read(b->fs, b->log->dir, &b->state);
   if (rc < 0) return rc;
   const sdm_segment *last = b->segments[b->count - 1];
+  sdm_log_state_place(&b->state, last->base_offset);
   bool empty = b->state.sequence == 0 && b->count == 1 && last->size == 0;
   if (!empty && (!b->state.clean || last->size != b->state.position)) return in_disorder(b);
   memset(&b->end, 0, sizeof b->end);
