@@ -9,9 +9,9 @@ static int64_t milliseconds(clockid_t clock) {
   return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-/* The kernel's tick is fine enough for timestamps in milliseconds (it lags by 4 ms at most, never leads) and three times as cheap to read. */
+/* The cheaper coarse clock lags, so a record could be older than a time read before its append. */
 int64_t sdm_wall_ms(void) {
-  return milliseconds(CLOCK_REALTIME_COARSE);
+  return milliseconds(CLOCK_REALTIME);
 }
 
 int64_t sdm_monotonic_ms(void) {

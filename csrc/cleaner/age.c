@@ -2,7 +2,7 @@
 
 #include "base/clock.h"
 
-enum { CLOCK_SKEW_MS = 3600000 };
+enum { CLOCK_SKEW_MS = 3600000, SUSPECT_GAPS = 8 };
 
 static sdm_state_file saved_state(sdm_log *l) {
   sdm_mutex_lock(&l->lock);
@@ -18,7 +18,40 @@ void sdm_active_times(sdm_log *l, const sdm_segment *active, sdm_end *out) {
   out->modified_ms = active->modified_ms;
   out->jitter_ms = state.clean ? state.jitter_ms : 0;
   out->first_append_ms = out->position > 0 ? active->modified_ms : -1;
-  if (state.clean) out->first_append_ms = state.first_append_ms;
+  if (state.clean && out->position > 0) out->first_append_ms = state.first_append_ms;
+}
+
+/* The write times of successive segments since the clock last stepped back. */
+typedef struct writes {
+  bool any;
+  int64_t first, last;
+  int64_t longest[SUSPECT_GAPS]; /* gaps between them, descending */
+} writes;
+
+static void add_write(writes *w, int64_t ms, int64_t latest) {
+  if (ms > latest || sdm_sub_sat(w->last, ms) > CLOCK_SKEW_MS) w->any = false;
+  if (ms > latest) return;
+  if (!w->any) *w = (writes){.any = true, .first = ms, .last = ms};
+  int64_t gap = sdm_sub_sat(ms, w->last);
+  if (gap > 0) w->last = ms;
+  for (int i = 0; i < SUSPECT_GAPS; i++) {
+    if (gap <= w->longest[i]) continue;
+    int64_t shorter = w->longest[i];
+    w->longest[i] = gap;
+    gap = shorter;
+  }
+}
+
+/* How much time the writes prove to have passed. The clock may be the one that is wrong, and a step
+** towards the right time looks like a pause, so the longest gaps do not count. */
+static int64_t proven_age(sdm_segment *const *segments, size_t count, const sdm_end *end,
+                          int64_t latest) {
+  writes w = {0};
+  for (size_t i = 0; i + 1 < count; i++) add_write(&w, segments[i]->modified_ms, latest);
+  if (end->first_append_ms >= 0) add_write(&w, end->modified_ms, latest);
+  int64_t age = w.any ? sdm_sub_sat(w.last, w.first) : 0;
+  for (int i = 0; i < SUSPECT_GAPS; i++) age = sdm_sub_sat(age, w.longest[i]);
+  return age > 0 ? age : 0;
 }
 
 int64_t sdm_plausible_timestamp(sdm_log *l, sdm_segment *const *segments, size_t count,
@@ -29,7 +62,6 @@ int64_t sdm_plausible_timestamp(sdm_log *l, sdm_segment *const *segments, size_t
 int64_t sdm_plausible_under(const sdm_log_config *assumed, sdm_log *l, sdm_segment *const *segments,
                             size_t count, int64_t timestamp, int64_t now) {
   sdm_log_config cfg;
-  sdm_end end;
   int64_t latest = sdm_add_sat(now, CLOCK_SKEW_MS);
   if (timestamp <= latest || !l->env) return timestamp;
   /* Imported records were accepted under a broker's rules. */
@@ -41,12 +73,13 @@ int64_t sdm_plausible_under(const sdm_log_config *assumed, sdm_log *l, sdm_segme
   int64_t lead = cfg.log_append_time ? 0 : cfg.timestamp_after_max_ms - CLOCK_SKEW_MS;
   if (lead < 0) lead = 0;
   if (timestamp <= sdm_add_sat(latest, lead)) return timestamp;
-  for (size_t i = 0; i + 1 < count; i++) {
-    if (segments[i]->modified_ms <= latest) return sdm_add_sat(segments[i]->modified_ms, lead);
-  }
+  sdm_end end;
   sdm_active_times(l, segments[count - 1], &end);
-  int64_t written = count > 1 && end.first_append_ms >= 0 ? end.first_append_ms : end.modified_ms;
-  return written <= latest ? sdm_add_sat(written, lead) : timestamp;
+  /* If the clock was never ahead during an append, a producer has chosen the timestamp. */
+  int64_t written = count > 1 ? segments[0]->modified_ms : end.modified_ms;
+  if (written <= latest) return sdm_add_sat(written, lead);
+  int64_t age = proven_age(segments, count, &end, latest);
+  return age > 0 ? sdm_add_sat(sdm_sub_sat(now, age), lead) : timestamp;
 }
 
 int sdm_segment_age_origin(sdm_log *l, sdm_segment *const *segments, size_t count, int64_t now,

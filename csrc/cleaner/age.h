@@ -9,9 +9,11 @@ void sdm_active_times(sdm_log *l, const sdm_segment *active, sdm_end *out);
 
 /* In these functions, `segments` runs from the segment in question to the active one. */
 
-/* Returns `timestamp`, unless it is further ahead than the topic accepts. Then it was appended
-** under a wrong clock, and would block this and every later segment until its time comes. It is
-** replaced by the first plausible time at which the log was written afterwards. */
+/* Returns `timestamp`, unless it is further ahead than the topic accepts. Then the segment ages
+** from its last append. If that is ahead too, the clock has stepped back, and was wrong either
+** before or after that. The segment must neither block all later ones until its time comes nor
+** expire early, so its age is only the time that later writes prove. That does not grow with
+** `now`. */
 int64_t sdm_plausible_timestamp(sdm_log *l, sdm_segment *const *segments, size_t count,
                                 int64_t timestamp, int64_t now);
 

@@ -89,7 +89,11 @@ static int finish_group(sdm_pass *p, size_t i, size_t n, int rc) {
     sdm_output_discard(&p->output);
     return 0;
   }
-  if (rc == 0) rc = sdm_output_finish(&p->output, last->modified_ms);
+  int64_t modified_ms = last->modified_ms;
+  for (size_t k = i; k < i + n; k++) {
+    if (p->segments[k]->modified_ms > modified_ms) modified_ms = p->segments[k]->modified_ms;
+  }
+  if (rc == 0) rc = sdm_output_finish(&p->output, modified_ms);
   if (rc == 0) rc = swap_in(p, base, last->base_offset + 1);
   if (rc < 0) sdm_output_discard(&p->output);
   if (rc < 0) return rc;

@@ -78,6 +78,7 @@ static int rewrite_batches(sdm_pass *p, int64_t last, sdm_output *out) {
   while (rc == 0 && p->scan.position <= last && !(out->dry && p->rewrite.changed) && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
     int64_t size = out->size;
     out->cold = sdm_cache_was_cold(&p->scan.cache, p->scan.position - b.size / 2);
+    p->rewrite.modified_ms = p->scanned->modified_ms;
     rc = sdm_rewrite_batch(&p->rewrite, bytes, &b, out);
     if (rc == SDM_CORRUPT) p->report->corrupt++;
     if (!out->dry) p->moved += out->size - size;

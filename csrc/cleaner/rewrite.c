@@ -274,7 +274,7 @@ int sdm_rewrite_batch(sdm_rewrite *w, const uint8_t *bytes, const sdm_batch *b, 
   w->records_read += b->count;
   w->records_written += (int64_t)kept;
   if (kept == 0) return leave_out(w, b, out);
-  int64_t horizon = sdm_horizon_after(b, w->erase_below == 0 && keeps_a_tombstone(w, count), w->cfg, w->now);
+  int64_t horizon = sdm_horizon_after(b, w->erase_below == 0 && keeps_a_tombstone(w, count), w->cfg, sdm_horizon_origin(b, w->modified_ms, w->now));
   if (kept == (size_t)b->count && horizon == sdm_batch_horizon(b)) return sdm_output_add(out, bytes, b);
   return write_rebuilt(w, b, count, horizon, out);
 }

@@ -19,6 +19,7 @@ typedef struct sdm_rewrite {
   int64_t bound;                         /* a batch that ends right before it stays even when it is empty */
   int64_t erase_below;                   /* if above 0, the pass only drops the values before this offset (erase.h) */
   int64_t now;
+  int64_t modified_ms;                   /* of the segment that the batch is in */
   int64_t records_read, records_written, tombstones_removed, keyless_dropped;
   int64_t floor;                         /* highest offset of a tombstone removed, -1 */
   bool changed;                          /* anything but verbatim copies was written */

@@ -21,6 +21,12 @@ sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_rec
   return SDM_STAYS;
 }
 
+/* Either alone can be later without a step: a producer chooses timestamps, and a copy changes file times. */
+int64_t sdm_horizon_origin(const sdm_batch *b, int64_t segment_modified_ms, int64_t now) {
+  int64_t appended = b->max_timestamp >= 0 && b->max_timestamp < segment_modified_ms ? b->max_timestamp : segment_modified_ms;
+  return appended > now ? appended : now;
+}
+
 int64_t sdm_horizon_after(const sdm_batch *b, bool keeps_tombstone, const sdm_log_config *cfg, int64_t now) {
   int64_t horizon = sdm_batch_horizon(b);
   if (horizon != SDM_NO_HORIZON || !keeps_tombstone) return horizon;

@@ -37,6 +37,9 @@ bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, int64_t now)
 typedef enum sdm_fate { SDM_STAYS, SDM_SUPERSEDED, SDM_TIME_IS_UP } sdm_fate;
 sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, bool held, int64_t now);
 
+/* The time from which rule 2 counts: `now`, or the time of the append if the clock has stepped back since. */
+int64_t sdm_horizon_origin(const sdm_batch *b, int64_t segment_modified_ms, int64_t now);
+
 /* The horizon that a batch has after a cleaning at `now` (rule 2); `keeps_tombstone`: one of the records that stay is a tombstone. */
 int64_t sdm_horizon_after(const sdm_batch *b, bool keeps_tombstone, const sdm_log_config *cfg, int64_t now);
 

@@ -10,7 +10,10 @@ static int expiry(const sdm_survey *s, const sdm_log_config *local, size_t i, in
   int64_t newest = s->out->segments[i].max_timestamp;
   int rc = newest < 0 ? sdm_log_largest_timestamp(s->log, s->segments[i], &newest) : 0;
   if (i + 1 == s->out->count) sdm_active_times(s->log, s->segments[i], &end);
-  *out = sdm_later(from, sdm_expiry_time(local, end.modified_ms));
+  int64_t written =
+      sdm_plausible_timestamp(s->log, s->segments + i, s->out->count - i, end.modified_ms, from);
+  if (sdm_expiry_time(local, written) > from) written = end.modified_ms;
+  *out = sdm_later(from, sdm_expiry_time(local, written));
   if (*out >= newest) *out = sdm_later(from, sdm_expiry_time(local, newest));
   return rc;
 }

@@ -2,16 +2,17 @@
 
 #include "cleaner/age.h"
 
-/* A timestamp from a wrong clock becomes plausible as time passes, which moves the result. */
+/* A segment from a wrong clock ages only through later writes, or else by its timestamp. */
 int64_t sdm_survey_time(const sdm_survey *s, size_t i, sdm_time_rule *rule, int64_t timestamp,
                         int64_t from) {
-  for (;;) {
+  for (int attempt = 0; attempt < 2; attempt++) {
     int64_t origin =
         sdm_plausible_under(&s->cfg, s->log, s->segments + i, s->out->count - i, timestamp, from);
     int64_t at = rule(&s->cfg, origin);
     if (at <= from) return from;
     from = at;
   }
+  return sdm_later(from, rule(&s->cfg, timestamp));
 }
 
 static int returns_at(const sdm_survey *s, const sdm_policy_segment *segment,

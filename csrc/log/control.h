@@ -35,7 +35,7 @@ typedef struct sdm_end {                 /* where the log ends, and what the act
   int64_t first_timestamp;               /* largest of the first append to the segment: rolling goes by it; -1: none */
   int64_t created_ms;                    /* when the segment came to be, or this incarnation found it */
   int64_t first_append_ms;               /* clock at the first append to the segment, -1: none yet */
-  int64_t modified_ms;                   /* clock at the last append, or at creation */
+  int64_t modified_ms;                   /* latest clock of any append, or the clock at creation */
   int64_t jitter_ms;                     /* drawn once for the segment */
   int64_t bytes_since_index;
   int64_t index_entries, timeindex_entries;

@@ -1,3 +1,4 @@
+#include "cleaner/age.h"
 #include "cleaner/maintenance.h"
 #include "cleaner/schedule.h"
 #include "cleaner/tombstone.h"
@@ -30,6 +31,7 @@ int sdm_tier_count_expired(const sdm_tier_partition *p, size_t *out) {
     if (rc != 0) return rc == SDM_NOT_FOUND ? 0 : rc; /* Retention has just deleted it. */
     /* Nothing is lost by moving a segment early, so a future timestamp does not keep it. */
     if (newest > now) newest = active ? end.modified_ms : s->modified_ms;
+    newest = sdm_plausible_timestamp(p->log, p->segments + *out, p->count - *out, newest, now);
     if (now < sdm_expiry_time(&local, newest)) break;
   }
   return 0;

@@ -52,11 +52,18 @@ describe("topic:explain", function()
     topic:append("k", "v")
     support.now = support.now - 300 * DAY
     segment(topic, "k", "v")
+    local function first_reason()
+      return summary(support.open(path, { readonly = true }):topic "t"):match "[^,]*"
+    end
     store:close()
-    assert.equal(
-      "future_timestamp 11",
-      (summary(support.open(path, { readonly = true }):topic "t"))
-    )
+    assert.equal(("future_timestamp %d"):format(300 * DAY + 11), first_reason())
+    store = support.open(path)
+    for _ = 1, 12 do
+      support.now = support.now + 5
+      segment(store:topic "t", "k", "v")
+    end
+    store:close()
+    assert.equal("retention_time 0", first_reason())
   end)
 
   it("follows a key through lag, dirty ratio and delete horizon", function()

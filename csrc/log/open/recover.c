@@ -372,6 +372,7 @@ static int recover_last(recovery *r, int64_t base) {
     rc = rescan(r, s, 0, known_of_last(r, s), &found);
     if (rc == 0) take_scan(r, s, &found);
     if (rc == 0 && found.position < s->size) keep_damage(r, s);
+    if (r->end.max_timestamp > r->end.modified_ms) r->end.modified_ms = r->end.max_timestamp;      /* The file's time may be from after a step back. */
   }
   if (r->same_boot || r->end.sealed_end >= r->recovery_point) r->truncated -= r->padding;
   if (rc == 0 && sync_failed(r)) rc = sdm_segment_write_anew(s);

@@ -110,10 +110,10 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
   if (rc < 0) return rc;
   e = sdm_control_end(c);
   if (e->position == 0 && sdm_stage_size(e) == 0) {      /* whatever one who died in the first append has left there */
-    e->first_append_ms = now;
+    e->first_append_ms = e->modified_ms = now;
     e->first_timestamp = cfg->log_append_time ? now : r->timestamp;
   }
-  e->modified_ms = now;
+  if (now > e->modified_ms) e->modified_ms = now;      /* A step back must not age the earlier records. */
   sdm_stage_add(c, r, cfg->log_append_time, now);
   *offset = r->offset;
   if (atomic_load_explicit(&c->unlinked, memory_order_relaxed)) sdm_log_seal_locked(l, cfg);      /* The seal above has just noticed it. */

@@ -60,7 +60,7 @@ SDM_INLINE int64_t add_locked(sdm_appender *a, sdm_control *c, const sdm_record 
   /* The next record's checksum waits for its stores, so their cache lines are fetched now. */
   __builtin_prefetch(end + 128, 1);
   __builtin_prefetch(end + 192, 1);
-  e->modified_ms = a->now;
+  if (a->now > e->modified_ms) e->modified_ms = a->now;
   sdm_stage_publish(c, e, r, offset, start, (size_t)(end - start));
   if (SDM_UNLIKELY(LOAD(c->dirty_since_ms) < 0)) atomic_store(&c->dirty_since_ms, a->now);
   int rc = sdm_log_check_page(a->log);

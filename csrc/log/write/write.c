@@ -33,12 +33,12 @@ static void account(sdm_end *next, const sdm_batch *b, bool staged, int64_t tomb
   }
   if (next->position == 0 && !staged) {
     next->first_timestamp = b->max_timestamp;
-    next->first_append_ms = now;
+    next->first_append_ms = next->modified_ms = now;
   }
   if (next->records >= 0) next->records += b->count;
   if (tombstone > next->last_tombstone && next->last_tombstone != SDM_UNKNOWN) next->last_tombstone = tombstone;
   next->sealed_end = sdm_batch_last_offset(b) + 1;
-  next->modified_ms = now;
+  if (now > next->modified_ms) next->modified_ms = now;
 }
 
 int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b, int64_t tombstone, int64_t now) {
