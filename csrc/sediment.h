@@ -63,7 +63,8 @@ typedef struct sdm_store_options {
   bool create;                            /* make the directory when it is missing */
   bool background;                        /* a thread does retention, cleaning, flushing, delayed deletion (one process of a store) */
   bool wall_clock;                        /* `now` is the machine's time; else the background thread goes by the last `now` it saw */
-  sdm_settings defaults;                  /* topic configs for topics that do not set them; a writable open saves them for every process */
+  sdm_settings defaults;                  /* topic configs for topics that do not set them; a writable open saves them for every process. One that
+                                          ** deletes records sooner reaches only the topics that this process opens */
   sdm_settings options;                   /* broker settings: log.cleaner.dedupe.buffer.size, ... */
 } sdm_store_options;
 
@@ -208,6 +209,9 @@ int sdm_topic_describe(sdm_topic *t, size_t i, sdm_described *out);   /* i < sdm
 
 /* Returns the number of saved defaults (topic configs and offsets.retention.minutes), and describes up to `capacity` of them. */
 int sdm_store_defaults(sdm_store *s, sdm_described *out, size_t capacity);
+
+/* Saves topic configs as defaults of every topic, even if they delete records sooner; all or none. SDM_MISUSE, SDM_READONLY, SDM_IO. */
+int sdm_store_set_defaults(sdm_store *s, const sdm_settings *configs);
 
 /* Removes saved defaults, all or none, for every process. Names that are not set are ignored. SDM_MISUSE (unknown name), SDM_READONLY, SDM_IO. */
 int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count);

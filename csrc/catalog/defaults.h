@@ -8,6 +8,18 @@
 /* Saves those that an open was given, key by key. A read-only store keeps them in memory. */
 int sdm_defaults_merge(sdm_store *s, const sdm_store_options *given);
 
+/* Adds to a topic's configs what it inherits from a program that opens it (inheritance.h); holding
+** store->lock. `passed` has that program's defaults, or is NULL. */
+void sdm_defaults_inherit(const sdm_store *s, const char *topic, sdm_config_set *config,
+                          const sdm_config_set *passed);
+
+/* Whether that would change the topic. */
+bool sdm_defaults_change_topic(sdm_store *s, const sdm_topic_entry *e,
+                               const sdm_config_set *passed);
+
+sdm_config_set sdm_defaults_passed(sdm_store *s); /* by all opens of this process */
+sdm_saved_defaults sdm_defaults_saved(sdm_store *s);
+
 int sdm_defaults_save_url(sdm_store *s, const char *url);
 bool sdm_store_has_tier(sdm_store *s);
 

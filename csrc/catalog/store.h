@@ -71,6 +71,7 @@ struct sdm_store {
   _Atomic size_t topics_file_size;         /* as last read or written */
   sdm_config_set defaults;                 /* in effect: the saved ones, with local_defaults on top */
   sdm_config_set local_defaults;           /* given to an open that could not save them */
+  sdm_config_set passed_defaults;          /* given to the writable opens of this process */
   sdm_options options;
   bool own_remote_url;                     /* a read-only open has overridden the saved one */
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */

@@ -1,9 +1,10 @@
 /* `sediment.topics`: the text of it. docs/format.md 5 has an example.
 **
-**   sediment-topics 1|2
+**   sediment-topics 1|2|3
 **   default NAME VALUE             (version 2, which is written only if there are defaults)
+**   limited NAME VALUE             (version 3, which is written only if there are such lines or inherited configs)
 **   topic NAME ID PARTITIONS live|deleted
-**     CONFIG VALUE
+**     [inherited] CONFIG VALUE
 **   checksum <16 hex digits: XXH3-64 of every byte before this line>
 **
 ** Every line ends with a newline and the checksum is the last one. The text is read line by line and nothing in it is trusted before the
@@ -20,6 +21,7 @@
 
 #define HEAD "sediment-topics 1"
 #define HEAD_WITH_DEFAULTS "sediment-topics 2"
+#define HEAD_WITH_INHERITANCE "sediment-topics 3"
 #define LINE_MAX_BYTES 512
 
 typedef struct parser {
@@ -28,7 +30,7 @@ typedef struct parser {
   int line;                               /* its number, from 1 */
   char copy[LINE_MAX_BYTES];              /* the current line, NUL-terminated, without its newline */
   sdm_topics_file file;
-  bool has_defaults;
+  bool has_defaults, has_inheritance;
   bool summed;                            /* the checksum line was met and right */
 } parser;
 
@@ -92,10 +94,22 @@ static int take_topic(parser *p, char *rest) {
 
 static int take_config(parser *p, char *rest) {
   const char *name = take_word(&rest);
+  bool inherited = p->has_inheritance && strcmp(name, "inherited") == 0;
+  if (inherited) name = take_word(&rest);
   if (p->file.count == 0) return bad(p, "a config appears before the first topic");
   if (!rest) return bad(p, "a config needs a name and a value");
-  int rc = sdm_config_decode_line(&p->file.entries[p->file.count - 1]->config, name, rest);
+  sdm_config_set *set = &p->file.entries[p->file.count - 1]->config;
+  bool had[SDM_CONFIGS];
+  memcpy(had, set->has, sizeof had);
+  int rc = sdm_config_decode_line(set, name, rest);
+  for (size_t i = 0; inherited && i < SDM_CONFIGS; i++) set->inherited[i] |= set->has[i] && !had[i];
   return rc < 0 ? sdm_fail_within(rc, "sediment.topics: line %d: ", p->line) : 0;
+}
+
+static int take_limited(parser *p, char *rest) {
+  const char *name = take_word(&rest);
+  if (!rest) return bad(p, "a default needs a name and a value");
+  return sdm_config_decode_line(&p->file.defaults.limited, name, rest) < 0 ? bad(p, sdm_errmsg()) : 0;
 }
 
 static int take_default(parser *p, char *rest) {
@@ -133,9 +147,11 @@ static int take_checksum(parser *p, const char *rest) {
 
 static int take_any(parser *p) {
   if (p->summed) return bad(p, "unexpected text after the checksum");
-  if (p->line == 1) p->has_defaults = strcmp(p->copy, HEAD_WITH_DEFAULTS) == 0;
+  if (p->line == 1) p->has_inheritance = strcmp(p->copy, HEAD_WITH_INHERITANCE) == 0;
+  if (p->line == 1) p->has_defaults = p->has_inheritance || strcmp(p->copy, HEAD_WITH_DEFAULTS) == 0;
   if (p->line == 1) return p->has_defaults || strcmp(p->copy, HEAD) == 0 ? 0 : bad(p, "it is not \"" HEAD "\"");
   if (p->has_defaults && strncmp(p->copy, "default ", 8) == 0) return take_default(p, p->copy + 8);
+  if (p->has_inheritance && strncmp(p->copy, "limited ", 8) == 0) return take_limited(p, p->copy + 8);
   if (strncmp(p->copy, "topic ", 6) == 0) return take_topic(p, p->copy + 6);
   if (strncmp(p->copy, "  ", 2) == 0) return take_config(p, p->copy + 2);
   if (strncmp(p->copy, "checksum ", 9) == 0) return take_checksum(p, p->copy + 9);
@@ -170,11 +186,20 @@ static int encode_entry(const sdm_topic_entry *e, sdm_buf *out) {
   return rc < 0 ? rc : sdm_config_encode(&e->config, out, "  ");
 }
 
-/* A release that would ignore the defaults, and delete by its own, rejects version 2. */
-static int encode_head(const sdm_saved_defaults *d, sdm_buf *out) {
+static bool has_inheritance(const sdm_topics_file *f) {
+  for (size_t i = 0; i < f->count; i++) {
+    if (memchr(f->entries[i]->config.inherited, true, SDM_CONFIGS)) return true;
+  }
+  return memchr(f->defaults.limited.has, true, SDM_CONFIGS) != NULL;
+}
+
+/* A release that would ignore the defaults, and delete by its own, rejects versions 2 and 3. */
+static int encode_head(const sdm_topics_file *f, sdm_buf *out) {
+  const sdm_saved_defaults *d = &f->defaults;
   bool none = !*d->remote_url && d->offsets_retention_minutes == 0 && sdm_config_equal(&d->configs, &(sdm_config_set){0});
-  int rc = sdm_buf_printf(out, "%s\n", none ? HEAD : HEAD_WITH_DEFAULTS);
+  int rc = sdm_buf_printf(out, "%s\n", has_inheritance(f) ? HEAD_WITH_INHERITANCE : none ? HEAD : HEAD_WITH_DEFAULTS);
   if (rc == 0) rc = sdm_config_encode(&d->configs, out, "default ");
+  if (rc == 0) rc = sdm_config_encode(&d->limited, out, "limited ");
   if (rc == 0 && *d->remote_url) rc = sdm_buf_printf(out, "default " SDM_REMOTE_URL " %s\n", d->remote_url);
   if (rc < 0 || d->offsets_retention_minutes == 0) return rc;
   return sdm_buf_printf(out, "default " SDM_OFFSETS_RETENTION " %" PRId64 "\n", d->offsets_retention_minutes);
@@ -182,7 +207,7 @@ static int encode_head(const sdm_saved_defaults *d, sdm_buf *out) {
 
 int sdm_topics_encode(const sdm_topics_file *f, sdm_buf *out) {
   size_t start = out->size;
-  int rc = encode_head(&f->defaults, out);
+  int rc = encode_head(f, out);
   for (size_t i = 0; rc >= 0 && i < f->count; i++) rc = encode_entry(f->entries[i], out);
   if (rc < 0) return rc;
   uint64_t sum = sdm_hash64(out->data + start, out->size - start);

@@ -19,7 +19,8 @@ typedef struct sdm_topic_entry {
 } sdm_topic_entry;
 
 typedef struct sdm_saved_defaults {
-  sdm_config_set configs;
+  sdm_config_set configs;                 /* for every topic */
+  sdm_config_set limited;                 /* passed last, and only for the topics that inherit them (inheritance.h) */
   int64_t offsets_retention_minutes;      /* 0: not set */
   char remote_url[SDM_URL_MAX + 1];       /* "": not set */
 } sdm_saved_defaults;

@@ -78,6 +78,7 @@ static const sdm_rule PARTITIONS = INT("partitions", SDM_UNIT_NONE, 1, 1, SDM_PA
 
 static void put(sdm_config_set *set, size_t i, sdm_setting_value v) {
   set->has[i] = true;
+  set->inherited[i] = false;
   set->integer[i] = v.integer;
   set->number[i] = v.number;
   if (i == POLICY_SCRIPT) snprintf(set->policy_script, sizeof set->policy_script, "%s", v.text);
@@ -181,7 +182,7 @@ int sdm_config_reset(sdm_config_set *set, const char *name) {
   const sdm_synonym *synonym = sdm_synonym_find(name);
   ptrdiff_t i = find(synonym ? synonym->config : name);
   if (i < 0) return SDM_MISUSE;
-  set->has[i] = false;
+  set->has[i] = set->inherited[i] = false;
   set->integer[i] = 0;
   set->number[i] = 0;
   if (i == POLICY_SCRIPT) *set->policy_script = '\0';
@@ -192,25 +193,25 @@ bool sdm_config_is_tiered(const sdm_config_set *topic) { return topic->integer[R
 
 bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b) {
   for (size_t i = 0; i < SDM_CONFIGS; i++) {
-    if (a->has[i] != b->has[i] || a->integer[i] != b->integer[i] || a->number[i] != b->number[i]) return false;
+    if (a->has[i] != b->has[i] || a->inherited[i] != b->inherited[i] || a->integer[i] != b->integer[i] || a->number[i] != b->number[i]) return false;
   }
   return strcmp(a->policy_script, b->policy_script) == 0;
 }
 
-static void copy_row(sdm_config_set *to, const sdm_config_set *from, size_t i) {
+void sdm_config_copy_row(sdm_config_set *to, const sdm_config_set *from, size_t i) {
   put(to, i, (sdm_setting_value){ from->integer[i], from->number[i], from->policy_script });
   to->has[i] = from->has[i];
 }
 
 void sdm_config_overlay(sdm_config_set *set, const sdm_config_set *top) {
   for (size_t i = 0; i < SDM_CONFIGS; i++) {
-    if (top->has[i]) copy_row(set, top, i);
+    if (top->has[i]) sdm_config_copy_row(set, top, i);
   }
 }
 
 void sdm_config_copy_compaction_lags(sdm_config_set *to, const sdm_config_set *from) {
-  copy_row(to, from, MIN_COMPACTION_LAG_MS);
-  copy_row(to, from, MAX_COMPACTION_LAG_MS);
+  sdm_config_copy_row(to, from, MIN_COMPACTION_LAG_MS);
+  sdm_config_copy_row(to, from, MAX_COMPACTION_LAG_MS);
 }
 
 /* ---- effective values ---- */
@@ -290,7 +291,7 @@ void sdm_config_describe(const sdm_config_set *topic, const sdm_config_set *stor
   sdm_setting_value v = value_of(topic, store, i);
   memset(out, 0, sizeof *out);
   out->name = r->name;
-  out->source = source_of(topic, store, i);
+  out->source = topic && topic->inherited[i] ? SDM_SOURCE_STORE : source_of(topic, store, i);
   out->value.integer = v.integer;
   out->value.number = v.number;
   switch (r->kind) {
@@ -331,7 +332,7 @@ int sdm_config_encode(const sdm_config_set *set, sdm_buf *out, const char *inden
   for (size_t i = 0; i < SDM_CONFIGS; i++) {
     char text[VALUE_TEXT_SIZE];
     if (!set->has[i]) continue;
-    int rc = SDM_BUF_CONCAT(out, indent, RULES[i].name, " ", value_text(&RULES[i], set, i, text), "\n");
+    int rc = SDM_BUF_CONCAT(out, indent, set->inherited[i] ? "inherited " : "", RULES[i].name, " ", value_text(&RULES[i], set, i, text), "\n");
     if (rc < 0) return rc;
   }
   return 0;

@@ -17,6 +17,7 @@ enum { SDM_PARTITIONS_MAX = 100000 };     /* of a topic */
 
 typedef struct sdm_config_set {
   bool has[SDM_CONFIGS];
+  bool inherited[SDM_CONFIGS];            /* in a topic's set: it is a program's default (catalog/inheritance.h) */
   int64_t integer[SDM_CONFIGS];           /* ints, booleans, enum values and policy bits */
   double number[SDM_CONFIGS];             /* doubles only */
   char policy_script[SDM_POLICY_NAME_MAX + 1];     /* the one config that is a name */
@@ -39,6 +40,7 @@ int sdm_config_refuse_if_set(const sdm_config_set *set, const char *name);
 int sdm_config_reset(sdm_config_set *set, const char *name);
 
 bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b);
+void sdm_config_copy_row(sdm_config_set *to, const sdm_config_set *from, size_t i);      /* set or not */
 void sdm_config_overlay(sdm_config_set *set, const sdm_config_set *top);
 
 /* Copies the only two configs that can contradict each other, set or not. */

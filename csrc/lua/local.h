@@ -50,6 +50,9 @@ void sdml_open_topic(lua_State *L);
 int sdml_store_life(lua_State *L);  /* core.life */
 int sdml_store_topic(lua_State *L); /* store:topic */
 int sdml_store_defaults(lua_State *L);
+int sdml_store_set_defaults(lua_State *L);
+int sdml_store_general_defaults(lua_State *L);
+int sdml_store_peek_topic(lua_State *L);
 int sdml_store_unset_defaults(lua_State *L);
 int sdml_configs(lua_State *L);          /* core.configs */
 int sdml_check_topic(lua_State *L);      /* core.check_topic */

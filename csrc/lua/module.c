@@ -111,6 +111,7 @@ static void add_functions(lua_State *L) {
   static const luaL_Reg functions[] = {
     { "open", sdml_store_open }, { "open_partition", sdml_partition_open }, { "bounds", core_bounds },
     { "reader", sdml_reader_of_topic }, { "load", sdml_reader_load }, { "life", sdml_store_life },
+    { "peek_topic", sdml_store_peek_topic }, { "general_defaults", sdml_store_general_defaults },
     { "begin", sdml_begin }, { "store_of", sdml_store_of }, { "forks", core_forks },
     { "wait_any", sdml_wait_any }, { "flush_begin", sdml_flush_begin }, { "flush_poll", sdml_flush_poll },
     { "snapshot_open", sdml_snapshot_open }, { "snapshot_begin", sdml_snapshot_begin },

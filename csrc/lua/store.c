@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "config/config.h"
 #include "lua/local.h"
+#include "store/topic.h"
 #include "store/upkeep.h"
 
 /* ---- opening and closing ---- */
@@ -84,7 +85,7 @@ static void check_names(lua_State *L) {
 int sdml_store_open(lua_State *L) {
   const char *path = sdml_path(L, 1, "path");
   lua_settop(L, 2);
-  sdml_store *s = sdml_new(L, sizeof *s, SDML_STORE, 0);
+  sdml_store *s = sdml_new(L, sizeof *s + sizeof(sdm_config_set), SDML_STORE, 0);
   s->closed = true;
   sdml_getcompanion(L, 3);
   lua_pushvalue(L, 1);
@@ -98,6 +99,10 @@ int sdml_store_open(lua_State *L) {
   take_settings(L, "options", &o.options.options);
   int rc = sdm_store_open_with_mode(path, &o.options, o.mode, now, &s->store);
   if (rc < 0) return sdml_fail(L, rc);
+  sdm_config_set *defaults = (sdm_config_set *)(s + 1);
+  *defaults = (sdm_config_set){0};
+  sdm_config_apply(defaults, &o.options.defaults, NULL);
+  s->defaults = defaults;
   s->closed = false;
   lua_pushvalue(L, 3);
   return 1;
@@ -304,7 +309,7 @@ static int add_topic_stats(lua_State *L, int index, int64_t now) {
   int top = lua_gettop(L);
   sdml_topic *t = sdml_new(L, sizeof *t, SDML_TOPIC, 1);
   t->store = open_self(L);
-  int rc = sdm_topic_open(t->store->store, lua_tostring(L, top), NULL, now, &t->topic);
+  int rc = sdm_topic_open_with(t->store->store, lua_tostring(L, top), NULL, NULL, now, &t->topic);
   if (rc >= 0) rc = sdml_push_topic_stats(L, t->topic, now);
   if (rc >= 0) lua_setfield(L, index, lua_tostring(L, top));
   lua_settop(L, top);
@@ -334,7 +339,7 @@ static int store_stats(lua_State *L) {
 void sdml_open_store(lua_State *L) {
   static const luaL_Reg methods[] = {
     { "topic", sdml_store_topic }, { "topics", store_topics }, { "delete_topic", store_delete_topic }, { "policy", sdml_store_policy }, { "policies", store_policies }, { "import", store_import }, { "maintain", store_maintain },
-    { "defaults", sdml_store_defaults }, { "unset_defaults", sdml_store_unset_defaults },
+    { "defaults", sdml_store_defaults }, { "set_defaults", sdml_store_set_defaults }, { "unset_defaults", sdml_store_unset_defaults },
     { "stats", store_stats }, { "backup", store_backup }, { "verify", store_verify }, { "close", store_close }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = { { "__gc", store_gc }, { "__close", sdml_call_close }, { "__tostring", store_tostring }, { NULL, NULL } };

@@ -4,6 +4,7 @@
 #include "config/config.h"
 #include "log/read/reader.h"
 #include "lua/local.h"
+#include "store/topic.h"
 #include "tier/tier.h"
 
 /* For what does not depend on the time. */
@@ -11,7 +12,7 @@ static sdml_topic *timeless_self(lua_State *L) {
   return sdml_topic_require_open(L, sdml_self(L, SDML_TOPIC));
 }
 
-int sdml_store_topic(lua_State *L) {
+static int open_topic(lua_State *L, bool inherits) {
   lua_settop(L, 3);
   sdml_store *s = sdml_self(L, SDML_STORE);
   if (s->closed) return sdml_use_after_close(L, "store");
@@ -29,11 +30,16 @@ int sdml_store_topic(lua_State *L) {
   sdm_settings config = { NULL, 0 };
   if (!lua_isnil(L, 3)) sdml_settings(L, 3, 3, "config", &config);
   if (s->closed) return sdml_use_after_close(L, "store");
-  int rc = sdm_topic_open(s->store, name, lua_isnil(L, 3) ? NULL : &config, now, &t->topic);
+  int rc = sdm_topic_open_with(s->store, name, lua_isnil(L, 3) ? NULL : &config, inherits ? s->defaults : NULL, now, &t->topic);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushvalue(L, 4);
   return 1;
 }
+
+int sdml_store_topic(lua_State *L) { return open_topic(L, true); }
+
+/* core.peek_topic(store, name): as store:topic, for a topic that the program has not asked for and that must not inherit its defaults */
+int sdml_store_peek_topic(lua_State *L) { return open_topic(L, false); }
 
 static int topic_close(lua_State *L) {
   sdml_topic *t = sdml_self(L, SDML_TOPIC);
@@ -360,6 +366,33 @@ int sdml_store_defaults(lua_State *L) {
     push_value(L, &saved[i].value);
     lua_setfield(L, -2, saved[i].name);
   }
+  return 1;
+}
+
+/* core.general_defaults(store) -> {name = value} that other topics have, for each default that only some topics inherit */
+int sdml_store_general_defaults(lua_State *L) {
+  sdml_self(L, SDML_STORE);
+  sdm_saved_defaults saved = sdm_defaults_saved(sdml_store_check(L, 1)->store);
+  lua_newtable(L);
+  for (size_t i = 0; i < SDM_CONFIGS; i++) {
+    sdm_described general;
+    if (!saved.limited.has[i]) continue;
+    sdm_config_describe(NULL, &saved.configs, i, &general);
+    push_value(L, &general.value);
+    lua_setfield(L, -2, general.name);
+  }
+  return 1;
+}
+
+/* store:set_defaults({name = value}) -> true */
+int sdml_store_set_defaults(lua_State *L) {
+  sdm_settings configs;
+  lua_settop(L, 2);
+  sdml_self(L, SDML_STORE);
+  sdml_settings(L, 2, 2, "configs", &configs);
+  int rc = sdm_store_set_defaults(sdml_store_check(L, 1)->store, &configs);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, 1);
   return 1;
 }
 

@@ -34,6 +34,7 @@ typedef struct sdml_store {
   bool has_clock;                         /* companions of the store and its topics have the `clock` function */
   int64_t last_now;                       /* what it said last: finalizers go by it, since they must not call Lua */
   sdm_store *store;
+  const struct sdm_config_set *defaults;  /* that a local store's handle was opened with */
   sdml_roster *rosters;                   /* that came from it: they go when it is closed */
   unsigned read_flags;                    /* added to those of its readers */
 } sdml_store;

@@ -83,7 +83,7 @@ static int place_with_those_before(import *m, const sdm_topic_entry *e, int32_t 
 static int place_in_new_topic(import *m) {
   sdm_store *s = m->store;
   sdm_topic_entry e;
-  int rc = sdm_topic_entry_make(s, m->topic, &(sdm_settings){0}, &e);
+  int rc = sdm_topic_entry_make(s, m->topic, &(sdm_settings){0}, NULL, &e);
   e.partitions = m->partition + 1;
   if (rc == 0) rc = sdm_topics_add(&s->topics, &e);
   if (rc < 0) return rc;

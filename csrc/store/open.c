@@ -286,6 +286,24 @@ int sdm_store_open_with_mode(const char *path, const sdm_store_options *o, unsig
   return rc;
 }
 
+/* ---- the defaults that opens have passed ---- */
+
+int sdm_topic_open(sdm_store *s, const char *name, const sdm_settings *config, int64_t now,
+                   sdm_topic **out) {
+  int rc = sdm_store_check(s);
+  if (rc < 0) return rc;
+  sdm_config_set passed = sdm_defaults_passed(s);
+  return sdm_topic_open_with(s, name, config, &passed, now, out);
+}
+
+int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count) {
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < count; i++) {
+    if (sdm_options_is(names[i], SDM_REMOTE_URL)) rc = sdm_tier_check_no_deletions(s);
+  }
+  return rc == 0 ? sdm_defaults_unset(s, names, count) : rc;
+}
+
 /* ---- closing ---- */
 
 static void unregister(sdm_store *s) {

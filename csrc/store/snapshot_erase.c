@@ -131,7 +131,7 @@ static int erase_if_stale(candidate *c) {
 
 static int visit_shared(sdm_store *s, const char *name, int64_t now) {
   sdm_topic *topic = NULL;
-  int rc = sdm_topic_open(s, name, NULL, now, &topic);
+  int rc = sdm_topic_open_with(s, name, NULL, NULL, now, &topic);
   if (rc == 0) rc = sdm_table_erase(topic, false, now);
   sdm_topic_release(topic);
   return rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
@@ -146,7 +146,7 @@ static int visit(sdm_store *s, const char *topic, const char *rest, int64_t now,
   bool unfinished = strcmp(rest + size, ".tmp") == 0;
   if (size > SDM_SNAPSHOT_NAME_MAX || (rest[size] && !unfinished)) return 0;
   memcpy(c.name, rest, size);
-  int rc = sdm_topic_open(s, topic, NULL, now, &c.topic);
+  int rc = sdm_topic_open_with(s, topic, NULL, NULL, now, &c.topic);
   if (rc == 0) {
     c.path = sdm_snapshot_path(c.topic, c.name, "");
     rc = !c.path ? sdm_no_memory() : unfinished ? discard(&c, false) : erase_if_stale(&c);

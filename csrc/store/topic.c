@@ -175,7 +175,8 @@ static int check_policy(sdm_store *s, const char *topic, const sdm_log_config *b
 }
 
 /* The set with what is given on top, checked as a whole. */
-static int change_config(sdm_store *s, const char *topic, sdm_config_set *set, const sdm_settings *given, const char *const *reset, size_t reset_count, int32_t *partitions) {
+static int change_config(sdm_store *s, const char *topic, sdm_config_set *set, const sdm_settings *given, const char *const *reset, size_t reset_count, int32_t *partitions,
+                         const sdm_config_set *passed) {
   sdm_log_config effective, before = {0};
   int rc = 0;
   bool was_tiered = sdm_config_is_tiered(set);
@@ -188,6 +189,7 @@ static int change_config(sdm_store *s, const char *topic, sdm_config_set *set, c
   }
   for (size_t i = 0; rc == 0 && i < reset_count; i++) rc = sdm_config_reset(set, reset[i]);
   if (rc == 0) rc = sdm_config_apply(set, given, partitions);
+  if (rc == 0) sdm_defaults_inherit(s, topic, set, passed);
   if (rc == 0) rc = sdm_config_effective(set, &s->defaults, &effective);
   if (rc == 0) rc = sdm_config_check_tiering(&effective, was_tiered, *s->topics.defaults.remote_url);
   return rc == 0 ? check_policy(s, topic, &before, &effective) : rc;
@@ -195,10 +197,10 @@ static int change_config(sdm_store *s, const char *topic, sdm_config_set *set, c
 
 /* A deletion of that name that failed half-way is finished before: later it would take the new topic's folders. And a list is there before the first topic's
 ** folders are: a store that has those alone has lost it. */
-int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out) {
+int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, const sdm_config_set *passed, sdm_topic_entry *out) {
   sdm_topic_entry e = {.partitions = 1, .state = SDM_TOPIC_LIVE};
   int rc = finish_deletions_locked(s, name, atomic_load_explicit(&s->last_now, memory_order_relaxed));
-  if (rc == 0) rc = change_config(s, name, &e.config, config, NULL, 0, &e.partitions);
+  if (rc == 0) rc = change_config(s, name, &e.config, config, NULL, 0, &e.partitions, passed);
   if (rc == 0 && s->topics.count == 0) rc = sdm_store_topics_save(s);
   if (rc == 0) rc = sdm_random(e.id.bytes, sizeof e.id.bytes);
   if (rc < 0) return rc;
@@ -246,7 +248,7 @@ static int create_locked(sdm_topic *t, const char *name, const sdm_settings *con
   sdm_store *s = t->store;
   sdm_topic_entry e;
   sdm_new_partitions made = {0};
-  int rc = sdm_topic_entry_make(s, name, config, &e);
+  int rc = sdm_topic_entry_make(s, name, config, &t->passed_defaults, &e);
   if (rc == 0) rc = take_entry(t, &e);
   if (rc == 0) rc = sdm_new_partitions_make(s, &e, 0, e.partitions, now, &made);
   if (rc == 0) rc = list_new(s, &e, &made);
@@ -255,8 +257,9 @@ static int create_locked(sdm_topic *t, const char *name, const sdm_settings *con
 }
 
 /* The entry `to` with what is given on top, of the topic that `e` is now. */
-static int change_entry(sdm_store *s, const sdm_topic_entry *e, sdm_topic_entry *to, const sdm_settings *given, const char *const *reset, size_t reset_count) {
-  int rc = change_config(s, to->name, &to->config, given, reset, reset_count, &to->partitions);
+static int change_entry(sdm_store *s, const sdm_topic_entry *e, sdm_topic_entry *to, const sdm_settings *given, const char *const *reset, size_t reset_count,
+                        const sdm_config_set *passed) {
+  int rc = change_config(s, to->name, &to->config, given, reset, reset_count, &to->partitions, passed);
   if (rc < 0 || to->partitions >= e->partitions) return rc;
   return sdm_fail(SDM_POLICY, "topic '%s' has %d partitions; the count cannot be reduced to %d", e->name, e->partitions, to->partitions);
 }
@@ -265,7 +268,7 @@ static int change_locked(sdm_topic *t, sdm_topic_entry *e, const sdm_settings *g
   sdm_store *s = t->store;
   sdm_topic_entry changed = *e;
   sdm_new_partitions made = {0};
-  int rc = change_entry(s, e, &changed, given, reset, reset_count);
+  int rc = change_entry(s, e, &changed, given, reset, reset_count, &t->passed_defaults);
   if (rc < 0) return rc;
   if (memcmp(&changed, e, sizeof changed) == 0) return 0;
   rc = grow_logs(t, changed.partitions);
@@ -326,7 +329,7 @@ static void enable_catch_up(sdm_topic *t, int64_t now) {
   if (t->store->control && strcmp(t->entry.name, "__consumer_offsets") != 0) sdm_catch_up_enable(t->store, now);
 }
 
-int sdm_topic_open(sdm_store *s, const char *name, const sdm_settings *config, int64_t now, sdm_topic **out) {
+int sdm_topic_open_with(sdm_store *s, const char *name, const sdm_settings *config, const sdm_config_set *passed, int64_t now, sdm_topic **out) {
   int rc = config ? sdm_store_check_writable(s) : sdm_store_check(s);
   if (rc == 0) rc = sdm_topic_name_check(name);
   if (rc == 0) rc = sdm_store_topics_settle(s);
@@ -334,7 +337,9 @@ int sdm_topic_open(sdm_store *s, const char *name, const sdm_settings *config, i
   sdm_topic *t = sdm_calloc(1, sizeof *t);
   if (!t) return sdm_no_memory();
   t->store = sdm_store_ref(s);
+  if (passed) t->passed_defaults = *passed;
   rc = config ? open_defined(t, name, config, now) : open_existing(t, name, now);
+  if (rc == 0 && !config && sdm_defaults_change_topic(s, &t->entry, passed)) rc = sdm_topic_alter(t, &(sdm_settings){0}, NULL, 0, now);
   if (rc < 0) {
     sdm_topic_release(t);
     return rc;
@@ -417,7 +422,7 @@ int sdm_topic_check_change(sdm_store *s, const char *name, const sdm_settings *s
   sdm_topic_entry then = now;
   if (now.partitions == 0) then.partitions = 1;
   sdm_mutex_lock(&s->lock);
-  rc = change_entry(s, &now, &then, set, reset, reset_count);
+  rc = change_entry(s, &now, &then, set, reset, reset_count, &s->passed_defaults);
   sdm_mutex_unlock(&s->lock);
   if (rc == 0) rc = sdm_mapping_check_room((size_t)(then.partitions - now.partitions));
   if (rc < 0 || has_unfinished(s)) return rc;
@@ -577,12 +582,4 @@ int sdm_topic_append_batch(sdm_topic *t, const sdm_record *records, size_t count
   if (rc == 0) *where = partition;
   if (rc == 0 && flags & SDM_SYNC) restore_metadata(t, l, now);
   return rc;
-}
-
-int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count) {
-  int rc = 0;
-  for (size_t i = 0; rc == 0 && i < count; i++) {
-    if (sdm_options_is(names[i], SDM_REMOTE_URL)) rc = sdm_tier_check_no_deletions(s);
-  }
-  return rc == 0 ? sdm_defaults_unset(s, names, count) : rc;
 }

@@ -2,13 +2,14 @@
 #ifndef SDM_STORE_TOPIC_H
 #define SDM_STORE_TOPIC_H
 
-#include "catalog/store.h"
+#include "catalog/defaults.h"
 #include "log/write/write.h"
 
 struct sdm_topic {
   sdm_store *store;
   sdm_topic_entry entry;                   /* as of `generation` */
   sdm_log_config config;                   /* effective */
+  sdm_config_set passed_defaults;          /* of the program that opened it */
   uint64_t generation;                     /* of the topics file */
   sdm_log **logs;                          /* references, NULL where not opened yet; entry.partitions of them */
   int32_t log_count;
@@ -18,6 +19,9 @@ struct sdm_topic {
   int64_t metadata_checked_ms;
   bool catch_up_enabled;
 };
+
+/* As sdm_topic_open, for a program with these defaults. NULL: the library looks at the topic, which inherits nothing from that. */
+int sdm_topic_open_with(sdm_store *s, const char *name, const sdm_settings *config, const sdm_config_set *passed, int64_t now, sdm_topic **out);
 
 /* Before each operation: closed, forked, deleted; configs that others changed are taken over. */
 int sdm_topic_check(sdm_topic *t);
@@ -40,7 +44,7 @@ int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int6
 int64_t sdm_topic_append_now(sdm_topic *t, const sdm_record *r, int32_t *where);
 
 /* A new topic's entry, which nothing lists yet; under the topics lock. */
-int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, sdm_topic_entry *out);
+int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *config, const sdm_config_set *passed, sdm_topic_entry *out);
 
 int sdm_store_finish_deletions(sdm_store *s, int64_t now); /* of topics that are marked as deleted */
 

@@ -30,7 +30,7 @@ local paced_table = require "resty.sediment.table"
 local Store, plain_store, relay = handle.Store, handle.plain_store, handle.relay
 
 handle.hand_on(Store, core.store, plain_store, "topics delete_topic policies policy stats metrics groups group")
-handle.hand_on(Store, core.store, plain_store, "delete_group pending deliver defaults unset_defaults tier")
+handle.hand_on(Store, core.store, plain_store, "delete_group pending deliver defaults set_defaults unset_defaults tier")
 handle.hand_on(Store, core.store, plain_store, "maintain import backup verify claim_tier", phase.to_work)
 
 function Store:topic(name, config)

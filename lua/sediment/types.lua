@@ -141,6 +141,11 @@ function store:backup(path) end
 ---@return table<string, sediment.value>? defaults, string? message, sediment.code? code
 function store:defaults() end
 
+---Saves defaults for every topic, even if they delete records sooner.
+---@param configs table<string, sediment.value>
+---@return true? done, string? message, sediment.code? code
+function store:set_defaults(configs) end
+
 ---Removes saved defaults for every process.
 ---@param names string[]
 ---@return true? done, string? message, sediment.code? code

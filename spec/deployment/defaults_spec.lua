@@ -21,7 +21,7 @@ describe("saved defaults", function()
   end)
 
   it("merge key by key, and reach open handles", function()
-    box:lua "open { defaults = { cleanup_policy = 'compact' } }"
+    box:lua "open { defaults = { cleanup_policy = 'compact' } }:topic 't'"
     assert.same({ value = "compact", source = "store" }, topic:describe()["cleanup.policy"])
     support.open(box.path, { defaults = { segment_ms = "1s" } })
     assert.equal(1000, topic:config()["segment.ms"])

@@ -38,6 +38,7 @@ local CALLS = {
   { "metrics", function() return store:metrics() end },
   { "topics", function() return store:topics() end },
   { "defaults", function() return unless_unsupported(store:defaults()) end },
+  { "set_defaults", function() return unless_unsupported(store:set_defaults { retention_ms = -1 }) end },
   { "unset_defaults", function() return unless_unsupported(store:unset_defaults { "retention.ms" }) end },
   { "policies", function() return store:policies() end },
   { "policy", function() return store:policy("p", "return { key = function() end }") end },

@@ -61,8 +61,9 @@ end
 ---@param store sediment.store
 ---@param visit fun(name: string, topic: sediment.topic)
 function call.each_topic(store, visit)
+  local open = call.is_local(store) and core.peek_topic or store.topic
   for _, name in ipairs(call.must(store:topics())) do
-    local _, message, code = check.catch(function() visit(name, call.must(store:topic(name))) end)
+    local _, message, code = check.catch(function() visit(name, call.must(open(store, name))) end)
     if code ~= "unknown_topic" then call.must(nil, message, code) end
   end
 end

@@ -198,7 +198,7 @@ end
 ---@param directory sediment.partition_directory
 ---@return boolean
 local function may_hold_copies(job, directory)
-  local topic = directory.partition and job.store:topic(directory.topic)
+  local topic = directory.partition and core.peek_topic(job.store, directory.topic)
   if topic then topic:flush(directory.partition) end
   local found = check.catch(trace, job, directory.name)
   job.report.files = job.report.files + (found and found.files or 0)

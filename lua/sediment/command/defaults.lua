@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local check = require "sediment.check"
+local core = require "sediment.core"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local notices = require "sediment.command.notices"
@@ -12,13 +13,14 @@ local text = require "sediment.command.text"
 local defaults = { summary = "Show or change the store's saved default configs." }
 
 defaults.description = [[
-Saved defaults apply to every topic that does not set the config itself, including existing topics.
-Without options, lists them. The store options offsets.retention.minutes and remote.storage.url are
-saved in the same way.]]
+--set applies to every topic that does not set the config itself, including existing topics.
+Without options, lists the saved defaults. The store options offsets.retention.minutes and
+remote.storage.url are saved in the same way.]]
 
 local must = call.must
 local OFFSETS_RETENTION = "offsets.retention.minutes"
 local REMOTE_URL = "remote.storage.url"
+local LIMITED = "%s in the topics that its program opens, otherwise %s"
 
 ---@param command table
 function defaults.define(command)
@@ -47,8 +49,11 @@ local function change(store, given)
     notices.topics("sediment defaults", { { name = "*", given = set } })
     local options = { [OFFSETS_RETENTION] = set[OFFSETS_RETENTION], [REMOTE_URL] = set[REMOTE_URL] }
     set[OFFSETS_RETENTION], set[REMOTE_URL] = nil, nil
-    local saving = { background = false, defaults = set, options = options }
-    must(must(sediment.open(must(stores.path(given)), saving)):close())
+    local path = must(stores.path(given))
+    -- An invalid config must not leave the options saved.
+    must(must(sediment.open(path, { readonly = true, defaults = set })):close())
+    must(must(sediment.open(path, { background = false, options = options })):close())
+    must(store:set_defaults(set))
   end
   if given.unset[1] then must(store:unset_defaults(given.unset)) end
   call.each_topic(store, function(name, topic)
@@ -74,11 +79,16 @@ function defaults.execute(given)
   return as_usage(stores.with, given, options, function(store)
     if changes then change(store, given) end
     local saved, rows = must(store:defaults()), { { "config", "value" } }
+    local general = core.general_defaults(store)
     for _, name in ipairs(call.sorted_keys(saved)) do
       if given.json then
-        json.print { config = name, value = saved[name] }
+        json.print { config = name, value = saved[name], other_topics = general[name] }
       else
-        rows[#rows + 1] = { name, text.value(saved[name]) }
+        local value = text.value(saved[name])
+        if general[name] ~= nil then
+          value = LIMITED:format(value, general[name] == "" and "none" or text.value(general[name]))
+        end
+        rows[#rows + 1] = { name, value }
       end
     end
     if rows[2] then text.print_rows(rows, {}) end

@@ -18,7 +18,7 @@ local NAME_MAX = 32767
 local function is_valid(store, name, commit, ids)
   if not core.check_topic_name(name) then return false end
   if ids[name] == nil then
-    local topic, message, code = core.store.topic(store, name)
+    local topic, message, code = core.peek_topic(store, name)
     if not topic and code ~= "unknown_topic" then return nil, message, code end
     ids[name] = topic and core.topic_id(topic) or false
   end
@@ -129,6 +129,9 @@ local function expire_commits(commits, now, keep_ms)
   local since
   since, message, code = commits:empty_since()
   if message then return nil, message, code end
+  for _, partitions in pairs(all) do                    -- The clock may have stepped back before the group became empty.
+    for _, commit in pairs(partitions) do since = since and math.max(since, commit.timestamp) end
+  end
   local is_due, done = since and since + keep_ms <= now, true
   if not since then done, message, code = commits:note_empty(true, now)
   elseif is_due then done, message, code = commits:forget() end

@@ -71,6 +71,7 @@ core.store.import = unsupported("store", "import", "the brokers manage the files
 core.store.backup = unsupported("store", "backup", "the brokers manage the files")
 core.store.verify = unsupported("store", "verify", "the brokers manage the files; records are checked as they are read")
 core.store.defaults = unsupported("store", "defaults", "topic defaults are broker configs; see topic:describe()")
+core.store.set_defaults = unsupported("store", "set_defaults", "topic defaults are broker configs")
 core.store.unset_defaults = unsupported("store", "unset_defaults", "topic defaults are broker configs")
 core.store.tier = unsupported("store", "tier", "the brokers manage tiered storage")
 core.store.claim_tier = unsupported("store", "claim_tier", "the brokers manage tiered storage")

@@ -76,7 +76,7 @@ end
 -- --------------------------------------------------------------------------------------------------------------------------------- calls
 
 local ASKED = "topics delete_topic groups group delete_group stats maintain policy policies import backup verify metrics "
-  .. "defaults unset_defaults tier claim_tier"
+  .. "defaults set_defaults unset_defaults tier claim_tier"
 
 for name in ASKED:gmatch "%S+" do
   Store[name] = function(self, ...)
