@@ -184,10 +184,11 @@ bool sdm_defaults_change_topic(sdm_store *s, const sdm_topic_entry *e,
   return !sdm_config_equal(&config, &e->config);
 }
 
-sdm_config_set sdm_defaults_passed(sdm_store *s) {
+sdm_config_set sdm_defaults_passed(sdm_store *s, const sdm_config_set *handle) {
   sdm_mutex_lock(&s->lock);
   sdm_config_set passed = s->passed_defaults;
   sdm_mutex_unlock(&s->lock);
+  sdm_config_overlay(&passed, handle);
   return passed;
 }
 

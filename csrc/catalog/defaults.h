@@ -17,7 +17,8 @@ void sdm_defaults_inherit(const sdm_store *s, const char *topic, sdm_config_set 
 bool sdm_defaults_change_topic(sdm_store *s, const sdm_topic_entry *e,
                                const sdm_config_set *passed);
 
-sdm_config_set sdm_defaults_passed(sdm_store *s); /* by all opens of this process */
+/* Those of all opens of this process, with those of one handle on top. */
+sdm_config_set sdm_defaults_passed(sdm_store *s, const sdm_config_set *handle);
 sdm_saved_defaults sdm_defaults_saved(sdm_store *s);
 
 int sdm_defaults_save_url(sdm_store *s, const char *url);

@@ -4,7 +4,7 @@
 
 #include "config/config.h"
 
-/* In these functions, `i` is a row of the configs, and a set that lacks it has the built-in value. */
+/* Below, `i` is a row of the configs, and a set that lacks it has the built-in value. */
 
 bool sdm_config_limits_lifetime(size_t i);
 

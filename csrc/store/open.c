@@ -290,10 +290,7 @@ int sdm_store_open_with_mode(const char *path, const sdm_store_options *o, unsig
 
 int sdm_topic_open(sdm_store *s, const char *name, const sdm_settings *config, int64_t now,
                    sdm_topic **out) {
-  int rc = sdm_store_check(s);
-  if (rc < 0) return rc;
-  sdm_config_set passed = sdm_defaults_passed(s);
-  return sdm_topic_open_with(s, name, config, &passed, now, out);
+  return sdm_topic_open_with(s, name, config, &(sdm_config_set){0}, now, out);
 }
 
 int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t count) {

@@ -337,9 +337,9 @@ int sdm_topic_open_with(sdm_store *s, const char *name, const sdm_settings *conf
   sdm_topic *t = sdm_calloc(1, sizeof *t);
   if (!t) return sdm_no_memory();
   t->store = sdm_store_ref(s);
-  if (passed) t->passed_defaults = *passed;
+  if (passed) t->passed_defaults = sdm_defaults_passed(s, passed);
   rc = config ? open_defined(t, name, config, now) : open_existing(t, name, now);
-  if (rc == 0 && !config && sdm_defaults_change_topic(s, &t->entry, passed)) rc = sdm_topic_alter(t, &(sdm_settings){0}, NULL, 0, now);
+  if (rc == 0 && !config && sdm_defaults_change_topic(s, &t->entry, &t->passed_defaults)) rc = sdm_topic_alter(t, &(sdm_settings){0}, NULL, 0, now);
   if (rc < 0) {
     sdm_topic_release(t);
     return rc;

@@ -20,7 +20,7 @@ struct sdm_topic {
   bool catch_up_enabled;
 };
 
-/* As sdm_topic_open, for a program with these defaults. NULL: the library looks at the topic, which inherits nothing from that. */
+/* As sdm_topic_open, through a handle that was opened with these defaults. NULL: the library looks at the topic, which inherits nothing from that. */
 int sdm_topic_open_with(sdm_store *s, const char *name, const sdm_settings *config, const sdm_config_set *passed, int64_t now, sdm_topic **out);
 
 /* Before each operation: closed, forked, deleted; configs that others changed are taken over. */

@@ -12,7 +12,19 @@ describe("a program's defaults", function()
 
   local function open(defaults) return support.open(path, { defaults = defaults }) end
 
-  local function config(topic, name) return open():topic(topic):config()[name] end
+  local function config(topic, name)
+    return support.open(path, { readonly = true }):topic(topic):config()[name]
+  end
+
+  -- Another process opens the store with one default, and then a topic.
+  local function side_program(name, value, topic)
+    local pipe = support.start(path, ([[
+      local options = { background = false, defaults = { [%q] = %q } }
+      local store = assert(require("sediment").open(arg[1], options))
+      assert(store:topic(%q, {}) and store:close())]]):format(name, tostring(value), topic))
+    assert.equal("status 0\n", pipe:read "*a")
+    pipe:close()
+  end
 
   for name, values in pairs {
     ["retention.ms"] = { -1, HOUR },
@@ -30,7 +42,7 @@ describe("a program's defaults", function()
         for _, script in ipairs { "keep", "drop" } do
           assert(open():policy(script, "return { segment = function() end }"))
         end
-        local function side() assert(open({ [name] = short }):topic("scratch", {})) end
+        local function side() side_program(name, short, "scratch") end
         if side_first then side() end
         local application = open { [name] = long }
         assert(application:topic("ledger", {}))
@@ -44,10 +56,12 @@ describe("a program's defaults", function()
   end
 
   it("are applied by every process, also after a backup", function()
-    local application, side = open(), open { retention_ms = HOUR }
-    assert(application:topic("ledger", {}):append("k", "v"))
-    assert(side:topic("scratch", {}):append("k", "v"))
-    assert(side:backup(path .. "-copy") and side:close() and application:close())
+    local application = open()
+    side_program("retention.ms", HOUR, "scratch")
+    for _, name in ipairs { "ledger", "scratch" } do
+      assert(application:topic(name, {}):append("k", "v"))
+    end
+    assert(application:backup(path .. "-copy") and application:close())
     support.now = support.now + DAY
     for _, directory in ipairs { path, path .. "-copy" } do
       local store = support.open(directory)
@@ -83,6 +97,13 @@ describe("a program's defaults", function()
     assert.equal(HOUR, config("t", "retention.ms"))
   end)
 
+  it("reach what the process opens through a handle that has none of its own", function()
+    local plain, keeper = open(), open { retention_ms = DAY }
+    open { retention_ms = HOUR }
+    assert(plain:topic("a", {}) and keeper:topic("b", {}))
+    assert.same({ HOUR, DAY }, { config("a", "retention.ms"), config("b", "retention.ms") })
+  end)
+
   it("of the later program decide in a topic that both open", function()
     local first = open { retention_ms = DAY }
     assert(first:topic("t", {}) and open({ retention_ms = HOUR }):topic "t" and first:topic "t")
@@ -94,7 +115,7 @@ describe("a program's defaults", function()
   it("neither compact nor expire the later topic of a program without defaults", function()
     local plain = open()
     assert(plain:topic("earlier", {}))
-    open { cleanup_policy = "compact" }
+    side_program("cleanup.policy", "compact", "changelog")
     assert(plain:topic("later", {}):append(nil, "v") and plain:close())
     assert.same({ "delete", "" },
       { config("earlier", "cleanup.policy"), config("later", "cleanup.policy") })
@@ -110,14 +131,15 @@ describe("a program's defaults", function()
 
   it("never leave a topic with contradictory lags", function()
     assert(open({ min_compaction_lag_ms = DAY }):topic("t", {}))
-    open { min_compaction_lag_ms = 0 }
+    side_program("min.compaction.lag.ms", 0, "other")
     assert(open({ max_compaction_lag_ms = 10 }):topic("t"):append("k", "v"))
     assert.equal(DAY, config("t", "min.compaction.lag.ms"))
   end)
 
   it("yield to defaults that are set or unset for all", function()
+    assert(open():topic("other", {}))
     local store = open { retention_ms = HOUR }
-    assert(store:topic("mine", {}) and open():topic("other", {}))
+    assert(store:topic("mine", {}))
     assert.matches("3600000 in the topics that its program opens, otherwise 604800000",
       (scripts.sediment(".", "defaults", "--store", path):gsub(",(%d)", "%1")))
     for _, ms in ipairs { DAY, 60000 } do
