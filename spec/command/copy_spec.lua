@@ -66,7 +66,7 @@ describe("sediment copy", function()
     local topic = fill(700, { partitions = 3, retention_ms = -1, segment_bytes = 20000 })
     local said, complaint = copies()
     local rows = { "partition  records  source  target  digest            compared\n" }
-    for p = 0, 2 do rows[p + 2] = ("        %d      700   0-700   0-700  DIGEST  the same\n"):format(p) end
+    for p = 0, 2 do rows[p + 2] = ("        %d      700   0-699   0-699  DIGEST  the same\n"):format(p) end
     assert.equal(table.concat(rows), (said:gsub(("%x"):rep(16), "DIGEST")))
     assert.matches("^sediment copy: 2,100 records in %d+%.%d s[^\n]*, to t in to\n$", complaint)
     local copied = target():topic "t"
@@ -231,10 +231,9 @@ describe("sediment copy", function()
     local copied = target():topic "t"
     copied:compact { force = true }
     assert.is_true(#contents(copied, 0) < 250)
-    assert.matches("the same; %d+ records cleaned away there\n$", (copies()))
+    assert.matches("matches except for %d+ records cleaned away in the target\n$", (copies()))
     topic:compact { force = true }
-    fails "cannot be compared: both the source and the target have deleted some of the copied records"
-    copies "--no-verify"
+    assert.matches("the same", (copies()))
   end)
 
   it("tells of records that are missing, unless it is retention that took them", function()
@@ -247,7 +246,7 @@ describe("sediment copy", function()
     fails(("partition 0: 300 records were copied, but the target has %d; the first missing record is at target offset 0"):format(
       #contents(copied, 0)))
     copied:delete_records(290)
-    assert.matches("the same; 290 records cleaned away there\n$", (copies()))
+    assert.matches("matches except for 290 records cleaned away in the target\n$", (copies()))
   end)
 
   -- ---------------------------------------------------------------------------------------------------------------------------- going on

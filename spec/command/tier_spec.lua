@@ -91,7 +91,7 @@ describe("with a remote tier, the command", function()
       ["dump t"] = "^k0\tv0\n.*k3\tv3\n$",
       ["segments t --batches --json"] = '^{"base_offset":0.*"remote".*"both".*"local"',
       ["groups g --seek @1 --topic t"] = "0 +4\n",
-      ["copy . t ../plain"] = "0%-4 +0%-4.*the same",
+      ["copy . t ../plain"] = "0%-3 +0%-3.*the same",
     }
     unmount()
     for line in pairs(readers) do assert.equal("", (complains(1, "mounted", line))) end

@@ -177,6 +177,44 @@ describe("sediment copy and a cluster", function()
     copies("a", PATH)
   end)
 
+  it("rejects a cluster's topic that was recreated", function()
+    local store = cluster()
+    fill(store, 20, { retention_ms = -1 }, 1)
+    copies(PATH, "a")
+    assert(store:delete_topic(name))
+    local topic = assert(cluster():topic(name, { retention_ms = -1 }))
+    for i = 1, 30 do assert(topic:append("new", i)) end
+    fails("it has another record at offset 19", PATH, "a")
+    assert.equal(20, folder("a"):topic(name):latest())
+  end)
+
+  it("follows added partitions and missed deletions to a cluster", function()
+    local topic = folder("a"):topic(name, { cleanup_policy = "compact", delete_retention_ms = 0 })
+    assert(topic:append("gone", "v") and topic:append("kept", "v"))
+    copies("a", PATH)
+    assert(topic:append("gone", nil))
+    support.purge(topic)
+    assert(topic:alter { partitions = 2 } and topic:append("new", "v", { partition = 1 }))
+    assert.matches("deleted 1 key in the target", select(2, copies("a", PATH)))
+    assert.equal("kept\tv\nnew\tv\n", (scripts.sediment(directory, "dump", name, "--store", PATH)))
+  end)
+
+  it("deletes a key whose tombstone a broker has removed", function()
+    local topic = assert(cluster():topic(name, {
+      cleanup_policy = "compact", delete_retention_ms = 0, segment_ms = 1, min_cleanable_dirty_ratio = 0,
+    }))
+    assert(topic:append("gone", "v") and topic:append("kept", "v"))
+    copies(PATH, "a")
+    assert(topic:append("gone", nil))
+    local deadline = os.time() + 120
+    while support.words(topic:records()):find "gone" do
+      assert(os.time() < deadline and topic:append("tick", "v"))
+      topic:wait(topic:latest(), 200)
+    end
+    assert.matches("deleted 1 key in the target", select(2, copies(PATH, "a")))
+    assert.equal("kept\tv\ntick\tv\n", (scripts.sediment(directory, "dump", name, "--store", "a")))
+  end)
+
   it("is done by one of two that are started at the same moment", function()
     local topic = fill(folder "a", 3000, { partitions = 2 }, 2)
     cluster():topic(name, { partitions = 2 })
@@ -262,7 +300,7 @@ describe("sediment copy and a cluster", function()
       if #contents(there, 0) < 300 then break end
       disk.run "sleep 0.1"
     end
-    assert.matches("the same; %d+ records cleaned away there\n$", (copies("a", PATH)))
+    assert.matches("matches except for %d+ records cleaned away in the target\n$", (copies("a", PATH)))
   end)
 
   local function kill_loop(from, to, topic, count, target)

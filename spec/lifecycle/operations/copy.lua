@@ -48,8 +48,15 @@ local function compare(topic, log)
       local follows = r.offset > (position[r.partition] or -1)
       if follows and (not match or match.cause and not r.cause) then match = r end
     end
-    if not match then fault("the copy has a record that its source lacks: %s", content(copied)) end
-    held[match.label], position[match.partition] = true, match.offset
+    if match then
+      held[match.label], position[match.partition] = true, match.offset
+    elseif copied.value then
+      fault("the copy has a record that its source lacks: %s", content(copied))
+    else -- The copy has added a tombstone for a deletion that it missed.
+      for _, r in ipairs(topic.removed) do
+        if r.key == copied.key and r.partition == copied.partition then held[r.label] = nil end
+      end
+    end
   end
   for _, r in ipairs(topic.records) do
     if not held[r.label] then fault("the copy succeeded but lacks %s", r.label) end

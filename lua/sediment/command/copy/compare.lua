@@ -1,14 +1,10 @@
 -- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
 local core = require "sediment.core"
 local check = require "sediment.check"
-local open_reader = require "sediment.command.copy.reader"
+local equality = require "sediment.command.copy.equality"
+local identity = require "sediment.command.copy.identity"
 
 local compare = {}
-
-local MANY = 1000                         -- records at once, for the digest
-local MANY_BYTES = 4 * 1024 * 1024
-
-local buffer = core.buffer()
 
 -- Calls f(offset, record) for those of an end, until it answers anything but nil, which is the answer.
 local function each(source, p, from, to, f)
@@ -25,20 +21,6 @@ local function target_start(self)
   local start, message, code = self.target:earliest(self.p)
   if not start then return nil, message, code end
   return math.max(start, self.state.base)
-end
-
--- ------------------------------------------------------------------------------------------------------------------------ by the digest
-
--- How many records of the copy the target has, and their digest.
-local function target_digest(self, start, tick)
-  local read, count, digest = open_reader(self.target, self.p, start, self.state.at), 0, ("0"):rep(16)
-  repeat
-    buffer:clear()
-    count = count + read(buffer, MANY, MANY_BYTES)
-    digest = core.digest(digest, buffer, self.times)
-    tick(buffer)
-  until #buffer == 0
-  return count, digest
 end
 
 -- ----------------------------------------------------------------------------------------------------------------- record by record
@@ -74,54 +56,52 @@ local function difference(self, start)
   return found, seen, missing or expected
 end
 
--- How many records the source has of those that were copied.
-local function count_source(self)
-  local n = 0
-  each(self.source, self.p, math.max(self.source_start, self.state.first), self.state.from, function() n = n + 1 end)
-  return n
-end
-
-local function may_be_cleaned(self, start)
-  local config, message, code = self.target.topic:config()
-  if not config then return nil, message, code end
-  return start > self.state.base or config["cleanup.policy"]:find "compact" ~= nil
-end
-
--- The digests differ: where, and whether the target's own cleaning is the reason.
-local function look_closer(self, start, count)
+-- The source has all records that were copied: where the target differs, and whether its own cleaning is the reason.
+local function look_closer(self, target)
   local s = self.state
-  if self.source_start > s.first or count_source(self) ~= s.count then
-    local message = "partition %d cannot be compared: both the source and the target have deleted some of the copied records"
-    return nil, message:format(self.p), "corrupt"
-  end
-  local found, left, missing = difference(self, start)
-  if found then return nil, ("partition %d: %s"):format(self.p, found), "corrupt" end
-  local cleaned, message, code = may_be_cleaned(self, start)
-  if cleaned == nil then return nil, message, code end
-  if left < s.count and cleaned then return { count = count, cleaned = s.count - left } end
-  return nil, ("partition %d: %.0f records were copied, but the target has %.0f; the first missing record is at target offset %.0f"):format(
-    self.p, s.count, left, missing or s.base + left), "corrupt"
+  local found, left, missing = difference(self, target.start)
+  if found then return nil, found end
+  local compacts = check.or_throw(self.target.topic:config())["cleanup.policy"]:find "compact"
+  if left < s.count and (target.trimmed or compacts) then return { only_source = s.count - left, only_target = 0 } end
+  return nil, ("%.0f records were copied, but the target has %.0f; the first missing record is at target offset %.0f"):format(
+    s.count, left, missing or s.base + left)
+end
+
+local function judge(self, tick)
+  local s, target = self.state, equality.side(self, "target", tick)
+  -- If this run has read all of the source, the digest of what it sent is the source's.
+  if self.is_new and target.digest == s.digest then return { only_source = 0, only_target = 0 } end
+  local source = equality.side(self, "source", tick)
+  if source.digest ~= target.digest and source.count == s.count and s.deleted == 0 then return look_closer(self, target) end
+  return equality.judge(self, source, target)
 end
 
 local function verify(self, tick)
   local s = self.state
   local log_end, message, code = self.target:latest(self.p, s.at)
-  local start
-  if log_end then start, message, code = target_start(self) end
-  if start then self.source_start, message, code = self.source:earliest(self.p) end
-  if not self.source_start or not start then return nil, message, code end
+  if not log_end then return nil, message, code end
   if log_end ~= s.at then
     local what = "partition %d: the target ends at offset %.0f, the copy at %.0f: another producer writes to it"
     return nil, what:format(self.p, log_end, s.at), "corrupt"
   end
-  local count, digest = target_digest(self, start, tick)
-  if count == s.count and digest == s.digest then return { count = count, cleaned = 0 } end
-  return look_closer(self, start, count)
+  local verdict, difference_found = judge(self, tick)
+  if not verdict then return nil, ("partition %d: %s"):format(self.p, difference_found), "corrupt" end
+  if self.source.is_cluster then identity.check(self) end          -- Nothing else reports a topic that was recreated during the run.
+  return verdict
 end
 
---- Reads a partition that was copied again, from the target: { count = how many records, cleaned = how many the target has let go of }.
---- nil, message, `corrupt`: it is not what the source has, and where. `tick` hears of each record buffer.
-function compare.verify(partition, tick) return check.catch(verify, partition, tick) end
+local ATTEMPTS = 3                        -- Retention can overtake a read from the log start.
+
+--- Reads both ends of a copied partition again, and returns a verdict (equality.lua). nil, message, `corrupt`: the target is not what the
+--- source has, and where. `tick` hears of each record buffer.
+function compare.verify(partition, tick)
+  local verdict, message, code
+  for _ = 1, ATTEMPTS do
+    verdict, message, code = check.catch(verify, partition, tick)
+    if code ~= "offset_out_of_range" then break end
+  end
+  return verdict, message, code
+end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- offsets
 
@@ -163,12 +143,22 @@ local function from_the_end(self, behind)
   return total == s.count and (wanted or s.at) or nil
 end
 
+-- Added tombstones spoil the counting, so this finds the first record that the source has too.
+local function by_content(self, offset)
+  local later = {}
+  each(self.source, self.p, offset, self.state.from, function(_, record) later[core.digest("", { record }, self.times)] = true end)
+  return each(self.target, self.p, assert(target_start(self)), self.state.at, function(at, copied)
+    return later[core.digest("", { copied }, self.times)] and at
+  end) or self.state.at
+end
+
 local function translate(self, offset)
   local s = self.state
   if offset >= s.from then return s.at end
   local start, message, code = self.source:earliest(self.p)
   if not start then return nil, message, code end
   offset = math.max(offset, start, s.first)
+  if s.deleted > 0 then return by_content(self, offset) end
   local behind = count_from(self, offset)
   local at = from_the_end(self, behind)
   if not at then return cannot_tell(self, offset) end

@@ -7,11 +7,16 @@
 --   earliest(p)             where a partition begins
 --   latest(p, known)        where it ends: not before `known`
 --   records(p, from, to)    those that are committed: offset, key, value, timestamp, headers
+--   id()                    the topic id in hex; nil if it is not known
+--   purge_floor(p)          nil if the end has none; raises
+--   may_compact(p)          whether compaction may have removed records; raises
 --   close()
 local sediment = require "sediment"
 local address = require "sediment.address"
 local client = require "sediment.command.client"
 local cluster_configs = require "sediment.cluster_configs"
+local core = require "sediment.core"
+local must = require("sediment.check").or_throw
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -89,6 +94,24 @@ function Stored:configs()
   return own
 end
 
+local function hex(bytes) return (bytes:gsub(".", function(c) return ("%02x"):format(c:byte()) end)) end
+
+function Stored:id() return not self.is_cluster and hex(core.topic_id(self.topic)) or nil end
+
+function Stored:purge_floor(p)
+  if self.is_cluster then return nil end
+  local start, message, floor = core.bounds(self.topic, p)
+  must(start, message, floor)
+  return floor
+end
+
+function Stored:may_compact(p)
+  if must(self.topic:config())["cleanup.policy"]:find "compact" then return true end
+  if self.is_cluster then return false end
+  local start, message, code, rewritten_end = core.bounds(self.topic, p)
+  return must(start, message, code) < rewritten_end
+end
+
 function Stored:close() return self.store:close() end
 
 local function stored(store, topic, name, where)
@@ -105,6 +128,24 @@ function Bare:numbers() return { self.number } end
 function Bare:earliest() return self.partition:earliest() end
 function Bare:latest() return self.partition:latest() end
 function Bare:records(_, from, to) return self.partition:records { from = from, to = to } end
+function Bare.may_compact() return true end
+
+function Bare:purge_floor()
+  return stores.exists(self.where .. "/sediment.state") and must(self.partition:stats()).partitions[0].purge_floor or nil
+end
+
+local BASE64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+
+function Bare:id()
+  local file = io.open(self.where .. "/partition.metadata", "rb")
+  local id = file and (file:read(200) or ""):match "topic_id: ([%w_-]+)"
+  if file then file:close() end
+  if not id or #id ~= 22 then return nil end
+  return (id:gsub("..", function(two)
+    return ("%03x"):format((BASE64URL:find(two:sub(1, 1), 1, true) - 1) * 64 + BASE64URL:find(two:sub(2), 1, true) - 1)
+  end):sub(1, 32))
+end
+
 function Bare:close() return self.partition:close() end
 
 -- Nothing in a folder tells its topic's configs. The default would let go of what is older than a week as soon as it is copied.
@@ -162,13 +203,15 @@ local function make_topic(store, name, source, path, wants)
   return store:topic(name, given)
 end
 
--- A record goes to the partition of its number.
-local function check_count(topic, source, name)
+-- A record goes to the partition of its number. A topic that holds a copy grows with its source (init.lua).
+local function check_count(store, topic, source, name)
   local has, message, code = topic:partitions()
   local wants
   if has then wants, message, code = source:count() end
   if not wants then return nil, message, code end
   if has >= wants then return true end
+  local journal = store:group("sediment-copy." .. name)
+  if journal and journal.offsets[name] then return true end
   return nil, ("topic '%s' of the target has %d partitions, the source has %d: records must keep their partition numbers"):format(
     name, has, wants), "policy"
 end
@@ -214,7 +257,7 @@ function ends.target(path, name, source, wants)
   local topic, done
   topic, message, code = store:topic(name)
   if code == "unknown_topic" then topic, message, code = make_topic(store, name, source, path, wants) end
-  if topic then done, message, code = check_count(topic, source, name) end
+  if topic then done, message, code = check_count(store, topic, source, name) end
   if done then done, message, code = check_replicas(topic, name, wants.replication) end
   if done and address.is_cluster(path) then
     without_zero(source, wants.tell_zero)

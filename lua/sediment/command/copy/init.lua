@@ -1,5 +1,6 @@
 -- sediment copy: a topic's records from one store to another, here or on a cluster.
 local core = require "sediment.core"
+local check = require "sediment.check"
 local arguments = require "sediment.command.arguments"
 local clients = require "sediment.command.copy.clients"
 local compare = require "sediment.command.copy.compare"
@@ -14,9 +15,9 @@ local copy = { summary = "Copy a topic to another store, or to a Kafka cluster a
 
 copy.description = [[
 Copies the committed records of a topic, keeping keys, values, headers, timestamps and partition
-numbers, then reads the copy back to verify it. After an interruption, the same command resumes
-without gaps or duplicates. The target topic is created if it is missing. It must be empty at the
-start, and no other producer may write to it.]]
+numbers, then compares the copy with the source. The same command resumes without gaps or duplicates,
+and deletes the keys whose tombstones it has missed. The target topic is created if it is missing. It
+must be empty at the start, and no other producer may write to it.]]
 
 local REPLICAS_MOST = 32767                -- a topic's, in Kafka's protocol
 
@@ -44,6 +45,7 @@ function copy.define(command)
 end
 
 local NAME = "sediment copy"
+local must = check.or_throw
 
 -- ----------------------------------------------------------------------------------------------------------------------------- copying
 
@@ -91,6 +93,10 @@ local function copy_all(self)
     end
   end
   self.progress:finish(", to " .. self.target.name .. " in " .. self.target.where)
+  local missed = total(self, function(partition) return partition.missed end)
+  if missed > 0 then
+    text.complain(NAME, ("deleted %s in the target whose tombstones the source had already removed"):format(text.count(missed, "key")))
+  end
   return true
 end
 
@@ -100,7 +106,7 @@ local ENDED = { message = "a signal", code = "signal" }
 
 -- The progress of reading again.
 local function reader_of(self)
-  local left = total(self, function(partition) return partition.state.at - partition.state.base end)
+  local left = total(self, function(partition) return (partition.state.at - partition.state.base) * (partition.is_new and 1 or 2) end)
   local progress = Progress.new(NAME .. ", verifying", function() return math.max(0, left) end, self.quiet)
   return progress, function(records)
     left = left - #records
@@ -129,11 +135,14 @@ end
 local function remark(partition)
   local found = partition.verified
   if not found then return "not compared" end
-  if found.cleaned == 0 then return "the same" end
-  return ("the same; %s cleaned away there"):format(text.count(found.cleaned, "record"))
+  local unit, exceptions = found.by_key and "key" or "record", {}
+  if found.only_source > 0 then exceptions[1] = text.count(found.only_source, unit) .. " cleaned away in the target" end
+  if found.only_target > 0 then exceptions[#exceptions + 1] = text.count(found.only_target, unit) .. " no longer in the source" end
+  if exceptions[1] then return "matches except for " .. table.concat(exceptions, " and ") end
+  return found.by_key and "the same latest values" or "the same"
 end
 
-local function span(from, to) return ("%.0f-%.0f"):format(from, to) end
+local function span(from, to) return to > from and ("%.0f-%.0f"):format(from, to - 1) or "-" end
 
 local function print_partitions(self)
   local rows = { { "partition", "records", "source", "target", "digest", "compared" } }
@@ -189,25 +198,43 @@ local function note_retention(self, config)
   if self.retention_ms >= 0 and config["cleanup.policy"]:find "delete" then self.expires_before = os.time() * 1000 - self.retention_ms end
 end
 
+local FEWER = "partition %d of '%s' in the target holds a copy, but the source has no such partition: it was recreated or restored, " ..
+  "or is in another store; copy it to a new topic"
+
+local function check_extra_partitions(self, from, to)
+  for p = from, self.source.store and to - 1 or -1 do
+    local state, message, code = self.journal:read(p)
+    if message then return nil, message, code end
+    if state and state.count > 0 then return nil, FEWER:format(p, self.target.name), "exists" end
+  end
+  return true
+end
+
+-- Finds out where each partition that the target has resumes.
+local function begin_partitions(self, config, times)
+  local count, numbers = must(self.target:count()), must(self.source:numbers())
+  self.partitions = {}
+  for _, p in ipairs(numbers) do
+    if p < count or not self.grows then
+      local partition = Partition.new(self.source, self.target, self.journal, p, times, config)
+      must(partition:begin())
+      self.partitions[#self.partitions + 1] = partition
+    end
+  end
+  return check_extra_partitions(self, #numbers, count)
+end
+
 -- All that can be refused is, before anything is copied.
 local function begin(self)
-  local config, message, code = self.target.topic:config()
-  local numbers
-  if config then numbers, message, code = self.source:numbers() end
-  if not numbers then return nil, message, code end
+  local config = must(self.target.topic:config())
   local times = keeps_times(config)
   if times then note_retention(self, config) end
-  for i, p in ipairs(numbers) do
-    local partition = Partition.new(self.source, self.target, self.journal, p, times, config)
-    local found, why, what = partition:begin()
-    if not found then return nil, why, what end
-    self.partitions[i] = partition
-  end
+  must(begin_partitions(self, config, times))
   return groups.look(self.groups, self.target)
 end
 
 local function begin_and_work(self, given)
-  local done, message, code = begin(self)
+  local done, message, code = check.catch(begin, self)
   if not done then return nil, message, code end
   return work(self, given)
 end
@@ -233,13 +260,35 @@ local function tell_wait(group, ms)
   io.stderr:write(NAME, ": group '", group, "' has members: waiting for the sessions of killed members to expire, ", ms / 1000, " s\n")
 end
 
-local function with_target(self, given, target)
-  self.target = target
-  local journal, message, code = Journal.open(target)
+local function with_journal(self, body)
+  local journal, message, code = Journal.open(self.target)
   if not journal and core.caught_signal() then return 128 + core.caught_signal() end
   if not journal then return nil, message, code end
   self.journal = journal
-  return using(journal, function() return begin_and_work(self, given) end)
+  return using(journal, body)
+end
+
+-- Partitions cannot be removed again, so the source's identity is checked first. The journal is closed meanwhile, because a cluster
+-- would rebalance its group.
+local function grow_target(self)
+  local count, config = must(self.source:count()), must(self.target.topic:config())
+  if must(self.target:count()) >= count then return true end
+  self.grows = true
+  local checked = must(with_journal(self, function()
+    return begin_partitions(self, config, config["message.timestamp.type"] ~= "LogAppendTime")
+  end))
+  self.grows = false
+  if checked ~= true then return checked end
+  must(self.target.topic:alter { partitions = count })
+  text.complain(NAME, ("the target now has %d partitions, as the source does"):format(count))
+  return true
+end
+
+local function with_target(self, given, target)
+  self.target = target
+  local grown, message, code = check.catch(grow_target, self)
+  if grown ~= true then return grown, message, code end
+  return with_journal(self, function() return begin_and_work(self, given) end)
 end
 
 function copy.execute(given)

@@ -10,7 +10,7 @@ local Journal = {}
 Journal.__index = Journal
 
 local METADATA_MOST = 4096                -- offset.metadata.max.bytes, of Kafka and here
-local HEAD_MOST = 500                     -- of it for all but the runs: the topic's name has 249 at most
+local HEAD_MOST = 700                     -- of it for all but the runs: the topic's name has 249 at most
 
 Journal.RUNS_MOST = METADATA_MOST - HEAD_MOST
 
@@ -37,18 +37,27 @@ local function parse_runs(words, at)
   return runs
 end
 
+local ADDED = { "id", "last", "checked", "deleted", "deleting" }       -- in release 0.3.0; earlier ones ignore them
+
 local function encode(s)
-  return ("copy 1 topic=%s first=%.0f base=%.0f from=%.0f count=%.0f times=%s digest=%s after=%s runs=%s"):format(
+  local words = ("copy 1 topic=%s first=%.0f base=%.0f from=%.0f count=%.0f times=%s digest=%s after=%s runs=%s"):format(
     s.topic, s.first, s.base, s.from, s.count, s.times and "yes" or "no", s.digest, s.after or s.digest, runs_text(s.runs, s.from))
+  for _, name in ipairs(ADDED) do
+    local value = s[name]
+    if value then words = ("%s %s=%s"):format(words, name, type(value) == "number" and ("%.0f"):format(value) or value) end
+  end
+  return words
 end
 
 local function decode(at, words)
   local fields = {}
   for name, value in words:gmatch "(%l+)=(%S*)" do fields[name] = value end
-  local s = { topic = fields.topic, at = at, digest = fields.digest, after = fields.after, times = fields.times == "yes" }
-  for _, name in ipairs { "first", "base", "from", "count" } do s[name] = tonumber(fields[name]) end
+  local s = { topic = fields.topic, at = at, digest = fields.digest, after = fields.after, times = fields.times == "yes", id = fields.id,
+              last = fields.last }
+  for _, name in ipairs { "first", "base", "from", "count", "checked", "deleted", "deleting" } do s[name] = tonumber(fields[name]) end
   if not words:find "^copy 1 " or not (s.topic and s.first and s.base and s.from and s.count and s.digest and s.after) then return nil end
   s.runs = parse_runs(fields.runs or "", s.from)
+  s.checked, s.deleted = s.checked or s.from - s.first == s.count and s.from or s.first, s.deleted or 0
   return s
 end
 
@@ -128,7 +137,9 @@ end
 
 --- What it has of a partition: { topic = the source's name, first = where the source began, base = where the target did, count = how many
 --- records are copied, digest = of those, from = the source's offset and at = the target's where it goes on, runs = what is to be copied
---- next, after = the digest with those, times = whether the digest tells of timestamps }; nil alone: nothing. nil, message, code.
+--- next, after = the digest with those, times = whether the digest tells of timestamps, id = the source's topic id, last = the
+--- digest of the last copied record, checked = the source's offset before which no deletion was missed, deleted = how many tombstones were
+--- added for missed ones, deleting = how many are to be added next }; nil alone: nothing. nil, message, code.
 function Journal:read(p)
   local at, metadata, code = self.consumer:committed(self.topic, p)
   if not at then return nil, metadata, code end

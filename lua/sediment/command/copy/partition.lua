@@ -2,6 +2,8 @@
 local core = require "sediment.core"
 local check = require "sediment.check"
 local batches = require "sediment.command.copy.batches"
+local deletions = require "sediment.command.copy.deletions"
+local identity = require "sediment.command.copy.identity"
 local Journal = require "sediment.command.copy.journal"
 local open_reader = require "sediment.command.copy.reader"
 
@@ -36,7 +38,8 @@ local function begin_anew(self)
       self.p, self.target.name), "exists"
   end
   self.state = { topic = self.source.name, first = first, base = log_end, from = first, at = log_end, count = 0, digest = ("0"):rep(16),
-                 times = self.times, runs = {} }
+                 times = self.times, runs = {}, deleted = 0, checked = math.max(first, (self.source:purge_floor(self.p) or -1) + 1) }
+  self.is_new = true
   return true
 end
 
@@ -45,6 +48,9 @@ local function length(runs)
   for _, run in ipairs(runs) do n = n + run[2] end
   return n
 end
+
+-- How many records were to be appended next.
+local function announced(s) return s.deleting or length(s.runs) end
 
 local SOMEBODY = ": another producer writes to it; delete the topic and copy again, or copy to another topic"
 
@@ -68,7 +74,7 @@ end
 -- when the power was lost, so the last record tells; unless retention has let go of all of them.
 local function arrived(self, log_end)
   local s = self.state
-  local most = length(s.runs)
+  local most = announced(s)
   local start, message, code = self.target:earliest(self.p)
   if not start then return nil, message, code end
   if self.target.is_cluster or log_end == s.at or (start == log_end and log_end <= s.at + most) then return log_end - s.at end
@@ -106,12 +112,17 @@ end
 -- Goes on behind the first n of the runs.
 local function advance(self, n)
   local s = self.state
-  if n > 0 then
+  if s.deleting then
+    s.deleted, s.at = s.deleted + n, s.at + n
+  elseif n > 0 then
     local runs, next_offset = head(s.runs, n)
     if s.digest ~= "unknown" then s.digest = n == length(s.runs) and s.after or digest_of(self, runs) end
-    s.count, s.from, s.at = s.count + n, next_offset, s.at + n
+    for _, run in ipairs(runs) do
+      if run[1] <= s.checked then s.checked = math.max(s.checked, run[1] + run[2]) end
+    end
+    s.count, s.from, s.at, s.last = s.count + n, next_offset, s.at + n, nil
   end
-  s.runs, s.after = {}, nil
+  s.runs, s.after, s.deleting = {}, nil, nil
 end
 
 local function check_source(self)
@@ -134,7 +145,7 @@ end
 -- Where the target ends, and how many have arrived of those that were to be copied next.
 local function count_arrived(self)
   local s = self.state
-  local log_end, message, code = self.target:settled(self.p, s.at, s.at + length(s.runs))
+  local log_end, message, code = self.target:settled(self.p, s.at, s.at + announced(s))
   local n
   if log_end then n, message, code = arrived(self, log_end) end
   if not n then return nil, message, code end
@@ -154,7 +165,7 @@ local function look(self)
     if not self.state and n then return nil, n, code end
     if self.state then log_end, n, code = count_arrived(self) else log_end, n, code = self.target:latest(self.p) end
     if not log_end then return nil, n, code end
-    if self.state and n <= length(self.state.runs) or log_end == 0 then break end
+    if self.state and n <= announced(self.state) or log_end == 0 then break end
   end
   return self.state and log_end or false, n
 end
@@ -167,10 +178,13 @@ local function go_on(self, log_end, n)
   if s.times ~= self.times then
     return nil, ("topic '%s' of the target: message.timestamp.type was changed since the copy began"):format(self.target.name), "policy"
   end
-  if n > length(s.runs) or n < 0 then return foreign(self, log_end) end
+  if n > announced(s) or n < 0 then return foreign(self, log_end) end
   advance(self, n)
   s.at = log_end
-  return check_source(self)
+  if s.count == 0 and s.id and s.id ~= self.source:id() then return begin_anew(self) end
+  local done, message, code = check_source(self)
+  if done then identity.check(self) end
+  return done, message, code
 end
 
 local function begin(self)
@@ -180,7 +194,7 @@ local function begin(self)
   if log_end then done, message, code = go_on(self, log_end, message) else done, message, code = begin_anew(self) end
   if not done then return nil, message, code end
   self.log_end, message, code = self.source:latest(self.p, self.state.from)
-  self.position = self.state.from
+  self.position, self.state.id = self.state.from, self.source:id()
   return self.log_end and true, message, code
 end
 
@@ -348,7 +362,26 @@ local function copy_chunk(self, chunk)
   if not done then return nil, message, code end
   if not self.target.is_cluster then self.chunk_records = 2 * math.max(chunk.count, CHUNK_RECORDS) end
   advance(self, chunk.count)
+  s.last = core.digest("", { buffer:record(chunk.count) }, self.times)
   return buffer
+end
+
+-- Appends tombstones for the deletions that the copy has missed, announced in the journal like other records.
+local function delete_missed(self)
+  local s, missed = self.state, deletions.missed(self)
+  for first = 1, #missed, CHUNK_RECORDS do
+    buffer:clear()
+    for i = first, math.min(#missed, first + CHUNK_RECORDS - 1) do
+      buffer:add(s.from, missed[i].key, nil, missed[i].timestamp or os.time() * 1000)
+    end
+    s.deleting = #buffer
+    check.or_throw(write_journal(self))
+    check.or_throw(append_all(self, { count = #buffer }))
+    advance(self, #buffer)
+  end
+  buffer:clear()
+  s.checked, self.missed = math.max(s.checked, s.from), #missed
+  return write_journal(self)
 end
 
 --- Copies the next records. Returns them in a record buffer, which is empty at the end and valid until the next call.
@@ -358,7 +391,7 @@ function Partition:step()
   if chunk then done, message, code = check_gaps(self, chunk) end
   if not done then return nil, message, code end
   if chunk.count > 0 then return copy_chunk(self, chunk) end
-  done, message, code = write_journal(self)
+  done, message, code = check.catch(delete_missed, self)
   return done and buffer, message, code
 end
 
