@@ -219,7 +219,7 @@ int sdm_store_unset_defaults(sdm_store *s, const char *const *names, size_t coun
 enum { SDM_SYNC = 1 };                    /* flag of an append: durable on return */
 #define SDM_ANY_PARTITION (-1)
 
-/* Appends one record (its offset field is ignored). SDM_ANY_PARTITION: by the key's murmur2 as a Kafka producer does; a record without key
+/* Appends one record (its offset field is ignored). SDM_ANY_PARTITION: by the topic's partitioner; a record without key
 ** goes round robin. The results say where it went.
 ** SDM_TOO_LARGE, SDM_INVALID_RECORD, SDM_INVALID_TIMESTAMP, SDM_UNKNOWN_PARTITION, SDM_UNKNOWN_TOPIC, SDM_READONLY, SDM_DISK_FULL,
 ** SDM_IO, SDM_CLOSED, SDM_FORKED, SDM_UNSUPPORTED (compression.type is a codec that is not built in): nothing was appended. The one exception: SDM_IO or SDM_DISK_FULL of the *sync* that

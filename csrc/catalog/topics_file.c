@@ -5,6 +5,7 @@
 **   limited NAME VALUE             (version 3, which is written only if there are such lines or inherited configs)
 **   topic NAME ID PARTITIONS live|deleted
 **     [inherited] CONFIG VALUE
+**     earlier PARTITIONER PARTITIONS
 **   checksum <16 hex digits: XXH3-64 of every byte before this line>
 **
 ** Every line ends with a newline and the checksum is the last one. The text is read line by line and nothing in it is trusted before the
@@ -112,6 +113,14 @@ static int take_limited(parser *p, char *rest) {
   return sdm_config_decode_line(&p->file.defaults.limited, name, rest) < 0 ? bad(p, sdm_errmsg()) : 0;
 }
 
+static int take_earlier(parser *p, char *rest) {
+  const char *name = take_word(&rest);
+  int32_t count;
+  sdm_topic_entry *e = p->file.count > 0 ? p->file.entries[p->file.count - 1] : NULL;
+  bool valid = e && rest && parse_count(rest, &count) && count <= e->partitions;
+  return valid && sdm_partitionings_decode(&e->earlier, name, count) ? 0 : bad(p, "bad earlier partitioning");
+}
+
 static int take_default(parser *p, char *rest) {
   sdm_saved_defaults *d = &p->file.defaults;
   sdm_options options;
@@ -153,6 +162,7 @@ static int take_any(parser *p) {
   if (p->has_defaults && strncmp(p->copy, "default ", 8) == 0) return take_default(p, p->copy + 8);
   if (p->has_inheritance && strncmp(p->copy, "limited ", 8) == 0) return take_limited(p, p->copy + 8);
   if (strncmp(p->copy, "topic ", 6) == 0) return take_topic(p, p->copy + 6);
+  if (strncmp(p->copy, SDM_EARLIER_LINE, strlen(SDM_EARLIER_LINE)) == 0) return take_earlier(p, p->copy + strlen(SDM_EARLIER_LINE));
   if (strncmp(p->copy, "  ", 2) == 0) return take_config(p, p->copy + 2);
   if (strncmp(p->copy, "checksum ", 9) == 0) return take_checksum(p, p->copy + 9);
   return bad(p, "expected a topic, a config or the checksum");
@@ -183,7 +193,8 @@ static int encode_entry(const sdm_topic_entry *e, sdm_buf *out) {
   sdm_uuid_encode(&e->id, id);
   const char *state = e->state == SDM_TOPIC_LIVE ? " live\n" : " deleted\n";
   int rc = SDM_BUF_CONCAT(out, "topic ", e->name, " ", id, " ", sdm_decimal(count, e->partitions), state);
-  return rc < 0 ? rc : sdm_config_encode(&e->config, out, "  ");
+  if (rc == 0) rc = sdm_config_encode(&e->config, out, "  ");
+  return rc < 0 ? rc : sdm_partitionings_encode(&e->earlier, out);
 }
 
 static bool has_inheritance(const sdm_topics_file *f) {

@@ -4,6 +4,7 @@
 #ifndef SDM_CATALOG_TOPICS_FILE_H
 #define SDM_CATALOG_TOPICS_FILE_H
 
+#include "catalog/partitionings.h"
 #include "config/config.h"
 #include "format/checkpoint.h"
 
@@ -16,7 +17,12 @@ typedef struct sdm_topic_entry {
   int32_t partitions;
   sdm_topic_state state;
   sdm_config_set config;
+  sdm_partitionings earlier;
 } sdm_topic_entry;
+
+static inline sdm_partitioning sdm_topic_partitioning(const sdm_topic_entry *e) {
+  return (sdm_partitioning){sdm_config_partitioner(&e->config), e->partitions};
+}
 
 typedef struct sdm_saved_defaults {
   sdm_config_set configs;                 /* for every topic */

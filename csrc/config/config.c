@@ -27,12 +27,13 @@ static const sdm_word COMPRESSION_TYPES[] = {
   { "snappy", SDM_CODEC_SNAPPY }, { "gzip", SDM_CODEC_GZIP }, { "producer", SDM_COMPRESSION_PRODUCER }, { NULL, 0 },
 };
 static const sdm_word TIMESTAMP_TYPES[] = { { "CreateTime", 0 }, { "LogAppendTime", 1 }, { NULL, 0 } };
+static const sdm_word PARTITIONERS[] = { { "murmur2", SDM_MURMUR2 }, { "crc32", SDM_CRC32 }, { "fnv1a", SDM_FNV1A }, { NULL, 0 } };
 
 enum row {
   CLEANUP_POLICY, COMPRESSION_GZIP_LEVEL, COMPRESSION_LZ4_LEVEL, COMPRESSION_TYPE, COMPRESSION_ZSTD_LEVEL, DELETE_RETENTION_MS,
   FILE_DELETE_DELAY_MS, FLUSH_MESSAGES, FLUSH_MS, INDEX_INTERVAL_BYTES, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES,
   MESSAGE_TIMESTAMP_AFTER_MAX_MS, MESSAGE_TIMESTAMP_BEFORE_MAX_MS, MESSAGE_TIMESTAMP_TYPE, MIN_CLEANABLE_DIRTY_RATIO,
-  MIN_COMPACTION_LAG_MS, POLICY_INTERVAL_MS, POLICY_SCRIPT, PREALLOCATE, REMOTE_LOG_COPY_DISABLE, REMOTE_LOG_DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE,
+  MIN_COMPACTION_LAG_MS, PARTITIONER, POLICY_INTERVAL_MS, POLICY_SCRIPT, PREALLOCATE, REMOTE_LOG_COPY_DISABLE, REMOTE_LOG_DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE,
   RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_INDEX_BYTES, SEGMENT_JITTER_MS, SEGMENT_MS,
   ROWS
 };
@@ -58,6 +59,7 @@ static const sdm_rule RULES[] = {
   WORD("message.timestamp.type", 0, TIMESTAMP_TYPES),
   { "min.cleanable.dirty.ratio", SDM_RULE_DOUBLE, SDM_UNIT_NONE, 0, 0, 0, 0.5, 1, NULL, false },
   INT("min.compaction.lag.ms", MS, 0, 0, FOREVER),
+  WORD("partitioner", SDM_MURMUR2, PARTITIONERS),
   INT("policy.interval.ms", MS, 3600000, 1, FOREVER),
   { "policy.script", SDM_RULE_SCRIPT, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
   { "preallocate", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
@@ -136,7 +138,7 @@ static int apply_one(sdm_config_set *set, unsigned *seen, const sdm_setting *s, 
   const sdm_synonym *synonym = is_default ? sdm_synonym_find(s->name) : NULL;
   ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : s->name);
   if (i < 0) return refuse_unknown(s->name);
-  if (is_default && i == REMOTE_STORAGE_ENABLE) return sdm_fail(SDM_MISUSE, "config '%s': it has no default; set it for each topic", RULES[i].name);
+  if (is_default && (i == REMOTE_STORAGE_ENABLE || i == PARTITIONER)) return sdm_fail(SDM_MISUSE, "config '%s': it has no default; set it for each topic", RULES[i].name);
   sdm_rule rule = RULES[i];
   if (synonym) rule.name = synonym->name;
   if (synonym && i == RETENTION_MS) rule.min = INT64_MIN;        /* A broker takes any negative time as unlimited. */
@@ -188,6 +190,8 @@ int sdm_config_reset(sdm_config_set *set, const char *name) {
   if (i == POLICY_SCRIPT) *set->policy_script = '\0';
   return 0;
 }
+
+sdm_partitioner sdm_config_partitioner(const sdm_config_set *topic) { return (sdm_partitioner)topic->integer[PARTITIONER]; }
 
 bool sdm_config_is_tiered(const sdm_config_set *topic) { return topic->integer[REMOTE_STORAGE_ENABLE] != 0; }
 

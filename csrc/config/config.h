@@ -7,11 +7,12 @@
 #define SDM_CONFIG_CONFIG_H
 
 #include "base/buf.h"
+#include "base/partitioner.h"
 #include "log/log_config.h"
 #include "remote/remote.h"
 #include "sediment.h"
 
-#define SDM_CONFIGS 31        /* rows of the table in config.c (checked there) */
+#define SDM_CONFIGS 32        /* rows of the table in config.c (checked there) */
 
 enum { SDM_PARTITIONS_MAX = 100000 };     /* of a topic */
 
@@ -49,6 +50,7 @@ void sdm_config_copy_compaction_lags(sdm_config_set *to, const sdm_config_set *f
 /* Typed effective values. Rules between configs are checked (min.compaction.lag.ms <= max.compaction.lag.ms): SDM_MISUSE. */
 int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *store, sdm_log_config *out);
 
+sdm_partitioner sdm_config_partitioner(const sdm_config_set *topic);
 bool sdm_config_is_tiered(const sdm_config_set *topic);
 int sdm_config_check_tiering(const sdm_log_config *c, bool was_enabled, bool has_url);       /* before a change of configs; SDM_MISUSE */
 

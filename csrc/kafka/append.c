@@ -41,7 +41,7 @@ static void note_delivery(sdk_append *a, const rd_kafka_message_t *m) {
 }
 
 void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaque) {
-  sdk_append *a = message->_private;
+  sdk_append *a = sdk_opaque_of(message);
   (void)rk, (void)opaque;
   a->under_way--;
   if (!message->err) note_delivery(a, message);
@@ -92,7 +92,7 @@ rd_kafka_resp_err_t sdk_produce(rd_kafka_t *producer, const char *topic, rd_kafk
     { .vtype = RD_KAFKA_VTYPE_KEY, .u.mem = { r->key_size < 0 ? NULL : (void *)(uintptr_t)r->key, r->key_size < 0 ? 0 : (size_t)r->key_size } },
     { .vtype = RD_KAFKA_VTYPE_VALUE, .u.mem = { r->value_size < 0 ? NULL : (void *)(uintptr_t)r->value, r->value_size < 0 ? 0 : (size_t)r->value_size } },
     { .vtype = RD_KAFKA_VTYPE_TIMESTAMP, .u.i64 = r->timestamp },
-    { .vtype = RD_KAFKA_VTYPE_OPAQUE, .u.ptr = opaque },
+    { .vtype = RD_KAFKA_VTYPE_OPAQUE, .u.ptr = (void *)((uintptr_t)opaque + r->partitioner) },
     { .vtype = RD_KAFKA_VTYPE_HEADERS, .u.headers = headers },
   };
   if (handle) vus[0] = (rd_kafka_vu_t){ .vtype = RD_KAFKA_VTYPE_RKT, .u.rkt = handle };

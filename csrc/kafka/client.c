@@ -8,7 +8,6 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/murmur2.h"
 #include "kafka/append.h"
 #include "kafka/fetching.h"
 #include "kafka/inner.h"
@@ -218,12 +217,12 @@ int32_t sdk_next_partition(sdk_client *c, int32_t partitions) {
   return (int32_t)(__atomic_fetch_add(&c->next_partition, 1, __ATOMIC_RELAXED) % (unsigned)partitions);
 }
 
-/* As a topic here does: murmur2 of the key, in turn without. May be called by librdkafka's threads. */
+/* As a topic here does: a hash of the key, in turn without. May be called by librdkafka's threads. */
 static int32_t choose(const rd_kafka_topic_t *rkt, const void *key, size_t size, int32_t partitions, void *topic_opaque, void *opaque) {
   sdk_client *c = topic_opaque;
-  (void)rkt, (void)opaque;
+  (void)rkt;
   if (partitions < 1) return RD_KAFKA_PARTITION_UA;
-  if (key) return sdm_key_partition(key, size, partitions);
+  if (key) return sdm_partition_of((sdm_partitioning){ (sdm_partitioner)((uintptr_t)opaque % SDK_TAGS), partitions }, key, size);
   return sdk_next_partition(c, partitions);
 }
 

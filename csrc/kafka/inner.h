@@ -93,6 +93,10 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
 void sdk_producer_stop(rd_kafka_t *rk);
 void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *client);        /* append.c: of those of append */
 
+/* The low bits of a message's opaque pointer carry its partitioner to the partitioner callback. */
+enum { SDK_TAGS = 4 };
+static inline void *sdk_opaque_of(const rd_kafka_message_t *m) { return (void *)((uintptr_t)m->_private / SDK_TAGS * SDK_TAGS); }
+
 /* append.c: hands a record to a producer, for the topic of that name, or of that handle, if there is one. */
 rd_kafka_resp_err_t sdk_produce(rd_kafka_t *producer, const char *topic, rd_kafka_topic_t *handle, const sdk_record *r, void *opaque);
 /* Whether its failure may go by what the producer was told of the topic some time ago: librdkafka keeps that for minutes, a refusal as well. */

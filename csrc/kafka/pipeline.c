@@ -59,7 +59,7 @@ static void reported(rd_kafka_t *rk, const rd_kafka_message_t *m, void *opaque) 
   p->bytes -= size_of(&record);
   (void)rk;
   p->under_way--;
-  *r = (sdk_report){ .number = (uint32_t)(uintptr_t)m->_private, .partition = m->partition, .offset = m->offset, .err = m->err };
+  *r = (sdk_report){ .number = (uint32_t)((uintptr_t)m->_private / SDK_TAGS), .partition = m->partition, .offset = m->offset, .err = m->err };
   if (!m->err) return;
   r->topic = name_of(p, rd_kafka_topic_name(m->rkt));
   r->maybe = rd_kafka_message_status(m) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
@@ -164,7 +164,7 @@ static rd_kafka_resp_err_t enqueue(sdk_pipeline *p, target *t, const sdk_record 
 
 /* What was acknowledged makes room. */
 static rd_kafka_resp_err_t produce(sdk_pipeline *p, target *t, const sdk_record *record, uint32_t number) {
-  void *opaque = (void *)(uintptr_t)number;
+  void *opaque = (void *)((uintptr_t)number * SDK_TAGS);
   rd_kafka_resp_err_t err = enqueue(p, t, record, opaque);
   if (err != RD_KAFKA_RESP_ERR__QUEUE_FULL) return err;
   rd_kafka_poll(p->client->pipeline_producer, 0);

@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/partitioner.h"
+
 typedef struct sdk_headers sdk_headers;   /* of a record; librdkafka's */
 
 typedef struct sdk_header {
@@ -22,6 +24,7 @@ typedef struct sdk_record {
   const void *key, *value;
   int64_t key_size, value_size;           /* -1: null */
   const sdk_headers *headers;             /* NULL: none */
+  sdm_partitioner partitioner;            /* for a record that is sent without a partition */
 } sdk_record;
 
 typedef struct sdk_place {                /* a partition, and an offset in it */

@@ -1,6 +1,5 @@
 /* topic:append and topic:append_batch. Records are copied by librdkafka before anything of Lua runs again. */
 #include "base/mem.h"
-#include "base/murmur2.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
 
@@ -49,13 +48,13 @@ static int copy_headers(const sdm_record *r, sdk_headers **out) {
   return rc;
 }
 
-int sdkl_record_of(const sdm_record *r, int32_t partition, sdk_record *out) {
+int sdkl_record_of(const sdkl_topic *t, const sdm_record *r, int32_t partition, sdk_record *out) {
   sdk_headers *headers = NULL;
   int rc = r->header_count > 0 ? copy_headers(r, &headers) : 0;
   if (rc < 0) return rc;
   *out = (sdk_record){
     .partition = partition == SDM_ANY_PARTITION ? SDK_ANY_PARTITION : partition, .timestamp = r->timestamp,
-    .key = r->key, .key_size = r->key_size, .value = r->value, .value_size = r->value_size, .headers = headers,
+    .key = r->key, .key_size = r->key_size, .value = r->value, .value_size = r->value_size, .headers = headers, .partitioner = t->partitioner,
   };
   return 0;
 }
@@ -66,9 +65,9 @@ size_t sdkl_size_limit(void *topic, sdm_codec codec) {
   return sdk_record_size_limit(t->store->client, t->name, (int)codec);
 }
 
-static int add(sdk_append *a, const sdm_record *r, int32_t partition) {
+static int add(const sdkl_topic *t, sdk_append *a, const sdm_record *r, int32_t partition) {
   sdk_record record;
-  int rc = sdkl_record_of(r, partition, &record);
+  int rc = sdkl_record_of(t, r, partition, &record);
   return rc < 0 ? rc : sdk_append_add(a, &record);
 }
 
@@ -110,7 +109,7 @@ int sdkl_topic_append(lua_State *L) {
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = sdkl_size_limit, .target = t };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (rc == 0) rc = begin(t, a, 0);
-  if (rc == 0) rc = add(a->append, &r, o.partition);
+  if (rc == 0) rc = add(t, a->append, &r, o.partition);
   if (rc == 0) rc = wait_for_reports(L, t->store, a, &done);
   int pushed = end(L, a, rc);
   if (rc < 0) return pushed;
@@ -128,7 +127,7 @@ static int choose(sdkl_topic *t, size_t count, int32_t *out) {
   for (size_t i = 0; n > 1 && i < count; i++) {
     const sdm_record *r = &t->gathered.records[i];
     if (r->key_size < 0) continue;
-    int32_t p = sdm_key_partition(r->key, (size_t)r->key_size, n);
+    int32_t p = sdm_partition_of((sdm_partitioning){ t->partitioner, n }, r->key, (size_t)r->key_size);
     if (found >= 0 && p != found) {
       return sdm_fail(SDM_INVALID_RECORD, "record %zu belongs to partition %d and one before it to %d; a batch goes to one partition: give partition=, or sort the records by it",
                       i + 1, p, found);
@@ -167,7 +166,7 @@ static int add_all(sdkl_topic *t, sdkl_append *a, size_t count, int32_t partitio
   int rc = check_all(t, count);
   if (rc == 0 && partition == SDM_ANY_PARTITION) rc = choose(t, count, &partition);
   for (size_t i = 0; rc == 0 && i < count; i++) {
-    rc = add(a->append, &t->gathered.records[i], partition);
+    rc = add(t, a->append, &t->gathered.records[i], partition);
     if (rc < 0 && i > 0) return sdk_fail_uncertain(rc);     /* earlier records are in flight */
   }
   return rc;

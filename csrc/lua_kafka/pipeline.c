@@ -14,7 +14,7 @@ int sdkl_begin(lua_State *L) {
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = true, .size_limit = sdkl_size_limit, .target = t };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (rc == 0) rc = sdkl_writable(t->store);
-  if (rc == 0) rc = sdkl_record_of(&r, o.partition, &record);
+  if (rc == 0) rc = sdkl_record_of(t, &r, o.partition, &record);
   if (rc == 0) rc = sdk_pipeline_add(t->store->client, t->name, &record, number);
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushinteger(L, (lua_Integer)sdk_pipeline_reports(t->store->client));

@@ -33,6 +33,7 @@ typedef struct sdkl_topic {
   char *name;                             /* NULL once it is closed */
   int32_t partitions;                     /* as it was last told, */
   int64_t counted_ms;                     /* and when */
+  sdm_partitioner partitioner;
   sdml_gathered gathered;
 } sdkl_topic;
 
@@ -100,6 +101,7 @@ void sdkl_open_reader(lua_State *L);
 void sdkl_close_readers(sdkl_store *s);
 int sdkl_topic_open(lua_State *L);                             /* core.topic_of, core.name, core.replicas, core.bounds */
 int sdkl_topic_name(lua_State *L);
+int sdkl_partitioner(lua_State *L);
 int sdkl_replicas(lua_State *L);
 int sdkl_store_of(lua_State *L);
 int sdkl_bounds(lua_State *L);
@@ -107,7 +109,7 @@ int sdkl_topic_append(lua_State *L);
 void sdkl_push_append_batch(lua_State *L);
 sdkl_topic *sdkl_timed_topic(lua_State *L, int64_t *now);      /* argument 1 as it is once the clock, which is the caller's function, was asked */
 size_t sdkl_size_limit(void *topic, sdm_codec codec);        /* sdk_record_size_limit of an sdkl_topic */
-int sdkl_record_of(const sdm_record *r, int32_t partition, sdk_record *out);   /* its headers are the caller's to hand over */
+int sdkl_record_of(const sdkl_topic *t, const sdm_record *r, int32_t partition, sdk_record *out);   /* its headers are the caller's to hand over */
 int sdkl_begin(lua_State *L);                                  /* pipeline.c: core.begin, core.reports, core.give_up */
 int sdkl_reports(lua_State *L);
 int sdkl_give_up(lua_State *L);

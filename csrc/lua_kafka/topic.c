@@ -72,6 +72,14 @@ int sdkl_topic_name(lua_State *L) {
   return 1;
 }
 
+/* core.partitioner(topic [, name]) -> the handle's partitioner, after setting it if a name is given */
+int sdkl_partitioner(lua_State *L) {
+  sdkl_topic *t = sdkl_topic_check(L, 1);
+  if (!lua_isnoneornil(L, 2)) t->partitioner = (sdm_partitioner)luaL_checkoption(L, 2, NULL, SDM_PARTITIONER_NAMES);
+  lua_pushstring(L, SDM_PARTITIONER_NAMES[t->partitioner]);
+  return 1;
+}
+
 /* core.store_of(topic) */
 int sdkl_store_of(lua_State *L) {
   sdkl_topic_check(L, 1);

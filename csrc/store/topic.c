@@ -1,13 +1,11 @@
-/* Topics: creation, configs, deletion, and which partition a record goes to. */
+/* Topics: creation, configs and deletion. */
 #include "store/topic.h"
 
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/murmur2.h"
 #include "catalog/new_partitions.h"
-#include "catalog/restore.h"
 #include "cleaner/policy.h"
 #include "log/write/write.h"
 #include "os/mapping.h"
@@ -36,6 +34,7 @@ static int take_entry(sdm_topic *t, const sdm_topic_entry *e) {
   if (rc == 0) rc = grow_logs(t, e->partitions);
   if (rc < 0) return rc;
   t->entry = *e;
+  t->partitioning = sdm_topic_partitioning(e);
   t->config = cfg;
   t->appender.log = NULL;
   t->generation = t->store->topics_generation;
@@ -96,8 +95,7 @@ int sdm_topic_partitions(sdm_topic *t) {
   return rc < 0 ? rc : t->entry.partitions;
 }
 
-/* After sdm_topic_check. */
-static int partition_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log **out) {
+int sdm_topic_checked_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log **out) {
   if (partition < 0 || partition >= t->entry.partitions) {
     return sdm_fail(SDM_UNKNOWN_PARTITION, "topic '%s' has no partition %d; it has %d, counted from 0", t->entry.name, partition, t->entry.partitions);
   }
@@ -117,13 +115,13 @@ static int partition_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log *
 
 int sdm_topic_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log **out) {
   int rc = sdm_topic_check(t);
-  return rc < 0 ? rc : partition_log(t, partition, now, out);
+  return rc < 0 ? rc : sdm_topic_checked_log(t, partition, now, out);
 }
 
 int sdm_topic_logs(sdm_topic *t, int64_t now, sdm_log *const **out) {
   sdm_log *l;
   int rc = sdm_topic_check(t);
-  for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) rc = partition_log(t, p, now, &l);
+  for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) rc = sdm_topic_checked_log(t, p, now, &l);
   *out = t->logs;
   return rc < 0 ? rc : t->entry.partitions;
 }
@@ -264,6 +262,21 @@ static int change_entry(sdm_store *s, const sdm_topic_entry *e, sdm_topic_entry 
   return sdm_fail(SDM_POLICY, "topic '%s' has %d partitions; the count cannot be reduced to %d", e->name, e->partitions, to->partitions);
 }
 
+/* An import's records were placed by another client, so they say nothing about our partitioner. */
+static bool has_own_records(const sdm_topic *t) {
+  for (int32_t p = 0; p < t->log_count; p++) {
+    const sdm_log *l = t->logs[p];
+    if (!l || atomic_load(&l->control->log_end) > atomic_load(&l->control->foreign_end)) return true;
+  }
+  return false;
+}
+
+static void remember_partitioning(const sdm_topic *t, const sdm_topic_entry *e, sdm_topic_entry *changed) {
+  sdm_partitioning old = sdm_topic_partitioning(e), new = sdm_topic_partitioning(changed);
+  bool rehashed = old.partitioner != new.partitioner && old.partitions > 1 && has_own_records(t);
+  if (old.partitions != new.partitions || rehashed) sdm_partitionings_add(&changed->earlier, old);
+}
+
 static int change_locked(sdm_topic *t, sdm_topic_entry *e, const sdm_settings *given, const char *const *reset, size_t reset_count, int64_t now) {
   sdm_store *s = t->store;
   sdm_topic_entry changed = *e;
@@ -271,6 +284,7 @@ static int change_locked(sdm_topic *t, sdm_topic_entry *e, const sdm_settings *g
   int rc = change_entry(s, e, &changed, given, reset, reset_count, &t->passed_defaults);
   if (rc < 0) return rc;
   if (memcmp(&changed, e, sizeof changed) == 0) return 0;
+  remember_partitioning(t, e, &changed);
   rc = grow_logs(t, changed.partitions);
   if (rc == 0) rc = sdm_new_partitions_make(s, &changed, e->partitions, changed.partitions, now, &made);
   if (rc == 0) rc = list_changed(s, e, &changed, &made);
@@ -324,7 +338,7 @@ static int open_defined(sdm_topic *t, const char *name, const sdm_settings *conf
 }
 
 /* A program that only consumes is not taken for the store's application. */
-static void enable_catch_up(sdm_topic *t, int64_t now) {
+void sdm_topic_enable_catch_up(sdm_topic *t, int64_t now) {
   t->catch_up_enabled = true;
   if (t->store->control && strcmp(t->entry.name, "__consumer_offsets") != 0) sdm_catch_up_enable(t->store, now);
 }
@@ -344,7 +358,7 @@ int sdm_topic_open_with(sdm_store *s, const char *name, const sdm_settings *conf
     sdm_topic_release(t);
     return rc;
   }
-  if (config) enable_catch_up(t, now);
+  if (config) sdm_topic_enable_catch_up(t, now);
   *out = t;
   return 0;
 }
@@ -462,124 +476,5 @@ int sdm_topic_flush_wait(sdm_topic *t, int32_t partition, uint64_t ticket, int64
   if (rc == 0) rc = flusher_of(t->store, &f);
   if (rc == 0) rc = sdm_flusher_wait(f, l, ticket, timeout_ms);
   if (rc == 1) *durable = atomic_load(&l->control->durable_end);
-  return rc;
-}
-
-/* ---- where a record goes ---- */
-
-static int32_t choose(sdm_topic *t, const sdm_record *r) {
-  int32_t n = t->entry.partitions;
-  if (n == 1) return 0;
-  if (r->key_size < 0) return (int32_t)(t->round_robin++ % (uint32_t)n);
-  return sdm_key_partition(r->key, (size_t)r->key_size, n);
-}
-
-static int choose_for_batch(sdm_topic *t, const sdm_record *records, size_t count, int32_t *out) {
-  int32_t n = t->entry.partitions, found = -1;
-  *out = 0;
-  if (n == 1 || count == 0) return 0;
-  for (size_t i = 0; i < count; i++) {
-    if (records[i].key_size < 0) continue;
-    int32_t p = sdm_key_partition(records[i].key, (size_t)records[i].key_size, n);
-    if (found >= 0 && p != found) {
-      return sdm_fail(SDM_INVALID_RECORD, "record %zu belongs to partition %d and one before it to %d; a batch goes to one partition: give partition=, or sort the records by it",
-                      i + 1, p, found);
-    }
-    found = p;
-  }
-  *out = found >= 0 ? found : (int32_t)(t->round_robin++ % (uint32_t)n);
-  return 0;
-}
-
-/* An import has put another folder in the place of the empty partition between being asked for and being appended to. */
-static bool replaced_meanwhile(sdm_log *l, int rc) { return rc == SDM_BUSY && sdm_log_is_replaced(l); }
-
-/* A durable record is of no use in a store that cannot be opened. The record was appended, so a failure is left for flush or close to report. */
-static void restore_metadata(sdm_topic *t, const sdm_log *l, int64_t now) {
-  if (now != t->metadata_checked_ms) sdm_store_restore_metadata(&t->store->env, l);
-  t->metadata_checked_ms = now;
-}
-
-__attribute__((noinline)) static int append_one(sdm_topic *t, const sdm_record *r, int32_t partition, const int64_t *only_at, unsigned flags, int64_t now,
-                                                int64_t *offset, int32_t *where) {
-  sdm_log *l;
-  int64_t last;
-  int rc = sdm_topic_check(t);
-  if (rc < 0) return rc;
-  if (partition == SDM_ANY_PARTITION) partition = choose(t, r);
-  if (!t->catch_up_enabled) enable_catch_up(t, now);
-  sdm_append a = {.records = r, .count = 1, .flags = flags, .scratch = &t->scratch, .only_at = only_at};
-  do {
-    if ((rc = partition_log(t, partition, now, &l)) < 0) return rc;
-    rc = sdm_log_append(l, &t->config, &a, now, offset, &last);
-  } while (replaced_meanwhile(l, rc));
-  if (rc == 0) *where = partition;
-  if (rc == 0 && flags & SDM_SYNC) restore_metadata(t, l, now);
-  return rc;
-}
-
-__attribute__((noinline)) static bool prepare_appender(sdm_topic *t, sdm_log *l, int64_t timestamp, int64_t now) {
-  sdm_store_saw(t->store, now);
-  return l && l->writable && t->catch_up_enabled && sdm_appender_prepare(&t->appender, l, &t->config, timestamp, now);
-}
-
-static inline bool is_current(const sdm_topic *t) {
-  const sdm_store *s = t->store;
-  return s->fork_count == sdm_fork_count() && !atomic_load_explicit(&s->closed, memory_order_relaxed) && t->generation == sdm_store_generation(s);
-}
-
-/* As sdm_appender_append, for a handle that is up to date. It may choose the partition even if it declines. */
-static inline int64_t append_short(sdm_topic *t, const sdm_record *r, int32_t *partition, int64_t only_at, int64_t now) {
-  sdm_appender *a = &t->appender;
-  if (r->header_count != 0 || !is_current(t)) return SDM_DECLINED;
-  if (*partition == SDM_ANY_PARTITION) *partition = choose(t, r);
-  if ((uint32_t)*partition >= (uint32_t)t->entry.partitions) return SDM_DECLINED;
-  sdm_log *l = t->logs[*partition];
-  bool prepared = l && a->log == l && a->now == now && a->timestamp == r->timestamp;
-  return prepared || prepare_appender(t, l, r->timestamp, now) ? sdm_appender_append(a, r, only_at) : SDM_DECLINED;
-}
-
-int sdm_topic_append(sdm_topic *t, const sdm_record *r, int32_t partition, unsigned flags, int64_t now, int64_t *offset, int32_t *where) {
-  int64_t at = flags ? SDM_DECLINED : append_short(t, r, &partition, SDM_ANY_END, now);
-  if (at < 0) return at == SDM_DECLINED ? append_one(t, r, partition, NULL, flags, now, offset, where) : (int)at;
-  *offset = at;
-  *where = partition;
-  return 0;
-}
-
-__attribute__((noinline)) static int64_t append_anywhere(sdm_topic *t, const sdm_record *r, int32_t *where) {
-  int64_t offset = 0;
-  int rc = sdm_topic_append(t, r, SDM_ANY_PARTITION, 0, r->timestamp, &offset, where);
-  return rc < 0 ? rc : offset;
-}
-
-int64_t sdm_topic_append_now(sdm_topic *t, const sdm_record *r, int32_t *where) {
-  sdm_appender *a = &t->appender;
-  if (t->entry.partitions != 1 || !a->log || a->now != r->timestamp || a->timestamp != r->timestamp || !is_current(t)) return append_anywhere(t, r, where);
-  *where = 0;
-  int64_t offset = sdm_appender_append(a, r, SDM_ANY_END);
-  return offset == SDM_DECLINED ? append_anywhere(t, r, where) : offset;
-}
-
-int sdm_topic_append_if(sdm_topic *t, const sdm_record *r, int32_t partition, int64_t since, unsigned flags, int64_t now, int64_t *offset) {
-  int64_t rc = *offset = flags || since < 0 ? SDM_DECLINED : append_short(t, r, &partition, since, now);
-  if (rc == SDM_DECLINED) rc = append_one(t, r, partition, &since, flags, now, offset, &partition);
-  return rc >= 0 ? 1 : rc == SDM_BUSY ? 0 : (int)rc;
-}
-
-int sdm_topic_append_batch(sdm_topic *t, const sdm_record *records, size_t count, int32_t partition, sdm_codec codec, unsigned flags, int64_t now,
-                           int64_t *first, int64_t *last, int32_t *where) {
-  sdm_log *l;
-  int rc = sdm_topic_check(t);
-  if (rc == 0 && partition == SDM_ANY_PARTITION) rc = choose_for_batch(t, records, count, &partition);
-  if (rc < 0) return rc;
-  if (!t->catch_up_enabled) enable_catch_up(t, now);
-  sdm_append a = {.records = records, .count = count, .own_batch = true, .codec = codec, .flags = flags, .scratch = &t->scratch};
-  do {
-    if ((rc = partition_log(t, partition, now, &l)) < 0) return rc;
-    rc = sdm_log_append(l, &t->config, &a, now, first, last);
-  } while (replaced_meanwhile(l, rc));
-  if (rc == 0) *where = partition;
-  if (rc == 0 && flags & SDM_SYNC) restore_metadata(t, l, now);
   return rc;
 }

@@ -8,6 +8,7 @@
 struct sdm_topic {
   sdm_store *store;
   sdm_topic_entry entry;                   /* as of `generation` */
+  sdm_partitioning partitioning;           /* of that entry */
   sdm_log_config config;                   /* effective */
   sdm_config_set passed_defaults;          /* of the program that opened it */
   uint64_t generation;                     /* of the topics file */
@@ -25,6 +26,11 @@ int sdm_topic_open_with(sdm_store *s, const char *name, const sdm_settings *conf
 
 /* Before each operation: closed, forked, deleted; configs that others changed are taken over. */
 int sdm_topic_check(sdm_topic *t);
+
+/* As sdm_topic_log, after sdm_topic_check. */
+int sdm_topic_checked_log(sdm_topic *t, int32_t partition, int64_t now, sdm_log **out);
+
+void sdm_topic_enable_catch_up(sdm_topic *t, int64_t now);
 
 /* Appends if the records from offset `since` on are all in the append buffer and have other keys, which is checked under the append lock.
 ** Returns 1 and the offset, 0 if nothing was appended, or an error. */

@@ -21,7 +21,7 @@ local state_table = {}
 ---@param options table already checked
 ---@return sediment.table?, string?, string?
 function state_table.open_over(log, host, store, name, options)
-  local topic, message, code = store:topic(name)
+  local topic, message, code = (log.open_topic or store.topic)(store, name)
   if code == "unknown_topic" then
     message = "there is no topic '" .. name .. "'; create it with store:topic(name, {})"
   end

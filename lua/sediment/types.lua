@@ -357,7 +357,7 @@ local topic = {}
 ---@class sediment.append_options
 ---@field timestamp? integer milliseconds since the epoch; default: the store's clock; -1: none
 ---@field headers? { [1]: string, [2]: string? }[]|table<string, string|number|(string|number)[]> pairs, or values by name
----@field partition? integer default: by the key's murmur2 as Kafka does; in turn for records without key
+---@field partition? integer default: by the topic's partitioner; in turn for records without key
 ---@field sync? boolean survive the loss of power on return
 
 ---Appends a record. On return every process can read it and it survives the death of any process; with sync=true, or after

@@ -38,6 +38,16 @@ TEST(tells_offsets_and_partition) {
   mock_end(&m);
 }
 
+TEST(has_the_partitioners_of_librdkafka) {
+  for (uint32_t key = 0; key < 5000; key++) {
+    uint64_t bytes = key * 0x9e3779b97f4a7c15u;
+    size_t size = key % 9;
+    int32_t n = (int32_t)(key % 50 + 1);
+    CHECK_INT(sdm_partition_of((sdm_partitioning){ SDM_CRC32, n }, &bytes, size), rd_kafka_msg_partitioner_consistent(NULL, &bytes, size, n, NULL, NULL));
+    CHECK_INT(sdm_partition_of((sdm_partitioning){ SDM_FNV1A, n }, &bytes, size), rd_kafka_msg_partitioner_fnv1a(NULL, &bytes, size, n, NULL, NULL));
+  }
+}
+
 TEST(chooses_partitions_as_a_topic_here_does) {
   mock m;
   sdk_appended done;

@@ -1,9 +1,9 @@
 /* The module's functions for both kinds of state table. */
 #include "base/clock.h"
-#include "base/murmur2.h"
 #include "lua/table/map.h"
 #include "os/thread.h"
 #include "store/table/append.h"
+#include "store/topic.h"
 
 /* core.table_append(topic, key, value, options, since, map)
 **   -> offset, partition, timestamp, log start    without a map
@@ -45,9 +45,22 @@ static int table_append(lua_State *L) {
 static int partition_of(lua_State *L) {
   size_t size;
   const char *key = luaL_checklstring(L, 2, &size);
-  int count = sdm_topic_partitions(sdml_topic_check(L, 1)->topic);
-  if (count < 0) return sdml_fail(L, count);
-  sdml_pushint(L, sdm_key_partition(key, size, count));
+  sdm_topic *topic = sdml_topic_check(L, 1)->topic;
+  int rc = sdm_topic_check(topic);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, sdm_partition_of(topic->partitioning, key, size));
+  return 1;
+}
+
+/* core.key_partition(partitioner, key, count) -> partition */
+static int key_partition(lua_State *L) {
+  size_t size;
+  int partitioner = luaL_checkoption(L, 1, NULL, SDM_PARTITIONER_NAMES);
+  const char *key = luaL_checklstring(L, 2, &size);
+  int64_t count = sdml_int(L, 3, 3, "count");
+  luaL_argcheck(L, count >= 1 && count <= INT32_MAX, 3, "count: 1 or more partitions expected");
+  sdm_partitioning by = {(sdm_partitioner)partitioner, (int32_t)count};
+  sdml_pushint(L, sdm_partition_of(by, key, size));
   return 1;
 }
 
@@ -70,6 +83,7 @@ static int wall_ms(lua_State *L) {
 void sdml_open_tables(lua_State *L) {
   static const luaL_Reg functions[] = {{"table_append", table_append},
                                        {"partition_of", partition_of},
+                                       {"key_partition", key_partition},
                                        {"same_c_function", same_c_function},
                                        {"sleep_ms", sleep_ms},
                                        {"wall_ms", wall_ms},

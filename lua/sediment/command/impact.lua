@@ -1,4 +1,5 @@
 -- Describes what a change destroys. Nothing here fails: a corrupt topic must remain deletable.
+local call = require "sediment.admin.call"
 local offsets = require "sediment.offsets"
 local text = require "sediment.command.text"
 local tiering = require "sediment.admin.tiering"
@@ -185,7 +186,7 @@ local function of_alteration(store, step)
   if not is_empty then list[#list + 1] = remote_loss(topic, old, new) end
   if step.set.partitions and (has(old, "compact") or has(new, "compact")) then
     list[#list + 1] = "adding partitions to a compacted topic moves keys but not their records, "
-      .. "so old values and deleted keys can reappear"
+      .. "so consumers can read a key's old record after its new one"
   end
   for i, loss in ipairs(list) do list[i] = subject .. ": " .. loss end
   return list
@@ -196,10 +197,14 @@ end
 ---@param step table
 ---@return string[]
 function impact.step(store, step)
-  if step.kind == "alter" then return of_alteration(store, step) end
   if step.kind == "replace" then return impact.policy(store, step.name) end
   if step.kind == "delete" then return { "--delete deletes " .. impact.topic(store, step.name) } end
-  return {}
+  local list = step.kind == "alter" and of_alteration(store, step) or {}
+  if (step.given or step.set or {}).partitioner and not call.is_local(store) then
+    list[#list + 1] = ("topic '%s': a cluster does not store the partitioner; pass it to "
+      .. "store:topic in each program that writes"):format(step.name)
+  end
+  return list
 end
 
 return impact

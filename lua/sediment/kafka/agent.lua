@@ -110,6 +110,20 @@ function tasks.topic(name, method, ...)
   return topic[method](topic, ...)
 end
 
+--- As tasks.topic, with the partitioner of the program's handle.
+function tasks.handle(name, partitioner, method, ...)
+  local topic, message, code = topic_of(name)
+  if not topic then return nil, message, code end
+  core.partitioner(topic, partitioner or "murmur2")
+  return topic[method](topic, ...)
+end
+
+--- Returns the partitioner after the change.
+function tasks.alter(name, partitioner, ...)
+  local done, message, code = tasks.handle(name, partitioner, "alter", ...)
+  return done and core.partitioner(topics[name]), message, code
+end
+
 function tasks.bounds(name, p)
   local topic, message, code = topic_of(name)
   if not topic then return nil, message, code end

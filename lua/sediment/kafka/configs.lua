@@ -51,6 +51,7 @@ end
 function configs.texts(values)
   local texts = {}
   for name, value in pairs(values) do texts[name] = text_of(value) end
+  texts.partitioner = nil                 -- It belongs to the handle.
   return texts
 end
 

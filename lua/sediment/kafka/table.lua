@@ -21,6 +21,13 @@ local log = {
 --- `read_at`: when the table has read up to its position, by the monotonic clock; nil: it has just begun to.
 function log.bounds(topic, p, read_at) return deletions.bounds(topic, read_at, core.bounds(topic, p)) end
 
+--- The handle that a table reads and writes through.
+function log.open_topic(store, name)
+  local topic, message, code = store:topic(name)
+  if topic then core.partitioner(topic, (core.life(store).partitioners or {})[name]) end
+  return topic, message, code
+end
+
 -- -------------------------------------------------------------------------------------------------------- the last record of each key
 
 local Latest = {}

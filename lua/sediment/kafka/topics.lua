@@ -12,7 +12,17 @@ local topics = {}
 local function describe(topic)
   local described, message, code = core.describe(topic)
   if not described then return nil, message, code end
-  return configs.understand(described)
+  described = configs.understand(described)
+  local partitioner = core.partitioner(topic)
+  described.partitioner = { value = partitioner, source = partitioner == "murmur2" and "default" or "topic" }
+  return described
+end
+
+-- A broker cannot store the partitioner. Tables open their own handle, and take the one that was last set through their store.
+local function set_partitioner(topic, name)
+  local life = core.life(core.store_of(topic))
+  life.partitioners = life.partitioners or {}
+  life.partitioners[core.name(topic)] = core.partitioner(topic, name)
 end
 
 --- topic:describe() and topic:config(); described in sediment/types.lua.
@@ -33,12 +43,12 @@ end
 -- The topic's own configs as they are to be, as texts; whether that differs from what is.
 local function merge(described, set, reset)
   local own, differs = {}, false
+  described.partitioner = nil
   for name, config in pairs(described) do
     if config.source == "topic" then own[name] = config.value end
   end
   for name, value in pairs(set) do
-    differs = differs or own[name] ~= value
-    own[name] = value
+    if name ~= "partitioner" then own[name], differs = value, differs or own[name] ~= value end
   end
   for _, name in ipairs(reset) do
     differs = differs or own[name] ~= nil
@@ -119,7 +129,12 @@ function topics.alter(topic, config, names)
     if not described then return nil, message, code end
     check_names(described, set, reset)
   end
-  return change(topic, set, reset, partitions)
+  local done, message, code = change(topic, set, reset, partitions)
+  for _, name in ipairs(reset) do
+    if name == "partitioner" then set.partitioner = "murmur2" end
+  end
+  if done and set.partitioner then set_partitioner(topic, set.partitioner) end
+  return done, message, code
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- opening
@@ -166,6 +181,8 @@ function topics.open(store, name, config)
   topic, message, code, made = core.topic_of(store, name, "quick")
   if code == "unknown_topic" then topic, message, code, made = create(store, name, set, partitions, replication) end
   if not topic then return nil, message, code end
+  if set.partitioner then set_partitioner(topic, set.partitioner) end
+  set.partitioner = nil
   if made then return topic end
   local done = true
   if replication then done, message, code = topics.replicas(topic, replication) end

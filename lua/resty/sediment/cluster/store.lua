@@ -146,7 +146,7 @@ function Store:__tostring() return Store.__name .. " (" .. self.path .. ")" end
 
 --- Opens it; in init_by_lua* gives a handle that is opened in each worker.
 local function open(path, options)
-  local self = setmetatable({ path = path, options = options, closed = false }, Store)
+  local self = setmetatable({ path = path, options = options, closed = false, partitioners = {} }, Store)
   if phase.is_init() then
     kafka.check(path, options)
     return self

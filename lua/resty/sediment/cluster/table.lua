@@ -19,6 +19,12 @@ function log.map_open(topic)
   return snapshots.map_open_named(topic.store.writer, id, topic.name)
 end
 
+function log.open_topic(store, name)
+  local topic, message, code = store:topic(name)
+  if topic then topic.partitioner = store.partitioners[name] end
+  return topic, message, code
+end
+
 function log.life(store) return store end
 
 function log.bounds(topic, p, read_at)

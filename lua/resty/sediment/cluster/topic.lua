@@ -2,6 +2,7 @@
 local append_async = require "sediment.kafka.append_async"
 local all_partitions = require "sediment.all_partitions"
 local check = require "sediment.check"
+local kafka_configs = require "sediment.kafka.configs"
 local kafka_core = require "sediment.kafka.core"
 local follow = require "resty.sediment.follow"
 local handle = require "resty.sediment.handle"
@@ -23,8 +24,10 @@ local LARGE = 4 * 1024 * 1024             -- bytes; a broker rejects smaller rec
 
 -- `given`: the config it is made or changed with, when it is opened.
 local function new(store, name, given)
+  local partitioner = given and kafka_configs.read(given).partitioner
+  store.partitioners[name] = partitioner or store.partitioners[name]
   return setmetatable({
-    store = store, name = name, given = given,
+    store = store, name = name, given = given, partitioner = partitioner,
     is_owed = false, mistake = nil,       -- remembered.lua: it is to be opened yet; what is wrong with it
     writer = false,                       -- the topic that records are handed over to
   }, Topic)
@@ -56,18 +59,33 @@ local function writer_of(self, call)
   if not store then return nil, message, code end
   remembered.raise_mistake(self, 3)
   if not self.writer then self.writer, message, code = kafka_core.topic_of(store.writer, self.name, "known") end
+  if self.writer and self.partitioner then kafka_core.partitioner(self.writer, self.partitioner) end
   return self.writer, message, code
 end
 
-local ASKED = "earliest latest partitions offset_for_time config describe stats alter delete_records roll retain compact segments " ..
+local ASKED = "earliest latest partitions offset_for_time config describe stats delete_records roll retain compact segments " ..
   "explain erase"
 
 for name in ASKED:gmatch "%S+" do
   Topic[name] = function(self, ...)
     local errand, message, code = reachable(self, name)
     if not errand then return nil, message, code end
-    return relay(name, pcall(errand.ask, errand, "topic", self.name, name, ...))
+    return relay(name, pcall(errand.ask, errand, "handle", self.name, self.partitioner, name, ...))
   end
+end
+
+local function alter(self, errand, config, reset)
+  local partitioner, message, code = errand:ask("alter", self.name, self.partitioner, config, reset)
+  if not partitioner then return nil, message, code end
+  if partitioner ~= (self.partitioner or "murmur2") then self.store.partitioners[self.name] = partitioner end
+  self.partitioner = partitioner
+  return true
+end
+
+function Topic:alter(config, reset)
+  local errand, message, code = reachable(self, "alter")
+  if not errand then return nil, message, code end
+  return relay("alter", pcall(alter, self, errand, config, reset))
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ appends
@@ -116,8 +134,8 @@ local function timed(records, clock)
   return copies
 end
 
-local function append_batch(errand, name, records, options)
-  local first, last, code = errand:ask("topic", name, "append_batch", records, options)
+local function append_batch(errand, self, records, options)
+  local first, last, code = errand:ask("handle", self.name, self.partitioner, "append_batch", records, options)
   if first then return first, last end
   return nil, last == agents.LATE and appends.LATE or last, code
 end
@@ -126,7 +144,7 @@ function Topic:append_batch(records, options)
   local errand, message, code = reachable(self, "append_batch")
   if not errand then return nil, message, code end
   local clock = self.store.options and self.store.options.clock
-  return relay("append_batch", pcall(append_batch, errand, self.name, timed(records, clock), options))
+  return relay("append_batch", pcall(append_batch, errand, self, timed(records, clock), options))
 end
 
 -- What was begun is delivered, and told; then the log end.
