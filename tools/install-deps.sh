@@ -89,6 +89,8 @@ look_for_full() {
     have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
     have mvn || missing wish maven "fetches Kafka's jars"
     have python3 || missing need python3 "checks the broker's ports"
+    have kcat || missing wish kcat 'reads what the cluster specs have written'
+    have fincore || missing wish util-linux-extra 'fincore, which shows the page cache'
     have chromium || missing wish chromium 'renders the HTML report'
     have promtool || missing wish prometheus 'promtool, which tests the alert rules'
     have git || missing wish git 'installs the rock from a repository'

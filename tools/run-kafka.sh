@@ -18,14 +18,14 @@ part() {                                  # part NAME COMMAND...
     out=$TMPDIR/$lane.out began=$(date +%s)
     attend "$@" > "$out" 2>&1 < /dev/null
     status=$?
-    set -- $(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed$/\1 \2/p' "$out" | tail -n 1)
+    set -- $(sed -nE 's/^([0-9]+) passed, ([0-9]+) failed(, [0-9]+ skipped)?$/\1 \2/p' "$out" | tail -n 1)
     if [ $# -ne 2 ] || { [ "$status" -ne 0 ] && [ "$2" -eq 0 ]; }; then
         echo "$name: exit status $status" >> "$out"
         set -- 0 1
     fi
     echo "$1 $2" >> "$TMPDIR/results"
     printf '%s\n' "$(echo "== $name: $1 passed, $2 failed ($(($(date +%s) - began)) s)"
-        grep -vE '^[0-9]+ passed, [0-9]+ failed$' "$out")"
+        grep -vE '^[0-9]+ passed, [0-9]+ failed(, [0-9]+ skipped)?$' "$out")"
 }
 
 # Fetches the jars and compiles once, so that nothing below waits for it.
@@ -43,7 +43,7 @@ without_brokers() {
     part "stores of the specs" spec/kafka/leftovers $luas
 }
 
-# These run one at a time, so that their brokers never compete for a port.
+# These run one at a time, because each starts a JVM.
 with_brokers() {
     for lua in $luas; do
         part "brokers, $lua" spec/kafka/brokers "$lua"

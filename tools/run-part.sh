@@ -34,6 +34,15 @@ count() {
     [ $# -ge 3 ] && passed=$1 failed=$(($2 + $3)) skipped=${4:-0}
 }
 
+# Prints the reasons for the part's skips, except those that no installation can remove.
+missing_tools() {
+    if [ $status -eq 77 ]; then
+        tail -n 1 "$log"
+    else
+        awk '/^Pending -> / { getline name; getline reason; print name ": " reason }' "$log"
+    fi | grep -avE "LuaJIT's ffi|needs root|right to mount|/proc/|a disk|git history|to trace"
+}
+
 run_part() {                              # run_part PART KIND VARIANT COMMAND
     log=$logs/$1.log began=$(date +%s) passed=0 failed=0 skipped=0 faults=0 wrapper=''
     # ThreadSanitizer aborts at startup under wide address space randomization.
@@ -60,6 +69,11 @@ run_part() {                              # run_part PART KIND VARIANT COMMAND
         faults=$(sed -n 's/.* calls, \([0-9]*\) crash states.*/\1/p' "$log")
         faults=${faults:-$((passed + failed))}
         passed=$((failed == 0)) failed=$((failed != 0))
+    fi
+    if [ "${CI:-}" = true ] && [ "$skipped" -gt 0 ] && reasons=$(missing_tools); then
+        printf 'with CI=true, a missing tool is a failure:\n%s\n' "$reasons" >> "$log"
+        missing=$(printf '%s\n' "$reasons" | wc -l)
+        failed=$((failed + missing)) skipped=$((skipped - missing))
     fi
     record "$1" "$passed" "$failed" "$skipped" $(($(date +%s) - began)) "$faults"
 }

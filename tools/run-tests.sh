@@ -4,6 +4,7 @@
 #     [SUITE=quick|full|all] tools/run-tests.sh [PATTERN]
 # PATTERN (a shell pattern) selects the parts of any suite whose name contains it; =GROUP/NAME
 # selects exactly one. A part's output is in build/test-logs/GROUP/NAME.log.
+# With CI=true, a skip for a missing tool is a failure.
 # With TEST_FAIL_FAST=1, a part may stop at its first failed test.
 cd "$(dirname "$0")/.." || exit 1
 . tools/children.sh
@@ -39,7 +40,10 @@ install_dependencies() {
     case $only in tidy/*) return ;; esac
     [ -e tools/install-deps.sh ] || return 0    # make sabotage removes it from its copies.
     scope=test
-    if wanted full broker/contract; then scope=test-full; fi
+    case $only in
+    '') [ "$suite" = quick ] || scope=test-full ;;
+    *broker*) scope=test-full ;;
+    esac
     [ -n "$only" ] || echo 'checking dependencies'
     attend sh tools/install-deps.sh $scope && return
     echo 'required packages are missing' > "$logs/deps/install.log"

@@ -33,7 +33,7 @@ specs() {                                 # specs GROUP VARIANT FILE...
     group=$1 variant=$2
     shift 2
     for file; do
-        case $file in spec/kafka/*) continue ;; esac    # These need brokers: make kafka.
+        case $file in spec/kafka/*) continue ;; esac    # See on_broker.
         case $group:$file in luajit:spec/operations/report_spec.lua) continue ;; esac    # Slow.
         name=${file#spec/}
         (
@@ -44,20 +44,27 @@ specs() {                                 # specs GROUP VARIANT FILE...
     done
 }
 
+# Runs the specs that a script in spec/kafka/ lists, against brokers of its own.
+on_broker() {                             # on_broker SCRIPT LUA
+    if command -v javac > /dev/null && command -v mvn > /dev/null && pkg-config --exists rdkafka
+    then part "broker/$1_${2##*/}" cases '' '' "spec/kafka/$1 $2"
+    else check "broker/$1_${2##*/}" "echo 'needs a JDK, Maven and librdkafka'; exit 77"
+    fi
+}
+
 # The store of a failed run is kept outside the runner's temporary directory.
 kills='--seconds 6 --folder "$KEEP_DIR"'
 
 suite=full
+for script in cluster replicated copying contract; do
+    for lua in $lua54 $luajit; do on_broker $script "$lua"; done
+done
+on_broker nginx "$luajit"                 # The code under test runs in nginx, on LuaJIT.
 check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
 check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
 check install/rock_luajit "sh tools/check-install.sh rock $luajit"
 check install/git_lua5.4 "sh tools/check-install.sh git $lua54"
 check install/git_luajit "sh tools/check-install.sh git $luajit"
-if command -v javac > /dev/null && command -v mvn > /dev/null && pkg-config --exists rdkafka; then
-    part broker/contract cases '' '' "spec/kafka/contract $lua54 $luajit"
-else
-    check broker/contract "echo 'needs a JDK, Maven and librdkafka'; exit 77"
-fi
 for group in lua5.4 luajit; do
     part s3/$group cases '' '' "sh tools/s3-server.sh run sh tools/run-spec.sh $group spec/tiering"
 done

@@ -1,10 +1,15 @@
 # Sourced by the tools beside it that run a spec against real brokers: starts them, runs the spec on each Lua, ends them.
 #     against NODES SPECS [LUA...]       one spec, or more with blanks between
 # Specs find the brokers by SEDIMENT_BROKER, SEDIMENT_BROKER_DIR, SEDIMENT_CLUSTER (all nodes), SEDIMENT_CLASSPATH.
-# Ends with "N passed, N failed". The tree's module is used, built where librdkafka-dev is.
+# Ends with "N passed, N failed[, N skipped]". The tree's module is used, built where librdkafka-dev is.
 here=$(CDPATH= cd -- "$(dirname -- "$0")" && pwd)
 root=$(CDPATH= cd -- "$here/../.." && pwd)
-port=$((20000 + $$ % 300 * 30))                 # and, of each node, the two behind it
+# Each run locks a range of 30 ports, so that several can run at once.
+for port in $(seq 12000 30 14970); do
+    [ -e "/tmp/sediment-port-$port.lock" ] || : > "/tmp/sediment-port-$port.lock"
+    exec 7< "/tmp/sediment-port-$port.lock"
+    if flock -n 7; then break; fi
+done
 work=$(mktemp -d "${TMPDIR:-/tmp}/against.XXXXXX") || exit 1
 export SEDIMENT_BROKER="$here/broker" SEDIMENT_BROKER_DIR="$work/broker"
 
@@ -18,7 +23,7 @@ trap end EXIT
 trap 'exit 130' INT TERM HUP
 
 against() {
-    nodes=$1 specs=$2 passed=0 failed=0
+    nodes=$1 specs=$2 passed=0 failed=0 skipped=0
     shift 2
     "$SEDIMENT_BROKER" start "$SEDIMENT_BROKER_DIR" "$port" "$nodes" || exit 1
     SEDIMENT_CLUSTER=$(cat "$SEDIMENT_BROKER_DIR/servers") SEDIMENT_CLASSPATH=$("$here/referee" classpath) || exit 1
@@ -26,14 +31,14 @@ against() {
     for lua in ${*:-lua5.4 luajit}; do
         eval "$(sh "$root/tools/env.sh" "$lua")"
         (cd "$root" && SEDIMENT_LUA=$lua LUA_PATH="$root/spec/?.lua;$root/spec/support/?.lua;$LUA_PATH" \
-            timeout 600 busted --lua="$lua" --output=plainTerminal $specs) > "$work/out" 2>&1
+            timeout 800 busted --lua="$lua" --output=plainTerminal $specs) > "$work/out" 2>&1
         status=$?
-        set -- $(sed -nE 's,^([0-9]+) success(es)? / ([0-9]+) failures? / ([0-9]+) errors? .*$,\1 \3 \4,p' "$work/out" | tail -n 1)
-        if [ $# -ne 3 ]; then set -- 0 0 1; fi
-        if [ "$status" -ne 0 ] && [ $(($2 + $3)) -eq 0 ]; then set -- "$1" 0 1; fi
-        [ $(($2 + $3)) -eq 0 ] || { echo "$lua:"; cat "$work/out"; }
-        passed=$((passed + $1)) failed=$((failed + $2 + $3))
+        set -- $(sed -nE 's,^([0-9]+) success(es)? / ([0-9]+) failures? / ([0-9]+) errors? / ([0-9]+) pending.*$,\1 \3 \4 \5,p' "$work/out" | tail -n 1)
+        if [ $# -ne 4 ]; then set -- 0 0 1 0; fi
+        if [ "$status" -ne 0 ] && [ $(($2 + $3)) -eq 0 ]; then set -- "$1" 0 1 "$4"; fi
+        if [ $(($2 + $3)) -eq 0 ]; then grep -A 2 '^Pending -> ' "$work/out"; else echo "$lua:"; cat "$work/out"; fi
+        passed=$((passed + $1)) failed=$((failed + $2 + $3)) skipped=$((skipped + $4))
     done
-    echo "$passed passed, $failed failed"
+    echo "$passed passed, $failed failed$([ "$skipped" -eq 0 ] || echo ", $skipped skipped")"
     [ "$failed" -eq 0 ]
 }

@@ -20,7 +20,7 @@ local function overwrite(file, position, bytes)
 end
 
 describe("a preallocated segment", function()
-  local path, store, topic, used
+  local path, store, topic, used, copies
   local LOG = "/t-0/" .. disk.log(1)
 
   if not disk.exists "/proc/self/io" then return pending "needs /proc/self/io" end
@@ -28,13 +28,19 @@ describe("a preallocated segment", function()
     path, store, topic =
       support.begin { cleanup_policy = "compact", preallocate = true, segment_bytes = SEGMENT }
     assert(topic:append("a", "1") and topic:roll() and topic:append("b", "2") and topic:flush())
-    used = topic:segments()[2].size
+    used, copies = topic:segments()[2].size, {}
   end)
-  after_each(support.cleanup)
+  -- Kafka's dump tool, which spec/kafka/leftovers runs, rejects the zeros of a preallocated segment
+  -- until recovery has trimmed them.
+  after_each(function()
+    for _, copy in ipairs(copies) do support.open(copy) end
+    support.cleanup()
+  end)
 
   -- A copy of the open store. After a power failure, the control pages may be gone.
   local function crashed(power_failure)
     local copy = support.path()
+    copies[#copies + 1] = copy
     scripts.shell(("cp -r --sparse=always %s %s"):format(scripts.quote(path), scripts.quote(copy)))
     for _, directory in ipairs(power_failure and { "", "/t-0" } or {}) do
       assert(os.remove(copy .. directory .. "/sediment.control"))

@@ -14,10 +14,10 @@ describe("the test runner", function()
   after_each(function() scripts.remove(tree) end)
 
   -- Returns the closing line with the exit status, and the whole output.
-  local function run(parts, suite, only)
+  local function run(parts, suite, only, ci)
     disk.write(tree .. "/parts", table.concat(parts, "\n") .. "\n")
-    local output = scripts.shell(("SUITE=%s JOBS=2 sh '%s/tools/run-tests.sh' '%s' 2>&1; echo $?")
-      :format(suite or "quick", tree, only or ""))
+    local command = "CI=%s SUITE=%s JOBS=2 sh '%s/tools/run-tests.sh' '%s' 2>&1; echo $?"
+    local output = scripts.shell(command:format(ci or "", suite or "quick", tree, only or ""))
     return ("%s; exit %s"):format(output:match "([^\n]*)\n(%d+)\n$"), output
   end
 
@@ -31,6 +31,30 @@ describe("the test runner", function()
     assert.equal("6 passed, 0 failed, 9 skipped; exit 0", total)
     assert.matches("injected faults[^\n]*: 900\n", output)
     assert.matches("skipped tidy/c: no linter", output)
+  end)
+
+  it("fails with CI=true on a skip for a missing tool, but not for a limit of the host", function()
+    local function spec(reason)
+      return ([[cases|||printf 'Pending -> a @ 1\na case\na:1: %s\n%s\n']]):format(reason,
+        "2 successes / 0 failures / 0 errors / 1 pending : 1 seconds")
+    end
+    local total, output = run({
+      "quick|tidy/a|status|||echo no linter; exit 77",
+      "quick|lua/b|" .. spec "needs nginx",
+      "quick|lua/c|" .. spec "needs the right to mount",
+    }, nil, nil, "true")
+    assert.equal("4 passed, 2 failed, 1 skipped; exit 1", total)
+    assert.matches("FAILED lua/b.*a case: a:1: needs nginx", output)
+  end)
+
+  it("has a part for every spec that needs a broker", function()
+    local listed = ""
+    for script in scripts.shell "sh tools/test-parts.sh":gmatch "|broker/(%l+)_luajit|" do
+      listed = listed .. disk.read("spec/kafka/" .. script)
+    end
+    for _, spec in ipairs(disk.list("spec/kafka", "_spec.lua")) do
+      assert.truthy(listed:find("spec/kafka/" .. spec, 1, true), spec)
+    end
   end)
 
   for problem, part in pairs {
