@@ -141,6 +141,7 @@ static void rule(lua_State *L, const char *name, sdm_ruling *out) {
   lua_insert(L, -2);
   lua_call(L, 1, 2);
   out->verdict = verdict_at(L, -2);
+  sdml_policy_check_words(L, out->verdict != SDM_VERDICT_NONE);
   if (out->verdict != SDM_VERDICT_KEEP && !lua_isnil(L, -1)) luaL_error(L, "only \"keep\" can be returned with a count");
   out->versions = out->verdict == SDM_VERDICT_KEEP ? versions_at(L, -1) : 1;
 }

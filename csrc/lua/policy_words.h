@@ -9,4 +9,7 @@
 /* Call it in the sandbox before the script with this text runs. */
 void sdml_policy_guard_words(lua_State *L, const char *text, size_t size);
 
+/* Call it after each callback. Raises if an undefined name may be why there is no verdict. */
+void sdml_policy_check_words(lua_State *L, bool has_verdict);
+
 #endif

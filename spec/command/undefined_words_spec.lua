@@ -21,6 +21,14 @@ describe("an undefined word", function()
     ["local function f(p) return { retention_ms = p } end return { a = f(never) }"] = "never",
     ["return { a = settings }"] = "settings",
     ["return { a = { partitions = partitions } }"] = "partitions",
+    ["return { topics = { a = { ['cleanup.policy'] = compact } } }"] = "compact",
+    ["local t = {} for i = 1, 2 do t['a' .. i] = { retention_ms = never } end return t"] = "never",
+    ["local n, p = 2, compact return { a = { partitions = n, cleanup_policy = p } }"] = "compact",
+    ["local c = { keep = never } return { a = { retention_ms = c.keep } }"] = "never",
+    ["local c = {} c.retention_ms = never local t = { a = c } return t"] = "never",
+    ["local function f() return never end return { a = { retention_ms = (f()) } }"] = "never",
+    ["local c = {} for k, v in pairs { x = 1 } do end c['segment.ms'] = x return { a = c }"] = "x",
+    ["local d, c = { segment_ms = x }, {} for k, v in pairs(d) do c[k] = v end return {a=c}"] = "x",
   } do
     it("is an error in the topics file " .. source, function()
       local _, said, status = apply(source)
@@ -31,9 +39,8 @@ describe("an undefined word", function()
 
   for _, source in ipairs {
     "local job = { topics = { a = { cleanup_policy = word } } }",
-    "local job = { topics = { 't', word } }",
-    "local job = { topics = { 't' }, dead_letter = word }",
-    "local job = { topics = { 't' } } job.group = word",
+    "local job = { topics = { 't', a = word } }",
+    "local job = { topics = { a = {} } } job.topics.a.retention_ms = word",
     "local policy = word local job = { topics = { a = { cleanup_policy = policy } } }",
   } do
     it("is an error in the script " .. source, function()
@@ -45,6 +52,25 @@ describe("an undefined word", function()
     end)
   end
 
+  for _, source in ipairs {
+    "local job = { topics = { 't', word }, dead_letter = word } job.group = word",
+    "local o = { partitions = word } local job = { topics = { t = {} }, commit_every = o.n }",
+    "local o = { n = word } local job = { topics = { t = { partitions = o.n or 1 } } }",
+    "local function f(a, b) return { partitions = b } end local job = {topics={ t = f(word, 1) }}",
+    "local job = { topics = { t = { retention_ms = word == 'x' and 5 or nil } } }",
+  } do
+    it("is nil in the script " .. source, function()
+      commands.fill(1)
+      commands.write(source .. " job.on_record = function() print 'ran' end return job")
+      assert.same({ "ran\n", "", 0 }, { commands.run "-q" })
+    end)
+  end
+
+  it("is nil in a topics file, outside the configs", function()
+    assert.equal(0, select(3, apply "local v = VERBOSE print(v, OTHER) return { a = {} }"))
+    assert.equal(0, select(3, apply "return { topics = { b = {} }, owner = OWNER }"))
+  end)
+
   it("may be tested for", function()
     local tests = "local ngx = ngx n = (n or 0) + 2 if DEBUG then n = 9 end local _ = type(x) "
     assert.equal(0, select(3, apply(tests .. "return { t = { partitions = COUNT or n } }")))
@@ -55,25 +81,42 @@ describe("an undefined word", function()
     assert.same({ "nil\t0\n", "", 0 }, { commands.run "-q" })
   end)
 
-  local function retain(body)
-    assert(store:policy("p", "return { segment = function(s) " .. body .. " end }"))
+  local PREFIXES = {
+    ["return RULES[s.topic]"] = "local RULES = { t = keep }",
+    ["return LOADED"] = "local LOADED = X",
+  }
+  local function retain(body, prefix)
+    local script = "%s return { segment = function(s) %s end }"
+    assert(store:policy("p", script:format(prefix or "", body)))
     local topic = commands.fill(3, { policy_script = "p", retention_ms = 1 })
     topic:roll()
     support.now = support.now + 1000
     local _, message, code = topic:retain()
-    assert.equal(0, topic:earliest())
-    return code, message
+    return code, message, topic:earliest()
   end
 
   for _, body in ipairs {
     "return keep", "return s.size > 0 and keep or nil", "return HOLD",
-    "if s.state == dirty then return 'keep' end",
+    "return s.size == 0 and keep or s.size > 0 and keep or 'delete'", "return (HOLD)",
+    "local v = HOLD local w = v return w", "return RULES[s.topic]", "return LOADED",
+    "local function f() return HOLD end local v = f() return v", "return HOLD, 2 --[[ HOLD = 1 ]]",
   } do
     it("deletes nothing in the policy script " .. body, function()
-      local code, message = retain(body)
-      assert.equal("policy", code)
+      local code, message, start = retain(body, PREFIXES[body])
+      assert.same({ "policy", 0 }, { code, start })
       assert.matches("p:1: '%a+' is not defined", message)
     end)
+  end
+
+  for _, body in ipairs {
+    "local n = VERSIONS return 'keep', n or 1", "return 'keep', VERSIONS",
+    "if s.topic == ONLY then return 'keep' end", "local options = { limit = LIMIT }",
+    "local v = FORCE if v then return v end", "return s.size > 0 and FORCE or 'keep'",
+    "local function limit() return LIMIT end if s.size > (limit() or 1e9) then return 'keep' end",
+    "local o = { n = N } if s.size < 0 then return o.verdict, o.n end",
+    "local n = keep return 'keep', n", "return tostring(MODE) == 'hold' and 'keep' or nil",
+  } do
+    it("is nil in the policy script " .. body, function() assert.is_nil((retain(body))) end)
   end
 
   it("may be a policy script's own variable", function()

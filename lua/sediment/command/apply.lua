@@ -25,14 +25,6 @@ function apply.define(command)
   command:flag("--reset", "Reset configs that the file does not set to the store's defaults.")
 end
 
--- Definitions in a field `topics`, as a script for `run` has them: of a topic called so the values would be no tables.
-local function inner(given)
-  for name, value in pairs(type(given.topics) == "table" and given.topics or {}) do
-    if type(value) == "table" and not (value[1] and tostring(name):find "^cleanup.policy$") then return given.topics end
-  end
-  return given
-end
-
 -- The definitions of a file, or nil, message.
 local function definitions_of(path, read_configs)
   local given, chunk = script.evaluate(path)
@@ -41,7 +33,7 @@ local function definitions_of(path, read_configs)
     local loaded, message = script.load(path, nil, nil, read_configs)
     return loaded and loaded.definitions, message
   end
-  local list, message = script.definitions(inner(given), path, read_configs)
+  local list, message = script.definitions(script.topics_of(given), path, read_configs)
   return list, list or chunk .. ": " .. message
 end
 

@@ -64,6 +64,17 @@ local function environment(path, arguments, print_line)
   return env
 end
 
+--- The definitions in what a file has returned. They are in the field `topics` of a script, and may be in any other file; a topic that
+--- is called so has no tables as its values.
+function script.topics_of(given)
+  if type(given.on_record) == "function" then return given.topics end
+  local topics = type(given.topics) == "table" and given.topics or {}
+  for name, value in pairs(topics) do
+    if type(value) == "table" and not (value[1] and tostring(name):find "^cleanup.policy$") then return topics end
+  end
+  return given
+end
+
 --- Runs the file: the table that it returns, its chunk's name and its text. `arguments` are its `...`. nil, message.
 function script.evaluate(path, arguments, print_line)
   local source, why = read(path)
@@ -80,7 +91,8 @@ function script.evaluate(path, arguments, print_line)
   local reads = stop_watching()
   if not ok then return nil, result end
   if type(result) ~= "table" then return nil, ("%s: must return a table, got %s"):format(chunk, type(result)) end
-  local word = undefined.find(reads, source, type(result.on_record) == "function")
+  local topics = script.topics_of(result)
+  local word = undefined.find(reads, source, topics, topics ~= result)
   if word then
     local advice = word.name:find "^math%." and " in this Lua" or "; a string needs quotes"
     return nil, ("%s:%d: '%s' is not defined%s"):format(chunk, word.line, word.name, advice)
