@@ -112,7 +112,7 @@ end
 local function cause_of_removal(topic, r, latest, allow)
   if r.offset < ((allow.before or {})[r.partition] or 0) then return "retention" end
   if not allow.clean then return nil end
-  local age = allow.clean - r.written
+  local age = math.max(allow.clean - r.written, 0)
   local expired = topic.delete and topic.retention_ms >= 0 and age > topic.retention_ms
   if expired and r.offset < topic.starts[r.partition] then return "retention" end
   if not topic.compact then return nil end

@@ -32,7 +32,8 @@ steps.create = {
   weight = 1, creates = true,
   draw = function(r)
     local step = {
-      topic = draw.topic(r), process = draw.process(r), partitions = r:pick { 1, 1, 2, 3, 4 },
+      topic = draw.topic(r), process = draw.process(r),
+      partitions = r:sometimes("partitions", 0.9, r:int(2, 4)),
       policy = r:among("policy", { "compact", "compact,delete", "delete", "compact" }),
       tombstone_hours = r:pick { 0, 0, 24 }, retention_hours = r:pick { 2, 168, 168, false } or nil,
       segment_bytes = r:pick { 300, false } or nil, any_timestamp = r:chance(0.5) or nil,

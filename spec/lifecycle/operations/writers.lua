@@ -91,6 +91,21 @@ steps.append = {
   end,
 }
 
+--- Makes logs long enough for batches, segments and commits to end at different places.
+steps.load = {
+  weight = 3,
+  draw = function(r)
+    return { topic = draw.topic(r), process = draw.process(r), count = r:int(2, 12) }
+  end,
+  run = function(world, step, topic)
+    for i = 1, step.count or 2 do
+      local key = draw.KEYS[(i - 1) % #draw.KEYS + 1]
+      world:perform { op = "append", topic = topic.name, process = step.process, key = key }
+    end
+    world:tally "answered"
+  end,
+}
+
 steps.produce = {
   weight = 2,
   draw = function(r)
