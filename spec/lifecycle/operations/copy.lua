@@ -22,8 +22,8 @@ local function has_obstacle(world, copy, topic)
 end
 
 --- The target rejects records that are more than an hour ahead of the system clock.
-local function has_future_records(world, topic)
-  for _, r in ipairs(topic.any_timestamp and {} or topic.records) do
+local function has_future_records(world, copy, topic)
+  for _, r in ipairs(copy.any_timestamp and {} or topic.records) do
     if r.timestamp > world:time() + model.HOUR then return true end
   end
 end
@@ -71,7 +71,9 @@ steps.copy = {
   draw = function(r) return { topic = draw.topic(r), crash = draw.crash(r, 11) } end,
   run = function(world, step, topic)
     local path = "copy-" .. topic.name
-    local copy = world.outside[path] or { id = topic.id, restores = world.restores, read = {} }
+    local copy = world.outside[path] or {
+      id = topic.id, restores = world.restores, any_timestamp = topic.any_timestamp, read = {},
+    }
     world.outside[path] = copy
     if copy.started then
       local request = { path = path, topic = topic.name, partitions = topic.partitions }
@@ -80,7 +82,7 @@ steps.copy = {
       for _, r in ipairs(topic.removed) do copy.read[r.label] = true end
     end
     local obstacle = has_obstacle(world, copy, topic)
-    local justified = obstacle or has_future_records(world, topic)
+    local justified = obstacle or has_future_records(world, copy, topic)
     local done, why = world:command({ "copy", "store", topic.name, path }, justified, step.crash)
     copy.started = true
     if done then

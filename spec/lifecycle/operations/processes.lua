@@ -90,6 +90,14 @@ local function observe_writes(world, step, topic)
   model.promise(topic, step.key, step.value .. "." .. step.written)
 end
 
+--- A read-only handle cannot finish a swap of segments that a compaction has left half done.
+local function is_in_swap(world, step)
+  local justified = { not_found = step.compacting, io = step.compacting, busy = step.compacting }
+  if world:call("observer", "observe", { path = "store" }, justified) then return false end
+  world:count("events", "signals during a swap of segments")
+  return true
+end
+
 local function draw_victim(r)
   return {
     topic = draw.topic(r), key = draw.key(r), table = r:pick { "shared", "shared", "memory" },
@@ -104,6 +112,7 @@ steps.kill_writer = {
     start_victim(world, step, "KILL")
     world:kill(VICTIM)
     world:tally "killed"
+    if is_in_swap(world, step) then world:call(1, "roll", topic.name) end
     observe_writes(world, step, topic)
     world:perform { op = "compact", topic = topic.name } -- Later steps read a short log again.
   end,
@@ -126,8 +135,10 @@ steps.suspend_writer = {
     if not topic.compact then return "skipped" end
     world:call(PROBE, "roll", topic.name)
     local victim = start_victim(world, step, "STOP")
-    observe_writes(world, step, topic)
-    work_beside(world, topic)
+    if not is_in_swap(world, step) then
+      observe_writes(world, step, topic)
+      work_beside(world, topic)
+    end
     -- If a roll completes, the victim holds no partition, and at most the table's lock.
     world:send(PROBE, "roll", topic.name)
     local probe = world.workers[PROBE]
