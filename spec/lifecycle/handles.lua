@@ -1,6 +1,7 @@
 -- The state tables of the worker processes. A table stays open between steps, so it is usually
 -- behind the log when a step uses it.
 local model = require "lifecycle.model"
+local script = require "lifecycle.script"
 
 local handles = {}
 
@@ -12,6 +13,7 @@ local function indexed(handle)
   }
 end
 
+-- A read-only kind names its `writable` counterpart.
 local KINDS = {
   memory = {},
   shared = { options = { shared = true } },
@@ -19,12 +21,18 @@ local KINDS = {
   indexed = { options = indexed },
   json = { options = { format = "json", snapshot = "json" }, json = true },
   json_shared = { options = { format = "json", shared = true }, json = true },
-  readonly = { options = { snapshot = true }, readonly = true },
-  readonly_shared = { options = { shared = true }, readonly = true },
+  readonly = { options = { snapshot = true }, writable = "snapshot" },
+  readonly_shared = { options = { shared = true }, writable = "shared" },
 }
 
-handles.WRITABLE = { "memory", "shared", "snapshot", "indexed", "json", "json_shared" }
-handles.ALL = require("lifecycle.script").sorted_keys(KINDS)
+local NAMES = script.sorted_keys(KINDS)
+
+function handles.draw(r) return r:among("table", NAMES) end
+
+function handles.draw_writable(r)
+  local name = handles.draw(r)
+  return KINDS[name].writable or name
+end
 
 local function name_of(step) return step.topic .. "/" .. step.table end
 
@@ -35,7 +43,7 @@ function handles.open(worker, step)
     local kind = KINDS[step.table]
     handle = { json = kind.json }
     local options = type(kind.options) == "function" and kind.options(handle) or kind.options
-    handle.state = worker.must(worker.store(kind.readonly):table(step.topic, options))
+    handle.state = worker.must(worker.store(kind.writable ~= nil):table(step.topic, options))
     worker.tables[name_of(step)] = handle
   end
   return handle.state, handle

@@ -12,7 +12,7 @@ local STEPS = 60
 --- `without` is a set of operations to omit.
 function history.generate(seed, without)
   local r, urn = Random.new(seed), {}
-  local share = r:pick { 0.25, 0.5, 0.9 }
+  local share = r:pick { 0.15, 0.3, 0.5, 0.9 }
   for _, name in ipairs(script.sorted_keys(operations.steps)) do
     local operation = operations.steps[name]
     if operation.always or r:chance(share) then

@@ -29,7 +29,7 @@ if given.script then
 end
 
 local function print_counts(counts)
-  local row, total = "%-16s %9s %9s %9s %9s", {}
+  local row, total = "%-18s %9s %9s %9s %9s", {}
   local function print_row(name, c)
     print(row:format(name, c.answered or 0, c.failed or 0, c.killed or 0, c.skipped or 0))
   end

@@ -22,18 +22,15 @@ function Random:chance(p) return self:int(1, 1000) <= p * 1000 end
 function Random:pick(list) return list[self:int(1, #list)] end
 
 --- Picks from a subset of `list` that is fixed for the whole history (swarm testing). Histories
---- that omit features reach states that a mix of everything rarely does. `false` becomes nil.
+--- that omit features reach states that a mix of everything rarely does.
 function Random:among(name, list)
   local subset = self.subsets[name]
   if not subset then
     subset = {}
-    for _, item in ipairs(list) do
-      if self:chance(0.5) then subset[#subset + 1] = item end
-    end
-    if #subset == 0 then subset[1] = list[1] end
+    for i = 1, self:pick { 1, 2, 3, 2 * #list } do subset[i] = self:pick(list) end
     self.subsets[name] = subset
   end
-  return self:pick(subset) or nil
+  return self:pick(subset)
 end
 
 --- In half of the histories, returns `value` with probability p. Otherwise returns nil.

@@ -37,22 +37,40 @@ function remote.compact(worker, name)
 end
 
 steps.compact = {
-  weight = 5,
-  draw = function(r)
-    local step = draw_step(r)
-    step.twice = r:chance(0.4) or nil -- The second pass removes the tombstones that have expired.
-    return step
-  end,
+  weight = 3, draw = draw_step,
   run = function(world, step, topic)
-    for _ = 1, step.twice and 2 or 1 do
-      world.now = world.now + 1
-      if step.command then
-        world:command({ "compact", topic.name, "--roll", "--store", "store" }, not topic.compact)
-      else
-        world:call(step.process, "compact", topic.name, { policy = not topic.compact })
-      end
+    if step.command then
+      world:command({ "compact", topic.name, "--roll", "--store", "store" }, not topic.compact)
+    else
+      world:call(step.process, "compact", topic.name, { policy = not topic.compact })
     end
     world:observe(topic, { clean = world:time(clock_of(step)) })
+  end,
+}
+
+--- Lets the present tombstones expire.
+steps.expire_tombstones = {
+  weight = 4,
+  draw = function(r) return { topic = draw.topic(r) } end,
+  run = function(world, _, topic)
+    if not topic.compact then return "skipped" end
+    world:perform { op = "compact", topic = topic.name }
+    world:perform { op = "clock", hours = topic.tombstone_ms / model.HOUR }
+    world:perform { op = "compact", topic = topic.name }
+    world:tally "answered"
+  end,
+}
+
+--- Lets the records that are older than the clock expire.
+steps.expire_records = {
+  weight = 2,
+  draw = function(r) return { topic = draw.topic(r) } end,
+  run = function(world, _, topic)
+    if not topic.delete or topic.retention_ms < 0 then return "skipped" end
+    world:perform { op = "roll", topic = topic.name }
+    world:perform { op = "clock", hours = topic.retention_ms / model.HOUR + 1 }
+    world:perform { op = "maintain" }
+    world:tally "answered"
   end,
 }
 
@@ -62,7 +80,7 @@ function remote.maintain(worker)
 end
 
 steps.maintain = {
-  weight = 4, draw = draw_step,
+  weight = 3, draw = draw_step,
   run = function(world, step)
     if step.command then
       world:command { "maintain", "--store", "store" }

@@ -28,14 +28,14 @@ local function read_entry(world, step, topic)
 end
 
 local function draw_step(r)
-  return draw.keyed(r, { table = r:among("WRITABLE", handles.WRITABLE) })
+  return draw.keyed(r, { table = handles.draw_writable(r) })
 end
 
 steps.race = {
   weight = 3,
   draw = function(r)
     local step = draw_step(r)
-    step.rival, step.together = r:among("WRITABLE", handles.WRITABLE), r:chance(0.5) or nil
+    step.rival, step.together = handles.draw_writable(r), r:chance(0.5) or nil
     return step
   end,
   run = function(world, step, topic)

@@ -3,22 +3,13 @@ local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
 local model = require "lifecycle.model"
 
-local steps, remote = {}, {}
-
-function remote.grow_copy(worker, request)
-  worker.using(request.path, false, function(store)
-    local topic = store:topic(request.topic)
-    if topic and topic:partitions() < request.partitions then
-      worker.must(topic:alter { partitions = request.partitions })
-    end
-  end)
-end
+local steps = {}
 
 --- May the copy refuse to continue?
 local function has_obstacle(world, copy, topic)
   if copy.id ~= topic.id or copy.restores ~= world.restores then return true end
-  local lost = model.unread(topic, copy.read)
-  return copy.started and (lost.records or lost.deletions)
+  if copy.partitions < topic.partitions and not world:has_release "0.3.0" then return true end
+  return copy.started and model.unread(topic, copy.read).records
 end
 
 --- The target rejects records that are more than an hour ahead of the system clock.
@@ -32,9 +23,18 @@ local function content(r)
   return ("%d %s=%s at %.0f"):format(r.partition, r.key, r.value or "null", r.timestamp)
 end
 
---- The target has the source's records in order. It may also have those that the source has cleaned
---- since, as long as it missed no deletion.
-local function compare(topic, log)
+--- For a tombstone that the copy wrote itself: the source's last removed record of that key.
+local function repaired(topic, tombstone)
+  local last
+  for _, r in ipairs(tombstone.value and {} or topic.removed) do
+    local is_same_key = r.key == tombstone.key and r.partition == tombstone.partition
+    if is_same_key and (not last or last.offset < r.offset) then last = r end
+  end
+  return last
+end
+
+--- Returns the labels of the source's records that the target has, which must be in their order.
+local function match_records(topic, log)
   local sources, held, position = {}, {}, {}
   for _, list in ipairs { topic.removed, topic.records } do
     for _, r in ipairs(list) do
@@ -48,18 +48,25 @@ local function compare(topic, log)
       local follows = r.offset > (position[r.partition] or -1)
       if follows and (not match or match.cause and not r.cause) then match = r end
     end
-    if match then
-      held[match.label], position[match.partition] = true, match.offset
-    elseif copied.value then
-      fault("the copy has a record that its source lacks: %s", content(copied))
-    else -- The copy has added a tombstone for a deletion that it missed.
-      for _, r in ipairs(topic.removed) do
-        if r.key == copied.key and r.partition == copied.partition then held[r.label] = nil end
-      end
-    end
+    if match then position[match.partition] = match.offset end
+    match = match or repaired(topic, copied)
+    if not match then fault("the copy has a record that its source lacks: %s", content(copied)) end
+    held[match.label] = true
   end
+  return held
+end
+
+--- The target has the source's records. It may also have those that the source has cleaned since,
+--- as long as it missed no deletion.
+local function compare(topic, log)
+  local held, copied = match_records(topic, log), model.latest(log.records)
   for _, r in ipairs(topic.records) do
     if not held[r.label] then fault("the copy succeeded but lacks %s", r.label) end
+  end
+  for p, partition in pairs(model.latest(topic.records)) do
+    for key, r in pairs(partition) do
+      if copied[p][key].value ~= r.value then fault("the copy has replaced %s", r.label) end
+    end
   end
   local stale = model.missed_deletion(topic, held)
   if stale then fault("the copy succeeded but missed the deletion of %s", stale.label) end
@@ -72,15 +79,11 @@ steps.copy = {
   run = function(world, step, topic)
     local path = "copy-" .. topic.name
     local copy = world.outside[path] or {
-      id = topic.id, restores = world.restores, any_timestamp = topic.any_timestamp, read = {},
+      id = topic.id, restores = world.restores, any_timestamp = topic.any_timestamp,
+      partitions = topic.partitions, read = {},
     }
     world.outside[path] = copy
-    if copy.started then
-      local request = { path = path, topic = topic.name, partitions = topic.partitions }
-      world:call("observer", "grow_copy", request)
-    else
-      for _, r in ipairs(topic.removed) do copy.read[r.label] = true end
-    end
+    for _, r in ipairs(copy.started and {} or topic.removed) do copy.read[r.label] = true end
     local obstacle = has_obstacle(world, copy, topic)
     local justified = obstacle or has_future_records(world, copy, topic)
     local done, why = world:command({ "copy", "store", topic.name, path }, justified, step.crash)
@@ -95,4 +98,4 @@ steps.copy = {
   end,
 }
 
-return { steps = steps, remote = remote }
+return { steps = steps }

@@ -12,7 +12,7 @@ steps.erase = {
   weight = 2,
   draw = function(r)
     return draw.keyed(r, {
-      command = r:chance(0.3) or nil, unknown = r:chance(0.2) or nil, crash = draw.crash(r, 10),
+      command = r:chance(0.3) or nil, unknown = r:chance(0.3) or nil, crash = draw.crash(r, 10),
     })
   end,
   run = function(world, step, topic)

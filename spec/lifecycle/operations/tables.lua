@@ -30,15 +30,14 @@ function remote.read(worker, step)
   return { views = views, count = state:count() }
 end
 
-local function draw_table(r, kinds)
-  local kind = r:among(kinds, handles[kinds])
+local function draw_table(r, kind)
   return { topic = draw.topic(r), process = draw.process(r), table = kind }
 end
 
 steps.read = {
   weight = 8, always = true,
   draw = function(r)
-    local step = draw_table(r, "ALL")
+    local step = draw_table(r, handles.draw(r))
     step.crash = r:chance(0.3) and draw.crash(r, 7) or nil
     return step
   end,
@@ -59,7 +58,7 @@ steps.read = {
 
 steps.close_table = {
   weight = 3,
-  draw = function(r) return draw_table(r, "ALL") end,
+  draw = function(r) return draw_table(r, handles.draw(r)) end,
   run = handles.forget,
 }
 
@@ -90,7 +89,7 @@ local function write(world, step, topic)
 end
 
 local function draw_write(r)
-  local step = draw_table(r, "WRITABLE")
+  local step = draw_table(r, handles.draw_writable(r))
   step.key, step.crash = draw.key(r), r:chance(0.3) and draw.crash(r, 7) or nil
   return step
 end
@@ -126,7 +125,7 @@ end
 steps.delete_in_loop = {
   weight = 1,
   draw = function(r)
-    local step = draw_table(r, "WRITABLE")
+    local step = draw_table(r, handles.draw_writable(r))
     step.churn = r:chance(0.3) or nil
     return step
   end,

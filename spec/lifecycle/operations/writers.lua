@@ -65,7 +65,7 @@ steps.append = {
     local step = draw_write(r)
     step.process, step.async = draw.process(r), r:chance(0.1) or nil
     step.minutes = r:sometimes("timestamps", 0.4, r:pick { -3000, -10, 10, 10, 3000 })
-    step.malformed = r:sometimes("malformed", 0.1)
+    step.malformed = r:sometimes("malformed", 0.15)
     return step
   end,
   run = function(world, step, topic)
