@@ -22,6 +22,7 @@ typedef struct import {
   sdm_log_config config;
   sdm_staging staging;
   sdm_adopted adopted;
+  bool repartitions;                       /* the topic grows, and keys that it has placed may move */
 } import;
 
 static int find_entry(import *m, sdm_topic_entry *out, bool *found) {
@@ -47,6 +48,18 @@ static int check_empty(import *m, const sdm_topic_entry *e) {
   return sdm_fail(SDM_EXISTS, "partition %s-%d has already been written to: its log end offset is %lld; import into a new partition", m->topic, m->partition, (long long)end);
 }
 
+/* Whether the topic has placed records by its own partition count. Imported ones were placed by the source's. */
+static bool has_appended(import *m, const sdm_topic_entry *e) {
+  bool appended = false;
+  for (int32_t p = 0; !appended && p < e->partitions; p++) {
+    sdm_log *l;
+    if (sdm_store_log(m->store, e, p, m->now, &l) < 0) return true;
+    appended = atomic_load(&l->control->log_end) > atomic_load(&l->control->foreign_end);
+    sdm_log_unref(l);
+  }
+  return appended;
+}
+
 static int look(import *m) {
   sdm_topic_entry e = {0};
   bool found;
@@ -56,6 +69,7 @@ static int look(import *m) {
   sdm_mutex_unlock(&m->store->lock);
   m->opened = found && m->partition < e.partitions;
   m->id = e.id;
+  m->repartitions = rc == 0 && found && !m->opened && has_appended(m, &e);
   return rc == 0 && m->opened ? check_empty(m, &e) : rc;
 }
 
@@ -93,9 +107,12 @@ static int place_in_new_topic(import *m) {
 
 static int place_behind(import *m, sdm_topic_entry *e) {
   int32_t before = e->partitions;
+  sdm_partitionings earlier = e->earlier;
+  if (m->repartitions) sdm_partitionings_add(&e->earlier, sdm_topic_partitioning(e));
   e->partitions = m->partition + 1;
   int rc = place_with_those_before(m, e, before);
   if (rc < 0) e->partitions = before;
+  if (rc < 0) e->earlier = earlier;
   return rc;
 }
 

@@ -55,6 +55,8 @@ Store.metrics = lazy("sediment.metrics", "of")
 Store.consumer = lazy("sediment.consumer.backend", "open")
 Store.groups, Store.group, Store.delete_group = lazy(GROUPS, "names"), lazy(GROUPS, "describe"), lazy(GROUPS, "delete")
 Store.maintain = lazy(GROUPS, function(groups) return groups.maintaining(maintain) end)
+local import = Store.import
+Store.import = lazy("sediment.admin.partitioning", function(partitioning) return partitioning.importing(import) end)
 for _, name in ipairs { "explain", "erase" } do
   Topic[name] = lazy("sediment.admin.call", function(admin) return admin.topic_method(name) end)
 end

@@ -428,6 +428,7 @@ describe("import beside other processes", function()
           assert.equal(10, store:import("t", dir))
         end
         store:maintain()                                      -- takes the empty folder away that was replaced
+        os.remove(path .. "/recovery-point-offset-checkpoint.tmp")        -- of a kill while the store closed
         assert.equal("t-0", folders(path))
         assert.same({}, disk.list(path .. "/t-0", "sediment.deleted"))
         store:close()

@@ -177,6 +177,14 @@ describe("sediment copy and a cluster", function()
     copies("a", PATH)
   end)
 
+  it("warns that a cluster cannot store the partitioner, and recognizes it there", function()
+    local topic = folder("a"):topic(name, { partitions = 3, partitioner = "crc32" })
+    for i = 1, 100 do assert(topic:append("key" .. i, "v")) end
+    assert.matches("partitioner crc32, which a cluster cannot store", select(2, copies("a", PATH)))
+    copies(PATH, "b")
+    assert.equal("crc32", folder("b"):topic(name):config().partitioner)
+  end)
+
   it("rejects a cluster's topic that was recreated", function()
     local store = cluster()
     fill(store, 20, { retention_ms = -1 }, 1)

@@ -8,6 +8,7 @@ local ends = require "sediment.command.copy.ends"
 local groups = require "sediment.command.copy.groups"
 local Journal = require "sediment.command.copy.journal"
 local Partition = require "sediment.command.copy.partition"
+local partitioning = require "sediment.admin.partitioning"
 local Progress = require "sediment.command.progress"
 local text = require "sediment.command.text"
 
@@ -224,13 +225,39 @@ local function begin_partitions(self, config, times)
   return check_extra_partitions(self, #numbers, count)
 end
 
+-- A local source without a recognizable partitioner needs no warning: the target places new keys as the source does.
+local function source_partitioner(self, config)
+  local source = self.source
+  local is_local = source.store and not source.is_cluster
+  local own = is_local and must(source.topic:describe()).partitioner
+  if own and own.source == "topic" then return own.value end
+  if source.store and must(source:count()) == 1 then return nil end
+  local count = must(source.store and source:count() or self.target:count())
+  local name, warning = partitioning.recognize(partitioning.sample(source, must(source:numbers())), count, config.partitioner)
+  return name, not is_local and warning or nil
+end
+
+-- Whenever a partition receives its first records.
+local function match_partitioner(self, config)
+  if total(self, function(partition) return partition.state.count == 0 and partition:lag() or 0 end) == 0 then return end
+  local name, warning = source_partitioner(self, config)
+  if name then warning = partitioning.adopt(self.target.topic, name) end
+  if warning then
+    text.complain(NAME, "warning: " .. warning)
+  elseif name and name ~= config.partitioner then
+    text.complain(NAME, "set partitioner=" .. name .. ", which wrote the keys")
+  end
+end
+
 -- All that can be refused is, before anything is copied.
 local function begin(self)
   local config = must(self.target.topic:config())
   local times = keeps_times(config)
   if times then note_retention(self, config) end
   must(begin_partitions(self, config, times))
-  return groups.look(self.groups, self.target)
+  must(groups.look(self.groups, self.target))
+  match_partitioner(self, config)
+  return true
 end
 
 local function begin_and_work(self, given)

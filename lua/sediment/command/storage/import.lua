@@ -4,6 +4,7 @@ local call = require "sediment.admin.call"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
+local partitioning = require "sediment.admin.partitioning"
 local positions = require "sediment.admin.positions"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
@@ -35,6 +36,8 @@ function import.execute(given)
   if not stores.exists(given.directory) then return nil, "cannot open " .. given.directory end
   local p = given.partition or tonumber(given.directory:match "%-(%d%d?%d?%d?)/*$" or "0", 10)
   return stores.with(given, { create = not stores.exist(given) }, function(store)
+    local existing = store:topic(given.topic)
+    local before = existing and must(existing:config()).partitioner or "murmur2"
     local log_end, skipped, code = meter.run(given, function()
       local options = { partition = p, abort_open = given.abort_open }
       return store:import(given.topic, given.directory, options)
@@ -65,6 +68,12 @@ function import.execute(given)
         "skipped a partial write of " .. text.size(skipped) .. " at the end"
       )
     end
+    local warning = partitioning.after_import(topic, p)
+    local after = must(topic:config()).partitioner
+    if after ~= before then
+      text.complain("sediment import", "set partitioner=" .. after .. ", which wrote the keys")
+    end
+    if warning then text.complain("sediment import", "warning: " .. warning) end
     notices.expired(
       "sediment import",
       must(topic:config()),
