@@ -66,7 +66,7 @@ local REMOTE = {
 
 local function number(value)
   if value == math.floor(value) and math.abs(value) < 2^53 then return ("%d"):format(value) end
-  return ("%.15g"):format(value)
+  return (("%.15g"):format(value):gsub("[^0-9a-z+-]+", "."))      -- The locale may have a decimal comma.
 end
 
 local function head(lines, name, kind, help)

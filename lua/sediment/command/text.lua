@@ -17,7 +17,8 @@ function text.count(n, noun) return text.grouped(n) .. " " .. noun .. (n == 1 an
 
 --- A config's value: whole numbers without an exponent, and 2^63-1, "for ever", the same on both Luas; anything else as tostring has it.
 function text.value(value)
-  if type(value) ~= "number" or value % 1 ~= 0 then return tostring(value) end
+  if type(value) ~= "number" then return tostring(value) end
+  if value % 1 ~= 0 then return (tostring(value):gsub("[^0-9a-z+-]+", ".")) end      -- The locale may have a decimal comma.
   return value >= 2 ^ 63 - 1024 and "9223372036854775807" or ("%.0f"):format(value)
 end
 

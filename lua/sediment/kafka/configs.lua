@@ -22,7 +22,7 @@ end
 local function text_of(value)
   if type(value) ~= "number" then return tostring(value) end
   if math.type and math.type(value) == "integer" then return ("%d"):format(value) end
-  return (value % 1 == 0 and whole_text(value) or ("%.17g"):format(value))
+  return (value % 1 == 0 and whole_text(value) or ("%.17g"):format(value):gsub("[^0-9a-z+-]+", "."))
 end
 
 local function dotted(name) return type(name) == "string" and (name:gsub("_", ".")) end

@@ -1,5 +1,6 @@
 -- Converts between a record's bytes and the value that a table returns.
 local core = require "sediment.core"
+local json = require "sediment.table.json"
 local shown_key = require "sediment.table.shown_key"
 
 local codec = {}
@@ -34,50 +35,10 @@ local function decoder(topic, decode)
     if ok then return result end
     if type(result) ~= "table" then error(result, 0) end -- Memory errors skip the handler.
     if result.exact then error(result.failure, 0) end
-    local failure = result.failure:gsub("^.-sediment/table/codec%.lua:%d+: ", "")
+    local failure = result.failure:gsub("^.-sediment/table/%a+%.lua:%d+: ", "")
     error(("%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"):format(
       failure, topic, partition, offset, shown_key(key)), 0)
   end
-end
-
-local function loses_digits(value)
-  if type(value) == "number" then return tonumber(("%.14g"):format(value)) ~= value end
-  if type(value) ~= "table" then return false end
-  for key, item in next, value do
-    if loses_digits(item) or loses_digits(key) then return true end
-  end
-  return false
-end
-
-local function all_digits(number) return core.key(number) or ("%.17g"):format(number) end
-
--- lua-cjson rounds numbers to 14 digits, which would corrupt ids and microsecond timestamps.
-local function encode_exactly(json, value)
-  local text = json.encode(value) -- This also rejects cycles.
-  if not loses_digits(value) then return text end
-  if type(value) == "number" then return all_digits(value) end
-  local items, is_array, last = {}, text:sub(1, 1) == "[", 0
-  for key, item in next, value do
-    if not is_array then
-      local name = type(key) == "number" and all_digits(key) or key
-      items[#items + 1] = json.encode(name) .. ":" .. encode_exactly(json, item)
-    elseif type(key) == "number" then
-      last = math.max(last, key)
-    end
-  end
-  for i = 1, last do items[i] = encode_exactly(json, value[i]) end
-  return (is_array and "[%s]" or "{%s}"):format(table.concat(items, ","))
-end
-
-local tointeger = rawget(math, "tointeger")
-
--- lua-cjson returns floats, so on Lua 5.4 a stored 5 would print as "5.0".
-local function with_integers(value)
-  if type(value) == "number" then return math.abs(value) < 2 ^ 53 and tointeger(value) or value end
-  if type(value) == "table" then
-    for key, item in next, value do value[key] = with_integers(item) end
-  end
-  return value
 end
 
 ---@class sediment.table.codec
@@ -95,13 +56,8 @@ function codec.new(topic, options)
   end
   local found, cjson = pcall(require, "cjson")
   if not found then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
-  local json = cjson.new() -- The program's settings must not change what is stored.
-  if json.decode_array_with_array_mt then json.decode_array_with_array_mt(true) end
-  local function decode(text) return with_integers(json.decode(text)) end
-  return {
-    decode = decoder(topic, tointeger and decode or json.decode),
-    encode = function(value) return encode_exactly(json, value) end,
-  }
+  local decode, encode = json.new(cjson)
+  return { decode = decoder(topic, decode), encode = encode }
 end
 
 return codec

@@ -1,0 +1,258 @@
+-- JSON for `format = "json"`: a value that is decoded, edited and encoded keeps its other members.
+--
+-- Decoded values are lua-cjson's plain tables and numbers. What those cannot express is remembered
+-- beside them, for as long as they live: which tables are arrays, and how a number was written.
+local core = require "sediment.core"
+
+local json = {}
+
+local PLACEHOLDER = 1e14 -- See csrc/lua/table/json.c.
+local EXACT = 2 ^ 53
+local DEPTH_MAX, SPARSE_SAFE = 1000, 10 -- lua-cjson's defaults
+local ROUNDED = "cannot write %s exactly: it may be a rounded integer from a JSON value; leave " ..
+  "such a number in the table that it was decoded into, or store it as a string"
+
+local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
+
+---@class sediment.json.spelling
+---@field value number
+---@field text string
+
+---@type table<table, true>
+local arrays = setmetatable({}, { __mode = "k" })
+
+---@type table<table, table<any, sediment.json.spelling>> by table and key
+local spellings = setmetatable({}, { __mode = "k" })
+
+--- A copy of a rounded integer is indistinguishable from a float, and remembering each would take
+--- unbounded memory. This has their orders of magnitude.
+---@type table<number, true>
+local rounded = {}
+
+---@param number number
+---@return number
+local function magnitude(number) return math.floor(math.log(math.abs(number), 2)) end
+
+--- Whether different integers can have this value.
+---@param number number
+---@return boolean
+local function is_coarse(number)
+  if number > -EXACT and number < EXACT then return false end
+  return not (math_type and math_type(number) == "integer")
+end
+
+--- lua-cjson returns floats, so on Lua 5.4 a stored 5 would print as "5.0".
+---@param number number
+---@return number
+local function narrowed(number)
+  return tointeger and number > -EXACT and number < EXACT and tointeger(number) or number
+end
+
+---@param number number
+---@return string
+local function number_text(number)
+  return number == 0 and 1 / number < 0 and "-0" or core.number_text(number)
+end
+
+---@param cjson table
+---@param token string
+---@return number value
+---@return boolean is_standard false for extensions of lua-cjson, such as 0x10
+local function number_of(cjson, token)
+  local whole, point, fraction, rest = token:match "^(%-?%d+)(%.?)(%d*)(.*)$"
+  local exponent = rest == "" and "0" or rest and rest:match "^[eE]([+-]?%d+)$"
+  if not exponent then return cjson.decode(token), false end
+  local is_standard = not whole:find "^%-?0%d" and (point == "") == (fraction == "")
+  local integer = whole == token and math_type and tonumber(token)
+  if integer and math_type(integer) == "integer" then return integer, is_standard end
+  local shifted = math.max(-1e9, math.min(1e9, tonumber(exponent) or 0)) - #fraction
+  local value = cjson.decode(("%s%se%.0f"):format(whole, fraction, shifted))
+  if whole == token and is_coarse(value) and ("%.0f"):format(value) ~= token then
+    rounded[magnitude(value)] = true
+  end
+  return narrowed(value), is_standard
+end
+
+---@param cjson table
+---@param token string
+---@param parent table
+---@param key any
+---@return any
+local function from_token(cjson, token, parent, key)
+  if token:byte() == 91 then -- "["
+    local array = cjson.decode "[]"
+    if not getmetatable(array) then arrays[array] = true end
+    return array
+  end
+  local value, is_standard = number_of(cjson, token)
+  if is_standard and (is_coarse(value) or number_text(value) ~= token) then
+    spellings[parent] = spellings[parent] or {}
+    spellings[parent][key] = { value = value, text = token }
+  end
+  return value
+end
+
+--- Replaces the placeholders, and marks the arrays, which the program may empty.
+---@param cjson table
+---@param t table
+---@param tokens? string[]
+local function restore(cjson, t, tokens)
+  for key, item in next, t do
+    local kind = type(item)
+    if kind == "table" then
+      if item[1] ~= nil and not getmetatable(item) then arrays[item] = true end
+      restore(cjson, item, tokens)
+    elseif kind == "number" then
+      local token = tokens and item > PLACEHOLDER and tokens[item - PLACEHOLDER]
+      if token then
+        t[key] = from_token(cjson, token, t, key)
+      elseif tointeger then
+        t[key] = tointeger(item) or item
+      end
+    end
+  end
+end
+
+---@param cjson table
+---@param text string
+---@return any
+local function decode(cjson, text)
+  local prepared, tokens = core.json_prepare(text)
+  local ok, value = pcall(cjson.decode, prepared)
+  if not ok then
+    cjson.decode(text) -- Its error has the position in the original text.
+    error(value, 0)
+  end
+  local root = { value }
+  restore(cjson, root, tokens)
+  return root[1]
+end
+
+--- Finds the coarse numbers of a table by value, since the program may have moved them. If two
+--- integers have the same value, only their keys tell them apart.
+---@param t table
+---@return table<number, string|boolean> the text; for such a pair, whether both are still in place
+local function coarse_numbers(t)
+  local found, moved = {}, {}
+  for key, spelling in next, spellings[t] do
+    local value, text = spelling.value, spelling.text
+    found[value] = (found[value] or text) == text and text or true
+    moved[value] = moved[value] or rawget(t, key) ~= value
+  end
+  for value, text in next, found do
+    if text == true and moved[value] then found[value] = false end
+  end
+  return found
+end
+
+---@class sediment.json.encoder
+---@field cjson table
+---@field parts string[]
+---@field count integer
+---@field coarse table<table, table<number, string|boolean>>
+
+---@param e sediment.json.encoder
+---@param number number
+---@param parent? table
+---@param key any
+---@return string
+local function encode_number(e, number, parent, key)
+  local spelled = spellings[parent]
+  local spelling = spelled and spelled[key]
+  local text = spelling and spelling.value == number and spelling.text
+  if number ~= number then return e.cjson.encode(number) end
+  if not is_coarse(number) then return text or number_text(number) end
+  local known
+  if parent and spelled then
+    e.coarse[parent] = e.coarse[parent] or coarse_numbers(parent)
+    known = e.coarse[parent][number]
+  end
+  if type(known) == "string" then return known end
+  if known and text then return text end
+  if math.abs(number) == math.huge then return e.cjson.encode(number) end
+  if known ~= nil or rounded[magnitude(number)] then
+    error(ROUNDED:format(("%.0f"):format(number)), 0)
+  end
+  return number_text(number)
+end
+
+--- The length of a table that is written as an array, by lua-cjson's rules.
+---@param cjson table
+---@param t table
+---@return integer? length
+---@return boolean? is_proxy its items come from __index
+local function array_length(cjson, t)
+  local meta, last, count = getmetatable(t), 0, 0
+  local is_marked = meta ~= nil and meta == cjson.array_mt
+  if cjson.array_mt and type(meta) == "table" and meta.__len then return meta.__len(t), true end
+  for key in next, t do
+    if type(key) == "number" and key >= 1 and key % 1 == 0 then
+      last, count = key > last and key or last, count + 1
+    elseif not is_marked then
+      return nil
+    end
+  end
+  if last > SPARSE_SAFE and last > 2 * count then
+    error("Cannot serialise table: excessively sparse array", 0)
+  end
+  is_marked = is_marked or arrays[t] or meta ~= nil and meta == cjson.empty_array_mt
+  return (last > 0 or is_marked) and last or nil
+end
+
+---@param e sediment.json.encoder
+---@param text string
+local function add(e, text)
+  e.count = e.count + 1
+  e.parts[e.count] = text
+end
+
+---@param e sediment.json.encoder
+---@param value any
+---@param parent? table
+---@param key any
+---@param depth integer
+local function encode(e, value, parent, key, depth)
+  local cjson, kind = e.cjson, type(value)
+  if kind == "number" then return add(e, encode_number(e, value, parent, key)) end
+  if kind ~= "table" then return add(e, cjson.encode(value)) end
+  if depth > DEPTH_MAX then error(("Cannot serialise, excessive nesting (%d)"):format(depth), 0) end
+  local length, is_proxy = array_length(cjson, value)
+  if length then
+    add(e, "[")
+    for i = 1, length do
+      if i > 1 then add(e, ",") end
+      local item = rawget(value, i)
+      if is_proxy then item = value[i] end
+      encode(e, item, value, i, depth + 1)
+    end
+    return add(e, "]")
+  end
+  local separator = "{"
+  for name, item in next, value do
+    if type(name) ~= "string" and type(name) ~= "number" then
+      error("Cannot serialise " .. type(name) .. ": table key must be a number or string", 0)
+    end
+    add(e, separator)
+    add(e, cjson.encode(type(name) == "string" and name or encode_number(e, name)))
+    add(e, ":")
+    encode(e, item, value, name, depth + 1)
+    separator = ","
+  end
+  add(e, separator == "{" and "{}" or "}")
+end
+
+--- Both functions raise what they cannot convert.
+---@param module table lua-cjson
+---@return fun(text: string): any decode
+---@return fun(value: any): string encode
+function json.new(module)
+  local cjson = module.new() -- The program's settings must not change what is stored.
+  if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
+  return function(text) return decode(cjson, text) end, function(value)
+    local e = { cjson = cjson, parts = {}, count = 0, coarse = {} }
+    encode(e, value, nil, nil, 1)
+    return table.concat(e.parts)
+  end
+end
+
+return json

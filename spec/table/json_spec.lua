@@ -1,0 +1,123 @@
+-- format = "json": what a value keeps when it is read, edited and written back.
+local cjson = require "cjson"
+local disk = require "disk"
+local json = require "sediment.table.json"
+local scripts = require "scripts"
+local support = require "support"
+
+describe("a JSON value", function()
+  local decode, encode = json.new(cjson)
+  after_each(support.cleanup)
+
+  local MEMBERS = {
+    "[]", "{}", "[[],{},[[]]]", '{"a":[]}', "null", "[null,null]", "false", '"[] 1.5 \\" 2.0\\\\"',
+    "9007199254740992", "9007199254740993", "-9223372036854775808", "18446744073709551615",
+    "[1523456789012345679,1523456789012345680]", "100000000000001", "1" .. ("0"):rep(400),
+    "0.1", "-12.75", "0.30000000000000004", "0.10000000000000001", "3.14159265358979323846",
+    "1.0", "1.50", "1E2", "0.00001", "-0", "-0.0", "1e400", "-1e400", "1e-400", "1e300",
+  }
+
+  for _, shared in ipairs { false, true } do
+    it("keeps its other members with shared = " .. tostring(shared), function()
+      local topic, store = support.topic { cleanup_policy = "compact" }
+      for i, member in ipairs(MEMBERS) do topic:append(i, '[1,' .. member .. "]") end
+      local state = assert(store:table("t", { format = "json", shared = shared }))
+      for round = 2, 3 do
+        for i = 1, #MEMBERS do
+          local value = state:get(i)
+          value[1] = value[1] + 1
+          collectgarbage "step"
+          assert(state:put(i, value))
+        end
+        local texts = store:table "t"
+        for i, member in ipairs(MEMBERS) do
+          assert.equal("[" .. round .. "," .. member .. "]", texts:get(i))
+        end
+      end
+    end)
+  end
+
+  it("is made of plain numbers, tables and cjson.null", function()
+    local value = decode '[null, [ ], 2.50, 1e400, 9007199254740993, -1.25e1, 0x10, "1.5"]'
+    assert.same({ cjson.null, {}, 2.5, math.huge, 9007199254740993, -12.5, 16, "1.5" }, value)
+    assert.equal(cjson.null, value[1])
+    assert.equal(0.1, decode "0.1")
+  end)
+
+  it("stays an array when it is emptied, and takes new numbers", function()
+    local value = decode '[["a"],{"a":1},1.0,1e400]'
+    value[1][1], value[2].a, value[3], value[4] = nil, nil, 0.1 + 0.2, 1
+    assert.equal("[[],{},0.30000000000000004,1]", encode(value))
+  end)
+
+  it("keeps a large integer that moves within its table, and else fails", function()
+    local ids = decode "[1,18446744073709551615,28446744073709551615]"
+    table.remove(ids, 1)
+    assert.equal("[18446744073709551615,28446744073709551615]", encode(ids))
+    assert.error_matches(function() encode { ids[1] } end, "cannot write %d+ exactly")
+    assert.error_matches(function() encode(decode "18446744073709551615") end, "exactly")
+    ids = decode "[18446744073709551614,18446744073709551615]"
+    table.remove(ids, 1)
+    assert.error_matches(function() encode(ids) end, "exactly")
+  end)
+
+  it("is rejected if JSON cannot express it", function()
+    local cycle = {}
+    cycle[1] = cycle
+    for _, value in ipairs { cycle, { 0 / 0 }, { math.huge }, { [true] = 1 }, { [99] = 1 } } do
+      assert.error_matches(function() encode(value) end, "Cannot serialise")
+    end
+    for _, text in ipairs { "[1[]]", "[1.5.5]", "{[]:1}", "[-]", "[1e]", '["\\', "[1.5,", "" } do
+      assert.has_error(function() decode(text) end)
+    end
+  end)
+
+  it("is encoded in one pass, however deep", function()
+    local bytes, counting = 0, cjson.new()
+    local plain = counting.encode
+    function counting.encode(value)
+      local text = plain(value)
+      bytes = bytes + #text
+      return text
+    end
+    local value = { 0.1 + 0.2 }
+    for _ = 1, 900 do value = { value, "text" } end
+    local text = select(2, json.new { new = function() return counting end })(value)
+    assert.same(value, decode(text))
+    assert.is_true(bytes <= #text)
+  end)
+
+  it("agrees with tonumber on random numbers", function()
+    math.randomseed(tonumber(os.getenv "SEED") or 1)
+    for _ = 1, 3000 do
+      local number = (math.random() - 0.5) * 10 ^ math.random(-8, 22)
+      local format = "%." .. math.random(0, 20) .. ({ "f", "g", "e" })[math.random(3)]
+      local text = "[" .. format:format(number) .. "]"
+      assert.is_true(tonumber(text:sub(2, -2)) + 0.0 == decode(text)[1] + 0.0, text)
+      assert.equal(text, encode(decode(text)))
+    end
+  end)
+
+  it("has a decimal point in a locale with a comma, and so have the metrics", function()
+    local directory = support.foreign()
+    disk.write(directory .. "s.lua", [[
+      local store = assert(require("sediment").open("store", { background = false }))
+      local topic = store:topic("t", { cleanup_policy = "compact" })
+      local state = store:table("t", { format = "json" })
+      assert(os.setlocale("comma", "numeric"))
+      topic:append("a", "[1.5,2.50,0.30000000000000004]")
+      assert(state:update() and topic:roll() and topic:compact())
+      local value = state:get "a"
+      value[4] = value[1] + value[2] / 10
+      assert(state:put("a", value) and topic:roll())
+      print(store:table("t"):get "a", store:metrics():match "dirty_ratio%b{} %d(%p)")
+      require("sediment.command.json").print { 0.5 }]])
+    disk.write(directory .. "comma.def",
+      'LC_NUMERIC\ndecimal_point ","\nthousands_sep ""\ngrouping -1\nEND LC_NUMERIC\n')
+    local output = scripts.shell("cd " .. scripts.quote(directory) .. [[ && {
+      localedef -c -i comma.def ./comma > /dev/null 2>&1
+      if [ -e comma/LC_NUMERIC ]; then LOCPATH=$PWD $SEDIMENT_LUA s.lua 2>&1; fi; }]])
+    if output == "" then return pending "needs localedef" end
+    assert.equal("[1.5,2.50,0.30000000000000004,1.75]\t.\n[0.5]\n", output)
+  end)
+end)
