@@ -2,9 +2,11 @@
 # Sediment judged by Kafka: random scripts through both, bugs that they must find, codecs, the hand-over to a broker and back, the dump tool over
 # every store that the specs leave behind, and stores on a cluster. Ends with "N passed, N failed".
 #     LUA= LUA54=lua5.4 LUAJIT=luajit tools/run-kafka.sh N SEED         LUA: that one only
+# LANES=without_brokers leaves out the parts that start brokers.
 cd "$(dirname "$0")/.." || exit 1
 . tools/children.sh
 n=${1:-300} seed=${2:-1} lua54=${LUA54:-lua5.4} luajit=${LUAJIT:-luajit}
+lanes=${LANES:-with_brokers without_brokers}
 luas=${LUA:-$lua54 $luajit}
 [ -n "${TMPDIR:-}" ] || [ ! -w /dev/shm ] || TMPDIR=/dev/shm
 TMPDIR=$(mktemp -d "${TMPDIR:-/tmp}/sediment-kafka.XXXXXX") || exit 1
@@ -56,13 +58,13 @@ with_brokers() {
 }
 
 echo 'kafka: each part prints its result when it ends'
-for lane in with_brokers without_brokers; do
+for lane in $lanes; do
     (. tools/children.sh; $lane; : > "$TMPDIR/$lane.done") & child="$child $!"
     [ "${JOBS:-$(nproc)}" -gt 1 ] || { wait; child=''; }
 done
 wait
 child=''
-for lane in with_brokers without_brokers; do
+for lane in $lanes; do
     [ -e "$TMPDIR/$lane.done" ] || { echo "$lane: did not finish"; echo 0 1 >> "$TMPDIR/results"; }
 done
 awk '{ passed += $1; failed += $2 }

@@ -49,8 +49,9 @@ run_part() {                              # run_part PART KIND VARIANT COMMAND
     if [ "$3" = tsan ] && setarch "$(uname -m)" -R true 2> /dev/null; then
         wrapper="setarch $(uname -m) -R"
     fi
+    case $1 in broker/*) limit=1500 ;; *) limit=900 ;; esac
     # The trap makes the shell wait until an interrupted command has cleaned up.
-    attend timeout -k 10 "${TEST_SECONDS_MAX:-900}" $wrapper sh -c "trap 'exit 143' TERM; $4" \
+    attend timeout -k 10 "${TEST_SECONDS_MAX:-$limit}" $wrapper sh -c "trap 'exit 143' TERM; $4" \
         > "$log" 2>&1 < /dev/null
     status=$?
     if [ $status -eq 77 ]; then

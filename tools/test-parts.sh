@@ -56,7 +56,8 @@ on_broker() {                             # on_broker SCRIPT LUA
 kills='--seconds 6 --folder "$KEEP_DIR"'
 
 suite=full
-for script in cluster replicated copying contract; do
+on_broker replicated "$luajit"            # It takes minutes. make kafka runs it on both.
+for script in cluster copying contract; do
     for lua in $lua54 $luajit; do on_broker $script "$lua"; done
 done
 on_broker nginx "$luajit"                 # The code under test runs in nginx, on LuaJIT.
