@@ -233,6 +233,8 @@ end
 --- Starts tracking the appends to all stores and clusters, for pending.confirm_all.
 function pending.watch_all() watched = watched or {} end
 
+function pending.is_watching() return watched ~= nil end
+
 local function confirm(reports)
   local done, message, code = true, nil, nil
   if pending.count(reports) > 0 then done, message, code = pending.flush(reports) end

@@ -281,6 +281,14 @@ describe("a job", function()
       end)
     end
 
+    it("keeps totals that the log cannot rebuild and that do not name the key", function()
+      write(COUNT)
+      run()
+      topic:delete_records(1)
+      assert.same({ 0, { "s" } }, erase "k2")
+      assert.equal("5\n", result())
+    end)
+
     it("lists a checkpoint with rebuild = false, or of another topic", function()
       write(COUNT .. "rebuild = false")
       run()

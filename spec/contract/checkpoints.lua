@@ -104,6 +104,17 @@ it("warns once about records that were deleted unread, with or without a checkpo
   end
 end)
 
+it("forwards every record through a full producer queue", function()
+  local _, _, target = contract.topic {}
+  disk.write(directory .. "s.lua", [[
+    local source, location, name = ...
+    local options = location:find "^kafka:" and { ["queue.buffering.max.messages"] = 2 } or nil
+    local target = assert(require("sediment").open(location, { options = options })):topic(name)
+    return { topics = { source }, on_record = function() target:append_async("k", "v") end }]])
+  assert.same({ "", "", 0 }, { run(contract.location(), target) })
+  assert.equal(6, store:topic(target):latest())
+end)
+
 it("commits nothing if an append to another store has failed", function()
   local _, _, target = contract.topic { max_message_bytes = 200 }
   disk.write(directory .. "s.lua", [[

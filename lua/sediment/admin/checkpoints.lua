@@ -53,6 +53,20 @@ local function search(file, keys)
   return false, may_occur or contains_any(table.concat(strings, "\0"), keys)
 end
 
+---@param store sediment.store
+---@param saved table
+---@return boolean
+local function has_all_inputs(store, saved)
+  for name, partitions in pairs(saved.positions) do
+    local topic = store:topic(name)
+    for p, position in pairs(partitions) do
+      local start = topic and core.topic_id(topic) == partitions[0].id and topic:earliest(p)
+      if not start or start > (position.first or 0) then return false end
+    end
+  end
+  return not saved.incomplete_log
+end
+
 ---@param job sediment.erasure_job
 ---@param file any
 ---@param name string the file's
@@ -68,10 +82,11 @@ local function judge(job, file, name, in_log)
   must(loaded, message, code)
   local saved = file:decode {}
   local is_reader = saved.positions[job.name] ~= nil
-  local occurs, may_occur = true, true
-  if not (is_reader and in_log) then occurs, may_occur = search(file, job.keys) end
-  if is_reader and occurs and saved.rebuild ~= false then return "remove" end
-  return may_occur and "list" or nil, saved.group or name
+  local has_read, is_removable = is_reader and in_log, is_reader and saved.rebuild ~= false
+  if has_read and is_removable and has_all_inputs(job.store, saved) then return "remove" end
+  local occurs, may_occur = search(file, job.keys)
+  if is_removable and (occurs or has_read and may_occur) then return "remove" end
+  return (has_read or may_occur) and "list" or nil, saved.group or name
 end
 
 ---@param job sediment.erasure_job

@@ -13,6 +13,7 @@ if jit then jit.off(true, true) end
 local relay_to = check.relay_to
 
 local FIELDS, LIST_MAX = 3, 3 * 1024      -- of core.reports
+local ROOM_MS = 200
 local FETCH_AT = 1000                     -- reports: what was acknowledged does not pile up, even if nobody asks
 
 -- What is in the list and not settled is between its `first` and its `last`: whoever comes next goes on with that.
@@ -85,6 +86,10 @@ function async.append(topic, key, value, options, quiet)
   reports:reserve(p)
   local unread
   unread, message, code = begin(reports, p, method, topic, key, value, options)
+  -- `sediment run` would commit a record whose script ignores `busy`, so it waits for room instead.
+  if code == "busy" and pending.is_watching() and reports.open > 0 and reports:pull(ROOM_MS, true) then
+    return async.append(topic, key, value, options, quiet)
+  end
   if code == "busy" then return nil, message, code end
   if unread then reports:enter(p) else reports:settle(p, nil, message, code) end
   if unread and unread >= FETCH_AT then reports:pull(0) end
