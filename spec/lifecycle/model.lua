@@ -176,7 +176,7 @@ function model.unread(topic, read)
     if not read[r.label] then
       -- The log start can also pass the offsets of records that compaction removed earlier.
       if r.offset < topic.starts[r.partition] then lost.records = true end
-      if not r.value and topic.compact then lost.deletions = true end
+      if not r.value then lost.deletions = true end
     end
   end
   return lost

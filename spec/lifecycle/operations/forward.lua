@@ -45,7 +45,7 @@ steps.forward = {
     local words = { "run", name, "--store", "store", job.stuck and "--from=earliest" or nil }
     if job.stuck then job.committed = {} end
     local lost = job.started and model.unread(topic, job.committed) or {}
-    local resync = not job.stuck and (lost.deletions or topic.compact and lost.records)
+    local resync = not job.stuck and topic.compact and (lost.deletions or lost.records)
     local done, why = world:command(words, resync or step.rejected, step.crash)
     job.started, job.stuck = true, not done and (job.stuck or resync and why == "failed")
     for label in pairs(forwarded(world)) do
