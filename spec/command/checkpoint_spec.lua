@@ -157,6 +157,13 @@ describe("a checkpointed run", function()
     assert.equal("3\n", (standalone "--keep-state"))
   end)
 
+  it("resumes in a standalone directory before records that a signal left unhandled", function()
+    commands.fill(5)
+    write(COUNT:gsub("assert%b()", 'if r.value == arg[1] then os.execute "kill $PPID" end'))
+    assert.equal(143, select(3, standalone "1"))
+    resumes("5\n", standalone())
+  end)
+
   it("keeps its state directory out of the partition directory", function()
     write(COUNT)
     commands.fill(1)

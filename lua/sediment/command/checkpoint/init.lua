@@ -31,6 +31,7 @@ local NEVER = 2 ^ 53 - 1 -- A purge floor that no log reaches: maintenance leave
 ---@field paths sediment.checkpoint.path[] where it put them
 ---@field fields sediment.checkpoint.fields
 ---@field retired table<string, true> the topics in `positions` that the script no longer reads
+---@field read_to table<sediment.checkpoint.position, integer> in this run; may be ahead of a save
 ---@field keep_state? boolean --keep-state
 ---@field incomplete_log? boolean the state was kept although the log could not rebuild it
 ---@field edited boolean the script differs from the one that saved the checkpoint
@@ -42,7 +43,7 @@ Checkpoint.__index = Checkpoint
 ---@param self sediment.checkpoint
 ---@param saved table<string, table<integer, sediment.checkpoint.position>>
 local function seek(self, saved)
-  self.positions, self.retired = {}, {}
+  self.positions, self.retired, self.read_to = {}, {}, {}
   for _, input in ipairs(self.backlog) do
     local first = saved[input.topic] and 0 or input.start -- An added partition began at 0.
     local position = position_of(saved, input) or { offset = first, first = first }
@@ -162,11 +163,12 @@ function Checkpoint:read(max, timeout_ms)
   -- Other logs can be replaced, or lose their tail, without any change of their id.
   for _, span in ipairs(list) do
     local position, buffer = self:position(span.topic, span.partition), self.source.buffer
-    if position.witness and buffer:offset(span.first) <= position.witness.offset then
+    if buffer:offset(span.first) < (self.read_to[position] or position.offset) then
       must(nil, ("%s-%d was truncated or recreated"):format(span.topic, span.partition),
         "offset_out_of_range")
     end
     position.witness = inputs.witness(buffer:record(span.last))
+    self.read_to[position] = position.witness.offset + 1
   end
   return list
 end
