@@ -56,11 +56,12 @@ on_broker() {                             # on_broker SCRIPT LUA
 kills='--seconds 6 --folder "$KEEP_DIR"'
 
 suite=full
-on_broker replicated "$luajit"            # It takes minutes. make kafka runs it on both.
-for script in cluster copying contract; do
-    for lua in $lua54 $luajit; do on_broker $script "$lua"; done
-done
-on_broker nginx "$luajit"                 # The code under test runs in nginx, on LuaJIT.
+# To save time, three of these run on one Lua only. make kafka runs all on both.
+for lua in $lua54 $luajit; do on_broker cluster "$lua"; done
+on_broker replicated "$luajit"
+on_broker copying "$lua54"
+on_broker nginx "$luajit"
+for lua in $lua54 $luajit; do on_broker contract "$lua"; done
 check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
 check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
 check install/rock_luajit "sh tools/check-install.sh rock $luajit"

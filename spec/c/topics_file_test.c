@@ -133,7 +133,9 @@ TEST(every_flipped_bit_is_refused) {
 
 TEST(malformed_lines_are_refused_with_their_number) {
   static const char *const bad[] = {
-    "sediment-topics 3\n", "\n", "topic a " ID1 " 1 live\n", HEAD "\n", HEAD "topics a " ID1 " 1 live\n", HEAD "topic a " ID1 " 1\n",
+    "sediment-topics 4\n", "sediment-topics 3\nlimited retention.ms\n", "sediment-topics 2\nlimited retention.ms 1\n",
+    "sediment-topics 3\ntopic a " ID1 " 1 live\n  inherited\n", "sediment-topics 3\ntopic a " ID1 " 1 live\n  inherited retention.ms\n",
+    "\n", "topic a " ID1 " 1 live\n", HEAD "\n", HEAD "topics a " ID1 " 1 live\n", HEAD "topic a " ID1 " 1\n",
     HEAD "topic a " ID1 " 1 live now\n", HEAD "topic a " ID1 " 1 alive\n", HEAD "topic  a " ID1 " 1 live\n", HEAD "topic a  1 live\n",
     HEAD "topic a " ID1 " 0 live\n", HEAD "topic a " ID1 " -1 live\n", HEAD "topic a " ID1 " 01 live\n", HEAD "topic a " ID1 " 1x live\n",
     HEAD "topic a " ID1 " 9999999999 live\n", HEAD "topic a/b " ID1 " 1 live\n", HEAD "topic .. " ID1 " 1 live\n",

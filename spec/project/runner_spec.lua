@@ -49,7 +49,7 @@ describe("the test runner", function()
 
   it("has a part for every spec that needs a broker", function()
     local listed = ""
-    for script in scripts.shell "sh tools/test-parts.sh":gmatch "|broker/(%l+)_luajit|" do
+    for script in scripts.shell "sh tools/test-parts.sh":gmatch "|broker/(%l+)_" do
       listed = listed .. disk.read("spec/kafka/" .. script)
     end
     for _, spec in ipairs(disk.list("spec/kafka", "_spec.lua")) do

@@ -2,7 +2,6 @@
 -- topic's copy. Failures are raised as error objects.
 local call = require "sediment.admin.call"
 local check = require "sediment.check"
-local core = require "sediment.core"
 local partitioner = require "sediment.partitioner"
 
 local partitioning = {}
@@ -158,7 +157,7 @@ function partitioning.importing(import)
       check.relay_to(2, "import", pcall(import, store, name, directory, options))
     if not log_end then return nil, skipped, code end
     local p = tonumber(options and options.partition) or 0
-    check.catch(function() partitioning.after_import(must(core.peek_topic(store, name)), p) end)
+    check.catch(function() partitioning.after_import(must(store:topic(name)), p) end)
     return log_end, skipped
   end
 end
