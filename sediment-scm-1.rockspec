@@ -33,8 +33,8 @@ build = {
     LUA_INCDIR = "$(LUA_INCDIR)",
     LUADIR = "$(LUADIR)",
     LIBDIR = "$(LIBDIR)",
+    DOCDIR = "$(PREFIX)/docs",
   },
-  copy_directories = { "docs" },
 }
 deploy = {
   wrap_bin_scripts = false,                -- The wrapper could start plain Lua 5.1 for LuaJIT.

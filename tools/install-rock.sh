@@ -1,7 +1,7 @@
 #!/bin/sh
 # Compiles one rock and copies it into the directories that LuaRocks provides.
 #     tools/install-rock.sh sediment|sediment-kafka|sediment-s3
-# The rockspec sets LUA, LUA_INCDIR, LUADIR, LIBDIR, BINDIR and the compiler's variables.
+# The rockspec sets LUA, LUA_INCDIR, LUADIR, LIBDIR, BINDIR, DOCDIR and the compiler's variables.
 set -eu
 cd "$(dirname "$0")/.."
 unset MAKEFLAGS MFLAGS MAKELEVEL
@@ -41,6 +41,8 @@ for file in $files; do install -D -m 644 "$file" "$LUADIR/${file#lua/}"; done
 [ "$1" = sediment ] || exit 0
 install -D -m 755 bin/sediment "$BINDIR/sediment"
 sed -i "s|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$lua|" "$BINDIR/sediment"
+mkdir -p "$DOCDIR"
+"$lua" tools/rock-manual.lua "$DOCDIR" docs/*
 for codec in gzip snappy lz4 zstd; do
     [ -e "$out/codecs/found-$codec" ] ||
         echo "notice: built without the $codec codec; docs/install.md lists its package"
