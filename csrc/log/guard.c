@@ -131,17 +131,28 @@ static int finish_changes(sdm_log *l, bool wait) {
 
 int sdm_log_await_swap_locked(sdm_log *l) { return finish_changes(l, true); }
 
-int sdm_log_lock(sdm_log *l) {
-  bool died;
-  int rc = sdm_ranked_lock(&l->control->lock, SDM_RANK_CONTROL, l->owner, &died);
-  if (rc < 0) return rc;
+static inline int enter(sdm_log *l, bool died) {
   if (died) atomic_store(&l->control->unfinished, 1);  /* the next to lock is not told of the death again */
-  rc = sdm_log_check_page(l);
+  int rc = sdm_log_check_page(l);
   if (rc == 0) rc = settle(l);
   if (rc == 0) rc = check_deleted(l);                  /* under the lock: from now on the folder is ours or nobody's */
   if (rc == 0) rc = finish_changes(l, false);
   if (rc < 0) sdm_log_unlock(l);
   return rc;
+}
+
+int sdm_log_lock(sdm_log *l) {
+  bool died;
+  int rc = sdm_ranked_lock(&l->control->lock, SDM_RANK_CONTROL, l->owner, &died);
+  return rc < 0 ? rc : enter(l, died);
+}
+
+int sdm_log_lock_within(sdm_log *l, int ms) {
+  bool died;
+  sdm_shared_mutex *lock = &l->control->lock;
+  int rc = sdm_ranked_try(lock, SDM_RANK_CONTROL, l->owner, &died);
+  if (rc == 0) rc = sdm_ranked_wait(lock, SDM_RANK_CONTROL, l->owner, ms, &died);
+  return rc != 1 ? rc : (rc = enter(l, died)) < 0 ? rc : 1;
 }
 
 int sdm_log_lock_settled(sdm_log *l) {

@@ -85,6 +85,7 @@ struct sdm_log {
   sdm_segment **segments;                  /* ascending; the last is the active one */
   size_t count, capacity;
   _Atomic uint64_t generation;             /* control->generation that the list corresponds to */
+  _Atomic uint64_t unlocked_generation;    /* that generation plus one, for a list that was read beside a suspended writer */
   sdm_segment *active;                     /* the active one, also under control->lock alone; a reference of its own */
   struct sdm_transactions *transactions;   /* as the segments stood at that generation; NULL: not asked for yet */
   uint64_t transactions_generation;
@@ -138,6 +139,7 @@ static inline int sdm_log_check_page(const sdm_log *l) {
 }
 
 int sdm_log_lock(sdm_log *l);              /* control->lock, with the state put right when its last owner died */
+int sdm_log_lock_within(sdm_log *l, int ms);           /* 1 if it did, 0 if the lock is still taken, or an error */
 void sdm_log_unlock(sdm_log *l);
 void sdm_log_unlock_fairly(sdm_log *l);    /* for loops: gives a waiting writer the time to take the lock */
 int sdm_log_lock_metadata(sdm_log *l);     /* control->metadata, unless the partition was deleted */
@@ -153,6 +155,9 @@ bool sdm_log_is_replaced(const sdm_log *l);            /* an import has put anot
 
 /* The list, brought up to date; holding control->lock. */
 int sdm_log_sync_locked(sdm_log *l);
+
+/* The same without that lock. A suspended writer does not delay it. */
+int sdm_log_sync(sdm_log *l);
 
 /* References on the segments with base < `below`, ascending, in a fresh array (sdm_segments_unref). Brings the list up to date. */
 int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count);

@@ -23,21 +23,31 @@ static int sync_readonly(sdm_log *l) {
   return rc < 0 ? rc : sdm_fail(SDM_BUSY, "%s: its segments keep changing; try again", l->dir);
 }
 
-static int sync_list(sdm_log *l) {
+static int sync_writable(sdm_log *l) {
+  enum { PATIENCE_MS = 20 };
+  for (;;) {
+    uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
+    if (generation == l->generation) return 0;
+    if (generation + 1 == l->unlocked_generation && atomic_load(&l->control->lock.word)) return 0;
+    int rc = sdm_log_lock_within(l, PATIENCE_MS);
+    if (rc == 1) {
+      rc = sdm_log_sync_locked(l);
+      sdm_log_unlock(l);
+      return rc;
+    }
+    if (rc == 0) rc = sdm_log_check(l);
+    if (rc < 0 || sdm_log_reload_unlocked(l)) return rc;
+  }
+}
+
+int sdm_log_sync(sdm_log *l) {
   if (!l->control) {
     if (atomic_exchange(&l->bare_stale, false)) atomic_store(&l->bare_stamp, 0);
     int rc = sdm_bare_refresh(l);
     if (rc < 0 || !l->control) return rc;
   }
   sdm_log_warm(l);
-  if (!l->writable) return sdm_log_tell_deleted(l, sync_readonly(l));
-  if (atomic_load_explicit(&l->control->generation, memory_order_acquire) == l->generation)
-    return 0;
-  int rc = sdm_log_lock(l);
-  if (rc < 0) return rc;
-  rc = sdm_log_sync_locked(l);
-  sdm_log_unlock(l);
-  return rc;
+  return l->writable ? sync_writable(l) : sdm_log_tell_deleted(l, sync_readonly(l));
 }
 
 int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {
@@ -46,7 +56,7 @@ int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *
 
 int sdm_log_segment_range(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out,
                           size_t *count) {
-  int rc = sync_list(l);
+  int rc = sdm_log_sync(l);
   return rc < 0 ? rc : sdm_log_refs_between(l, from, below, out, count);
 }
 
@@ -62,7 +72,7 @@ static bool list_will_do(sdm_log *l, int64_t offset) {
 }
 
 int sdm_log_find(sdm_log *l, int64_t offset, sdm_segment **out, int64_t *next_base) {
-  int rc = list_will_do(l, offset) ? 0 : sync_list(l);
+  int rc = list_will_do(l, offset) ? 0 : sdm_log_sync(l);
   if (rc < 0) return rc;
   sdm_mutex_lock(&l->lock);
   ptrdiff_t i = sdm_segments_floor(l->segments, l->count, offset);

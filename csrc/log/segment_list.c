@@ -127,6 +127,35 @@ int sdm_log_reload(sdm_log *l, int64_t active_base) {
   return rc;
 }
 
+/* Returns the ticket of the other process that holds control->lock, or 0. */
+static uint64_t foreign_holder(const sdm_log *l) {
+  sdm_control *c = l->control;
+  uint64_t ticket = atomic_load(&c->lock.word) >> 1;
+  bool is_settled = atomic_load(&c->swap_state) == SDM_SWAP_NONE && !atomic_load(&c->unfinished);
+  return is_settled && ticket != sdm_lock_owner_ticket(l->owner) ? ticket : 0;
+}
+
+/* A thread of this process that gets control->lock meanwhile waits for l->lock, and then finds a list of no generation. */
+int sdm_log_reload_unlocked(sdm_log *l) {
+  list fresh = {0};
+  sdm_end end;
+  sdm_mutex_lock(&l->lock);
+  uint64_t holder = foreign_holder(l), generation = atomic_load(&l->control->generation);
+  bool done = holder != 0 && generation != l->generation;
+  if (done) sdm_control_read(l->control, &end);
+  done = done && read_list(l, end.active_base, &fresh) == 0;
+  done = done && foreign_holder(l) == holder && atomic_load(&l->control->generation) == generation;
+  if (done) {
+    install(l, &fresh);
+    l->generation = UINT64_MAX;
+    l->unlocked_generation = generation + 1;
+  } else {
+    sdm_segments_unref(fresh.items, fresh.count);
+  }
+  sdm_mutex_unlock(&l->lock);
+  return done;
+}
+
 /* ---- catching up by the edits in the page, which costs no system call for an unchanged segment ---- */
 
 static bool edits_are_known(const sdm_control *c, uint64_t since) {

@@ -96,18 +96,26 @@ static int take_over(sdm_shared_mutex *m, sdm_lock_owner *owner, uint64_t word, 
   return rc;
 }
 
+int sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bool *owner_died) {
+  *owner_died = false;
+  /* A waiter that was woken must take the mutex or mark it again, or the next one sleeps on. */
+  for (bool slept = false;;) {
+    uint64_t word = atomic_load(&m->word), marked = word | WAITERS;
+    int rc = word == 0 ? acquire(m, owner, 0, WAITERS) : 0;
+    if (rc != 0) return rc;
+    if (word == 0) continue;
+    if (word != marked && !atomic_compare_exchange_strong(&m->word, &word, marked)) continue;
+    if (slept) return 0;
+    sdm_futex_wait(futex_of(m), (uint32_t)marked, ms);
+    if (atomic_load(&m->word) == marked) return take_over(m, owner, marked, owner_died);
+    slept = true;
+  }
+}
+
 __attribute__((noinline)) static int lock_contended(sdm_shared_mutex *m, sdm_lock_owner *owner,
                                                     bool *owner_died) {
   int rc = 0;
-  while (rc == 0) {
-    uint64_t word = atomic_load(&m->word), marked = word | WAITERS;
-    if (word == 0) {
-      rc = acquire(m, owner, 0, WAITERS);
-    } else if (word == marked || atomic_compare_exchange_strong(&m->word, &word, marked)) {
-      sdm_futex_wait(futex_of(m), (uint32_t)marked, POLL_MS);
-      if (atomic_load(&m->word) == marked) rc = take_over(m, owner, marked, owner_died);
-    }
-  }
+  while (rc == 0) rc = sdm_shared_mutex_wait(m, owner, POLL_MS, owner_died);
   return rc;
 }
 

@@ -49,6 +49,9 @@ int sdm_shared_mutex_lock(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owne
 
 /* Returns 1 if it locked the mutex, 0 if a live process holds it, or an error. */
 int sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died);
+
+/* The same, after sleeping once for at most `ms`. It may return 0 earlier. */
+int sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bool *owner_died);
 void sdm_shared_mutex_unlock(sdm_shared_mutex *m);
 bool sdm_shared_mutex_has_waiters(const sdm_shared_mutex *m);
 
@@ -58,6 +61,14 @@ static inline int sdm_ranked_lock(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_l
   SDM_ASSERT(sdm_lock_order_allows(rank));
   int rc = sdm_shared_mutex_lock(m, owner, owner_died);
   if (SDM_ASSERTING && rc == 0) sdm_lock_acquired(m, rank);
+  return rc;
+}
+
+static inline int sdm_ranked_wait(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_lock_owner *owner,
+                                  int ms, bool *owner_died) {
+  SDM_ASSERT(sdm_lock_order_allows(rank));
+  int rc = sdm_shared_mutex_wait(m, owner, ms, owner_died);
+  if (SDM_ASSERTING && rc == 1) sdm_lock_acquired(m, rank);
   return rc;
 }
 

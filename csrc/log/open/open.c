@@ -90,11 +90,8 @@ static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   if (rc < 0) return rc;
   l->fs->close(l->control_file); /* the mapping stays */
   l->control_file = NULL;
-  if ((rc = sdm_log_lock(l)) < 0) return rc;
   l->generation = UINT64_MAX;
-  rc = sdm_log_sync_locked(l);
-  sdm_log_unlock(l);
-  return rc;
+  return sdm_log_sync(l);
 }
 
 int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg,
