@@ -156,6 +156,7 @@ void sdm_membership_leave(sdm_store *s) {
   sdm_shared_mutex_drain(&s->control->topics_lock, owner);
   sdm_shared_mutex_drain(&s->control->checkpoint_lock, owner);
   for (sdm_log *l; (l = log_before(s, &index)) != NULL; sdm_log_unref(l)) {
+    sdm_shared_mutex_drain(sdm_control_condition_lock(l->control), owner);
     sdm_shared_mutex_drain(&l->control->maintenance, owner);
     sdm_shared_mutex_drain(&l->control->syncing, owner);
     sdm_shared_mutex_drain(&l->control->metadata, owner);

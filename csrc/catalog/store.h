@@ -89,8 +89,13 @@ sdm_store *sdm_store_ref(sdm_store *s);
 void sdm_store_unref(sdm_store *s);
 
 /* The locks of the shared tables fill the second half of the root page, a cache line each. Those of an earlier incarnation have dead tickets. */
-static inline sdm_shared_mutex *sdm_store_table_lock(const sdm_store *s, unsigned hash) {
-  return (sdm_shared_mutex *)((char *)s->control + 2048 + (size_t)(hash % 32) * 64);
+typedef struct sdm_table_lock {
+  sdm_shared_mutex mutex;
+  _Atomic uint32_t steps;                  /* stands still while the holder is suspended */
+} sdm_table_lock;
+
+static inline sdm_table_lock *sdm_store_table_lock(const sdm_store *s, unsigned hash) {
+  return (sdm_table_lock *)((char *)s->control + 2048 + (size_t)(hash % 32) * 64);
 }
 
 /* store_topics.c: the topics file */

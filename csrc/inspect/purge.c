@@ -1,7 +1,7 @@
 #include "inspect/purge.h"
 
 #include "cleaner/erase.h"
-#include "store/table/update.h"
+#include "store/table/erase.h"
 #include "store/snapshot_erase.h"
 #include "store/topic.h"
 #include "store/upkeep.h"

@@ -161,6 +161,11 @@ int sdm_control_activate(sdm_control *c, uint64_t file_inode, uint64_t incarnati
 
 static inline uint8_t *sdm_control_stage(sdm_control *c) { return (uint8_t *)c + 4096; }
 
+/* In a topic's first partition: serializes its conditional appends. One of an earlier incarnation has a dead ticket. */
+enum { SDM_CONDITION_LOCK_AT = 4032 };
+_Static_assert(sizeof(sdm_control) <= SDM_CONDITION_LOCK_AT, "the page has room for the lock");
+static inline sdm_shared_mutex *sdm_control_condition_lock(sdm_control *c) { return (sdm_shared_mutex *)((uint8_t *)c + SDM_CONDITION_LOCK_AT); }
+
 /* The last byte of the file is never used for records. It reads as zero after any truncation (os/mapping.h). */
 enum { SDM_END_MARKER = 0xa5, SDM_STAGE_CAPACITY = SDM_STAGE_BYTES - 1 };
 static inline volatile uint8_t *sdm_control_end_marker(sdm_control *c) { return sdm_control_stage(c) + SDM_STAGE_CAPACITY; }

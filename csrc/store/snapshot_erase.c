@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "store/snapshot.h"
 #include "store/snapshot_file.h"
-#include "store/table/update.h"
+#include "store/table/erase.h"
 
 /* As `checked`, this is below every purge floor, so no table resumes from the snapshot. */
 enum { ERASED = -2 };

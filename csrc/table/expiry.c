@@ -1,14 +1,21 @@
 /* A partition's values lie in the heap in offset order. One scan serves all partitions, and ends
-** when each has reached an entry that is retained. */
+** when each has reached an entry that is retained. Extended entries break that order, so a file
+** that has had any is scanned whole. */
 #include "table/expiry.h"
 
-int sdm_table_set_start(sdm_table_file *f, uint32_t index, sdm_table_partition *p, int64_t start) {
+#include "table/versions.h"
+
+int sdm_table_set_bounds(sdm_table_file *f, uint32_t index, sdm_table_partition *p, int64_t start,
+                         int64_t purge_floor) {
   sdm_table_state *s = &f->state;
-  if (start > p->start && p->last_offset >= 0) {
-    if (s->expiring == 0 || p->expire_from < s->expire_at) s->expire_at = p->expire_from;
+  bool loses_versions = start > p->start || (purge_floor > p->purge_floor && s->extended > 0);
+  if (loses_versions && p->last_offset >= 0) {
+    uint64_t from = s->was_extended ? 0 : p->expire_from;
+    if (s->expiring == 0 || from < s->expire_at) s->expire_at = from;
     s->expiring += !p->expiring;
     p->expiring = 1;
   }
+  if (p->purge_floor < purge_floor) p->purge_floor = purge_floor;
   if (p->start < start) p->start = start;
   if (p->position < start) p->position = start;
   if (p->checked < start) p->checked = start;
@@ -32,16 +39,16 @@ static int finish_all(sdm_table_file *f) {
   return f->state.expiring == 0 ? 0 : sdm_table_file_corrupt(f);
 }
 
-static int visit(sdm_table_file *f, sdm_table_entry *e) {
+static int visit(sdm_table_file *f, const sdm_table_entry *e) {
   sdm_table_partition p;
   int rc = sdm_table_read_partition(f, e->partition, &p);
-  if (rc != 0 || !p.expiring || e->value_size < 0) return rc;
-  if (e->offset >= p.start) return finish_partition(f, e->partition, &p);
-  if ((rc = sdm_table_is_newest(f, e)) != 1) return rc;
-  e->value_size = -1;
-  if ((rc = sdm_table_insert(f, e)) != 0) return rc;
-  f->state.changes++;
-  return sdm_table_commit(f);
+  if (rc != 0 || !sdm_table_entry_is_kept(e)) return rc;
+  if (!e->is_extended && !p.expiring) return 0;
+  if (!e->is_extended && e->offset >= p.start) {
+    return f->state.was_extended ? 0 : finish_partition(f, e->partition, &p);
+  }
+  if ((rc = sdm_table_is_newest(f, e)) == 1) rc = sdm_table_drop_expired(f, e);
+  return rc == 1 ? sdm_table_commit(f) : rc;
 }
 
 int sdm_table_expire(sdm_table_file *f) {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/xxh.h"
+#include "table/varint.h"
 
 /* A slot has 40 bits for the entry's position plus one, 8 bits of the key's hash and 16 check
 ** bits. An empty slot has check bits too, so that a zeroed page does not read as absent keys. */
@@ -20,7 +21,11 @@ static uint64_t seal_slot(uint64_t index, uint64_t bits) {
 static uint64_t slot_position(uint64_t slot) { return slot % SDM_TABLE_SIZE_MAX - 1; }
 
 static uint64_t hash_key(const sdm_table_file *f, const void *key, size_t size) {
-  return sdm_hash64_on(f->header.seed, key, size);
+  return sdm_hash64_on(f->key_seed, key, size);
+}
+
+uint64_t sdm_table_key_order(const uint8_t *topic_id, const void *key, size_t size) {
+  return sdm_hash64_on(sdm_hash64(topic_id, sizeof(sdm_table_header){0}.topic_id), key, size) >> 32;
 }
 
 static uint64_t home_slot(const sdm_table_file *f, uint64_t hash) {
@@ -36,23 +41,6 @@ static uint32_t entry_checksum(const sdm_table_file *f, uint64_t position, uint6
   return (uint32_t)sdm_hash64_on(f->header.seed + position, body, size - CHECKSUM_BYTES);
 }
 
-static uint8_t *put_varint(uint8_t *p, uint64_t n) {
-  for (; n >= 0x80; n >>= 7) *p++ = (uint8_t)(n | 0x80);
-  *p++ = (uint8_t)n;
-  return p;
-}
-
-/* Invalid input decodes to some number, and then fails the checksum. */
-static inline uint64_t get_varint(const uint8_t **p, const uint8_t *end) {
-  uint64_t n = 0;
-  for (unsigned shift = 0; shift < 64 && *p < end; shift += 7) {
-    uint8_t byte = *(*p)++;
-    n |= (uint64_t)(byte & 0x7f) << shift;
-    if (byte < 0x80) break;
-  }
-  return n;
-}
-
 int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *out) {
   uint64_t limit = atomic_load_explicit(&f->page->heap_allocated, memory_order_relaxed);
   if (limit > f->header.heap_limit || position >= limit || limit - position <= CHECKSUM_BYTES) {
@@ -61,20 +49,25 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
   const uint8_t *start = f->heap + position, *end = f->heap + limit, *p = start + CHECKSUM_BYTES;
   __builtin_prefetch(start + 64);
   __builtin_prefetch(start + 128);
-  uint64_t key_size = get_varint(&p, end), value_field = get_varint(&p, end);
+  uint64_t key_size = sdm_table_get_varint(&p, end), value_field = sdm_table_get_varint(&p, end);
   uint64_t value_size = value_field > 0 ? value_field - 1 : 0;
-  out->partition = (uint32_t)get_varint(&p, end);
-  out->offset = (int64_t)get_varint(&p, end);
-  out->timestamp = (int64_t)get_varint(&p, end);
-  if ((key_size | value_size) > INT32_MAX || key_size + value_size > (uint64_t)(end - p)) {
+  uint64_t partition_field = sdm_table_get_varint(&p, end);
+  out->partition = (uint32_t)(partition_field >> 1);
+  out->is_extended = partition_field & 1;
+  out->offset = (int64_t)sdm_table_get_varint(&p, end);
+  out->timestamp = (int64_t)sdm_table_get_varint(&p, end);
+  out->others_size = out->is_extended ? sdm_table_get_varint(&p, end) : 0;
+  uint64_t body_size = key_size + value_size + out->others_size;
+  if ((key_size | value_size | out->others_size) > INT32_MAX || body_size > (uint64_t)(end - p)) {
     return sdm_table_file_corrupt(f);
   }
   out->key = p;
   out->key_size = (int32_t)key_size;
   out->value = p + key_size;
   out->value_size = value_field > 0 ? (int32_t)value_size : -1;
+  out->others = out->value + value_size;
   out->position = position;
-  out->size = (uint64_t)(p - start) + key_size + value_size;
+  out->size = (uint64_t)(p - start) + body_size;
   uint32_t checksum = entry_checksum(f, position, out->size);
   return memcmp(start, &checksum, CHECKSUM_BYTES) == 0 ? 0 : sdm_table_file_corrupt(f);
 }
@@ -100,6 +93,12 @@ int sdm_table_find(sdm_table_file *f, const void *key, size_t size, sdm_table_en
   return rc == 1 ? out->value_size >= 0 : rc;
 }
 
+int sdm_table_lookup(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out) {
+  uint64_t index;
+  int rc = probe(f, hash_key(f, key, size), key, size, &index, out);
+  return rc == 1 ? sdm_table_entry_is_kept(out) : rc;
+}
+
 /* Neighboring slots point to unrelated parts of the heap. */
 static void prefetch_entry(const sdm_table_file *f, uint64_t index) {
   if (index >= f->header.slot_count) return;
@@ -108,17 +107,26 @@ static void prefetch_entry(const sdm_table_file *f, uint64_t index) {
   for (int line = 0; line < 3; line++) __builtin_prefetch(f->heap + position + 64 * line);
 }
 
-int sdm_table_next(sdm_table_file *f, uint64_t *cursor, sdm_table_entry *out) {
+sdm_table_range sdm_table_range_at(const sdm_table_file *f, uint64_t from) {
+  enum { SLOTS = 256 };
+  uint64_t to = from + SDM_TABLE_ORDER_END * SLOTS / f->header.slot_count;
+  return (sdm_table_range){from, to < SDM_TABLE_ORDER_END ? to : SDM_TABLE_ORDER_END, 0};
+}
+
+/* A key lies between its home slot and the next empty one. */
+int sdm_table_next(sdm_table_file *f, sdm_table_range *range, sdm_table_entry *out) {
   enum { AHEAD = 16 };
-  for (; *cursor < f->header.slot_count; ++*cursor) {
-    prefetch_entry(f, *cursor + AHEAD);
-    uint64_t slot = atomic_load_explicit(&f->slots[*cursor], memory_order_acquire);
-    if (slot_parity(*cursor, slot) != 0) return sdm_table_file_corrupt(f);
+  uint64_t first = home_slot(f, range->from << 32), last = home_slot(f, (range->to - 1) << 32);
+  while (range->slots_seen < f->header.slot_count) {
+    uint64_t at = first + range->slots_seen++, index = at % f->header.slot_count;
+    prefetch_entry(f, index + AHEAD);
+    uint64_t slot = atomic_load_explicit(&f->slots[index], memory_order_acquire);
+    if (slot_parity(index, slot) != 0) return sdm_table_file_corrupt(f);
+    if (slot_position(slot) == SDM_TABLE_NONE && at >= last) break;
     if (slot_position(slot) == SDM_TABLE_NONE) continue;
     if (sdm_table_entry_at(f, slot_position(slot), out) != 0) return SDM_CORRUPT;
-    if (out->value_size < 0) continue;
-    ++*cursor;
-    return 1;
+    uint64_t order = hash_key(f, out->key, (size_t)out->key_size) >> 32;
+    if (sdm_table_entry_is_kept(out) && order >= range->from && order < range->to) return 1;
   }
   return 0;
 }
@@ -155,13 +163,15 @@ int sdm_table_clear_slots(sdm_table_file *f) {
 
 static uint64_t write_entry(sdm_table_file *f, uint64_t position, const sdm_table_entry *e) {
   uint8_t *start = f->heap + position, *p = start + CHECKSUM_BYTES;
-  p = put_varint(p, (uint64_t)e->key_size);
-  p = put_varint(p, (uint64_t)e->value_size + 1);
-  p = put_varint(p, e->partition);
-  p = put_varint(p, (uint64_t)e->offset);
-  p = put_varint(p, (uint64_t)e->timestamp);
+  p = sdm_table_put_varint(p, (uint64_t)e->key_size);
+  p = sdm_table_put_varint(p, (uint64_t)e->value_size + 1);
+  p = sdm_table_put_varint(p, (uint64_t)e->partition << 1 | e->is_extended);
+  p = sdm_table_put_varint(p, (uint64_t)e->offset);
+  p = sdm_table_put_varint(p, (uint64_t)e->timestamp);
+  if (e->is_extended) p = sdm_table_put_varint(p, e->others_size);
   if (e->key_size > 0) p = mempcpy(p, e->key, (size_t)e->key_size);
   if (e->value_size > 0) p = mempcpy(p, e->value, (size_t)e->value_size);
+  if (e->others_size > 0) p = mempcpy(p, e->others, e->others_size);
   uint32_t checksum = entry_checksum(f, position, (uint64_t)(p - start));
   memcpy(start, &checksum, CHECKSUM_BYTES);
   return (uint64_t)(p - start);
@@ -173,14 +183,21 @@ int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e) {
   uint64_t index, hash = hash_key(f, e->key, (size_t)e->key_size);
   int found = probe(f, hash, e->key, (size_t)e->key_size, &index, &old);
   if (found < 0) return found;
+  bool was_kept = found && sdm_table_entry_is_kept(&old), is_kept = sdm_table_entry_is_kept(e);
   bool was_live = found && old.value_size >= 0, is_live = e->value_size >= 0;
-  if (!was_live && !is_live) return 0;
+  if (!was_kept && !is_kept) return 0;
+  if (e->others_size > INT32_MAX) {
+    return sdm_fail(SDM_TOO_LARGE, "%s: the values of one key are too large", f->file->path);
+  }
 
-  uint64_t end = s->heap_used + SDM_TABLE_ENTRY_OVERHEAD + (uint64_t)e->key_size +
-                 (is_live ? (uint64_t)e->value_size : 0);
+  uint64_t bytes = SDM_TABLE_ENTRY_OVERHEAD + (uint64_t)e->key_size + e->others_size +
+                   (is_live ? (uint64_t)e->value_size : 0);
   bool crowded = !found && s->slots_used >= f->header.slot_count / 8 * 7;
-  if (crowded || end > f->header.heap_limit) return SDM_TABLE_NO_ROOM;
-  int rc = sdm_table_allocate(f, end);
+  if (crowded || s->heap_used + bytes > f->header.heap_limit) {
+    f->rejected_bytes = bytes;
+    return SDM_TABLE_NO_ROOM;
+  }
+  int rc = sdm_table_allocate(f, s->heap_used + bytes);
   if (rc < 0) return rc;
 
   uint64_t size = write_entry(f, s->heap_used, e);
@@ -189,6 +206,8 @@ int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e) {
   s->heap_used += size;
   s->slots_used += !found;
   s->keys = s->keys + is_live - was_live;
-  s->live_bytes = s->live_bytes + (is_live ? size : 0) - (was_live ? old.size : 0);
+  s->extended = s->extended + e->is_extended - (found && old.is_extended);
+  s->was_extended |= e->is_extended;
+  s->live_bytes = s->live_bytes + (is_kept ? size : 0) - (was_kept ? old.size : 0);
   return 0;
 }

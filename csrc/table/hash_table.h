@@ -13,7 +13,7 @@ enum {
   SDM_TABLE_STEP = 256 << 10,   /* the work done under the lock at a time, in bytes */
   SDM_TABLE_GROUP = 32,         /* the entries whose slots are prefetched together */
   SDM_TABLE_ENTRY_COST = 128,   /* the work per entry, in addition to its size */
-  SDM_TABLE_ENTRY_OVERHEAD = 40 /* the most that an entry adds to its key and value */
+  SDM_TABLE_ENTRY_OVERHEAD = 48 /* the most that an entry adds to its key and versions */
 };
 
 typedef struct sdm_table_entry {
@@ -23,11 +23,33 @@ typedef struct sdm_table_entry {
   uint32_t partition;
   int64_t offset, timestamp;
   uint64_t position, size; /* in the heap */
+  bool is_extended;        /* it has other versions, or is a tombstone to remember (versions.h) */
+  const uint8_t *others;
+  uint64_t others_size;
 } sdm_table_entry;
 
-/* These return 1 and a live entry, 0 if there is none, or SDM_CORRUPT. `*cursor` starts at 0. */
+/* Whether the entry survives a rewrite. */
+static inline bool sdm_table_entry_is_kept(const sdm_table_entry *e) {
+  return e->value_size >= 0 || e->is_extended;
+}
+
+/* Keys are ordered by 32 bits of their hash. An iteration that remembers only its place in that
+** order can continue in any later file of the topic. */
+#define SDM_TABLE_ORDER_END ((uint64_t)1 << 32)
+uint64_t sdm_table_key_order(const uint8_t *topic_id, const void *key, size_t size);
+
+typedef struct sdm_table_range {
+  uint64_t from, to, slots_seen;
+} sdm_table_range;
+
+/* A range of a few hundred slots. */
+sdm_table_range sdm_table_range_at(const sdm_table_file *f, uint64_t from);
+
+/* These return 1 and an entry, 0 if there is none, or SDM_CORRUPT. The first finds only live
+** entries, the others all that are kept. */
 int sdm_table_find(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
-int sdm_table_next(sdm_table_file *f, uint64_t *cursor, sdm_table_entry *out);
+int sdm_table_lookup(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
+int sdm_table_next(sdm_table_file *f, sdm_table_range *range, sdm_table_entry *out);
 
 /* The rest is for the writer. */
 

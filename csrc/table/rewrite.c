@@ -5,7 +5,8 @@ enum { GROWTH_STEP = 8, GROWTH_MAX = 10 }; /* The margin absorbs changes in the 
 
 /* A table that is being built grows faster, since nobody reads it yet. */
 static uint64_t slots_for(const sdm_table_state *s) {
-  return SLOTS_MIN + (s->ready ? s->keys * 5 / 4 : s->keys * 2) * 2;
+  uint64_t keys = s->keys + s->extended;
+  return SLOTS_MIN + (s->ready ? keys * 5 / 4 : keys * 2) * 2;
 }
 
 void sdm_table_choose_size(const sdm_table_state *s, uint64_t extra_bytes, sdm_table_header *h) {
@@ -72,6 +73,8 @@ static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
   to->state.changes = from->state.changes;
   to->state.ready = from->state.ready;
   to->state.expiring = from->state.expiring;
+  to->state.was_extended = from->state.was_extended;
+  to->state.forgotten_ms = from->state.forgotten_ms;
   to->state.erased = from->state.erased;
   to->page->lease = from->page->lease;
   for (uint32_t i = 0; i < from->header.partitions; i++) {

@@ -10,6 +10,7 @@
 #include "log/attach.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
+#include "table/versions.h"
 
 enum { DISCARDS_MAX = 100, LOCK_TRIES = 20, RETRY_MS = 1000, LEASE_MS = 5000 };
 
@@ -19,12 +20,17 @@ static sdm_uuid topic_uuid(const sdm_table *t) {
   return id;
 }
 
+void sdm_table_set_partitioning(sdm_table *t, sdm_partitioning partitioning) {
+  t->identity.partitions = (uint32_t)partitioning.partitions;
+  t->identity.home = partitioning;
+}
+
 int sdm_table_new(sdm_store *s, const char *topic, const uint8_t *topic_id, sdm_table **out) {
   char text[SDM_UUID_TEXT + 1];
   sdm_table *t = sdm_calloc(1, sizeof *t);
   if (!t) return sdm_no_memory();
   t->store = sdm_store_ref(s);
-  t->identity.partitions = 1;
+  sdm_table_set_partitioning(t, (sdm_partitioning){SDM_MURMUR2, 1});
   memcpy(t->identity.boot_id, s->env.boot_id, sizeof t->identity.boot_id);
   memcpy(t->identity.topic_id, topic_id, sizeof t->identity.topic_id);
   sdm_uuid id = topic_uuid(t);
@@ -135,12 +141,12 @@ static int install_next(sdm_table *t) {
   assign(&t->file, t->next);
   assign(&t->next, NULL);
   t->full = false;
-  t->extra_bytes = 0;
   return check_topic_exists(t);
 }
 
 static int create_empty(sdm_table *t) {
   sdm_table_header h = t->identity;
+  if (t->keeps_tombstones) h.home.partitions = 0;
   sdm_table_choose_size(&(sdm_table_state){0}, 0, &h);
   int rc = sdm_random(&h.build, sizeof h.build);
   h.build = h.build >> 12 | 1; /* It passes through Lua as a number. */
@@ -165,7 +171,7 @@ int sdm_table_force_rewrite(sdm_table *t) {
 static int start_rewrite(sdm_table *t) {
   sdm_table_header h = t->file->header;
   if (h.partitions < t->identity.partitions) h.partitions = t->identity.partitions;
-  sdm_table_choose_size(&t->file->state, t->extra_bytes, &h);
+  sdm_table_choose_size(&t->file->state, t->file->rejected_bytes, &h);
   bool presized = !t->short_of_space && sdm_table_presize(&t->file->state, t->fraction_read, &h);
   assign(&t->next, NULL);
   int rc = sdm_table_file_create(t->store->env.fs, t->next_path, &h, &t->next);
@@ -223,22 +229,42 @@ static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
   return rc < 0 || status == SDM_TABLE_DONE ? rc : status;
 }
 
-static sdm_shared_mutex *mutex_of(const sdm_table *t) {
+static sdm_table_lock *lock_of(const sdm_table *t) {
   return sdm_store_table_lock(t->store, t->identity.topic_id[15]);
 }
 
+static void unlock(sdm_table *t) {
+  sdm_table_lock *l = lock_of(t);
+  uint32_t steps = atomic_load_explicit(&l->steps, memory_order_relaxed);
+  atomic_store_explicit(&l->steps, steps + 1, memory_order_relaxed);
+  sdm_shared_mutex_unlock(&l->mutex);
+}
+
+static int note_stall(sdm_table *t) {
+  uint32_t steps = atomic_load(&lock_of(t)->steps);
+  if (t->stalled_since_ms == 0 || steps != t->stalled_at) t->stalled_since_ms = sdm_monotonic_ms();
+  t->stalled_at = steps;
+  return SDM_TABLE_LOCKED;
+}
+
+int64_t sdm_table_stalled_ms(const sdm_table *t) {
+  return t->stalled_since_ms == 0 ? 0 : sdm_monotonic_ms() - t->stalled_since_ms;
+}
+
 /* A crashed holder needs no special care, since every writer repeats the last change. */
-static int lock(sdm_table *t, bool wait) {
+static int lock(sdm_table *t, int wait_ms) {
   sdm_store *s = t->store;
   bool died;
   int rc = sdm_store_check_writable(s);
   for (int i = 0; rc == 0 && i < LOCK_TRIES; i++) {
-    rc = sdm_ranked_try(mutex_of(t), SDM_RANK_TABLE, s->env.owner, &died);
+    rc = sdm_ranked_try(&lock_of(t)->mutex, SDM_RANK_TABLE, s->env.owner, &died);
   }
-  if (rc == 0 && !wait) return SDM_TABLE_LOCKED;
-  if (rc == 0) rc = sdm_ranked_lock(mutex_of(t), SDM_RANK_TABLE, s->env.owner, &died);
-  if (rc < 0) return rc;
-  if ((rc = sdm_membership_check(s)) < 0) sdm_shared_mutex_unlock(mutex_of(t));
+  if (rc == 0 && wait_ms > 0) {
+    rc = sdm_ranked_wait(&lock_of(t)->mutex, SDM_RANK_TABLE, s->env.owner, wait_ms, &died);
+  }
+  if (rc <= 0) return rc < 0 ? rc : note_stall(t);
+  t->stalled_since_ms = 0;
+  if ((rc = sdm_membership_check(s)) < 0) unlock(t);
   return rc;
 }
 
@@ -251,23 +277,23 @@ static int abandon_build(sdm_table *t) {
   return remove_files(t) == 0 && retry ? SDM_TABLE_MORE : SDM_DISK_FULL;
 }
 
-int sdm_table_step(sdm_table *t, bool wait, sdm_table_change *change, void *context) {
-  int rc = lock(t, wait);
+int sdm_table_step(sdm_table *t, int wait_ms, sdm_table_change *change, void *context) {
+  int rc = lock(t, wait_ms);
   if (rc != 0) return rc;
   rc = step_locked(t, change, context);
   if (t->file && t->file->corrupt) rc = sdm_table_discard(t, sdm_table_file_corrupt(t->file));
   if (rc == SDM_DISK_FULL && t->file && !t->file->state.ready) rc = abandon_build(t);
-  sdm_shared_mutex_unlock(mutex_of(t));
+  unlock(t);
   if (rc < 0) t->full = false; /* A smaller change may still succeed. */
   return rc;
 }
 
-int sdm_table_remove(sdm_table *t) {
-  int rc = lock(t, true);
+int sdm_table_remove(sdm_table *t, int wait_ms) {
+  int rc = lock(t, wait_ms);
   if (rc != 0) return rc;
   map_current(t);
   rc = remove_files(t);
-  sdm_shared_mutex_unlock(mutex_of(t));
+  unlock(t);
   return rc;
 }
 
@@ -286,11 +312,14 @@ int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const 
                        .partition = index,
                        .offset = r->offset,
                        .timestamp = r->timestamp};
-  int rc = r->key_size < 0 ? 0 : sdm_table_insert(t->file, &e);
-  if (rc == SDM_TABLE_NO_ROOM) {
-    t->full = true;
-    t->extra_bytes = (uint64_t)((int64_t)r->key_size + r->value_size + SDM_TABLE_ENTRY_OVERHEAD);
+  int rc = r->key_size < 0 ? 0 : sdm_table_add_version(t->file, &e);
+  if (rc == SDM_TABLE_FORGOT) {
+    t->keeps_tombstones = true;
+    return sdm_table_discard(
+        t,
+        sdm_fail(SDM_RESYNC, "a key of topic '%s' may be deleted in another partition", t->topic));
   }
+  if (rc == SDM_TABLE_NO_ROOM) t->full = true;
   if (rc != 0) return rc;
   t->file->state.changes += r->key_size >= 0;
   p->position = r->offset + 1;

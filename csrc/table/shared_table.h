@@ -21,15 +21,17 @@ typedef enum sdm_table_status {
 typedef struct sdm_table { /* for one thread at a time */
   sdm_store *store;
   char *topic, *path, *next_path;
-  sdm_table_header identity; /* the boot id, topic id and partition count for new files */
+  sdm_table_header identity; /* the boot id, topic id and partitioning for new files */
   sdm_table_file *view;      /* the newest complete file */
   sdm_table_file *file;      /* the file at `path` */
   sdm_table_file *next;      /* the file at `next_path`, during a rewrite */
   bool full;                 /* nothing can be applied before `file` is rewritten */
-  uint64_t extra_bytes;      /* the record that did not fit */
+  bool keeps_tombstones;     /* its builds give no key a home (versions.h) */
   int64_t retry_ms;          /* no optional rewrite starts before this monotonic time */
   double fraction_read;      /* of the log, by the build; an estimate, or 0 if unknown */
   bool short_of_space;       /* this handle no longer presizes files */
+  int64_t stalled_since_ms;  /* monotonic, or 0 */
+  uint32_t stalled_at;       /* the lock's step count at that time */
   int discards;              /* rebuilds since the table was last current */
   bool built;                /* this handle has taken part in a build */
   sdm_failure note;          /* why it last discarded a file */
@@ -55,12 +57,18 @@ static inline sdm_table_file *sdm_table_view(sdm_table *t) {
 
 /* Calls `change` under the lock with t->file loaded, and then advances any rewrite. Creates the
 ** file if it is missing, and discards it if it proves corrupt. Both functions return a
-** sdm_table_status or an error. */
+** sdm_table_status or an error. It waits at most `wait_ms` for the lock. */
 typedef int sdm_table_change(sdm_table *t, void *context);
-int sdm_table_step(sdm_table *t, bool wait, sdm_table_change *change, void *context);
+int sdm_table_step(sdm_table *t, int wait_ms, sdm_table_change *change, void *context);
 
-/* Takes the lock and removes the files. */
-int sdm_table_remove(sdm_table *t);
+/* Takes the lock and removes the files. Returns as sdm_table_step does. */
+int sdm_table_remove(sdm_table *t, int wait_ms);
+
+/* For how many milliseconds this handle has failed to take the lock without seeing anyone else
+** finish a step. */
+int64_t sdm_table_stalled_ms(const sdm_table *t);
+
+void sdm_table_set_partitioning(sdm_table *t, sdm_partitioning partitioning);
 
 /* The rest is for such changes. */
 

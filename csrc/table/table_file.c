@@ -7,8 +7,8 @@
 #include "os/thread.h"
 
 static const char MAGIC[8] = "SDMSHARE";
-static const sdm_table_partition UNREAD = {.start = -1, .last_offset = -1};
-enum { VERSION = 1 };
+static const sdm_table_partition UNREAD = {.start = -1, .purge_floor = -1, .last_offset = -1};
+enum { VERSION = 2 };
 
 /* Each structure ends with the checksum of its other fields. */
 #define CHECKSUM(seed, of) sdm_hash64_on(seed, of, sizeof *(of) - sizeof(uint64_t))
@@ -167,6 +167,7 @@ static int map(sdm_table_file *f, bool writable) {
   int rc = f->file->fs->map(f->file, size, writable, &start);
   if (rc < 0) return rc;
   f->page = start;
+  f->key_seed = sdm_hash64(f->header.topic_id, sizeof f->header.topic_id);
   f->slots = (_Atomic uint64_t *)((uint8_t *)start + slots_start(&f->header));
   f->heap = (uint8_t *)start + heap_start(&f->header);
   return 0;
@@ -191,6 +192,7 @@ static int initialize(sdm_table_file *f, const sdm_table_header *header) {
   h->checksum = CHECKSUM(0, h);
   f->page->header = *h;
   f->state.slot_index = SDM_TABLE_NONE;
+  f->state.forgotten_ms = INT64_MIN;
   for (uint32_t i = 0; rc == 0 && i < h->partitions; i++) {
     rc = sdm_table_commit_partition(f, i, &UNREAD);
   }
@@ -203,9 +205,12 @@ static int validate(sdm_table_file *f, const sdm_table_header *expected, bool wr
   int rc = f->file->fs->read(f->file, h, sizeof *h, 0, &(size_t){0});
   if (rc == 0) rc = f->file->fs->info(f->file, &info);
   if (rc != 0) return rc;
-  if (memcmp(h->magic, MAGIC, sizeof MAGIC) != 0 || h->version != VERSION ||
-      h->checksum != CHECKSUM(0, h) || !has_valid_sizes(h) || h->partitions == 0 ||
-      (uint64_t)info.size < heap_start(h)) {
+  bool is_table = memcmp(h->magic, MAGIC, sizeof MAGIC) == 0;
+  if (is_table && h->version == 1) {
+    return sdm_fail(SDM_CORRUPT, "%s was written by an earlier release", f->file->path);
+  }
+  if (!is_table || h->version != VERSION || h->checksum != CHECKSUM(0, h) || !has_valid_sizes(h) ||
+      h->partitions == 0 || (uint64_t)info.size < heap_start(h)) {
     return sdm_table_file_corrupt(f);
   }
   if (memcmp(h->boot_id, expected->boot_id, sizeof h->boot_id) != 0 || h->inode != info.inode ||

@@ -9,6 +9,7 @@
 #ifndef SDM_TABLE_TABLE_FILE_H
 #define SDM_TABLE_TABLE_FILE_H
 
+#include "base/partitioner.h"
 #include "os/fs.h"
 
 #define SDM_TABLE_SIZE_MAX ((uint64_t)1 << 40)
@@ -18,9 +19,10 @@ typedef struct sdm_table_header { /* never changes */
   char magic[8];
   uint32_t version, partitions;
   uint8_t boot_id[SDM_BOOT_ID], topic_id[16];
-  uint64_t inode; /* a copy of a live file may be torn */
-  uint64_t seed;  /* of all hashes; identifies the file */
-  uint64_t build; /* identifies the build from the log; a rewrite keeps it */
+  uint64_t inode;        /* a copy of a live file may be torn */
+  uint64_t seed;         /* of the checksums; identifies the file */
+  uint64_t build;        /* identifies the build from the log; a rewrite keeps it */
+  sdm_partitioning home; /* versions.h; with 0 partitions, no key has a home */
   uint64_t slot_count, heap_limit, checksum;
 } sdm_table_header;
 
@@ -28,11 +30,12 @@ typedef struct sdm_table_partition {
   int64_t position;     /* the next offset to apply */
   int64_t checked;      /* no tombstone below this offset was missed */
   int64_t start;        /* the log start; -1 if the partition was never read */
+  int64_t purge_floor;  /* tombstones up to this offset have expired */
   int64_t last_offset;  /* the last record applied, or -1 */
   uint64_t last_hash;   /* its sdm_table_record_hash */
   uint64_t verified;    /* the incarnation that found it in the log; on a cluster, a time */
   uint64_t expire_from; /* the heap has no live entry of the partition before this byte */
-  uint64_t expiring;    /* 1 while entries below `start` remain */
+  uint64_t expiring;    /* 1 while expired versions remain */
   uint64_t checksum;
 } sdm_table_partition;
 
@@ -40,6 +43,9 @@ typedef struct sdm_table_state {
   uint64_t sequence;
   uint64_t heap_used, heap_allocated, slots_cleared, slots_used;
   uint64_t keys, live_bytes, changes;
+  uint32_t extended;            /* the keys whose entries are */
+  uint32_t was_extended;        /* 1 once any was */
+  int64_t forgotten_ms;         /* the latest timestamp of a forgotten tombstone */
   uint64_t ready;               /* 1 once the build has reached the end of every partition */
   uint64_t expiring, expire_at; /* the partitions that are expiring, and the scan's position */
   uint64_t next_seed;           /* the file that is being written to replace this one, or 0 */
@@ -72,6 +78,8 @@ typedef struct sdm_table_file { /* reference counted; for one thread at a time *
   sdm_table_page *page;
   _Atomic uint64_t *slots;
   uint8_t *heap;
+  uint64_t key_seed;       /* the same for all files of a topic, so that keys keep their order */
+  uint64_t rejected_bytes; /* the last entry that did not fit */
   sdm_table_header header; /* a verified copy */
   sdm_table_state state;   /* the writer's working copy */
 } sdm_table_file;

@@ -31,6 +31,7 @@ function state_table.open_over(log, host, store, name, options)
   if not codec then return nil, message, code end
   return (options.shared and open_shared or open_in_memory)({
     log = log, store = store, life = log.life(store), topic = topic, name = name,
+    is_local = log == core, read_key = false, read_offset = false, read_partition = false,
     writer = topic, -- what put and delete append to
     decode = codec.decode, encode = codec.encode,
     positions = {}, -- partition -> the next offset to read

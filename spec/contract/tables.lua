@@ -116,3 +116,54 @@ it("are refused", function()
   assert.matches("unknown option 'foo'", raised(store.table, store, name, { foo = 1 }))
   assert.matches("name: string expected, got nil", raised(store.table, store))
 end)
+
+for _, shared in ipairs { false, true } do
+  describe(shared and "that are shared" or "in memory", function()
+    local function begin(partitions)
+      local options = contract.kind == "cluster" and { state_dir = support.foreign() .. "state" } or nil
+      local topic, store, name = contract.topic({ cleanup_policy = "compact", partitions = partitions }, options)
+      return topic, function() return assert(store:table(name, { shared = shared })) end, store, name
+    end
+
+    it("take a key's latest record from any partition", function()
+      local topic, open = begin(3)
+      local state, now = open(), os.time() * 1000
+      for _, r in ipairs { { "a", "new", 0, 2 }, { "a", "old", 2, 1 }, { "b", nil, 0, 2 }, { "b", "old", 1, 1 }, { "b", "older", 2, 0 },
+                           { "c", "low", 0, 1 }, { "c", "high", 1, 1 }, { "c", nil, 2, 1 },
+                           { "d", "covered", 0, 1 }, { "d", "first", 1, 2 }, { "d", "backdated", 1, 0 } } do
+        assert(topic:append(r[1], r[2], { partition = r[3], timestamp = now + r[4] }))
+        assert(state:update())
+      end
+      assert.equal("a=new c=high d=covered", contents(state))
+      assert.equal(3, state:count())
+      assert.equal("a=new c=high d=covered", contents(open()))
+    end)
+
+    it("write over records of any partition and time, and delete from all of them", function()
+      local topic, open = begin(3)
+      local state, future = open(), os.time() * 1000 + 600000
+      for p = 0, 2 do
+        for _, key in ipairs { "kept", "deleted" } do assert(topic:append(key, "old", { partition = p, timestamp = future + p })) end
+      end
+      local offset = assert(state:put("kept", "new"))
+      assert.equal(offset, (select(2, state:entry "kept")))
+      assert(state:delete "deleted")
+      assert.equal("kept=new", contents(state))
+      assert.equal("kept=new", contents(open()))
+      for p = 0, 2 do assert.matches("deleted%-$", support.words(topic:records { partition = p })) end
+    end)
+
+    if contract.kind == "cluster" then
+      it("notice a topic that was recreated with more records", function()
+        local topic, open, store, name = begin(1)
+        put(topic, "a=1 b=1")
+        local state = open()
+        assert(store:delete_topic(name))
+        topic = contract.await(function() return store:topic(name, { cleanup_policy = "compact" }) end)
+        put(topic, "c=1 d=1 e=1")
+        contract.await(function() return state:update() end)
+        assert.equal("c=1 d=1 e=1", contents(state))
+      end)
+    end
+  end)
+end

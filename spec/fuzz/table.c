@@ -26,8 +26,11 @@ static void use(fixture *f) {
   REQUIRE(sdm_log_delete_records(fixture_log(f, 0), 3, NOW, &(int64_t){0}) == 0);
   for (int i = 0; i < STEPS; i++) sdm_table_update_step(f->table, f->topic, &progress, true, NOW);
   sdm_table_file *view = sdm_table_view(f->table);
-  for (uint64_t cursor = 0; view && sdm_table_next(view, &cursor, &e) == 1;) {
-    MUST(e.value + e.value_size <= view->heap + view->header.heap_limit);
+  for (sdm_table_range range = {0}; view && range.to < SDM_TABLE_ORDER_END;) {
+    range = sdm_table_range_at(view, range.to);
+    while (sdm_table_next(view, &range, &e) == 1) {
+      MUST(e.others + e.others_size <= view->heap + view->header.heap_limit);
+    }
   }
 }
 

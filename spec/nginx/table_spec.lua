@@ -1,6 +1,7 @@
 local scripts = require "scripts"
 local server = require "nginx.server"
 local support = require "support"
+local suspended = require "suspended"
 
 describe("a table in nginx", function()
   if server.missing then return it("runs", function() pending(server.missing) end) end
@@ -70,11 +71,11 @@ describe("a table in nginx", function()
 
   it("does not repeat long work in each call that cannot yield", function()
     for i = 1, 200000 do topic:append(i, "v") end
-    start [[state = assert(store:table("t", { shared = true }))
+    start [[package.loaded["resty.sediment.phase"].can_block = function() return false end
+      state = assert(store:table("t", { shared = true }))
       local methods, steps = getmetatable(state.map).__index, 0
       local step = methods.step
       function methods.step(...) steps = steps + 1 return step(...) end
-      package.loaded["resty.sediment.phase"].can_block = function() return false end
       code = select(3, state:update())
       result = code .. " " .. steps]]
     assert.equal("busy 1", run "return result")
@@ -82,7 +83,8 @@ describe("a table in nginx", function()
 
   it("leaves a long build to the background, and reads wait for it", function()
     for i = 1, 100000 do topic:append(i, "v") end
-    start [[state = assert(store:table("t", { shared = true }))
+    start [[package.loaded["resty.sediment.phase"].can_block = function() return false end
+      state = assert(store:table("t", { shared = true }))
       ngx.timer.at(0, function()
         local ticks = 0
         ngx.thread.spawn(function() while not result do ngx.sleep(0.001) ticks = ticks + 1 end end)
@@ -90,5 +92,81 @@ describe("a table in nginx", function()
       end)]]
     assert.equal("v true", run "eventually(function() return result end) return result")
     assert.equal("", nginx:errors())
+  end)
+
+  it("is complete when the worker has started", function()
+    for i = 1, 100000 do topic:append(i, "v") end
+    start([[state = assert(store:table("t", { shared = true })) first = state:get(100000)]], 2)
+    assert.equal("v", run "return first")
+  end)
+
+  it("starts, reads and writes while a suspended process holds its lock", function()
+    topic:append("a", "1")
+    local holder = suspended.in_table(path)
+    finally(holder.kill)
+    start [[state = assert(store:table("t", { shared = true, follow = true }))
+      first = state:get "a"]]
+    assert.equal("1", run "return first")
+    assert.equal("2 locked", run [[assert(state:put("a", "2"))
+      return state:get "a" .. " " .. state:stats().note_code]])
+    holder.kill()
+    assert.equal("true", run [[return eventually(function() return not state:stats().note end)]])
+    assert.equal("2", run [[return state:get "a"]])
+  end)
+
+  for _, shared in ipairs { "false", "true" } do
+    it("follows a recreated topic with shared = " .. shared, function()
+      topic:append("a", "old")
+      topic:append("b", "old")
+      start(([[state = store:table("t", { follow = true, shared = %s })]]):format(shared))
+      local store = support.open(path)
+      assert(store:delete_topic "t")
+      topic = assert(store:topic("t", { partitions = 2, retention_ms = -1 }))
+      topic:append("a", "new")
+      assert.equal("true", run [[return eventually(function()
+        return state:get "a" == "new" and not state:get "b" end)]])
+      assert.equal("2", run [[assert(state:put("c", "1", { sync = true })) return state:count()]])
+      topic:append("d", "1")
+      assert.equal("true", run [[return eventually(function() return state:get "d" end)]])
+    end)
+  end
+
+  describe("whose update is abandoned", function()
+    local INIT = [[collectgarbage "stop"
+      state = store:table("t", { on_change = function(key)
+        if key == "slow" then entered = true ngx.sleep(1000) end
+      end })]]
+
+    for name, text in pairs {
+      ["by a request that exits"] = [[ngx.thread.spawn(state.put, state, "slow", "1")
+        ngx.exit(204)]],
+      ["by a killed thread"] = [[ngx.thread.kill(ngx.thread.spawn(state.put, state, "slow", "1"))
+        assert(state:put("own", "1"))]],
+    } do
+      it("is free at once: " .. name, function()
+        start(INIT)
+        run(text, "/", "-m 30")
+        assert.equal("true 1", run([[assert(state:put("a", "1"))
+          return tostring(entered) .. " " .. state:get "slow"]], "/", "-m 30"))
+      end)
+    end
+
+    it("is freed if a timer that lives on has killed it", function()
+      start 'collectgarbage "stop" state = store:table("t", { follow = false })'
+      for i = 1, 5000 do topic:append(i, "v") end
+      run [[ngx.timer.at(0, function()
+        ngx.thread.kill(ngx.thread.spawn(state.update, state))
+        killed_at = state:count()
+        while not ngx.worker.exiting() do ngx.sleep(0.05) end
+      end) return eventually(function() return killed_at end)]]
+      assert.equal("true 5000", run([[assert(state:update())
+        return tostring(killed_at < 5000) .. " " .. state:count()]], "/", "-m 30"))
+    end)
+  end)
+
+  it("leaves no waiter behind a request that was cut off", function()
+    start 'collectgarbage "stop" state = store:table "t"'
+    run [[ngx.thread.spawn(state.wait, state) ngx.sleep(0.01) ngx.exit(204)]]
+    assert.equal("true", run [[return eventually(function() return not next(store.pollers) end)]])
   end)
 end)

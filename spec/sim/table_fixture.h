@@ -53,8 +53,7 @@ static inline int fixture_write(fixture *f, uint8_t key, uint32_t value, bool ap
                                   .value = value ? &value : NULL,
                                   .value_size = value ? 4 : -1,
                                   .timestamp = f->now},
-                       .partition = key % PARTITIONS,
-                       .since = -1};
+                       .partition = key % PARTITIONS};
   REQUIRE(sdm_table_append(f->topic, &w, f->now) == 1);
   return apply ? sdm_table_appended(f->table, f->topic, key % PARTITIONS, &w.record, f->now) : 0;
 }

@@ -2,6 +2,7 @@
 #include "command.h"
 #include "sim/disk.h"
 #include "sim/table_fixture.h"
+#include "store/table/erase.h"
 
 static const char USAGE[] =
     "tables [--seed N] [--histories N]   crash at each call, and fail some of them\n"

@@ -47,14 +47,12 @@ describe("a state table", function()
       assert.equal(1, state:count("sign", true))
     end)
 
-    it("reads on in the partition that it wrote to", function()
+    it("reads on in all partitions", function()
       topic:alter { partitions = 3 }
       local state = store:table "t"
       topic:append("x", "1", { partition = 0 })
       assert.same({ 0, 2 }, { state:put("a", "1", { partition = 2 }) })
       assert.equal("1", state:get "a")
-      assert.is_nil(state:get "x")
-      state:update()
       assert.equal("1", state:get "x")
       topic:alter { partitions = 4 }
       assert.same({ 0, 3 }, { state:put("b", "1", { partition = 3 }) })

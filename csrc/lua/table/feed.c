@@ -24,7 +24,7 @@ static int dispatch(sdm_table *t, void *context) {
 
 static int run(lua_State *L, request *r) {
   r->build = (uint64_t)sdml_int(L, 3, 3, "build");
-  int rc = sdm_table_step(sdml_map_check(L, 1)->table, lua_toboolean(L, 2), dispatch, r);
+  int rc = sdm_table_step(sdml_map_check(L, 1)->table, sdml_map_wait_ms(L, 2), dispatch, r);
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, rc);
   sdml_pushint(L, r->build);
@@ -51,9 +51,12 @@ static int map_hash(lua_State *L) {
   return 1;
 }
 
-/* map:prepare(wait, build, partitions) */
+/* map:prepare(wait, build, partitions, partitioner) */
 static int map_prepare(lua_State *L) {
-  sdml_map_check(L, 1)->table->identity.partitions = (uint32_t)integer(L, 4);
+  sdm_partitioner partitioner =
+      (sdm_partitioner)luaL_checkoption(L, 5, NULL, SDM_PARTITIONER_NAMES);
+  sdm_partitioning home = {partitioner, (int32_t)integer(L, 4)};
+  sdm_table_set_partitioning(sdml_map_check(L, 1)->table, home);
   return run(L, &(request){0});
 }
 
@@ -77,7 +80,7 @@ static int advance(sdm_table *t, const request *r) {
   if (rc != 0) return rc;
   if (p.position < r->position) p.position = r->position;
   p.verified = (uint64_t)r->read_ms;
-  return sdm_table_set_start(t->file, r->partition, &p, r->start);
+  return sdm_table_set_bounds(t->file, r->partition, &p, r->start, -1);
 }
 
 /* map:advance(wait, build, partition, start, position, read time) */

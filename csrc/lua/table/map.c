@@ -4,31 +4,16 @@
 #include <string.h>
 
 const char SDML_MAP[] = "sediment.map";
-static const char CURSOR[] = "sediment.map_cursor";
 
-typedef struct cursor {
-  sdml_object object;
-  sdm_table_file *file, *pinned;
-} cursor;
-
-static void release(sdm_table_file **f) {
-  sdm_table_file_unref(*f);
-  *f = NULL;
+sdm_table_file *sdml_map_pin(sdml_map *m, sdm_table_file *f) {
+  sdm_table_file *outer = m->pinned;
+  if (outer != f) m->pinned = sdm_table_file_ref(f);
+  return outer;
 }
 
-/* Creating a string can run a finalizer that closes the table, or raise an error. So the reference
-** that keeps the bytes mapped is stored where __gc finds it. */
-static void push_entry(lua_State *L, sdm_table_file *f, sdm_table_file **pinned,
-                       const sdm_table_entry *e, bool with_key) {
-  sdm_table_file *outer = *pinned;
-  if (outer != f) *pinned = sdm_table_file_ref(f);
-  if (with_key) lua_pushlstring(L, (const char *)e->key, (size_t)e->key_size);
-  lua_pushlstring(L, (const char *)e->value, (size_t)e->value_size);
-  if (outer != f) release(pinned);
-  *pinned = outer;
-  sdml_pushint(L, e->offset);
-  sdml_pushint(L, e->timestamp);
-  sdml_pushint(L, e->partition);
+void sdml_map_unpin(sdml_map *m, sdm_table_file *outer) {
+  if (m->pinned != outer) sdm_table_file_unref(m->pinned);
+  m->pinned = outer;
 }
 
 static int push_nothing(lua_State *L, int rc) {
@@ -64,7 +49,7 @@ static int map_close(lua_State *L) {
 }
 
 static int map_gc(lua_State *L) {
-  release(&((sdml_map *)sdml_self(L, SDML_MAP))->pinned);
+  sdml_map_unpin(sdml_self(L, SDML_MAP), NULL);
   return map_close(L);
 }
 
@@ -77,7 +62,12 @@ static int map_entry(lua_State *L) {
   sdm_table_entry e;
   int rc = f ? sdm_table_find(f, key, size, &e) : SDM_NOT_FOUND;
   if (rc != 1) return push_nothing(L, rc);
-  push_entry(L, f, &m->pinned, &e, false);
+  sdm_table_file *outer = sdml_map_pin(m, f);
+  lua_pushlstring(L, (const char *)e.value, (size_t)e.value_size);
+  sdml_map_unpin(m, outer);
+  sdml_pushint(L, e.offset);
+  sdml_pushint(L, e.timestamp);
+  sdml_pushint(L, e.partition);
   return 4;
 }
 
@@ -90,7 +80,7 @@ int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, in
   return e.value_size;
 }
 
-/* map:count() -> keys, file bytes, build, whether keys are expiring | false */
+/* map:count() -> keys, file bytes, build, whether keys are expiring, extended entries | false */
 static int map_count(lua_State *L) {
   sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
   sdm_table_state s;
@@ -99,11 +89,12 @@ static int map_count(lua_State *L) {
   sdml_pushint(L, (uint64_t)(f->heap - (uint8_t *)f->page) + s.heap_allocated);
   sdml_pushint(L, f->header.build);
   lua_pushboolean(L, s.expiring > 0);
-  return 4;
+  sdml_pushint(L, s.extended);
+  return 5;
 }
 
-/* map:position(partition, building) -> position, checked, start, last offset, its hash, read time
-** | false. With `building`, it reads the file that the last change went to. */
+/* map:position(partition, building) -> position, checked, start, last offset, its hash, read time,
+** purge floor | false. With `building`, it reads the file that the last change went to. */
 static int map_position(lua_State *L) {
   sdm_table *t = sdml_map_check(L, 1)->table;
   sdm_table_file *f = lua_toboolean(L, 3) ? t->file : sdm_table_view(t);
@@ -116,7 +107,8 @@ static int map_position(lua_State *L) {
   sdml_pushint(L, p.last_offset);
   sdml_pushint(L, p.last_hash);
   sdml_pushint(L, p.verified);
-  return 6;
+  sdml_pushint(L, p.purge_floor);
+  return 7;
 }
 
 uint64_t sdml_map_count_changes(sdml_map *m) {
@@ -165,7 +157,7 @@ static int map_step(lua_State *L) {
   sdml_map *m = sdml_map_check(L, 1);
   sdm_table_progress p = {(uint64_t)lua_tointeger(L, 3), (uint32_t)lua_tointeger(L, 4),
                           lua_tointeger(L, 5)};
-  int rc = sdm_table_update_step(m->table, m->topic->topic, &p, lua_toboolean(L, 2),
+  int rc = sdm_table_update_step(m->table, m->topic->topic, &p, sdml_map_wait_ms(L, 2),
                                  sdml_last_now(m->topic->store));
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, rc);
@@ -175,46 +167,14 @@ static int map_step(lua_State *L) {
   return 4;
 }
 
-/* map:cursor() -> a cursor, which stays on the current file */
-static int map_cursor(lua_State *L) {
-  cursor *c = sdml_new(L, sizeof *c, CURSOR, 0);
-  sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
-  c->file = f ? sdm_table_file_ref(f) : NULL;
+/* map:stalled_ms() -> as sdm_table_stalled_ms */
+static int map_stalled_ms(lua_State *L) {
+  sdml_pushint(L, sdm_table_stalled_ms(sdml_map_check(L, 1)->table));
   return 1;
-}
-
-/* cursor:next(at, prefix) -> next at, key, value, offset, timestamp, partition | nil | false */
-static int cursor_next(lua_State *L) {
-  size_t size;
-  const char *prefix = luaL_checklstring(L, 3, &size);
-  uint64_t at = (uint64_t)sdml_int(L, 2, 2, "at");
-  cursor *c = sdml_self(L, CURSOR);
-  sdm_table_entry e;
-  int rc = SDM_NOT_FOUND;
-  while (c->file && (rc = sdm_table_next(c->file, &at, &e)) == 1) {
-    if ((size_t)e.key_size < size || memcmp(e.key, prefix, size) != 0) continue;
-    sdml_pushint(L, at);
-    push_entry(L, c->file, &c->pinned, &e, true);
-    return 6;
-  }
-  return push_nothing(L, rc);
-}
-
-static int cursor_close(lua_State *L) {
-  release(&((cursor *)sdml_self(L, CURSOR))->file);
-  return 0;
-}
-
-static int cursor_gc(lua_State *L) {
-  release(&((cursor *)sdml_self(L, CURSOR))->pinned);
-  return cursor_close(L);
 }
 
 void sdml_open_map(lua_State *L) {
   static const luaL_Reg functions[] = {{"map_open", map_open}, {NULL, NULL}};
-  static const luaL_Reg cursor_methods[] = {
-      {"next", cursor_next}, {"close", cursor_close}, {NULL, NULL}};
-  static const luaL_Reg cursor_meta[] = {{"__gc", cursor_gc}, {NULL, NULL}};
   static const luaL_Reg methods[] = {{"entry", map_entry},
                                      {"count", map_count},
                                      {"position", map_position},
@@ -223,12 +183,10 @@ void sdml_open_map(lua_State *L) {
                                      {"is_writable", map_is_writable},
                                      {"attach", map_attach},
                                      {"step", map_step},
-                                     {"cursor", map_cursor},
+                                     {"stalled_ms", map_stalled_ms},
                                      {"close", map_close},
                                      {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", map_gc}, {NULL, NULL}};
   sdml_functions(L, functions);
-  sdml_class(L, CURSOR, cursor_methods, cursor_meta);
-  lua_pop(L, 1);
   sdml_class(L, SDML_MAP, methods, meta);
 }

@@ -21,11 +21,24 @@ void sdml_open_map(lua_State *L); /* adds to the module, and pushes the table of
 sdml_map *sdml_map_check(lua_State *L, int arg);
 uint64_t sdml_map_count_changes(sdml_map *m);
 
+/* Creating a string can run a finalizer that closes the table, or raise an error. So the reference
+** that keeps the bytes mapped is stored where __gc finds it. Pass the result to sdml_map_unpin. */
+sdm_table_file *sdml_map_pin(sdml_map *m, sdm_table_file *f);
+void sdml_map_unpin(sdml_map *m, sdm_table_file *outer);
+
+static inline int sdml_map_wait_ms(lua_State *L, int arg) {
+  return lua_toboolean(L, arg) ? SDM_TABLE_WAIT_MS : 0;
+}
+
 /* Returns the value's size, -1 if there is none, or -2 if the caller must use map:entry. */
 int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, int capacity);
 
-/* feed.c: adds its methods to the table on top */
+/* These add their methods to the table on top. */
 void sdml_open_feed(lua_State *L);
+void sdml_open_keys(lua_State *L);
+
+/* rules.c: adds its functions to the module */
+void sdml_open_rules(lua_State *L);
 
 /* tables.c: adds everything for state tables to the module */
 void sdml_open_tables(lua_State *L);

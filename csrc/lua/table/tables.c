@@ -5,16 +5,32 @@
 #include "store/table/append.h"
 #include "store/topic.h"
 
-/* core.table_append(topic, key, value, options, since, map)
-**   -> offset, partition, timestamp, log start    without a map
-**   -> offset, partition, status                  with one; the status is negative after an error
-**   -> false, if the key may have changed since   | nil, message, code */
+static void take_offsets(lua_State *L, int arg, sdm_table_write *w) {
+  luaL_checktype(L, arg, LUA_TTABLE);
+  w->partitions = (int32_t)lua_rawlen(L, arg);
+  w->since = lua_newuserdata(L, (size_t)w->partitions * sizeof *w->since);
+  for (int32_t p = 0; p < w->partitions; p++) {
+    lua_rawgeti(L, arg, p + 1);
+    w->since[p] = lua_tointeger(L, -1);
+    lua_pop(L, 1);
+  }
+  lua_replace(L, arg);
+}
+
+/* core.table_append(topic, key, value, options, since, map, partition)
+**   -> offset, partition, partitions, timestamp, log start    without a map
+**   -> offset, partition, partitions, status                  with one; negative after an error
+**   -> false, if the key may have changed since               | nil, message, code
+** `since` is a list with an offset for each partition.
+** `partition` applies if the options have none. */
 static int table_append(lua_State *L) {
   int64_t now;
-  lua_settop(L, 6);
-  sdm_table_write w = {.since = lua_isnil(L, 5) ? -1 : lua_tointeger(L, 5)};
+  lua_settop(L, 7);
+  sdm_table_write w = {0};
+  if (!lua_isnil(L, 5)) take_offsets(L, 5, &w);
   sdml_topic *t = sdml_topic_self(L, &now);
   sdml_map *m = lua_toboolean(L, 6) ? sdml_map_check(L, 6) : NULL;
+  int32_t preferred = lua_toboolean(L, 7) ? (int32_t)lua_tointeger(L, 7) : SDM_ANY_PARTITION;
   sdml_append_options o = {
       .partition = SDM_ANY_PARTITION, .size_limit = sdml_size_limit, .target = t->topic};
   int rc = sdml_gather_one(L, &t->gathered, now, &w.record, &o);
@@ -22,6 +38,8 @@ static int table_append(lua_State *L) {
   if (m && m->table->file && w.record.key) {
     __builtin_prefetch(sdm_table_home(m->table->file, w.record.key, (size_t)w.record.key_size));
   }
+  if (o.partition == SDM_ANY_PARTITION) o.partition = preferred;
+  luaL_argcheck(L, !w.since || (o.partition >= 0 && o.partition < w.partitions), 4, "partition");
   w.partition = o.partition;
   w.flags = o.flags;
   if ((rc = sdm_table_append(t->topic, &w, now)) < 0) return sdml_fail(L, rc);
@@ -31,24 +49,32 @@ static int table_append(lua_State *L) {
   }
   sdml_pushint(L, w.record.offset);
   sdml_pushint(L, w.partition);
+  sdml_pushint(L, t->topic->entry.partitions);
   if (!m) {
     sdml_pushint(L, w.record.timestamp);
     sdml_pushint(L, w.log_start);
-    return 4;
+    return 5;
   }
   sdml_pushint(L, sdm_table_appended(m->table, t->topic, (uint32_t)w.partition, &w.record, now));
   sdml_map_count_changes(m);
-  return 3;
+  return 4;
 }
 
-/* core.partition_of(topic, key) -> partition | nil, message, code */
-static int partition_of(lua_State *L) {
-  size_t size;
-  const char *key = luaL_checklstring(L, 2, &size);
-  sdm_topic *topic = sdml_topic_check(L, 1)->topic;
-  int rc = sdm_topic_check(topic);
-  if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, sdm_partition_of(topic->partitioning, key, size));
+/* core.partitioner(topic) -> partitioner, as of the topic's last call */
+static int partitioner_of(lua_State *L) {
+  lua_pushstring(L, SDM_PARTITIONER_NAMES[sdml_topic_check(L, 1)->topic->partitioning.partitioner]);
+  return 1;
+}
+
+/* core.sum_of_ends(topic) -> the sum of all log end offsets | nil, message, code */
+static int sum_of_ends(lua_State *L) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  sdm_log *const *logs;
+  uint64_t sum = 0;
+  int count = sdm_topic_logs(t->topic, sdml_last_now(t->store), &logs);
+  if (count < 0) return sdml_fail(L, count);
+  for (int p = 0; p < count; p++) sum += (uint64_t)atomic_load(&logs[p]->control->log_end);
+  sdml_pushint(L, sum);
   return 1;
 }
 
@@ -82,14 +108,17 @@ static int wall_ms(lua_State *L) {
 
 void sdml_open_tables(lua_State *L) {
   static const luaL_Reg functions[] = {{"table_append", table_append},
-                                       {"partition_of", partition_of},
+                                       {"partitioner", partitioner_of},
+                                       {"sum_of_ends", sum_of_ends},
                                        {"key_partition", key_partition},
                                        {"same_c_function", same_c_function},
                                        {"sleep_ms", sleep_ms},
                                        {"wall_ms", wall_ms},
                                        {NULL, NULL}};
   sdml_functions(L, functions);
+  sdml_open_rules(L);
   sdml_open_map(L);
+  sdml_open_keys(L);
   sdml_open_feed(L);
   lua_pop(L, 1);
 }

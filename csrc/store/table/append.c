@@ -5,38 +5,74 @@
 #include "store/topic.h"
 
 /* Returns 1 and moves `since` to the end of the log, or 0 if the key may have changed. */
-static int skip_other_keys(sdm_log *log, sdm_table_write *w) {
+static int skip_other_keys(sdm_log *log, const sdm_record *written, int64_t *since) {
   sdm_reader *reader;
   sdm_record r;
-  int rc = sdm_reader_open(log, w->since, SDM_TO_END, SDM_READ_NO_WAIT, &reader);
+  int rc = sdm_reader_open(log, *since, SDM_TO_END, SDM_READ_NO_WAIT, &reader);
   if (rc != 0) return rc == SDM_OFFSET_OUT_OF_RANGE ? 0 : rc;
-  while ((rc = sdm_reader_next(reader, &r)) == 1 && !sdm_same_key(&r, &w->record)) continue;
+  while ((rc = sdm_reader_next(reader, &r)) == 1 && !sdm_same_key(&r, written)) continue;
   int64_t end = sdm_reader_position(reader);
   sdm_reader_close(reader);
   if (rc != 0) return rc == 1 || rc == SDM_WOULD_BLOCK || rc == SDM_OFFSET_OUT_OF_RANGE ? 0 : rc;
-  if (end == w->since || atomic_load(&log->control->purge_floor) >= w->since) return 0;
-  w->since = end;
+  if (end == *since || atomic_load(&log->control->purge_floor) >= *since) return 0;
+  *since = end;
+  return 1;
+}
+
+static int is_unchanged_elsewhere(sdm_topic *topic, sdm_table_write *w, int64_t now) {
+  int rc = sdm_topic_partitions(topic);
+  if (rc != w->partitions) return rc < 0 ? rc : 0;
+  for (int32_t p = 0; p < w->partitions; p++) {
+    sdm_log *log;
+    if (p == w->partition) continue;
+    if ((rc = sdm_topic_log(topic, p, now, &log)) != 0) return rc;
+    if (atomic_load(&log->control->log_end) == w->since[p]) continue;
+    if ((rc = skip_other_keys(log, &w->record, &w->since[p])) != 1) return rc;
+  }
   return 1;
 }
 
 /* Segments are searched here, and the append buffer under the lock. A flood of other keys
 ** therefore cannot starve the write. */
 static int append_if_unchanged(sdm_topic *topic, sdm_table_write *w, int64_t now) {
-  for (;;) {
+  int rc = is_unchanged_elsewhere(topic, w, now);
+  while (rc == 1) {
     sdm_log *log;
-    int rc = sdm_topic_append_if(topic, &w->record, w->partition, w->since, w->flags, now,
-                                 &w->record.offset);
+    int64_t *since = &w->since[w->partition];
+    rc = sdm_topic_append_if(topic, &w->record, w->partition, *since, 0, now, &w->record.offset);
     if (rc == 0) rc = sdm_topic_log(topic, w->partition, now, &log);
-    if (rc != 0 || (rc = skip_other_keys(log, w)) != 1) return rc;
+    if (rc != 0) return rc;
+    rc = skip_other_keys(log, &w->record, since);
   }
+  return rc;
+}
+
+/* Two writers of one key may choose different partitions, as when some were just added. So the
+** conditional appends of a topic exclude each other. */
+static int append_in_turn(sdm_topic *topic, sdm_table_write *w, int64_t now) {
+  sdm_log *first;
+  int rc = sdm_store_check_writable(topic->store);
+  if (rc == 0) rc = sdm_topic_log(topic, 0, now, &first);
+  if (rc != 0) return rc;
+  sdm_shared_mutex *turn = sdm_control_condition_lock(first->control);
+  if ((rc = sdm_ranked_lock(turn, SDM_RANK_TABLE, topic->store->env.owner, &(bool){0})) < 0) {
+    return rc;
+  }
+  sdm_log_ref(first);
+  rc = append_if_unchanged(topic, w, now);
+  sdm_shared_mutex_unlock(turn);
+  sdm_log_unref(first);
+  if (rc != 1 || !(w->flags & SDM_SYNC)) return rc;
+  rc = sdm_log_flush(topic->logs[w->partition], now, &(int64_t){0});
+  return rc < 0 ? sdm_fail_within(rc, "the record was appended, but may not be durable: ") : 1;
 }
 
 int sdm_table_append(sdm_topic *topic, sdm_table_write *w, int64_t now) {
   sdm_record *r = &w->record;
-  int rc = w->since >= 0
-               ? append_if_unchanged(topic, w, now)
+  int rc = w->since
+               ? append_in_turn(topic, w, now)
                : sdm_topic_append(topic, r, w->partition, w->flags, now, &r->offset, &w->partition);
-  if (rc < 0 || (rc == 0 && w->since >= 0)) return rc;
+  if (rc < 0 || (rc == 0 && w->since)) return rc;
   if (topic->config.log_append_time) r->timestamp = now;
   w->log_start = sdm_log_start(topic->logs[w->partition]);
   return 1;

@@ -8,7 +8,10 @@ typedef struct sdm_table_write {
   sdm_record record; /* receives the offset and the timestamp that readers will see */
   int32_t partition; /* may be SDM_ANY_PARTITION without `since`; receives the one used */
   unsigned flags;
-  int64_t since;     /* append only if the key has no record from this offset on; -1: always */
+  /* Append only if the key has no record from these offsets on, and if the topic has exactly
+  ** that many partitions. NULL: always. */
+  int64_t *since;
+  int32_t partitions;
   int64_t log_start; /* receives it */
 } sdm_table_write;
 

@@ -1,5 +1,3 @@
-/* The rules are those of table/memory.lua: the purge floor is checked after each read, and a
-** partition is current only at or past the cleaned end. */
 #include "store/table/update.h"
 
 #include <string.h>
@@ -8,6 +6,7 @@
 #include "store/topic.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
+#include "table/sync.h"
 
 enum { READER_COST = SDM_TABLE_STEP / 16, GROUP_BYTES = 4096 };
 
@@ -34,8 +33,8 @@ int sdm_table_open(sdm_topic *topic, sdm_table **out) {
 
 static bool is_caught_up(sdm_log *log, const sdm_table_partition *p) {
   return p->position == atomic_load(&log->control->log_end) && p->start == sdm_log_start(log) &&
-         p->checked >= p->position && p->verified == log->incarnation &&
-         sdm_log_check_page(log) == 0;
+         p->purge_floor == atomic_load(&log->control->purge_floor) && p->checked >= p->position &&
+         p->verified == log->incarnation && sdm_log_check_page(log) == 0;
 }
 
 static bool is_current(sdm_table *t, const update *u) {
@@ -68,24 +67,27 @@ static bool has_last_record(sdm_log *log, const sdm_log_bounds *b, const sdm_tab
 
 /* Brings the partition's bounds up to date, or discards the table if it cannot continue. */
 static int check_bounds(sdm_table *t, update *u, sdm_log *log, sdm_table_partition *p,
-                        sdm_log_bounds *b) {
+                        sdm_log_bounds *b, bool *is_complete) {
   int rc = sdm_log_get_bounds(log, b);
   if (rc != 0) return rc;
+  if (u->progress->target < 0) u->progress->target = b->log_end_offset;
+  sdm_sync_log bounds = {b->log_start_offset, b->log_end_offset, b->purge_floor, b->rewritten_end};
+  sdm_sync_table place = {p->position, p->checked, p->start, .is_empty = p->last_offset < 0,
+                          .reads = p->position >= u->progress->target};
+  sdm_sync_action action = sdm_sync_next(&bounds, &place);
   bool verified = p->verified == log->incarnation;
   if (!verified) u->budget -= READER_COST;
-  if (p->position > b->log_end_offset || p->start > b->log_start_offset ||
-      (!verified && !has_last_record(log, b, p))) {
+  if (action == SDM_SYNC_AHEAD || (!verified && !has_last_record(log, b, p))) {
     return sdm_table_discard(t, sdm_fail(SDM_CORRUPT, "the table is ahead of %s", log->dir));
   }
-  /* A tombstone is purged only after the values that it deletes, so a first read misses none. */
-  if (p->last_offset < 0) p->checked = b->purge_floor + 1;
-  if (b->purge_floor >= p->checked && b->purge_floor >= b->log_start_offset) {
+  if (action == SDM_SYNC_MISSED) {
     return sdm_table_discard(
         t, sdm_fail(SDM_RESYNC, "compaction has removed unread tombstones from %s", log->dir));
   }
-  if (p->checked < p->position) p->checked = p->position;
+  *is_complete = action == SDM_SYNC_FINISH;
+  p->checked = sdm_sync_checked(&bounds, &place);
   p->verified = log->incarnation;
-  return sdm_table_set_start(t->file, u->progress->partition, p, b->log_start_offset);
+  return sdm_table_set_bounds(t->file, u->progress->partition, p, bounds.start, bounds.purge_floor);
 }
 
 static void close_reader(sdm_table *t) {
@@ -171,9 +173,8 @@ static int update_partition(sdm_table *t, update *u) {
   if (rc == 0) rc = sdm_table_read_partition(t->file, progress->partition, &p);
   if (rc != 0 || is_caught_up(log, &p)) return rc;
   if (u->budget <= 0) return SDM_TABLE_MORE;
-  while ((rc = check_bounds(t, u, log, &p, &b)) == 0) {
-    if (progress->target < 0) progress->target = b.log_end_offset;
-    if (p.position >= progress->target && p.position >= b.rewritten_end) break;
+  bool is_complete = false;
+  while ((rc = check_bounds(t, u, log, &p, &b, &is_complete)) == 0 && !is_complete) {
     if (u->budget <= 0) return SDM_TABLE_MORE;
     rc = open_reader(t, u, log, p.position, b.log_end_offset);
     if (rc == 0) rc = read_records(t, u, &p);
@@ -213,94 +214,34 @@ static int update_locked(sdm_table *t, void *context) {
   return rc == 0 ? sdm_table_publish(t) : rc;
 }
 
-static int step(sdm_table *t, update *u, bool wait) {
+static int step(sdm_table *t, update *u, int wait_ms) {
   int rc = sdm_store_check_writable(t->store);
   if (rc == 0) rc = sdm_topic_partitions(u->topic);
   if (rc > 0) {
-    t->identity.partitions = (uint32_t)rc;
-    rc = !u->appended && is_current(t, u) ? 0 : sdm_table_step(t, wait, update_locked, u);
+    sdm_table_set_partitioning(t, u->topic->partitioning);
+    rc = !u->appended && is_current(t, u) ? 0 : sdm_table_step(t, wait_ms, update_locked, u);
   }
   if (rc != SDM_TABLE_MORE) close_reader(t);
-  if (rc == SDM_TABLE_LOCKED && wait) sdm_sleep(0.001);
+  bool is_fetching = rc == SDM_TABLE_LOCKED && t->stalled_since_ms == 0;
+  if (is_fetching && wait_ms > 0) sdm_sleep(0.001);
   return rc;
 }
 
-int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, bool wait,
+int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, int wait_ms,
                           int64_t now) {
-  return step(t, &(update){.topic = topic, .progress = progress, .now = now}, wait);
+  return step(t, &(update){.topic = topic, .progress = progress, .now = now}, wait_ms);
 }
 
 int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
                        int64_t now) {
   sdm_table_progress progress = {0};
   update u = {topic, &progress, now, .appended = r, .appended_to = partition};
-  return step(t, &u, false);
-}
-
-/* The lock is not fair, so work that nobody is waiting for pauses between its steps. */
-static int run_steps(sdm_table *t, sdm_topic *topic, bool pauses, int64_t now) {
-  sdm_table_progress progress = {0};
-  int rc;
-  while ((rc = sdm_table_update_step(t, topic, &progress, true, now)) > 0) {
-    if (atomic_load(&t->store->env.stopping)) return sdm_fail(SDM_CLOSED, "the store is closing");
-    if (pauses) sdm_sleep(0.0002);
-  }
-  return rc;
+  return step(t, &u, 0);
 }
 
 int sdm_table_update(sdm_table *t, sdm_topic *topic, int64_t now) {
-  return run_steps(t, topic, false, now);
-}
-
-/* A number that rises before the topic loses any record. */
-static int cleaning_progress(sdm_topic *topic, int64_t now, uint64_t *out) {
-  for (int32_t i = 0; i < topic->entry.partitions; i++) {
-    sdm_log_bounds b;
-    sdm_log *log;
-    int rc = sdm_topic_log(topic, i, now, &log);
-    if (rc == 0) rc = sdm_log_get_bounds(log, &b);
-    if (rc != 0) return rc;
-    *out += (uint64_t)b.log_start_offset + (uint64_t)b.rewritten_end + (uint64_t)b.purge_floor + 1;
-  }
-  return 0;
-}
-
-/* A crashed writer may have left a value past the end of the heap, so this always rewrites. */
-static int start_erasure(sdm_table *t, void *unused) {
-  (void)unused;
-  return sdm_table_force_rewrite(t);
-}
-
-static int finish_erasure(sdm_table *t, void *cleaned) {
-  t->file->state.erased = *(uint64_t *)cleaned;
-  return sdm_table_commit(t->file);
-}
-
-static int run_change(sdm_table *t, sdm_table_change *change, void *context) {
+  sdm_table_progress progress = {0};
   int rc;
-  while ((rc = sdm_table_step(t, true, change, context)) == SDM_TABLE_MORE) continue;
-  return rc < 0 ? rc : 0;
-}
-
-static int erase(sdm_table *t, sdm_topic *topic, bool force, int64_t now) {
-  uint64_t cleaned = 0;
-  int rc = sdm_table_attach(t);
-  if (rc == 0) rc = cleaning_progress(topic, now, &cleaned);
-  if (rc != 0 || (!force && (cleaned == 0 || cleaned == t->file->state.erased))) return rc;
-  rc = run_steps(t, topic, true, now);
-  if (rc == 0) rc = run_change(t, start_erasure, NULL);
-  if (rc == 0) rc = run_steps(t, topic, true, now);
-  return rc == 0 ? run_change(t, finish_erasure, &cleaned) : rc;
-}
-
-int sdm_table_erase(sdm_topic *topic, bool force, int64_t now) {
-  sdm_table *t = NULL;
-  int rc = sdm_store_check_writable(topic->store);
-  if (rc == 0) rc = sdm_table_open(topic, &t);
-  if (rc != 0) return rc;
-  rc = erase(t, topic, force, now);
-  /* Removing the files erases the values too, and needs no space. */
-  if (rc == SDM_NOT_FOUND || rc == SDM_CORRUPT || rc == SDM_DISK_FULL) rc = sdm_table_remove(t);
-  sdm_table_free(t);
+  while ((rc = sdm_table_update_step(t, topic, &progress, SDM_TABLE_WAIT_MS, now)) > 0) continue;
   return rc;
 }

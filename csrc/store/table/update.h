@@ -12,10 +12,12 @@ typedef struct sdm_table_progress {
   int64_t target; /* the partition's end when the update reached it */
 } sdm_table_progress;
 
+enum { SDM_TABLE_WAIT_MS = 5 }; /* for the lock, in one step of a caller that may block */
+
 int sdm_table_open(sdm_topic *topic, sdm_table **out);
 
 /* Does one step, and returns a sdm_table_status or an error. Takes no lock if nothing is new. */
-int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, bool wait,
+int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, int wait_ms,
                           int64_t now);
 
 /* Does all steps. */
@@ -24,9 +26,5 @@ int sdm_table_update(sdm_table *t, sdm_topic *topic, int64_t now);
 /* The first step after an append. It applies the record without reading it back, if it is next. */
 int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
                        int64_t now);
-
-/* If the topic has a shared table, removes from its file all values that are no longer current.
-** Without `force`, it does so only if the log was cleaned since the last time. */
-int sdm_table_erase(sdm_topic *topic, bool force, int64_t now);
 
 #endif

@@ -11,12 +11,12 @@ local Poller = {}
 Poller.__index = Poller
 
 local STEP, SLICE, ALONE = ticker.STEP, 1, 0.005     -- seconds; slices while no timer looks are ALONE
-local WEAK = { __mode = "k" }             -- a request that was cut off while it waited leaves nothing behind
+local SWEEP_TICKS = 100
 
 local function new(look, of_events, step)
   return setmetatable({
     look = look, of_events = of_events, step = step or STEP,
-    waiting = setmetatable({}, WEAK),     -- semaphore -> what is waited for
+    waiting = {}, ticks = 0,              -- semaphore -> what is waited for
     lowest = math.huge,                   -- of numbers: no one waits for less
     registry = nil, key = nil,            -- where it is shared while it has waiters
   }, Poller)
@@ -70,8 +70,17 @@ local function retire(self)
   wake_all(self)
 end
 
+-- nginx removes an aborted request from its semaphore, but never resumes it.
+local function drop_aborted(self)
+  for sema in pairs(self.waiting) do
+    if sema:count() >= 0 then self.waiting[sema] = nil end
+  end
+end
+
 --- Called by the worker's timer (ticker.lua).
 function Poller:tick()
+  self.ticks = self.ticks + 1
+  if self.ticks % SWEEP_TICKS == 0 then drop_aborted(self) end
   if next(self.waiting) then
     local ok, more, pause = pcall(beat, self)
     if ok and more then return pause or self.step end

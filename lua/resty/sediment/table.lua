@@ -1,7 +1,7 @@
 -- State tables whose work lets other requests run in between.
 --
 -- An update gives way after a piece of work, in front of a record: there a table may be read by others, and a second update is refused
--- (table/memory.lua). Here the second one waits for the first. What would block for long, a snapshot, is left to the phases in which
+-- (table/memory/turn.lua). Here the second one waits for the first. What would block for long, a snapshot, is left to the phases in which
 -- nobody waits for the worker.
 local check = require "sediment.check"
 local class = require "sediment.table.class"
@@ -12,36 +12,26 @@ local poller = require "resty.sediment.poller"
 local scheduler = require "resty.sediment.table_scheduler"
 local state_table = require "sediment.table"
 local topic_handle = require "resty.sediment.topic"
+local turn = require "sediment.table.memory.turn"
 
 local STEP = 0.001                        -- seconds
 
+-- Whether an update that is under way is the caller's own.
+local function is_inside(self)
+  local job = turn.holder(self)
+  return job ~= nil and job.thread == coroutine.running()
+end
+
 -- A method that, while another request's update is under way, waits where it can; elsewhere, and inside a callback of its own, it answers
--- `busy` as the plain one does. The coroutine that updates is held weakly: when its request is cut off it is collected, and lets go of the
--- table. The second result tells whether an update that is under way is the caller's.
-local function waiting()
-  local owner = setmetatable({}, { __mode = "v" })
-
-  -- Also tells whether the caller's own update was under way already.
-  local function try(method, self, ...)
-    local before, me = owner.thread, coroutine.running()
-    owner.thread = me
-    local ok, changes, message, code = pcall(method, self, ...)
-    owner.thread = before
-    if not ok then error(changes, 0) end
-    return before == me, changes, message, code
-  end
-
-  local function wrap(method)
-    return function(self, ...)
-      while true do
-        local nested, changes, message, code = try(method, self, ...)
-        if code ~= "busy" or nested or not phase.can_yield() then return changes, message, code end
-        ngx.sleep(STEP)
-      end
+-- `busy` as the plain one does.
+local function wrap(method)
+  return function(self, ...)
+    while true do
+      local changes, message, code = method(self, ...)
+      if code ~= "busy" or not phase.can_yield() or is_inside(self) then return changes, message, code end
+      ngx.sleep(STEP)
     end
   end
-
-  return wrap, function() return owner.thread == coroutine.running() end
 end
 
 -- -------------------------------------------------------------------------------------------------------------- waiting for records
@@ -117,10 +107,7 @@ local function in_nginx(state, writer, options, poller_of)
     state.writer = writer
     return rawset(state, "wait", waits(state.wait, state.wait, poller_of))
   end
-  local wrap, is_ours = waiting()
-  local is_updated = state.is_inside
-  state.writer, state.read_on = writer, wrap(state.read_on)
-  state.is_inside = function(self) return is_updated(self) and is_ours() end
+  state.writer, state.read_on, state.is_inside = writer, wrap(state.read_on), is_inside
   for method, with in pairs {
     update = wrap(state.update), wait = waits(state.wait, wrap(state.wait), poller_of),
     snapshot = snapshot(state.snapshot), close = close(state.close),
@@ -156,7 +143,7 @@ local function over(log, store, name, options, poller_of)
   local state, message, code = state_table.open_over(log, host(options), store, name, options)
   if not state then return nil, message, code end
   in_nginx(state, state.topic, options, poller_of)
-  for _, method in ipairs { "update", "wait", "put", "delete" } do guarded(state, method) end
+  for _, method in ipairs { "update", "wait" } do guarded(state, method) end
   return state
 end
 

@@ -3,13 +3,15 @@ local append_async = require "sediment.append_async"
 local background = require "resty.sediment.background"
 local core = require "sediment.core"
 local phase = require "resty.sediment.phase"
+local request = require "resty.sediment.request"
 local steps = require "sediment.table.shared.steps"
 
 local scheduler = { undurable = append_async.undurable }
 
 local SLICE_MS, SLEEP = 3, 0.001
 local STEPS_WITHOUT_YIELD = 16
-local FOLLOW_MS, RETRY_SECONDS = 1000, 1
+local FOLLOW_MS, RETRY_SECONDS, RECREATE_SECONDS = 1000, 1, 0.1
+local PAUSE_MAX_MS = 500
 
 local deferred = {} -- state -> true, or the coroutine that is working on it
 local lagging = {} -- state -> true while the background does work that a caller had to give up
@@ -30,7 +32,23 @@ function scheduler.may_block() return not phase.can_yield() end
 function scheduler.can_wait() return phase.can_yield() or phase.can_block() end
 
 ---@param call string
-function scheduler.check_can_wait(call) phase.to_wait(call, 2) end
+---@param level? integer
+function scheduler.check_can_wait(call, level) phase.to_wait(call, level or 2) end
+
+--- Notes which request a job of an in-memory table belongs to.
+---@param job table
+function scheduler.begin(job) job.request = phase.can_yield() and request.current() end
+
+--- nginx drops the coroutines of an aborted request, or a killed light thread, without notice.
+---@param job table
+---@return boolean
+function scheduler.is_abandoned(job)
+  if not job.request then return false end
+  if not request.has_thread(job.request, job.thread) then return true end
+  local now = core.monotonic_ms()
+  if job.pauses ~= job.seen_pauses then job.seen_pauses, job.seen_ms = job.pauses, now end
+  return job.pauses % 2 == 1 and now - job.seen_ms >= PAUSE_MAX_MS
+end
 
 ---@param state table
 ---@param status integer
@@ -38,7 +56,7 @@ function scheduler.check_can_wait(call) phase.to_wait(call, 2) end
 ---@return boolean resumes
 function scheduler.pause(state, status, count)
   if not phase.can_yield() then
-    if phase.can_block() and not state.opening then return true end
+    if phase.can_block() then return true end
     if count >= STEPS_WITHOUT_YIELD then lagging[state] = true end
     return not lagging[state]
   end
@@ -69,8 +87,14 @@ end
 -- Retention wakes nobody, so the table is also updated after each timeout.
 local function poll(state)
   local changes, message, code = state:wait(FOLLOW_MS)
-  if changes == 0 and is_open(state) then return state:update() end
-  return changes, message, code
+  if changes == 0 and is_open(state) then changes, message, code = state:update() end
+  -- A local handle stays with the deleted topic. That of a cluster goes by the name.
+  local topic = code == "unknown_topic" and state.is_local and state.store:topic(state.name)
+  if not topic then return changes, message, code end
+  changes, message, code = state.switch_topic(state, topic)
+  if not (changes and is_open(state)) then return nil, message, code end
+  state.writer.plain = topic
+  return state:update()
 end
 
 local function follow(state)
@@ -79,10 +103,9 @@ local function follow(state)
     local ok, result, message, code = pcall(poll, state)
     if not ok then message = tostring(result) end
     if message and message ~= logged and is_open(state) then log_failure(state, message) end
-    -- A local topic of the same name would be another topic.
-    if code == "unknown_topic" and state.log == core then return end
     logged = message
-    ngx.sleep(message and RETRY_SECONDS or SLEEP)
+    local is_missing = code == "unknown_topic" and state.is_local
+    ngx.sleep(is_missing and RECREATE_SECONDS or message and RETRY_SECONDS or SLEEP)
   end
 end
 

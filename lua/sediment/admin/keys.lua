@@ -2,6 +2,7 @@
 -- choose the partition and adding partitions does not move records.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local versions = require "sediment.table.versions"
 
 local keys = {}
 
@@ -47,7 +48,7 @@ function keys.history(topic, wanted, options, visit)
   end
 end
 
---- The key's latest record, which may be a tombstone. Between partitions, the timestamp decides.
+--- The key's latest record, which may be a tombstone. Between partitions, it decides as tables do.
 ---@param topic sediment.topic
 ---@param key string
 ---@param options sediment.lookup_options
@@ -58,7 +59,9 @@ function keys.latest(topic, key, options)
   keys.history(topic, key, options, function(record) last[record.partition] = record end)
   local partitions = call.sorted_keys(last)
   for _, p in ipairs(partitions) do
-    if not latest or last[p].timestamp >= latest.timestamp then latest = last[p] end
+    local floor = call.is_local(topic) and select(3, must(core.bounds(topic, p))) or -1
+    local counts = #partitions == 1 or not versions.is_expired(last[p], 0, floor)
+    if counts and (not latest or versions.beats(last[p], latest)) then latest = last[p] end
   end
   return latest, partitions
 end

@@ -1,7 +1,7 @@
 -- State tables of a cluster's topics: table/memory.lua over a log that is read from a broker.
 --
 -- A cluster keeps no purge floor; when a tombstone may have gone unseen is known by the time (deletions.lua), and the table starts over
--- then. What a table that stays open cannot see is a topic that was deleted and made anew under the same name, unless that is shorter.
+-- then.
 local core = require "sediment.kafka.core"
 local deletions = require "sediment.kafka.table.deletions"
 local objects = require "sediment.kafka.objects"
@@ -12,7 +12,7 @@ local state_table = require "sediment.table"
 local table_options = require "sediment.table.options"
 
 local log = {
-  life = core.life,
+  life = core.life, partitioner = core.partitioner,
   snapshot_open = snapshots.open, snapshot_begin = snapshots.begin, seal = snapshots.seal, unseal = snapshots.unseal,
   overtaken = snapshots.overtaken,
   now = snapshots.wall_ms, map_open = snapshots.map_open, update_shared = shared.update, read_at = shared.read_at,
@@ -73,15 +73,16 @@ function log.reader(topic, p, from, latest)
   return setmetatable({ inner = inner, i = 0 }, Latest)
 end
 
---- Puts the last value of each key into an empty table: how many have one.
+--- Puts the last value of each key into an empty table: how many have one, and the last record.
 function log.load(reader, values, _, loaded)
-  local inner, count = reader.inner, 0
+  local inner, count, last = reader.inner, 0, {}
   while true do
     local offset, key, value, timestamp = inner:next()
     if offset == nil then
       if key ~= nil then return nil, key, value end
-      return count
+      return count, last.offset and last
     end
+    last.offset, last.key, last.value, last.timestamp = offset, key, value, timestamp
     if key ~= nil then
       local had = values[key] ~= nil
       values[key] = value

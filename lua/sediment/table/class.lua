@@ -30,6 +30,15 @@ function class.awaited(self)
   return list
 end
 
+local function reject_field(self, key)
+  error("the table " .. self.name .. " has no field '" .. tostring(key)
+    .. "' to set; use topic:append to write a key", 2)
+end
+
+local function to_string(self)
+  return "sediment.table (" .. (self.closed and "closed" or self.name) .. ")"
+end
+
 --- Instances provide `iterate(self, prefix)`, and what write.lua lists.
 ---@return table class
 ---@return fun(self: any, method: string, level?: integer) check_open raises at the method's caller
@@ -37,7 +46,8 @@ function class.new()
   ---@class sediment.table
   ---@field name string the topic
   ---@field package iterate function
-  local Table = { __name = "sediment.table" }
+  ---@field package find function
+  local Table = { __name = "sediment.table", __newindex = reject_field, __tostring = to_string }
   Table.__index = Table
 
   local function check_open(self, method, level)
@@ -69,6 +79,18 @@ function class.new()
     return write(self, "delete", class.to_key(key, "delete"), nil, options)
   end
 
+  --- The value of a key, with the offset and timestamp of its record; nil if it has none.
+  ---@param key string|number
+  ---@return any value, integer? offset, integer? timestamp
+  function Table:entry(key)
+    check_open(self, "entry")
+    key = class.to_key(key, "entry")
+    local value, offset, timestamp, p = self.find(self, key)
+    if value == nil then return nil end
+    self.read_key, self.read_offset, self.read_partition = key, offset, p
+    return value, offset, timestamp
+  end
+
   ---@param options? { prefix?: string }
   ---@return fun(): string?, any
   function Table:pairs(options)
@@ -82,15 +104,6 @@ function class.new()
   end
 
   function Table:__close() return Table.close(self) end
-
-  function Table:__newindex(key)
-    error("the table " .. self.name .. " has no field '" .. tostring(key)
-      .. "' to set; use topic:append to write a key", 2)
-  end
-
-  function Table:__tostring()
-    return "sediment.table (" .. (self.closed and "closed" or self.name) .. ")"
-  end
 
   return Table, check_open
 end

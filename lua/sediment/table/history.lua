@@ -1,5 +1,6 @@
--- Reads the state of a partition at a past time: each key's last record up to that timestamp.
+-- Reads the state of a topic at a past time: each key's last record up to that timestamp.
 local record_size = require "sediment.record_size"
+local versions = require "sediment.table.versions"
 
 local history = {}
 
@@ -21,7 +22,8 @@ local function scan(self, p, start, time)
     if timestamp > time and offset == found.last + 1 then found.adjacent = offset end
     if timestamp <= time then
       found.last = offset
-      if key then found.records[key] = value and { key, value, offset, timestamp } end
+      local version = { partition = p, offset = offset, timestamp = timestamp, value = value }
+      if key then found.records[key] = version end
     elseif offset < found.later then
       found.later, found.later_time = offset, timestamp
     end
@@ -64,14 +66,7 @@ local function loss(self, p, found, time, now)
   return false
 end
 
----@param self table the state table
----@param p integer
----@param time integer
----@param now integer
----@return table[]? records key, value, offset and timestamp
----@return integer|string|nil position or the message
----@return string? code
-function history.read(self, p, time, now)
+local function read_partition(self, p, time, now)
   local start, message, code = self.log.bounds(self.topic, p)
   local found, lost
   if start then found, message, code = scan(self, p, start, time) end
@@ -81,9 +76,30 @@ function history.read(self, p, time, now)
     local text = "the state of %s-%d at time %.0f is no longer available: %s"
     return nil, text:format(self.name, p, time, lost), "offset_out_of_range"
   end
-  local records = {}
-  for _, record in pairs(found.records) do records[#records + 1] = record end
-  return records, math.max(start, found.last + 1)
+  return found.records, math.max(start, found.last + 1)
+end
+
+---@param self table the state table
+---@param count integer its partitions
+---@param time integer
+---@param now integer
+---@return table<string, sediment.table.version>? values
+---@return any positions by partition, or the message
+---@return string? code
+function history.read(self, count, time, now)
+  local winners, positions = {}, {}
+  for p = 0, count - 1 do
+    local records, position, code = read_partition(self, p, time, now)
+    if not records then return nil, position, code end
+    for key, version in pairs(records) do
+      if not winners[key] or versions.beats(version, winners[key]) then winners[key] = version end
+    end
+    positions[p] = position
+  end
+  for key, version in pairs(winners) do
+    if not version.value then winners[key] = nil end
+  end
+  return winners, positions
 end
 
 return history

@@ -3,6 +3,7 @@ local check = require "sediment.check"
 local class = require "sediment.table.class"
 local compiled = require "sediment.compiled"
 local core = require "sediment.core"
+local iterator = require "sediment.table.shared.iterator"
 local lazy = require "sediment.lazy"
 local steps = require "sediment.table.shared.steps"
 
@@ -27,18 +28,25 @@ local function can_overflow(self)
   return missing <= OVERFLOW_RECORDS
 end
 
--- On a full disk, a writer keeps the records that do not fit in memory, as a read-only user does.
+-- On a full disk, or while a suspended process holds the lock, a writer keeps the records that it
+-- cannot apply in memory, as a read-only user does.
 local function catch_up(self, finish)
-  if self.log ~= core and not self.scheduler.can_wait() then return steps.postpone(self) end
+  if not self.is_local and not self.scheduler.can_wait() then return steps.postpone(self) end
   local done, message, code = self.driver(self, finish)
   if not self.writable then return done, message, code end
   if done and self.source ~= self.map then
     self.source, self.overlay = self.map, false
     self.buffer = ffi and not self.decode and ffi.new("char[?]", BUFFER_BYTES) or false
-  elseif code == "disk_full" and can_overflow(self) then
-    self.disk_full = message
-    done, message, code = update_readonly(self)
-    if done then self.buffer = false end
+  elseif code == "disk_full" or code == "locked" then
+    local fits = can_overflow(self)
+    if code == "locked" and not fits and self.scheduler ~= steps.blocking then
+      self.scheduler.defer(self)
+      return nil, message, "busy"
+    elseif fits or code == "locked" then
+      self.note, self.note_code = message, code
+      done, message, code = update_readonly(self)
+      if done then self.buffer = false end
+    end
   end
   return done, message, code
 end
@@ -64,14 +72,16 @@ local function read(self, method, argument)
   check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
 end
 
-local function entry(self, key)
+local function entry(self, key, uncached)
   local source = self.source
   local value, offset, timestamp, p
   if source then value, offset, timestamp, p = source:entry(key) end
   if value == false or not source then value, offset, timestamp, p = read(self, "entry", key) end
-  if value and self.decode then value = self.cached_decode(value, key, p, offset) end
+  if value and self.decode then
+    value = (uncached and self.decode or self.cached_decode)(value, key, p, offset)
+  end
   if value == nil then return nil end
-  return value, offset, timestamp
+  return value, offset, timestamp, p
 end
 
 function Table:get(key)
@@ -86,46 +96,12 @@ function Table:get(key)
   return (entry(self, key))
 end
 
-function Table:entry(key)
-  check_open(self, "entry")
-  return entry(self, class.to_key(key, "entry"))
+local function get_uncached(self, key)
+  if self.buffer then return Table.get(self, key) end
+  return (entry(self, key, true))
 end
 
--- The part of a file that an iteration has passed was intact, so it can be listed again.
-local function keys_before(self, cursor, limit, prefix)
-  local keys, at = {}, 0
-  while at < limit do
-    local key
-    at, key = cursor:next(at, prefix)
-    if not at then check.or_throw(nil, "the table " .. self.name .. " is corrupt", "corrupt") end
-    keys[key] = at <= limit
-  end
-  return keys
-end
-
-local function iterate(self, prefix)
-  local cursor, at, visited = read(self, "cursor"), 0, nil
-  return function()
-    while cursor do
-      local following, key, value, offset, _, p = cursor:next(at, prefix)
-      if following then
-        at = following
-        if visited and visited[key] then value = nil end
-        if value and self.decode then value = self.decode(value, key, p, offset) end
-        if value ~= nil then return key, value end
-      elseif following == nil then
-        cursor:close()
-        cursor = nil
-      else
-        check.or_throw(catch_up(self))
-        visited = keys_before(self, cursor, visited and math.huge or at, prefix)
-        cursor:close()
-        cursor, at = read(self, "cursor"), 0
-      end
-    end
-    return nil
-  end
-end
+local function iterate(self, prefix) return iterator(self, prefix, get_uncached) end
 
 local function no_index(method)
   error("bad argument #1 to '" .. method .. "' (a shared table has no indexes)", 3)
@@ -196,7 +172,7 @@ function Table:stats()
     local built
     stats.changes, built, stats.note, stats.note_code = self.map:history()
     if built then stats.origin = "log" end
-    if self.source ~= self.map then stats.note, stats.note_code = self.disk_full, "disk_full" end
+    if self.source ~= self.map then stats.note, stats.note_code = self.note, self.note_code end
   elseif not (self.source --[[@as table]]).base then
     stats.origin, stats.note_code = "log", "readonly"
     stats.note = "the table is in private memory until a writer builds the shared file"
@@ -217,10 +193,34 @@ local function before_write(self, key)
   if self.evict then self.evict(key) end
 end
 
-local function read_on(self) return update(self) end
-local function offset_of(self, key) return (select(2, entry(self, key))) end
+local open
 
-local function apply_own(self, _, _, _, _, status)
+local function read_on(self) return update(self) end
+local function versions_of(self, key) return (read(self, "versions", key)) end
+
+local function locate(self, key)
+  if self.source then return self.source:locate(key) end
+end
+
+-- Readers keep the old contents until the new ones are complete.
+local function switch_topic(self, topic)
+  local fresh, message, code = open({
+    log = self.log, store = self.store, life = self.life, topic = topic, name = self.name,
+    is_local = true, changes = 0, closed = false, decode = false, scheduler = self.scheduler,
+  }, {})
+  if not fresh then return nil, message, code end
+  local old = self.closed and fresh.map or self.map
+  if not self.closed then
+    self.topic, self.map, self.source, self.overlay = topic, fresh.map, fresh.source, fresh.overlay
+    self.buffer, self.ends = self.source == self.map and self.buffer, {}
+  end
+  fresh.closed = true
+  if old then old:close() end
+  return true
+end
+
+local function apply_own(self, _, _, _, _, partitions, status)
+  self.partitions = partitions
   if self.source ~= self.map then return false end
   if status ~= steps.REWRITING then return status == steps.DONE end
   if self.scheduler.defer(self) then self.scheduler.pause(self, status, 0) end
@@ -233,7 +233,7 @@ end
 ---@return table? state
 ---@return string? message
 ---@return string? code
-return function(self, options)
+function open(self, options)
   local map, message, code = self.log.map_open(self.topic)
   if map == nil then return nil, message, code end
   self.map, self.writable = map, map and map:is_writable()
@@ -241,16 +241,19 @@ return function(self, options)
   self.scheduler = self.scheduler or steps.blocking
   self.cached_decode, self.evict = false, false
   if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
-  self.source, self.buffer, self.disk_full, self.opening = false, false, false, true
+  self.source, self.buffer, self.note, self.note_code = false, false, false, false
+  self.partitions = 1
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
-  self.verified = {} -- kafka/table/shared.lua
-  self.iterate, self.catch_up, self.offset_of = iterate, catch_up, offset_of
+  self.verified, self.verified_ms, self.kept = {}, core.monotonic_ms(), false -- on a cluster
+  self.iterate, self.catch_up, self.find = iterate, catch_up, entry
+  self.locate, self.versions_of, self.switch_topic = locate, versions_of, switch_topic
   self.before_write, self.read_on, self.apply_own = before_write, read_on, apply_own
   setmetatable(self, Table)
   local changes
   changes, message, code = self:update()
-  self.opening = false
   if changes or (code == "busy" and self.scheduler.defer(self)) then return self end
   self:close()
   return nil, message, code
 end
+
+return open

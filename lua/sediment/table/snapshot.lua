@@ -3,10 +3,12 @@
 -- A snapshot that was checked stays in its file (`saved` of the table). A key has its value there or in `values`, never in both: it moves
 -- when it is first asked for or changed, and what moves is in `values` before the snapshot drops it. `live` counts both.
 --
--- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the invariants of table/memory.lua are
--- asked of it, with the positions that it was written with. It comes to its place after all that it tells of is durable, so a loss of power
--- leaves none that is ahead of the log.
+-- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the rule of table/sync.lua is
+-- applied to it, with the positions that it was written with. It comes to its place after all that it tells of is durable, so a loss of
+-- power leaves none that is ahead of the log.
 local origins = require "sediment.table.origins"
+local saved_versions = require "sediment.table.memory.saved_versions"
+local sync = require "sediment.table.sync"
 local table_index = require "sediment.table.index"
 
 local table_snapshot = {}
@@ -76,21 +78,21 @@ local function log_function(self, name) return self.log[name] or plain[name] end
 
 -- Why the table could not have gone on from a place in a partition; nil: it could. The last result is a code.
 local function obstacle_in(self, p, position, checked, start)
-  local log_start, log_end, floor = self.log.bounds(self.topic, p, self.read_at[p])
-  if not log_start then return log_end, floor end
-  if position > log_end then return "is ahead of the log, which was restored to an older state", "corrupt" end
-  if start ~= log_start then
-    return ("is older than the log start, which has moved from %.0f to %.0f"):format(start, log_start), "resync"
+  local place = { position = position, checked = checked, start = start, is_empty = false, read_at = self.read_at[p] }
+  local action, bounds, code = sync.next(self, p, place, 0)
+  if not action then return bounds, code end
+  if position > bounds.log_end then return "is ahead of the log, which was restored to an older state", "corrupt" end
+  if start ~= bounds.start then
+    return ("is older than the log start, which has moved from %.0f to %.0f"):format(start, bounds.start), "resync"
   end
   if checked == ERASED then return "had its values erased, because the log no longer has some of them", "resync" end
-  if floor < checked then return nil end
-  return log_function(self, "overtaken")(checked, floor), "resync"
+  if action == "missed" then return log_function(self, "overtaken")(checked, bounds.purge_floor), "resync" end
 end
 
 -- The same of the whole snapshot.
 local function obstacle(self, saved, partitions)
   local sealed, count = saved:head()
-  local schema, why, code = log_function(self, "unseal")(self, saved, sealed)
+  local schema, why, code = log_function(self, "unseal")(self, saved, (select(2, saved_versions.split(sealed))))
   if not schema then return why, code end
   if schema ~= self.schema then
     return "has another schema: " .. schema:sub(1, 80) .. ", and not " .. self.schema:sub(1, 80), "unsupported"
@@ -106,9 +108,14 @@ local function obstacle(self, saved, partitions)
 end
 
 local function go_on_from(self, saved)
-  local _, partitions, count = saved:head()
+  local sealed, partitions, count = saved:head()
   self.saved, self.live, self.origin, self.unsaved = saved, count, "snapshot", false
   for p = 0, partitions - 1 do self.positions[p], self.checked[p], self.starts[p] = saved:place(p) end
+  local text = saved_versions.split(sealed)
+  self.partitions = partitions
+  if text then saved_versions.restore(self, text, self.read_at[0] or 0)
+  elseif partitions == 1 then self.home, self.forgotten_ms = { partitioner = "murmur2", partitions = 1 }, math.huge
+  else self.starts = {} end               -- An earlier release kept the version that it read last, so the table compares them all again.
   if self.on_change or self.indexes then tell_all(self)
   elseif count == 0 then let_go(self) end
 end
@@ -178,11 +185,12 @@ local function write(self)
   local partitions, message, code = self.topic:partitions()
   if not partitions then return nil, message, code end
   if table_snapshot.is_of_other_topic(self, partitions) then return nil, OTHER_TOPIC, "resync" end
+  if next(self.unsettled) or next(self.lent) then return nil, "the last update or write did not finish; update the table first", "busy" end
   local places, schema, writer, bytes
-  places, message, code = places_of(self, partitions)
+  places, message, code = places_of(self, self.partitions)
   if places then schema, message, code = log_function(self, "seal")(self) end
   if not schema then return nil, message, code end
-  writer, message, code = self.log.snapshot_begin(self.topic, self.snapshot_name, schema, self.live, places)
+  writer, message, code = self.log.snapshot_begin(self.topic, self.snapshot_name, saved_versions.encode(self) .. schema, self.live, places)
   if not writer then return nil, message, code end
   local ok
   self.saving = true
@@ -208,7 +216,8 @@ end
 --- Whether one is to be written without being asked for: what it costs goes with the number of keys, so as many records are to come
 --- first. Not before on_change has heard of what the last one had and the log has not.
 function table_snapshot.is_due(self)
-  return self.snapshot_name and self.unsaved and not self.stale and self.changes - self.saved_at >= math.max(self.snapshot_every, self.live)
+  return self.snapshot_name and self.unsaved and not self.stale and not next(self.lent)
+    and self.changes - self.saved_at >= math.max(self.snapshot_every, self.live)
 end
 
 return table_snapshot

@@ -1,12 +1,20 @@
 -- put and delete, for both kinds of table. A table provides:
 --
 --   before_write(self, key)        returns a message and code if it cannot be written now
---   read_on(self, p)               applies the partition's new records
+--   read_on(self)                  applies the new records of all partitions
 --   apply_own(self, key, value, offset, p, ...)
---                                  applies the result of core.table_append; false if it is not next
+--                                  applies the result of core.table_append; false if others remain
+--   find(self, key)                returns value, offset, timestamp and partition
+--   locate(self, key)              returns the winning partition, and whether there may be others
+--   versions_of(self, key)
+--
+-- A write goes to the partition that holds the key, which keeps the key's records in order. It is
+-- then repeated wherever a record of the key would still win, or would after a tombstone expires.
 local check = require "sediment.check"
 local core = require "sediment.core"
 local lazy = require "sediment.lazy"
+local partitioner = require "sediment.partitioner"
+local versions = require "sediment.table.versions"
 
 local shown_key = lazy.func "sediment.table.shown_key"
 local table_append = core.table_append
@@ -20,16 +28,20 @@ local function copy_with(options, name, value)
 end
 
 -- In nginx, `writer` is a handle that yields while it waits for the disk.
-local function append(self, key, value, options, since)
+local function append(self, key, value, options, since, preferred)
   local writer = self.writer
   local yields = writer ~= self.topic and type(options) == "table" and options.sync == true
-  if self.log ~= core or (yields and not since) then
+  if not self.is_local or (yields and not since) then
+    if preferred then options = copy_with(options or {}, "partition", preferred) end
     local offset, p, code = writer:append(key, value, options)
     return offset, p, not offset and code or nil
   end
-  if not yields then return table_append(self.topic, key, value, options, since, self.map) end
+  if not yields then
+    return table_append(self.topic, key, value, options, since, self.map, preferred)
+  end
   self.scheduler.check_can_wait "put{sync=true}"
-  local offset, p, why = table_append(self.topic, key, value, copy_with(options, "sync"), since)
+  local offset, p, why =
+    table_append(self.topic, key, value, copy_with(options, "sync"), since, nil, preferred)
   if not offset then return offset, p, why end
   local durable, message, code = writer:flush(p)
   if durable then return offset, p end
@@ -47,15 +59,15 @@ end
 
 -- Readers of committed records stop where an open transaction begins.
 local function read_past(self, p, offset)
-  local changes, message, code = self.read_on(self, p)
+  local changes, message, code = self.read_on(self)
   if not changes then return nil, message, code end
   if self.closed or self:offset(p) > offset then return true end
   return nil, ("an open transaction begins at offset %.0f"):format(self:offset(p)), "busy"
 end
 
-local function catch_up(self, key, value, offset, p, result, log_start)
-  if not offset then return nil, p, result end
-  if result and self.apply_own(self, key, value, offset, p, result, log_start) then
+local function catch_up(self, key, value, offset, p, partitions, result, log_start)
+  if not offset then return nil, p, partitions end
+  if result and self.apply_own(self, key, value, offset, p, partitions, result, log_start) then
     return offset, p
   end
   local done, message, code = read_past(self, p, offset)
@@ -64,22 +76,76 @@ local function catch_up(self, key, value, offset, p, result, log_start)
   return nil, text:format(offset, message), code
 end
 
+-- A conditional write must not replace what came after its check.
+local function find_rival(list, value, written, since)
+  local winner = versions.winner(list)
+  for _, version in ipairs(list) do
+    local p = version.partition
+    local is_rival = value == nil and version.value or value ~= nil and version == winner
+    if is_rival and not written[p] and not (since and version.offset >= (since[p + 1] or 0)) then
+      return p
+    end
+  end
+end
+
+local function supersede(self, key, value, options, since, offset, p, code)
+  if not offset then return nil, p, code end
+  if self.partitions == 1 or self.closed then return offset, p end
+  local holder, is_extended = self.locate(self, key)
+  if holder ~= false and (holder or p) == p and not is_extended then return offset, p end
+  local written, is_placed = { [p] = true }, options and options.partition ~= nil
+  options = options and copy_with(options, "partition")
+  while not self.closed do
+    local rival = find_rival(self.versions_of(self, key), value, written, since)
+    if not rival then break end
+    local again, message, why =
+      catch_up(self, key, value, append(self, key, value, options, nil, rival))
+    if not again then
+      local text = "offset %.0f was appended to partition %d, but the key is still in %d: %s"
+      return nil, text:format(offset, p, rival, message), why
+    end
+    written[rival] = true
+    if value ~= nil and not is_placed then offset, p = again, rival end
+  end
+  return offset, p
+end
+
 local function describe(offset) return offset and ("at offset %.0f"):format(offset) or "absent" end
 
---- Returns the offset from which the log must have no record of the key, or nil, message, code.
-local function check_condition(self, key, p, expected)
-  local log_end, message, code = self.topic:latest(p)
-  local done
-  if log_end then done, message, code = self.read_on(self) end
-  if not done then return nil, message, code end
-  local since = self:offset(p) -- It comes first, because a shared table can advance at any time.
-  if since < log_end then
-    return nil, ("an open transaction begins at offset %.0f"):format(since), "busy"
+-- Each partition numbers its own records, so the offset may be that of another version.
+local function is_ambiguous(self, key, offset, p)
+  if self.read_key == key and self.read_offset == offset then return self.read_partition ~= p end
+  for _, version in ipairs(self.partitions > 1 and self.versions_of(self, key) or {}) do
+    if version.offset == offset and version.partition ~= p then return true end
   end
-  local found = self.offset_of(self, key) or false
-  if found == expected then return since end
-  return nil, ("key %s is %s, not %s"):format(shown_key(key), describe(found),
-    describe(expected)), "conflict"
+  return false
+end
+
+--- Returns the offsets from which the log must have no record of the key, and the partition to
+--- write to, or nil, message, code.
+local function check_condition(self, key, expected, p)
+  local count, message, code = self.topic:partitions()
+  local ends, since = {}, {}
+  for each = 0, (count or 0) - 1 do ends[each] = self.topic:latest(each) end
+  if count then count, message, code = self.read_on(self) end
+  if not count then return nil, message, code end
+  -- These come first, because a shared table can advance at any time.
+  for each = 0, self.partitions - 1 do
+    since[each + 1] = self:offset(each) or 0
+    if since[each + 1] < (ends[each] or 0) then
+      return nil, ("an open transaction begins at offset %.0f"):format(since[each + 1]), "busy"
+    end
+  end
+  local _, found, _, holder = self.find(self, key)
+  if (found or false) ~= expected then
+    return nil, ("key %s is %s, not %s"):format(shown_key(key), describe(found),
+      describe(expected)), "conflict"
+  elseif found and is_ambiguous(self, key, found, holder) then
+    return nil, ("key %s has moved to partition %d; read its entry again"):format(shown_key(key),
+      holder), "conflict"
+  end
+  return since, p or self.locate(self, key)
+    or partitioner.partition(core.partitioner(self.topic), key, #since)
 end
 
 local function write_if(self, method, key, value, options)
@@ -88,21 +154,22 @@ local function write_if(self, method, key, value, options)
     error(("bad argument to '%s' (if_offset: an offset or false expected, got %s)"):format(
       method, check.shown(expected)), 2)
   end
-  if self.log ~= core then
+  if not self.is_local then
     return nil, "if_offset: a Kafka cluster has no conditional append", "unsupported"
   end
-  local p, message, code = check.position(options.partition), nil, nil
-  if p == nil then p, message, code = core.partition_of(self.topic, key) end
-  if p == nil then return nil, message, code end
-  checked(method, pcall(self.topic.latest, self.topic, p)) -- Rejects an invalid partition.
+  local given = check.position(options.partition)
+  local exists, message, code = checked(method, pcall(self.topic.latest, self.topic, given))
+  if not exists then return nil, message, code end
   options = copy_with(options, "if_offset")
-  options.partition = p
   for _ = 1, TRIES do
-    local since, why, its_code = check_condition(self, key, p, expected)
-    if not since then return nil, why, its_code end
-    local offset, where, result, start =
-      checked(method, pcall(append, self, key, value, options, since))
-    if offset ~= false then return catch_up(self, key, value, offset, where, result, start) end
+    local since, p, why = check_condition(self, key, expected, given)
+    if not since then return nil, p, why end
+    local offset, where, partitions, result, start =
+      checked(method, pcall(append, self, key, value, options, since, p))
+    if offset ~= false then
+      return supersede(self, key, value, options, since,
+        catch_up(self, key, value, offset, where, partitions, result, start))
+    end
   end
   return nil, "key " .. shown_key(key) .. " keeps being changed by other writers", "conflict"
 end
@@ -118,16 +185,25 @@ end
 return function(self, method, key, value, options)
   local message, code = self.before_write(self, key)
   if message then return nil, message, code end
+  if not self.is_local and self.scheduler then self.scheduler.check_can_wait(method, 3) end
   if self.encode and method == "put" then
     local ok, text = pcall(self.encode, value)
     if not ok then error("bad argument #2 to 'put' (value: " .. check.bare(text) .. ")", 2) end
     value = text
   end
-  if options == nil and type(value) == "string" and self.log == core then
-    return catch_up(self, key, value, table_append(self.topic, key, value, nil, nil, self.map))
-  end
   if type(options) == "table" and options.if_offset ~= nil then
     return write_if(self, method, key, value, options)
   end
-  return catch_up(self, key, value, checked(method, pcall(append, self, key, value, options)))
+  local is_free = options == nil or type(options) == "table" and options.partition == nil
+  local holder = is_free and self.partitions > 1 and self.locate(self, key) or nil
+  local offset, p, partitions, result, start
+  if options == nil and type(value) == "string" and self.is_local then
+    offset, p, partitions, result, start =
+      table_append(self.topic, key, value, nil, nil, self.map, holder)
+  else
+    offset, p, partitions, result, start =
+      checked(method, pcall(append, self, key, value, options, nil, holder))
+  end
+  return supersede(self, key, value, options, nil,
+    catch_up(self, key, value, offset, p, partitions, result, start))
 end

@@ -25,6 +25,8 @@ function log.open_topic(store, name)
   return topic, message, code
 end
 
+function log.partitioner(topic) return topic.partitioner or "murmur2" end
+
 function log.life(store) return store end
 
 function log.bounds(topic, p, read_at)

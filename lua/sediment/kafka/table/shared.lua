@@ -4,10 +4,11 @@
 -- Functions return true, false if the table is being rebuilt, or nil, message, code.
 local core = require "sediment.core"
 local steps = require "sediment.table.shared.steps"
+local sync = require "sediment.table.sync"
 
 local shared = {}
 
-local TRIES, RECORDS_PER_STEP, RENEW_MS, CLOCK_SKEW_MS = 100, 512, 1000, 2000
+local RECORDS_PER_STEP, RENEW_MS, CLOCK_SKEW_MS, VERIFY_MS = 512, 1000, 2000, 1000
 local RECREATED = "the topic was deleted and recreated"
 local TOO_OLD = "compaction may have removed unread tombstones (delete.retention.ms)"
 local jobs = 0
@@ -24,15 +25,15 @@ end
 local function pause(job, status)
   local state = job.state
   job.steps = job.steps + 1
-  if status == steps.LOCKED and state.scheduler.may_block() then core.sleep_ms(2) end
+  if status == steps.LOCKED and steps.may_block(state) then core.sleep_ms(2) end
   return steps.pause(state, status, job.steps)
 end
 
 -- Repeats a method of the map until it has taken effect.
 local function change(job, method, ...)
-  local map, scheduler = job.state.map, job.state.scheduler
+  local map = job.state.map
   while true do
-    local status, build, why = map[method](map, scheduler.may_block(), job.build, ...)
+    local status, build, why = map[method](map, steps.may_block(job.state), job.build, ...)
     if not status then return nil, build, why end
     if build ~= job.build then
       job.build = build
@@ -85,49 +86,72 @@ local function fetch(job, p, log_end)
     end
   end
   if not state.closed then state.map:lease(true, job.build, job.id, false) end
-  if code == "offset_out_of_range" then return false end
   return position, message, code
 end
 
-local function read_to_end(job, p)
+-- When this handle first saw the current build with tombstones or several versions of a key.
+local function kept_since(job)
   local state = job.state
-  local position, _, known_start, last, hash, read_ms = state.map:position(p, true)
+  local _, _, build, _, extended = state.map:count()
+  if build ~= job.build or extended == 0 then return nil end
+  if not state.kept or state.kept.build ~= build then
+    state.kept = { build = build, since = core.monotonic_ms() }
+  end
+  return state.kept.since
+end
+
+local follower = {}
+
+function follower.place(job, p)
+  local position, _, start, last, hash, read_ms = job.state.map:position(p, true)
   if not position then return false end
-  local now = state.log.now(state.store)
-  if last < 0 then read_ms = now end
-  local read_at = last >= 0 and not job.fetched and shared.read_at(state, read_ms) or nil
-  local start, log_end, floor = state.log.bounds(state.topic, p, read_at)
-  if not start then return nil, log_end, floor end
-  ---@type boolean?, string?, string?
-  local done, message, code = position <= log_end and known_start <= start, nil, nil
-  if done and last >= 0 and not state.verified[p] then
-    done, message, code = steps.matches_log(state, p, last, hash)
+  job.last, job.hash, job.read_ms = last, hash, last >= 0 and read_ms or job.began_ms
+  return {
+    position = position, checked = position, start = start, is_empty = last < 0,
+    read_at = last >= 0 and shared.read_at(job.state, read_ms) or nil, kept_since = kept_since(job),
+  }
+end
+
+function follower.rebuild(job, _, _, why)
+  return change(job, "discard", why == "missed" and TOO_OLD or RECREATED)
+end
+
+-- A recreated topic may have as many records as the old one, so that nothing is fetched.
+function follower.advance(job, p, bounds)
+  local state = job.state
+  local is_due = not state.verified[p] or core.monotonic_ms() - state.verified_ms >= VERIFY_MS
+  if job.last >= 0 and is_due then
+    local matches, message, code = steps.matches_log(state, p, job.last, job.hash)
+    if matches == nil then return nil, message, code end
+    if not matches then return change(job, "discard", RECREATED) end
+    state.verified_ms = core.monotonic_ms()
   end
-  if done == nil then return nil, message, code end
-  if not done then return change(job, "discard", RECREATED) end
-  state.verified[p], job.fetched = true, position < log_end
-  if job.fetched then
-    if floor >= 0 then return change(job, "discard", TOO_OLD) end
-    position, message, code = change(job, "advance", p, start, 0, read_ms)
-    if position then position, message, code = fetch(job, p, log_end) end
-    if not position then return position, message, code end
-  end
-  return change(job, "advance", p, start, position, now)
+  state.verified[p] = true
+  return change(job, "advance", p, bounds.start, 0, job.read_ms)
+end
+
+function follower.read(job, p, bounds)
+  local position, message, code = fetch(job, p, bounds.log_end)
+  if not position then return position, message, code end
+  return change(job, "advance", p, bounds.start, position, job.began_ms)
+end
+
+function follower.finish(job, p, bounds)
+  return change(job, "advance", p, bounds.start, 0, job.began_ms)
 end
 
 local function update(job, count, finish)
   local state = job.state
-  local done, message, code = change(job, "prepare", count)
+  state.partitions = count
+  local done, message, code = change(job, "prepare", count, state.log.partitioner(state.topic))
   if not done then return done, message, code end
   local _, _, extra_start = state.map:position(count, true)
   if (extra_start or -1) >= 0 or state.was_deleted == job.build then
     return change(job, "discard", RECREATED)
   end
   for p = 0, count - 1 do
-    job.fetched = false
-    done, message, code = read_to_end(job, p)
-    -- Compaction may have replaced an unread record by one past the end of that first read.
-    if done and job.fetched then done, message, code = read_to_end(job, p) end
+    job.began_ms = state.log.now(state.store)
+    done, message, code = sync.partition(job, p, follower)
     if not done then return done, message, code end
   end
   repeat
@@ -144,13 +168,13 @@ function shared.update(state, finish)
   jobs = jobs + 1
   local job = { state = state, id = jobs, build = 0, steps = 0 }
   local count, message, code = state.topic:partitions()
-  for _ = 1, TRIES do
+  for _ = 1, sync.TRIES do
     local done
     if count then done, message, code = update(job, count, finish) end
     if code == "unknown_topic" then state.was_deleted = select(3, state.map:count()) or false end
     if done ~= false then return done, message, code end
   end
-  return nil, "the topic keeps being compacted or deleted before it can be read; try again", "busy"
+  return nil, sync.OVERTAKEN, "busy"
 end
 
 return shared

@@ -1,122 +1,164 @@
--- A read-only user's view of a shared table: the file, plus in private memory the records that no
--- writer has applied to it yet. Without a usable file, that is all records.
+-- A view of a shared table for a process that cannot write its file: the file, plus in private
+-- memory the records that no writer has applied to it yet. Without a usable file, that is all.
 --
--- It has the read methods of a map (csrc/lua/table/map.c).
+-- It has the read methods of a map (csrc/lua/table), and like them returns false if it must be
+-- rebuilt.
+local versions = require "sediment.table.versions"
+
 local Overlay = {}
 Overlay.__index = Overlay
 
+local NONE = {}
+
 ---@param base table|false the map
+---@param count integer the topic's partitions
 ---@return table
-function Overlay.new(base)
+function Overlay.new(base, count)
   return setmetatable({
     base = base,
-    records = {}, size = 0, -- key -> { value or false, offset, timestamp, partition }
-    partitions = {}, -- partition -> { position, checked, start, ... }
+    keeps_tombstones = base ~= false or count > 1,
+    records = {}, -- key -> its versions
+    live = 0, -- the keys whose winner among those is a value
+    partitions = {}, -- partition -> sediment.table.place, with `purge_floor`
   }, Overlay)
 end
 
-local function is_expired(self, offset, p)
-  local partition = self.partitions[p]
-  return partition ~= nil and offset < partition.start
+local function is_expired(self, version)
+  local own = self.partitions[version.partition]
+  return own ~= nil and versions.is_expired(version, own.start, own.purge_floor)
 end
 
-local function is_in_base(self, record)
-  return self.base and (self.base:position(record[4]) or 0) > record[2]
+local function is_in_base(self, version)
+  return self.base and (self.base:position(version.partition) or 0) > version.offset
+end
+
+local function count_of(list) return list[1] and versions.winner(list).value and 1 or 0 end
+
+---@param key string
+---@param p integer
+---@param version? sediment.table.version
+function Overlay:set(key, p, version)
+  if version and not version.value and not self.keeps_tombstones then version = nil end
+  local old = self.records[key] or NONE
+  local new = versions.replace(old, p, version)
+  self.records[key], self.live = new[1] and new, self.live + count_of(new) - count_of(old)
+end
+
+--- Drops the records that have expired or reached the file. An expired tombstone is needed until
+--- then, because the file may have an older value from its partition.
+function Overlay:prune()
+  for key, list in pairs(self.records) do
+    for _, version in ipairs(list) do
+      local is_needed = self.base and not version.value
+      if (is_expired(self, version) and not is_needed) or is_in_base(self, version) then
+        self:set(key, version.partition, nil)
+      end
+    end
+  end
+  if not next(self.records) then self.records = {} end
+end
+
+-- The file is read after the check, so that it has whatever the check has left out.
+local function merged(self, key)
+  local list = {}
+  for _, version in ipairs(self.records[key] or NONE) do
+    if not is_in_base(self, version) then list[#list + 1] = version end
+  end
+  if not self.base then return list end
+  local shared = self.base:versions(key)
+  for _, version in ipairs(list) do
+    local p, timestamp = version.partition, version.timestamp
+    if version.value and self.base:may_have_forgotten(key, p, timestamp) then
+      self.is_unusable = true
+    end
+  end
+  if not shared or self.is_unusable then return false end
+  for _, version in ipairs(shared) do
+    local own = versions.find(list, version.partition)
+    if not own or own.offset < version.offset then
+      list = versions.replace(list, version.partition, version)
+    end
+  end
+  return list
 end
 
 ---@param key string
----@param record table?
-function Overlay:set(key, record)
-  if record and not record[1] and not self.base then record = nil end
-  self.size = self.size + (record and 1 or 0) - (self.records[key] and 1 or 0)
-  self.records[key] = record
+---@return sediment.table.version[]|false
+function Overlay:versions(key)
+  local all, list = merged(self, key), {}
+  if not all then return false end
+  for _, version in ipairs(all) do
+    if not is_expired(self, version) then list[#list + 1] = version end
+  end
+  return list
 end
 
---- Drops the records that have expired or reached the file.
-function Overlay:prune()
-  for key, record in pairs(self.records) do
-    if is_expired(self, record[2], record[4]) or is_in_base(self, record) then self:set(key) end
-  end
-  if self.size == 0 then self.records = {} end
+---@param key string
+---@return integer|false|nil partition
+---@return boolean? is_extended
+function Overlay:locate(key)
+  local list = self:versions(key)
+  return list and (versions.winner(list) or NONE).partition, list and list[2] ~= nil
 end
 
 ---@param key string
 ---@return string|false|nil value
 ---@return integer? offset, integer? timestamp, integer? partition
 function Overlay:entry(key)
-  local record = self.records[key]
-  if record and not is_in_base(self, record) then
-    if not record[1] then return nil end
-    return record[1], record[2], record[3], record[4]
+  if self.base and not self.records[key] then
+    local value, offset, timestamp, p = self.base:entry(key)
+    local own = self.partitions[p]
+    if value and not (own and offset < own.start) then return value, offset, timestamp, p end
+    if value == nil and not self.base:locate(key) then return nil end
   end
-  if not self.base then return nil end
-  local value, offset, timestamp, p = self.base:entry(key)
-  if value and is_expired(self, offset, p) then return nil end
-  return value, offset, timestamp, p
-end
-
----@return table cursor visits the private keys, and then the others in the file
-function Overlay:cursor()
-  local keys, private, inner = {}, {}, self.base and self.base:cursor()
-  for key in pairs(self.records) do keys[#keys + 1], private[key] = key, true end
-
-  local function advance(_, at, prefix)
-    for i = at + 1, #keys do
-      local value, offset, timestamp, p = self:entry(keys[i])
-      if value == false then return false end
-      if value and keys[i]:sub(1, #prefix) == prefix then
-        return i, keys[i], value, offset, timestamp, p
-      end
-    end
-    at = math.max(0, at - #keys)
-    while inner do
-      local key, value, offset, timestamp, p
-      at, key, value, offset, timestamp, p = inner:next(at, prefix)
-      if not at then return at end
-      if not private[key] and not is_expired(self, offset, p) then
-        return at + #keys, key, value, offset, timestamp, p
-      end
-    end
-  end
-
-  return { next = advance, close = function() return inner and inner:close() end }
+  local list = self:versions(key)
+  if not list then return false end
+  local winner = versions.winner(list)
+  if not (winner and winner.value) then return nil end
+  return winner.value --[[@as string]], winner.offset, winner.timestamp, winner.partition
 end
 
 local function count_by_scan(self)
-  local cursor, count = self:cursor(), 0
-  local at = cursor:next(0, "")
-  while at do at, count = cursor:next(at, ""), count + 1 end
-  cursor:close()
-  return at == nil and count
+  local count, keys, from = 0, {}, 0 ---@type integer, string[], integer|false|nil
+  for key in pairs(self.records) do count = count + (self:entry(key) and 1 or 0) end
+  while from do
+    local found
+    from, found = self.base:keys(from, "", keys)
+    for i = 1, found or 0 do
+      if not self.records[keys[i]] and self:entry(keys[i]) then count = count + 1 end
+    end
+  end
+  return from == nil and not self.is_unusable and count
 end
 
 ---@return integer|false keys
 ---@return integer? file_bytes
 function Overlay:count()
-  if not self.base then return self.size, 0 end
-  local count, bytes, _, expiring = self.base:count()
+  if not self.base then return self.live, 0 end
+  local count, bytes, _, expiring, extended = self.base:count()
   if not count then return false end
   local total = count
-  for p, partition in pairs(self.partitions) do
-    local _, _, start = self.base:position(p)
-    expiring = expiring or not start or (start >= 0 and start < partition.start)
+  for p, own in pairs(self.partitions) do
+    local _, _, start, _, _, _, floor = self.base:position(p)
+    expiring = expiring or not start
+      or (start >= 0 and (start < own.start or (extended > 0 and floor < own.purge_floor)))
   end
   for key in pairs(self.records) do
     total = total + (self:entry(key) and 1 or 0) - (self.base:entry(key) and 1 or 0)
   end
   -- The sum is wrong if a writer has meanwhile applied some of those keys.
-  if expiring or (self.size > 0 and self.base:count() ~= count) then
+  if expiring or (next(self.records) and self.base:count() ~= count) then
     return count_by_scan(self), bytes
   end
-  return total, bytes
+  return not self.is_unusable and total, bytes
 end
 
 ---@param p integer
 ---@return integer position, integer checked, integer start
 function Overlay:position(p)
-  local partition = self.partitions[p]
-  if not partition then return 0, 0, -1 end
-  return partition.position, partition.checked, partition.start
+  local own = self.partitions[p]
+  if not own then return 0, 0, -1 end
+  return own.position, own.checked, own.start
 end
 
 return Overlay

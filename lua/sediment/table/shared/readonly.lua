@@ -1,14 +1,18 @@
--- Updates the overlay of a shared table whose file this process cannot write. The rules are those
--- of table/memory.lua. Functions return true, false if the overlay is unusable, or a failure.
-local core = require "sediment.core"
+-- Updates the overlay of a shared table whose file this process cannot write. Functions return
+-- true, false if the overlay is unusable, or a failure.
 local Overlay = require "sediment.table.shared.overlay"
+local core = require "sediment.core"
 local record_size = require "sediment.record_size"
 local steps = require "sediment.table.shared.steps"
+local sync = require "sediment.table.sync"
+local versions = require "sediment.table.versions"
 
-local TRIES, STEP_BYTES, RECORD_BYTES = 100, 256 * 1024, 256
+local STEP_BYTES, RECORD_BYTES = 256 * 1024, 256
 
-local function read(job, p, own)
-  local state = job.state
+local follower = {}
+
+function follower.read(job, p)
+  local state, own = job.state, job.overlay.partitions[p]
   local reader, message, code = state.log.reader(state.topic, p, own.position, false)
   if not reader then return nil, message, code end
   while not code do
@@ -19,8 +23,13 @@ local function read(job, p, own)
       break
     end
     if offset >= own.position then -- Another coroutine may have overtaken this one.
-      if key then job.overlay:set(key, { value or false, offset, timestamp, p }) end
-      own.position, own.empty, state.unreported = offset + 1, false, state.unreported + 1
+      local version = { partition = p, offset = offset, timestamp = timestamp, value = value }
+      if key then job.overlay:set(key, p, version) end
+      if not value and state.partitions > 1 then
+        own.kept_since = own.kept_since or core.monotonic_ms()
+      end
+      job.overlay.stale = job.overlay.stale or versions.is_expired(version, 0, own.purge_floor)
+      own.position, own.is_empty, state.unreported = offset + 1, false, state.unreported + 1
     end
     job.work = job.work + RECORD_BYTES + record_size(key, value, headers)
     if job.work >= STEP_BYTES then
@@ -46,45 +55,46 @@ local function follow_base(job, p, own)
     own.read_at = math.max(own.read_at or -math.huge, state.log.read_at(state, read_ms))
   end
   job.overlay.stale = job.overlay.stale or position ~= own.base_position
-  own.base_position, own.empty = position, own.empty and last < 0
+  own.base_position, own.is_empty = position, own.is_empty and last < 0
   own.position, own.checked = math.max(own.position, position), math.max(own.checked, checked)
   own.start = math.max(own.start, start)
   return true
 end
 
-local function update_partition(job, p, own)
-  local state, began = job.state, core.monotonic_ms()
-  for readings = 0, TRIES do
-    local known_start, position, checked = own.start, own.position, own.checked
-    local start, log_end, floor, cleaned_end =
-      state.log.bounds(state.topic, p, readings == 0 and own.read_at or nil)
-    if not start then return nil, log_end, floor end
-    local unchanged = not cleaned_end and position == log_end
-    local missed = floor >= math.max(checked, start) and not own.empty and not unchanged
-    if missed or position > log_end or known_start > start then return false end
-    job.overlay.stale = job.overlay.stale or start > own.start
-    own.start, own.position = math.max(own.start, start), math.max(own.position, start)
-    own.checked = math.max(own.checked, position, cleaned_end and floor + 1 or 0)
-    local is_read = cleaned_end and readings > 0 and position >= cleaned_end
-    if position == log_end or is_read or (not cleaned_end and readings > 1) then
-      own.read_at = began
-      return true
-    end
-    local done, message, code = read(job, p, own)
-    if not done and code ~= "offset_out_of_range" then return nil, message, code end
-  end
-  return false
+-- A copy, because other coroutines advance the overlay while this one waits for the bounds.
+function follower.place(job, p)
+  local place = {}
+  for name, value in pairs(job.overlay.partitions[p]) do place[name] = value end
+  return place
+end
+
+function follower.rebuild() return false end
+
+function follower.advance(job, p, bounds)
+  local overlay, own = job.overlay, job.overlay.partitions[p]
+  overlay.stale = overlay.stale or bounds.start > own.start or bounds.purge_floor > own.purge_floor
+  own.start, own.position = math.max(own.start, bounds.start), math.max(own.position, bounds.start)
+  own.checked = math.max(own.checked, bounds.checked)
+  own.purge_floor = math.max(own.purge_floor, bounds.purge_floor)
+  return true
+end
+
+function follower.finish(job, p, _, began_ms)
+  job.overlay.partitions[p].read_at = began_ms
+  return true
 end
 
 local function update(state, overlay, count)
   local job = { state = state, overlay = overlay, work = 0, steps = 0 }
-  if overlay.partitions[count] then return false end
+  local lacks_tombstones = count > 1 and not overlay.keeps_tombstones
+  if overlay.partitions[count] or overlay.is_unusable or lacks_tombstones then return false end
   for p = 0, count - 1 do
-    local own = overlay.partitions[p] or { position = 0, checked = 0, start = -1, empty = true }
+    local own = overlay.partitions[p]
+      or { position = 0, checked = 0, start = -1, purge_floor = -1, is_empty = true }
     overlay.partitions[p] = own
     local done, message, code = true, nil, nil ---@type boolean?, string?, string?
     if overlay.base then done, message, code = follow_base(job, p, own) end
-    if done then done, message, code = update_partition(job, p, own) end
+    if done then done, message, code = sync.partition(job, p, follower) end
     if not done then return done, message, code end
   end
   if overlay.stale then overlay:prune() end
@@ -98,13 +108,14 @@ return function(state)
   local count, message, code = state.topic:partitions()
   if code == "unknown_topic" then state.overlay = false end
   if not count then return nil, message, code end
+  state.partitions = count
   state.map = state.map or state.log.map_open(state.topic) or false --[[@as any]]
-  for _ = 1, TRIES do
+  for _ = 1, sync.TRIES do
     if state.map then state.map:attach() end
     local build = state.map and select(3, state.map:count()) or false
     if build == state.rejected_build then build = false end
     if not state.overlay or state.overlay.build ~= build then
-      state.overlay = Overlay.new(build and state.map)
+      state.overlay = Overlay.new(build and state.map, count)
       state.overlay.build, state.unreported = build, state.unreported + (state.source and 1 or 0)
     end
     local overlay = state.overlay
@@ -117,5 +128,5 @@ return function(state)
     if done == nil then return nil, message, code end
     if not done then state.overlay, state.rejected_build = false, build or state.rejected_build end
   end
-  return nil, "the topic keeps being compacted or deleted before it can be read; try again", "busy"
+  return nil, sync.OVERTAKEN, "busy"
 end

@@ -4,6 +4,9 @@ local steps = {
   DONE = 0, REWRITING = 1, MORE = 2, LOCKED = 3,
 }
 
+-- A step takes about a millisecond, so a lock that is held this long has a suspended holder.
+local STALLED_MS = 250
+
 ---@class sediment.table.scheduler
 ---@field may_block fun(): boolean whether to wait for the lock, rather than poll it
 ---@field can_wait fun(): boolean whether a call may wait for the network
@@ -17,6 +20,13 @@ steps.blocking = {
   pause = function() return true end,
   defer = function() return false end,
 }
+
+--- Whether the next step waits for the lock. Waiting is pointless while its holder is suspended.
+---@param state table
+---@return boolean
+function steps.may_block(state)
+  return state.scheduler.may_block() and state.map:stalled_ms() < STALLED_MS
+end
 
 --- Leaves an update to the background.
 ---@param state table
@@ -33,6 +43,9 @@ end
 ---@param count integer the steps of this update so far
 ---@return true?, string?, string?
 function steps.pause(state, status, count)
+  if status == steps.LOCKED and state.map:stalled_ms() >= STALLED_MS then
+    return nil, "a suspended process has locked the table " .. state.name, "locked"
+  end
   local resumes = state.scheduler.pause(state, status, count)
   if state.closed then return nil, "the table was closed during the update", "closed" end
   if resumes then return true end
@@ -44,10 +57,11 @@ end
 ---@param finish boolean whether to complete a rewrite too
 ---@return true?, string?, string?
 function steps.update(state, finish)
-  local map, scheduler, count = state.map, state.scheduler, 0
+  local scheduler, count = state.scheduler, 0
+  state.partitions = state.topic:partitions() or state.partitions
   local status, build, p, target
   while true do
-    status, build, p, target = map:step(scheduler.may_block(), build, p, target)
+    status, build, p, target = state.map:step(steps.may_block(state), build, p, target)
     if not status then return nil, build, p end
     if status == steps.DONE then return true end
     if status == steps.REWRITING and not finish then

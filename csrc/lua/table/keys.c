@@ -1,0 +1,123 @@
+/* Listing a shared table's keys and their versions. A read returns false if the table must be
+** rebuilt. */
+#include <string.h>
+
+#include "lua/table/map.h"
+#include "table/versions.h"
+
+static int unusable(lua_State *L) {
+  lua_pushboolean(L, 0);
+  return 1;
+}
+
+/* map:keys(from, prefix, list) -> the next `from` or nil, the number of keys put in the list
+** Some of those keys may be deleted. */
+static int map_keys(lua_State *L) {
+  size_t size;
+  const char *prefix = luaL_checklstring(L, 3, &size);
+  uint64_t from = (uint64_t)sdml_int(L, 2, 2, "from");
+  luaL_checktype(L, 4, LUA_TTABLE);
+  sdml_map *m = sdml_map_check(L, 1);
+  sdm_table_file *f = sdm_table_view(m->table);
+  if (!f || from >= SDM_TABLE_ORDER_END) return unusable(L);
+  sdm_table_range range = sdm_table_range_at(f, from);
+  sdm_table_file *outer = sdml_map_pin(m, f);
+  sdm_table_entry e;
+  int rc, count = 0;
+  while ((rc = sdm_table_next(f, &range, &e)) == 1) {
+    if ((size_t)e.key_size < size || memcmp(e.key, prefix, size) != 0) continue;
+    lua_pushlstring(L, (const char *)e.key, (size_t)e.key_size);
+    lua_rawseti(L, 4, ++count);
+  }
+  sdml_map_unpin(m, outer);
+  if (rc < 0) return unusable(L);
+  if (range.to == SDM_TABLE_ORDER_END) lua_pushnil(L);
+  if (range.to != SDM_TABLE_ORDER_END) sdml_pushint(L, range.to);
+  sdml_pushint(L, count);
+  return 2;
+}
+
+/* map:order(key) -> the key's place in the order of map:keys */
+static int map_order(lua_State *L) {
+  size_t size;
+  const char *key = luaL_checklstring(L, 2, &size);
+  const uint8_t *topic_id = sdml_map_check(L, 1)->table->identity.topic_id;
+  sdml_pushint(L, sdm_table_key_order(topic_id, key, size));
+  return 1;
+}
+
+static int look_up(lua_State *L, sdml_map **m, sdm_table_file **f, sdm_table_entry *out) {
+  size_t size;
+  const char *key = luaL_checklstring(L, 2, &size);
+  *m = sdml_map_check(L, 1);
+  *f = sdm_table_view((*m)->table);
+  return *f ? sdm_table_lookup(*f, key, size, out) : SDM_NOT_FOUND;
+}
+
+/* map:locate(key) -> the winner's partition, whether the entry is extended | nil | false */
+static int map_locate(lua_State *L) {
+  sdml_map *m;
+  sdm_table_file *f;
+  sdm_table_entry e;
+  int rc = look_up(L, &m, &f, &e);
+  if (rc != 1) return rc == 0 ? 0 : unusable(L);
+  sdml_pushint(L, e.partition);
+  lua_pushboolean(L, e.is_extended);
+  return 2;
+}
+
+static void set_number(lua_State *L, const char *name, int64_t n) {
+  sdml_pushint(L, n);
+  lua_setfield(L, -2, name);
+}
+
+/* map:versions(key) -> a list of sediment.table.version | false */
+static int map_versions(lua_State *L) {
+  sdml_map *m;
+  sdm_table_file *f;
+  sdm_table_entry e, version;
+  lua_settop(L, 2);
+  lua_newtable(L);
+  int rc = look_up(L, &m, &f, &e), count = 0;
+  if (rc != 1) return rc == 0 ? 1 : unusable(L);
+  sdm_table_file *outer = sdml_map_pin(m, f);
+  for (uint64_t cursor = 0; sdm_table_next_version(&e, &cursor, &version);) {
+    lua_createtable(L, 0, 4);
+    if (version.value_size < 0) {
+      lua_pushboolean(L, 0);
+    } else {
+      lua_pushlstring(L, (const char *)version.value, (size_t)version.value_size);
+    }
+    lua_setfield(L, -2, "value");
+    set_number(L, "partition", version.partition);
+    set_number(L, "offset", version.offset);
+    set_number(L, "timestamp", version.timestamp);
+    lua_rawseti(L, -2, ++count);
+  }
+  sdml_map_unpin(m, outer);
+  return 1;
+}
+
+/* map:may_have_forgotten(key, partition, timestamp) -> boolean, for a value that it lacks */
+static int map_may_have_forgotten(lua_State *L) {
+  size_t size;
+  sdm_table_entry version = {.key = (const uint8_t *)luaL_checklstring(L, 2, &size)};
+  version.key_size = (int32_t)size;
+  version.partition = (uint32_t)sdml_int(L, 3, 3, "partition");
+  version.timestamp = lua_tointeger(L, 4);
+  sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
+  sdm_table_state s;
+  bool is_readable = f && sdm_table_read_state(f, &s) == 0;
+  lua_pushboolean(L, !is_readable || sdm_table_may_have_forgotten(f, &s, &version));
+  return 1;
+}
+
+void sdml_open_keys(lua_State *L) {
+  static const luaL_Reg methods[] = {{"keys", map_keys},
+                                     {"order", map_order},
+                                     {"locate", map_locate},
+                                     {"versions", map_versions},
+                                     {"may_have_forgotten", map_may_have_forgotten},
+                                     {NULL, NULL}};
+  sdml_functions(L, methods);
+}

@@ -1,0 +1,289 @@
+-- Keeps an in-memory table current with its topic.
+--
+-- It rebuilds a partition in place, by mark and sweep, so that on_change sees only differences.
+-- The mark reads the last record of each key. The sweep drops the versions that the mark and the
+-- reads after it have not seen. `starts[p]` is nil while a partition needs a mark.
+local contents = require "sediment.table.memory.contents"
+local core = require "sediment.core"
+local origins = require "sediment.table.origins"
+local record_size = require "sediment.record_size"
+local sync = require "sediment.table.sync"
+local table_snapshot = require "sediment.table.snapshot"
+local turn = require "sediment.table.memory.turn"
+local versions = require "sediment.table.versions"
+
+local follower = {}
+
+local VERIFY_MS = 1000
+
+local function interrupted() return nil, turn.TAKEN, "busy" end
+
+-- The other partitions come first, so that the value is not shown before its tombstone is known.
+local function remember_tombstones(job, p)
+  local self = job.state
+  self.home, self.forgotten_ms, self.starts = false, -math.huge, {}
+  job.first = p + 1
+  return false
+end
+
+local function recreated(self)
+  self.was_deleted = true
+  return false
+end
+
+local function differs(last, key, value, timestamp)
+  return last.key ~= key or last.value ~= value or last.timestamp ~= timestamp
+end
+
+local function apply_all(job, p, reader, is_mark)
+  local self, next_record = job.state, reader.next
+  local position, seen, last = self.positions[p] or 0, self.seen[p], self.last[p]
+  local newest = not self.is_local and {} or nil
+  while true do
+    local offset, key, value, timestamp, headers = next_record(reader)
+    if offset and self.pace then turn.pace(job, record_size(key, value, headers)) end
+    if job.is_over then return interrupted() end
+    if not offset then return key == nil or nil, key, value end
+    if last and offset == last.offset and differs(last, key, value, timestamp) then
+      return recreated(self)
+    end
+    if key ~= nil and (offset >= position or is_mark) then
+      if seen then seen[key] = true end
+      local apply = offset >= position and contents.apply or contents.recover
+      local is_applied = apply(job, p, key, value, offset, timestamp)
+      if job.is_over then return interrupted() end
+      if not is_applied then return remember_tombstones(job, p) end
+    end
+    if newest then
+      newest.offset, newest.key, newest.value, newest.timestamp = offset, key, value, timestamp
+      self.last[p] = newest
+    end
+  end
+end
+
+-- Without callbacks, into a table that has nothing yet.
+local function load(job, _, reader)
+  local self, values, loaded = job.state, {}, origins.new()
+  local count, last, code = self.log.load(reader, values, origins.rows(loaded, 0), loaded)
+  if not count then return nil, last, code end
+  self.values, self.origins, self.live, self.changes = values, loaded, count, self.changes + count
+  self.last[0], self.forgotten_ms = last, math.huge
+  return true
+end
+
+local function read(job, p, from, is_mark, consume)
+  local self = job.state
+  local reader, message, code = self.log.reader(self.topic, p, from, is_mark)
+  if not reader then return nil, message, code end
+  job.reader = reader
+  local done, position
+  done, message, code = consume(job, p, reader, is_mark)
+  if done then position, message, code = reader:position() end
+  job.reader = nil
+  reader:close()
+  if job.is_over then return interrupted() end
+  if done == false then return false end
+  if not position then return nil, message, code end
+  self.positions[p], self.unsaved = math.max(position, self.positions[p] or 0), true
+  return true
+end
+
+---@param job table
+---@param p integer
+---@return sediment.table.place
+function follower.place(job, p)
+  local self = job.state
+  return {
+    position = self.starts[p] and self.positions[p], checked = self.checked[p],
+    start = self.starts[p], is_empty = false,
+    read_at = self.read_at[p], kept_since = self.kept_since[p],
+  }
+end
+
+local function can_load(self)
+  local has_callbacks = self.decode or self.on_change or self.indexes or self.pace
+  return not has_callbacks and self.live == 0 and self.partitions == 1 and not next(self.versions)
+end
+
+---@param job table
+---@param p integer
+---@param bounds sediment.table.bounds
+---@param why string
+---@return boolean?, string?, string?
+function follower.rebuild(job, p, bounds, why)
+  local self = job.state
+  if job.is_over then return interrupted() end
+  if why == "ahead" and not self.is_local then return recreated(self) end
+  self.starts[p], self.kept_since[p], self.floors[p] = nil, nil, bounds.purge_floor
+  if (self.positions[p] or 0) > bounds.log_end then self.positions[p] = nil end
+  if self.saved then table_snapshot.recall_all(self) end
+  if job.is_over then return interrupted() end
+  local is_new = origins.rows(self.origins, p).size == 0 and not next(self.versions)
+  self.seen[p], self.unsaved = not is_new and not can_load(self) and {} or nil, true
+  local done, message, code = read(job, p, bounds.start, true, can_load(self) and load or apply_all)
+  if not done then return done, message, code end
+  -- The mark has not seen the values that a purged tombstone deleted, so it has missed nothing.
+  self.starts[p], self.checked[p] = bounds.start, self.positions[p]
+  job.start, job.log_end = bounds.start, bounds.log_end
+  return true
+end
+
+--- A log start that moves during the update is left to the next one, since a key may have a newer
+--- record than the table has read. It counts at once if the table has missed records by it.
+---@param job table
+---@param p integer
+---@param bounds sediment.table.bounds
+---@return boolean?, string?, string?
+function follower.advance(job, p, bounds)
+  local self = job.state
+  if job.is_over then return interrupted() end
+  local has_missed = bounds.start > self.positions[p] or bounds.purge_floor >= self.checked[p]
+  if has_missed or not job.start then job.start = bounds.start end
+  self.positions[p], self.checked[p] = math.max(self.positions[p], bounds.start), bounds.checked
+  return true
+end
+
+--- A cluster knows topics by name only, so the last record is read again and compared.
+---@param job table
+---@param p integer
+---@param bounds sediment.table.bounds
+---@return boolean?, string?, string?
+function follower.read(job, p, bounds)
+  local self = job.state
+  local last = self.last[p]
+  local from = last and last.offset >= bounds.start and last.offset or self.positions[p]
+  job.log_end = bounds.log_end
+  if last then self.verified_ms = core.monotonic_ms() end
+  return read(job, p, from, false, apply_all)
+end
+
+local function prune(job, p, is_gone)
+  for key, list in pairs(job.state.versions) do
+    local version = versions.find(list, p)
+    if version and is_gone(key, version) then contents.drop(job, key, p) end
+  end
+end
+
+local function sweep(job, p)
+  local self = job.state
+  local seen = self.seen[p]
+  for _, key in origins.each(self.origins, self.values, p) do
+    if not seen[key] and not self.versions[key] then contents.drop(job, key, p) end
+    if job.is_over then return end
+  end
+  prune(job, p, function(key, version)
+    return not seen[key] or versions.is_expired(version, 0, self.floors[p] or -1)
+  end)
+  self.seen[p] = nil
+end
+
+-- Keys from a version 1 snapshot have no offsets until the table is rebuilt.
+local function lacks_offsets(self, p)
+  local iterator, _, first = origins.each(self.origins, self.values, p, 0)
+  return self.origin == "snapshot" and iterator(nil, first) ~= nil
+end
+
+local function expire(job, p, start, floor)
+  local self = job.state
+  if start > self.starts[p] then
+    if self.saved then table_snapshot.recall_all(self) end
+    if job.is_over then return true end
+    if lacks_offsets(self, p) then
+      self.starts[p] = nil
+      return false
+    end
+    for _, key in origins.each(self.origins, self.values, p, start) do
+      if not self.versions[key] then contents.drop(job, key, p) end
+      if job.is_over then return true end
+    end
+  end
+  prune(job, p, function(_, version) return versions.is_expired(version, start, floor) end)
+  self.unsaved = self.unsaved or start > self.starts[p]
+  self.starts[p], self.floors[p] = math.max(start, self.starts[p]), floor
+  return true
+end
+
+local function must_verify(self, p)
+  return self.last[p] and core.monotonic_ms() - self.verified_ms >= VERIFY_MS
+end
+
+---@param job table
+---@param p integer
+---@param bounds sediment.table.bounds
+---@param began_ms integer
+---@return boolean?, string?, string?
+function follower.finish(job, p, bounds, began_ms)
+  local self = job.state
+  if must_verify(self, p) then -- A recreated topic may have as many records as the old one.
+    local done, message, code = follower.read(job, p, bounds)
+    if not done then return done, message, code end
+  end
+  -- What lies past the position, such as an open transaction, is not to be waited for.
+  self.ends[p], self.read_at[p] = math.max(self.positions[p], job.log_end), began_ms
+  if self.seen[p] then sweep(job, p) end
+  local has_moved = job.start > self.starts[p] or bounds.purge_floor ~= self.floors[p]
+  local done = job.is_over or not has_moved or expire(job, p, job.start, bounds.purge_floor)
+  if job.is_over then return interrupted() end
+  return done
+end
+
+-- No position counts in another topic.
+local function forget_topic(job, count)
+  local self = job.state
+  if self.saved then table_snapshot.recall_all(self) end
+  for p = count, self.partitions - 1 do
+    if job.is_over then return end
+    self.seen[p] = {}
+    sweep(job, p)
+  end
+  if job.is_over then return end
+  self.positions, self.starts, self.ends, self.last = {}, {}, {}, {}
+  self.home, self.forgotten_ms, self.was_deleted = true, -math.huge, false
+end
+
+local function update_once(job)
+  local self = job.state
+  local count, message, code = self.topic:partitions()
+  if not count then return nil, message, code end
+  if not job.is_over and table_snapshot.is_of_other_topic(self, count) then
+    forget_topic(job, count)
+  end
+  if job.is_over then return interrupted() end
+  if self.home == true then -- The table has read nothing yet.
+    self.home = { partitioner = self.log.partitioner(self.topic), partitions = count }
+  end
+  self.partitions, job.unread = count, nil
+  local first = job.first or 0
+  for i = first, first + count - 1 do
+    local done
+    job.start, job.log_end = nil, 0
+    done, message, code = sync.partition(job, i % count, follower)
+    if not done then return done, message, code end
+  end
+  if not next(self.unsettled) then return true end
+  local done
+  done, message, code = contents.settle(job)
+  if job.is_over then return interrupted() end
+  return done, message, code
+end
+
+--- Reads all partitions, and returns the number of changes.
+---@param job table
+---@return integer?, string?, string?
+local function update(job)
+  local self = job.state
+  if self.time then return 0 end
+  local before = self.changes
+  for _ = 1, sync.TRIES do
+    local done, message, code = update_once(job)
+    if done and table_snapshot.is_due(self) then table_snapshot.save(self) end
+    if done or self.closed then return self.changes - before end
+    if done == nil then
+      self.was_deleted = self.was_deleted or code == "unknown_topic"
+      return nil, message, code
+    end
+  end
+  return nil, sync.OVERTAKEN, "busy"
+end
+
+return update

@@ -1,0 +1,38 @@
+-- Iterates over keys of an in-memory table that may change during the loop.
+local lending = require "sediment.table.memory.lending"
+
+local function remaining(set, visited, count)
+  local is_visited, keys = {}, {}
+  for i = 1, count do is_visited[visited[i]] = true end
+  for key in pairs(set) do
+    if not is_visited[key] then keys[#keys + 1] = key end
+  end
+  return keys
+end
+
+--- `next` is undefined once a key has been added, so the rest is then listed.
+---@param self table
+---@param set table<string, any> the table's values, or a group of an index
+---@param prefix string
+---@param counter string the field of the table that rises when the set may have grown
+---@return fun(): string?, any
+return function(self, set, prefix, counter)
+  local visited, count, listed, key = {}, 0, nil, nil
+  local known, length, is_done = self[counter], #prefix, false
+  return function()
+    if not listed and self[counter] ~= known then
+      listed, count = remaining(set, visited, count), 0
+    end
+    while not is_done do
+      count = count + 1
+      if listed then key = listed[count] else key = next(set, key) end
+      if not listed then visited[count] = key end
+      is_done = key == nil
+      if key ~= nil and (length == 0 or key:sub(1, length) == prefix) then
+        if self.lent[key] then lending.restore(self, key) end
+        if set[key] ~= nil then return key, self.values[key] end
+      end
+    end
+    return nil
+  end
+end

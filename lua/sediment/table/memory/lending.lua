@@ -1,0 +1,54 @@
+-- Undoes a caller's changes to a decoded value whose write was rejected.
+--
+-- Reads of an in-memory table return the value itself, and callers edit it before they write it
+-- back. A write therefore marks the key as `lent`, and applying a record clears the mark. If it is
+-- still there at the next read, the value is decoded again.
+local check = require "sediment.check"
+local lookahead = require "sediment.table.memory.lookahead"
+local origins = require "sediment.table.origins"
+
+local lending = {}
+
+---@param self table
+---@param key string
+function lending.mark(self, key)
+  if self.decode and type(self.values[key]) == "table" then self.lent[key] = true end
+end
+
+local function decode_again(self, key)
+  local offset, _, p = origins.get(self.origins, self.values, key)
+  if offset == origins.UNKNOWN then
+    self.starts[p] = nil
+    return false
+  end
+  local text, message, code = self.texts and self.texts[key], nil, nil
+  if not text then text, message, code = lookahead.fetch(self, key, p, offset) end
+  if not text then return text, message, code end
+  local value = self.decode(text, key, p, offset)
+  if not self.lent[key] then return true end
+  if offset ~= origins.get(self.origins, self.values, key) then return false end
+  self.lent[key] = nil
+  if value ~= nil then self.values[key] = value end
+  return true
+end
+
+--- Raises its failures, as reads do.
+---@param self table
+---@param key string
+function lending.restore(self, key)
+  for _ = 1, 3 do
+    if not self.lent[key] then return end
+    local done, message, code = decode_again(self, key)
+    -- Whatever removed the record from the log also changes the key.
+    if done == false then done, message, code = self.read_on(self) end
+    check.or_throw(done, message, code)
+  end
+  if self.lent[key] then check.or_throw(nil, "the value of the key keeps changing", "busy") end
+end
+
+---@param self table
+function lending.restore_all(self)
+  for key in pairs(self.lent) do lending.restore(self, key) end
+end
+
+return lending

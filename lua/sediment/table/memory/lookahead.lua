@@ -1,0 +1,57 @@
+-- Reads of an in-memory table that do not move its position.
+local record_size = require "sediment.record_size"
+local turn = require "sediment.table.memory.turn"
+local versions = require "sediment.table.versions"
+
+local lookahead = {}
+
+--- Returns the value of one record, false if the log no longer has it, or nil, message, code.
+---@param state table
+---@param key string
+---@param p integer
+---@param offset integer
+---@return string|false|nil, string?, string?
+function lookahead.fetch(state, key, p, offset)
+  local reader, message, code = state.log.reader(state.topic, p, offset, false)
+  if code == "offset_out_of_range" then return false end
+  if not reader then return nil, message, code end
+  local found, its_key, value = reader:next()
+  reader:close()
+  if not found and its_key then return nil, its_key, value end
+  return found == offset and its_key == key and value or false
+end
+
+-- A read that fails only leaves a replacement unnoticed.
+local function unread_versions(job, p)
+  local state, found = job.state, {}
+  local start = state.log.bounds(state.topic, p)
+  local from = start and math.max(start, state.starts[p] and state.positions[p] or 0)
+  local reader = from and state.log.reader(state.topic, p, from, false)
+  if not reader then return found end
+  for offset, key, value, timestamp, headers in reader.next, reader do
+    if key then
+      found[key] = { partition = p, offset = offset, timestamp = timestamp, value = value ~= nil }
+    end
+    if state.pace then turn.pace(job, record_size(key, value, headers)) end
+  end
+  reader:close()
+  return found
+end
+
+--- Whether a record that the table has yet to apply replaces this version.
+---@param job table
+---@param key string
+---@param version sediment.table.version
+---@return boolean
+function lookahead.is_replaced(job, key, version)
+  job.unread = job.unread or {}
+  for p = 0, job.state.partitions - 1 do
+    job.unread[p] = job.unread[p] or unread_versions(job, p)
+    local later = job.unread[p][key]
+    if later and p == version.partition and later.offset > version.offset then return true end
+    if later and p ~= version.partition and versions.beats(later, version) then return true end
+  end
+  return false
+end
+
+return lookahead

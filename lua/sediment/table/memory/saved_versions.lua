@@ -1,0 +1,63 @@
+-- The part of a snapshot that only a table of several partitions needs: its home partitioning,
+-- and its lists of versions. It precedes the schema (docs/format.md).
+local saved_versions = {}
+
+local HEAD = "versions "
+
+local function text_of(n)
+  if n == math.huge or n == -math.huge then return n > 0 and "all" or "none" end
+  return rawget(math, "type") and ("%d"):format(n) or ("%.0f"):format(n)
+end
+
+local function number_of(text)
+  return tonumber(text) or (text == "all" and math.huge or -math.huge)
+end
+
+---@param self table
+---@return string
+function saved_versions.encode(self)
+  if self.partitions == 1 then return "" end
+  local home = self.home or { partitioner = "none", partitions = 0 }
+  local lines = { ("%s %d "):format(home.partitioner, home.partitions) }
+  lines[2] = text_of(self.forgotten_ms) .. "\n"
+  for key, list in pairs(self.versions) do
+    for _, v in ipairs(list) do
+      lines[#lines + 1] = ("%d %s %s %d %d "):format(v.partition, text_of(v.offset),
+        text_of(v.timestamp), v.value and 1 or 0, #key) .. key .. "\n"
+    end
+  end
+  local text = table.concat(lines)
+  return HEAD .. #text .. "\n" .. text
+end
+
+---@param sealed string
+---@return string? text for `restore`
+---@return string rest
+function saved_versions.split(sealed)
+  local size, from = sealed:match("^" .. HEAD .. "(%d+)\n()")
+  if not size then return nil, sealed end
+  return sealed:sub(from, from + size - 1), sealed:sub(from + size)
+end
+
+---@param self table
+---@param text string
+---@param read_at number
+function saved_versions.restore(self, text, read_at)
+  local name, count, forgotten, at = text:match "^(%w+) (%d+) (%S+)\n()"
+  self.home = name ~= "none" and { partitioner = name, partitions = tonumber(count) }
+  self.forgotten_ms = number_of(forgotten)
+  while at <= #text do
+    local p, offset, timestamp, is_live, size, from =
+      text:match("^(%d+) (%S+) (%S+) (%d) (%d+) ()", at)
+    local key = text:sub(from, from + tonumber(size) - 1)
+    local list = self.versions[key] or {}
+    list[#list + 1] = {
+      partition = tonumber(p), offset = tonumber(offset), timestamp = tonumber(timestamp),
+      value = is_live == "1",
+    }
+    if is_live == "0" then self.kept_since[tonumber(p)] = read_at end
+    self.versions[key], at = list, from + #key + 1
+  end
+end
+
+return saved_versions

@@ -1,0 +1,63 @@
+-- Iterates over the keys of a shared table without holding on to a file.
+--
+-- Keys have the same order in all files of a topic (csrc/table/hash_table.h), so the iteration
+-- continues in whichever is current. It lists a few keys at a time, and looks each one up when its
+-- turn comes.
+local check = require "sediment.check"
+
+local REPAIRS = 10
+
+-- The keys that an overlay has in private memory, from that place in the order on.
+local function private_keys(self, from, prefix, skipped)
+  local keys = {}
+  for key in pairs(self.source ~= self.map and self.source.records or {}) do
+    local is_ahead = from == 0 or self.map:order(key) >= from
+    local is_wanted = not skipped[key] and key:sub(1, #prefix) == prefix
+    if is_ahead and is_wanted then keys[#keys + 1] = key end
+  end
+  return keys
+end
+
+--- Returns keys, their number, and where to continue.
+local function next_keys(self, from, prefix, skipped, keys)
+  for _ = 1, REPAIRS do
+    local source = self.source
+    if source and source ~= self.map and not source.base then
+      keys = private_keys(self, from, prefix, skipped)
+      return keys, #keys, nil
+    end
+    local following, count = false, 0
+    if source then following, count = self.map:keys(from, prefix, keys) end
+    if following ~= false then return keys, count, following end
+    check.or_throw(self.catch_up(self))
+  end
+  return check.or_throw(nil,
+    "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+end
+
+---@param self table
+---@param prefix string
+---@param get fun(self: table, key: string): any
+---@return fun(): string?, any
+return function(self, prefix, get)
+  if not self.source then check.or_throw(self.catch_up(self)) end
+  local keys, visited = private_keys(self, 0, prefix, {}), {}
+  local i, count, is_private = 0, #keys, true
+  local from = (self.source == self.map or self.source.base) and 0 or nil
+  return function()
+    while not self.closed and (i < count or from) do
+      i = i + 1
+      local key = keys[i]
+      if i > count then
+        i, is_private = 0, false
+        keys, count, from = next_keys(self, from, prefix, visited, keys)
+      elseif not visited[key] then
+        if is_private then visited[key] = true end
+        local value = get(self, key)
+        if value ~= nil then return key, value end
+      end
+    end
+    if i < count or from then error("use after close: the table is closed", 2) end
+    return nil
+  end
+end

@@ -1,0 +1,94 @@
+-- What a caller does, or leaves undone, does not change a table.
+local disk = require "disk"
+local state_spec = require "state"
+local support = require "support"
+
+describe("a table", function()
+  local path, store, topic
+  before_each(function() path, store, topic = state_spec.begin() end)
+  after_each(support.cleanup)
+
+  for name, options in pairs {
+    ["in memory"] = { format = "json", snapshot = true },
+    shared = { format = "json", shared = true },
+  } do
+    for reason, write in pairs {
+      conflict = function(state, user) return state:put("u", user, { if_offset = false }) end,
+      ["a deletion's conflict"] = function(state) return state:delete("u", { if_offset = 99 }) end,
+      too_large = function(state, user)
+        user.photo = ("x"):rep(2000000)
+        return state:put("u", user)
+      end,
+      ["a usage error"] = function(state, user)
+        user.greet = print
+        return pcall(state.put, state, "u", user)
+      end,
+    } do
+      it(("%s forgets an edit whose write fails with %s"):format(name, reason), function()
+        local state = assert(store:table("t", options))
+        assert(state:put("u", { roles = { "viewer" } }))
+        for _, look in ipairs {
+          function() return state:get "u" end,
+          function() return select(2, state:pairs()()) end,
+          function()
+            assert.same({ true }, { state:close() })
+            state = assert(store:table("t", options))
+            return state:get "u"
+          end,
+          function() -- The record that was read is gone.
+            assert(topic:append("u", '{"roles":["viewer"]}'))
+            support.purge(topic)
+            return state:get "u"
+          end,
+        } do
+          local user = state:get "u"
+          user.roles[1] = "admin"
+          assert.is_falsy(write(state, user))
+          assert.same({ roles = { "viewer" } }, look())
+        end
+      end)
+    end
+  end
+
+  for _, shared in ipairs { false, true } do
+    it("iterates past what the loop changes, with shared = " .. tostring(shared), function()
+      local state, visits = assert(store:table("t", { shared = shared })), {}
+      for i = 1, 2000 do assert(state:put(i, "v")) end
+      for key in state:pairs() do
+        local n = tonumber(key)
+        if n then
+          visits[n] = (visits[n] or 0) + 1
+          assert(state:delete(n % 2 == 0 and n - 1 or n + 1))
+          assert(state:put("new" .. n % 500, ("x"):rep(2000))) -- The file is rewritten often.
+        end
+      end
+      for n = 1, 2000, 2 do assert.equal(1, (visits[n] or 0) + (visits[n + 1] or 0), n) end
+    end)
+  end
+
+  it("pins no file for a loop that was left", function()
+    local state, loops = assert(store:table("t", { shared = true })), {}
+    for i = 1, 3000 do
+      assert(state:put(i % 10, ("x"):rep(1000)))
+      loops[i] = state:pairs()
+      assert(loops[i]())
+    end
+    for line in disk.read("/proc/self/maps"):gmatch "[^\n]+" do
+      assert.is_falsy(line:find(path, 1, true) and line:find "%.shared.*deleted")
+    end
+  end)
+
+  it("is free once the coroutine that was updating it is closed", function()
+    local close = rawget(coroutine, "close")
+    local state = assert(store:table("t", { on_change = function(key)
+      if key == "a" then coroutine.yield() end
+    end }))
+    state_spec.put(topic, "a=1 b=1")
+    local thread = coroutine.create(state.update)
+    assert(coroutine.resume(thread, state))
+    assert.equal("busy", select(3, state:update()))
+    assert((close or coroutine.resume)(thread)) -- LuaJIT cannot close one.
+    assert(state:update())
+    assert.same({ "dead", "1" }, { coroutine.status(thread), state:get "b" })
+  end)
+end)

@@ -1,0 +1,195 @@
+-- A key is one key, whichever partitions hold its records.
+local partitioner = require "sediment.partitioner"
+local state_spec = require "state"
+local support = require "support"
+
+local contents = state_spec.contents
+
+-- The rule of docs/state-tables.md, applied to what the log holds.
+local function state_of_log(topic)
+  local winners, words = {}, {}
+  for p = 0, topic:partitions() - 1 do
+    local last, floor = {}, topic:stats().partitions[p].purge_floor
+    for offset, key, value, timestamp in topic:records { partition = p } do
+      local record = { value = value, rank = 2 * timestamp + (value and 1 or 0) }
+      last[key] = (value or offset > (floor or -1)) and record or nil
+    end
+    for key, record in pairs(last) do
+      if not winners[key] or record.rank >= winners[key].rank then winners[key] = record end
+    end
+  end
+  for key, record in pairs(winners) do
+    words[#words + 1] = record.value and key .. "=" .. record.value
+  end
+  table.sort(words)
+  return table.concat(words, " "), #words
+end
+
+local function purge(topic)
+  assert(topic:roll "all")
+  support.purge(topic)
+end
+
+local function random_history(seed)
+  local function draw(n)
+    seed = seed * 16807 % 2147483647
+    return seed % n
+  end
+  local path, store, topic = support.begin {
+    cleanup_policy = "compact,delete", delete_retention_ms = 0, retention_ms = -1,
+    partitions = draw(3) + 1,
+  }
+  local reader, mirror = support.open(path, { readonly = true }), {}
+  local KINDS = {
+    { store, {} }, { store, { shared = true } }, { store, { snapshot = true } },
+    { store, { on_change = function(key, value) mirror[key] = value end } },
+    { reader, { shared = true } },
+  }
+  local tables, deleted, strays = {}, {}, draw(3)
+  local function reopen(i)
+    if tables[i] then tables[i]:close() end
+    if i == 4 then mirror = {} end
+    tables[i] = assert(KINDS[i][1]:table("t", KINDS[i][2]))
+  end
+  for i = #KINDS, 1, -1 do reopen(i) end
+
+  for step = 1, 150 do
+    local key, value, choice = "k" .. draw(6), draw(3) > 0 and "v" .. step or nil, draw(20)
+    local p, state = draw(topic:partitions()), tables[draw(4) + 1]
+    support.now = support.now + draw(4) - 1
+    if choice < 7 then
+      local options = strays > 0 and step > 50 * (strays - 1) and { partition = p } or {}
+      options.timestamp = support.now + draw(20) - 10
+      assert(topic:append(key, value, options))
+      deleted[key] = nil
+    elseif choice < 11 then
+      local options = draw(4) == 0 and assert(state:update())
+        and { if_offset = select(2, state:entry(key)) or false } or nil
+      assert(value and state:put(key, value, options) or state:delete(key, options))
+      assert.equal(value, state:get(key))
+      deleted[key] = not value
+    elseif choice == 11 then
+      purge(topic)
+    elseif choice == 12 then
+      assert(topic:delete_records(math.max(topic:earliest(p), topic:latest(p) - draw(4)), p))
+    elseif choice == 13 and topic:partitions() < 5 and draw(3) == 0 then
+      assert(topic:alter { partitions = topic:partitions() + 1 })
+    elseif choice == 14 then
+      reopen(draw(#KINDS) + 1)
+    else
+      local i, expected, count = draw(#KINDS) + 1, state_of_log(topic)
+      assert(tables[i]:update())
+      assert.same({ expected, count, step }, { contents(tables[i]), tables[i]:count(), step }, i)
+      assert.is_false(deleted[key] and tables[i]:get(key) ~= nil or false)
+      local mirrored = contents { pairs = function() return pairs(mirror) end }
+      if i == 4 then assert.equal(expected, mirrored) end
+    end
+  end
+end
+
+describe("a key in several partitions", function()
+  after_each(support.cleanup)
+
+  it("has the same value in every kind of table, in random histories", function()
+    for seed = 1, tonumber(os.getenv "HISTORIES") or 40 do
+      local ok, failure = pcall(random_history, seed * 7919)
+      assert(ok, ("seed %d: %s"):format(seed, failure))
+      support.cleanup()
+    end
+  end)
+
+  it("has its latest value in a past state", function()
+    local topic, store = support.topic { partitions = 2, retention_ms = -1 }
+    local now = support.now
+    for _, r in ipairs { { "a", "new", 0, -5 }, { "a", "old", 1, -9 }, { "b", nil, 0, -5 },
+      { "b", "old", 1, -9 } } do
+      assert(topic:append(r[1], r[2], { partition = r[3], timestamp = now + r[4] }))
+    end
+    assert.equal("a=old b=old", contents(store:table("t", { at = { time = now - 6 } })))
+    assert.equal("a=new", contents(store:table("t", { at = { time = now - 5 } })))
+  end)
+
+  it("is not decoded where a later value replaces it", function()
+    local topic, store = support.topic { partitions = 2 }
+    local options = { decode = function(text) return assert(tonumber(text), "not a number") end }
+    local state = assert(store:table("t", options))
+    assert(topic:append("a", "bad", { partition = 0 }))
+    assert.matches("not a number", support.raised(state.update, state))
+    assert(topic:append("a", "1", { partition = 1 }))
+    assert(state:update())
+    assert.same({ 1, 1 }, { state:get "a", store:table("t", options):get "a" })
+  end)
+
+  for _, shared in ipairs { false, true } do
+    describe(shared and "in a shared table" or "in memory", function()
+      local topic, store
+      before_each(function() topic, store = support.topic(state_spec.CONFIG) end)
+      local function open() return assert(store:table("t", { shared = shared })) end
+
+      it("is written once, where another partitioner has put it", function()
+        assert(topic:alter { partitions = 4 })
+        local state = open()
+        for i = 1, 50 do
+          local p = partitioner.partition("crc32", "k" .. i, 4)
+          assert(topic:append("k" .. i, "old", { partition = p }))
+          assert(state:update())
+          assert.equal(p, (select(2, state:put("k" .. i, "new"))))
+          assert.equal(p, (select(2, state:delete("k" .. i))))
+        end
+        assert.equal(150, #support.collect(topic:records { partition = "all" }))
+        purge(topic)
+        assert.equal("", state_of_log(topic))
+      end)
+
+      it("lets one conditional write win after partitions were added", function()
+        local first, second = open(), open()
+        local offset = assert(first:put("k2", "100"))
+        assert(topic:alter { partitions = 4 })
+        assert(first:put("k2", "90", { if_offset = offset }))
+        assert.equal("conflict", select(3, second:put("k2", "70", { if_offset = offset })))
+        assert.equal("conflict", select(3, first:put("k2", "70", { if_offset = offset })))
+      end)
+
+      it("does not mistake another partition's offset for the one that was read", function()
+        local reader, other = open(), open()
+        assert(reader:put("k2", "100"))
+        local _, offset = reader:entry "k2"
+        assert(topic:alter { partitions = 4 })
+        assert.equal(offset, (topic:append("k2", "50")))
+        for _, state in ipairs { reader, other } do
+          assert.equal("conflict", select(3, state:put("k2", "90", { if_offset = offset })))
+        end
+        assert(reader:put("k2", "40", { if_offset = select(2, reader:entry "k2") }))
+      end)
+
+      it("counts exactly in processes that write to different partitions", function()
+        assert(topic:alter { partitions = 3 })
+        local path, pipes = tostring(store):match "%((.*)%)", {}
+        for p = 0, 2 do
+          pipes[p + 1] = support.launch(path .. "/../counter" .. p .. ".lua", [[
+            local path, p, shared = ...
+            local store = assert(require("sediment").open(path, { background = false }))
+            local state, won = assert(store:table("t", { shared = shared == "true" })), 0
+            for i = 1, 2000 do
+              local ok, why, code = state:put(i, p, { if_offset = false, partition = tonumber(p) })
+              assert(ok or code == "conflict", why)
+              won = won + (ok and 1 or 0)
+            end
+            print(won)
+          ]], path, tostring(p), tostring(shared))
+        end
+        local total = 0
+        for _, pipe in ipairs(pipes) do total = total + assert(tonumber((pipe:read "*l"))) end
+        assert.equal(2000, total)
+      end)
+
+      it("costs no memory once deleted, if the partitioner has placed all keys", function()
+        store = support.open()
+        assert(store:topic("t", { partitions = 4 }))
+        local state = open()
+        for i = 1, 1000 do assert(state:put(i, "v") and state:delete(i)) end
+        assert.equal(0, shared and select(5, state.map:count()) or next(state.versions) or 0)
+      end)
+    end)
+  end
+end)
