@@ -19,6 +19,13 @@ end
 --- The number of function calls, up to 2^bits, after which the process is killed.
 function draw.crash(r, bits) return r:sometimes("crash", 0.25, r:magnitude(bits)) end
 
+--- Adds a topic and an interruption to a step that uses world:start_reader.
+function draw.reader(r, step)
+  step.topic, step.crash = draw.topic(r), draw.crash(r, 11)
+  step.suspend = step.crash and r:chance(0.3) or nil
+  return step
+end
+
 --- Adds a topic, a key and a process to a step.
 function draw.keyed(r, step)
   step.topic, step.key, step.process = draw.topic(r), draw.key(r), draw.process(r)

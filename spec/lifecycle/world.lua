@@ -129,13 +129,29 @@ end
 
 -- The command
 
---- Starts `sediment`. With `crash`, it is killed after that many function calls.
-function World:start_command(arguments, crash)
-  local words = crash and { "-e", ("require 'lifecycle.crash'.after_open(%d)"):format(crash) } or {}
+--- Starts `sediment`. With `crash`, it is killed after that many function calls, or gets `signal`.
+function World:start_command(arguments, crash, signal)
+  local hook = "require 'lifecycle.crash'.after_open(%d, '%s')"
+  local words = crash and { "-e", hook:format(crash, signal or "KILL") } or {}
   words[#words + 1] = self.tree .. "/bin/sediment"
   for _, word in ipairs(arguments) do words[#words + 1] = word end
   local process = self:start(words)
   process.request, process.may_crash = "sediment " .. arguments[1], crash
+  return process
+end
+
+--- Starts a command that only reads the step's topic. With `step.suspend`, it is suspended instead
+--- of killed, and must not delay the topic's writers.
+function World:start_reader(arguments, step)
+  local process = self:start_command(arguments, step.crash, step.suspend and "STOP")
+  local function is_stopped() return process:state() == "T" end
+  if step.crash and step.suspend and process:await(is_stopped, self.patience) then
+    self:count("events", "suspended commands")
+    self:perform { op = "roll", topic = step.topic }
+    self:perform { op = "read", topic = step.topic, table = "shared" }
+    self:perform { op = "close" }
+    process:signal "CONT"
+  end
   return process
 end
 

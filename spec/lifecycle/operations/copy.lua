@@ -58,12 +58,15 @@ end
 
 --- The target has the source's records. It may also have those that the source has cleaned since,
 --- as long as it missed no deletion.
-local function compare(topic, log)
+local function compare(copy, topic, log)
   local held, copied = match_records(topic, log), model.latest(log.records)
+  local latest = model.latest(topic.records)
   for _, r in ipairs(topic.records) do
-    if not held[r.label] then fault("the copy succeeded but lacks %s", r.label) end
+    -- A restore brings back replaced records that were gone when the copy passed them.
+    local is_spent = copy.read[r.label] and latest[r.partition][r.key] ~= r
+    if not held[r.label] and not is_spent then fault("the copy succeeded but lacks %s", r.label) end
   end
-  for p, partition in pairs(model.latest(topic.records)) do
+  for p, partition in pairs(latest) do
     for key, r in pairs(partition) do
       if copied[p][key].value ~= r.value then fault("the copy has replaced %s", r.label) end
     end
@@ -75,7 +78,7 @@ end
 
 steps.copy = {
   weight = 4,
-  draw = function(r) return { topic = draw.topic(r), crash = draw.crash(r, 11) } end,
+  draw = function(r) return draw.reader(r, {}) end,
   run = function(world, step, topic)
     local path = "copy-" .. topic.name
     local copy = world.outside[path] or {
@@ -86,11 +89,13 @@ steps.copy = {
     for _, r in ipairs(copy.started and {} or topic.removed) do copy.read[r.label] = true end
     local obstacle = has_obstacle(world, copy, topic)
     local justified = obstacle or has_future_records(world, copy, topic)
-    local done, why = world:command({ "copy", "store", topic.name, path }, justified, step.crash)
+    local process = world:start_reader({ "copy", "store", topic.name, path }, step)
+    local done, why = world:finish_command(process, justified)
     copy.started = true
     if done then
-      compare(topic, world:read_store(path)[topic.name])
-      copy.id, copy.restores, copy.read = topic.id, world.restores, model.mark_read(topic, {})
+      compare(copy, topic, world:read_store(path)[topic.name])
+      copy.id, copy.restores = topic.id, world.restores
+      model.mark_read(topic, copy.read)
     elseif why == "failed" then
       world:remove(path) -- The operator starts over.
       world.outside[path] = nil

@@ -32,11 +32,7 @@ end
 
 steps.forward = {
   weight = 3,
-  draw = function(r)
-    return {
-      topic = draw.topic(r), rejected = r:sometimes("rejected", 0.4), crash = draw.crash(r, 10),
-    }
-  end,
+  draw = function(r) return draw.reader(r, { rejected = r:sometimes("rejected", 0.4) }) end,
   run = function(world, step, topic)
     local name = "forward_" .. topic.name .. ".lua"
     topic.forwarded = topic.forwarded or { arrived = {}, committed = {} }
@@ -46,7 +42,7 @@ steps.forward = {
     if job.stuck then job.committed = {} end
     local lost = job.started and model.unread(topic, job.committed) or {}
     local resync = not job.stuck and topic.compact and (lost.deletions or lost.records)
-    local done, why = world:command(words, resync or step.rejected, step.crash)
+    local done, why = world:finish_command(world:start_reader(words, step), resync or step.rejected)
     job.started, job.stuck = true, not done and (job.stuck or resync and why == "failed")
     for label in pairs(forwarded(world)) do
       if job.committed[label] then fault("a job repeated %s, which it had committed", label) end

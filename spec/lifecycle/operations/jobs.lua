@@ -57,6 +57,7 @@ function jobs.erasing(world, topic, key)
     for _, set in ipairs { job.held, job.maybe } do
       for _, each in pairs(set) do occurs = occurs or each == key end
     end
+    job.erased = true
     if occurs and not job.precious and (job.ids or {})[topic.name] then job.may_reset = true end
   end
 end
@@ -111,7 +112,10 @@ local function check_state(world, job, output, errors)
     if not state[label] then fault("the job skipped %s", label) end
   end
   for label in pairs(job.may_reset and {} or job.held) do
-    if not state[label] then fault("the job lost its state, with %s: %s", label, errors) end
+    if not state[label] then
+      local after = job.erased and " after an erase" or ""
+      fault("the job lost its state" .. after .. ", with %s: %s", label, errors)
+    end
   end
   for _, name in ipairs(job.kept and {} or job.inputs) do
     local stale = model.missed_deletion(world.stored.topics[name], state)
@@ -147,7 +151,7 @@ end
 
 local function note_success(world, job, state)
   job.held, job.maybe, job.read, job.ids, job.ran = state, {}, {}, input_ids(world, job), true
-  job.may_reset, job.uncertain, job.stopped = nil, nil, nil
+  job.may_reset, job.uncertain, job.stopped, job.erased = nil, nil, nil, nil
   for _, name in ipairs(job.inputs) do model.mark_read(world.stored.topics[name], job.read) end
 end
 
@@ -167,7 +171,7 @@ local function run(world, step, while_running)
   job.kept = job.kept or choice == "keep"
   local words = { "run", job.name .. ".lua", "--store", "store", CHOICES[choice] }
   if while_running then words[#words + 1] = "--follow" end
-  local process = world:start_command(words, step.crash)
+  local process = world:start_reader(words, step)
   if while_running then while_running(process) end
   local may_stop = not reset and not choice and (flags.obstacle or job.uncertain)
   local output, errors = world:finish_command(process, may_stop)
@@ -196,11 +200,7 @@ end
 
 jobs.steps.job = {
   weight = 5,
-  draw = function(r)
-    local step = draw_job(r)
-    step.crash = draw.crash(r, 11)
-    return step
-  end,
+  draw = function(r) return draw.reader(r, draw_job(r)) end,
   run = function(world, step) run(world, step) end,
 }
 
