@@ -17,6 +17,39 @@ describe("a snapshot of decoded JSON", function()
     return state:get "k"
   end
 
+  it("keeps the members that a later edit leaves alone", function()
+    local topic, store = support.topic { cleanup_policy = "compact" }
+    local options = { snapshot = true, format = "json" }
+    topic:append("k", '{"id":1523456789012345679,"tags":[],"n":1}')
+    topic:append("bare", "1523456789012345679")
+    for _ = 1, 2 do
+      local state = store:table("t", options)
+      assert(state:get "k" and state:get "bare" and state:snapshot())
+    end
+    local state = store:table("t", options)
+    assert.equal("snapshot", state:stats().origin)
+    local value = state:get "k"
+    value.n = 2
+    assert(state:put("k", value))
+    local text = store:table("t"):get "k"
+    assert.matches('"id":1523456789012345679', text, 1, true)
+    assert.matches('"tags":[]', text, 1, true)
+  end)
+
+  it("of release 0.2.0 is used, but its values are decoded again", function()
+    local topic, store = support.topic { cleanup_policy = "compact" }
+    topic:append("k", '{"tags":[]}')
+    local old = store:table("t", { snapshot = true, decode = cjson.decode })
+    old.schema = "json "
+    assert(old:snapshot())
+    for _ = 1, 2 do
+      local state = store:table("t", { snapshot = true, format = "json" })
+      assert.equal("snapshot", state:stats().origin)
+      assert(state:put("copy", state:get "k") and state:close())
+      assert.equal('{"tags":[]}', store:table("t"):get "copy")
+    end
+  end)
+
   it("keeps null", function()
     local value = cjson.decode '{"a": null, "b": [1, null, 3]}'
     assert.same(value, restored(value))

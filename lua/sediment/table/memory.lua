@@ -81,7 +81,7 @@ function Table:get(key)
   if self.lent[key] then lending.restore(self, key) end
   local value = self.values[key]
   if value ~= nil or not self.saved then return value end
-  if self.saving then return (self.saved:get(key)) end
+  if self.saving then return table_snapshot.thaw(self, key, (self.saved:get(key)), 0, 0) end
   return table_snapshot.recall(self, key)
 end
 
@@ -264,6 +264,7 @@ local function new(self, options)
     snapshot_name = options.snapshot_name or false, schema = options.schema, snapshot_every = options.snapshot_every,
     saved = false, stale = false,         -- the snapshot that it began with, if that has values left; one that it could not begin with
     unsaved = true, saved_at = 0,         -- whether the snapshot lacks anything; `changes` when one was written, or tried to
+    has_lossy_values = false,             -- its snapshot had decoded JSON, which the first update replaces
     saving = false, failure = false,      -- one is just being written; why the last could not be
   } do self[name] = value end
   return setmetatable(self, Table)
@@ -292,6 +293,7 @@ local function begin(job)
   if self.snapshot_name then table_snapshot.restore(self, n) end
   local done
   done, message, code = update(job)
+  self.has_lossy_values = false
   if done then table_snapshot.tell_vanished(self) end
   return done, message, code
 end

@@ -97,7 +97,7 @@ function table_options.take(given, in_nginx)
     time = given.at and all.position(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,
     -- What decode made is no record's value, whatever the program says of its version.
-    schema = (given.decode and "decoded " or given.format and "json " or "plain ") .. (given.schema or ""),
+    schema = (given.decode and "decoded " or given.format and "json-text " or "plain ") .. (given.schema or ""),
     snapshot_every = given.snapshot_every or SNAPSHOT_EVERY,
   }
 end

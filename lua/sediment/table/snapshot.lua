@@ -6,6 +6,7 @@
 -- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the rule of table/sync.lua is
 -- applied to it, with the positions that it was written with. It comes to its place after all that it tells of is durable, so a loss of
 -- power leaves none that is ahead of the log.
+local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local saved_versions = require "sediment.table.memory.saved_versions"
 local sync = require "sediment.table.sync"
@@ -22,6 +23,23 @@ local function let_go(self)
   self.saved = false
 end
 
+-- A JSON value is saved as text, since its Lua form alone has neither empty arrays nor all digits.
+function table_snapshot.thaw(self, key, value, p, offset)
+  if value == nil or not self.encode or self.has_lossy_values then return value end
+  return self.decode(value, key, p, offset)
+end
+local thaw = table_snapshot.thaw
+
+local function freeze(self, key, p, offset)
+  if not self.encode then return self.values[key] end
+  local ok, text = pcall(self.encode, self.values[key])
+  if ok then return text end
+  local message, code
+  text, message, code = lookahead.fetch(self, key, p, offset)
+  if text == false then return nil, "the value of a key cannot be saved; update the table first", "busy" end
+  return text, message, code
+end
+
 local function take(self, key, value, p, offset, timestamp)
   origins.set(self.origins, key, p, offset, timestamp)
   self.values[key] = value
@@ -32,6 +50,7 @@ function table_snapshot.recall(self, key)
   local saved = self.saved
   local value, p, slot, offset, timestamp = saved:get(key)
   if value == nil then return nil end
+  value = thaw(self, key, value, p, offset)
   take(self, key, value, p, offset, timestamp)
   if saved:drop(slot) == 0 and self.saved then let_go(self) end
   return value
@@ -41,9 +60,9 @@ end
 function table_snapshot.recall_all(self)
   local saved, pace = self.saved, self.pace
   local rows = origins.rows(self.origins, 0)
-  if select(2, saved:head()) == 1 and not pace then saved:load(self.values, rows, rows.size) end
+  if select(2, saved:head()) == 1 and not (pace or self.encode) then saved:load(self.values, rows, rows.size) end
   for key, value, p, slot, offset, timestamp in saved.next, saved do
-    take(self, key, value, p, offset, timestamp)
+    take(self, key, thaw(self, key, value, p, offset), p, offset, timestamp)
     saved:drop(slot)
     if pace then pace(0) end
     if self.saved ~= saved then return end
@@ -54,7 +73,8 @@ end
 -- The same as the table opens, when callbacks are to hear of each key.
 local function tell_all(self)
   local saved, indexes, on_change = self.saved, self.indexes, self.on_change
-  for key, value, p, slot, offset, timestamp in saved.next, saved do
+  for key, stored, p, slot, offset, timestamp in saved.next, saved do
+    local value = thaw(self, key, stored, p, offset)
     if indexes then
       table_index.look(indexes, key, value)
       table_index.move(indexes, key)
@@ -94,7 +114,8 @@ local function obstacle(self, saved, partitions)
   local sealed, count = saved:head()
   local schema, why, code = log_function(self, "unseal")(self, saved, (select(2, saved_versions.split(sealed))))
   if not schema then return why, code end
-  if schema ~= self.schema then
+  self.has_lossy_values = self.encode and schema:find "^json " ~= nil       -- An earlier release saved them decoded.
+  if schema:gsub("^json ", "json-text ") ~= self.schema then
     return "has another schema: " .. schema:sub(1, 80) .. ", and not " .. self.schema:sub(1, 80), "unsupported"
   end
   if count > partitions then return "has more partitions than the topic", "corrupt" end
@@ -116,6 +137,7 @@ local function go_on_from(self, saved)
   if text then saved_versions.restore(self, text, self.read_at[0] or 0)
   elseif partitions == 1 then self.home, self.forgotten_ms = { partitioner = "murmur2", partitions = 1 }, math.huge
   else self.starts = {} end               -- An earlier release kept the version that it read last, so the table compares them all again.
+  if self.has_lossy_values then self.starts = {} end
   if self.on_change or self.indexes then tell_all(self)
   elseif count == 0 then let_go(self) end
 end
@@ -131,7 +153,7 @@ function table_snapshot.restore(self, partitions)
   local why
   why, code = obstacle(self, saved, partitions)
   if not why then return go_on_from(self, saved) end
-  self.note, self.note_code = "the snapshot " .. why, code
+  self.note, self.note_code, self.has_lossy_values = "the snapshot " .. why, code, false
   if self.on_change and (code == "resync" or code == "unsupported") then self.stale = saved else saved:close() end
 end
 
@@ -139,8 +161,9 @@ end
 function table_snapshot.tell_vanished(self)
   local stale = self.stale
   if not stale then return end
-  for key, value in stale.next, stale do
-    if self.values[key] == nil then self.on_change(key, nil, value) end
+  local is_text = self.encode and ("\n" .. stale:head()):find("\njson-text ", 1, true)
+  for key, value, p, _, offset in stale.next, stale do
+    if self.values[key] == nil then self.on_change(key, nil, value and is_text and self.decode(value, key, p, offset) or value) end
   end
   stale:close()
   self.stale = false
@@ -165,7 +188,8 @@ local function write_all(self, writer)
   local values = self.values
   for p in pairs(self.origins.rows) do
     for _, key, offset, timestamp in origins.each(self.origins, values, p) do
-      local done, message, code = writer:add(key, values[key], p, offset, timestamp)
+      local done, message, code = freeze(self, key, p, offset)
+      if done ~= nil then done, message, code = writer:add(key, done, p, offset, timestamp) end
       if not done then return nil, message, code end
     end
   end

@@ -202,6 +202,9 @@ function contents.recover(job, p, key, text, offset, timestamp)
     return true
   end
   if known and known.offset == offset then
+    if self.has_lossy_values and text and contents.locate(self, key) == p then
+      self.values[key] = self.decode(text, key, p, offset)
+    end
     if not known.value then set_versions(self, key, self.versions[key], known) end
     return true
   end
