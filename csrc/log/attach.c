@@ -53,7 +53,7 @@ static bool root_is_current(const sdm_log *l, const char *root, root_header *out
 }
 
 /* Until the first writer has recovered the partition, its old page counts if it buffers records. */
-static bool is_current(sdm_log *l, sdm_control *c, const root_header *root, int tries) {
+static bool is_current(sdm_control *c, const root_header *root, int tries) {
   sdm_end e;
   for (int i = 0; sdm_control_valid(c, root->boot_id) && sdm_control_complete(c); i++) {
     uint64_t now = atomic_load(&c->incarnation);
@@ -61,7 +61,7 @@ static bool is_current(sdm_log *l, sdm_control *c, const root_header *root, int 
     sdm_control_read(c, &e);
     if ((now & 1) && sdm_stage_size(&e) > 0) return true;
     if (i + 1 >= tries) return false;
-    sdm_log_await_change(l, i);
+    sdm_log_pause(i);
   }
   return false;
 }
@@ -112,7 +112,7 @@ static int attach(sdm_log *l, const root_header *root, int tries) {
   rc = l->fs->info(file, &info);
   if (rc == 0 && root) {
     /* A copy of a live page stops at the moment when it was made. */
-    rc = (c->file_inode == 0 || c->file_inode == info.inode) && is_current(l, c, root, tries);
+    rc = (c->file_inode == 0 || c->file_inode == info.inode) && is_current(c, root, tries);
   } else if (rc == 0) {
     rc = is_usable_leftover(l, file);
   }

@@ -65,7 +65,7 @@ int sdm_bare_refresh(sdm_log *l) {
   if (rc != 0) return rc < 0 ? rc : 0;
   rc = SDM_BUSY;
   for (int i = 0; rc == SDM_BUSY && i < SDM_AWAIT_MAX; i++) {
-    if (i > 0) sdm_log_await_change(l, i - 1);
+    if (i > 0) sdm_log_pause(i - 1);
     rc = refresh(l);
   }
   if (rc == 0 && (rc = sdm_attach_leftover_page(l)) == 1) return 0;
@@ -81,7 +81,7 @@ enum { PATIENCE = 8 };
 static int check_none_lost(sdm_log *l) {
   int rc = SDM_CORRUPT;
   for (int i = 0; rc == SDM_CORRUPT && i < PATIENCE; i++) {
-    if (i > 0) sdm_log_await_change(l, i);
+    if (i > 0) sdm_log_pause(i);
     rc = sdm_check_none_lost(l->fs, l->dir);
   }
   return rc;
@@ -104,7 +104,7 @@ int sdm_bare_check_cut(sdm_log *l, sdm_segment *s, int64_t size, int64_t next_of
   for (int i = 0; i < PATIENCE; i++) {
     sdm_told told;
     int64_t max_timestamp = -1;
-    if (i > 0) sdm_log_await_change(l, i);
+    if (i > 0) sdm_log_pause(i);
     sdm_segment_told(s, &told);
     int rc = told.latest.offset >= next_offset ? sdm_log_max_timestamp(l, s, &max_timestamp) : 0;
     if (rc < 0 || !sdm_told_more(&told, size, next_offset, max_timestamp)) return rc;

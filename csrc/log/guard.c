@@ -44,7 +44,7 @@ static int follow_incarnation(sdm_log *l) {
     now = atomic_load_explicit(&l->control->incarnation, memory_order_acquire);
     if (now == l->incarnation) return 0;
     if (now & 1) break;                    /* those of an unfinished recovery are even */
-    sdm_log_await_change(l, i);
+    sdm_log_pause(i);
   }
   if (!(now & 1)) return sdm_fail(SDM_BUSY, "%s is being recovered by another process; try again", l->dir);
   sdm_mutex_lock(&l->lock);
@@ -178,9 +178,7 @@ int sdm_log_explain(const sdm_log *l, int rc) {
   return sdm_fail_within(SDM_IO, "a file of the open partition %s-%d is missing: ", l->topic, l->partition);
 }
 
-/* Who may not lock has nothing to wait on; a swap takes two syncs of the folder. */
-void sdm_log_await_change(sdm_log *l, int attempt) {
+void sdm_log_pause(int attempt) {
   uint32_t word = 0;
-  if (!l->control || !l->writable) sdm_futex_wait(&word, 0, attempt + 1);
-  else if (sdm_log_lock_settled(l) == 0) sdm_log_unlock(l);
+  sdm_futex_wait(&word, 0, attempt + 1);
 }

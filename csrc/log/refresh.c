@@ -2,6 +2,16 @@
 #include "log/bare.h"
 #include "log/segment_list.h"
 
+enum { PATIENCE_MS = 20 };
+
+/* A list that was read without the lock is good until the change that it has waited for is over. */
+static bool has_current_list(sdm_log *l, uint64_t generation) {
+  sdm_control *c = l->control;
+  if (generation == l->generation) return true;
+  return generation + 1 == l->unlocked_generation &&
+         (atomic_load(&c->lock.word) != 0 || atomic_load(&c->swap_state) != SDM_SWAP_NONE);
+}
+
 /* Without the right to lock: looks again when the set changed while it was looking. */
 static int sync_readonly(sdm_log *l) {
   enum { TRIES = SDM_AWAIT_MAX };
@@ -9,7 +19,7 @@ static int sync_readonly(sdm_log *l) {
   int rc = 0;
   for (int i = 0; i < TRIES; i++) {
     uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
-    if (generation == l->generation) return 0;
+    if (has_current_list(l, generation)) return 0;
     sdm_control_read(l->control, &end);
     rc = sdm_log_reload(l, end.active_base);
     if (atomic_load_explicit(&l->control->generation, memory_order_acquire) != generation) continue;
@@ -24,19 +34,18 @@ static int sync_readonly(sdm_log *l) {
 }
 
 static int sync_writable(sdm_log *l) {
-  enum { PATIENCE_MS = 20 };
   for (;;) {
     uint64_t generation = atomic_load_explicit(&l->control->generation, memory_order_acquire);
-    if (generation == l->generation) return 0;
-    if (generation + 1 == l->unlocked_generation && atomic_load(&l->control->lock.word)) return 0;
+    if (has_current_list(l, generation)) return 0;
     int rc = sdm_log_lock_within(l, PATIENCE_MS);
     if (rc == 1) {
-      rc = sdm_log_sync_locked(l);
+      rc = sdm_log_sync_unless_swapping(l);
       sdm_log_unlock(l);
-      return rc;
+      if (rc == 1) return 0;
     }
     if (rc == 0) rc = sdm_log_check(l);
     if (rc < 0 || sdm_log_reload_unlocked(l)) return rc;
+    sdm_sleep(0.001);
   }
 }
 
@@ -48,6 +57,36 @@ int sdm_log_sync(sdm_log *l) {
   }
   sdm_log_warm(l);
   return l->writable ? sync_writable(l) : sdm_log_tell_deleted(l, sync_readonly(l));
+}
+
+/* Returns true once the swap is over, and its result published or repaired. */
+static bool outwait_swap(sdm_log *l) {
+  sdm_shared_mutex *swap = &l->control->metadata;
+  int rc = sdm_ranked_wait(swap, SDM_RANK_METADATA, l->owner, PATIENCE_MS, &(bool){0});
+  if (rc == 1) sdm_shared_mutex_unlock(swap);
+  if (rc == 1 && (rc = sdm_log_lock_within(l, PATIENCE_MS)) == 1) sdm_log_unlock(l);
+  return rc != 0;
+}
+
+void sdm_log_await_change(sdm_log *l, int attempt) {
+  enum { READONLY_TRIES = 5 }; /* It has nothing to wait on, and a swap takes a few syncs. */
+  if (!l->control || !l->writable) {
+    sdm_log_pause(attempt);
+    bool is_swapping = l->control && atomic_load(&l->control->swap_state) != SDM_SWAP_NONE;
+    if (is_swapping && attempt >= READONLY_TRIES) sdm_log_reload_unlocked(l);
+    return;
+  }
+  while (!outwait_swap(l) && !sdm_log_reload_unlocked(l)) continue;
+}
+
+int sdm_log_steadily(sdm_log *l, int (*f)(sdm_log *l, void *context), void *context) {
+  int rc = SDM_NOT_FOUND;
+  for (int i = 0; rc == SDM_NOT_FOUND && i < SDM_AWAIT_MAX; i++) {
+    if (i > 0) sdm_log_await_change(l, i - 1);
+    rc = f(l, context);
+    if (rc == SDM_NOT_FOUND) atomic_store(&l->bare_stale, true);
+  }
+  return sdm_log_explain(l, rc);
 }
 
 int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *count) {

@@ -84,13 +84,13 @@ static int add_segments(sdm_log *l, const choice *c, const sdm_names *names, lis
   return rc;
 }
 
-static int read_list(sdm_log *l, int64_t active_base, list *out) {
+static int read_list(sdm_log *l, int64_t active_base, bool amid_swap, list *out) {
   sdm_names names = {0};
   choice c = {.active_base = active_base};
   int rc = l->fs->list(l->fs, l->dir, &names);
   bool bare = rc == 0 && active_base == INT64_MAX;     /* the page may have come since */
-  if (rc == 0 && !l->writable) rc = sdm_swap_pending(l->fs, l->dir, &names, &c.from, &c.to);
-  if (rc == 0 && !bare && c.from < c.to) rc = sdm_fail(SDM_NOT_FOUND, "%s: segments are being replaced", l->dir);
+  if (rc == 0 && (!l->writable || amid_swap)) rc = sdm_swap_pending(l->fs, l->dir, &names, &c.from, &c.to);
+  if (rc == 0 && !bare && !amid_swap && c.from < c.to) rc = sdm_fail(SDM_NOT_FOUND, "%s: segments are being replaced", l->dir);
   if (rc == 0) rc = add_segments(l, &c, &names, out);
   if (rc == 0) rc = sdm_log_add_remote_segments(l, &names, &out->items, &out->count, &out->capacity);
   if (rc == SDM_NOT_FOUND && bare) rc = SDM_BUSY;          /* a file that was listed is gone */
@@ -120,34 +120,53 @@ static void install(sdm_log *l, list *fresh) {
 int sdm_log_reload(sdm_log *l, int64_t active_base) {
   list fresh = {0};
   sdm_mutex_lock(&l->lock);
-  int rc = read_list(l, active_base, &fresh);
+  int rc = read_list(l, active_base, false, &fresh);
   if (rc == 0) install(l, &fresh);
   else sdm_segments_unref(fresh.items, fresh.count);
   sdm_mutex_unlock(&l->lock);
   return rc;
 }
 
-/* Returns the ticket of the other process that holds control->lock, or 0. */
-static uint64_t foreign_holder(const sdm_log *l) {
-  sdm_control *c = l->control;
-  uint64_t ticket = atomic_load(&c->lock.word) >> 1;
-  bool is_settled = atomic_load(&c->swap_state) == SDM_SWAP_NONE && !atomic_load(&c->unfinished);
-  return is_settled && ticket != sdm_lock_owner_ticket(l->owner) ? ticket : 0;
+/* ---- reading the list without the lock, beside a process that is suspended while it has it ---- */
+
+static bool is_ours(const sdm_log *l, const sdm_shared_mutex *m) {
+  return l->writable && atomic_load(&m->word) >> 1 == sdm_lock_owner_ticket(l->owner);
 }
 
-/* A thread of this process that gets control->lock meanwhile waits for l->lock, and then finds a list of no generation. */
-int sdm_log_reload_unlocked(sdm_log *l) {
-  list fresh = {0};
+/* The threads of this process that append or swap rely on the list. */
+static bool may_reload(const sdm_log *l) {
+  sdm_control *c = l->control;
+  return !is_ours(l, &c->lock) && !(atomic_load(&c->swap_state) != SDM_SWAP_NONE && is_ours(l, &c->metadata));
+}
+
+static bool same_names(const sdm_names *a, const sdm_names *b) {
+  size_t i = 0;
+  while (i < a->count && i < b->count && strcmp(a->items[i], b->items[i]) == 0) i++;
+  return i == a->count && i == b->count;
+}
+
+/* A directory that does not change is in a state that a crash could have left, and is read as one. */
+static bool read_steady_list(sdm_log *l, list *out) {
+  sdm_names before = {0}, after = {0};
   sdm_end end;
+  sdm_control_read(l->control, &end);
+  bool done = l->fs->list(l->fs, l->dir, &before) == 0 && read_list(l, end.active_base, true, out) == 0 &&
+              l->fs->list(l->fs, l->dir, &after) == 0 && same_names(&before, &after);
+  sdm_names_clear(&before);
+  sdm_names_clear(&after);
+  return done;
+}
+
+/* A thread of this process that gets control->lock after the second check finds a list of no generation, and waits for l->lock. */
+bool sdm_log_reload_unlocked(sdm_log *l) {
+  list fresh = {0};
   sdm_mutex_lock(&l->lock);
-  uint64_t holder = foreign_holder(l), generation = atomic_load(&l->control->generation);
-  bool done = holder != 0 && generation != l->generation;
-  if (done) sdm_control_read(l->control, &end);
-  done = done && read_list(l, end.active_base, &fresh) == 0;
-  done = done && foreign_holder(l) == holder && atomic_load(&l->control->generation) == generation;
+  uint64_t generation = atomic_load(&l->control->generation);
+  bool done = may_reload(l);
+  if (done) l->generation = UINT64_MAX;
+  done = done && may_reload(l) && read_steady_list(l, &fresh) && atomic_load(&l->control->generation) == generation;
   if (done) {
     install(l, &fresh);
-    l->generation = UINT64_MAX;
     l->unlocked_generation = generation + 1;
   } else {
     sdm_segments_unref(fresh.items, fresh.count);
@@ -258,6 +277,17 @@ int sdm_log_sync_locked(sdm_log *l) {
   return rc;
 }
 
+int sdm_log_sync_unless_swapping(sdm_log *l) {
+  sdm_control *c = l->control;
+  if (atomic_load(&c->swap_state) == SDM_SWAP_NONE || is_ours(l, &c->metadata)) {
+    int rc = sdm_log_sync_locked(l);
+    return rc < 0 ? rc : 1;
+  }
+  bool done = atomic_load(&c->generation) == l->generation || catch_up(l);
+  if (done) l->generation = atomic_load(&c->generation);
+  return done;
+}
+
 int sdm_log_reload_bare(sdm_log *l) { return sdm_log_reload(l, INT64_MAX); }
 
 int sdm_log_refs_between(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out, size_t *count) {
@@ -276,16 +306,6 @@ int sdm_log_refs_between(sdm_log *l, int64_t from, int64_t below, sdm_segment **
 }
 
 int sdm_log_list(sdm_log *l, sdm_segment ***out, size_t *count) { return sdm_log_refs_between(l, 0, INT64_MAX, out, count); }
-
-int sdm_log_steadily(sdm_log *l, int (*f)(sdm_log *l, void *context), void *context) {
-  int rc = SDM_NOT_FOUND;
-  for (int i = 0; rc == SDM_NOT_FOUND && i < SDM_AWAIT_MAX; i++) {
-    if (i > 0) sdm_log_await_change(l, i - 1);
-    rc = f(l, context);
-    if (rc == SDM_NOT_FOUND) atomic_store(&l->bare_stale, true);
-  }
-  return sdm_log_explain(l, rc);
-}
 
 bool sdm_log_is_dense(const sdm_log *l, const sdm_segment *s) {
   const _Atomic int64_t *cleaned_end = l->control ? &l->control->cleaned_end : &l->bare_cleaned_end;

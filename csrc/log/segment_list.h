@@ -6,9 +6,11 @@
 
 int sdm_log_reload(sdm_log *l, int64_t active_base);
 
-/* For a writable log whose lock another process holds. Returns 1 if the list is now good for
-** reading, and 0 if it must wait for the lock after all. */
-int sdm_log_reload_unlocked(sdm_log *l);
+/* For readers, while another process holds control->lock or runs a swap. Returns whether it did. */
+bool sdm_log_reload_unlocked(sdm_log *l);
+
+/* As sdm_log_sync_locked. Returns 1, or 0 instead of waiting for another process's swap. */
+int sdm_log_sync_unless_swapping(sdm_log *l);
 
 int sdm_log_refs_between(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out,
                          size_t *count);

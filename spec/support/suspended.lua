@@ -61,4 +61,15 @@ function suspended.in_append(path)
   return catch(path, loop, function() return is_locked(page, APPEND_LOCK) end)
 end
 
+--- Is replacing a segment of t-0, and has renamed the old one.
+function suspended.in_swap(path)
+  local loop = [[ready() while true do
+    assert(topic:append("hot", value) and topic:roll() and topic:compact { force = true })
+  end]]
+  return catch(path, loop, function()
+    return disk.exists(path .. "/t-0/sediment.swap")
+      and not disk.exists(path .. "/t-0/00000000000000000000.log")
+  end)
+end
+
 return suspended

@@ -41,6 +41,24 @@ describe("while a suspended process holds", function()
     end)
   end)
 
+  it("the swap of a segment, writable and read-only handles read it", function()
+    assert(topic:alter { file_delete_delay_ms = 0 })
+    put(topic, "a=1")
+    holder = suspended.in_swap(path)
+    assert.equal("1", assert(store:table "t"):get "a")
+    for _, readonly in ipairs { "true", "false" } do
+      local pipe = support.launch(path .. "/../reader-" .. readonly .. ".lua", [[
+        local options = { background = false, readonly = select(2, ...) == "true" }
+        print(assert(assert(require("sediment").open(..., options)):table "t"):get "a")
+        io.stdout:flush()
+      ]], path, readonly)
+      assert.equal("1", pipe:read "*l")
+    end
+    holder.kill()
+    put(topic, "a=2")
+    assert.equal("2", assert(store:table "t"):get "a")
+  end)
+
   it("a partition's append lock, old and new handles read it", function()
     assert(topic:alter { segment_bytes = 100000 })
     put(topic, "a=1")
