@@ -56,7 +56,7 @@ describe("a destructive command", function()
     { COMPACT, "t = { cleanup_policy = 'compact,delete' }", "retention.ms.*30 records now" },
     { COMPACT, "t = {}", "cleanup.policy", "--reset" },
     { COMPACT, "t = { delete_retention_ms = 1 }", "tombstones" },
-    { COMPACT, "t = { partitions = 2 }", "warning.*deleted keys" },
+    { COMPACT, "t = { partitions = 2 }", "warning.*moves keys" },
     { { policy_script = "p" }, "t = { policy_script = '' }", "policy.script" },
     { {}, "t = { retention_ms = '30d', partitions = 2 }", "^$" },
     { COMPACT, "t = { retention_ms = 1 }", "^$" },
