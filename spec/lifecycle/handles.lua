@@ -88,14 +88,16 @@ function handles.call(world, step, topic, request, also_justified)
   return result, code, message
 end
 
---- What a write through a table may append: its value once, and tombstones for its key.
+--- What a write through a table may append: its value once per partition, and its key's tombstones.
 function handles.allow(world, step, value)
+  local written = {}
   return {
     now = world:time(step.process),
     append = function(r)
       if r.key ~= step.key or r.value and r.value ~= value then return false end
-      if r.value then value = nil end
-      return true
+      local is_repeated = r.value and written[r.partition]
+      written[r.partition] = written[r.partition] or r.value
+      return not is_repeated
     end,
   }
 end

@@ -46,16 +46,19 @@ function model.latest(records)
   return latest
 end
 
+local function wins(r, other)
+  if r.timestamp ~= other.timestamp then return r.timestamp > other.timestamp end
+  if not r.value ~= not other.value then return r.value ~= nil end
+  return r.partition > other.partition
+end
+
 --- The record that decides each key. The later offset wins within a partition. Across partitions
---- the later timestamp wins, and then the higher partition.
+--- the later timestamp wins, then a value over a tombstone, and then the higher partition.
 function model.winners(records)
   local winners = {}
   for _, partition in pairs(model.latest(records)) do
     for key, r in pairs(partition) do
-      local other = winners[key]
-      local wins = not other or r.timestamp > other.timestamp
-        or r.timestamp == other.timestamp and r.partition > other.partition
-      if wins and not r.revoked then winners[key] = r end
+      if not r.revoked and (not winners[key] or wins(r, winners[key])) then winners[key] = r end
     end
   end
   return winners
@@ -163,6 +166,10 @@ function model.update(topic, log, allow)
       if r.value and topic.promised[r.key] == r.value then topic.promised[r.key] = nil end
       removed[#removed + 1], topic.removed[#topic.removed + 1] = r, r
     end
+  end
+  -- A tombstone stops counting when cleanup has removed a later one of its partition.
+  for _, r in ipairs((allow.clean or allow.before) and records or {}) do
+    if not r.value and r.offset <= log.floors[r.partition] then r.revoked = true end
   end
   topic.records = records
   return added, removed

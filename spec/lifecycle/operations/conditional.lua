@@ -61,6 +61,15 @@ steps.race = {
   end,
 }
 
+--- A handle that has not just read the entry cannot tell two partitions' equal offsets apart.
+local function is_ambiguous(topic, key, offset)
+  local count = 0
+  for _, partition in pairs(model.latest(topic.records)) do
+    if partition[key] and partition[key].offset == offset then count = count + 1 end
+  end
+  return count > 1
+end
+
 --- Uses the entry that the previous `put_if` of this key read, as a client with an old ETag does.
 steps.put_if = {
   weight = 4, draw = draw_step,
@@ -71,7 +80,9 @@ steps.put_if = {
     if not entry then return end
     local is_current = entry.value == model.values(topic)[step.key]
     step.offset, step.value = entry.offset, world:new_value()
-    if handles.call(world, step, topic, "put_if", { conflict = not is_current }) then
+    local may_conflict = not is_current
+      or topic.entries[step.key] and is_ambiguous(topic, step.key, entry.offset)
+    if handles.call(world, step, topic, "put_if", { conflict = may_conflict }) then
       if not is_current then
         fault("if_offset of %s replaced %s", entry.value, model.values(topic)[step.key])
       end

@@ -7,14 +7,16 @@ local steps, remote = {}, {}
 
 local function read_topic(worker, store, name)
   local topic = worker.must(store:topic(name))
-  local log = { records = {}, starts = {}, values = {} }
+  local log = { records = {}, starts = {}, floors = {}, values = {} }
   log.partitions = worker.must(topic:partitions())
-  for p = 0, log.partitions - 1 do log.starts[p] = worker.must(topic:earliest(p)) end
   for offset, key, text, timestamp, _, p in topic:records { partition = "all" } do
     log.records[#log.records + 1] = {
       partition = p, offset = offset, key = key, value = model.decode(text), timestamp = timestamp,
       malformed = text and not text:find "}$" or nil,
     }
+  end
+  for p, stats in pairs(worker.must(topic:stats()).partitions) do
+    log.starts[p], log.floors[p] = stats.log_start_offset, stats.purge_floor
   end
   local state = worker.must(store:table(name))
   for key, text in state:pairs() do log.values[key] = model.decode(text) end

@@ -58,7 +58,7 @@ function remote.overwrite(worker, step)
 end
 
 local function start_victim(world, step, signal)
-  step.process, step.value = VICTIM, world:new_value()
+  step.process, step.value, step.seen = VICTIM, world:new_value(), {}
   world:call(VICTIM, "overwrite", step)
   system.sleep((step.delay or 0) / 1e6)
   local victim = world.workers[VICTIM]
@@ -73,9 +73,9 @@ local function observe_writes(world, step, topic)
   local function append(r)
     if r.key ~= step.key or not r.value then return r.key == step.key end
     local value, i = r.value:match "^(.*)%.(%d+)$"
-    local previous = step.written or 0
-    step.written = tonumber(i)
-    return value == step.value and (step.compacting or step.written == previous + 1)
+    if value ~= step.value then return false end
+    step.seen[tonumber(i)], step.written = true, math.max(step.written or 0, tonumber(i))
+    return true
   end
   local allow = { append = append, now = world.now }
   if step.compacting then
@@ -87,6 +87,9 @@ local function observe_writes(world, step, topic)
   end
   world:observe(topic, allow)
   if not step.written then fault("the acknowledged put of %s.1 is lost", step.value) end
+  for i = 1, step.compacting and 0 or step.written do
+    if not step.seen[i] then fault("the acknowledged put of %s.%s is lost", step.value, i) end
+  end
   model.promise(topic, step.key, step.value .. "." .. step.written)
 end
 
