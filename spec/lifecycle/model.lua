@@ -48,7 +48,7 @@ end
 
 local function wins(r, other)
   if r.timestamp ~= other.timestamp then return r.timestamp > other.timestamp end
-  if not r.value ~= not other.value then return r.value ~= nil end
+  if (r.value == nil) ~= (other.value == nil) then return r.value ~= nil end
   return r.partition > other.partition
 end
 
