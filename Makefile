@@ -254,7 +254,7 @@ hosted: $(O)/5.4/host $(O)/5.4/sediment/core.so $(if $(HAS_KAFKA),$(O)/5.4/sedim
 # ---- processes killed at any moment, on real files ----
 
 KILLS_OBJ := $(patsubst spec/kills/%.c,$(O)/spec/kills/%.o,$(sort $(wildcard spec/kills/*.c)))
-KILLS_WRAP := -Wl,--wrap=sdm_shared_mutex_lock -Wl,--wrap=sdm_shared_mutex_try -Wl,--wrap=sdm_shared_mutex_unlock -Wl,--wrap=sdm_futex_wait \
+KILLS_WRAP := -Wl,--wrap=sdm_shared_mutex_lock -Wl,--wrap=sdm_shared_mutex_try -Wl,--wrap=sdm_shared_mutex_wait -Wl,--wrap=sdm_shared_mutex_unlock -Wl,--wrap=sdm_futex_wait \
   -Wl,--wrap=sdm_futex_wait_any
 
 $(O)/spec/kills/%.o: spec/kills/%.c Makefile

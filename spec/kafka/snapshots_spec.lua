@@ -267,23 +267,24 @@ describe("a snapshot of a cluster's table", function()
 
   -- Whoever stays open and does not read for longer than that would miss deletions, too.
   it("or not: a table that may have missed deletions reads all anew", function()
-    local reader, readers = kafka_core.reader, 0
+    local reader, starts, state = kafka_core.reader, {}, nil
     function kafka_core.reader(...)
-      readers = readers + 1
+      starts[#starts + 1] = select(3, ...)
       return reader(...)
     end
-    local state = assert(open_table { snapshot = false })
-    assert(state:update())
-    assert.equal(2, readers)
-    name = fresh()
-    assert(store:topic(name, { cleanup_policy = "compact", delete_retention_ms = 0 })):append("a", "1")
-    state = assert(open_table { snapshot = false })
-    assert.equal(3, readers)
-    local before = core.monotonic_ms()
-    repeat until core.monotonic_ms() > before + 1
-    assert(state:update())
+    for retention_ms, from in pairs { [0] = 0, [86400000] = 1 } do
+      name = fresh()
+      local topic = assert(store:topic(name, { cleanup_policy = "compact", delete_retention_ms = retention_ms }))
+      assert(topic:append("a", "1") and topic:append("b", "1"))
+      state = assert(open_table { snapshot = false })
+      local before = core.monotonic_ms()
+      repeat until core.monotonic_ms() > before + 1
+      assert(topic:append("c", "1"))
+      starts = {}
+      assert(state:update())
+      assert.equal(from, starts[1])
+    end
     kafka_core.reader = reader
-    assert.equal(4, readers)
     assert.equal("1", state:get "a")
   end)
 end)

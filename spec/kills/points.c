@@ -132,6 +132,8 @@ int __real_sdm_shared_mutex_lock(sdm_shared_mutex *m, sdm_lock_owner *owner, boo
 int __wrap_sdm_shared_mutex_lock(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died);
 int __real_sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died);
 int __wrap_sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died);
+int __real_sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bool *owner_died);
+int __wrap_sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bool *owner_died);
 void __real_sdm_shared_mutex_unlock(sdm_shared_mutex *m);
 void __wrap_sdm_shared_mutex_unlock(sdm_shared_mutex *m);
 
@@ -147,14 +149,22 @@ int __wrap_sdm_shared_mutex_lock(sdm_shared_mutex *m, sdm_lock_owner *owner, boo
   return rc;
 }
 
-int __wrap_sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died) {
-  int name = name_of(m), rc = __real_sdm_shared_mutex_try(m, owner, owner_died);
+static int note_attempt(const sdm_shared_mutex *m, int rc, const bool *owner_died) {
+  int name = name_of(m);
   if (rc < 0) wrong("a shared lock failed: %s", sdm_errmsg());
   if (rc == 0) return 0;
   atomic_fetch_add(&me->near[name], 1);
   note_taken(m, name);
   if (*owner_died) atomic_fetch_add(&the_herd->inherited[name], 1);
   return rc;
+}
+
+int __wrap_sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died) {
+  return note_attempt(m, __real_sdm_shared_mutex_try(m, owner, owner_died), owner_died);
+}
+
+int __wrap_sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bool *owner_died) {
+  return note_attempt(m, __real_sdm_shared_mutex_wait(m, owner, ms, owner_died), owner_died);
 }
 
 void __wrap_sdm_shared_mutex_unlock(sdm_shared_mutex *m) {

@@ -10,6 +10,7 @@ local STALLED_MS = 250
 ---@class sediment.table.scheduler
 ---@field may_block fun(): boolean whether to wait for the lock, rather than poll it
 ---@field can_wait fun(): boolean whether a call may wait for the network
+---@field check_can_wait fun(call: string, level?: integer) raises if it may not
 ---@field pause fun(state: table, status: integer, count: integer): boolean false ends the update
 ---@field defer fun(state: table): boolean whether it will finish the work in the background
 
@@ -17,6 +18,7 @@ local STALLED_MS = 250
 steps.blocking = {
   may_block = function() return true end,
   can_wait = function() return true end,
+  check_can_wait = function() end,
   pause = function() return true end,
   defer = function() return false end,
 }
