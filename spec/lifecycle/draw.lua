@@ -21,7 +21,7 @@ function draw.crash(r, bits) return r:sometimes("crash", 0.25, r:magnitude(bits)
 
 --- Adds a topic and an interruption to a step that uses world:start_reader.
 function draw.reader(r, step)
-  step.topic, step.crash = draw.topic(r), draw.crash(r, 11)
+  step.topic, step.crash = draw.topic(r), draw.crash(r, 15)
   step.suspend = step.crash and r:chance(0.3) or nil
   return step
 end

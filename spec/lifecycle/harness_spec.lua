@@ -56,6 +56,14 @@ describe("the life-cycle test", function()
     assert.matches("^sediment dump failed for no reason", fault.message)
   end)
 
+  it("kills a job and a copy in the middle of their work", function()
+    local options = { counts = {} }
+    local steps = script.parse "create\nload count=12\njob crash=1000\ncopy crash=1000\njob\ncopy"
+    assert.is_nil(history.run(steps, options))
+    assert.same({ killed = 1, answered = 1 }, options.counts.job)
+    assert.same({ killed = 1, answered = 1 }, options.counts.copy)
+  end)
+
   it("shrinks a failure to the steps and arguments that cause it", function()
     local text = [[
       create partitions=2 segment_bytes=300

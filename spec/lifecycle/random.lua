@@ -39,7 +39,7 @@ function Random:sometimes(name, p, value)
   return self.subsets[name] and self:chance(p) and (value or true) or nil
 end
 
---- A number from 1 to 2^bits, with each order of magnitude equally likely.
-function Random:magnitude(bits) return self:int(1, math.floor(2 ^ self:int(1, bits))) end
+--- A number from 1 to 2^bits, where smaller numbers are more likely.
+function Random:magnitude(bits) return self:int(1, math.floor(2 ^ self:int(bits - 4, bits))) end
 
 return Random

@@ -16,8 +16,13 @@ end
 --- Edits a decoded value in place, as programs do.
 function remote.put_if(worker, step)
   local state, handle = handles.open(worker, step)
-  local value = handle.json and state:get(step.key)
-  if value then value.id = step.value else value = handles.encode(handle, step.value) end
+  -- The table is not updated first, so it may still hold a malformed value that was replaced.
+  local decoded, value = pcall(state.get, state, step.key)
+  if decoded and type(value) == "table" then
+    value.id = step.value
+  else
+    value = handles.encode(handle, step.value)
+  end
   worker.must(state:put(step.key, value, { if_offset = step.offset }))
 end
 

@@ -38,7 +38,7 @@ steps.read = {
   weight = 8, always = true,
   draw = function(r)
     local step = draw_table(r, handles.draw(r))
-    step.crash = r:chance(0.3) and draw.crash(r, 7) or nil
+    step.crash = r:chance(0.3) and draw.crash(r, 9) or nil
     return step
   end,
   run = function(world, step, topic)
@@ -90,7 +90,7 @@ end
 
 local function draw_write(r)
   local step = draw_table(r, handles.draw_writable(r))
-  step.key, step.crash = draw.key(r), r:chance(0.3) and draw.crash(r, 7) or nil
+  step.key, step.crash = draw.key(r), r:chance(0.3) and draw.crash(r, 9) or nil
   return step
 end
 

@@ -110,7 +110,7 @@ steps.produce = {
   weight = 2,
   draw = function(r)
     local step = draw_write(r)
-    step.crash = draw.crash(r, 8)
+    step.crash = draw.crash(r, 10)
     return step
   end,
   run = function(world, step, topic)
