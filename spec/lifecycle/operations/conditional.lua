@@ -69,8 +69,10 @@ steps.race = {
 --- A handle that has not just read the entry cannot tell two partitions' equal offsets apart.
 local function is_ambiguous(topic, key, offset)
   local count = 0
-  for _, partition in pairs(model.latest(topic.records)) do
-    if partition[key] and partition[key].offset == offset then count = count + 1 end
+  for _, list in ipairs { topic.records, topic.removed } do
+    for _, r in ipairs(list) do
+      if r.key == key and r.offset == offset then count = count + 1 end
+    end
   end
   return count > 1
 end
