@@ -66,6 +66,26 @@ describe("a table", function()
     end)
   end
 
+  it("iterates while the loop deletes keys that it never had", function()
+    local state, visits = assert(store:table "t"), 0
+    state_spec.put(topic, "a=1 b=1 c=1 d=1")
+    assert(state:update())
+    for key in state:pairs() do
+      visits = visits + 1
+      assert(state:delete(key))
+      for i = 1, 20 do assert(state:delete(key .. i)) end
+    end
+    assert.equal(4, visits)
+  end)
+
+  it("says that a write was appended if another key's value is malformed", function()
+    local state = assert(store:table("t", { format = "json" }))
+    assert(topic:append("bad", "{"))
+    assert.matches("^offset 1 was appended.*'bad'", support.raised(state.put, state, "k", 1))
+    assert(state:delete "bad")
+    assert.equal(1, state:get "k")
+  end)
+
   it("pins no file for a loop that was left", function()
     local state, loops = assert(store:table("t", { shared = true })), {}
     for i = 1, 3000 do

@@ -66,15 +66,21 @@ static int partitioner_of(lua_State *L) {
   return 1;
 }
 
-/* core.sum_of_ends(topic) -> the sum of all log end offsets | nil, message, code */
-static int sum_of_ends(lua_State *L) {
+/* core.bounds_sum(topic) -> a number that rises by one with each record, and with any other change
+** of the partitions' bounds | nil, message, code */
+static int bounds_sum(lua_State *L) {
   sdml_topic *t = sdml_topic_check(L, 1);
   sdm_log *const *logs;
-  uint64_t sum = 0;
-  int count = sdm_topic_logs(t->topic, sdml_last_now(t->store), &logs);
-  if (count < 0) return sdml_fail(L, count);
-  for (int p = 0; p < count; p++) sum += (uint64_t)atomic_load(&logs[p]->control->log_end);
-  sdml_pushint(L, sum);
+  int count = sdm_topic_logs(t->topic, sdml_last_now(t->store), &logs), rc = count;
+  uint64_t sum = (uint64_t)count;
+  for (int p = 0; rc >= 0 && p < count; p++) {
+    sdm_log_bounds b = {0};
+    rc = sdm_log_get_bounds(logs[p], &b);
+    sum +=
+        (uint64_t)b.log_start_offset + (uint64_t)b.log_end_offset + (uint64_t)(b.purge_floor + 1);
+  }
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, sum % ((uint64_t)1 << 52)); /* It stays exact on LuaJIT. */
   return 1;
 }
 
@@ -109,7 +115,7 @@ static int wall_ms(lua_State *L) {
 void sdml_open_tables(lua_State *L) {
   static const luaL_Reg functions[] = {{"table_append", table_append},
                                        {"partitioner", partitioner_of},
-                                       {"sum_of_ends", sum_of_ends},
+                                       {"bounds_sum", bounds_sum},
                                        {"key_partition", key_partition},
                                        {"same_c_function", same_c_function},
                                        {"sleep_ms", sleep_ms},

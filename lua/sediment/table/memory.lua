@@ -91,7 +91,7 @@ local function entry(self, key)
   local offset, timestamp, p = origins.get(self.origins, self.values, key)
   if offset ~= origins.UNKNOWN then return value, offset, timestamp, p end
   if self.is_inside(self) then check.or_throw(nil, turn.TAKEN, "busy") end
-  self.starts[p] = nil
+  self.starts[p], self.summary = nil, false
   check.or_throw(self.read_on(self))
   return entry(self, key)
 end
@@ -156,12 +156,6 @@ local function apply_next(job, p, key, value, offset, timestamp)
   return true
 end
 
-local function has_read_all(self)
-  local sum = 0
-  for p = 0, self.partitions - 1 do sum = sum + (self.starts[p] and self.positions[p] or -1) end
-  return sum == core.sum_of_ends(self.topic) and not next(self.unsettled)
-end
-
 local function apply_own(self, key, value, offset, p, partitions, timestamp, log_start)
   local is_next = self.positions[p] == offset and self.checked[p] == offset and self.starts[p] == log_start
   if not is_next or self.seen[p] or partitions ~= self.partitions or type(value) == "number" or turn.holder(self) then return false end
@@ -170,7 +164,9 @@ local function apply_own(self, key, value, offset, p, partitions, timestamp, log
   else applied = apply_next(self.unyielding_job, p, key, value, offset, timestamp) end
   if self.closed then return true end
   if table_snapshot.is_due(self) then turn.take(self, save) end
-  return applied and (partitions == 1 or has_read_all(self))
+  applied = applied and not next(self.unsettled)
+  self.summary = applied and self.summary and self.summary + 1
+  return applied and (partitions == 1 or self.summary == core.bounds_sum(self.topic))
 end
 
 -- ------------------------------------------------------------------------------------------------------------------ saving and closing
@@ -237,7 +233,7 @@ local function is_being_updated(self) return turn.holder(self) ~= nil end
 local function read_on(self) return turn.take(self, update) end
 
 local function switch_topic(self, topic)
-  self.topic, self.was_deleted = topic, true
+  self.topic, self.was_deleted, self.summary = topic, true, false
   return true
 end
 
@@ -252,6 +248,8 @@ local function new(self, options)
     floors = {}, kept_since = {},         -- partition -> its purge floor; since when a tombstone of it is remembered
     last = {}, verified_ms = core.monotonic_ms(),        -- on a cluster: partition -> its last record; when one was compared
     lent = {}, texts = self.decode and not self.is_local and {} or false,       -- memory/lending.lua; reads must not wait for a cluster
+    summary = false,                      -- core.bounds_sum as the last complete update began
+    malformed = false,                    -- why a JSON value last stopped the table
     unyielding_job = { state = self },
     indexes = options.index and table_index.new(options.index) or false,
     checked = {},                         -- partition -> up to where no deletion was missed

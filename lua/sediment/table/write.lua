@@ -19,6 +19,7 @@ local versions = require "sediment.table.versions"
 local shown_key = lazy.func "sediment.table.shown_key"
 local table_append = core.table_append
 local TRIES = 100
+local BEHIND = "offset %.0f was appended, but the table could not catch up to it: %s"
 
 local function copy_with(options, name, value)
   local copy = {}
@@ -59,7 +60,11 @@ end
 
 -- Readers of committed records stop where an open transaction begins.
 local function read_past(self, p, offset)
-  local changes, message, code = self.read_on(self)
+  local ok, changes, message, code = pcall(self.read_on, self)
+  if not ok then
+    local is_ours = changes == self.malformed and type(changes) == "string"
+    error(is_ours and BEHIND:format(offset, changes) or changes, 0)
+  end
   if not changes then return nil, message, code end
   if self.closed or self:offset(p) > offset then return true end
   return nil, ("an open transaction begins at offset %.0f"):format(self:offset(p)), "busy"
@@ -72,8 +77,7 @@ local function catch_up(self, key, value, offset, p, partitions, result, log_sta
   end
   local done, message, code = read_past(self, p, offset)
   if done then return offset, p end
-  local text = "offset %.0f was appended, but the table could not catch up to it: %s"
-  return nil, text:format(offset, message), code
+  return nil, BEHIND:format(offset, message), code
 end
 
 -- A conditional write must not replace what came after its check.
@@ -124,16 +128,15 @@ end
 --- Returns the offsets from which the log must have no record of the key, and the partition to
 --- write to, or nil, message, code.
 local function check_condition(self, key, expected, p)
-  local count, message, code = self.topic:partitions()
   local ends, since = {}, {}
-  for each = 0, (count or 0) - 1 do ends[each] = self.topic:latest(each) end
-  if count then count, message, code = self.read_on(self) end
-  if not count then return nil, message, code end
+  for each = 0, self.partitions - 1 do ends[each + 1] = self.topic:latest(each) or 0 end
+  local changes, message, code = self.read_on(self)
+  if not changes then return nil, message, code end
   -- These come first, because a shared table can advance at any time.
-  for each = 0, self.partitions - 1 do
-    since[each + 1] = self:offset(each) or 0
-    if since[each + 1] < (ends[each] or 0) then
-      return nil, ("an open transaction begins at offset %.0f"):format(since[each + 1]), "busy"
+  for each = 1, self.partitions do
+    since[each] = self:offset(each - 1) or 0
+    if since[each] < (ends[each] or 0) then
+      return nil, ("an open transaction begins at offset %.0f"):format(since[each]), "busy"
     end
   end
   local _, found, _, holder = self.find(self, key)

@@ -65,11 +65,12 @@ local function show(self, key, value, text, p, offset, timestamp)
   if old == nil and self.saved then old = table_snapshot.recall(self, key) end
   if self.indexes then table_index.move(self.indexes, key) end
   if value ~= nil then origins.set(self.origins, key, p, offset, timestamp) end
-  values[key] = value
+  -- On LuaJIT, even assigning nil can rehash a table that a loop is iterating over.
+  if value ~= nil or old ~= nil then values[key] = value end
   if value == nil then origins.remove(self.origins, key) end
   if old == nil and value ~= nil then self.live, self.added = self.live + 1, self.added + 1 end
   if old ~= nil and value == nil then self.live = self.live - 1 end
-  if self.decode then self.lent[key] = nil end
+  if self.lent[key] then self.lent[key] = nil end
   if self.texts then self.texts[key] = type(value) == "table" and text or nil end
   self.unsaved = true
   return old
@@ -139,8 +140,11 @@ end
 
 -- A value that cannot be decoded stops the table, unless something later replaces it.
 local function pass_over(job, key, version, failure)
-  if not lookahead.is_replaced(job, key, version) then error(failure, 0) end
-  return job.is_over or hide(job.state, key, version)
+  if lookahead.is_replaced(job, key, version) then
+    return job.is_over or hide(job.state, key, version)
+  end
+  job.state.malformed = job.state.encode and failure
+  error(failure, 0)
 end
 
 --- Applies a record. Returns false, and changes nothing, if a tombstone that the table has

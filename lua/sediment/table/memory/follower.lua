@@ -273,9 +273,12 @@ end
 local function update(job)
   local self = job.state
   if self.time then return 0 end
-  local before = self.changes
+  local before, summary = self.changes, self.is_local and core.bounds_sum(self.topic) or false
+  if summary and summary == self.summary then return 0 end
+  self.summary = false
   for _ = 1, sync.TRIES do
     local done, message, code = update_once(job)
+    if done then self.summary = summary end
     if done and table_snapshot.is_due(self) then table_snapshot.save(self) end
     if done or self.closed then return self.changes - before end
     if done == nil then

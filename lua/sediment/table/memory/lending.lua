@@ -18,7 +18,7 @@ end
 local function decode_again(self, key)
   local offset, _, p = origins.get(self.origins, self.values, key)
   if offset == origins.UNKNOWN then
-    self.starts[p] = nil
+    self.starts[p], self.summary = nil, false
     return false
   end
   local text, message, code = self.texts and self.texts[key], nil, nil
@@ -48,7 +48,7 @@ end
 
 ---@param self table
 function lending.restore_all(self)
-  for key in pairs(self.lent) do lending.restore(self, key) end
+  while next(self.lent) do lending.restore(self, next(self.lent) --[[@as string]]) end
 end
 
 return lending
