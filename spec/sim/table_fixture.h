@@ -46,6 +46,15 @@ static inline sdm_log *fixture_log(fixture *f, int partition) {
   return log;
 }
 
+static inline int fixture_update(fixture *f) {
+  sdm_table_progress progress = {0};
+  int rc = SDM_TABLE_MORE;
+  while (rc > 0) {
+    rc = sdm_table_update_step(f->table, f->topic, &progress, SDM_TABLE_WAIT_MS, f->now);
+  }
+  return rc;
+}
+
 /* The value 0 deletes the key. With `apply`, returns the result of the table's first step. */
 static inline int fixture_write(fixture *f, uint8_t key, uint32_t value, bool apply) {
   sdm_table_write w = {.record = {.key = &key,
@@ -92,9 +101,9 @@ static inline void fixture_check(fixture *f) {
   uint64_t keys = 0;
   sdm_table_state state;
   fixture_replay(f, values);
-  REQUIRE(sdm_table_update(f->table, f->topic, f->now) == 0);
+  REQUIRE(fixture_update(f) == 0);
   for (int key = 0; key < KEYS; key++) {
-    if (fixture_get(f, key) < 0) REQUIRE(sdm_table_update(f->table, f->topic, f->now) == 0);
+    if (fixture_get(f, key) < 0) REQUIRE(fixture_update(f) == 0);
     REQUIRE(fixture_get(f, key) == values[key]);
     keys += values[key] != 0;
   }

@@ -36,8 +36,7 @@ static _Noreturn void write_traced(const char *root, bool rewrite) {
   REQUIRE(sdm_table_attach(f.table) == 0);
   if (ptrace(PTRACE_TRACEME, 0, NULL, NULL) != 0) _exit(77);
   raise(SIGSTOP);
-  _exit(rewrite ? sdm_table_step(f.table, true, force_rewrite, NULL)
-                : sdm_table_update(f.table, f.topic, NOW));
+  _exit(rewrite ? sdm_table_step(f.table, true, force_rewrite, NULL) : fixture_update(&f));
 }
 
 /* Returns false if the writer finished with fewer changes. */

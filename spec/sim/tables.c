@@ -50,7 +50,7 @@ static int operate(fixture *f) {
   int rc = 0;
   f->now += 10;
   if (choice == 0) return sdm_table_erase(f->topic, lrand48() % 2, f->now);
-  if (choice == 1) return sdm_table_update(f->table, f->topic, f->now);
+  if (choice == 1) return fixture_update(f);
   if (choice == 2) {
     REQUIRE(sdm_log_latest(log, &offset) == 0);
     return sdm_log_delete_records(log, start + lrand48() % (offset - start + 1), f->now, &offset);
@@ -87,7 +87,7 @@ enum { ZERO_THE_REST = 8, TRUNCATE, FAULTS };
 static bool check_fault(const sim_disk *intact, size_t at, unsigned fault, bool in_use) {
   sim_disk *disk = sim_death(intact);
   fixture f = fixture_open(sim_fs(disk), SIM_ROOT, NOW);
-  REQUIRE(sdm_table_update(f.table, f.topic, NOW) == 0 && !f.table->built);
+  REQUIRE(fixture_update(&f) == 0 && !f.table->built);
   sdm_table_file *file = f.table->file;
   uint8_t *bytes = (uint8_t *)file->page;
   size_t size = (size_t)(file->heap - bytes) + file->state.heap_used;

@@ -238,10 +238,3 @@ int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const
   update u = {topic, &progress, now, .appended = r, .appended_to = partition};
   return step(t, &u, 0);
 }
-
-int sdm_table_update(sdm_table *t, sdm_topic *topic, int64_t now) {
-  sdm_table_progress progress = {0};
-  int rc;
-  while ((rc = sdm_table_update_step(t, topic, &progress, SDM_TABLE_WAIT_MS, now)) > 0) continue;
-  return rc;
-}

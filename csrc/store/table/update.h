@@ -20,9 +20,6 @@ int sdm_table_open(sdm_topic *topic, sdm_table **out);
 int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, int wait_ms,
                           int64_t now);
 
-/* Does all steps. */
-int sdm_table_update(sdm_table *t, sdm_topic *topic, int64_t now);
-
 /* The first step after an append. It applies the record without reading it back, if it is next. */
 int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
                        int64_t now);
