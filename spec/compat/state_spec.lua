@@ -57,6 +57,20 @@ local function describe_fixture(archive)
     assert(users:close())
   end)
 
+  if not archive:find "^state%-3" then
+    it("knows the earlier partitions of a topic's keys", function()
+      local store = open()
+      local state, topic = store:table("grown", { snapshot = true }), store:topic "grown"
+      assert.same({ "snapshot", 9, "new" }, { state:stats().origin, state:count(), state:get "k5" })
+      for i = 1, 10 do assert(topic:append("k" .. i, nil, { timestamp = 4000 })) end
+      for p = 0, 2 do
+        local last = {}
+        for _, key, value in topic:records { partition = p } do last[key] = value end
+        assert.same({}, last)
+      end
+    end)
+  end
+
   it("resumes jobs whose first records are deleted", function()
     assert(open():close())
     assert.equal("595\t34\ttrue\n", run("run", "total.lua", "--store", "store"))

@@ -76,6 +76,17 @@ order(31, 34)
 assert(users:append("u1", '{"n":100}'))
 assert(users:append("u2", nil))
 
+-- Format 4 remembers earlier partitionings, and a table's versions of a key.
+if pcall(require, "sediment.partitioner") then
+  local config = { partitions = 2, cleanup_policy = "compact", partitioner = "crc32" }
+  local grown = assert(store:topic("grown", config))
+  for i = 1, 10 do assert(grown:append("k" .. i, "old", { timestamp = 1000 })) end
+  assert(grown:alter { partitions = 3 })
+  for i = 1, 5 do assert(grown:append("k" .. i, "new", { timestamp = 2000 })) end
+  assert(grown:append("k1", nil, { timestamp = 3000 }))
+  assert(assert(store:table("grown", { snapshot = true })):close())
+end
+
 write("contents", table.concat(dump(store), "\n") .. "\n")
 if ending == "killed" then os.execute "kill -KILL $PPID" end
 assert(shared:close())

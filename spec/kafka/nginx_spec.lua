@@ -471,7 +471,7 @@ describe("resty.sediment over a cluster", function()
     local MAY_WAIT = { init_worker = true, exit_worker = true, rewrite = true, access = true, content = true, timer = true }
     local OF_NONE = {}                    -- in a phase that cannot open a consumer there is none, and no table is saved in any
     for call in ([[poll poll{timeout_ms=} commit committed position seek pause resume assignment lag consumer:records{follow=true}
-                   commit{sync=true} consumer:close snapshot]]):gmatch "%S+" do OF_NONE[call] = true end
+                   commit(nil,{sync=true}) consumer:close snapshot]]):gmatch "%S+" do OF_NONE[call] = true end
     local OF_TABLES = { update = true, put = true, ["put{sync=true}"] = true, ["table:wait"] = true, ["table:wait(0)"] = true, get = true }
 
     local function is_refused(phase, call)

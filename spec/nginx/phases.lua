@@ -72,7 +72,7 @@ local CALLS = {
   { "assignment", function() return consumer() and assert(consumer():assignment()) end },
   { "lag", function() return consumer() and assert(consumer():lag()) end },
   { "consumer:records{follow=true}", function() return consumer() and consumer():records { follow = true, timeout_ms = 1 } () end },
-  { "commit{sync=true}", function() return consumer() and assert(consumer():commit(nil, { sync = true })) end },
+  { "commit(nil,{sync=true})", function() return consumer() and assert(consumer():commit(nil, { sync = true })) end },
   { "consumer:close", function() return consumer() and assert(consumer():close()) end },
   { "groups", function() return store:groups() end },
   { "group", function() return store:group "g" end },

@@ -66,6 +66,24 @@ describe("a table", function()
     end)
   end
 
+  it("gives on_change the old value as it was before an edit, and needs no log for it", function()
+    local total = 0
+    local state = assert(store:table("t", { format = "json", on_change = function(_, new, old)
+      total = total + new.n - (old and old.n or 0)
+    end }))
+    assert(state:put("k", { n = 1 }))
+    for _, if_offset in ipairs { 99, 0 } do
+      local value = state:get "k"
+      value.n = value.n + 10
+      state:put("k", value, { if_offset = if_offset })
+    end
+    assert.equal(11, total)
+    assert(store:delete_topic "t")
+    state:get("k").n = 0
+    assert.is_nil((state:put("k", state:get "k")))
+    assert.same({ n = 11 }, state:get "k")
+  end)
+
   it("iterates while the loop deletes keys that it never had", function()
     local state, visits = assert(store:table "t"), 0
     state_spec.put(topic, "a=1 b=1 c=1 d=1")

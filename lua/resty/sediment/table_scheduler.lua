@@ -93,7 +93,8 @@ local function poll(state)
   if not topic then return changes, message, code end
   changes, message, code = state.switch_topic(state, topic)
   if not (changes and is_open(state)) then return nil, message, code end
-  state.writer.plain = topic
+  -- An offset that was read from the old topic must not match one of the new.
+  state.writer.plain, state.read_partition = topic, -1
   return state:update()
 end
 

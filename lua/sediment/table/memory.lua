@@ -247,7 +247,7 @@ local function new(self, options)
     home = true, forgotten_ms = -math.huge,              -- csrc/table/versions.h; `home` is set by the first update
     floors = {}, kept_since = {},         -- partition -> its purge floor; since when a tombstone of it is remembered
     last = {}, verified_ms = core.monotonic_ms(),        -- on a cluster: partition -> its last record; when one was compared
-    lent = {}, texts = self.decode and not self.is_local and {} or false,       -- memory/lending.lua; reads must not wait for a cluster
+    lent = {}, texts = self.decode and {},               -- memory/lending.lua
     summary = false,                      -- core.bounds_sum as the last complete update began
     malformed = false,                    -- why a JSON value last stopped the table
     unyielding_job = { state = self },

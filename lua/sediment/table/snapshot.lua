@@ -26,12 +26,15 @@ end
 -- A JSON value is saved as text, since its Lua form alone has neither empty arrays nor all digits.
 function table_snapshot.thaw(self, key, value, p, offset)
   if value == nil or not self.encode or self.has_lossy_values then return value end
-  return self.decode(value, key, p, offset)
+  local decoded = self.decode(value, key, p, offset)
+  if type(decoded) == "table" and self.texts then self.texts[key] = value end
+  return decoded
 end
 local thaw = table_snapshot.thaw
 
 local function freeze(self, key, p, offset)
   if not self.encode then return self.values[key] end
+  if self.texts[key] then return self.texts[key] end
   local ok, text = pcall(self.encode, self.values[key])
   if ok then return text end
   local message, code

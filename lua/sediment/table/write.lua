@@ -144,8 +144,8 @@ local function check_condition(self, key, expected, p)
     return nil, ("key %s is %s, not %s"):format(shown_key(key), describe(found),
       describe(expected)), "conflict"
   elseif found and is_ambiguous(self, key, found, holder) then
-    return nil, ("key %s has moved to partition %d; read its entry again"):format(shown_key(key),
-      holder), "conflict"
+    local text = "key %s may have had this offset in another partition; read its entry again"
+    return nil, text:format(shown_key(key)), "conflict"
   end
   return since, p or self.locate(self, key)
     or partitioner.partition(core.partitioner(self.topic), key, #since)

@@ -7,6 +7,7 @@
 -- Callbacks may raise or yield. They therefore run before anything changes, except on_change,
 -- which runs after everything has.
 local core = require "sediment.core"
+local lending = require "sediment.table.memory.lending"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local partitioner = require "sediment.partitioner"
@@ -53,6 +54,7 @@ end
 
 local function prepare(self, key, text, p, offset)
   local value = text
+  lending.try_restore(self, key)
   if text ~= nil and self.decode then value = self.decode(text, key, p, offset) end
   if self.indexes then table_index.look(self.indexes, key, value) end
   return value
@@ -207,7 +209,7 @@ function contents.recover(job, p, key, text, offset, timestamp)
   end
   if known and known.offset == offset then
     if self.has_lossy_values and text and contents.locate(self, key) == p then
-      self.values[key] = self.decode(text, key, p, offset)
+      self.values[key], self.texts[key] = self.decode(text, key, p, offset), text
     end
     if not known.value then set_versions(self, key, self.versions[key], known) end
     return true

@@ -2,7 +2,8 @@
 --
 -- Reads of an in-memory table return the value itself, and callers edit it before they write it
 -- back. A write therefore marks the key as `lent`, and applying a record clears the mark. If it is
--- still there at the next read, the value is decoded again.
+-- still there at the next read, the value is decoded again from `texts`. Only a value that a
+-- snapshot has saved decoded has no text there, and is read from the log.
 local check = require "sediment.check"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
@@ -30,6 +31,13 @@ local function decode_again(self, key)
   self.lent[key] = nil
   if value ~= nil then self.values[key] = value end
   return true
+end
+
+--- Before a change, so that on_change gets the old value as it was in the log.
+---@param self table
+---@param key string
+function lending.try_restore(self, key)
+  if self.on_change and self.lent[key] then pcall(decode_again, self, key) end
 end
 
 --- Raises its failures, as reads do.
