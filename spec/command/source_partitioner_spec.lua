@@ -83,6 +83,7 @@ describe("the partitioner of a source", function()
   it("causes a warning if there are several", function()
     source(8, { "crc32", 8, 300 }, { "fnv1a", 8, 300 })
     assert.matches("warning: .* partitioners crc32 and fnv1a", import(3))
+    assert.matches("warning: .* crc32 and fnv1a", command("copy", "from", "t", "other", "-q"))
     assert.equal("murmur2", found())
   end)
 

@@ -95,7 +95,7 @@ local ADVICE = "; new records may go to other partitions than their keys' earlie
 ---@param sample sediment.key_sample
 ---@param count integer of the partitions, as far as it is known
 ---@param current string
----@return string?, string?
+---@return string? name, string? warning, boolean? are_several
 function partitioning.recognize(sample, count, current)
   local used = {}
   for _, name in ipairs(partitioner.names) do
@@ -104,7 +104,7 @@ function partitioning.recognize(sample, count, current)
   if #used == 1 then return used[1] end
   if #used > 1 then
     local names = table.concat(used, " and ")
-    return nil, "the keys were written by the partitioners " .. names .. ADVICE
+    return nil, "the keys were written by the partitioners " .. names .. ADVICE, true
   end
   if hits(sample, current, count) == #sample then return nil end
   return nil, "the partitioner of the keys is not recognized, and " .. current .. " does not fit"

@@ -233,8 +233,9 @@ local function source_partitioner(self, config)
   if own and own.source == "topic" then return own.value end
   if source.store and must(source:count()) == 1 then return nil end
   local count = must(source.store and source:count() or self.target:count())
-  local name, warning = partitioning.recognize(partitioning.sample(source, must(source:numbers())), count, config.partitioner)
-  return name, not is_local and warning or nil
+  local sample = partitioning.sample(source, must(source:numbers()))
+  local name, warning, are_several = partitioning.recognize(sample, count, config.partitioner)
+  return name, (are_several or not is_local) and warning or nil
 end
 
 -- Whenever a partition receives its first records.
