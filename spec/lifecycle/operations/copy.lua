@@ -42,18 +42,29 @@ local function match_records(topic, log)
       table.insert(sources[content(r)], r)
     end
   end
-  for _, copied in ipairs(log.records) do
-    local match
+  for i = #log.records, 1, -1 do -- Of two equal tombstones, cleanup removes the earlier first.
+    local copied, match = log.records[i], nil
     for _, r in ipairs(sources[content(copied)] or {}) do
-      local follows = r.offset > (position[r.partition] or -1)
-      if follows and (not match or match.cause and not r.cause) then match = r end
+      local precedes = r.offset < (position[r.partition] or math.huge)
+      if precedes and (not match or match.offset < r.offset) then match = r end
     end
-    if match then position[match.partition] = match.offset end
+    if match then position[match.partition], copied.source = match.offset, match end
     match = match or repaired(topic, copied)
     if not match then fault("the copy has a record that its source lacks: %s", content(copied)) end
     held[match.label] = true
   end
   return held
+end
+
+--- The source's values. A tombstone that has expired there uncovers an older value in another
+--- partition, which stays hidden in the copy until the tombstone expires there too.
+local function values_of(topic, log)
+  local values = model.values(topic)
+  for key, r in pairs(model.winners(log.records)) do
+    local has_expired = not r.value and r.source and (r.source.cause or r.source.revoked)
+    if has_expired and not topic.promised[key] then values[key] = nil end
+  end
+  return values
 end
 
 --- The target has the source's records. It may also have those that the source has cleaned since,
@@ -73,7 +84,7 @@ local function compare(copy, topic, log)
   end
   local stale = model.missed_deletion(topic, held)
   if stale then fault("the copy succeeded but missed the deletion of %s", stale.label) end
-  if not topic.delete then model.check(topic, "the copy", log.values) end
+  if not topic.delete then model.check(topic, "the copy", log.values, values_of(topic, log)) end
 end
 
 steps.copy = {
