@@ -73,17 +73,18 @@ function model.values(topic)
 end
 
 --- The present values of a key, in all or some partitions, must never be returned again.
-function model.revoke(topic, key, partitions, except)
+function model.revoke(topic, key, partitions)
   for _, r in ipairs(topic.records) do
-    if r.key == key and r.value and r.value ~= except then
+    if r.key == key and r.value then
       r.revoked = r.revoked or not partitions or partitions[r.partition]
     end
   end
 end
 
---- Records a write that must win whatever the log holds, until the key is written again.
+--- Records a write that must win whatever the log holds, until the key is written again. What a
+--- deletion removes never returns.
 function model.promise(topic, key, value)
-  model.revoke(topic, key, nil, value)
+  if not value then model.revoke(topic, key) end
   topic.promised[key] = value or false
 end
 
