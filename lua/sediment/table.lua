@@ -2,6 +2,7 @@
 local check = require "sediment.check"
 local core = require "sediment.core"
 local lazy = require "sediment.lazy"
+local offsets = require "sediment.table.offsets"
 local table_options = require "sediment.table.options"
 
 local new_codec = lazy.func("sediment.table.codec", "new")
@@ -31,7 +32,7 @@ function state_table.open_over(log, host, store, name, options)
   if not codec then return nil, message, code end
   return (options.shared and open_shared or open_in_memory)({
     log = log, store = store, life = log.life(store), topic = topic, name = name,
-    is_local = log == core, read_key = false, read_offset = false, read_partition = false,
+    is_local = log == core, returned = offsets.new(),
     writer = topic, -- what put and delete append to
     decode = codec.decode, encode = codec.encode,
     positions = {}, -- partition -> the next offset to read

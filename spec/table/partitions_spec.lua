@@ -162,6 +162,18 @@ describe("a key in several partitions", function()
         assert(reader:put("k2", "40", { if_offset = select(2, reader:entry "k2") }))
       end)
 
+      it("rejects an offset that an older record had in another partition", function()
+        assert(topic:alter { partitions = 2 })
+        for _, p in ipairs { 0, 0, 1 } do assert(topic:append("k", "v", { partition = p })) end
+        for _ = 1, 2 do -- The second time, compaction has removed that record.
+          assert.equal("conflict", select(3, open():put("k", "stale", { if_offset = 0 })))
+          purge(topic)
+        end
+        local state = open()
+        local offset = assert(state:put("k", "new", { if_offset = select(2, state:entry "k") }))
+        assert(state:put("k", "newer", { if_offset = offset }))
+      end)
+
       it("counts exactly in processes that write to different partitions", function()
         assert(topic:alter { partitions = 3 })
         local path, pipes = tostring(store):match "%((.*)%)", {}

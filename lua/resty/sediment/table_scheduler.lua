@@ -2,6 +2,7 @@
 local append_async = require "sediment.append_async"
 local background = require "resty.sediment.background"
 local core = require "sediment.core"
+local offsets = require "sediment.table.offsets"
 local phase = require "resty.sediment.phase"
 local request = require "resty.sediment.request"
 local steps = require "sediment.table.shared.steps"
@@ -93,8 +94,8 @@ local function poll(state)
   if not topic then return changes, message, code end
   changes, message, code = state.switch_topic(state, topic)
   if not (changes and is_open(state)) then return nil, message, code end
-  -- An offset that was read from the old topic must not match one of the new.
-  state.writer.plain, state.read_partition = topic, -1
+  state.writer.plain = topic
+  offsets.invalidate(state.returned)
   return state:update()
 end
 

@@ -1,6 +1,7 @@
 -- The methods and argument checks that in-memory and shared tables have in common.
 local check = require "sediment.check"
 local core = require "sediment.core"
+local offsets = require "sediment.table.offsets"
 local write = require "sediment.table.write"
 
 local class = {}
@@ -47,6 +48,7 @@ function class.new()
   ---@field name string the topic
   ---@field package iterate function
   ---@field package find function
+  ---@field package returned sediment.table.offsets
   local Table = { __name = "sediment.table", __newindex = reject_field, __tostring = to_string }
   Table.__index = Table
 
@@ -87,7 +89,7 @@ function class.new()
     key = class.to_key(key, "entry")
     local value, offset, timestamp, p = self.find(self, key)
     if value == nil then return nil end
-    self.read_key, self.read_offset, self.read_partition = key, offset, p
+    offsets.remember(self.returned, key, offset, p)
     return value, offset, timestamp
   end
 

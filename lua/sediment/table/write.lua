@@ -13,6 +13,7 @@
 local check = require "sediment.check"
 local core = require "sediment.core"
 local lazy = require "sediment.lazy"
+local offsets = require "sediment.table.offsets"
 local partitioner = require "sediment.partitioner"
 local versions = require "sediment.table.versions"
 
@@ -111,19 +112,11 @@ local function supersede(self, key, value, options, since, offset, p, code)
     written[rival] = true
     if value ~= nil and not is_placed then offset, p = again, rival end
   end
+  offsets.written(self.returned, key, offset, p)
   return offset, p
 end
 
 local function describe(offset) return offset and ("at offset %.0f"):format(offset) or "absent" end
-
--- Each partition numbers its own records, so the offset may be that of another version.
-local function is_ambiguous(self, key, offset, p)
-  if self.read_key == key and self.read_offset == offset then return self.read_partition ~= p end
-  for _, version in ipairs(self.partitions > 1 and self.versions_of(self, key) or {}) do
-    if version.offset == offset and version.partition ~= p then return true end
-  end
-  return false
-end
 
 --- Returns the offsets from which the log must have no record of the key, and the partition to
 --- write to, or nil, message, code.
@@ -143,7 +136,7 @@ local function check_condition(self, key, expected, p)
   if (found or false) ~= expected then
     return nil, ("key %s is %s, not %s"):format(shown_key(key), describe(found),
       describe(expected)), "conflict"
-  elseif found and is_ambiguous(self, key, found, holder) then
+  elseif found and offsets.is_ambiguous(self, key, found, holder) then
     local text = "key %s may have had this offset in another partition; read its entry again"
     return nil, text:format(shown_key(key)), "conflict"
   end

@@ -74,7 +74,16 @@ local function is_ambiguous(topic, key, offset)
       if r.key == key and r.offset == offset then count = count + 1 end
     end
   end
-  return count > 1
+  if count > 1 then return true end
+  -- Once a record is removed, the log no longer says whose it was.
+  local has_passed = {}
+  for _, r in ipairs(topic.records) do
+    if r.key == key and r.offset > offset then has_passed[r.partition] = true end
+  end
+  for _, r in ipairs(topic.records) do
+    if r.offset == offset then has_passed[r.partition] = nil end
+  end
+  return next(has_passed) ~= nil
 end
 
 --- Uses the entry that the previous `put_if` of this key read, as a client with an old ETag does.
