@@ -40,8 +40,9 @@ static int take_lock(sdm_run_file *f, int byte) {
                           SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &f->lock);
   if (rc == 0) rc = env->fs->lock(f->lock, byte, SDM_LOCK_EXCLUSIVE, false);
   if (rc != SDM_LOCKED) return rc;
-  return sdm_fail(SDM_BUSY, "checkpoint %s/%s is busy: a running script is using it", env->root,
-                  f->name);
+  return sdm_fail(SDM_BUSY,
+                  "checkpoint %s/%s is busy: a running script is using it; stop that run first",
+                  env->root, f->name);
 }
 
 int sdm_run_file_open(sdm_store *s, const void *name, size_t size, sdm_run_file **out) {

@@ -120,7 +120,7 @@ local function explain_absence(run)
     local loss = inputs.loss(input, 0, run.script.rebuild == false)
     if loss then run.notify("warning: the new state is incomplete: " .. loss) end
   end
-  return "resync: the group has commits, but no checkpoint"
+  return "resync: the group has commits, but no checkpoint (erase or maintenance removes one)"
 end
 
 --- Loads the checkpoint's metadata, unless the run is to start from an empty state. Raises if it
