@@ -78,7 +78,7 @@ local function is_ambiguous(topic, key, offset)
   -- Once a record is removed, the log no longer says whose it was.
   local has_passed = {}
   for _, r in ipairs(topic.records) do
-    if r.key == key and r.offset > offset then has_passed[r.partition] = true end
+    if offset and r.key == key and r.offset > offset then has_passed[r.partition] = true end
   end
   for _, r in ipairs(topic.records) do
     if r.offset == offset then has_passed[r.partition] = nil end
