@@ -8,7 +8,9 @@ local steps = {}
 --- May the copy refuse to continue?
 local function has_obstacle(world, copy, topic)
   if copy.id ~= topic.id or copy.restores ~= world.restores then return true end
-  if copy.partitions < topic.partitions and not world:has_release "0.3.0" then return true end
+  -- A first run that is killed early leaves an empty target, which might be the user's own.
+  local may_grow = copy.has_finished and world:has_release "0.3.0"
+  if copy.partitions < topic.partitions and not may_grow then return true end
   return copy.started and model.unread(topic, copy.read).records
 end
 
@@ -105,7 +107,7 @@ steps.copy = {
     copy.started = true
     if done then
       compare(copy, topic, world:read_store(path)[topic.name])
-      copy.id, copy.restores = topic.id, world.restores
+      copy.id, copy.restores, copy.has_finished = topic.id, world.restores, true
       model.mark_read(topic, copy.read)
     elseif why == "failed" then
       world:remove(path) -- The operator starts over.
