@@ -162,7 +162,8 @@ steps.read_past = {
         past[#past + 1] = r.timestamp <= step.time and model.copy(r) or nil
       end
     end
-    for _, r in ipairs(past) do r.revoked = nil end
+    -- A tombstone that has left the log no longer hides the values of other partitions.
+    for _, r in ipairs(past) do r.revoked = not r.value and r.cause ~= nil end
     for key, r in pairs(model.winners(past)) do expected[key] = r.value end
     local justified = { offset_out_of_range = #topic.removed > 0 }
     local values = world:call(step.process, "read_past", step, justified)
