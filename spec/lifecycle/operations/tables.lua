@@ -157,7 +157,10 @@ steps.read_past = {
     local chosen, past, expected = topic.records[#topic.records - (step.back or 0)], {}, {}
     if not chosen or topic.unobserved then return "skipped" end
     step.time = chosen.timestamp
-    for _, list in ipairs { topic.records, topic.removed } do
+    -- From the present time on, a table has lost what retention has deleted.
+    local is_future = step.time >= world:time()
+    if is_future and step.time < world:time() + 60000 then return "skipped" end
+    for _, list in ipairs { topic.records, not is_future and topic.removed or nil } do
       for _, r in ipairs(list) do
         past[#past + 1] = r.timestamp <= step.time and model.copy(r) or nil
       end
