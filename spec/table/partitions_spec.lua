@@ -174,6 +174,19 @@ describe("a key in several partitions", function()
         assert(state:put("k", "newer", { if_offset = offset }))
       end)
 
+      it("wins a conditional write at once, also over a later tombstone", function()
+        local first, second = open(), open()
+        assert(first:put("k2", "1") and first:delete("k2", { timestamp = support.now + 1000 }))
+        assert(topic:alter { partitions = 4 })
+        local append, code = first.apply_own, nil
+        function first.apply_own(...) -- The rival comes right after the append.
+          code = code or select(3, second:put("k2", "second", { if_offset = false })) or "won"
+          return append(...)
+        end
+        assert(first:put("k2", "first", { if_offset = false }))
+        assert.same({ "conflict", "first" }, { code, open():get "k2" })
+      end)
+
       it("counts exactly in processes that write to different partitions", function()
         assert(topic:alter { partitions = 3 })
         local path, pipes = tostring(store):match "%((.*)%)", {}

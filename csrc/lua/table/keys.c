@@ -98,7 +98,8 @@ static int map_versions(lua_State *L) {
   return 1;
 }
 
-/* map:may_have_forgotten(key, partition, timestamp) -> boolean, for a value that it lacks */
+/* map:may_have_forgotten(key, partition, timestamp) -> boolean, the key's home if it is known.
+** The arguments describe a value that the table lacks. */
 static int map_may_have_forgotten(lua_State *L) {
   size_t size;
   sdm_table_entry version = {.key = (const uint8_t *)luaL_checklstring(L, 2, &size)};
@@ -109,7 +110,9 @@ static int map_may_have_forgotten(lua_State *L) {
   sdm_table_state s;
   bool is_readable = f && sdm_table_read_state(f, &s) == 0;
   lua_pushboolean(L, !is_readable || sdm_table_may_have_forgotten(f, &s, &version));
-  return 1;
+  if (!is_readable || f->header.home.partitions <= 0) return 1;
+  sdml_pushint(L, sdm_partition_of(f->header.home, version.key, size));
+  return 2;
 }
 
 void sdml_open_keys(lua_State *L) {

@@ -5,19 +5,21 @@
 #include "store/table/append.h"
 #include "store/topic.h"
 
-static void take_offsets(lua_State *L, int arg, sdm_table_write *w) {
+/* Replaces the list with a userdata that holds the result. */
+static int64_t *take_numbers(lua_State *L, int arg, int32_t *count) {
   luaL_checktype(L, arg, LUA_TTABLE);
-  w->partitions = (int32_t)lua_rawlen(L, arg);
-  w->since = lua_newuserdata(L, (size_t)w->partitions * sizeof *w->since);
-  for (int32_t p = 0; p < w->partitions; p++) {
-    lua_rawgeti(L, arg, p + 1);
-    w->since[p] = lua_tointeger(L, -1);
+  *count = (int32_t)lua_rawlen(L, arg);
+  int64_t *numbers = lua_newuserdata(L, ((size_t)*count + 1) * sizeof *numbers);
+  for (int32_t i = 0; i < *count; i++) {
+    lua_rawgeti(L, arg, i + 1);
+    numbers[i] = lua_tointeger(L, -1);
     lua_pop(L, 1);
   }
   lua_replace(L, arg);
+  return numbers;
 }
 
-/* core.table_append(topic, key, value, options, since, map, partition)
+/* core.table_append(topic, key, value, options, since, map, partition, repeat in)
 **   -> offset, partition, partitions, timestamp, log start    without a map
 **   -> offset, partition, partitions, status                  with one; negative after an error
 **   -> false, if the key may have changed since               | nil, message, code
@@ -25,9 +27,10 @@ static void take_offsets(lua_State *L, int arg, sdm_table_write *w) {
 ** `partition` applies if the options have none. */
 static int table_append(lua_State *L) {
   int64_t now;
-  lua_settop(L, 7);
+  lua_settop(L, 8);
   sdm_table_write w = {0};
-  if (!lua_isnil(L, 5)) take_offsets(L, 5, &w);
+  if (!lua_isnil(L, 5)) w.since = take_numbers(L, 5, &w.partitions);
+  if (!lua_isnil(L, 8)) w.repeat_in = take_numbers(L, 8, &w.repeats);
   sdml_topic *t = sdml_topic_self(L, &now);
   sdml_map *m = lua_toboolean(L, 6) ? sdml_map_check(L, 6) : NULL;
   int32_t preferred = lua_toboolean(L, 7) ? (int32_t)lua_tointeger(L, 7) : SDM_ANY_PARTITION;

@@ -47,6 +47,15 @@ static int append_if_unchanged(sdm_topic *topic, sdm_table_write *w, int64_t now
   return rc;
 }
 
+static int repeat(sdm_topic *topic, const sdm_table_write *w, int64_t now) {
+  for (int32_t i = 0; i < w->repeats; i++) {
+    int32_t p = (int32_t)w->repeat_in[i];
+    int rc = sdm_topic_append(topic, &w->record, p, 0, now, &(int64_t){0}, &(int32_t){0});
+    if (rc < 0) return sdm_fail_within(rc, "the record was appended, but not to partition %d: ", p);
+  }
+  return 1;
+}
+
 /* Two writers of one key may choose different partitions, as when some were just added. So the
 ** conditional appends of a topic exclude each other. */
 static int append_in_turn(sdm_topic *topic, sdm_table_write *w, int64_t now) {
@@ -60,10 +69,14 @@ static int append_in_turn(sdm_topic *topic, sdm_table_write *w, int64_t now) {
   }
   sdm_log_ref(first);
   rc = append_if_unchanged(topic, w, now);
+  if (rc == 1) rc = repeat(topic, w, now);
   sdm_shared_mutex_unlock(turn);
   sdm_log_unref(first);
   if (rc != 1 || !(w->flags & SDM_SYNC)) return rc;
   rc = sdm_log_flush(topic->logs[w->partition], now, &(int64_t){0});
+  for (int32_t i = 0; rc == 0 && i < w->repeats; i++) {
+    rc = sdm_log_flush(topic->logs[w->repeat_in[i]], now, &(int64_t){0});
+  }
   return rc < 0 ? sdm_fail_within(rc, "the record was appended, but may not be durable: ") : 1;
 }
 

@@ -12,6 +12,9 @@ typedef struct sdm_table_write {
   ** that many partitions. NULL: always. */
   int64_t *since;
   int32_t partitions;
+  /* With `since`: partitions that get the record too, before another conditional append runs. */
+  int64_t *repeat_in;
+  int32_t repeats;
   int64_t log_start; /* receives it */
 } sdm_table_write;
 

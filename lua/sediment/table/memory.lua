@@ -257,7 +257,7 @@ local function new(self, options)
     read_at = {},                         -- partition -> when the last update began, by the monotonic clock
     is_inside = is_being_updated, read_on = read_on, iterate = all_values,
     before_write = before_write, apply_own = apply_own, find = entry, locate = contents.locate, versions_of = contents.versions,
-    switch_topic = switch_topic,
+    switch_topic = switch_topic, forgotten_in = contents.forgotten_in,
     origin = "log", note = false, note_code = false,
     snapshot_name = options.snapshot_name or false, schema = options.schema, snapshot_every = options.snapshot_every,
     saved = false, stale = false,         -- the snapshot that it began with, if that has values left; one that it could not begin with

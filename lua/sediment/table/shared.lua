@@ -202,6 +202,12 @@ local function locate(self, key)
   if self.source then return self.source:locate(key) end
 end
 
+local function forgotten_in(self, key, p, timestamp)
+  if self.source ~= self.map and not self.source.base then return nil end
+  local may_have, home = self.map:may_have_forgotten(key, p, timestamp)
+  return may_have and home or nil
+end
+
 -- Readers keep the old contents until the new ones are complete.
 local function switch_topic(self, topic)
   local fresh, message, code = open({
@@ -246,6 +252,7 @@ function open(self, options)
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
   self.verified, self.verified_ms, self.kept = {}, core.monotonic_ms(), false -- on a cluster
   self.iterate, self.catch_up, self.find = iterate, catch_up, entry
+  self.forgotten_in = forgotten_in
   self.locate, self.versions_of, self.switch_topic = locate, versions_of, switch_topic
   self.before_write, self.read_on, self.apply_own = before_write, read_on, apply_own
   setmetatable(self, Table)

@@ -7,6 +7,7 @@
 --   find(self, key)                returns value, offset, timestamp and partition
 --   locate(self, key)              returns the winning partition, and whether there may be others
 --   versions_of(self, key)
+--   forgotten_in(self, key, p, timestamp)
 --
 -- A write goes to the partition that holds the key, which keeps the key's records in order. It is
 -- then repeated wherever a record of the key would still win, or would after a tombstone expires.
@@ -31,7 +32,7 @@ end
 
 -- In nginx, `writer` is a handle that yields while it waits for the disk.
 local function append(self, key, value, options, since, preferred)
-  local writer = self.writer
+  local writer, repeats = self.writer, since and since.repeats
   local yields = writer ~= self.topic and type(options) == "table" and options.sync == true
   if not self.is_local or (yields and not since) then
     if preferred then options = copy_with(options or {}, "partition", preferred) end
@@ -39,13 +40,16 @@ local function append(self, key, value, options, since, preferred)
     return offset, p, not offset and code or nil
   end
   if not yields then
-    return table_append(self.topic, key, value, options, since, self.map, preferred)
+    return table_append(self.topic, key, value, options, since, self.map, preferred, repeats)
   end
   self.scheduler.check_can_wait "put{sync=true}"
   local offset, p, why =
-    table_append(self.topic, key, value, copy_with(options, "sync"), since, nil, preferred)
+    table_append(self.topic, key, value, copy_with(options, "sync"), since, nil, preferred, repeats)
   if not offset then return offset, p, why end
   local durable, message, code = writer:flush(p)
+  for _, other in ipairs(repeats or {}) do
+    if durable then durable, message, code = writer:flush(other) end
+  end
   if durable then return offset, p end
   return self.scheduler.undurable(offset, message, code)
 end
@@ -144,6 +148,22 @@ local function check_condition(self, key, expected, p)
     or partitioner.partition(core.partitioner(self.topic), key, #since)
 end
 
+-- A conditional write must win as soon as it is appended, or the next one would see no change.
+local function rivals_of(self, key, value, timestamp, p)
+  local now = self.log.now(self.store)
+  timestamp = check.whole(timestamp) and math.min(timestamp, now) or now
+  local ours = { partition = p, offset = 0, timestamp = timestamp, value = value ~= nil }
+  local list, rivals = self.versions_of(self, key), {}
+  for _, version in ipairs(list) do
+    local is_rival = version.value
+    if value ~= nil then is_rival = versions.beats(version, ours) end
+    if is_rival and version.partition ~= p then rivals[#rivals + 1] = version.partition end
+  end
+  local home = value ~= nil and self.forgotten_in(self, key, p, timestamp)
+  if home and not versions.find(list, home) then rivals[#rivals + 1] = home end
+  return rivals
+end
+
 local function write_if(self, method, key, value, options)
   local expected = check.position(options.if_offset)
   if expected ~= false and not (check.whole(expected) and expected >= 0) then
@@ -160,6 +180,7 @@ local function write_if(self, method, key, value, options)
   for _ = 1, TRIES do
     local since, p, why = check_condition(self, key, expected, given)
     if not since then return nil, p, why end
+    since.repeats = since[2] and rivals_of(self, key, value, options.timestamp, p)
     local offset, where, partitions, result, start =
       checked(method, pcall(append, self, key, value, options, since, p))
     if offset ~= false then

@@ -47,9 +47,20 @@ function contents.versions(self, key)
   return { { partition = p, offset = offset, timestamp = timestamp, value = true } }
 end
 
-local function is_home(self, key, p)
+local function home_of(self, key)
   local home = self.home
-  return home and partitioner.partition(home.partitioner, key, home.partitions) == p
+  return home and partitioner.partition(home.partitioner, key, home.partitions)
+end
+
+--- The partition of a forgotten tombstone that may beat a value in partition `p`, if any.
+---@param self table
+---@param key string
+---@param p integer
+---@param timestamp integer
+---@return integer?
+function contents.forgotten_in(self, key, p, timestamp)
+  local home = timestamp < self.forgotten_ms and home_of(self, key)
+  return home ~= p and home or nil
 end
 
 local function prepare(self, key, text, p, offset)
@@ -161,9 +172,7 @@ end
 function contents.apply(job, p, key, text, offset, timestamp)
   local self = job.state
   local is_spread = self.partitions > 1
-  if is_spread and text and timestamp < self.forgotten_ms and not is_home(self, key, p) then
-    return false
-  end
+  if is_spread and text and contents.forgotten_in(self, key, p, timestamp) then return false end
   local version, list
   if has_rivals(self, key, p) then
     version = version_of(p, text, offset, timestamp)
@@ -175,7 +184,7 @@ function contents.apply(job, p, key, text, offset, timestamp)
   if job.is_over then return true end
   if not ok then return pass_over(job, key, version_of(p, text, offset, timestamp), value) end
   if value == nil and not list then
-    if is_spread and not is_home(self, key, p) or not self.home then
+    if is_spread and home_of(self, key) ~= p or not self.home then
       version = version_of(p, text, offset, timestamp)
       list = list_with(self, key, version)
     else -- A value that decodes to nil would also win a tie.
