@@ -156,6 +156,7 @@ describe("a key in several partitions", function()
         local _, offset = reader:entry "k2"
         assert(topic:alter { partitions = 4 })
         assert.equal(offset, (topic:append("k2", "50")))
+        assert(reader:update() and reader:entry "k2") -- Another request reads the same number.
         for _, state in ipairs { reader, other } do
           assert.equal("conflict", select(3, state:put("k2", "90", { if_offset = offset })))
         end

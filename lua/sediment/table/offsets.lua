@@ -6,6 +6,9 @@ local offsets = {}
 
 local GENERATION_KEYS = 4096
 
+-- In place of a partition: the offset may mean an older record; a write has been told so.
+local AMBIGUOUS, REPORTED = -1, -2
+
 ---@class sediment.table.offsets
 ---@field young table<string, integer[]> offset and partition
 ---@field old table<string, integer[]>
@@ -19,8 +22,9 @@ function offsets.new() return { young = {}, old = {}, size = 0 } end
 ---@param offset integer
 ---@param p integer
 function offsets.remember(self, key, offset, p)
-  local known = self.young[key]
-  if known then
+  local known = self.young[key] or self.old[key]
+  if known and known[1] == offset and known[2] ~= p and known[2] ~= REPORTED then p = AMBIGUOUS end
+  if known and self.young[key] then
     known[1], known[2] = offset, p
     return
   end
@@ -42,7 +46,7 @@ end
 ---@param self sediment.table.offsets
 function offsets.invalidate(self)
   for _, generation in ipairs { self.young, self.old } do
-    for _, known in pairs(generation) do known[2] = -1 end
+    for _, known in pairs(generation) do known[2] = AMBIGUOUS end
   end
 end
 
@@ -63,7 +67,10 @@ end
 ---@return boolean
 function offsets.is_ambiguous(state, key, offset, p)
   local known = state.returned.young[key] or state.returned.old[key]
-  if known and known[1] == offset then return known[2] ~= p end
+  if known and known[1] == offset then
+    if known[2] ~= p then known[2] = REPORTED end
+    return known[2] ~= p
+  end
   for _, other in ipairs(state.partitions > 1 and state.versions_of(state, key) or {}) do
     local q = other.partition
     local has_passed = q ~= p and other.offset >= offset

@@ -36,6 +36,29 @@ local function draw_step(r)
   return draw.keyed(r, { table = handles.draw_writable(r) })
 end
 
+--- Whether the key has had this offset in two partitions, so that no handle can tell them apart.
+local function is_repeated(topic, key, offset)
+  local count = 0
+  for _, list in ipairs { topic.records, topic.removed } do
+    for _, r in ipairs(list) do
+      if r.key == key and r.offset == offset then count = count + 1 end
+    end
+  end
+  return count > 1
+end
+
+--- Whether a removed record may have been the key's, for a handle that has not read the entry.
+local function may_be_repeated(topic, key, offset)
+  local has_passed = {}
+  for _, r in ipairs(topic.records) do
+    if offset and r.key == key and r.offset > offset then has_passed[r.partition] = true end
+  end
+  for _, r in ipairs(topic.records) do
+    if r.offset == offset then has_passed[r.partition] = nil end
+  end
+  return next(has_passed) ~= nil
+end
+
 steps.race = {
   weight = 3,
   draw = function(r)
@@ -60,31 +83,12 @@ steps.race = {
       if not step.together then world:send(writer.process, "put_if", writer) end
       winners[#winners + 1] = world:receive(writer.process, { conflict = true }) and writer or nil
     end
+    if #winners == 0 and is_repeated(topic, step.key, step.offset) then return end
     if #winners ~= 1 then fault("%s of two writers won one if_offset", #winners) end
     world:observe(topic, handles.allow(world, winners[1], winners[1].value))
     model.promise(topic, step.key, winners[1].value)
   end,
 }
-
---- A handle that has not just read the entry cannot tell two partitions' equal offsets apart.
-local function is_ambiguous(topic, key, offset)
-  local count = 0
-  for _, list in ipairs { topic.records, topic.removed } do
-    for _, r in ipairs(list) do
-      if r.key == key and r.offset == offset then count = count + 1 end
-    end
-  end
-  if count > 1 then return true end
-  -- Once a record is removed, the log no longer says whose it was.
-  local has_passed = {}
-  for _, r in ipairs(topic.records) do
-    if offset and r.key == key and r.offset > offset then has_passed[r.partition] = true end
-  end
-  for _, r in ipairs(topic.records) do
-    if r.offset == offset then has_passed[r.partition] = nil end
-  end
-  return next(has_passed) ~= nil
-end
 
 --- Uses the entry that the previous `put_if` of this key read, as a client with an old ETag does.
 steps.put_if = {
@@ -96,8 +100,8 @@ steps.put_if = {
     if not entry then return end
     local is_current = entry.value == model.values(topic)[step.key]
     step.offset, step.value = entry.offset, world:new_value()
-    local may_conflict = not is_current
-      or topic.entries[step.key] and is_ambiguous(topic, step.key, entry.offset)
+    local may_conflict = not is_current or is_repeated(topic, step.key, entry.offset)
+      or topic.entries[step.key] and may_be_repeated(topic, step.key, entry.offset)
     if handles.call(world, step, topic, "put_if", { conflict = may_conflict }) then
       if not is_current then
         fault("if_offset of %s replaced %s", entry.value, model.values(topic)[step.key])
