@@ -274,12 +274,12 @@ describe("a snapshot of a cluster's table", function()
     end
     for retention_ms, from in pairs { [0] = 0, [86400000] = 1 } do
       name = fresh()
-      local topic = assert(store:topic(name, { cleanup_policy = "compact", delete_retention_ms = retention_ms }))
-      assert(topic:append("a", "1") and topic:append("b", "1"))
+      local compacted = assert(store:topic(name, { cleanup_policy = "compact", delete_retention_ms = retention_ms }))
+      assert(compacted:append("a", "1") and compacted:append("b", "1"))
       state = assert(open_table { snapshot = false })
       local before = core.monotonic_ms()
       repeat until core.monotonic_ms() > before + 1
-      assert(topic:append("c", "1"))
+      assert(compacted:append("c", "1"))
       starts = {}
       assert(state:update())
       assert.equal(from, starts[1])

@@ -18,7 +18,9 @@ local function private_keys(self, from, prefix, skipped)
   return keys
 end
 
---- Returns keys, their number, and where to continue.
+---@return string[] keys
+---@return integer count
+---@return integer? from where to continue
 local function next_keys(self, from, prefix, skipped, keys)
   for _ = 1, REPAIRS do
     local source = self.source
@@ -31,8 +33,8 @@ local function next_keys(self, from, prefix, skipped, keys)
     if following ~= false then return keys, count, following end
     check.or_throw(self.catch_up(self))
   end
-  return check.or_throw(nil,
-    "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+  check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+  return keys, 0, nil
 end
 
 ---@param self table
@@ -43,6 +45,7 @@ return function(self, prefix, get)
   if not self.source then check.or_throw(self.catch_up(self)) end
   local keys, visited = private_keys(self, 0, prefix, {}), {}
   local i, count, is_private = 0, #keys, true
+  ---@type integer?
   local from = (self.source == self.map or self.source.base) and 0 or nil
   return function()
     while not self.closed and (i < count or from) do
