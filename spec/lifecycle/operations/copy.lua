@@ -36,8 +36,9 @@ local function repaired(topic, tombstone)
 end
 
 --- Returns the labels of the source's records that the target has, which must be in their order.
-local function match_records(topic, log)
-  local sources, held, position = {}, {}, {}
+--- After a restore it may keep records of the abandoned history, if they hold no current value.
+local function match_records(topic, log, is_restored)
+  local sources, held, position, latest = {}, {}, {}, model.latest(log.records)
   for _, list in ipairs { topic.removed, topic.records } do
     for _, r in ipairs(list) do
       sources[content(r)] = sources[content(r)] or {}
@@ -52,8 +53,12 @@ local function match_records(topic, log)
     end
     if match then position[match.partition], copied.source = match.offset, match end
     match = match or repaired(topic, copied)
-    if not match then fault("the copy has a record that its source lacks: %s", content(copied)) end
-    held[match.label] = true
+    local is_current = copied.value and latest[copied.partition][copied.key] == copied
+    if match then
+      held[match.label] = true
+    elseif is_current or not is_restored then
+      fault("the copy has a record that its source lacks: %s", content(copied))
+    end
   end
   return held
 end
@@ -72,7 +77,7 @@ end
 --- The target has the source's records. It may also have those that the source has cleaned since,
 --- as long as it missed no deletion.
 local function compare(copy, topic, log)
-  local held, copied = match_records(topic, log), model.latest(log.records)
+  local held, copied = match_records(topic, log, copy.is_restored), model.latest(log.records)
   local latest = model.latest(topic.records)
   for _, r in ipairs(topic.records) do
     -- A restore brings back replaced records that were gone when the copy passed them.
@@ -106,6 +111,7 @@ steps.copy = {
     local done, why = world:finish_command(process, justified)
     copy.started = true
     if done then
+      copy.is_restored = copy.is_restored or copy.restores ~= world.restores
       compare(copy, topic, world:read_store(path)[topic.name])
       copy.id, copy.restores, copy.has_finished = topic.id, world.restores, true
       model.mark_read(topic, copy.read)
