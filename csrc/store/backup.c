@@ -1,6 +1,7 @@
 /* Making a folder into a copy of the store. First there is a mark in it, last the topics file; where the mark is and that file is not, the folder is nobody's
 ** store. In between everything is made durable.
 */
+#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -314,6 +315,13 @@ static int copy_tier_record(backup *b) {
   return rc;
 }
 
+/* A restored backup keeps its topic ids but reuses offsets. This file tells it from its source. */
+static int write_origin(backup *b) {
+  char text[32];
+  int size = snprintf(text, sizeof text, "%lld\n", (long long)b->now);
+  return sdm_fs_replace(b->fs, b->to, "sediment.origin", text, (size_t)size);
+}
+
 /* From the topics file on it is a store; the mark says nothing any more, and may stay. */
 static int finish(backup *b) {
   int rc = write_checkpoint(b, SDM_LOG_START_CHECKPOINT, &b->starts);
@@ -321,6 +329,7 @@ static int finish(backup *b) {
   if (rc == 0) rc = write_checkpoint(b, SDM_CLEANER_CHECKPOINT, &b->cleaned);
   if (rc == 0) rc = copy_policies(b);
   if (rc == 0) rc = copy_tier_record(b);
+  if (rc == 0) rc = write_origin(b);
   if (rc == 0) rc = b->fs->sync_dir(b->fs, b->to, NULL);
   if (rc == 0) rc = sdm_fs_sync_parent(b->fs, b->to);
   if (rc == 0) rc = write_topics(b);

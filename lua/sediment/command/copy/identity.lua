@@ -23,6 +23,17 @@ local function digest_at(partition, at, offset)
   return digest
 end
 
+--- Returns the time of the backup that a source was restored from, if any.
+---@param source table
+---@return string?
+function identity.origin(source)
+  local file = not source.is_cluster and io.open(source.where .. "/sediment.origin", "rb")
+  if not file then return nil end
+  local time = (file:read(20) or ""):match "^%d+"
+  file:close()
+  return time
+end
+
 --- Returns the reason if the source is another one.
 ---@param partition table
 ---@return string?
@@ -32,7 +43,11 @@ local function mismatch(partition)
   local other_id = id and state.id and id ~= state.id
   local last = digest_at(partition, source, state.from - 1)
   if not last and other_id then return "it has another topic id" end
-  if not last and must(source:earliest(p)) >= state.from then return nil end
+  if not last and must(source:earliest(p)) >= state.from then
+    local origin = identity.origin(source)
+    if not origin or origin == state.origin then return nil end
+    return ("it is a backup that no longer has offset %.0f"):format(state.from - 1)
+  end
   if not last and not source:may_compact(p) then
     return ("it has no record at offset %.0f"):format(state.from - 1)
   end

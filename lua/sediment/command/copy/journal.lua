@@ -37,7 +37,7 @@ local function parse_runs(words, at)
   return runs
 end
 
-local ADDED = { "id", "last", "checked", "deleted", "deleting" }       -- in release 0.3.0; earlier ones ignore them
+local ADDED = { "id", "origin", "last", "checked", "deleted", "deleting" }       -- in release 0.3.0; earlier ones ignore them
 
 local function encode(s)
   local words = ("copy 1 topic=%s first=%.0f base=%.0f from=%.0f count=%.0f times=%s digest=%s after=%s runs=%s"):format(
@@ -53,7 +53,7 @@ local function decode(at, words)
   local fields = {}
   for name, value in words:gmatch "(%l+)=(%S*)" do fields[name] = value end
   local s = { topic = fields.topic, at = at, digest = fields.digest, after = fields.after, times = fields.times == "yes", id = fields.id,
-              last = fields.last }
+              origin = fields.origin, last = fields.last }
   for _, name in ipairs { "first", "base", "from", "count", "checked", "deleted", "deleting" } do s[name] = tonumber(fields[name]) end
   if not words:find "^copy 1 " or not (s.topic and s.first and s.base and s.from and s.count and s.digest and s.after) then return nil end
   s.runs = parse_runs(fields.runs or "", s.from)

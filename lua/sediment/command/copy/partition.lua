@@ -195,6 +195,7 @@ local function begin(self)
   if not done then return nil, message, code end
   self.log_end, message, code = self.source:latest(self.p, self.state.from)
   self.position, self.state.id = self.state.from, self.source:id()
+  self.state.origin = identity.origin(self.source)
   return self.log_end and true, message, code
 end
 
