@@ -12,7 +12,8 @@ describe("a consumer in each worker", function()
 
   before_each(function()
     local path, store = support.begin()
-    topic, handled = store:topic("t", { partitions = 4 }), store:topic("handled", {})
+    -- The injected clock is in the past, so the workers' maintenance would expire unread records.
+    topic, handled = store:topic("t", { partitions = 4, retention_ms = -1 }), store:topic("handled", {})
     nginx = server.start {
       workers = 2,
       init_worker = ([[
