@@ -175,6 +175,15 @@ describe("a key in several partitions", function()
         assert(state:put("k", "newer", { if_offset = offset }))
       end)
 
+      it("rejects an offset that a deleted record had in another partition", function()
+        assert(topic:alter { partitions = 2 })
+        local offset, home = topic:append("k", "old")
+        local state = assert(topic:append("k", nil)) and open()
+        support.now = support.now + 1
+        assert.equal(offset, (topic:append("k", "new", { partition = 1 - home })))
+        assert.equal("conflict", select(3, state:put("k", "stale", { if_offset = offset })))
+      end)
+
       it("wins a conditional write at once, also over a later tombstone", function()
         local first, second = open(), open()
         assert(first:put("k2", "1") and first:delete("k2", { timestamp = support.now + 1000 }))

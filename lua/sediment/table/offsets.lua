@@ -50,13 +50,13 @@ function offsets.invalidate(self)
   end
 end
 
--- A record that the log no longer has may have been the key's.
-local function may_have_had(state, key, p, offset)
+-- Whether the record at an offset is the key's; nil if the log does not have it.
+local function has_key(state, key, p, offset)
   local reader = state.log.reader(state.topic, p, offset, false)
-  if not reader then return true end
+  if not reader then return nil end
   local found, its_key = reader:next()
   reader:close()
-  return found ~= offset or its_key == key
+  if found == offset then return its_key == key end
 end
 
 --- Whether the caller may mean another record than the one at `offset` in partition `p`.
@@ -74,9 +74,12 @@ function offsets.is_ambiguous(state, key, offset, p)
   for _, other in ipairs(state.partitions > 1 and state.versions_of(state, key) or {}) do
     local q = other.partition
     local has_passed = q ~= p and other.offset >= offset
-    if has_passed and may_have_had(state, key, q, offset) then return true end
+    if has_passed and has_key(state, key, q, offset) ~= false then return true end
   end
-  return false
+  -- A table forgets tombstones in the key's default partition, so `versions_of` omits that one.
+  local home = state.partitions > 1 and state.forgotten_in(state, key, p, -1)
+  if not home or (state.positions[home] or math.huge) <= offset then return false end
+  return has_key(state, key, home, offset) == true
 end
 
 return offsets
