@@ -36,6 +36,9 @@ end
 
 local function name_of(step) return step.topic .. "/" .. step.table end
 
+--- In the driver: names the step's table among those of all processes.
+function handles.name(step) return step.process .. "/" .. name_of(step) end
+
 --- In a worker: returns the step's table, and its handle with `json` and `changes`.
 function handles.open(worker, step)
   local handle = worker.tables[name_of(step)]
@@ -91,6 +94,8 @@ end
 --- What a write through a table may append: its value once per partition, and its key's tombstones.
 function handles.allow(world, step, value)
   local written = {}
+  world.writers = world.writers or {}
+  world.writers[value or false] = handles.name(step)
   return {
     now = world:time(step.process),
     append = function(r)

@@ -163,9 +163,44 @@ describe("a key in several partitions", function()
         assert(reader:put("k2", "40", { if_offset = select(2, reader:entry "k2") }))
       end)
 
+      it("compares the partition too, whatever the handle has returned since", function()
+        assert(topic:alter { partitions = 2 })
+        assert(topic:append("k", "old", { partition = 0 }))
+        local old = open():record "k"
+        support.now = support.now + 1
+        assert(topic:append("k", "new", { partition = 1 }))
+        local state = open()
+        local new = state:record "k"
+        assert.same({ key = "k", value = "new", partition = 1, offset = old.offset,
+          timestamp = support.now }, new)
+        local function put_over(handle, r)
+          return handle:put("k", "mine", { if_offset = r.offset, if_partition = r.partition })
+        end
+        assert.same({ nil, "key 'k' is in partition 1, not 0", "conflict" },
+          { put_over(state, old) })
+        assert(put_over(open(), new)) -- This handle has returned no offset.
+        assert.equal("conflict", select(3, put_over(state, new)))
+        assert.is_nil(state:record "absent")
+        assert.error_matches(function() state:delete("k", { if_partition = 1 }) end, "if_offset")
+        assert.error_matches(function() put_over(state, { offset = 1, partition = -1 }) end,
+          "if_partition: a partition expected")
+      end)
+
+      it("rejects an older record's offset that its own write has reached again", function()
+        assert(topic:alter { partitions = 2 })
+        for _, p in ipairs { 0, 0, 1 } do
+          support.now = support.now + 1
+          assert(topic:append("k", "v", { partition = p }))
+        end
+        local state = open()
+        assert.same({ 1, 1 }, { state:put("k", "new") })
+        assert.equal("conflict", select(3, state:put("k", "stale", { if_offset = 1 })))
+        assert(state:put("k", "newer", { if_offset = select(2, state:entry "k") }))
+      end)
+
       it("rejects an offset that an older record had in another partition", function()
         assert(topic:alter { partitions = 2 })
-        for _, p in ipairs { 0, 0, 1 } do assert(topic:append("k", "v", { partition = p })) end
+        for _, p in ipairs { 0, 0, 0, 1 } do assert(topic:append("k", "v", { partition = p })) end
         for _ = 1, 2 do -- The second time, compaction has removed that record.
           assert.equal("conflict", select(3, open():put("k", "stale", { if_offset = 0 })))
           purge(topic)

@@ -93,6 +93,18 @@ function class.new()
     return value, offset, timestamp
   end
 
+  --- Like `entry`, but returns one table, which also has the partition.
+  ---@param key string|number
+  ---@return { key: string, value: any, partition: integer, offset: integer, timestamp: integer }?
+  function Table:record(key)
+    check_open(self, "record")
+    key = class.to_key(key, "record")
+    local value, offset, timestamp, p = self.find(self, key)
+    if value == nil then return nil end
+    offsets.remember(self.returned, key, offset, p)
+    return { key = key, value = value, partition = p, offset = offset, timestamp = timestamp }
+  end
+
   ---@param options? { prefix?: string }
   ---@return fun(): string?, any
   function Table:pairs(options)

@@ -1,17 +1,19 @@
 -- Tells which record the offset in a conditional write means.
 --
 -- Each partition numbers its own records, so a key that has moved can have had one offset twice.
--- A handle therefore remembers the partitions of the offsets that it has recently returned.
+-- `if_partition` settles that. For writes without it, a handle remembers the partitions of the
+-- offsets that it has recently returned.
 local offsets = {}
 
 local GENERATION_KEYS = 4096
 
--- In place of a partition: the offset may mean an older record; a write has been told so.
-local AMBIGUOUS, REPORTED = -1, -2
+-- In place of a partition: the offset may mean a record of another partition, or of a deleted
+-- topic, or a write has already been rejected for that.
+local AMBIGUOUS, RECREATED, REPORTED = -1, -2, -3
 
 ---@class sediment.table.offsets
----@field young table<string, integer[]> offset and partition
----@field old table<string, integer[]>
+---@field young table<string, table> offset, partition, and true if only a write returned them
+---@field old table<string, table>
 ---@field size integer
 
 ---@return sediment.table.offsets
@@ -21,15 +23,18 @@ function offsets.new() return { young = {}, old = {}, size = 0 } end
 ---@param key string
 ---@param offset integer
 ---@param p integer
-function offsets.remember(self, key, offset, p)
+---@param is_written? true
+function offsets.remember(self, key, offset, p, is_written)
   local known = self.young[key] or self.old[key]
-  if known and known[1] == offset and known[2] ~= p and known[2] ~= REPORTED then p = AMBIGUOUS end
+  if known and known[1] == offset and known[2] ~= p and known[2] ~= REPORTED then
+    p = math.min(known[2], AMBIGUOUS)
+  end
   if known and self.young[key] then
-    known[1], known[2] = offset, p
+    known[1], known[2], known[3] = offset, p, is_written
     return
   end
   if self.size == GENERATION_KEYS then self.young, self.old, self.size = {}, self.young, 0 end
-  self.young[key], self.size = { offset, p }, self.size + 1
+  self.young[key], self.size = { offset, p, is_written }, self.size + 1
 end
 
 --- The same for a write's result, unless an earlier caller was given that offset.
@@ -39,14 +44,14 @@ end
 ---@param p integer
 function offsets.written(self, key, offset, p)
   local known = self.young[key] or self.old[key]
-  if not known or known[1] ~= offset then offsets.remember(self, key, offset, p) end
+  if not known or known[1] ~= offset then offsets.remember(self, key, offset, p, true) end
 end
 
 --- After the topic was recreated, none of them means a record of the new one.
 ---@param self sediment.table.offsets
 function offsets.invalidate(self)
   for _, generation in ipairs { self.young, self.old } do
-    for _, known in pairs(generation) do known[2] = AMBIGUOUS end
+    for _, known in pairs(generation) do known[2] = RECREATED end
   end
 end
 
@@ -59,27 +64,43 @@ local function has_key(state, key, p, offset)
   if found == offset then return its_key == key end
 end
 
+-- Whether the key has had the offset in a partition other than `p`; nil if the log cannot tell.
+local function is_repeated(state, key, offset, p)
+  if state.partitions == 1 then return false end
+  -- A table forgets tombstones in the key's default partition, so `versions_of` omits that one.
+  local home = state.forgotten_in(state, key, p, -1)
+  local home_has_passed = home and (state.positions[home] or math.huge) > offset
+  if home_has_passed and has_key(state, key, home, offset) then return true end
+  local is_certain = true
+  for _, other in ipairs(state.versions_of(state, key)) do
+    if other.partition ~= p and other.offset >= offset then
+      local found = has_key(state, key, other.partition, offset)
+      if found then return true end
+      is_certain = is_certain and found ~= nil
+    end
+  end
+  if is_certain then return false end
+end
+
 --- Whether the caller may mean another record than the one at `offset` in partition `p`.
 ---@param state table
 ---@param key string
 ---@param offset integer
 ---@param p integer
+---@param names_partition boolean whether the caller has named `p`
 ---@return boolean
-function offsets.is_ambiguous(state, key, offset, p)
+function offsets.is_ambiguous(state, key, offset, p, names_partition)
   local known = state.returned.young[key] or state.returned.old[key]
-  if known and known[1] == offset then
-    if known[2] ~= p then known[2] = REPORTED end
-    return known[2] ~= p
+  if not known or known[1] ~= offset then
+    return not names_partition and is_repeated(state, key, offset, p) ~= false
   end
-  for _, other in ipairs(state.partitions > 1 and state.versions_of(state, key) or {}) do
-    local q = other.partition
-    local has_passed = q ~= p and other.offset >= offset
-    if has_passed and has_key(state, key, q, offset) ~= false then return true end
+  if names_partition and known[2] ~= RECREATED then return false end
+  if known[2] ~= p then
+    known[2] = REPORTED
+    return true
   end
-  -- A table forgets tombstones in the key's default partition, so `versions_of` omits that one.
-  local home = state.partitions > 1 and state.forgotten_in(state, key, p, -1)
-  if not home or (state.positions[home] or math.huge) <= offset then return false end
-  return has_key(state, key, home, offset) == true
+  -- A retry reads the entry first, so only that has to overrule the log.
+  return known[3] == true and is_repeated(state, key, offset, p) == true
 end
 
 return offsets

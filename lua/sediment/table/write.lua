@@ -59,7 +59,7 @@ local function checked(method, ok, result, ...)
   if ok then return result, ... end
   if type(result) ~= "string" then error(result, 0) end
   error((result:gsub("^%S+%.lua:%d+: ", "")
-    :gsub("; there are partition,", "; there are if_offset, partition,")
+    :gsub("; there are partition,", "; there are if_offset, if_partition, partition,")
     :gsub("^bad argument #%d+ to '[^']*'", "bad argument to '" .. method .. "'")), 3)
 end
 
@@ -124,7 +124,7 @@ local function describe(offset) return offset and ("at offset %.0f"):format(offs
 
 --- Returns the offsets from which the log must have no record of the key, and the partition to
 --- write to, or nil, message, code.
-local function check_condition(self, key, expected, p)
+local function check_condition(self, key, expected, expected_partition, p)
   local ends, since = {}, {}
   for each = 0, self.partitions - 1 do ends[each + 1] = self.topic:latest(each) or 0 end
   local changes, message, code = self.read_on(self)
@@ -140,7 +140,10 @@ local function check_condition(self, key, expected, p)
   if (found or false) ~= expected then
     return nil, ("key %s is %s, not %s"):format(shown_key(key), describe(found),
       describe(expected)), "conflict"
-  elseif found and offsets.is_ambiguous(self, key, found, holder) then
+  elseif found and holder ~= (expected_partition or holder) then
+    local text = "key %s is in partition %d, not %.0f"
+    return nil, text:format(shown_key(key), holder, expected_partition), "conflict"
+  elseif found and offsets.is_ambiguous(self, key, found, holder, expected_partition ~= nil) then
     local text = "key %s may have had this offset in another partition; read its entry again"
     return nil, text:format(shown_key(key)), "conflict"
   end
@@ -170,6 +173,11 @@ local function write_if(self, method, key, value, options)
     error(("bad argument to '%s' (if_offset: an offset or false expected, got %s)"):format(
       method, check.shown(expected)), 2)
   end
+  local partition = check.position(options.if_partition)
+  if partition ~= nil and not (check.whole(partition) and partition >= 0) then
+    error(("bad argument to '%s' (if_partition: a partition expected, got %s)"):format(
+      method, check.shown(partition)), 2)
+  end
   if not self.is_local then
     return nil, "if_offset: a Kafka cluster has no conditional append", "unsupported"
   end
@@ -177,8 +185,9 @@ local function write_if(self, method, key, value, options)
   local exists, message, code = checked(method, pcall(self.topic.latest, self.topic, given))
   if not exists then return nil, message, code end
   options = copy_with(options, "if_offset")
+  options.if_partition = nil
   for _ = 1, TRIES do
-    local since, p, why = check_condition(self, key, expected, given)
+    local since, p, why = check_condition(self, key, expected, partition, given)
     if not since then return nil, p, why end
     since.repeats = since[2] and rivals_of(self, key, value, options.timestamp, p)
     local offset, where, partitions, result, start =
@@ -208,7 +217,7 @@ return function(self, method, key, value, options)
     if not ok then error("bad argument #2 to 'put' (value: " .. check.bare(text) .. ")", 2) end
     value = text
   end
-  if type(options) == "table" and options.if_offset ~= nil then
+  if type(options) == "table" and (options.if_offset ~= nil or options.if_partition ~= nil) then
     return write_if(self, method, key, value, options)
   end
   local is_free = options == nil or type(options) == "table" and options.partition == nil

@@ -10,7 +10,9 @@ function remote.entry(worker, step)
   local state = handles.open(worker, step)
   worker.must(state:update())
   local value, offset = state:entry(step.key)
-  return { value = handles.decode(value), offset = offset or false }
+  local record = state.record and state:record(step.key) -- An older release has no such method.
+  return { value = handles.decode(value), offset = offset or false,
+    partition = record and record.partition }
 end
 
 --- Edits a decoded value in place, as programs do.
@@ -23,12 +25,18 @@ function remote.put_if(worker, step)
   else
     value = handles.encode(handle, step.value)
   end
-  worker.must(state:put(step.key, value, { if_offset = step.offset }))
+  worker.must(state:put(step.key, value, { if_offset = step.offset, if_partition = step.holder }))
 end
+
+--- Names a record's value as seen through one handle.
+local function sighting(step, value) return handles.name(step) .. " " .. tostring(value) end
 
 local function read_entry(world, step, topic)
   local entry = handles.call(world, step, topic, "entry")
-  if entry then model.check_key(topic, "an open table", step.key, entry.value) end
+  if not entry then return nil end
+  model.check_key(topic, "an open table", step.key, entry.value)
+  topic.returned = topic.returned or {}
+  topic.returned[sighting(step, entry.value)] = entry.offset
   return entry
 end
 
@@ -57,6 +65,19 @@ local function may_be_repeated(topic, key, offset)
     if r.offset == offset then has_passed[r.partition] = nil end
   end
   return next(has_passed) ~= nil
+end
+
+--- An offset without its partition means the record for which the handle has returned it: from
+--- `entry`, or from a write once the log has lost the other record.
+local function means_current(world, step, topic, entry, current)
+  if step.holder then return false end
+  if topic.returned[sighting(step, current)] == step.offset then return true end
+  local is_written = false
+  for _, r in ipairs(topic.records) do
+    if r.value == entry.value then return false end
+    is_written = is_written or r.value == current and r.offset == step.offset
+  end
+  return is_written and (world.writers or {})[current] == handles.name(step)
 end
 
 steps.race = {
@@ -92,19 +113,27 @@ steps.race = {
 
 --- Uses the entry that the previous `put_if` of this key read, as a client with an old ETag does.
 steps.put_if = {
-  weight = 4, draw = draw_step,
+  weight = 4,
+  draw = function(r)
+    local step = draw_step(r)
+    step.exact = r:chance(0.5) or nil
+    return step
+  end,
   run = function(world, step, topic)
     if handles.justified(world, step, topic).raised then return "skipped" end
     topic.entries = topic.entries or {}
     local entry = topic.entries[step.key] or read_entry(world, step, topic)
     if not entry then return end
-    local is_current = entry.value == model.values(topic)[step.key]
+    local current = model.values(topic)[step.key]
+    local is_current = entry.value == current
     step.offset, step.value = entry.offset, world:new_value()
-    local may_conflict = not is_current or is_repeated(topic, step.key, entry.offset)
-      or topic.entries[step.key] and may_be_repeated(topic, step.key, entry.offset)
+    step.holder = step.exact and entry.partition or nil
+    local is_ambiguous = not step.holder and (is_repeated(topic, step.key, entry.offset)
+      or topic.entries[step.key] and may_be_repeated(topic, step.key, entry.offset))
+    local may_conflict = not is_current or is_ambiguous or false
     if handles.call(world, step, topic, "put_if", { conflict = may_conflict }) then
-      if not is_current then
-        fault("if_offset of %s replaced %s", entry.value, model.values(topic)[step.key])
+      if not (is_current or means_current(world, step, topic, entry, current)) then
+        fault("if_offset of %s replaced %s", entry.value, current)
       end
       world:observe(topic, handles.allow(world, step, step.value))
       model.promise(topic, step.key, step.value)
