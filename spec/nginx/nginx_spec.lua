@@ -14,7 +14,8 @@ end
 describe("resty.sediment", function()
   local nginx, path, store, topic
 
-  before_each(function() path, store, topic = support.begin({ segment_bytes = 20000 }) end)
+  -- The injected clock is in the past, so the workers' maintenance would expire the records.
+  before_each(function() path, store, topic = support.begin({ segment_bytes = 20000, retention_ms = "36500d" }) end)
   after_each(function()
     if nginx then nginx:stop() end
     nginx = nil
