@@ -141,6 +141,23 @@ describe("a key in several partitions", function()
         assert.equal("", state_of_log(topic))
       end)
 
+      for _, method in ipairs { "put", "delete" } do
+        it("uncovers no older value when a " .. method .. " is interrupted", function()
+          local state, seen = open(), {}
+          assert(topic:alter { partitions = 2 })
+          for p = 0, 1 do
+            assert(topic:append("k", "v" .. p, { partition = p, timestamp = support.now + 1 + p }))
+          end
+          local apply_own = state.apply_own
+          function state.apply_own(...) -- A crash here must leave the old or the new value.
+            seen[#seen + 1] = state_of_log(topic)
+            return apply_own(...)
+          end
+          assert(method == "put" and state:put("k", "new") or state:delete "k")
+          assert.same({ method == "put" and "k=new" or "" }, seen)
+        end)
+      end
+
       it("lets one conditional write win after partitions were added", function()
         local first, second = open(), open()
         local offset = assert(first:put("k2", "100"))

@@ -43,6 +43,9 @@ static int table_append(lua_State *L) {
   }
   if (o.partition == SDM_ANY_PARTITION) o.partition = preferred;
   luaL_argcheck(L, !w.since || (o.partition >= 0 && o.partition < w.partitions), 4, "partition");
+  for (int32_t i = 0; i < w.repeats; i++) {
+    luaL_argcheck(L, w.repeat_in[i] >= 0 && w.repeat_in[i] < w.partitions, 8, "partition");
+  }
   w.partition = o.partition;
   w.flags = o.flags;
   if ((rc = sdm_table_append(t->topic, &w, now)) < 0) return sdml_fail(L, rc);

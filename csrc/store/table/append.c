@@ -34,26 +34,36 @@ static int is_unchanged_elsewhere(sdm_topic *topic, sdm_table_write *w, int64_t 
 
 /* Segments are searched here, and the append buffer under the lock. A flood of other keys
 ** therefore cannot starve the write. */
-static int append_if_unchanged(sdm_topic *topic, sdm_table_write *w, int64_t now) {
-  int rc = is_unchanged_elsewhere(topic, w, now);
+static int append_if_unchanged(sdm_topic *topic, sdm_table_write *w, int32_t p, int64_t now) {
+  int rc = 1;
   while (rc == 1) {
     sdm_log *log;
-    int64_t *since = &w->since[w->partition];
-    rc = sdm_topic_append_if(topic, &w->record, w->partition, *since, 0, now, &w->record.offset);
-    if (rc == 0) rc = sdm_topic_log(topic, w->partition, now, &log);
+    rc = sdm_topic_append_if(topic, &w->record, p, w->since[p], 0, now, &w->record.offset);
+    if (rc == 0) rc = sdm_topic_log(topic, p, now, &log);
     if (rc != 0) return rc;
-    rc = skip_other_keys(log, &w->record, since);
+    rc = skip_other_keys(log, &w->record, &w->since[p]);
   }
   return rc;
 }
 
-static int repeat(sdm_topic *topic, const sdm_table_write *w, int64_t now) {
-  for (int32_t i = 0; i < w->repeats; i++) {
-    int32_t p = (int32_t)w->repeat_in[i];
-    int rc = sdm_topic_append(topic, &w->record, p, 0, now, &(int64_t){0}, &(int32_t){0});
-    if (rc < 0) return sdm_fail_within(rc, "the record was appended, but not to partition %d: ", p);
+/* The key's own partition comes last, so that a crash does not uncover an older value. The first
+** append decides. A partition in which the key changes after that keeps the newer record. */
+static int append_everywhere(sdm_topic *topic, sdm_table_write *w, int64_t now) {
+  int32_t own = w->partition;
+  int64_t offset = -1;
+  w->partition = w->repeats > 0 ? (int32_t)w->repeat_in[0] : own;
+  int rc = is_unchanged_elsewhere(topic, w, now);
+  for (int32_t i = 0; rc == 1 && i <= w->repeats; i++) {
+    int32_t p = i < w->repeats ? (int32_t)w->repeat_in[i] : own;
+    int appended = append_if_unchanged(topic, w, p, now);
+    if (appended == 1) w->partition = p, offset = w->record.offset;
+    if (i == 0) rc = appended;
+    if (i > 0 && appended < 0) {
+      rc = sdm_fail_within(appended, "the record was appended, but not to partition %d: ", p);
+    }
   }
-  return 1;
+  w->record.offset = offset;
+  return rc;
 }
 
 /* Two writers of one key may choose different partitions, as when some were just added. So the
@@ -68,8 +78,7 @@ static int append_in_turn(sdm_topic *topic, sdm_table_write *w, int64_t now) {
     return rc;
   }
   sdm_log_ref(first);
-  rc = append_if_unchanged(topic, w, now);
-  if (rc == 1) rc = repeat(topic, w, now);
+  rc = append_everywhere(topic, w, now);
   sdm_shared_mutex_unlock(turn);
   sdm_log_unref(first);
   if (rc != 1 || !(w->flags & SDM_SYNC)) return rc;

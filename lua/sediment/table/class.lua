@@ -40,6 +40,24 @@ local function to_string(self)
   return "sediment.table (" .. (self.closed and "closed" or self.name) .. ")"
 end
 
+local function find(self, key)
+  local value, offset, timestamp, p = self.find(self, key)
+  if value ~= nil then offsets.remember(self.returned, key, offset, p) end
+  return value, offset, timestamp, p
+end
+
+local function entry_of(self, key)
+  local value, offset, timestamp = find(self, key)
+  if value == nil then return nil end
+  return value, offset, timestamp
+end
+
+local function record_of(self, key)
+  local value, offset, timestamp, p = find(self, key)
+  if value == nil then return nil end
+  return { key = key, value = value, partition = p, offset = offset, timestamp = timestamp }
+end
+
 --- Instances provide `iterate(self, prefix)`, and what write.lua lists.
 ---@return table class
 ---@return fun(self: any, method: string, level?: integer) check_open raises at the method's caller
@@ -86,11 +104,7 @@ function class.new()
   ---@return any value, integer? offset, integer? timestamp
   function Table:entry(key)
     check_open(self, "entry")
-    key = class.to_key(key, "entry")
-    local value, offset, timestamp, p = self.find(self, key)
-    if value == nil then return nil end
-    offsets.remember(self.returned, key, offset, p)
-    return value, offset, timestamp
+    return entry_of(self, class.to_key(key, "entry"))
   end
 
   --- Like `entry`, but returns one table, which also has the partition.
@@ -98,11 +112,7 @@ function class.new()
   ---@return { key: string, value: any, partition: integer, offset: integer, timestamp: integer }?
   function Table:record(key)
     check_open(self, "record")
-    key = class.to_key(key, "record")
-    local value, offset, timestamp, p = self.find(self, key)
-    if value == nil then return nil end
-    offsets.remember(self.returned, key, offset, p)
-    return { key = key, value = value, partition = p, offset = offset, timestamp = timestamp }
+    return record_of(self, class.to_key(key, "record"))
   end
 
   ---@param options? { prefix?: string }

@@ -10,7 +10,8 @@
 --   forgotten_in(self, key, p, timestamp)
 --
 -- A write goes to the partition that holds the key, which keeps the key's records in order. It is
--- then repeated wherever a record of the key would still win, or would after a tombstone expires.
+-- also written wherever a record of the key would still win, or would after a tombstone expires.
+-- Those partitions come first, so that an interrupted write does not uncover an older value.
 local check = require "sediment.check"
 local core = require "sediment.core"
 local lazy = require "sediment.lazy"
@@ -22,6 +23,7 @@ local shown_key = lazy.func "sediment.table.shown_key"
 local table_append = core.table_append
 local TRIES = 100
 local BEHIND = "offset %.0f was appended, but the table could not catch up to it: %s"
+local PARTLY = "the record was appended to only some of the key's partitions: "
 
 local function copy_with(options, name, value)
   local copy = {}
@@ -97,12 +99,15 @@ local function find_rival(list, value, written, since)
   end
 end
 
-local function supersede(self, key, value, options, since, offset, p, code)
+local function supersede(self, key, value, options, since, written, offset, p, code)
   if not offset then return nil, p, code end
   if self.partitions == 1 or self.closed then return offset, p end
   local holder, is_extended = self.locate(self, key)
   if holder ~= false and (holder or p) == p and not is_extended then return offset, p end
-  local written, is_placed = { [p] = true }, options and options.partition ~= nil
+  local is_placed = options and options.partition ~= nil
+  written = written or {}
+  written[p] = offset
+  if written[holder] and value ~= nil and not is_placed then offset, p = written[holder], holder end
   options = options and copy_with(options, "partition")
   while not self.closed do
     local rival = find_rival(self.versions_of(self, key), value, written, since)
@@ -113,7 +118,7 @@ local function supersede(self, key, value, options, since, offset, p, code)
       local text = "offset %.0f was appended to partition %d, but the key is still in %d: %s"
       return nil, text:format(offset, p, rival, message), why
     end
-    written[rival] = true
+    written[rival] = again
     if value ~= nil and not is_placed then offset, p = again, rival end
   end
   offsets.written(self.returned, key, offset, p)
@@ -151,7 +156,8 @@ local function check_condition(self, key, expected, expected_partition, p)
     or partitioner.partition(core.partitioner(self.topic), key, #since)
 end
 
--- A conditional write must win as soon as it is appended, or the next one would see no change.
+-- The partitions besides `p` that need the record. A conditional write must win as soon as it is
+-- appended, or the next one would see no change.
 local function rivals_of(self, key, value, timestamp, p)
   local now = self.log.now(self.store)
   timestamp = check.whole(timestamp) and math.min(timestamp, now) or now
@@ -193,11 +199,29 @@ local function write_if(self, method, key, value, options)
     local offset, where, partitions, result, start =
       checked(method, pcall(append, self, key, value, options, since, p))
     if offset ~= false then
-      return supersede(self, key, value, options, since,
+      return supersede(self, key, value, options, since, nil,
         catch_up(self, key, value, offset, where, partitions, result, start))
     end
   end
   return nil, "key " .. shown_key(key) .. " keeps being changed by other writers", "conflict"
+end
+
+-- Returns what a callback has raised, which waits until the record is appended. The update after
+-- the append reports any other failure.
+local function read_before(self)
+  local ok, raised = pcall(self.read_on, self)
+  return not ok and raised ~= self.malformed and { raised } or nil
+end
+
+-- Returns the offsets by partition, or nil, message, code.
+local function write_rivals(self, key, value, options, holder)
+  local written = {}
+  for _, rival in ipairs(rivals_of(self, key, value, options and options.timestamp, holder)) do
+    local offset, message, code = append(self, key, value, options, nil, rival)
+    if not offset then return nil, next(written) and PARTLY .. message or message, code end
+    written[rival] = offset
+  end
+  return written
 end
 
 ---@param self table
@@ -221,7 +245,16 @@ return function(self, method, key, value, options)
     return write_if(self, method, key, value, options)
   end
   local is_free = options == nil or type(options) == "table" and options.partition == nil
-  local holder = is_free and self.partitions > 1 and self.locate(self, key) or nil
+  local raised, holder, is_extended, written
+  if is_free and (self.partitions > 1 or self.is_local and self.topic:partitions() ~= 1) then
+    raised = self.is_local and read_before(self)
+    if not self.closed then holder, is_extended = self.locate(self, key) end
+    holder = holder or nil
+  end
+  if holder and is_extended then
+    written, message, code = checked(method, pcall(write_rivals, self, key, value, options, holder))
+    if not written then return nil, message, code end
+  end
   local offset, p, partitions, result, start
   if options == nil and type(value) == "string" and self.is_local then
     offset, p, partitions, result, start =
@@ -230,6 +263,8 @@ return function(self, method, key, value, options)
     offset, p, partitions, result, start =
       checked(method, pcall(append, self, key, value, options, nil, holder))
   end
-  return supersede(self, key, value, options, nil,
+  if not offset and written and next(written) then p = PARTLY .. p end
+  if raised then error(raised[1], 0) end
+  return supersede(self, key, value, options, nil, written,
     catch_up(self, key, value, offset, p, partitions, result, start))
 end
