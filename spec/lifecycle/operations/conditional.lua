@@ -130,7 +130,11 @@ steps.put_if = {
     step.holder = step.exact and entry.partition or nil
     local is_ambiguous = not step.holder and (is_repeated(topic, step.key, entry.offset)
       or topic.entries[step.key] and may_be_repeated(topic, step.key, entry.offset))
-    local may_conflict = not is_current or is_ambiguous or false
+    -- A repeated write has left the same value in another record, which may decide the key now.
+    local winner = model.winners(topic.records)[step.key]
+    local has_moved = entry.offset and winner
+      and (winner.offset ~= entry.offset or step.holder and winner.partition ~= step.holder)
+    local may_conflict = not is_current or is_ambiguous or has_moved or false
     if handles.call(world, step, topic, "put_if", { conflict = may_conflict }) then
       if not (is_current or means_current(world, step, topic, entry, current)) then
         fault("if_offset of %s replaced %s", entry.value, current)
