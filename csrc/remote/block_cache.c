@@ -77,7 +77,7 @@ static int64_t smaller(int64_t a, int64_t b) { return a < b ? a : b; }
 /* A reader may skip a lost object, so only a tier that returns its marker can prove the loss. */
 static int check_reachable(sdm_remote *remote, const char *url) {
   sdm_buf text = SDM_BUF_INIT;
-  int rc = sdm_object_get(&(sdm_objects){remote, NULL}, NULL, SDM_TIER_MARKER, 4096, &text);
+  int rc = sdm_object_get(&(sdm_objects){.remote = remote}, NULL, SDM_TIER_MARKER, 4096, &text);
   if (rc == 0) rc = sdm_lines_open(&(sdm_lines){0}, (char *)text.data, text.size, "sediment-tier");
   sdm_buf_free(&text);
   if (rc != SDM_NOT_FOUND && rc != SDM_CORRUPT) return rc;

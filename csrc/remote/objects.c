@@ -11,7 +11,8 @@ static int send(const sdm_objects *o, const char *dir, const char *name, sdm_obj
   snprintf(key, sizeof key, "%s%s%s", dir ? dir : "", dir ? "/" : "", name);
   r->key = key;
   r->cancel = o->cancel;
-  int rc = sdm_remote_request(o->remote, r);
+  int rc = o->patience ? sdm_supervised_request(o->remote, r, o->patience)
+                       : sdm_remote_request(o->remote, r);
   r->key = NULL;
   return rc;
 }
@@ -56,6 +57,25 @@ static int add_to_sum(void *context, const void *bytes, size_t size) {
   sum->size += (int64_t)size;
   sum->crc = sdm_crc32c((uint32_t)sum->crc, bytes, size);
   return 0;
+}
+
+typedef struct file_sink {
+  sdm_file *file;
+  sdm_object_sum *sum;
+} file_sink;
+
+static int write_file(void *context, const void *bytes, size_t size) {
+  file_sink *to = context;
+  int rc = to->file->fs->write(to->file, bytes, size, to->sum->size);
+  return rc == 0 ? add_to_sum(to->sum, bytes, size) : rc;
+}
+
+int sdm_object_download(const sdm_objects *o, const char *dir, const char *name, sdm_file *to,
+                        sdm_object_sum *out) {
+  file_sink sink = {to, out};
+  sdm_object_request r = {SDM_OBJECT_GET, .size = -1, .sink = write_file, .context = &sink};
+  *out = (sdm_object_sum){0};
+  return send(o, dir, name, &r);
 }
 
 int sdm_object_verify(const sdm_objects *o, const char *dir, const char *name, sdm_object_sum sum) {

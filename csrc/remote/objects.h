@@ -2,13 +2,14 @@
 #ifndef SDM_REMOTE_OBJECTS_H
 #define SDM_REMOTE_OBJECTS_H
 
-#include "remote/remote.h"
+#include "remote/supervised.h"
 
 enum { SDM_KEY_MAX = 600 };
 
 typedef struct sdm_objects {
   sdm_remote *remote;
   const atomic_bool *cancel;
+  sdm_patience *patience; /* NULL: requests run on the calling thread */
 } sdm_objects;
 
 typedef struct sdm_object_sum {
@@ -19,6 +20,9 @@ typedef struct sdm_object_sum {
 /* The bytes are followed by a NUL. An object above `limit` is SDM_CORRUPT. */
 int sdm_object_get(const sdm_objects *o, const char *dir, const char *name, size_t limit,
                    sdm_buf *out);
+/* Writes the object to an empty file, and returns its size and checksum. */
+int sdm_object_download(const sdm_objects *o, const char *dir, const char *name, sdm_file *to,
+                        sdm_object_sum *out);
 int sdm_object_delete(const sdm_objects *o, const char *dir, const char *name);
 int sdm_object_list(const sdm_objects *o, const char *dir, sdm_names *out);
 

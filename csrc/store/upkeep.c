@@ -190,7 +190,7 @@ int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int 
   for (size_t i = 0; i < count && (rc = sdm_store_update_logs(s, now)) == 0; i++) sdm_failure_note(&first, sdm_maintain_log(s, logs[i], now, &report));
   sdm_logs_unref(logs, count);
   if (rc < 0) return rc;
-  note(&first, sdm_tier_round(s, true, now), &report);
+  note(&first, sdm_tier_round(s, SDM_ROUND_THOROUGH, now), &report);
   sdm_store_end_retention(s, now, &first, &report);
   atomic_store(&s->control->compacted_ms, now);
   sdm_reserve_keep(&s->env);

@@ -191,7 +191,7 @@ static int write_store(restore *r) {
 
 int sdm_tier_restore(sdm_fs *fs, const char *url, const char *path, const sdm_settings *options,
                      sdm_buf *report) {
-  restore r = {fs, sdm_absolute_path(path), {sdm_remote_new(fs), NULL}, .report = report};
+  restore r = {fs, sdm_absolute_path(path), {.remote = sdm_remote_new(fs)}, .report = report};
   sdm_options parsed;
   sdm_options_default(&parsed);
   int rc = r.root && r.objects.remote ? sdm_options_apply(&parsed, options) : sdm_no_memory();

@@ -7,6 +7,8 @@
 #include "tier/partition.h"
 #include "tier/tier.h"
 
+enum { CLOSING_PATIENCE_MS = 3000 };
+
 static const sdm_topic_entry *find_live(const sdm_tier_session *t, const sdm_uuid *id) {
   for (size_t i = 0; i < t->topic_count; i++) {
     const sdm_topic_entry *e = &t->topics[i];
@@ -44,11 +46,14 @@ static int run_round(sdm_tier_session *t) {
   return sdm_failure_tell(&first);
 }
 
-int sdm_tier_round(sdm_store *s, bool thorough, int64_t now) {
+int sdm_tier_round(sdm_store *s, sdm_round_kind kind, int64_t now) {
   sdm_tier_session t;
+  sdm_patience patience = {kind == SDM_ROUND_CLOSING ? CLOSING_PATIENCE_MS : INT64_MAX, false};
+  bool thorough = kind == SDM_ROUND_THOROUGH;
   if (!sdm_store_has_tier(s)) return 0;
   int rc = sdm_tier_session_begin(&t, s, thorough, now);
   t.thorough = thorough;
+  if (!thorough) t.objects.patience = &patience;
   if (rc == 0) rc = run_round(&t);
   sdm_tier_session_end(&t);
   return rc;

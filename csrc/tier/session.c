@@ -14,7 +14,7 @@
 
 int sdm_tier_session_begin(sdm_tier_session *t, sdm_store *s, bool wait, int64_t now) {
   sdm_fs *fs = s->env.fs;
-  *t = (sdm_tier_session){.store = s, .objects = {s->env.remote, &s->env.stopping}, .now = now};
+  *t = (sdm_tier_session){.store = s, .objects = {s->env.remote, &s->env.stopping, NULL}, .now = now};
   int flags = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS;
   int rc = sdm_store_check_writable(s);
   if (rc == 0) rc = sdm_fs_open_in(fs, s->env.root, SDM_TIER_MARKER ".lock", flags, &t->lock);

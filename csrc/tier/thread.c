@@ -47,7 +47,7 @@ static void *run(void *argument) {
     uint64_t current = activity(s);
     int rc = SDM_LOCKED;
     if (current != seen || sdm_monotonic_ms() >= due_ms)
-      rc = sdm_tier_round(s, false, sdm_store_now(s));
+      rc = sdm_tier_round(s, SDM_ROUND_BACKGROUND, sdm_store_now(s));
     if (rc == 0) {
       seen = current;
       due_ms = sdm_monotonic_ms() + interval;

@@ -9,10 +9,15 @@
 ** that has moved is checked. A new S3 tier is not contacted before the first round. */
 int sdm_tier_configure(sdm_store *s, const sdm_settings *options);
 
-/* Uploads, applies local retention, and deletes obsolete objects. A thorough round waits for any
-** other round, and looks for orphans even if nothing has changed. Otherwise an idle round makes no
-** request, and a concurrent one gives SDM_LOCKED. Returns the first failure. */
-int sdm_tier_round(sdm_store *s, bool thorough, int64_t now);
+typedef enum sdm_round_kind {
+  SDM_ROUND_THOROUGH,   /* waits for any other round, and looks for orphans even if idle */
+  SDM_ROUND_BACKGROUND, /* ends as soon as the store closes */
+  SDM_ROUND_CLOSING     /* gives up on a tier that does not respond within seconds */
+} sdm_round_kind;
+
+/* Uploads, applies local retention, and deletes obsolete objects. Unless it is thorough, an idle
+** round makes no request, and a concurrent one gives SDM_LOCKED. Returns the first failure. */
+int sdm_tier_round(sdm_store *s, sdm_round_kind kind, int64_t now);
 
 /* Makes this store the tier's owner. Without `force`, the tier must not be ahead of the store. */
 int sdm_tier_claim(sdm_store *s, bool force, int64_t now);

@@ -176,6 +176,19 @@ describe("a faulty tier", function()
     assert.equal("timeout", raised(offsets, f.topic).code)
   end)
 
+  it("closes without an answer from the tier when maintenance is overdue", function()
+    local options = { background = true, options = { ["remote.storage.timeout.ms"] = "1d" } }
+    local f = fixture.new(nil, options):maintain()
+    fixture.server "pause"
+    f:fill(1)
+    support.now = support.now + 86400000
+    f:reopen(options)
+    assert(f.store:close())
+    fixture.server "start"
+    f:reopen()
+    assert.equal("remote local", f:maintain():tiers())
+  end)
+
   it("appends and closes while an upload hangs, and retries after the server is killed", function()
     local options = { background = true, options = { ["remote.storage.timeout.ms"] = "1d" } }
     local f = fixture.new(nil, options):maintain()
