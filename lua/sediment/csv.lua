@@ -3,16 +3,20 @@ local csv = {}
 
 local CHUNK, SAMPLE_LINES, MAX_ROW_BYTES = 64 * 1024, 20, 16 * 1024 * 1024
 local MAX_FIELDS = 100000
-local QUOTE, CR, LF = 34, 13, 10
+local CR, LF = 13, 10
 
 ---@class sediment.csv_options
 ---@field delimiter? string one byte; by default a comma, semicolon or tab is detected
+---@field quote? string|false one byte, or false if no field is quoted; default '"'
+---@field stray_quotes? boolean a field is quoted only if its closing quote ends it, as in TSV
 ---@field trim? boolean remove the spaces around unquoted fields
 ---@field max_row_bytes? integer bounds the memory that an unclosed quote can take; default 16 MiB
 
 ---@class sediment.csv_reader
 ---@field delimiter string
 ---@field line integer the line on which the last row began
+---@field raw string the text of the last row
+---@field package quote string|false
 ---@field package file? file* nil once the buffer holds the rest of the input
 ---@field package buffer string
 ---@field package position integer
@@ -30,9 +34,10 @@ local function count(text, pattern) return (select(2, text:gsub(pattern, ""))) e
 --- Picks the delimiter that gives the most lines the same width, so that neither a title nor
 --- decimal commas decide.
 ---@param sample string
+---@param quote string|false
 ---@return string
-local function detect_delimiter(sample)
-  local unquoted = sample:gsub('"[^"]*"', "")
+local function detect_delimiter(sample, quote)
+  local unquoted = quote and sample:gsub("%b" .. quote .. quote, "") or sample
   local best, best_lines, best_width = ",", 0, 0
   for _, delimiter in ipairs { "\t", ";", "," } do
     local widths, next_line = {}, unquoted:gmatch "[^\r\n]+"
@@ -60,6 +65,30 @@ local function refill(self)
 end
 
 ---@param self sediment.csv_reader
+---@param first integer the position of the opening quote
+---@param padding string
+---@return string|false|nil field nil if its closing quote is missing; false if the quote is text
+---@return integer stop the position after the field
+local function parse_quoted(self, first, padding)
+  local buffer, quote = self.buffer, self.quote --[[@as string]]
+  local last = buffer:find(quote, first + 1, true)
+  while last and buffer:byte(last + 1) == quote:byte() do
+    last = buffer:find(quote, last + 2, true)
+  end
+  local stop = last and buffer:match(padding, last + 1) or #buffer + 1
+  if self.options.stray_quotes then
+    local too_long = stop - self.position > (self.options.max_row_bytes or MAX_ROW_BYTES)
+    local continues = stop <= #buffer and not buffer:sub(stop, stop):find(self.field_end)
+    if too_long or continues or not (last or self.file) then return false, stop end
+  end
+  if not last then return nil, stop end
+  local field = buffer:sub(first + 1, last - 1)
+  if not field:find(quote, 1, true) then return field, stop end
+  local literal = quote:gsub("%p", "%%%0")
+  return field:gsub("(" .. literal .. ")" .. literal, "%1"), stop
+end
+
+---@param self sediment.csv_reader
 ---@param from integer
 ---@return string? field nil if its closing quote is missing
 ---@return integer stop the position after the field
@@ -67,15 +96,13 @@ local function parse_field(self, from)
   local buffer = self.buffer
   local padding = self.delimiter == " " and "^()" or "^ *()"
   local first = buffer:match(padding, from)
-  if buffer:byte(first) ~= QUOTE then
-    local stop = buffer:find(self.field_end, from) or #buffer + 1
-    if not self.options.trim then return buffer:sub(from, stop - 1), stop end
-    return buffer:sub(first, stop - 1):match "^.*[^ ]" or "", stop
+  if buffer:sub(first, first) == self.quote then
+    local field, stop = parse_quoted(self, first, padding)
+    if field ~= false then return field, stop end
   end
-  local last = buffer:find('"', first + 1, true)
-  while last and buffer:byte(last + 1) == QUOTE do last = buffer:find('"', last + 2, true) end
-  if not last then return nil, #buffer + 1 end
-  return buffer:sub(first + 1, last - 1):gsub('""', '"'), buffer:match(padding, last + 1)
+  local stop = buffer:find(self.field_end, from) or #buffer + 1
+  if not self.options.trim then return buffer:sub(from, stop - 1), stop end
+  return buffer:sub(first, stop - 1):match "^.*[^ ]" or "", stop
 end
 
 ---@param self sediment.csv_reader
@@ -112,8 +139,9 @@ function Reader:read()
       problem = refill(self)
     elseif not problem then
       local raw = self.buffer:sub(self.position, stop)
-      local lines = raw:find('"', 1, true) and count(raw:gsub("\r\n", "\n"), "[\r\n]") or 1
-      self.position, self.next_line = stop + 1, self.line + lines
+      local is_quoted = self.quote and raw:find(self.quote, 1, true)
+      local lines = is_quoted and count(raw:gsub("\r\n", "\n"), "[\r\n]") or 1
+      self.position, self.next_line, self.raw = stop + 1, self.line + lines, raw
       if #fields > 1 or raw:find "%S" then return fields end
     end
     if problem then return nil, ("line %d: %s"):format(self.line, problem) end
@@ -130,6 +158,10 @@ function csv.reader(source, options)
   if options.delimiter and not options.delimiter:find '^[^"\r\n]$' then
     error("delimiter must be one byte other than a quote or a line break", 2)
   end
+  local quote = options.quote == nil and '"' or options.quote or false
+  if quote and (not tostring(quote):find "^[^%w%s%z]$" or quote == options.delimiter) then
+    error("quote must be false, or one punctuation character other than the delimiter", 2)
+  end
   local self = setmetatable({ buffer = "", position = 1, line = 0, next_line = 1 }, Reader)
   if type(source) == "string" then self.buffer = source else self.file = source end
   local problem = self.file and refill(self)
@@ -140,8 +172,9 @@ function csv.reader(source, options)
   if self.buffer:find "^\239\187\191" then self.position = 4 end
   local declared, after = self.buffer:match('^sep=([^"\r\n])%f[\r\n]\r?\n?()', self.position)
   if declared then self.position, self.next_line = after, 2 end
-  self.options = options
-  self.delimiter = options.delimiter or declared or detect_delimiter(self.buffer:sub(1, CHUNK))
+  self.options, self.quote, self.raw = options, quote, ""
+  self.delimiter = options.delimiter or declared
+    or detect_delimiter(self.buffer:sub(1, CHUNK), quote)
   self.field_end = "[\r\n" .. self.delimiter:gsub("%p", "%%%0") .. "]"
   return self
 end

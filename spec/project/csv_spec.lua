@@ -33,6 +33,28 @@ describe("the CSV reader", function()
     assert.equal("1:a| b", read(' a ] " b" ', { delimiter = "]", trim = true }))
   end)
 
+  it("takes another quote, or none", function()
+    assert.equal([[1:a,'b'|"c"]], read([['a,''b''',"c"]], { quote = "'" }))
+    assert.equal("1:5%|b", read("%5%%%,b", { quote = "%" }))
+    assert.equal('1:"a|b" 2:"c|d', read('"a,b"\n"c,d', { quote = false }))
+    assert.has_error(function() csv.reader("", { quote = "ab" }) end)
+  end)
+
+  it("keeps stray quotes as text, wherever a chunk ends", function()
+    local text = '"a" b\t"c\t""d"""\r\n"e\tf\n"g" \t"h""\n'
+    for size = 1, #text do
+      local at = 1 - size
+      local file = { read = function()
+        at = at + size
+        return at <= #text and text:sub(at, at + size - 1) or nil
+      end }
+      local options = { delimiter = "\t", stray_quotes = true }
+      assert.equal('1:"a" b|c\t"d" 2:"e|f 3:g|"h""', read(file, options))
+    end
+    local options = { stray_quotes = true, max_row_bytes = 6 }
+    assert.equal('1:"a|b 2:c|d 3:e|f"', read('"a,b\nc,d\ne,f"\n', options))
+  end)
+
   it("reports malformed input", function()
     assert.equal("line 2: field 2 has no closing quote", read 'a,b\n1,"2\n')
     assert.equal("line 1: field 1 has text after its closing quote", read '"a"b')

@@ -1,94 +1,11 @@
--- --format csv: a header, then a record for each row.
+-- --format csv and tsv: a header, then a record for each row.
 local csv = require "sediment.csv"
 local fields = require "sediment.command.produce.fields"
+local headers = require "sediment.command.produce.header"
 local json = require "sediment.command.json"
 local text = require "sediment.command.text"
 
-local LOOKAHEAD = 12
-
---- Skips empty rows. An error becomes a row, so that the rows before it are appended first.
----@param reader sediment.csv_reader
----@return table?
-local function read_row(reader)
-  while true do
-    local row, problem = reader:read()
-    if problem then return { line = reader.line, filled = 0, problem = problem:match ": (.*)" } end
-    if not row then return nil end
-    local filled = 0
-    for _, field in ipairs(row) do
-      filled = filled + (field ~= "" and 1 or 0)
-    end
-    rawset(row, "line", reader.line)
-    rawset(row, "filled", filled)
-    if filled > 0 then return row end
-  end
-end
-
----@param row table
----@param given table
----@return boolean
-local function names_all_fields(row, given)
-  local any = false
-  for _, role in ipairs(fields.ROLES) do
-    if given[role] and not fields.find(row, given[role]) then return false end
-    any = any or given[role] ~= nil
-  end
-  return any
-end
-
---- Without field names, a title is a row with one field, or a short row above a blank line.
----@param rows table[]
----@return integer
-local function guess_header(rows)
-  local width, wide = 0, 0
-  for _, row in ipairs(rows) do
-    width, wide = math.max(width, row.filled), wide + (row.filled > 1 and 1 or 0)
-  end
-  for i, row in ipairs(wide > 1 and rows or {}) do
-    local apart = rows[i + 1] and rows[i + 1].line > row.line + 1 and row.filled < width - 1
-    if row.filled > 1 and not apart then return i end
-  end
-  return 1
-end
-
----@param field? string
----@return boolean
-local function is_numeric(field) return (field or ""):find "^[-+]?%.?%d" ~= nil end
-
---- Whether a row has no numbers or dates, but has words in a column that has only those below.
----@param rows table[]
----@param index integer
----@return boolean
-local function looks_like_header(rows, index)
-  local found = false
-  for column, name in ipairs(rows[index + 2] and rows[index] or {}) do
-    if is_numeric(name) then return false end
-    local numeric = name ~= ""
-    for i = index + 1, #rows do
-      numeric = numeric and is_numeric(rows[i][column])
-    end
-    found = found or numeric
-  end
-  return found
-end
-
----@param reader sediment.csv_reader
----@param given table
----@return table[] rows those that were read
----@return integer header its index
-local function find_header(reader, given)
-  local rows = {}
-  while #rows < LOOKAHEAD do
-    local row = read_row(reader)
-    if not row then break end
-    if row.problem or row.line >= (given.header_line or 0) then
-      rows[#rows + 1] = row
-      if given.header_line or names_all_fields(row, given) then return rows, #rows end
-      if row.problem then break end
-    end
-  end
-  return rows, guess_header(rows)
-end
+local SAMPLE_BYTES = 4096
 
 ---@param sink sediment.sink
 ---@param row table
@@ -108,13 +25,19 @@ local function layout_of(sink, header)
   while header[#header] == "" do
     header[#header] = nil
   end
-  local piped = #header == 1 and not given.delimiter and header[1]:find "|"
-  local advice = piped and "; pass --delimiter '|'" or ""
+  local names = {}
+  for i, name in ipairs(header) do
+    names[i] = name == "" and "column" .. i or name
+  end
+  local single = #header == 1 and not given.delimiter and header[1] or ""
+  local by_extension = given.format == "tsv" and not given.named_format
+  local piped = single:match "|" or by_extension and single:match "[,;]"
+  local advice = piped and ("; pass --delimiter '%s'"):format(piped) or ""
   for _, role in ipairs(fields.ROLES) do
     if given[role] then
-      local column, problem = fields.find(header, given[role])
+      local column, problem = fields.find(given[role] == "" and header or names, given[role])
       layout[role] = column or sink.reject("%s%s", problem, advice)
-      if header[column] ~= given[role] and not given.value then
+      if names[column] ~= given[role] and given[role] ~= "" and not given.value then
         sink:warn(
           "the header spells '%s' as '%s'; the JSON objects use its spelling",
           given[role],
@@ -129,7 +52,7 @@ local function layout_of(sink, header)
     if tonumber(name) then
       sink:warn("this row is used as the header, but '%s' looks like data", name)
     end
-    seen[name], layout.members[i] = true, json.quote(name == "" and "column" .. i or name) .. ":"
+    seen[name], layout.members[i] = true, json.quote(names[i]) .. ":"
   end
   return layout
 end
@@ -147,6 +70,25 @@ local function to_object(layout, row)
   return "{" .. table.concat(members, ",") .. "}"
 end
 
+--- A stray quote can pair up with another one many rows later.
+---@param sink sediment.sink
+---@param layout table
+---@param row table
+local function warn_if_rows_are_joined(sink, layout, row)
+  if not row.raw:find "[\r\n][^\r\n]" then return end
+  local pattern, lines, like_rows = layout.delimiter:gsub("%p", "%%%0"), 0, 0
+  for line in row.raw:gmatch "[^\r\n]+" do
+    local is_like_row = select(2, line:gsub(pattern, "")) >= #layout.header - 1
+    lines, like_rows = lines + 1, like_rows + (is_like_row and 1 or 0)
+  end
+  -- Prose has commas, but rarely tabs.
+  local is_regular = #layout.header > 1 and like_rows == lines and lines > 2
+  if is_regular or like_rows > 1 and layout.delimiter == "\t" then
+    local warning = "a quoted field spans %d lines that look like rows; if they are, pass %s"
+    sink:warn(warning, lines, "--quote none")
+  end
+end
+
 ---@param sink sediment.sink
 ---@param layout table
 ---@param row table
@@ -161,48 +103,83 @@ local function append_row(sink, layout, row)
   end
   if #row ~= width then
     local advice = sink.count == 0 and "; see --header-line and --delimiter" or ""
+    if layout.delimiter == "\t" and #row < width and row.raw:find '"' then
+      advice = "; if quotes are ordinary text, pass --quote none"
+    end
     local expected = text.count(width, "field")
     sink.reject("the header has %s, but this row has %d%s", expected, #row, advice)
   end
+  warn_if_rows_are_joined(sink, layout, row)
   if row[1]:find "^[Tt][Oo][Tt][Aa][Ll]:?$" then
     sink:warn "this row looks like a total, but is read as data"
   end
   local key, value = row[layout.key], row[layout.value] or to_object(layout, row)
-  if layout.semicolons and ("\n" .. row.text .. "\n"):find "\n%-?[%d.]+,%d+\n" then
+  if layout.delimiter == ";" and ("\n" .. row.text .. "\n"):find "\n%-?[%d.]+,%d+\n" then
     sink:warn "numbers with a decimal comma are stored as they are written"
   end
-  sink:append(
-    key ~= "" and key or nil,
-    value,
-    layout.timestamp and fields.timestamp(sink, row[layout.timestamp])
-  )
+  key = key ~= "" and key or nil
+  local timestamp = layout.timestamp and fields.timestamp(sink, row[layout.timestamp])
+  sink:append(key, value, timestamp)
+  sink.order:add(key, timestamp, row, layout.header)
+end
+
+--- CSV that was saved as .tsv has no tab. Unlike a single column, its header has commas without a
+--- space after them, or is not the field that an option names.
+---@param source sediment.input
+---@param sink sediment.sink
+---@return boolean
+local function is_tsv(source, sink)
+  local given = sink.given
+  if given.format ~= "tsv" then return false end
+  if given.named_format or given.delimiter then return true end
+  local head = source:peek(SAMPLE_BYTES)
+  if head:find "^sep=[^\t]" then return false end
+  local line, name = head:match "[^\r\n]+" or "", given.key or given.value or given.timestamp
+  if head:find "\t" or name and fields.find({ line }, name) then return true end
+  if not line:find(name and "[,;]" or "[,;]%S") then return true end
+  sink:warn "the file has no tabs, so it is read as CSV; for a single column, pass --format tsv"
+  return false
 end
 
 ---@param source sediment.input
 ---@param sink sediment.sink
 return function(source, sink)
-  local options = { delimiter = sink.given.delimiter, trim = true, max_row_bytes = sink.row_limit }
-  local reader = assert(csv.reader(source --[[@as file*]], options))
-  local rows, header = find_header(reader, sink.given)
-  if not rows[1] and sink.given.header_line and source.bytes > 0 then
-    sink.reject("there is no header at or after line %.0f", sink.given.header_line)
+  local given, tsv = sink.given, is_tsv(source, sink)
+  local reader = assert(csv.reader(source --[[@as file*]], {
+    delimiter = given.delimiter or tsv and "\t" or nil,
+    quote = given.quote ~= "none" and given.quote,
+    stray_quotes = tsv and not given.quote,
+    trim = true,
+    max_row_bytes = sink.row_limit,
+  }))
+  local rows, index, is_short = headers.find(reader, given)
+  if not rows[1] and given.header_line and source.bytes > 0 then
+    sink.reject("there is no header at or after line %.0f", given.header_line)
   end
   if not rows[1] then return end
-  enter(sink, rows[header])
-  local layout = layout_of(sink, rows[header])
-  layout.semicolons = reader.delimiter == ";"
-  if header > 1 then
+  local header = rows[index]
+  enter(sink, header)
+  if is_short then
+    table.insert(header, 1, "")
+    if not header.raw:find '^"' then
+      sink:warn "the header is one name short, so the first column is read as column1"
+    end
+  end
+  local layout = layout_of(sink, header)
+  layout.delimiter = reader.delimiter
+  warn_if_rows_are_joined(sink, layout, header)
+  if index > 1 then
     sink:warn "using this line as the header and skipping the title; see --header-line"
   end
-  if looks_like_header(rows, header + 1) then
-    sink.line = rows[header + 1].line
+  if headers.is_likely(rows, index + 1) then
+    sink.line = rows[index + 1].line
     local warning = "this row is read as data; if it is the header, pass --header-line %d"
     sink:warn(warning, sink.line)
   end
-  for i = header + 1, #rows do
+  for i = index + 1, #rows do
     append_row(sink, layout, rows[i])
   end
-  for row in read_row, reader do
+  for row in headers.read_row, reader do
     append_row(sink, layout, row)
   end
 end

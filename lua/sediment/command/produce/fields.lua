@@ -1,6 +1,7 @@
 -- What the CSV and JSON formats share: finding a field by name, and reading a timestamp.
 local check = require "sediment.check"
 local text = require "sediment.command.text"
+local time_format = require "sediment.command.time_format"
 local unicode = require "sediment.unicode"
 
 local fields = {}
@@ -50,27 +51,51 @@ local function to_ms(number, unit)
   return tonumber("0" .. digits) --[[@as number]]
 end
 
+--- Checks that a number without a unit is plausible as milliseconds.
+---@param sink sediment.sink
+---@param number string
+local function check_milliseconds(sink, number)
+  local n, is_first = tonumber(number), not sink.has_milliseconds
+  local pattern, is_likely = time_format.of_compact_date(number, is_first)
+  local unit = n >= 1e8 and n < 1e10 and "s" or n >= 1e17 and "ns" or n >= 1e14 and "us"
+  if pattern and is_likely and is_first then
+    local problem = "timestamp %s looks like a date; pass --timestamp-format %s or %s"
+    sink.reject(problem, number, pattern, "--timestamp-unit " .. (unit or "ms"))
+  elseif unit then
+    local problem = "timestamp %s does not look like milliseconds; pass --timestamp-unit %s"
+    sink.reject(problem, number, unit)
+  elseif n < 1e8 then
+    sink:warn("timestamp %s is read as milliseconds, which is a time in 1970", number)
+  elseif pattern then
+    local warning = "timestamp %s is read as milliseconds, which is %s; for a date, pass %s"
+    sink:warn(warning, number, text.time(math.floor(n)), "--timestamp-format " .. pattern)
+  end
+  sink.has_milliseconds = true
+end
+
+---@param sink sediment.sink
+---@param word string
+---@return number? ms
+---@return string? problem
+local function parse(sink, word)
+  local unit = sink.given.timestamp_unit
+  if sink.given.timestamp_format then return sink.given.timestamp_format(word) end
+  if not word:find "^%d+%.?%d*$" then
+    return text.parse_time((word:gsub("^(%d%d%d%d)/(%d%d)/", "%1-%2-")))
+  end
+  if not unit then check_milliseconds(sink, word) end
+  return to_ms(word, unit or "ms")
+end
+
 ---@param sink sediment.sink
 ---@param word string
 ---@return integer ms
 function fields.timestamp(sink, word)
-  local unit, trimmed = sink.given.timestamp_unit, #word < 100 and word:match "^%s*(.-)%s*$" or ""
-  local n = trimmed:find "^%d+%.?%d*$" and tonumber(trimmed)
-  if n and not unit and (n >= 1e8 and n < 1e10 or n >= 1e14) then
-    local likely = n < 1e10 and "s" or n < 1e17 and "us" or "ns"
-    sink.reject(
-      "timestamp %s does not look like milliseconds; pass --timestamp-unit %s",
-      trimmed,
-      likely
-    )
-  elseif n and not unit and n < 1e8 then
-    sink:warn("timestamp %s is read as milliseconds, which is a time in 1970", trimmed)
-  end
-  local ms, problem = text.parse_time((trimmed:gsub("^(%d%d%d%d)/(%d%d)/", "%1-%2-")))
-  if n then ms = to_ms(trimmed, unit or "ms") end
+  local ms, problem = parse(sink, #word < 100 and word:match "^%s*(.-)%s*$" or "")
   if not ms or ms < 0 or ms > 2 ^ 53 then
-    local advice = " is not a time since 1970; use 2026-10-30, 2026-10-30T12:00:00Z or milliseconds"
-    sink.reject("%s", problem or ("timestamp " .. check.shown(word) .. advice))
+    local advice = "; use 2026-10-30, 2026-10-30T12:00:00Z, milliseconds or --timestamp-format"
+    local fallback = "timestamp %s is not a time since 1970" .. (ms and "" or advice)
+    sink.reject("%s", problem or fallback:format(check.shown(word)))
   end
   return ms --[[@as integer]]
 end

@@ -9,20 +9,26 @@ local Sink = require "sediment.command.produce.sink"
 local Source = require "sediment.command.produce.source"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
+local time_format = require "sediment.command.time_format"
 
-local produce = { summary = "Append records from lines, CSV or JSON." }
+local produce = { summary = "Append records from lines, CSV, TSV or JSON." }
 
 produce.description = [[
-Appends a record for each line, CSV row or JSON object of FILE or stdin. Without --value, a row is
-stored as a JSON object. The output of `cat --json` is read back with its keys, values, headers and
-timestamps. At a bad row, it stops and reports the line and the number of records appended.]]
+Appends a record for each line, CSV or TSV row, or JSON object of FILE or stdin. Without --value, a
+row is stored as a JSON object. The output of `cat --json` and `kcat -J` is read back with its keys,
+values, headers and timestamps. At a bad row, it stops and reports the line and the number of
+records appended.]]
 
-local EXTENSIONS = { csv = "csv", tsv = "csv", json = "json", jsonl = "json", ndjson = "json" }
+-- By the value of --format, or the file's extension.
+local FORMATS = { csv = "csv", tsv = "tsv", json = "json", jsonl = "json", ndjson = "json" }
 local APPLIES_TO = {
-  value = "csv or json",
-  timestamp = "csv or json",
-  delimiter = "csv",
-  header_line = "csv",
+  value = "csv, tsv or json",
+  timestamp = "csv, tsv or json",
+  timestamp_format = "csv, tsv or json",
+  delimiter = "csv or tsv",
+  quote = "csv or tsv",
+  header_line = "csv or tsv",
+  changelog = "json",
   key_delimiter = "lines",
 }
 
@@ -39,18 +45,28 @@ function produce.define(command)
   arguments.topic(command)
   command:argument("file", "The input. Default: stdin."):argname("FILE"):args "?"
   arguments.any_store(command)
-  local format = "lines, csv or json. Default: by the extension of FILE, or else lines."
-  option("-f --format", "FORMAT", format):choices { "lines", "csv", "json" }
-  option("-k --key", "FIELD", "The field that holds the key. For lines: the key itself.")
+  local format = "lines, csv, tsv, json or jsonl. Default: by the extension of FILE, or else lines."
+  local formats = { "lines", "csv", "tsv", "json", "jsonl", "ndjson" }
+  option("-f --format", "FORMAT", format):choices(formats)
+  local key = "The field that holds the key. For lines: the key itself."
+  option("-k --key", "FIELD", key):count("*"):target "keys"
   option("--value", "FIELD", "The field that holds the value. A JSON null is a tombstone.")
   option("--timestamp", "FIELD", "The field that holds an ISO 8601 time or milliseconds.")
   local unit = "The unit of numeric timestamps: s, ms, us or ns."
   option("--timestamp-unit", "UNIT", unit):choices { "s", "ms", "us", "ns" }
+  local pattern = "A strftime pattern for the timestamps, such as '%d.%m.%Y %H:%M'."
+  option("--timestamp-format", "PATTERN", pattern):convert(time_format.compile)
+  local changelog = "Read the change events of debezium or maxwell. --key names the primary key's "
+    .. "columns, separated by commas."
+  option("--changelog", "TOOL", changelog):choices { "debezium", "maxwell" }
+  option("--table", "NAME", "With --changelog: only the events of this table.")
   option("-K --key-delimiter", "TEXT", "For lines: the key ends at this text."):convert(delimiter)
   option("--delimiter", "CHAR", "For CSV. Default: detect comma, semicolon or tab."):convert(
     delimiter
   )
-  option("--header-line", "N", "For CSV: the line with the field names."):convert(arguments.whole)
+  option("--quote", "CHAR", "For CSV and TSV: the character that quotes fields, or none.")
+  local header_line = "For CSV and TSV: the line with the field names."
+  option("--header-line", "N", header_line):convert(arguments.whole)
   option("-H --header", "NAME=VALUE", "Add a record header."):count("*"):convert(arguments.pair)
   command:flag("-Z --tombstones", "Append empty values as tombstones.")
   arguments.partition_number(command, "The target partition. Default: by key.")
@@ -68,7 +84,8 @@ local function pump(sink, file, advance)
     sink:poll(0)
     advance(source.bytes, source.size, text.count(sink.count, "record"))
   end)
-  require("sediment.command.produce." .. sink.given.format)(source, sink)
+  local format = sink.given.format
+  require("sediment.command.produce." .. (format == "tsv" and "csv" or format))(source, sink)
   return true
 end
 
@@ -92,6 +109,11 @@ local function run(store, given, file)
     function(advance) return pump(sink, file, advance) end
   )
   problem = select(2, check.catch(sink.finish, sink)) or problem
+  if given.table and sink.other_table and sink.count == 0 and not problem then
+    problem = ("the input has no table '%s', but has '%s'"):format(given.table, sink.other_table)
+  end
+  local disorder = sink.order:warning()
+  if disorder then text.complain("sediment produce", "warning: " .. disorder) end
   notices.expired("sediment produce", sink.config, sink.oldest)
   local summary = ("%s appended to %s"):format(text.count(sink.count, "record"), given.topic)
   if not problem then return summary end
@@ -110,6 +132,18 @@ local function check_usage(given)
   if given.delimiter and not given.delimiter:find '^[^"\r\n]$' then
     return "--delimiter must be one byte other than a quote or a line break"
   end
+  local quote = given.quote ~= "none" and given.quote
+  if quote and (not quote:find "^%p$" or quote == given.delimiter) then
+    return "--quote must be none, or one punctuation character other than the delimiter"
+  end
+  if given.timestamp_format and given.timestamp_unit then
+    return "pass either --timestamp-format or --timestamp-unit"
+  end
+  if given.timestamp_format and not given.timestamp then
+    return "--timestamp-format requires --timestamp"
+  end
+  if given.changelog and not given.key then return "--changelog requires --key" end
+  if given.table and not given.changelog then return "--table requires --changelog" end
   for name, formats in pairs(APPLIES_TO) do
     if given[name] and not formats:find(given.format) then
       return ("--%s requires --format %s"):format(name:gsub("_", "-"), formats)
@@ -120,8 +154,12 @@ end
 ---@param given table
 function produce.execute(given)
   if given.file == "-" then given.file = nil end
-  local format = given.format or EXTENSIONS[(given.file or ""):lower():match "%.(%a+)$"]
-  given.format, given.default_format = format or "lines", not format
+  local extension = given.changelog and "json" or (given.file or ""):lower():match "%.(%a+)$"
+  local format = FORMATS[given.format or extension] or given.format
+  given.named_format, given.default_format = given.format, not format
+  given.format = format or "lines"
+  given.key = given.changelog and given.keys[2] and table.concat(given.keys, ",")
+    or given.keys[#given.keys]
   local wrong = check_usage(given)
   if wrong then return nil, wrong, "usage" end
   ---@type file*?, string?

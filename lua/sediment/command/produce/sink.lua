@@ -1,5 +1,6 @@
 -- Appends the records of `produce` and counts them. On a cluster they are sent asynchronously.
 local call = require "sediment.admin.call"
+local Order = require "sediment.command.produce.order"
 local text = require "sediment.command.text"
 
 ---@class sediment.sink
@@ -12,6 +13,9 @@ local text = require "sediment.command.text"
 ---@field line? integer of the row that is being processed
 ---@field count integer acknowledged records
 ---@field oldest? integer timestamp
+---@field order sediment.row_order
+---@field has_milliseconds? boolean a timestamp was read as such
+---@field other_table? string one whose change events were skipped
 ---@field failure? table the first failed asynchronous append
 ---@field warned table<string, true>
 ---@field options table of the next append
@@ -38,6 +42,7 @@ function Sink.new(store, topic, given)
     row_limit = math.min(2 ^ 29, math.max(2 ^ 24, 6 * config["max.message.bytes"])),
     count = 0,
     in_flight = 0,
+    order = Order.new(),
     warned = {},
     options = { partition = given.partition },
   }, Sink)

@@ -9,6 +9,7 @@ local unicode = require "sediment.unicode"
 ---@field size? integer of a regular file
 ---@field on_read fun() called before each read, also while the input is idle
 ---@field held string bytes that cannot be decoded yet
+---@field peeked? string what the next read returns
 ---@field started? boolean
 ---@field partial_mark string the start of a line that may turn out to be a byte order mark
 ---@field in_line? boolean the text so far ends in the middle of a line
@@ -102,7 +103,8 @@ end
 ---@param size integer
 ---@return string?
 function Source:read(size)
-  local parts, deadline = {}, nil
+  local parts, deadline = { self.peeked }, nil
+  if self.peeked then size, self.peeked = 0, nil end
   while not self.ended and size > 0 and not (deadline and core.monotonic_ms() >= deadline) do
     local part = poll(self)
     if part ~= "" then
@@ -111,6 +113,14 @@ function Source:read(size)
     end
   end
   return parts[2] and table.concat(parts) or parts[1]
+end
+
+--- Returns what `read` would, and leaves it to the next read.
+---@param size integer
+---@return string
+function Source:peek(size)
+  self.peeked = self:read(size)
+  return self.peeked or ""
 end
 
 return Source

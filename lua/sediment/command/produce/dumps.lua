@@ -1,0 +1,144 @@
+-- Recognizes and reads the records that `cat --json`, `dump --json` and `kcat -J` print.
+local fields = require "sediment.command.produce.fields"
+local json_members = require "sediment.command.produce.json_members"
+
+local dumps = {}
+
+local bytes_of, by_name, split = json_members.bytes, json_members.by_name, json_members.split
+
+---@param names string
+---@return table<string, true>
+local function set_of(names)
+  local set = {}
+  for name in names:gmatch "%S+" do
+    set[name] = true
+  end
+  return set
+end
+
+local COMMON = "topic partition offset key headers "
+local CAT = set_of(COMMON .. "timestamp key_base64 value value_base64")
+local KCAT = set_of(
+  COMMON .. "tstype ts broker payload key_schema_id value_schema_id key_error payload_error"
+)
+
+local SEXTETS = { [("="):byte()] = 0 }
+local DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
+for i, digit in DIGITS:gmatch "()(.)" do
+  SEXTETS[digit:byte()] = i - 1
+end
+
+---@param digits string four of them
+---@return string
+local function from_base64(digits)
+  local a, b, c, d = digits:byte(1, 4)
+  local n = ((SEXTETS[a] * 64 + SEXTETS[b]) * 64 + SEXTETS[c]) * 64 + SEXTETS[d]
+  return string.char(math.floor(n / 65536), math.floor(n / 256) % 256, n % 256)
+end
+
+---@param sink sediment.sink
+---@param members table<string, string>
+---@param name string
+---@return string?
+local function member(sink, members, name)
+  local encoded = bytes_of(sink, members[name .. "_base64"])
+  if not encoded then return bytes_of(sink, members[name]) end
+  local padding = #encoded % 4 == 0 and encoded:match "^[%w+/]*(=?=?)$"
+  if not padding then sink.reject("%s_base64 is not valid base64", name) end
+  return encoded:gsub("....", from_base64):sub(1, -1 - #padding)
+end
+
+---@param sink sediment.sink
+---@param raw? string a list of { name, value } objects, or one object
+---@return table[]?
+local function headers_of(sink, raw)
+  if not raw or raw == "null" then return nil end
+  if not raw:find "^[[{]" then sink.reject "headers must be a list or an object" end
+  local headers, names, values = {}, split(raw)
+  for i, value in ipairs(values) do
+    local pair = names[i] and { value = value } or by_name(split(value))
+    local name = names[i] or member(sink, pair, "name") or member(sink, pair, "key")
+    headers[i] = { name or sink.reject("header %d has no name", i), (member(sink, pair, "value")) }
+  end
+  return headers
+end
+
+--- kcat alternates names and values in one list, or maps each name to a list of values.
+---@param sink sediment.sink
+---@param raw? string
+---@return table[]?
+local function kcat_headers_of(sink, raw)
+  if not raw or not raw:find "^[[{]" then return headers_of(sink, raw) end
+  local headers, names, values = {}, split(raw)
+  for i, name in ipairs(names) do
+    for _, value in ipairs(values[i]:find "^%[" and select(2, split(values[i])) or { values[i] }) do
+      headers[#headers + 1] = { name, (bytes_of(sink, value)) }
+    end
+  end
+  for i = 1, names[1] and 0 or #values, 2 do
+    if not (values[i]:find '^"' and values[i + 1]) then
+      sink.reject "headers must alternate between names and values"
+    end
+    headers[#headers + 1] = { bytes_of(sink, values[i]), (bytes_of(sink, values[i + 1])) }
+  end
+  return headers
+end
+
+---@param members table<string, string>
+---@param known table<string, true>
+---@return boolean
+local function has_only(members, known)
+  for name in pairs(members) do
+    if not known[name] then return false end
+  end
+  return true
+end
+
+--- The command that prints such objects, if any.
+---@param members table<string, string>
+---@return "cat --json"|"kcat -J"|nil
+function dumps.origin(members)
+  local has_key = members.key or members.key_base64
+  if has_key and (members.value or members.value_base64) and has_only(members, CAT) then
+    return "cat --json"
+  end
+  local has_position = members.tstype or members.partition and members.offset
+  if has_key and members.payload and has_position and has_only(members, KCAT) then
+    return "kcat -J"
+  end
+end
+
+--- The value of the record that an object describes.
+---@param sink sediment.sink
+---@param members table<string, string>
+---@return string?
+function dumps.value(sink, members)
+  local failure = bytes_of(sink, members.key_error or members.payload_error)
+  if failure then sink.reject("kcat could not decode this record: %s", failure) end
+  return member(sink, members, members.payload and "payload" or "value")
+end
+
+---@param sink sediment.sink
+---@param members table<string, string>
+---@param origin string that of the first object
+function dumps.append(sink, members, origin)
+  if dumps.origin(members) ~= origin then
+    sink.reject("unlike the first object, this is not a record in the form of `%s`", origin)
+  end
+  if members.key_schema_id or members.value_schema_id then
+    sink:warn "kcat has decoded Avro; the records are stored as JSON"
+  end
+  local is_kcat = origin == "kcat -J"
+  local time = bytes_of(sink, members.timestamp or members.ts)
+  -- It comes from a log, where any number is in milliseconds and the order decides.
+  local from_log = is_kcat or members.offset
+  local is_plain = from_log and not sink.given.timestamp_unit
+  local exact = time and is_plain and #time < 16 and time:find "^%-?%d+$" and tonumber(time)
+  local key = member(sink, members, "key")
+  local timestamp = exact or time and fields.timestamp(sink, time)
+  local headers = (is_kcat and kcat_headers_of or headers_of)(sink, members.headers)
+  sink:append(key, dumps.value(sink, members), timestamp, headers)
+  if timestamp and not from_log then sink.order:add(key, timestamp) end
+end
+
+return dumps

@@ -1,0 +1,143 @@
+-- Finds the header of a CSV or TSV file, below any title.
+local fields = require "sediment.command.produce.fields"
+
+local header = {}
+
+local LOOKAHEAD = 12
+
+--- Skips empty rows. An error becomes a row, so that the rows before it are appended first.
+---@param reader sediment.csv_reader
+---@return table?
+function header.read_row(reader)
+  while true do
+    local row, problem = reader:read()
+    if problem then return { line = reader.line, filled = 0, problem = problem:match ": (.*)" } end
+    if not row then return nil end
+    local filled = 0
+    for _, field in ipairs(row) do
+      filled = filled + (field ~= "" and 1 or 0)
+    end
+    rawset(row, "line", reader.line)
+    rawset(row, "filled", filled)
+    rawset(row, "raw", reader.raw)
+    if filled > 0 then return row end
+  end
+end
+
+---@param row table
+---@param given table
+---@return boolean
+local function names_all_fields(row, given)
+  local any = false
+  for _, role in ipairs(fields.ROLES) do
+    if given[role] and not fields.find(row, given[role]) then return false end
+    any = any or given[role] ~= nil
+  end
+  return any
+end
+
+---@param field? string
+---@return boolean
+local function is_numeric(field) return (field or ""):find "^[-+]?%.?%d" ~= nil end
+
+--- Whether a row has no numbers or dates, but has words in a column that has only those below.
+---@param rows table[]
+---@param index integer
+---@return boolean
+function header.is_likely(rows, index)
+  local found = false
+  for column, name in ipairs(rows[index + 2] and rows[index] or {}) do
+    if is_numeric(name) then return false end
+    local numeric = name ~= ""
+    for i = index + 1, #rows do
+      numeric = numeric and is_numeric(rows[i][column])
+    end
+    found = found or numeric
+  end
+  return found
+end
+
+--- Whether a row names all columns but the first, as pandas and R's write.csv do.
+---@param rows table[]
+---@param index integer
+---@return boolean
+local function has_unnamed_column(rows, index)
+  local row, below = rows[index], rows[index + 1]
+  local is_shaped = row[1] == "" and row.filled == #row - 1 and below and #below == #row
+  return is_shaped and below.line == row.line + 1 and not header.is_likely(rows, index + 1)
+end
+
+--- Whether a row omits even the delimiter of the first column, as R's write.table does. Unquoted
+--- commas in the data look the same, so this takes R's quotes or tabs as evidence.
+---@param rows table[]
+---@param index integer
+---@param delimiter string
+---@return boolean
+local function omits_first_column(rows, index, delimiter)
+  local row, below = rows[index], rows[index + 1]
+  if not below or row.problem or row[1] == "" or row.filled < #row then return false end
+  local is_quoted, is_numbered = row.raw:find '^"', true
+  for i = index + 1, #rows do
+    if #rows[i] ~= #row + 1 or rows[i][1] == "" then return false end
+    is_quoted = is_quoted and rows[i].raw:find '^"'
+    is_numbered = is_numbered and rows[i][1] == tostring(i - index)
+  end
+  if below[#below] == "" and not below.raw:find '""%s*$' then return false end
+  -- A single name could also be a title.
+  if #row == 1 and not (is_numbered or is_quoted and is_numeric(below.raw:match '".([^"]*)$')) then
+    return false
+  end
+  return is_quoted ~= nil or delimiter == "\t"
+end
+
+--- Without field names, a title is a row with one field, or a short row above a blank line.
+---@param rows table[]
+---@param delimiter string
+---@return integer
+local function guess(rows, delimiter)
+  local width, wide = 0, 0
+  for _, row in ipairs(rows) do
+    width, wide = math.max(width, row.filled), wide + (row.filled > 1 and 1 or 0)
+  end
+  for i, row in ipairs(wide > 1 and rows or {}) do
+    local apart = rows[i + 1] and rows[i + 1].line > row.line + 1 and row.filled < width - 1
+    if row.filled > 1 and not apart then return i end
+    if has_unnamed_column(rows, i) or omits_first_column(rows, i, delimiter) then return i end
+  end
+  return 1
+end
+
+---@param reader sediment.csv_reader
+---@param given table
+---@return table[] rows
+---@return integer index
+local function search(reader, given)
+  local rows = {}
+  while #rows < LOOKAHEAD do
+    local row = header.read_row(reader)
+    if not row then break end
+    if row.problem or row.line >= (given.header_line or 0) then
+      rows[#rows + 1] = row
+      if given.header_line or names_all_fields(row, given) then return rows, #rows end
+      if row.problem then break end
+    end
+  end
+  return rows, guess(rows, reader.delimiter)
+end
+
+---@param reader sediment.csv_reader
+---@param given table
+---@return table[] rows those that were read
+---@return integer index of the header
+---@return boolean? is_short whether the header omits the first column
+function header.find(reader, given)
+  local rows, index = search(reader, given)
+  if not rows[1] or rows[index].problem then return rows, index end
+  -- A pipe may pause, so a second row is awaited only if the first is too wide.
+  rows[index + 1] = rows[index + 1] or header.read_row(reader)
+  if not omits_first_column(rows, index, reader.delimiter) then return rows, index end
+  rows[index + 2] = rows[index + 2] or header.read_row(reader)
+  return rows, index, omits_first_column(rows, index, reader.delimiter)
+end
+
+return header

@@ -1,0 +1,88 @@
+-- Notices keys whose last row is not their newest, since the last row's value wins.
+--
+-- Memory is bounded. It follows the input's first keys to the end, which finds rows that are
+-- sorted by time, and the other keys while they are recent, which finds rows grouped by key.
+local check = require "sediment.check"
+local text = require "sediment.command.text"
+
+---@class sediment.row_order
+---@field private first table<string, number|string> the newest time by key
+---@field private recent table<string, number|string>
+---@field private bytes integer of the keys in the map that is being filled
+---@field private is_full boolean whether that is `recent`
+---@field private stale table<string, true> keys whose last row is not their newest
+---@field private example? string such a key that is no longer followed
+---@field private column? integer|false the field that stands in for a missing --timestamp
+---@field private name? string of that field
+---@field private rises? boolean a key's time has increased
+local Order = {}
+Order.__index = Order
+
+local MAX_BYTES, ENTRY_BYTES = 1024 * 1024, 64
+local DATE = '^"?(%d%d%d%d%-%d%d%-%d%d[^"]*)'
+
+---@return sediment.row_order
+function Order.new()
+  return setmetatable({ first = {}, recent = {}, stale = {}, bytes = 0, is_full = false }, Order)
+end
+
+---@private
+---@param values string[]
+---@param names string[]
+---@return string? date in ISO 8601, from the first field that had one in the first row
+function Order:date_of(values, names)
+  if self.column == nil then
+    self.column = false
+    for i = #values, 1, -1 do
+      if values[i]:find(DATE) then self.column, self.name = i, names[i] end
+    end
+  end
+  local column = self.column
+  return column and names[column] == self.name and values[column]:match(DATE) or nil
+end
+
+---@private
+---@param key string
+function Order:make_room(key)
+  self.bytes = self.bytes + #key + ENTRY_BYTES
+  if self.bytes <= MAX_BYTES then return end
+  for stale in pairs(self.stale) do
+    if self.recent[stale] then self.example, self.stale[stale] = stale, nil end
+  end
+  self.recent, self.bytes, self.is_full = {}, #key + ENTRY_BYTES, true
+end
+
+---@param key? string
+---@param timestamp? number
+---@param values? string[] the row's fields; required without a timestamp
+---@param names? string[]
+function Order:add(key, timestamp, values, names)
+  local time = key and (timestamp or self:date_of(values or {}, names or {}))
+  if not key or not time then return end
+  local newest = self.first[key] or self.recent[key]
+  if not newest then self:make_room(key) end
+  if newest and time < newest then
+    self.stale[key] = true
+    return
+  end
+  self.rises, self.stale[key] = self.rises or newest and time > newest, nil
+  local times = self.is_full and not self.first[key] and self.recent or self.first
+  times[key] = time
+end
+
+---@return string?
+function Order:warning()
+  local key = self.example
+  for stale in pairs(self.stale) do
+    if not key or stale < key then key = stale end
+  end
+  -- A date that nobody named may be any attribute, so it counts only if it never increases.
+  if not key or self.column and self.rises then return nil end
+  local by = self.column and (" by the field '%s'"):format(text.escaped(self.name)) or ""
+  return ("rows of the key %s run from newest to oldest%s, so an older value wins; "):format(
+    check.shown(key),
+    by
+  ) .. "sort the rows oldest first and load them again"
+end
+
+return Order

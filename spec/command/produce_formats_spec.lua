@@ -1,0 +1,251 @@
+local commands = require "commands"
+local scripts = require "scripts"
+local support = require "support"
+local time_format = require "sediment.command.time_format"
+
+describe("sediment produce", function()
+  local directory, store, topic
+
+  before_each(function()
+    directory, store = commands.begin()
+    topic = store:topic("t", { retention_ms = -1 })
+  end)
+  after_each(support.cleanup)
+
+  -- Returns the new records as words, stderr and the exit status.
+  local function produce(name, input, ...)
+    local from = topic:latest()
+    commands.write(input, name)
+    local _, stderr, status =
+      scripts.sediment(directory, "produce", "t", name, "--store", "store", "-q", ...)
+    return support.words(topic:records { from = from }), stderr, status
+  end
+
+  local function loads(expected, ...) assert.same({ expected, "", 0 }, { produce(...) }) end
+
+  local function reports(status, expected, ...)
+    local words, stderr, actual = produce(...)
+    assert.matches(expected, stderr, 1, true)
+    assert.equal(status, actual)
+    return words
+  end
+
+  local function last() return table.remove(support.contents(topic)) end
+
+  describe("with TSV", function()
+    it("splits at tabs only", function()
+      local input = "id\tName (a, b, c)\n1\tx, y, z\n"
+      loads('nil={"id":"1","Name (a, b, c)":"x, y, z"}', "a.tsv", input)
+      loads('nil={"a,b":"1,2"}', "a.txt", "a,b\n1,2\n", "-f", "tsv")
+      assert.equal('nil={"a, b":"1, 2"}', reports(0, "one field", "a.tsv", "a, b\n1, 2\n"))
+      assert.equal('nil={"a":"1","b":"2"}', reports(0, "read as CSV", "a.tsv", "a,b\n1,2\n"))
+    end)
+
+    it("unquotes a field only if the closing quote ends it", function()
+      local input = 'k\tv\n1\t"a" b\n2\t"c\n3\t"d\t""e"""\n4\t\\t\\N\n5\t"f\ng"\n6\t"h\n'
+      loads('1="a" b 2="c 3=d\t"e" 4=\\t\\N 5=f\ng 6="h', "a.tsv", input, "-kk", "--value=v")
+      reports(1, "text after its closing quote", "a.tsv", input, '--quote="')
+      loads("1=a\tb", "a.tsv", "k\tv\n1\t'a\tb'\n", "-kk", "--value=v", "--quote='")
+    end)
+
+    it("warns about a quoted field that spans rows", function()
+      local input = 'k\tv\n1\t"a\n2\tb\n3\tc"\n'
+      reports(0, "line 2: a quoted field spans 3 lines", "a.tsv", input)
+      reports(0, "--quote none", "a.csv", (input:gsub("\t", ",")))
+      loads('1="a 2=b 3=c"', "a.tsv", input, "-kk", "--value=v", "--quote=none")
+      reports(1, "--quote none", "a.tsv", 'a\tb\tc\n1\t"x\ty"\n')
+      reports(2, "--quote must be", "a.tsv", input, "--quote=no")
+    end)
+  end)
+
+  it("reads an unnamed first column", function()
+    for _, input in ipairs {
+      ",v\na,1\nb,2\n",
+      '"","v"\n"a",1\n"b",2\n',
+      '"v"\n"a",1\n"b",2\n',
+      '"v"\t"w"\n"a"\t1\t""\n"b"\t2\t"x"\n',
+    } do
+      loads("a=1 b=2", "a.csv", input, "-kcolumn1", "--value=v")
+      loads("nil=1 nil=2", "a.csv", input, "--value=v")
+      assert.matches('^nil={"column1":"a","v":"1"', (produce("a.csv", input)))
+    end
+    reports(0, "one name short", "a.tsv", "v\tw\na\t1\t2\nb\t3\t4\n")
+    reports(1, "this row has 3", "a.csv", "id,price\n1,2,50\n2,3,10\n")
+    reports(1, "this row has 3", "a.tsv", "a\tb\n1\t2\t3\n4\t5\n", "-ka")
+    reports(0, "line 2: using this line as the header", "a.csv", ",Title\nid,v\na,1\nb,2\n")
+  end)
+
+  it("reads a dump of kcat -J", function()
+    local head = '{"topic":"x","partition":0,"offset":7,"tstype":"create","ts":5,"broker":1,'
+    loads("k=\255\0", "a", head .. '"key":"k","payload":"\255\\u0000"}', "-f", "jsonl")
+    for _, headers in ipairs { '["a","1","a",null]', '{"a":["1",null]}' } do
+      loads("k-", "a.json", head .. '"headers":' .. headers .. ',"key":"k","payload":null}')
+      assert.same({ 5, { { "a", "1" }, { "a" } } }, { last().timestamp, last().headers })
+    end
+    reports(1, "decode this record: x", "a.json",
+      head .. '"key":"","payload":null,"payload_error":"x"}')
+    reports(0, "stored whole", "a.json", head .. '"key":"k","payload":"v","more":1}')
+    loads('nil={"key":1,"payload":2}', "a.json", '{"key":1,"payload":2}')
+  end)
+
+  it("never takes a compact date for milliseconds unnoticed", function()
+    for time, pattern in pairs {
+      ["20240305"] = "%Y%m%d",
+      ["2024030500"] = "%Y%m%d%H",
+      ["202403050000"] = "%Y%m%d%H%M",
+      ["20240305000000"] = "%Y%m%d%H%M%S",
+      ["20240305000000000"] = "%Y%m%d%H%M%S%f",
+    } do
+      reports(1, "--timestamp-format " .. pattern .. " or", "a.csv", "t\n" .. time, "--timestamp=t")
+      loads("nil=" .. time, "a.csv", "t\n" .. time, "--timestamp=t", "--value=t",
+        "--timestamp-format=" .. pattern)
+      assert.equal(1709596800000, last().timestamp)
+    end
+    reports(0, "which is 1977-", "a.csv", "t\n240305120000", "--timestamp=t")
+    reports(0, "line 3: timestamp", "a.csv", "t\n202399999999\n202403050000", "--timestamp=t")
+    produce("a.csv", "t\n202403050000", "--timestamp=t", "--timestamp-unit=ms")
+    assert.equal(202403050000, last().timestamp)
+    reports(1, "does not match", "a.csv", "t\n1", "--timestamp=t", "--timestamp-format=%F")
+  end)
+
+  it("warns if a key's last row is not its newest", function()
+    local down, up = "k,t\na,2025-01-02\na,2025-01-01\n", "a,2025-01-03\n"
+    reports(0, "newest to oldest", "a.csv", down, "-kk", "--timestamp=t")
+    reports(0, "by the field 't'", "a.csv", down, "-kk")
+    reports(0, "by the field 't'", "a.json",
+      '{"k":1,"t":"2025-01-02"}{"k":1,"t":"2025-01-01"}', "-kk")
+    for _, input in ipairs { down .. up, "k,t\na,2025-01-02\nb,2025-01-01\n" } do
+      assert.equal("", (select(2, produce("a.csv", input, "-kk", "--timestamp=t"))))
+    end
+    assert.equal("", (select(2, produce("a.csv", down, "--timestamp=t"))))
+  end)
+
+  describe("--changelog", function()
+    before_each(function() assert(topic:alter { cleanup_policy = "compact" }) end)
+
+    local function debezium(op, before, after, name)
+      return ('{"before":%s,"after":%s,"source":{"db":"d","table":"%s","ts_ms":7},'
+        .. '"op":"%s","ts_ms":9}\n'):format(before or "null", after or "null", name or "a", op)
+    end
+
+    it("applies Debezium's events, however they are wrapped", function()
+      local events = {
+        debezium("r", nil, '{"id":9007199254740993,"v":1.10}'),
+        debezium("c", nil, '{"id":"b","v":2}'),
+        debezium("u", '{"id":"b"}', '{"id":"c","v":3}'),
+        debezium("d", '{"id":"c","v":null}'),
+        "null\n",
+        '{"op":"m","message":{}}', '{"ts_ms":1}',
+        '{"status":"END","id":"5"}', '{"source":{},"ddl":""}',
+      }
+      for _, wrap in ipairs {
+        function(event) return event end,
+        function(event) return '{"schema":{},"payload":' .. event .. "}" end,
+        function(event)
+          local quoted = event:gsub("\n", ""):gsub('"', '\\"')
+          return '{"partition":0,"offset":1,"key":null,"payload":"' .. quoted .. '"}'
+        end,
+      } do
+        local input = {}
+        for i, event in ipairs(events) do input[i] = wrap(event) end
+        loads('9007199254740993={"id":9007199254740993,"v":1.10} '
+          .. 'b={"id":"b","v":2} b- c={"id":"c","v":3} c-',
+          "a", table.concat(input), "--changelog=debezium", "-kid")
+        assert.equal(7, last().timestamp)
+      end
+    end)
+
+    it("applies Maxwell's events, with a composite key", function()
+      local input = ([[
+        {"type":"table-create",@,"ts":1700000000000,"def":{}} {"type":"bootstrap-start",@,"data":{}}
+        {"type":"bootstrap-insert",@,"ts":1,"data":{"a":1,"b":"x","v":1}}
+        {"type":"update",@,"ts":2,"data":{"a":1,"b":"x","v":2},"old":{"v":1}}
+        {"type":"update",@,"ts":3,"data":{"a":1,"b":"y","v":2},"old":{"b":"x"}}
+        {"type":"delete",@,"ts":1700000000,"data":{"b":"\u0079","a":1,"v":2}}
+      ]]):gsub("@", '"database":"d","table":"a"')
+      local expected = ("X=1 X=2 X- Y=2 Y-")
+        :gsub("%u", { X = '{"a":1,"b":"x"}', Y = '{"a":1,"b":"y"}' })
+      loads(expected, "a", input, "--changelog=maxwell", "-ka,b", "--value=v")
+      loads(expected, "a", input, "--changelog=maxwell", "-ka", "-kb", "--value=v")
+      assert.equal(1700000000000, last().timestamp)
+    end)
+
+    it("deletes every key at a truncation", function()
+      assert(topic:append("earlier", "v"))
+      local input = debezium("c", nil, '{"id":1}') .. debezium "t" .. debezium("c", nil, '{"id":2}')
+      reports(0, "line 2: a truncation deleted 2 keys", "a", input, "--changelog=debezium", "-kid")
+      assert.equal('2\t{"id":2}\n', (scripts.sediment(directory, "dump", "t", "--store", "store")))
+    end)
+
+    it("keeps tables apart", function()
+      local input = debezium("c", nil, '{"id":1}') .. debezium("d", '{"id":1}', nil, "b")
+      reports(1, "line 2: the input has the tables d.a and d.b",
+        "a", input, "--changelog=debezium", "-kid")
+      loads('1={"id":1}', "a", input, "--changelog=debezium", "-kid", "--table=d.a")
+      reports(1, "no table 'c'", "a", input, "--changelog=debezium", "-kid", "--table=c")
+    end)
+
+    it("reports what it cannot apply", function()
+      for input, problem in pairs {
+        [debezium "d"] = "lacks the deleted row",
+        [debezium("d", '{"id":null}')] = "the key column 'id' is null",
+        [debezium("c", nil, '{"x":1}')] = "there is no field 'id'",
+        [debezium "x"] = 'the operation "x" is not supported',
+        ['{"type":"insert","data":{"id":1}}'] = "not a Debezium change event",
+      } do
+        assert.equal("", reports(1, problem, "a", input, "--changelog=debezium", "-kid"))
+      end
+      local toasted = debezium("u", nil, '{"id":1,"v":"__debezium_unavailable_value"}')
+      reports(0, "REPLICA IDENTITY FULL", "a", toasted, "--changelog=debezium", "-kid")
+      reports(2, "requires --key", "a", "", "--changelog=maxwell")
+    end)
+  end)
+end)
+
+describe("the order of rows", function()
+  local Order = require "sediment.command.produce.order"
+
+  it("is checked among more keys than it can remember", function()
+    for _, key in ipairs { "1", "50000" } do
+      local order = Order.new()
+      for i = 1, 100000 do
+        order:add(tostring(i), 2)
+        if i == (key == "1" and 100000 or 50000) then order:add(key, 1) end
+      end
+      assert.matches("key ." .. key .. ". run", order:warning())
+    end
+  end)
+end)
+
+describe("a time format", function()
+  it("reads what strftime writes", function()
+    math.randomseed(1)
+    for _, pattern in ipairs {
+      "%Y%m%d%H%M%S", "%d/%b/%Y:%T %z", "%A, %e %B %y %I:%M:%S %p", "%Y-%j %R:%S %%", "%D %r %Z",
+    } do
+      local parse = assert(time_format.compile(pattern))
+      for _ = 1, 200 do
+        local seconds = math.random(0, 2 ^ 31 - 1)
+        assert.equal(seconds * 1000, parse(os.date("!" .. pattern, seconds)))
+      end
+    end
+  end)
+
+  it("reads fractions, zones and numbers without padding", function()
+    assert.equal(1709596800120, time_format.compile "%s.%f" "1709596800.12")
+    assert.equal(1709596800999,
+      time_format.compile "%-d.%-m.%Y %H:%M:%S,%f%:z" "5.3.2024 1:30:00,9999+01:30")
+  end)
+
+  it("rejects impossible times and incomplete patterns", function()
+    for word, pattern in pairs {
+      ["30.02.2024"] = "%d.%m.%Y", ["5.3.24"] = "%d.%m.%Y", ["2024035"] = "%Y%m%d",
+      ["2023 366"] = "%Y %j", ["2024 CET"] = "%Y %Z", ["2024 13 PM"] = "%Y %I %p", ["2024x"] = "%Y",
+    } do
+      assert.is_nil((time_format.compile(pattern)(word)), word)
+    end
+    for _, pattern in ipairs { "%d.%m", "%F %I:%M", "%Y-%M-%d", "%F %H:%m", "%Y %Q", "%Y%" } do
+      assert.is_nil((time_format.compile(pattern)), pattern)
+    end
+  end)
+end)
