@@ -176,6 +176,7 @@ function store:verify(options) end
 ---@field cache_bytes? integer limits a shared table's cache of decoded values; default 1 MiB
 ---@field format? "json" decode values with lua-cjson, and encode them in `put`
 ---@field at? { time: integer } open the state as of that timestamp
+---@field prefix? string hold only the keys that start with this
 ---@field follow? boolean in nginx, update the table in the background
 
 ---@class sediment.put_options: sediment.append_options

@@ -56,6 +56,27 @@ describe("the command's input", function()
     assert.matches("looks like seconds", (select(2, cat "0")))
   end)
 
+  it("draws the same warning from every option", function()
+    assert(apply "return { t = {} }")
+    commands.write(commands.COUNT)
+    for _, words in ipairs { { "cat", "t", "--from" }, { "cat", "t", "--to" },
+      { "dump", "t", "--at" }, { "run", "s.lua", "--from" }, { "groups", "g", "-tt", "--seek" } } do
+      local function stderr(time)
+        local line = { directory, words[1], "--store", "store", words[2], words[3], words[4] }
+        line[#line + 1] = time
+        return (select(2, scripts.sediment((table.unpack or unpack)(line))))
+      end
+      assert.matches("warning: " .. words[#words] .. " @1700000000 is in milliseconds and means",
+        stderr "@1700000000", 1, true)
+      assert.matches("write @%d+000 %(milliseconds%)", stderr(tostring(os.time())))
+      assert.matches("write a date as", stderr "@202403050000")
+      assert.not_matches("warning", stderr "1970-01-05")
+    end
+    local _, stderr =
+      scripts.sediment(directory, "explain", "t", "--store=store", "--set=retention.ms=604800")
+    assert.matches('"604800s"', stderr)
+  end)
+
   it("has pasted characters named", function()
     assert.matches(":2: .*no%-break space", (apply "return {\n\194\160 t = {} }"))
     assert.matches("typographic quotes", (apply "return { t = { retention_ms = “7 days” } }"))

@@ -29,69 +29,132 @@ end
 
 ---@param context sediment.explain_context
 ---@param p integer
----@return table[] records with the fields of a segment
----@return integer bytes
-local function find(context, p)
-  local records, bytes, wanted = {}, 0, context.key or ""
-  local range = { partition = p, isolation = "uncommitted", on_corrupt = "skip" }
-  for offset, key, value, timestamp in context.topic:records(range) do
-    if key == wanted then
-      local size = #wanted + #(value or "")
-      bytes = bytes + size
-      records[#records + 1] = {
-        base_offset = offset,
-        next_offset = offset + 1,
-        records = 1,
-        size = size,
-        max_timestamp = timestamp,
-        tombstone = not value,
-      }
-    end
+---@param isolation? "uncommitted"
+---@param from? integer
+---@param to? integer
+---@return fun(): integer?, string?, integer? # iterator over offset, value and timestamp
+local function records_of_key(context, p, isolation, from, to)
+  if from then from = math.max(from, must(context.topic:earliest(p))) end
+  if from and to and from >= to then return function() end end
+  local range = { partition = p, isolation = isolation, on_corrupt = "skip", from = from, to = to }
+  local next_record, state = context.topic:records(range)
+  local wanted = context.key
+  return function()
+    repeat
+      local offset, key, value, timestamp = next_record(state)
+      if key == wanted then return offset, value, timestamp end
+    until not offset
   end
-  return records, bytes
 end
 
---- Finds each record's segment and, from the committed ones, the record that supersedes it.
+--- A key can have millions of records, so they are counted here and read again later.
 ---@param context sediment.explain_context
 ---@param p integer
----@param records table[]
+---@return table summary
+local function summarize(context, p)
+  local all = { count = 0, bytes = 0 }
+  for offset, value, timestamp in records_of_key(context, p, "uncommitted") do
+    all.count, all.bytes = all.count + 1, all.bytes + #context.key + #(value or "")
+    all.first, all.last = all.first or offset, offset
+    all.timestamp, all.tombstone = timestamp, not value
+  end
+  return all
+end
+
+--- Iterates over the offsets of the key's versions, which are its records that were not aborted.
+---@param context sediment.explain_context
+---@param p integer
+---@param all table
+---@param first_open number
+---@return fun(): integer?
+local function versions_of(context, p, all, first_open)
+  local stable = math.min(first_open, all.last + 1)
+  local committed, open = records_of_key(context, p, nil, all.first, stable), nil
+  return function()
+    local offset = not open and committed()
+    if offset then return offset end
+    open = open or records_of_key(context, p, "uncommitted", stable, all.last + 1)
+    return (open())
+  end
+end
+
+--- Returns a function from rising offsets to the index of their segment.
+---@param segments table[]
+---@return fun(offset: integer): integer
+local function segment_finder(segments)
+  local i = 1
+  return function(offset)
+    while segments[i + 1] and segments[i + 1].base_offset <= offset do
+      i = i + 1
+    end
+    return i
+  end
+end
+
+--- Returns a function that gives each record, in order, its segment and the segment of the version
+--- that supersedes it.
+---@param context sediment.explain_context
+---@param p integer
+---@param all table
 ---@param forecast table
-local function link(context, p, records, forecast)
-  local committed, newer, i = {}, {}, #forecast.segments
-  local range = {
-    partition = p,
-    on_corrupt = "skip",
-    from = math.max(records[1].base_offset, forecast.log_start),
-  }
-  for offset, key in context.topic:records(range) do
-    if key == context.key then committed[offset] = true end
+---@return fun(record: table)
+local function linker(context, p, all, forecast)
+  local segments, counts, latest = forecast.segments, {}, nil
+  local find = segment_finder(segments)
+  for offset in versions_of(context, p, all, forecast.first_open) do
+    local i = find(offset)
+    counts[i], latest = (counts[i] or 0) + 1, offset
   end
-  for r = #records, 1, -1 do
-    local record = records[r]
-    while i > 1 and forecast.segments[i].base_offset > record.base_offset do
-      i = i - 1
+  local up_to = { [0] = 0 } -- the number of versions up to the end of each segment
+  for i = 1, #segments do
+    up_to[i] = up_to[i - 1] + (counts[i] or 0)
+  end
+  local next_version = up_to[#segments] ~= all.count
+    and versions_of(context, p, all, forecast.first_open)
+  local version, number, later = -1, 0, 1
+  find = segment_finder(segments)
+  return function(record)
+    local offset = record.base_offset
+    local i = find(offset)
+    while next_version and version < offset do
+      version = next_version() or NEVER
     end
-    record.segment = forecast.segments[i]
-    if committed[record.base_offset] or record.base_offset >= forecast.first_open then
-      record.is_latest, record.successor = not newer[1], newer[#newer + 1 - forecast.key_versions]
-      newer[#newer + 1] = record
-    else
-      record.successor = record -- Its transaction was aborted.
+    record.segment = segments[i]
+    if next_version and version ~= offset then
+      record.superseded_in = record.segment -- Its transaction was aborted.
+      return
     end
+    -- The bounds matter if compaction has run since the versions were counted.
+    record.is_latest = offset == latest
+    number = record.is_latest and up_to[i] or math.max(number, up_to[i - 1]) + 1
+    while segments[later] and up_to[later] < number + forecast.key_versions do
+      later = later + 1
+    end
+    record.superseded_in = forecast.key_versions > 0 and segments[later] or nil
   end
 end
 
+--- Returns a function from records, in order, to the delete horizon of their batch.
 ---@param context sediment.explain_context
 ---@param p integer
----@param record table
----@return integer?
-local function horizon_of(context, p, record)
-  if record.segment.first_horizon == NEVER then return nil end
-  local path, horizon = ("%s-%d/%020d.log"):format(context.name, p, record.segment.base_offset), nil
-  core.scan_file(core.store_of(context.topic), path, function(batch)
-    if batch.base_offset <= record.base_offset then horizon = batch.delete_horizon end
-  end)
-  return horizon
+---@return fun(record: table): integer?
+local function horizon_finder(context, p)
+  local segment, changes, i = nil, {}, 0
+  return function(record)
+    if record.segment.first_horizon == NEVER then return nil end
+    if record.segment ~= segment then
+      segment, changes, i = record.segment, { [0] = {} }, 0
+      local path = ("%s-%d/%020d.log"):format(context.name, p, segment.base_offset)
+      core.scan_file(core.store_of(context.topic), path, function(batch)
+        if batch.delete_horizon == changes[#changes].horizon then return end
+        changes[#changes + 1] = { from = batch.base_offset, horizon = batch.delete_horizon }
+      end)
+    end
+    while changes[i + 1] and changes[i + 1].from <= record.base_offset do
+      i = i + 1
+    end
+    return changes[i].horizon
+  end
 end
 
 ---@param context sediment.explain_context
@@ -105,8 +168,8 @@ local function by_compaction(context, forecast, record, older_kept)
   local scripted = context.config["policy.script"] ~= ""
   local delay = math.min(context.config["delete.retention.ms"], FAR_MS)
   local own = record.segment.compaction or fate "dirty_ratio"
-  if record.successor then
-    local due = record.successor.segment.compaction or fate("dirty_ratio", forecast.now)
+  if record.superseded_in then
+    local due = record.superseded_in.compaction or fate("dirty_ratio", forecast.now)
     -- A superseded tombstone may reach its horizon first. Under a script that causes no rewrite.
     if record.horizon and record.horizon < due.not_after and not scripted then
       local first = math.min(record.horizon, due.not_before)
@@ -135,9 +198,8 @@ end
 ---@param visit fun(action: string, fate: sediment.fate, record: table)
 ---@return table? forecast nil if the partition does not have the key
 function key_fates.each(context, p, visit)
-  local records, bytes = find(context, p)
-  local last, older_kept = records[#records], false
-  if not last then return nil end
+  local all, older_kept = summarize(context, p), false
+  if not all.last then return nil end
   local forecast = must(
     core.forecast(
       context.topic,
@@ -145,19 +207,30 @@ function key_fates.each(context, p, visit)
       context.now,
       context.set,
       context.key,
-      #records,
-      bytes,
-      last.base_offset,
-      last.max_timestamp,
-      last.tombstone
+      all.count,
+      all.bytes,
+      all.last,
+      all.timestamp,
+      all.tombstone
     )
   )
   local scripted = context.config["policy.script"] ~= ""
-  link(context, p, records, forecast)
-  for _, record in ipairs(records) do
+  local link, horizon_of = linker(context, p, all, forecast), horizon_finder(context, p)
+  local records = records_of_key(context, p, "uncommitted", all.first, all.last + 1)
+  for offset, value, timestamp in records do
+    -- It has the fields of a segment, so that both can extend a run.
+    local record = {
+      base_offset = offset,
+      next_offset = offset + 1,
+      records = 1,
+      size = #context.key + #(value or ""),
+      max_timestamp = timestamp,
+      tombstone = not value,
+    }
+    link(record)
     local action, first, second = "delete", record.segment.deletion, nil
     if context.config["cleanup.policy"]:find "compact" then
-      record.horizon = record.tombstone and horizon_of(context, p, record)
+      record.horizon = record.tombstone and horizon_of(record)
       local other_action, other = by_compaction(context, forecast, record, older_kept)
       older_kept, second = older_kept or scripted and other.not_after > forecast.now, other
       local expires = other.rule == "latest_value" and record.segment.expires_at < NEVER

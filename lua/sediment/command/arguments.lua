@@ -68,6 +68,23 @@ function arguments.end_position(word)
   return position, message and message:gsub("a start position; use earliest, latest, committed", "an end position; use latest")
 end
 
+--- Defines an option that takes a time. The command then warns about doubtful values by itself.
+---@param command table
+---@param flag string
+---@param description string
+---@param parse fun(word: string): any, string?
+---@return table option
+function arguments.time(command, flag, description, parse)
+  local function convert(word)
+    local position, message = parse(word)
+    return position and { flag = flag, word = word, position = position }, message
+  end
+  return command:option(flag, description):convert(convert):action(function(given, name, time)
+    given[name], given.times = time.position, given.times or {}
+    table.insert(given.times, time)
+  end)
+end
+
 --- --from POSITION, and --follow. Where something is committed that is a place, too.
 function arguments.reading(command, default)
   local committed = default == "committed" and " committed," or ""
@@ -76,7 +93,7 @@ function arguments.reading(command, default)
   if default == "committed" then
     description = description .. " Any other value overwrites the group's offsets, unless you pass --no-commit."
   end
-  command:option("--from", description:format(default)):argname("POSITION"):convert(parse_from)
+  arguments.time(command, "--from", description:format(default), parse_from):argname "POSITION"
   command:flag("-f --follow", "Wait for new records at the end of the log.")
 end
 

@@ -25,8 +25,8 @@ function cat.define(command)
   arguments.any_store(command)
   arguments.partition(command, "With a topic: a partition number. Without a topic:", "-p")
   arguments.reading(command, "earliest")
-  command:option("--to", "Stop before this offset or time, in each partition. Takes the same forms as --from."):argname("POSITION")
-    :convert(arguments.end_position)
+  local to = "Stop before this offset or time, in each partition. Takes the same forms as --from."
+  arguments.time(command, "--to", to, arguments.end_position):argname "POSITION"
   command:option("--last", "Print only the last N matching records of each partition."):argname("N"):convert(arguments.whole)
   command:option("--key", "Print only the records with exactly this key."):argname "KEY"
   command:option("--max", "Stop after this many records."):argname("N"):convert(arguments.whole)
@@ -60,11 +60,7 @@ local function print_all(from, given, ends)
 end
 
 local function perform(from, given)
-  if given.from then
-    notices.from("sediment cat", given.from)
-    must(from:seek(given.from))
-  end
-  notices.from("sediment cat", given.to, "--to")
+  if given.from then must(from:seek(given.from)) end
   must(from:note_end())
   local ends = cat_options.narrow(from, given)
   if given.follow then core.catch_signals() end

@@ -16,7 +16,7 @@ local CHECKPOINT = "warning: the group's script resumes from its checkpoint, not
 function seek.define(command)
   local description = "Move the group to earliest, latest, an offset, a time such as "
     .. "2026-10-30T12:00 (UTC), or an age such as 2h. The group must have no members."
-  command:option("--seek", description):argname("POSITION"):convert(arguments.position)
+  arguments.time(command, "--seek", description, arguments.position):argname "POSITION"
   command
     :option("-t --topic", "With --seek: the topic. Can be repeated.")
     :argname("TOPIC")

@@ -79,6 +79,7 @@ local function advised(message)
 end
 
 local function perform(module, given, parser)
+  if given.times then require "sediment.command.notices".times("sediment " .. given.command, given.times) end
   local status, message, code = require "sediment.check".catch(module.execute, given, parser)
   local flushed, why = output.flush()
   if status and flushed then return status end

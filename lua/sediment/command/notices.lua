@@ -59,19 +59,40 @@ end
 
 local YEAR = 365 * 86400
 
+--- How to write a number as a time, if it looks like a recent one in seconds or milliseconds.
+---@param n number
+---@return string?
+function notices.as_time(n)
+  local ms = is_epoch_seconds(n) and n * 1000 or n
+  if math.abs(ms / 1000 - os.time()) > 10 * YEAR then return nil end
+  return ("for the time %s, write @%.0f (milliseconds)"):format(text.time(ms), ms)
+end
+
+---@param position any the parsed value of an option that takes a time
+---@param word string as it was written
+---@return string?
+local function doubt_about(position, word)
+  if type(position) == "number" then
+    local advice = notices.as_time(position)
+    return advice and ("%.0f is an offset; %s"):format(position, advice)
+  end
+  if type(position) ~= "table" or not word:find "^%s*@" then return nil end
+  local digits = ("%.0f"):format(position.time)
+  local meaning = ("@%s is in milliseconds and means %s; "):format(digits, text.time(position.time))
+  if is_epoch_seconds(position.time) then
+    return meaning .. ("if it is in seconds, write @%s000"):format(digits)
+  end
+  if require("sediment.command.time_format").of_compact_date(digits) then
+    return meaning .. "write a date as 2026-10-30T12:00"
+  end
+end
+
 ---@param command string
----@param from any the parsed value of --from
----@param flag? string instead of "--from"
-function notices.from(command, from, flag)
-  local warning = "warning: " .. (flag or "--from")
-  if type(from) == "table" and is_epoch_seconds(from.time) then
-    text.complain(command, (warning .. " @%.0f is in milliseconds and means %s; "
-      .. "if it is in seconds, write @%.0f000"):format(from.time, text.time(from.time), from.time))
-  elseif type(from) == "number" then
-    local ms = is_epoch_seconds(from) and from * 1000 or from
-    if math.abs(ms / 1000 - os.time()) > 10 * YEAR then return end
-    text.complain(command, (warning .. " %.0f is an offset; for the time %s, "
-      .. "write @%.0f (milliseconds)"):format(from, text.time(ms), ms))
+---@param times { flag: string, word: string, position: any }[] from `arguments.time`
+function notices.times(command, times)
+  for _, time in ipairs(times) do
+    local doubt = doubt_about(time.position, time.word)
+    if doubt then text.complain(command, ("warning: %s %s"):format(time.flag, doubt)) end
   end
 end
 

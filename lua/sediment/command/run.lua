@@ -376,7 +376,6 @@ local function over_partition(self, given)
 end
 
 function run.execute(given)
-  notices.from("sediment run", given.from)
   if given.from == "committed" and (given.partition or given.no_commit) then
     return nil, "--from committed requires a consumer group", "usage"
   end

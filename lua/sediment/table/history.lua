@@ -4,11 +4,12 @@ local versions = require "sediment.table.versions"
 
 local history = {}
 
-local function scan(self, p, start, time)
+-- A tombstone is kept only if its key is in `rivals`, so that deleted keys take no memory.
+local function scan(self, p, start, time, rivals, only_tombstones)
   local reader, message, code = self.log.reader(self.topic, p, start, false)
   if not reader then return nil, message, code end
   local found = { records = {}, last = -1, has_gap = false, later = math.huge }
-  local expected = start
+  local expected, prefix = start, self.prefix or ""
   while true do
     local offset, key, value, timestamp, headers = reader:next()
     if not offset and key then
@@ -22,8 +23,12 @@ local function scan(self, p, start, time)
     if timestamp > time and offset == found.last + 1 then found.adjacent = offset end
     if timestamp <= time then
       found.last = offset
-      local version = { partition = p, offset = offset, timestamp = timestamp, value = value }
-      if key then found.records[key] = version end
+      if key and key:sub(1, #prefix) == prefix then
+        local is_kept = value and not only_tombstones or not value and rivals[key]
+        found.has_dropped = found.has_dropped or not is_kept
+        found.records[key] = is_kept
+          and { partition = p, offset = offset, timestamp = timestamp, value = value } or nil
+      end
     elseif offset < found.later then
       found.later, found.later_time = offset, timestamp
     end
@@ -66,17 +71,21 @@ local function loss(self, p, found, time, now)
   return false
 end
 
-local function read_partition(self, p, time, now)
+-- Merges a partition into `winners`.
+local function read_partition(self, p, time, now, winners, only_tombstones)
   local start, message, code = self.log.bounds(self.topic, p)
   local found, lost
-  if start then found, message, code = scan(self, p, start, time) end
+  if start then found, message, code = scan(self, p, start, time, winners, only_tombstones) end
   if found then lost, message, code = loss(self, p, found, time, now) end
   if not found or lost == nil then return nil, message, code end
   if lost then
     local text = "the state of %s-%d at time %.0f is no longer available: %s"
     return nil, text:format(self.name, p, time, lost), "offset_out_of_range"
   end
-  return found.records, math.max(start, found.last + 1)
+  for key, version in pairs(found.records) do
+    if not winners[key] or versions.beats(version, winners[key]) then winners[key] = version end
+  end
+  return math.max(start, found.last + 1), found.has_dropped
 end
 
 ---@param self table the state table
@@ -87,14 +96,17 @@ end
 ---@return any positions by partition, or the message
 ---@return string? code
 function history.read(self, count, time, now)
-  local winners, positions = {}, {}
+  local winners, positions, again = {}, {}, {}
   for p = 0, count - 1 do
-    local records, position, code = read_partition(self, p, time, now)
-    if not records then return nil, position, code end
-    for key, version in pairs(records) do
-      if not winners[key] or versions.beats(version, winners[key]) then winners[key] = version end
-    end
+    local position, has_dropped, code = read_partition(self, p, time, now, winners)
+    if not position then return nil, has_dropped, code end
     positions[p] = position
+    if has_dropped and p < count - 1 then again[#again + 1] = p end
+  end
+  -- A dropped tombstone may beat a value from a partition that was read later.
+  for _, p in ipairs(again) do
+    local done, message, code = read_partition(self, p, time, now, winners, true)
+    if not done then return nil, message, code end
   end
   for key, version in pairs(winners) do
     if not version.value then winners[key] = nil end

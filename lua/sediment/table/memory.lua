@@ -146,6 +146,7 @@ end
 local function before_write(self, key)
   lending.mark(self, key)
   if self.time then return PAST_STATE, "readonly" end
+  if self.prefix and key:sub(1, #self.prefix) ~= self.prefix then return "the key does not start with the table's prefix", "readonly" end
   if self.is_inside(self) then return turn.TAKEN, "busy" end
 end
 
@@ -241,6 +242,7 @@ end
 local function new(self, options)
   for name, value in pairs {
     on_change = options.on_change or false, time = options.time or false, follow = options.follow or false, map = false,
+    prefix = options.prefix or false,
     values = {}, live = 0,                -- key -> value; how many there are
     origins = origins.new(), added = 0,   -- how many keys were ever added
     partitions = 1, versions = {}, unsettled = {},       -- memory/contents.lua

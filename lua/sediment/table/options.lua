@@ -58,6 +58,8 @@ local EXCLUSIVE = {
   { "shared", "on_change", "another process may apply a change; use a consumer or a table that is not shared" },
   { "shared", "index", "indexes need every value in this process; use a table that is not shared" },
   { "shared", "snapshot", "the shared file already outlives the process" },
+  { "prefix", "shared", "the shared file has every key" },
+  { "prefix", "snapshot", "a snapshot has every key" },
   { "at", "shared", "a past state is built in memory" },
   { "at", "snapshot", "a past state is built from the log" },
   { "at", "follow", "a past state does not change" },
@@ -68,6 +70,7 @@ local CHECKS = {
   shared = check_boolean, follow = check_boolean, format = check_format, at = check_at, cache_bytes = check_count,
   decode = check_function, on_change = check_function, index = check_functions,
   snapshot = check_snapshot, schema = check_schema, snapshot_every = check_every,
+  prefix = function(name, value) return expect("string", name, value) end,
 }
 
 local function problem(given, in_nginx)
@@ -94,6 +97,7 @@ function table_options.take(given, in_nginx)
   return {
     decode = given.decode, on_change = given.on_change, index = given.index,
     shared = given.shared, follow = given.follow, format = all.keyword(given.format), cache_bytes = given.cache_bytes or CACHE_BYTES,
+    prefix = given.prefix ~= "" and given.prefix or nil,
     time = given.at and all.position(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,
     -- What decode made is no record's value, whatever the program says of its version.

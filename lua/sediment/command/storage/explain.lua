@@ -5,6 +5,7 @@ local core = require "sediment.core"
 local json = require "sediment.command.json"
 local loss = require "sediment.admin.loss"
 local meter = require "sediment.command.meter"
+local notices = require "sediment.command.notices"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -126,6 +127,7 @@ function explain.execute(given)
   end
   local valid, set = pcall(core.configs, given.set or {})
   if not valid then return nil, set, "usage" end
+  notices.topics("sediment explain", { { name = given.topic, given = given.set or {} } })
   return stores.with(given, { readonly = true }, function(store)
     local topic = must(store:topic(given.topic))
     local result = meter.run(given, function(advance)

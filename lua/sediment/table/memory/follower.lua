@@ -38,7 +38,7 @@ end
 local function apply_all(job, p, reader, is_mark)
   local self, next_record = job.state, reader.next
   local position, seen, last = self.positions[p] or 0, self.seen[p], self.last[p]
-  local newest = not self.is_local and {} or nil
+  local newest, prefix = not self.is_local and {} or nil, self.prefix
   while true do
     local offset, key, value, timestamp, headers = next_record(reader)
     if offset and self.pace then turn.pace(job, record_size(key, value, headers)) end
@@ -47,7 +47,8 @@ local function apply_all(job, p, reader, is_mark)
     if last and offset == last.offset and differs(last, key, value, timestamp) then
       return recreated(self)
     end
-    if key ~= nil and (offset >= position or is_mark) then
+    local is_wanted = key ~= nil and (not prefix or key:sub(1, #prefix) == prefix)
+    if is_wanted and (offset >= position or is_mark) then
       if seen then seen[key] = true end
       local apply = offset >= position and contents.apply or contents.recover
       local is_applied = apply(job, p, key, value, offset, timestamp)
@@ -100,9 +101,13 @@ function follower.place(job, p)
   }
 end
 
+local function has_callbacks(self)
+  return not not (self.decode or self.on_change or self.indexes)
+end
+
 local function can_load(self)
-  local has_callbacks = self.decode or self.on_change or self.indexes or self.pace
-  return not has_callbacks and self.live == 0 and self.partitions == 1 and not next(self.versions)
+  if has_callbacks(self) or self.pace or self.prefix then return false end
+  return self.live == 0 and self.partitions == 1 and not next(self.versions)
 end
 
 ---@param job table
@@ -120,10 +125,14 @@ function follower.rebuild(job, p, bounds, why)
   if job.is_over then return interrupted() end
   local is_new = origins.rows(self.origins, p).size == 0 and not next(self.versions)
   self.seen[p], self.unsaved = not is_new and not can_load(self) and {} or nil, true
-  local done, message, code = read(job, p, bounds.start, true, can_load(self) and load or apply_all)
+  -- A mark takes memory for all keys, so a table of a prefix starts with an ordinary read.
+  local is_mark = not (self.prefix and is_new and not self.positions[p]) or has_callbacks(self)
+  local consume = can_load(self) and load or apply_all
+  local done, message, code = read(job, p, bounds.start, is_mark, consume)
   if not done then return done, message, code end
   -- The mark has not seen the values that a purged tombstone deleted, so it has missed nothing.
-  self.starts[p], self.checked[p] = bounds.start, self.positions[p]
+  self.starts[p] = bounds.start
+  self.checked[p] = is_mark and self.positions[p] or math.max(bounds.start, bounds.purge_floor + 1)
   job.start, job.log_end = bounds.start, bounds.log_end
   return true
 end
