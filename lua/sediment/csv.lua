@@ -39,13 +39,16 @@ local function count(text, pattern) return (select(2, text:gsub(pattern, ""))) e
 local function detect_delimiter(sample, quote)
   local unquoted = quote and sample:gsub("%b" .. quote .. quote, "") or sample
   local best, best_lines, best_width = ",", 0, 0
+  -- Prose has commas, but rarely tabs, so those win a tie unless they only pad other fields.
+  local has_tabs = unquoted:find "[^%s,;]\t[^%s,;]"
   for _, delimiter in ipairs { "\t", ";", "," } do
     local widths, next_line = {}, unquoted:gmatch "[^\r\n]+"
     for _ = 1, SAMPLE_LINES do
       local width = count(next_line() or "", delimiter)
       local lines = (widths[width] or 0) + 1
       widths[width] = lines
-      if width > 0 and (lines > best_lines or lines == best_lines and width > best_width) then
+      local wins_tie = width > best_width and not (has_tabs and best == "\t" and lines > 1)
+      if width > 0 and (lines > best_lines or lines == best_lines and wins_tie) then
         best, best_lines, best_width = delimiter, lines, width
       end
     end

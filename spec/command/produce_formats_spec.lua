@@ -61,6 +61,7 @@ describe("sediment produce", function()
   it("reads an unnamed first column", function()
     for _, input in ipairs {
       ",v\na,1\nb,2\n",
+      ",v,\na,1,\nb,2,\n",
       '"","v"\n"a",1\n"b",2\n',
       '"v"\n"a",1\n"b",2\n',
       '"v"\t"w"\n"a"\t1\t""\n"b"\t2\t"x"\n',
@@ -69,6 +70,8 @@ describe("sediment produce", function()
       loads("nil=1 nil=2", "a.csv", input, "--value=v")
       assert.matches('^nil={"column1":"a","v":"1"', (produce("a.csv", input)))
     end
+    loads("nil=NaN nil=1 nil=2", "a.csv", ",v\na,NaN\nb,1\nc,2\n", "--value=v")
+    assert.matches('^nil={"column1":"a","v":"NaN"', (produce("a.csv", ",v\na,NaN\nb,1\nc,2\n")))
     reports(0, "one name short", "a.tsv", "v\tw\na\t1\t2\nb\t3\t4\n")
     reports(1, "this row has 3", "a.csv", "id,price\n1,2,50\n2,3,10\n")
     reports(1, "this row has 3", "a.tsv", "a\tb\n1\t2\t3\n4\t5\n", "-ka")
@@ -84,6 +87,7 @@ describe("sediment produce", function()
     end
     reports(1, "decode this record: x", "a.json",
       head .. '"key":"","payload":null,"payload_error":"x"}')
+    reports(0, "pass --format json", "a", head .. '"key":"k","payload":"v"}')
     reports(0, "stored whole", "a.json", head .. '"key":"k","payload":"v","more":1}')
     loads('nil={"key":1,"payload":2}', "a.json", '{"key":1,"payload":2}')
   end)

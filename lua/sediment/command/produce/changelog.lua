@@ -32,7 +32,7 @@ end
 ---@param raw? string
 ---@return number?
 local function positive(raw)
-  local n = raw and raw:find "^%d+%.?%d*$" and #raw < 20 and tonumber(raw)
+  local n = raw and #raw < 20 and tonumber(raw:match '^"?(%d+%.?%d*)"?$' or "")
   return n and n > 0 and n or nil
 end
 
@@ -67,12 +67,13 @@ function READERS.debezium(sink, event)
     local warning = "the row has the placeholder %s instead of an unchanged value; %s"
     sink:warn(warning, UNAVAILABLE, "in PostgreSQL, set REPLICA IDENTITY FULL")
   end
+  local time = positive(source.ts_ms) or positive(event.ts_ms)
   return action and {
     action = action,
     row = event[action == "put" and "after" or "before"],
     old = op == "u" and event.before or nil,
     path = path_of(sink, source.db, source.schema, source.table),
-    time = positive(source.ts_ms) or positive(event.ts_ms),
+    time = time and math.floor(time),
   } or nil
 end
 

@@ -4,6 +4,10 @@ local fields = require "sediment.command.produce.fields"
 local header = {}
 
 local LOOKAHEAD = 12
+local MISSING = {} -- What stands in for a number.
+for word in ("na n/a #n/a nan null none inf -inf - ? \\n"):gmatch "%S+" do
+  MISSING[word] = true
+end
 
 --- Skips empty rows. An error becomes a row, so that the rows before it are appended first.
 ---@param reader sediment.csv_reader
@@ -48,7 +52,7 @@ function header.is_likely(rows, index)
   local found = false
   for column, name in ipairs(rows[index + 2] and rows[index] or {}) do
     if is_numeric(name) then return false end
-    local numeric = name ~= ""
+    local numeric = name ~= "" and not (MISSING[name:lower()] or name:find "^#.*[!?]$")
     for i = index + 1, #rows do
       numeric = numeric and is_numeric(rows[i][column])
     end
@@ -63,8 +67,10 @@ end
 ---@return boolean
 local function has_unnamed_column(rows, index)
   local row, below = rows[index], rows[index + 1]
-  local is_shaped = row[1] == "" and row.filled == #row - 1 and below and #below == #row
-  return is_shaped and below.line == row.line + 1 and not header.is_likely(rows, index + 1)
+  local is_shaped = row[1] == "" and row[2] ~= "" and below and below.filled <= row.filled + 1
+  if not is_shaped or below.line > row.line + 1 then return false end
+  -- It could also be a title in the second column of a spreadsheet.
+  return row.raw:find '^""' ~= nil or not header.is_likely(rows, index + 1)
 end
 
 --- Whether a row omits even the delimiter of the first column, as R's write.table does. Unquoted

@@ -4,6 +4,9 @@ local core = require "sediment.core"
 local fields = require "sediment.command.produce.fields"
 local unicode = require "sediment.unicode"
 
+-- How the output of `kcat -J` and `cat --json` starts.
+local DUMP = '^{"topic":"[^"]*","partition":%d+,"offset":%d+,'
+
 ---@param sink sediment.sink
 ---@param line string
 local function append_line(sink, line)
@@ -68,6 +71,9 @@ return function(source, sink)
   end
   if chunk and sink.given.key and sink.given.default_format then
     warn_if_key_is_field(sink, chunk:sub(1, 4096))
+  end
+  if chunk and sink.given.default_format and chunk:find(DUMP) then
+    sink:warn "each line is stored whole; to load the records of this dump, pass --format json"
   end
   while chunk do
     if classic_mac then chunk = chunk:gsub("\r", "\n") end
