@@ -74,11 +74,11 @@ KAFKA_OBJ   := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/kafka/*.c
 KAFKA_LUA   := $(sort $(wildcard csrc/lua_kafka/*.c csrc/lua_common/*.c))
 KAFKA_MODULES := $(if $(HAS_KAFKA),build/5.4/sediment/kafka/core.so build/luajit/sediment/kafka/core.so)
 
-# S3 as a remote tier: a module that the core loads on first use, built where libcurl and Expat are.
-HAS_S3    := $(if $(PROBE),$(shell pkg-config --exists 'libcurl >= 7.88' expat 2>/dev/null && echo yes))
-S3_CFLAGS  = $(shell pkg-config --cflags libcurl expat)
-S3_LIBS    = $(shell pkg-config --libs libcurl expat)
-S3_OBJ    := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/s3/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c)
+# S3 as a remote tier: a module that the core loads on first use, built where libcurl, libcrypto and Expat are.
+HAS_S3    := $(if $(PROBE),$(shell pkg-config --exists 'libcurl >= 7.88' libcrypto expat 2>/dev/null && echo yes))
+S3_CFLAGS  = $(shell pkg-config --cflags libcurl libcrypto expat)
+S3_LIBS    = $(shell pkg-config --libs libcurl libcrypto expat)
+S3_OBJ    := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/s3/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c csrc/os/user_file.c)
 S3_MODULES := $(if $(HAS_S3),build/libsediment-s3.so build/5.4/sediment/s3.so build/luajit/sediment/s3.so)
 
 KAFKA_TEST_SRC := $(sort $(wildcard spec/c/kafka_*_test.c))
@@ -296,11 +296,12 @@ nginx:  ## reload, upgrade and kill nginx under load (SECONDS=60 SEED=1)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' spec/nginx/soak.lua '$(or $(SECONDS),60)' '$(SEED)'
 
 .PHONY: tiering
-tiering:  ## run the tiered storage specs against a temporary MinIO server
+tiering:  ## run the tiered storage specs against temporary MinIO and SeaweedFS servers
 	@sh tools/install-deps.sh
 	@$(MAKE) $(PARALLEL) built
 	@sh tools/s3-server.sh run true
-	@$(MAKE) -s test ONLY=s3/lua
+	@S3_SERVICE=seaweedfs sh tools/s3-server.sh run true
+	@$(MAKE) -s test ONLY='s3/[ms]*_lua'
 
 .PHONY: deployment
 deployment:  ## run the rates job with nginx, a sidecar and the command (needs root)

@@ -6,8 +6,8 @@ source = { url = "git+file://." }
 description = {
   summary = "S3 as the remote tier of a Sediment store, over libcurl",
   detailed = [[
-Adds s3://bucket/prefix to the store option remote.storage.url. Needs libcurl 7.88 or later and
-Expat, which are located with pkg-config.]],
+Adds s3://bucket/prefix to the store option remote.storage.url. Needs libcurl 7.88 or later,
+OpenSSL's libcrypto and Expat, which are located with pkg-config.]],
   license = "MIT",
   maintainer = "Sediment authors",
   labels = { "database", "log", "s3" },

@@ -5,7 +5,7 @@ status=0
 for module in build/5.4/sediment/core.so build/luajit/sediment/core.so build/*/sediment/kafka/core.so build/*/sediment/s3.so build/*-s3.so; do
     case $module in
     *'*'*) continue ;;                      # there is no librdkafka or libcurl here
-    *s3.so) entry=sediment_s3_request_1 ;;
+    *s3.so) entry=sediment_s3_request_2 ;;
     */kafka/*) entry=luaopen_sediment_kafka_core ;;
     *) entry=luaopen_sediment_core ;;
     esac

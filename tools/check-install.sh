@@ -11,7 +11,7 @@ cd "$work"
 prefix=$work/prefix abi=$("$lua" -e 'print(_VERSION:match "%d%.%d")')
 rocks=sediment
 if pkg-config --exists rdkafka; then rocks='sediment sediment-kafka'; fi
-if pkg-config --exists 'libcurl >= 7.88' expat; then rocks="$rocks sediment-s3"; fi
+if pkg-config --exists 'libcurl >= 7.88' libcrypto expat; then rocks="$rocks sediment-s3"; fi
 
 fail() { echo "$*"; exit 1; }
 
@@ -59,11 +59,11 @@ check_modules() {
 # The core looks for s3.so in its own directory.
 check_s3() {
     modules=$prefix/lib/lua/$abi/sediment
-    if readelf -d "$modules/core.so" | grep -E 'libcurl|libexpat'; then
+    if readelf -d "$modules/core.so" | grep -E 'libcurl|libcrypto|libexpat'; then
         fail 'the core depends on the libraries of the S3 module'
     fi
     case $rocks in
-    *s3) run_lua -e "assert(package.loadlib('$modules/s3.so', 'sediment_s3_request_1'))" ;;
+    *s3) run_lua -e "assert(package.loadlib('$modules/s3.so', 'sediment_s3_request_2'))" ;;
     esac
 }
 

@@ -21,8 +21,8 @@ if [ "$1" = sediment ]; then
     module=sediment/core.so files=$(find lua -name '*.lua' ! -path 'lua/sediment/kafka/*')
 elif [ "$1" = sediment-s3 ]; then
     module=sediment/s3.so files=
-    pkg-config --exists 'libcurl >= 7.88' expat || {
-        echo 'sediment-s3 needs libcurl 7.88 or later and Expat; see docs/install.md' >&2
+    pkg-config --exists 'libcurl >= 7.88' libcrypto expat || {
+        echo 'sediment-s3 needs libcurl 7.88 or later, libcrypto and Expat; see docs/install.md' >&2
         exit 1
     }
 else

@@ -35,7 +35,7 @@ clang_tidy() {
     done
     unbuilt='^$'
     pkg-config --exists rdkafka || unbuilt=kafka
-    pkg-config --exists 'libcurl >= 7.88' expat || unbuilt="$unbuilt\|^csrc/s3/"
+    pkg-config --exists 'libcurl >= 7.88' libcrypto expat || unbuilt="$unbuilt\|^csrc/s3/"
     unbuilt="$unbuilt\|^bench/peers/"      # These need libraries that only make bench installs.
     output=$(sources '*.[ch]' | grep -v "$unbuilt" | xargs -r -P "$(nproc)" -I {} \
         sh "$project/tools/clang-tidy.sh" "$project/.clang-tidy" {} $flags 2>&1) && return

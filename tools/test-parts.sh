@@ -52,6 +52,13 @@ on_broker() {                             # on_broker SCRIPT LUA
     fi
 }
 
+on_s3() {                                 # on_s3 NAME SERVICE VARIANT COMMAND
+    part "s3/$1" cases "$3" "${3:+hosted}" \
+        "env S3_SERVICE=$2 sh tools/s3-server.sh run $4 spec/tiering"
+}
+
+newest='sh tools/conda-forge.sh newest'
+
 # The store of a failed run is kept outside the runner's temporary directory.
 kills='--seconds 6 --folder "$KEEP_DIR"'
 
@@ -67,10 +74,11 @@ check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
 check install/rock_luajit "sh tools/check-install.sh rock $luajit"
 check install/git_lua5.4 "sh tools/check-install.sh git $lua54"
 check install/git_luajit "sh tools/check-install.sh git $luajit"
-for group in lua5.4 luajit; do
-    part s3/$group cases '' '' "sh tools/s3-server.sh run sh tools/run-spec.sh $group spec/tiering"
-done
-part s3/asan cases asan hosted 'sh tools/s3-server.sh run sh tools/run-spec.sh asan spec/tiering'
+on_s3 minio_lua5.4 minio '' "sh tools/run-spec.sh lua5.4"
+on_s3 minio_luajit minio '' "sh tools/run-spec.sh luajit"
+on_s3 seaweedfs_luajit seaweedfs '' "sh tools/run-spec.sh luajit"
+on_s3 newest_libcurl minio '' "$newest libcurl sh tools/run-spec.sh lua5.4"
+on_s3 asan minio asan 'sh tools/run-spec.sh asan'
 # Fixed seeds make every run inject the same faults.
 faults sim/torture '' torture '--histories 24'
 faults sim/torture_asan asan torture '--histories 3'

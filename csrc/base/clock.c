@@ -23,3 +23,9 @@ double sdm_monotonic_seconds(void) {
   clock_gettime(CLOCK_MONOTONIC, &t);
   return (double)t.tv_sec + (double)t.tv_nsec * 1e-9;
 }
+
+void sdm_format_utc(int64_t ms, char out[17]) {
+  time_t seconds = (time_t)(ms / 1000);
+  struct tm parts;
+  if (!gmtime_r(&seconds, &parts) || strftime(out, 17, "%Y%m%dT%H%M%SZ", &parts) == 0) *out = 0;
+}

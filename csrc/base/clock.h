@@ -10,6 +10,9 @@ int64_t sdm_wall_ms(void);        /* the machine's time of day, milliseconds sin
 int64_t sdm_monotonic_ms(void);   /* a clock that is never set; only differences mean something */
 double sdm_monotonic_seconds(void);
 
+/* Writes a time in the basic format of ISO 8601, such as 20130524T000000Z. */
+void sdm_format_utc(int64_t ms, char out[17]);
+
 /* Saturating arithmetic for times and lags: configs of 2^63-1 mean "for ever". */
 static inline int64_t sdm_add_sat(int64_t a, int64_t b) {
   int64_t r;

@@ -85,14 +85,13 @@ const char *sdm_options_remote_url(const sdm_settings *given) {
 }
 
 void sdm_options_configure_remote(const sdm_options *o, const sdm_settings *given, sdm_remote *remote) {
-  sdm_remote_set_timeout(remote, o->remote_timeout_ms);
-  for (size_t i = 0; i < given->count; i++) {       /* A token belongs to the key that it came with. */
-    if (sdm_options_is(given->items[i].name, "remote.storage.s3.access.key.id")) sdm_remote_set(remote, "remote.storage.s3.session.token", "");
-  }
+  const char *values[SDM_REMOTE_OPTIONS] = { NULL };
   for (size_t i = 0; i < given->count; i++) {
-    const char *name = find_text(given->items[i].name);
-    if (name && strcmp(name, SDM_REMOTE_URL) != 0) sdm_remote_set(remote, name, given->items[i].value.string);
+    for (size_t k = 0; k < SDM_REMOTE_OPTIONS; k++) {
+      if (sdm_options_is(given->items[i].name, sdm_remote_option_name(k))) values[k] = given->items[i].value.string;
+    }
   }
+  sdm_remote_configure(remote, values, o->remote_timeout_ms);
 }
 
 bool sdm_options_has(const char *name) { return find(name) >= 0 || find_text(name); }

@@ -78,8 +78,12 @@ int sdm_object_download(const sdm_objects *o, const char *dir, const char *name,
   return send(o, dir, name, &r);
 }
 
-int sdm_object_verify(const sdm_objects *o, const char *dir, const char *name, sdm_object_sum sum) {
-  sdm_object_request r = {SDM_OBJECT_STAT, .crc = -1};
+/* `r` may have a source with the expected content. */
+static int compare(const sdm_objects *o, const char *dir, const char *name, sdm_object_request r,
+                   sdm_object_sum sum) {
+  r.op = SDM_OBJECT_STAT;
+  r.size = sum.size;
+  r.crc = -1;
   int rc = send(o, dir, name, &r);
   sdm_object_sum found = {r.size, sum.crc < 0 ? -1 : r.crc};
   if (rc == 0 && found.size == sum.size && found.crc < 0 && sum.crc >= 0) {
@@ -92,13 +96,17 @@ int sdm_object_verify(const sdm_objects *o, const char *dir, const char *name, s
                   dir ? dir : "", dir ? "/" : "", name);
 }
 
+int sdm_object_verify(const sdm_objects *o, const char *dir, const char *name, sdm_object_sum sum) {
+  return compare(o, dir, name, (sdm_object_request){0}, sum);
+}
+
 static int store(const sdm_objects *o, const char *dir, const char *name, sdm_object_request *r,
                  sdm_object_sum sum) {
   r->op = SDM_OBJECT_PUT;
   r->size = sum.size;
   r->crc = sum.crc;
   int rc = send(o, dir, name, r);
-  if (rc != 0 || (rc = sdm_object_verify(o, dir, name, sum)) != SDM_NOT_FOUND) return rc;
+  if (rc != 0 || (rc = compare(o, dir, name, *r, sum)) != SDM_NOT_FOUND) return rc;
   return sdm_fail(SDM_CORRUPT, "the remote object %s%s%s is missing after its upload",
                   dir ? dir : "", dir ? "/" : "", name);
 }
@@ -139,5 +147,20 @@ int sdm_object_upload(const sdm_objects *o, const char *dir, const char *name, s
   sdm_buf_free(&chunk);
   if (rc == 0) rc = store(o, dir, name, &r, *out);
   sdm_cache_guard_end(&cache);
+  return rc;
+}
+
+int sdm_object_confirm(const sdm_objects *o, const char *dir, const char *name, sdm_object_sum sum,
+                       sdm_fs *fs, const char *original) {
+  sdm_file *f = NULL;
+  sdm_file_info info = {0};
+  sdm_cache_guard cache = {0};
+  if (fs->open(fs, original, SDM_OPEN_READ, &f) != 0) return sdm_object_verify(o, dir, name, sum);
+  bool usable = fs->info(f, &info) == 0 && info.size == sum.size;
+  sdm_object_request r = {.source = usable ? read_file : NULL, .context = f};
+  sdm_cache_guard_reads(&cache, f, info.size);
+  int rc = compare(o, dir, name, r, sum);
+  sdm_cache_guard_end(&cache);
+  fs->close(f);
   return rc;
 }

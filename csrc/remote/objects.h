@@ -30,7 +30,12 @@ int sdm_object_list(const sdm_objects *o, const char *dir, sdm_names *out);
 ** server's checksum, or reads the object back if there is none. A crc of -1 is not compared. */
 int sdm_object_verify(const sdm_objects *o, const char *dir, const char *name, sdm_object_sum sum);
 
-/* Both verify the object after storing it. */
+/* The same for an object whose original file still exists. With that file, an S3 service without
+** checksums can show by the object's ETag that it is intact, which saves the download. */
+int sdm_object_confirm(const sdm_objects *o, const char *dir, const char *name, sdm_object_sum sum,
+                       sdm_fs *fs, const char *original);
+
+/* Both confirm the object after storing it. */
 int sdm_object_put(const sdm_objects *o, const char *dir, const char *name, const sdm_buf *bytes);
 int sdm_object_upload(const sdm_objects *o, const char *dir, const char *name, sdm_file *from,
                       sdm_object_sum *out);

@@ -7,6 +7,7 @@
 
 #include "base/library.h"
 #include "base/mem.h"
+#include "base/text.h"
 #include "os/thread.h"
 #include "remote/file_backend.h"
 
@@ -21,11 +22,17 @@ static const struct {
     {"remote.storage.s3.endpoint", FIELD(endpoint)},
     {"remote.storage.s3.region", FIELD(region)},
     {"remote.storage.s3.ca.bundle", FIELD(ca_bundle)},
-    {"remote.storage.s3.access.key.id", FIELD(access_key_id)},
-    {"remote.storage.s3.secret.access.key", FIELD(secret_access_key)},
-    {"remote.storage.s3.session.token", FIELD(session_token)},
+    {"remote.storage.s3.addressing.style", FIELD(addressing_style)},
+    {"remote.storage.s3.access.key.id", FIELD(credentials.access_key_id)},
+    {"remote.storage.s3.secret.access.key", FIELD(credentials.secret_access_key)},
+    {"remote.storage.s3.session.token", FIELD(credentials.session_token)},
+    {"remote.storage.s3.profile", FIELD(credentials.profile)},
+    {"remote.storage.s3.credentials.file", FIELD(credentials.file)},
     {NULL, 0, 0},
 };
+_Static_assert(sizeof OPTIONS / sizeof *OPTIONS == SDM_REMOTE_OPTIONS + 1, "one for each option");
+
+#define IS_FIELD(index, name) (OPTIONS[index].offset == offsetof(sdm_remote_settings, name))
 
 struct sdm_remote {
   atomic_int refs;
@@ -33,6 +40,7 @@ struct sdm_remote {
   sdm_fs *fs;
   sdm_mutex lock;
   sdm_remote_settings settings;
+  sdm_remote_traits traits;
 };
 
 sdm_remote *sdm_remote_new(sdm_fs *fs) {
@@ -42,6 +50,7 @@ sdm_remote *sdm_remote_new(sdm_fs *fs) {
   r->id = ++count;
   r->fs = sdm_fs_ref(fs);
   r->settings.timeout_ms = 30000;
+  r->settings.traits = &r->traits;
   sdm_mutex_init(&r->lock);
   return sdm_remote_ref(r);
 }
@@ -80,6 +89,18 @@ static const char *url_problem(const char *url) {
   return ambiguous ? "no part of the prefix may be empty or start with a dot" : NULL;
 }
 
+/* Needs the lock. What was learned about one location says nothing about another. */
+static void assign(sdm_remote *r, size_t i, const char *value, size_t size) {
+  char *field = (char *)&r->settings + OPTIONS[i].offset;
+  bool changes = strlen(field) != size || strncmp(field, value, size) != 0;
+  snprintf(field, size + 1, "%s", value);
+  if (!changes || !(IS_FIELD(i, url) || IS_FIELD(i, endpoint))) return;
+  sdm_remote_traits *t = &r->traits;
+  t->rejects_checksums = t->needs_virtual_host = false;
+  t->has_version_ids = t->asked_about_versioning = false;
+  t->versioning = SDM_VERSIONING_UNKNOWN;
+}
+
 int sdm_remote_set(sdm_remote *r, const char *name, const char *value) {
   size_t i = 0, size = strnlen(value, sizeof r->settings);
   while (OPTIONS[i + 1].name && strcmp(OPTIONS[i].name, name) != 0) i++;
@@ -88,20 +109,40 @@ int sdm_remote_set(sdm_remote *r, const char *name, const char *value) {
     if ((unsigned char)value[at] < ' ') problem = "it contains a control character";
   }
   if (!problem && i == 0) problem = url_problem(value);
+  if (!problem && IS_FIELD(i, addressing_style) && size > 0 &&
+      !sdm_is_listed(value, size, SDM_ADDRESSING_STYLES)) {
+    problem = "auto, path or virtual expected";
+  }
   if (problem) return sdm_fail(SDM_MISUSE, "option '%s': %s", name, problem);
   if (!r) return 0;
   while (i == 0 && value[size - 1] == '/') size--;
   sdm_mutex_lock(&r->lock);
-  snprintf((char *)&r->settings + OPTIONS[i].offset, size + 1, "%s", value);
+  assign(r, i, value, size);
   sdm_mutex_unlock(&r->lock);
   return 0;
 }
 
-void sdm_remote_set_timeout(sdm_remote *r, int64_t timeout_ms) {
+void sdm_remote_configure(sdm_remote *r, const char *const values[SDM_REMOTE_OPTIONS],
+                          int64_t timeout_ms) {
+  sdm_remote_credentials *c = &r->settings.credentials;
   sdm_mutex_lock(&r->lock);
+  for (size_t i = 1; i < SDM_REMOTE_OPTIONS; i++) {
+    bool names_identity = IS_FIELD(i, credentials.access_key_id) ||
+                          IS_FIELD(i, credentials.profile) || IS_FIELD(i, credentials.file);
+    if (values[i] && names_identity) memset(c, 0, sizeof *c);
+    if (values[i] && IS_FIELD(i, credentials.secret_access_key) &&
+        strcmp(values[i], c->secret_access_key) != 0) {
+      *c->session_token = 0;
+    }
+  }
+  for (size_t i = 1; i < SDM_REMOTE_OPTIONS; i++) {
+    if (values[i]) assign(r, i, values[i], strlen(values[i]));
+  }
   r->settings.timeout_ms = timeout_ms;
   sdm_mutex_unlock(&r->lock);
 }
+
+sdm_versioning sdm_remote_versioning(sdm_remote *r) { return (sdm_versioning)r->traits.versioning; }
 
 bool sdm_remote_url(sdm_remote *r, char out[SDM_URL_MAX + 1]) {
   sdm_mutex_lock(&r->lock);
@@ -117,7 +158,7 @@ bool sdm_remote_is_directory(sdm_remote *r) {
 
 /* The module lies next to the Lua module, or for a C program on the library path. */
 static int load_s3(void *_Atomic *slot) {
-  static const char ENTRY[] = "sediment_s3_request_1";
+  static const char ENTRY[] = "sediment_s3_request_2";
   char path[4096];
   Dl_info self;
   if (*slot) return 0;
@@ -129,15 +170,15 @@ static int load_s3(void *_Atomic *slot) {
   }
   if (sdm_library_find(path, ENTRY, slot) == 0) return 0;
   return sdm_fail_within(SDM_UNSUPPORTED,
-                         "s3:// needs the S3 module; build Sediment with libcurl and Expat, or "
-                         "install the rock sediment-s3: ");
+                         "s3:// needs the S3 module; build Sediment with libcurl, libcrypto and "
+                         "Expat, or install the rock sediment-s3: ");
 }
 
 static int s3_request(const sdm_remote_settings *settings, sdm_object_request *request) {
   static void *_Atomic entry;
   char message[SDM_MESSAGE_MAX] = "";
   int rc = load_s3(&entry);
-  if (rc == 0) rc = ((__typeof__(&sediment_s3_request_1))entry)(settings, request, message);
+  if (rc == 0) rc = ((__typeof__(&sediment_s3_request_2))entry)(settings, request, message);
   return rc < 0 && *message ? sdm_fail(rc, "%s/%s: %s", settings->url, request->key, message) : rc;
 }
 

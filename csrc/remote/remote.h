@@ -18,11 +18,19 @@ void sdm_remote_unref(sdm_remote *r);
 uint64_t sdm_remote_id(const sdm_remote *r); /* unique in the process */
 
 /* The store options whose values are text, by index. Returns NULL after the last. */
+enum { SDM_REMOTE_OPTIONS = 10 };
 const char *sdm_remote_option_name(size_t index);
 
 /* Validates a value, and sets it unless `r` is NULL. Messages never repeat the value. */
 int sdm_remote_set(sdm_remote *r, const char *name, const char *value);
-void sdm_remote_set_timeout(sdm_remote *r, int64_t timeout_ms);
+
+/* Sets validated values, by index, in one step; NULL values and the URL are skipped. A key id, a
+** profile or a credentials file replaces all earlier credentials. */
+void sdm_remote_configure(sdm_remote *r, const char *const values[SDM_REMOTE_OPTIONS],
+                          int64_t timeout_ms);
+
+/* What this process's requests have shown so far. */
+sdm_versioning sdm_remote_versioning(sdm_remote *r);
 
 /* Returns false if there is no URL. */
 bool sdm_remote_url(sdm_remote *r, char out[SDM_URL_MAX + 1]);

@@ -4,6 +4,19 @@
 #include "base/mem.h"
 #include "s3/s3.h"
 
+typedef struct call {
+  const sdm_remote_settings *settings;
+  sdm_buf encoded, body;
+  long status; /* of the last response */
+} call;
+
+static int submit(call *c, sdm_object_request *r, const char *key, const char *query) {
+  s3_transfer t = {c->settings, r, key, query, &c->body, .rc = 0};
+  int rc = s3_send(&t);
+  c->status = t.status;
+  return rc;
+}
+
 typedef struct listing {
   sdm_object_request *request;
   const char *prefix;
@@ -23,18 +36,18 @@ static int visit_listing(void *context, const char *element, const char *text) {
   return rc < 0 ? sdm_fail(rc, "%s", "") : 0;
 }
 
-/* The parameters are in alphabetical order, because libcurl 7.88 does not sort them for signing. */
-static int list_page(const s3_target *t, listing *l, sdm_buf *url, sdm_buf *body) {
+static int list_page(call *c, listing *l) {
+  sdm_buf *query = &c->encoded;
   char *token = l->token;
   l->token = NULL;
-  sdm_buf_clear(url);
-  int rc = sdm_buf_printf(url, "%s/?%s", t->bucket_url, token ? "continuation-token=" : "");
-  if (rc == 0 && token) rc = s3_append_encoded(url, token, false);
-  if (rc == 0) rc = sdm_buf_printf(url, "%slist-type=2&prefix=", token ? "&" : "");
-  if (rc == 0) rc = s3_append_encoded(url, l->prefix, false);
-  if (rc == 0) rc = sdm_buf_append(url, "", 1);
-  if (rc == 0) rc = s3_send(t, (char *)url->data, l->request, body);
-  if (rc == 0) rc = s3_parse_xml(body, visit_listing, l);
+  sdm_buf_clear(query);
+  int rc = token ? SDM_BUF_CONCAT(query, "continuation-token=") : 0;
+  if (rc == 0 && token) rc = s3_append_encoded(query, token, false);
+  if (rc == 0) rc = sdm_buf_printf(query, "%slist-type=2&prefix=", token ? "&" : "");
+  if (rc == 0) rc = s3_append_encoded(query, l->prefix, false);
+  if (rc == 0) rc = sdm_buf_append(query, "", 1);
+  if (rc == 0) rc = submit(c, l->request, "", (char *)query->data);
+  if (rc == 0) rc = s3_parse_xml(&c->body, visit_listing, l);
   if (rc == 0 && !l->complete && (!l->token || (token && strcmp(token, l->token) == 0))) {
     rc = sdm_fail(SDM_IO, "the listing is incomplete and has no new continuation token");
   }
@@ -42,32 +55,76 @@ static int list_page(const s3_target *t, listing *l, sdm_buf *url, sdm_buf *body
   return rc;
 }
 
-static int perform(const s3_target *t, sdm_object_request *r, sdm_buf *url, sdm_buf *body) {
+static int discard(void *context, const void *bytes, size_t size) {
+  (void)context, (void)bytes, (void)size;
+  return 0;
+}
+
+/* The response to HEAD has no error document, so a GET of one byte finds the cause. That may also
+** reveal how the service wants to be addressed. */
+static int explain_stat(call *c, sdm_object_request *r, const char *key) {
+  sdm_object_request probe = {SDM_OBJECT_GET, .size = 1, .sink = discard, .cancel = r->cancel};
+  int rc = submit(c, &probe, key, "");
+  return rc == 0 ? submit(c, r, key, "") : rc;
+}
+
+static int perform(call *c, sdm_object_request *r) {
   char key[1025]; /* S3's limit, which the limits of URLs and topic names stay within. */
+  const char *prefix = strchr(c->settings->url + strlen("s3://"), '/');
   bool lists = r->op == SDM_OBJECT_LIST;
-  snprintf(key, sizeof key, "%s%s%s%s", t->prefix, *t->prefix ? "/" : "", r->key, lists ? "/" : "");
+  snprintf(key, sizeof key, "%s%s%s%s", prefix ? prefix + 1 : "", prefix ? "/" : "", r->key,
+           lists ? "/" : "");
   int rc = 0;
   if (lists) {
     listing l = {r, key, false, NULL};
-    while (rc == 0 && !l.complete) rc = list_page(t, &l, url, body);
+    while (rc == 0 && !l.complete) rc = list_page(c, &l);
     sdm_free(l.token);
     return rc;
   }
-  rc = sdm_buf_printf(url, "%s/", t->bucket_url);
-  if (rc == 0) rc = s3_append_encoded(url, key, true);
-  if (rc == 0) rc = sdm_buf_append(url, "", 1);
-  return rc == 0 ? s3_send(t, (char *)url->data, r, body) : rc;
+  rc = s3_append_encoded(&c->encoded, key, true);
+  if (rc == 0) rc = sdm_buf_append(&c->encoded, "", 1);
+  if (rc == 0) rc = submit(c, r, (char *)c->encoded.data, "");
+  bool unexplained = r->op == SDM_OBJECT_STAT && (c->status == 400 || c->status == 403);
+  return unexplained ? explain_stat(c, r, (char *)c->encoded.data) : rc;
+}
+
+/* A suspended bucket still keeps the versions that it has. */
+static int visit_versioning(void *enabled, const char *element, const char *text) {
+  if (strcmp(element, "Status") != 0) return 0;
+  *(bool *)enabled = strcmp(text, "Enabled") == 0 || strcmp(text, "Suspended") == 0;
+  return 0;
+}
+
+/* Without the permission to ask, the version ids decide. The answer is only advice, so it gets
+** little time and its failure is ignored. */
+static void ask_about_versioning(call *c, const atomic_bool *cancel) {
+  sdm_remote_settings brief = *c->settings;
+  sdm_object_request r = {SDM_OBJECT_LIST, .cancel = cancel};
+  bool enabled = false;
+  if (brief.timeout_ms > 2000) brief.timeout_ms = 2000;
+  call question = {.settings = &brief};
+  int rc = submit(&question, &r, "", "versioning=");
+  if (rc == 0) rc = s3_parse_xml(&question.body, visit_versioning, &enabled);
+  if (rc == 0 || rc == SDM_UNAUTHORIZED) {
+    brief.traits->versioning = enabled || rc != 0 ? SDM_VERSIONING_ON : SDM_VERSIONING_OFF;
+  }
+  sdm_buf_free(&question.body);
 }
 
 __attribute__((visibility("default"))) int
-sediment_s3_request_1(const sdm_remote_settings *settings, sdm_object_request *r,
+sediment_s3_request_2(const sdm_remote_settings *settings, sdm_object_request *r,
                       char message[SDM_MESSAGE_MAX]) {
-  sdm_buf url = SDM_BUF_INIT, body = SDM_BUF_INIT;
-  s3_target target;
-  int rc = s3_target_resolve(settings, &target);
-  if (rc == 0) rc = perform(&target, r, &url, &body);
+  call c = {.settings = settings};
+  sdm_remote_traits *traits = settings->traits;
+  int rc = perform(&c, r);
   if (rc < 0) snprintf(message, SDM_MESSAGE_MAX, "%s", sdm_errmsg());
-  sdm_buf_free(&url);
-  sdm_buf_free(&body);
+  /* Reads of records never make these requests, so they are not delayed. */
+  bool maintains = r->op != SDM_OBJECT_GET && r->op != SDM_OBJECT_STAT;
+  if (rc == 0 && maintains && traits->has_version_ids &&
+      !atomic_exchange(&traits->asked_about_versioning, true)) {
+    ask_about_versioning(&c, r->cancel);
+  }
+  sdm_buf_free(&c.encoded);
+  sdm_buf_free(&c.body);
   return rc;
 }

@@ -6,6 +6,7 @@
 #include "log/reserve.h"
 #include "tier/partition.h"
 #include "tier/tier.h"
+#include "tier/versioning.h"
 
 enum { CLOSING_PATIENCE_MS = 3000 };
 
@@ -42,6 +43,7 @@ static int run_round(sdm_tier_session *t) {
   for (size_t i = 0; i < t->topic_count; i++) {
     if (sdm_topic_is_tiered(&t->topics[i])) sync_topic(t, &t->topics[i], &first);
   }
+  sdm_tier_save_versioning(t->store);
   sdm_reserve_keep(&t->store->env);
   return sdm_failure_tell(&first);
 }

@@ -3,6 +3,7 @@
 #include "log/counters.h"
 #include "tier/session.h"
 #include "tier/tier.h"
+#include "tier/versioning.h"
 
 int sdm_tier_get_status(sdm_store *s, sdm_tier_status *out) {
   static const char *const ROLES[] = {"copy", "owner", "owner", "restored", "restored"};
@@ -12,6 +13,7 @@ int sdm_tier_get_status(sdm_store *s, sdm_tier_status *out) {
   if (rc == 0) rc = sdm_tier_record_read(s->env.fs, s->env.root, &record);
   if (rc != 0) return rc;
   *out = (sdm_tier_status){.role = ROLES[record.role]};
+  out->versioned = sdm_tier_is_versioned(s);
   sdm_mutex_lock(&s->lock);
   memcpy(out->url, s->topics.defaults.remote_url, sizeof out->url);
   for (size_t i = 0; i < record.count; i++) {

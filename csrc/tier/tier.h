@@ -33,6 +33,7 @@ typedef struct sdm_tier_status {
   char url[SDM_URL_MAX + 1]; /* "" without a tier */
   const char *role;          /* "owner", "restored" or "copy" */
   int64_t pending_deletions; /* topics whose objects are still to be deleted */
+  bool versioned;            /* The bucket keeps deleted objects. */
 } sdm_tier_status;
 
 int sdm_tier_get_status(sdm_store *s, sdm_tier_status *out);

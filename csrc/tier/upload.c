@@ -62,8 +62,9 @@ int sdm_tier_verify(sdm_tier_partition *p, const sdm_uploaded_segment *u) {
   int rc = 0;
   for (int kind = 0; rc == 0 && kind < SDM_FILE_KINDS; kind++) {
     if (u->objects[kind].size < 0) continue;
-    char *path = sdm_segment_path("", u->base_offset, (sdm_file_kind)kind, "");
-    rc = path ? sdm_object_verify(&p->session->objects, p->dir, path + 1, u->objects[kind])
+    char *path = sdm_segment_path(p->log->dir, u->base_offset, (sdm_file_kind)kind, "");
+    rc = path ? sdm_object_confirm(&p->session->objects, p->dir, strrchr(path, '/') + 1,
+                                   u->objects[kind], p->log->fs, path)
               : sdm_no_memory();
     sdm_free(path);
   }

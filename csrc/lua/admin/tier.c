@@ -39,6 +39,10 @@ static int store_tier(lua_State *L) {
   lua_pushstring(L, status.role);
   lua_setfield(L, -2, "role");
   sdml_set_int(L, "pending_deletions", status.pending_deletions);
+  if (status.versioned) {
+    lua_pushboolean(L, 1);
+    lua_setfield(L, -2, "versioned");
+  }
   return 1;
 }
 

@@ -72,4 +72,11 @@ function tiering.role_warning(role)
   return ROLES[role] and ROLES[role] .. " If the original is gone, run `sediment tier --claim`."
 end
 
+---@param tier table? the result of store:tier()
+---@return string?
+function tiering.versioning_warning(tier)
+  return tier and tier.versioned and "warning: the bucket is versioned, so it keeps deleted "
+    .. "records until a lifecycle rule expires its noncurrent versions" or nil
+end
+
 return tiering

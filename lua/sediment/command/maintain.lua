@@ -5,6 +5,7 @@ local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
+local tiering = require "sediment.admin.tiering"
 local transfers = require "sediment.command.tier.transfers"
 
 local maintain = { summary = "Run pending maintenance: roll, retention, compaction, upload, deletion, flush." }
@@ -33,6 +34,8 @@ function maintain.execute(given)
     if not report then return nil, message, code end
     report.remote = before and transfers.since(store, before)
     if given.json then json.print(report) else tell(report) end
+    local versioned = before and tiering.versioning_warning((store:tier()))
+    if versioned then text.complain("sediment maintain", versioned) end
     local evicted = report.remote and report.remote.evicted_segments or 0
     if report.segments + report.cleaned + evicted == 0 and core.is_terminal(io.stderr) then
       text.complain("sediment maintain", "`sediment explain TOPIC` says what retains a topic's data")

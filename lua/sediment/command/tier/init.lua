@@ -87,6 +87,7 @@ function tier.execute(given)
     status.partitions = {}
     call.each_topic(store, function(...) tiering.add_partitions(status.partitions, ...) end)
     if given.json then json.print(status) else show(status) end
+    if status.versioned then text.complain("sediment tier", tiering.versioning_warning(status)) end
     return 0
   end)
 end

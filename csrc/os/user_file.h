@@ -1,0 +1,17 @@
+/* Small files that belong to the user rather than to a store, such as ~/.aws/credentials. */
+#ifndef SDM_OS_USER_FILE_H
+#define SDM_OS_USER_FILE_H
+
+#include <stdbool.h>
+
+#include "base/buf.h"
+
+/* Copies the path, with the home directory in place of a leading "~". */
+void sdm_user_file_path(const char *path, char *out, size_t size);
+
+/* Appends the content and a NUL. A missing file is empty, and so is any but a regular one. */
+int sdm_user_file_read(const char *path, sdm_buf *out);
+
+bool sdm_user_file_changed_within(const char *path, int64_t ms);
+
+#endif
