@@ -17,9 +17,7 @@ static int remote_segment(sdm_log *l, const sdm_manifest *m, const sdm_uploaded_
                           size_t *known, sdm_segment **out) {
   while (*known < l->count && l->segments[*known]->base_offset < u->base_offset) ++*known;
   sdm_segment *s = *known < l->count ? l->segments[*known] : NULL;
-  if (!s || s->base_offset != u->base_offset || !sdm_segment_is_remote(s)) {
-    return sdm_remote_segment_new(l->remote, m, u, out);
-  }
+  if (!s || !sdm_remote_segment_is(s, u)) return sdm_remote_segment_new(l->remote, m, u, out);
   *out = sdm_segment_ref(s);
   return 0;
 }

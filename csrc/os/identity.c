@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -16,6 +17,12 @@ static uint64_t creation_time(int fd) {
   } st;
   bool known = syscall(SYS_statx, fd, "", AT_EMPTY_PATH, BTIME, &st) == 0 && (st.mask & BTIME);
   return known ? st.seconds * 1000000000 + st.nanoseconds : 0;
+}
+
+/* It tells a reused inode number where statx is not available. */
+static uint64_t generation(int fd) {
+  long number = 0;
+  return ioctl(fd, _IOR('v', 1, long), &number) == 0 ? (uint64_t)number : 0; /* FS_IOC_GETVERSION */
 }
 
 /* A snapshot keeps both, but has its own file system id. Elsewhere that id can change at boot. */
@@ -36,8 +43,15 @@ int sdm_directory_identity(sdm_fs *fs, const char *path, sdm_identity *out) {
   *out = (sdm_identity){.inode = info.inode};
   if (rc == 0 && fs->descriptor && (rc = fs->open(fs, path, SDM_OPEN_DIRECTORY, &f)) == 0) {
     out->created = creation_time(fs->descriptor(f));
+    out->generation = generation(fs->descriptor(f));
     out->subvolume = subvolume(fs->descriptor(f));
     fs->close(f);
   }
   return rc;
+}
+
+bool sdm_identity_matches(const sdm_identity *a, const sdm_identity *b) {
+  if (a->inode != b->inode || a->subvolume != b->subvolume) return false;
+  if (a->created && b->created) return a->created == b->created;
+  return !a->generation || !b->generation || a->generation == b->generation;
 }

@@ -5,10 +5,13 @@
 #include "os/fs.h"
 
 typedef struct sdm_identity {
-  uint64_t inode, created, subvolume;
+  uint64_t inode, subvolume;
+  uint64_t created, generation; /* 0 if this process cannot find out */
 } sdm_identity;
 
 /* It survives renames, bind mounts and reboots. A block-level clone shares it. */
 int sdm_directory_identity(sdm_fs *fs, const char *path, sdm_identity *out);
+
+bool sdm_identity_matches(const sdm_identity *a, const sdm_identity *b);
 
 #endif

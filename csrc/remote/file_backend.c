@@ -116,7 +116,9 @@ static int create_root(sdm_fs *fs, const char *root) {
 /* The pin keeps the request in the directory that has the marker, even if it is unmounted. */
 int sdm_file_backend_request(sdm_fs *fs, const char *root, sdm_object_request *r) {
   bool is_marker = strcmp(r->key, SDM_TIER_MARKER) == 0;
-  bool needs_marker = !is_marker && strcmp(r->key, SDM_TIER_TOPICS) != 0; /* See the claim. */
+  /* A forced claim lists the topics to tell a lost marker from an empty mount point. */
+  const char *name = strrchr(r->key, '/') ? strrchr(r->key, '/') + 1 : r->key;
+  bool needs_marker = !is_marker && strcmp(name, SDM_TIER_TOPICS) != 0;
   sdm_fs *pinned = NULL;
   char *path = sdm_format("%s/%s", root, r->key);
   if (!path) return sdm_no_memory();

@@ -27,8 +27,9 @@ int sdm_lines_open(sdm_lines *l, const char *text, size_t size, const char *form
   if (memcmp(text + size, expected, CHECKSUM_BYTES) != 0 || text[size - 1] != '\n') {
     return sdm_fail(SDM_CORRUPT, "its checksum does not match");
   }
-  *l = (sdm_lines){text + strlen(format), text + size - 1, false};
-  if (sdm_lines_number(l, 0, INT64_MAX) == 1) return 0;
+  *l = (sdm_lines){.p = text + strlen(format), .end = text + size - 1};
+  l->version = (int)sdm_lines_number(l, 0, INT32_MAX);
+  if (l->version == 1 || l->version == 2) return 0;
   return sdm_fail(SDM_UNSUPPORTED, "it was written by a newer version of Sediment");
 }
 

@@ -8,11 +8,12 @@
 
 typedef struct sdm_lines {
   const char *p, *end;
+  int version;
   bool invalid; /* stays set, so that a parser can check once */
 } sdm_lines;
 
-/* Checks the checksum and the first line. Returns 0, SDM_CORRUPT, or SDM_UNSUPPORTED for another
-** version. */
+/* Checks the checksum and the first line. Returns 0, SDM_CORRUPT, or SDM_UNSUPPORTED for a version
+** other than 1 or 2. */
 int sdm_lines_open(sdm_lines *l, const char *text, size_t size, const char *format);
 
 /* Moves to the next line if it starts with the keyword. */

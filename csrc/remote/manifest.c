@@ -44,11 +44,18 @@ sdm_uploaded_segment *sdm_manifest_find(const sdm_manifest *m, int64_t base_offs
   return bsearch(&base_offset, m->segments, m->count, sizeof *m->segments, compare_base);
 }
 
-void sdm_partition_key(const sdm_uuid *topic_id, const char *topic, int32_t partition,
-                       char out[SDM_KEY_MAX]) {
+void sdm_writer_key(int64_t writer, const char *name, char out[SDM_KEY_MAX]) {
+  int size = writer ? snprintf(out, SDM_KEY_MAX, "store-%016" PRIx64 "/", (uint64_t)writer) : 0;
+  snprintf(out + size, SDM_KEY_MAX - (size_t)size, "%s", name);
+}
+
+void sdm_partition_key(int64_t writer, const sdm_uuid *topic_id, const char *topic,
+                       int32_t partition, char out[SDM_KEY_MAX]) {
   char id[SDM_UUID_TEXT + 1];
   sdm_uuid_encode(topic_id, id);
-  snprintf(out, SDM_KEY_MAX, "%s/%s-%d", id, topic, partition);
+  sdm_writer_key(writer, id, out);
+  size_t size = strlen(out);
+  snprintf(out + size, SDM_KEY_MAX - size, "/%s-%d", topic, partition);
 }
 
 static void decode_header(sdm_lines *l, sdm_manifest *m) {
@@ -88,6 +95,7 @@ static int decode_segment(sdm_lines *l, sdm_manifest *m) {
     s.objects[i].size = sdm_lines_number(l, i == 0 ? 0 : -1, UINT32_MAX);
     s.objects[i].crc = sdm_lines_number(l, 0, UINT32_MAX);
   }
+  s.writer = l->version > 1 ? sdm_lines_number(l, 0, INT64_MAX) : 0;
   return sdm_manifest_add(m, &s);
 }
 
@@ -112,25 +120,29 @@ int sdm_manifest_decode(const char *text, size_t size, sdm_manifest *out) {
   return rc;
 }
 
-static int encode_segment(const sdm_uploaded_segment *s, sdm_buf *out) {
+static int encode_segment(const sdm_uploaded_segment *s, int version, sdm_buf *out) {
   int rc = sdm_buf_printf(out, "segment" N N N N N N N N, s->base_offset, s->next_offset,
                           s->records, s->last_tombstone, s->first_timestamp, s->max_timestamp,
                           s->modified_ms, s->inode);
   for (int i = 0; rc == 0 && i < SDM_SEGMENT_OBJECTS; i++) {
     rc = sdm_buf_printf(out, N N, s->objects[i].size, s->objects[i].crc);
   }
+  if (rc == 0 && version > 1) rc = sdm_buf_printf(out, N, s->writer);
   return rc == 0 ? sdm_buf_append(out, "\n", 1) : rc;
 }
 
 int sdm_manifest_encode(const sdm_manifest *m, sdm_buf *out) {
   char id[SDM_UUID_TEXT + 1];
+  int version = 1; /* It is kept while it suffices, so that a downgrade stays possible. */
+  for (size_t i = 0; i < m->count; i++) version = m->segments[i].writer ? 2 : version;
   sdm_uuid_encode(&m->topic_id, id);
   int rc = sdm_buf_printf(
       out,
-      "sediment-manifest 1\nurl %s\npartition %s %s %d\nversion" N N N "\nlog" N N N N N N "\n",
-      m->url, id, m->topic, m->partition, m->owner, m->version, m->parent, m->log_start,
+      "sediment-manifest %d\nurl %s\npartition %s %s %d\nversion" N N N "\nlog" N N N N N N "\n",
+      version, m->url, id, m->topic, m->partition, m->owner, m->version, m->parent, m->log_start,
       m->reserved_end, m->purge_floor, m->cleaned_end, m->foreign_end, m->leader_epoch);
-  for (size_t i = 0; rc == 0 && i < m->count; i++) rc = encode_segment(&m->segments[i], out);
+  for (size_t i = 0; rc == 0 && i < m->count; i++)
+    rc = encode_segment(&m->segments[i], version, out);
   for (size_t i = 0; rc == 0 && i < m->aborted_count; i++) {
     const sdm_txnindex_entry *e = &m->aborted[i];
     rc = sdm_buf_printf(out, "aborted" N N N "\n", e->producer_id, e->first, e->last);

@@ -19,6 +19,7 @@ typedef struct sdm_uploaded_segment {
   int64_t first_timestamp, max_timestamp, modified_ms;
   int64_t inode;                               /* of the local file, which its digest names */
   sdm_object_sum objects[SDM_SEGMENT_OBJECTS]; /* by sdm_file_kind */
+  int64_t writer;                              /* whose directory has the objects */
 } sdm_uploaded_segment;
 
 typedef struct sdm_manifest { /* zeroed is empty */
@@ -47,9 +48,12 @@ static inline int64_t sdm_manifest_end(const sdm_manifest *m) {
   return m->count > 0 ? m->segments[m->count - 1].next_offset : 0;
 }
 
-/* The partition's directory in the tier. */
-void sdm_partition_key(const sdm_uuid *topic_id, const char *topic, int32_t partition,
-                       char out[SDM_KEY_MAX]);
+/* Each store writes only below a directory of its own. That of the first writer, 0, is the root. */
+void sdm_writer_key(int64_t writer, const char *name, char out[SDM_KEY_MAX]);
+
+/* A writer's directory for the partition. */
+void sdm_partition_key(int64_t writer, const sdm_uuid *topic_id, const char *topic,
+                       int32_t partition, char out[SDM_KEY_MAX]);
 
 /* These return 1, 0 and an empty manifest if there is none, or an error. */
 int sdm_manifest_read(sdm_fs *fs, const char *dir, sdm_manifest *out);

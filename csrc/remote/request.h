@@ -12,6 +12,7 @@
 /* The object that shows that a location is a tier, rather than an empty mount point. */
 #define SDM_TIER_MARKER "sediment.tier"
 #define SDM_TIER_TOPICS "topics" /* the directory of the topics' descriptions */
+#define SDM_TIER_WRITERS "writers"
 
 enum { SDM_URL_MAX = 400 };
 

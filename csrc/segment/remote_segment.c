@@ -138,7 +138,7 @@ int sdm_remote_segment_new(sdm_remote *remote, const sdm_manifest *m, const sdm_
   sdm_remote_url(remote, dir);
   r->key_start = strlen(dir) + 1;
   dir[r->key_start - 1] = '/';
-  sdm_partition_key(&m->topic_id, m->topic, m->partition, dir + r->key_start);
+  sdm_partition_key(u->writer, &m->topic_id, m->topic, m->partition, dir + r->key_start);
   /* Stores with different credentials do not share cached blocks. */
   r->id = sdm_hash64_on(sdm_hash64_on(sdm_remote_id(remote), u, sizeof *u), dir, strlen(dir));
   int rc = sdm_segment_open(&r->fs, dir, u->base_offset, false, out);
@@ -152,6 +152,11 @@ int sdm_remote_segment_new(sdm_remote *remote, const sdm_manifest *m, const sdm_
   (*out)->first_timestamp = u->first_timestamp;
   (*out)->max_timestamp = u->max_timestamp;
   return 0;
+}
+
+bool sdm_remote_segment_is(const sdm_segment *s, const sdm_uploaded_segment *u) {
+  return s->base_offset == u->base_offset && sdm_segment_is_remote(s) &&
+         ((remote_fs *)s->fs)->uploaded.writer == u->writer;
 }
 
 /* A reader that cannot wait needs the corrupt bytes a moment longer, to skip them. */

@@ -10,6 +10,9 @@
 int sdm_remote_segment_new(sdm_remote *remote, const sdm_manifest *m, const sdm_uploaded_segment *u,
                            sdm_segment **out);
 
+/* Whether the segment reads those objects. */
+bool sdm_remote_segment_is(const sdm_segment *s, const sdm_uploaded_segment *u);
+
 /* Makes later reads fetch the objects again. */
 void sdm_remote_segment_drop_cache(const sdm_segment *s);
 

@@ -308,8 +308,8 @@ static int copy_policies(backup *b) {
 
 static int copy_tier_record(backup *b) {
   sdm_tier_record record = {0};
-  int rc = *b->topics.defaults.remote_url ? sdm_tier_record_read(b->store->env.fs, b->store->env.root, &record) : 0;
-  record.role = SDM_ROLE_COPY;
+  int rc = *b->topics.defaults.remote_url ? sdm_tier_record_read(b->store->env.fs, b->store->env.root, false, &record) : 0;
+  record.role = record.home_role = SDM_ROLE_COPY;
   if (rc == 0 && record.tier != 0) rc = sdm_tier_record_write(b->fs, b->to, &record);
   sdm_tier_record_free(&record);
   return rc;

@@ -84,14 +84,19 @@ static int skip_remote_segments(sdm_log *l) {
   return rc;
 }
 
+int sdm_tier_reload_segments(sdm_log *l) {
+  int rc = sdm_log_lock(l);
+  if (rc != 0) return rc;
+  sdm_control_note_edit(l->control, NULL);
+  sdm_log_unlock(l);
+  return 0;
+}
+
 int sdm_tier_detach(sdm_log *l) {
   int rc = sdm_maintenance_lock(l);
   if (rc != 0) return rc;
   rc = skip_remote_segments(l);
-  if (rc == 0 && (rc = sdm_log_lock(l)) == 0) {
-    sdm_control_note_edit(l->control, NULL);
-    sdm_log_unlock(l);
-  }
+  if (rc == 0) rc = sdm_tier_reload_segments(l);
   if (rc == 0) rc = sdm_manifest_remove(l->fs, l->dir);
   sdm_maintenance_unlock(l);
   return rc;

@@ -6,6 +6,7 @@
 #include "log/reserve.h"
 #include "log/segment_list.h"
 #include "log/transactions.h"
+#include "tier/sweep.h"
 
 /* Small segments share a manifest update, which costs time in proportion to the whole list. */
 enum { BATCH_BYTES = 32 << 20, BATCH_SEGMENTS = 256 };
@@ -116,7 +117,7 @@ static int save_manifest(sdm_tier_partition *p) {
   return rc;
 }
 
-static int publish(sdm_tier_partition *p) {
+int sdm_tier_publish_manifest(sdm_tier_partition *p) {
   sdm_buf text = SDM_BUF_INIT;
   int rc = sdm_tier_authorize(p->session, SDM_TIER_UPDATE);
   if (rc == 0) rc = check_remote_manifest(p);
@@ -162,18 +163,17 @@ static int upload_batch(sdm_tier_partition *p, int64_t end) {
 /* An object can be lost between its upload and the eviction. Returns 1 if it is intact, or 0 if it
 ** was uploaded again, which leaves the eviction to the next round. */
 static int verify_or_repair(sdm_tier_partition *p, size_t i, sdm_uploaded_segment *u) {
-  sdm_uploaded_segment again;
   int rc = u->base_offset >= p->verified_from ? 0 : sdm_tier_verify(p, u);
   if (rc != SDM_CORRUPT && rc != SDM_NOT_FOUND) return rc == 0 ? 1 : rc;
   p->log->control->counters.remote_copy_errors++;
-  if ((rc = sdm_tier_upload(p, i, &again)) != 1) return rc;
-  again.next_offset = u->next_offset;
-  *u = again;
-  return publish(p);
+  if ((rc = sdm_tier_upload_again(p, i, u)) != 1) return rc;
+  return sdm_tier_publish_manifest(p);
 }
 
+/* A claim may have come before the manifest, and would then discard these objects. */
 static int evict_expired(sdm_tier_partition *p) {
   size_t expired = 0;
+  bool is_authorized = false;
   int rc = list_segments(p);
   if (rc == 0) rc = sdm_tier_count_expired(p, &expired);
   for (size_t i = 0; rc == 0 && i < expired && i + 1 < p->count; i++) {
@@ -181,7 +181,9 @@ static int evict_expired(sdm_tier_partition *p) {
     if (sdm_segment_is_remote(s)) continue;
     sdm_uploaded_segment *u = sdm_manifest_find(&p->manifest, s->base_offset);
     if (!u || !atomic_load(&s->listed) || (rc = verify_or_repair(p, i, u)) != 1) break;
-    rc = sdm_tier_evict(p, s, u);
+    rc = is_authorized ? 0 : sdm_tier_authorize(p->session, SDM_TIER_UPDATE);
+    is_authorized = true;
+    if (rc == 0) rc = sdm_tier_evict(p, s, u);
   }
   return rc == 0 ? list_segments(p) : rc;
 }
@@ -193,10 +195,39 @@ static int upload_and_publish(sdm_tier_partition *p, int64_t end) {
   size_t count = p->manifest.count;
   int rc = upload_batch(p, end);
   if (p->manifest.count == count || rc == SDM_CLOSED || rc == SDM_TIMEOUT) return rc;
-  if (rc >= 0) return (rc = publish(p)) == 0 ? 1 : rc;
+  if (rc >= 0) return (rc = sdm_tier_publish_manifest(p)) == 0 ? 1 : rc;
   sdm_failure_note(&first, rc);
-  if (publish(p) == 0) evict_expired(p);
+  if (sdm_tier_publish_manifest(p) == 0) evict_expired(p);
   return sdm_failure_tell(&first);
+}
+
+static bool has_moved(const sdm_tier_partition *p) {
+  return strcmp(p->manifest.url, p->session->defaults.remote_url) != 0;
+}
+
+static int sweep(sdm_tier_partition *p, bool keeps_logs) {
+  sdm_tier_topic topic = {.id = p->topic->id};
+  sdm_sweep sweep = {&p->manifest, INT64_MAX, keeps_logs};
+  size_t pending = first_pending(p);
+  if (pending + 1 < p->count) sweep.keep_from = p->segments[pending]->base_offset;
+  memcpy(topic.name, p->topic->name, sizeof topic.name);
+  return sdm_tier_sweep_partition(p->session, &topic, p->log->partition, &sweep);
+}
+
+static int publish_changes(sdm_tier_partition *p, bool is_current) {
+  int rc = sdm_tier_publish_topic(p->session, p->topic);
+  return rc == 0 && !is_current ? sdm_tier_publish_manifest(p) : rc;
+}
+
+/* A full tier has no room for the manifest that normally precedes a deletion. The index files go
+** first, because a restore can do without them if this is interrupted. */
+static int publish_with_room(sdm_tier_partition *p, bool is_current) {
+  int rc = publish_changes(p, is_current);
+  for (int pass = 0; pass < 2 && rc == SDM_DISK_FULL && p->manifest.version != 0; pass++) {
+    if ((rc = save_manifest(p)) != 0) break;
+    if ((rc = sweep(p, pass == 0)) == 0) rc = publish_changes(p, false);
+  }
+  return rc;
 }
 
 /* It stops at the segments that were closed when it began, so that other partitions get a turn. */
@@ -209,15 +240,14 @@ static int synchronize(sdm_tier_partition *p) {
                  m->log_start == sdm_log_start(p->log) && m->owner == p->session->record.owner;
   bool confirmed = p->log->control->counters.remote_synced == (uint64_t)m->version;
   p->log->control->counters.remote_synced = 0;
-  if (rc == 0) rc = sdm_tier_publish_topic(p->session, p->topic);
   size_t count = m->count;
-  if (rc == 0 && !(current && confirmed)) rc = publish(p);
+  if (rc == 0) rc = publish_with_room(p, current && confirmed && !has_moved(p));
   /* A full tier needs this before the uploads. The second attempt reports a failure. */
-  if (rc == 0 && m->count < count) sdm_tier_delete_orphans(p->session, p->dir, m);
+  if (rc == 0 && m->count < count) sweep(p, false);
   while (rc == 0 && (rc = evict_expired(p)) == 0 && (rc = upload_and_publish(p, end)) == 1) rc = 0;
   if (rc != 0) return rc;
   p->deleting = true;
-  rc = sdm_tier_delete_orphans(p->session, p->dir, m);
+  rc = sweep(p, false);
   if (rc == 0) p->log->control->counters.remote_synced = (uint64_t)m->version;
   return rc;
 }
@@ -226,8 +256,7 @@ static int sync_if_needed(sdm_tier_partition *p) {
   sdm_tier_session *t = p->session;
   const sdm_manifest *m = &p->manifest;
   size_t expired = 0;
-  int rc = list_segments(p);
-  if (rc == 0) rc = sdm_tier_count_expired(p, &expired);
+  int rc = sdm_tier_count_expired(p, &expired);
   if (rc == 0 && expired == p->count) { /* As in Kafka, an idle active segment is rolled to move. */
     rc = sdm_log_roll(p->log, t->now, &(int64_t){0});
     if (rc == 0 || rc == SDM_DISK_FULL) rc = list_segments(p);
@@ -239,26 +268,38 @@ static int sync_if_needed(sdm_tier_partition *p) {
   bool evicts =
       expired > 0 && (expired > p->count || !sdm_segment_is_remote(p->segments[expired - 1]));
   if (!uploads && !moved && passive) return 0;
-  if (!uploads && !moved && !evicts && !t->thorough && m->version != 0 &&
+  if (!uploads && !moved && !evicts && !t->thorough && m->version != 0 && !has_moved(p) &&
       p->log->control->counters.remote_synced == (uint64_t)m->version) {
     rc = p->log->partition == 0 ? sdm_tier_topic_is_published(t, p->topic) : 1;
     if (rc != 0) return rc < 0 ? rc : 0;
   }
+  if (uploads && t->record.role == SDM_ROLE_RESTORED && t->outage.code == 0) return 1;
   p->deleting = moved && !uploads;
   rc = sdm_tier_authorize(t, uploads ? SDM_TIER_UPLOAD : SDM_TIER_UPDATE);
   return rc == 0 ? synchronize(p) : rc;
 }
 
+int sdm_tier_partition_open(sdm_tier_partition *p, sdm_tier_session *t,
+                            const sdm_topic_entry *topic, sdm_log *l) {
+  *p = (sdm_tier_partition){.session = t, .topic = topic, .log = l};
+  sdm_partition_key(sdm_tier_writer(&t->record), &topic->id, topic->name, l->partition, p->dir);
+  int rc = sdm_config_effective(&topic->config, &t->defaults.configs, &p->config);
+  if (rc == 0) rc = sdm_manifest_read(l->fs, l->dir, &p->manifest);
+  return rc >= 0 ? sdm_log_explain(l, list_segments(p)) : rc;
+}
+
+void sdm_tier_partition_close(sdm_tier_partition *p) {
+  sdm_segments_unref(p->segments, p->count);
+  sdm_manifest_free(&p->manifest);
+}
+
 int sdm_tier_sync_partition(sdm_tier_session *t, const sdm_topic_entry *topic, sdm_log *l) {
-  sdm_tier_partition p = {.session = t, .topic = topic, .log = l};
+  sdm_tier_partition p;
   sdm_shared_counters *counters = &l->control->counters;
-  sdm_partition_key(&topic->id, topic->name, l->partition, p.dir);
-  int rc = sdm_config_effective(&topic->config, &t->defaults.configs, &p.config);
-  if (rc == 0) rc = sdm_manifest_read(l->fs, l->dir, &p.manifest);
-  if (rc >= 0) rc = sdm_log_explain(l, sync_if_needed(&p));
-  sdm_segments_unref(p.segments, p.count);
-  sdm_manifest_free(&p.manifest);
-  if (rc == SDM_CLOSED) return rc;
+  int rc = sdm_tier_partition_open(&p, t, topic, l);
+  if (rc == 0) rc = sdm_log_explain(l, sync_if_needed(&p));
+  sdm_tier_partition_close(&p);
+  if (rc == SDM_CLOSED || rc == 1) return rc;
   if (rc < 0) ++*(p.deleting ? &counters->remote_delete_errors : &counters->remote_copy_errors);
   counters->remote_failed = (uint64_t)-rc;
   return rc;

@@ -14,7 +14,7 @@ typedef struct sdm_tier_partition {
   sdm_log *log;
   sdm_log_config config;
   sdm_manifest manifest;
-  char dir[SDM_KEY_MAX];
+  char dir[SDM_KEY_MAX]; /* the store's own */
   sdm_segment **segments;
   size_t count;
   int64_t remote_version; /* of the manifest in the tier */
@@ -23,16 +23,26 @@ typedef struct sdm_tier_partition {
 } sdm_tier_partition;
 
 /* ---- partition.c ---- */
+
+/* Close the partition even if this fails. */
+int sdm_tier_partition_open(sdm_tier_partition *p, sdm_tier_session *t,
+                            const sdm_topic_entry *topic, sdm_log *l);
+void sdm_tier_partition_close(sdm_tier_partition *p);
+
+/* Saves the manifest locally, and then in the tier. */
+int sdm_tier_publish_manifest(sdm_tier_partition *p);
+
+/* Returns 0, 1 if a restored store has segments to upload and must fork first, or an error. */
 int sdm_tier_sync_partition(sdm_tier_session *t, const sdm_topic_entry *topic, sdm_log *l);
 
 /* ---- upload.c ---- */
 
 /* Uploads segment i. Returns 1, 0 if it was deleted or rewritten meanwhile, or an error. */
 int sdm_tier_upload(sdm_tier_partition *p, size_t i, sdm_uploaded_segment *out);
-int sdm_tier_verify(sdm_tier_partition *p, const sdm_uploaded_segment *u);
 
-/* Deletes the segment objects in `dir` that the manifest does not list. */
-int sdm_tier_delete_orphans(sdm_tier_session *t, const char *dir, const sdm_manifest *m);
+/* The same for a segment that the manifest lists as `u`. */
+int sdm_tier_upload_again(sdm_tier_partition *p, size_t i, sdm_uploaded_segment *u);
+int sdm_tier_verify(sdm_tier_partition *p, const sdm_uploaded_segment *u);
 
 /* ---- eviction.c ---- */
 
@@ -41,6 +51,9 @@ int sdm_tier_count_expired(const sdm_tier_partition *p, size_t *out);
 
 /* Replaces a local segment by its uploaded copy. */
 int sdm_tier_evict(sdm_tier_partition *p, sdm_segment *s, const sdm_uploaded_segment *u);
+
+/* Makes every process read the manifest again. */
+int sdm_tier_reload_segments(sdm_log *l);
 
 /* Moves the log start past the remote segments, and removes the local manifest. */
 int sdm_tier_detach(sdm_log *l);

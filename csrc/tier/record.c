@@ -6,9 +6,8 @@
 
 #include "base/mem.h"
 #include "config/config.h"
-#include "base/xxh.h"
-#include "os/identity.h"
 #include "remote/lines.h"
+#include "tier/home.h"
 
 enum { SIZE_MAX_BYTES = 64 << 20 };
 
@@ -19,15 +18,33 @@ int sdm_tier_random_id(int64_t *out) {
   return rc;
 }
 
+int sdm_tier_ids_add(sdm_tier_ids *ids, int64_t id) {
+  for (size_t i = 0; i < ids->count; i++) {
+    if (ids->items[i] == id) return 0;
+  }
+  int64_t *grown = sdm_grown(ids->items, ids->count, &ids->capacity, sizeof id);
+  if (!grown) return sdm_no_memory();
+  ids->items = grown;
+  ids->items[ids->count++] = id;
+  return 0;
+}
+
 void sdm_tier_record_free(sdm_tier_record *r) {
+  sdm_free(r->replaced.items);
   sdm_free(r->topics);
   *r = (sdm_tier_record){0};
 }
 
-sdm_tier_topic *sdm_tier_record_topic(sdm_tier_record *r, const sdm_uuid *id, const char *name) {
+sdm_tier_topic *sdm_tier_record_find(const sdm_tier_record *r, const sdm_uuid *id) {
   for (size_t i = 0; i < r->count; i++) {
     if (memcmp(&r->topics[i].id, id, sizeof *id) == 0) return &r->topics[i];
   }
+  return NULL;
+}
+
+sdm_tier_topic *sdm_tier_record_topic(sdm_tier_record *r, const sdm_uuid *id, const char *name) {
+  sdm_tier_topic *known = sdm_tier_record_find(r, id);
+  if (known) return known;
   sdm_tier_topic *topics = sdm_grown(r->topics, r->count, &r->capacity, sizeof *topics);
   if (!topics) return NULL;
   r->topics = topics;
@@ -58,6 +75,14 @@ int sdm_tier_record_decode(const char *text, size_t size, sdm_tier_record *out) 
   sdm_lines_expect(&l, "tier");
   out->tier = sdm_lines_number(&l, 1, INT64_MAX);
   out->owner = sdm_lines_number(&l, 1, INT64_MAX);
+  if (l.version > 1) {
+    sdm_lines_expect(&l, "epoch");
+    out->epoch = sdm_lines_number(&l, 1, SDM_TIER_EPOCH_MAX);
+    out->taking_over = sdm_lines_number(&l, 0, 1);
+    while (rc == 0 && sdm_lines_next(&l, "replaced")) {
+      rc = sdm_tier_ids_add(&out->replaced, sdm_lines_number(&l, 0, INT64_MAX));
+    }
+  }
   if (sdm_lines_next(&l, "role")) {
     out->role = (sdm_tier_role)sdm_lines_number(&l, SDM_ROLE_NEW, SDM_ROLE_SUCCESSOR);
     out->directory = sdm_lines_number(&l, INT64_MIN, INT64_MAX);
@@ -69,10 +94,17 @@ int sdm_tier_record_decode(const char *text, size_t size, sdm_tier_record *out) 
 }
 
 int sdm_tier_record_encode(const sdm_tier_record *r, sdm_buf *out) {
-  int rc =
-      sdm_buf_printf(out, "sediment-tier 1\ntier %" PRId64 " %" PRId64 "\n", r->tier, r->owner);
-  if (rc == 0 && r->role != SDM_ROLE_COPY) {
-    rc = sdm_buf_printf(out, "role %d %" PRId64 "\n", r->role, r->directory);
+  sdm_tier_role role = r->role != SDM_ROLE_COPY ? r->role : r->home_role;
+  int rc = sdm_buf_printf(out, "sediment-tier %d\ntier %" PRId64 " %" PRId64 "\n", r->epoch ? 2 : 1,
+                          r->tier, r->owner);
+  if (rc == 0 && r->epoch) {
+    rc = sdm_buf_printf(out, "epoch %" PRId64 " %d\n", r->epoch, r->taking_over);
+  }
+  for (size_t i = 0; rc == 0 && r->epoch && i < r->replaced.count; i++) {
+    rc = sdm_buf_printf(out, "replaced %" PRId64 "\n", r->replaced.items[i]);
+  }
+  if (rc == 0 && role != SDM_ROLE_COPY) {
+    rc = sdm_buf_printf(out, "role %d %" PRId64 "\n", role, r->directory);
   }
   for (size_t i = 0; rc == 0 && i < r->count; i++) {
     const sdm_tier_topic *t = &r->topics[i];
@@ -84,32 +116,33 @@ int sdm_tier_record_encode(const sdm_tier_record *r, sdm_buf *out) {
   return rc == 0 ? sdm_lines_add_checksum(out) : rc;
 }
 
-static int hash_identity(sdm_fs *fs, const char *path, int64_t *out) {
-  sdm_identity identity;
-  int rc = sdm_directory_identity(fs, path, &identity);
-  *out = (int64_t)sdm_hash64(&identity, sizeof identity);
-  return rc;
-}
-
 /* A store that cannot prove its role is a copy. */
-int sdm_tier_record_read(sdm_fs *fs, const char *root, sdm_tier_record *out) {
+int sdm_tier_record_read(sdm_fs *fs, const char *root, bool is_locked, sdm_tier_record *out) {
   char *path = sdm_format("%s/" SDM_TIER_MARKER, root), *text = NULL;
   size_t size = 0;
-  int64_t directory = 0;
   *out = (sdm_tier_record){0};
   int rc = path ? sdm_fs_read_all(fs, path, SIZE_MAX_BYTES, &text, &size) : sdm_no_memory();
-  if (rc == 0) rc = hash_identity(fs, root, &directory);
   if (rc == 0) rc = sdm_tier_record_decode(text, size, out);
-  if (out->directory != directory) out->role = SDM_ROLE_COPY;
   sdm_free(text);
   sdm_free(path);
-  return rc == SDM_NOT_FOUND || rc == SDM_CORRUPT ? 0 : rc;
+  if (rc != 0 || out->role == SDM_ROLE_COPY)
+    return rc == SDM_NOT_FOUND || rc == SDM_CORRUPT ? 0 : rc;
+  if ((rc = sdm_tier_home_check(fs, root, out->directory, is_locked)) == 1) return 0;
+  out->home_role = out->role;
+  out->role = SDM_ROLE_COPY;
+  return rc;
 }
 
 int sdm_tier_record_write(sdm_fs *fs, const char *root, sdm_tier_record *r) {
   sdm_buf text = SDM_BUF_INIT;
-  int rc = hash_identity(fs, root, &r->directory);
-  if (rc == 0) rc = sdm_tier_record_encode(r, &text);
+  int rc = 0;
+  if (r->role != SDM_ROLE_COPY && (r->directory == 0 || r->home_role != SDM_ROLE_COPY)) {
+    int64_t directory = 0;
+    if ((rc = sdm_tier_home_save(fs, root, &directory)) != 0) return rc;
+    r->directory = directory;
+    r->home_role = SDM_ROLE_COPY;
+  }
+  rc = sdm_tier_record_encode(r, &text);
   if (rc == 0) rc = sdm_fs_replace(fs, root, SDM_TIER_MARKER, text.data, text.size);
   sdm_buf_free(&text);
   return rc;
@@ -130,24 +163,9 @@ int sdm_tier_marker_fetch(const sdm_objects *o, sdm_tier_record *out) {
 
 int sdm_tier_marker_put(const sdm_objects *o, const sdm_tier_record *r) {
   sdm_buf text = SDM_BUF_INIT;
-  int rc = sdm_tier_record_encode(&(sdm_tier_record){.tier = r->tier, .owner = r->owner}, &text);
+  sdm_tier_record marker = {.tier = r->tier, .owner = r->owner, .epoch = r->epoch};
+  int rc = sdm_tier_record_encode(&marker, &text);
   if (rc == 0) rc = sdm_object_put(o, NULL, SDM_TIER_MARKER, &text);
   sdm_buf_free(&text);
   return rc;
-}
-
-int sdm_tier_description_fetch(const sdm_objects *o, const char *name, sdm_topics_file *out) {
-  sdm_buf text = SDM_BUF_INIT;
-  if (strlen(name) != SDM_UUID_TEXT) return 0;
-  int rc = sdm_object_get(o, SDM_TIER_TOPICS, name, 1 << 20, &text);
-  if (rc == 0) rc = sdm_topics_decode(out, (char *)text.data, text.size);
-  for (size_t i = 0; rc == 0 && i < out->count; i++) {
-    const sdm_topic_entry *e = out->entries[i];
-    bool tiered = e->state == SDM_TOPIC_LIVE && sdm_config_is_tiered(&e->config);
-    if (!tiered || e->partitions > SDM_PARTITIONS_MAX) rc = sdm_fail(SDM_CORRUPT, "it is invalid");
-  }
-  sdm_buf_free(&text);
-  if (rc != 0) sdm_topics_free(out);
-  if (rc != SDM_CORRUPT) return rc;
-  return sdm_fail_within(rc, "the remote object " SDM_TIER_TOPICS "/%s: ", name);
 }

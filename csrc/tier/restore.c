@@ -20,6 +20,7 @@ typedef struct restore {
   sdm_objects objects;
   sdm_topics_file topics;
   sdm_tier_record record;
+  sdm_tier_history history;
   sdm_buf text;
   sdm_buf *report;
 } restore;
@@ -72,10 +73,10 @@ static int check_no_segments(restore *r, const char *key) {
   return rc;
 }
 
-static int count_objects(restore *r, const char *key, const sdm_manifest *m,
-                         sdm_restored_partition *out) {
+static int count_objects(restore *r, const sdm_manifest *m, sdm_restored_partition *out) {
   for (size_t i = 0; i < m->count; i++) {
-    char name[32];
+    char name[32], key[SDM_KEY_MAX];
+    sdm_partition_key(m->segments[i].writer, &m->topic_id, m->topic, m->partition, key);
     sdm_object_sum sum = {m->segments[i].objects[SDM_FILE_LOG].size, -1};
     snprintf(name, sizeof name, "%020lld.log", (long long)m->segments[i].base_offset);
     int rc = sdm_object_verify(&r->objects, key, name, sum);
@@ -90,13 +91,14 @@ static int count_objects(restore *r, const char *key, const sdm_manifest *m,
 static int restore_partition(restore *r, const sdm_topic_entry *e, int32_t partition) {
   char key[SDM_KEY_MAX], named[SDM_KEY_MAX];
   sdm_manifest m;
-  sdm_partition_key(&e->id, e->name, partition, key);
+  sdm_partition_key(r->history.head, &e->id, e->name, partition, key);
   int rc = sdm_manifest_fetch(&r->objects, key, &m);
-  sdm_partition_key(&m.topic_id, m.topic, m.partition, named);
+  sdm_partition_key(r->history.head, &m.topic_id, m.topic, m.partition, named);
   if (rc == 1 && strcmp(key, named) != 0)
     rc = sdm_fail(SDM_CORRUPT, "%s has the manifest of another partition", key);
   if (rc == 0) rc = check_no_segments(r, key);
   sdm_restored_partition report = {.partition = partition,
+                                   .has_diverged = r->history.has_diverged,
                                    .start = m.log_start,
                                    .end = m.count ? sdm_manifest_end(&m) : m.log_start,
                                    .next_offset = (m.reserved_end / OFFSET_GAP + 2) * OFFSET_GAP};
@@ -105,7 +107,7 @@ static int restore_partition(restore *r, const sdm_topic_entry *e, int32_t parti
   m.reserved_end = report.next_offset;
   if (m.count == 0) m.log_start = report.next_offset;
   char *dir = sdm_format("%s/%s-%d", r->root, e->name, partition);
-  if (rc >= 0) rc = dir ? count_objects(r, key, &m, &report) : sdm_no_memory();
+  if (rc >= 0) rc = dir ? count_objects(r, &m, &report) : sdm_no_memory();
   if (rc == 0) rc = write_partition(r, dir, &e->id, &m, report.next_offset);
   if (rc == 0) rc = sdm_buf_append(r->report, &report, sizeof report);
   sdm_free(dir);
@@ -114,14 +116,15 @@ static int restore_partition(restore *r, const sdm_topic_entry *e, int32_t parti
 }
 
 static int restore_policy(restore *r, const sdm_topic_entry *e) {
-  char id[SDM_UUID_TEXT + 1];
+  char id[SDM_UUID_TEXT + 1], dir[SDM_KEY_MAX];
   sdm_log_config cfg;
   int rc = sdm_config_effective(&e->config, &r->topics.defaults.configs, &cfg);
   if (rc != 0 || !*cfg.policy_script) return rc == 0 ? 0 : SDM_CORRUPT;
   char *path = sdm_policy_path("", cfg.policy_script);
   if (!path) return sdm_no_memory();
   sdm_uuid_encode(&e->id, id);
-  rc = sdm_object_get(&r->objects, id, SDM_TIER_POLICY, 2 * SDM_POLICY_TEXT_MAX, &r->text);
+  sdm_writer_key(r->history.head, id, dir);
+  rc = sdm_object_get(&r->objects, dir, SDM_TIER_POLICY, 2 * SDM_POLICY_TEXT_MAX, &r->text);
   rc = write_text(r, r->root, path + 1, rc);
   sdm_free(path);
   return rc;
@@ -136,27 +139,20 @@ static int restore_topic(restore *r, const sdm_topic_entry *e) {
   return rc;
 }
 
-static int fetch_topic(restore *r, const char *name) {
-  sdm_topics_file one = {0};
-  int rc = sdm_tier_description_fetch(&r->objects, name, &one);
-  for (size_t i = 0; rc == 0 && i < one.count; i++) {
-    const sdm_topic_entry *e = one.entries[i];
-    rc = sdm_topics_find(&r->topics, e->name)
-             ? sdm_fail(SDM_CORRUPT, "the remote tier describes topic '%s' twice", e->name)
-             : sdm_topics_add(&r->topics, e);
-    r->topics.defaults = one.defaults;
+static int add_topic(void *context, const sdm_description *d) {
+  restore *r = context;
+  if (sdm_topics_find(&r->topics, d->topic->name)) {
+    return sdm_fail(SDM_CORRUPT, "the remote tier describes topic '%s' twice", d->topic->name);
   }
-  sdm_topics_free(&one);
-  return rc;
+  r->topics.defaults = *d->defaults;
+  return sdm_topics_add(&r->topics, d->topic);
 }
 
 static int fetch_topics(restore *r, const char *url) {
-  sdm_names names = {0};
   int rc = sdm_tier_marker_fetch(&r->objects, &r->record);
   if (rc == SDM_NOT_FOUND) sdm_fail(rc, "%s is not a remote tier: it has no " SDM_TIER_MARKER, url);
-  if (rc == 0) rc = sdm_object_list(&r->objects, SDM_TIER_TOPICS, &names);
-  for (size_t i = 0; rc == 0 && i < names.count; i++) rc = fetch_topic(r, names.items[i]);
-  sdm_names_clear(&names);
+  if (rc == 0) rc = sdm_tier_history_fetch(&r->objects, &r->history);
+  if (rc == 0) rc = sdm_tier_each_description(&r->objects, r->history.head, false, add_topic, r);
   sdm_remote_url(r->objects.remote, r->topics.defaults.remote_url);
   return rc;
 }
@@ -173,11 +169,19 @@ static int prepare_directory(restore *r) {
   return rc == 0 ? sdm_fs_sync_parent(r->fs, r->root) : rc;
 }
 
+/* A new owner deletes the previous one's descriptions and manifests. */
+static int check_same_owner(restore *r) {
+  int rc = sdm_writers_fetch(&r->objects, &r->history.writers);
+  if (rc != 0 || sdm_writers_owner(&r->history.writers, 0).id == r->history.owner.id) return rc;
+  return sdm_fail(SDM_BUSY, "another store has claimed the tier during the restore");
+}
+
 static int write_store(restore *r) {
   char *marker = sdm_format("%s/" UNFINISHED, r->root);
   int rc = marker ? sdm_fs_replace(r->fs, r->root, UNFINISHED, "", 0) : sdm_no_memory();
   for (size_t i = 0; rc == 0 && i < r->topics.count; i++)
     rc = restore_topic(r, r->topics.entries[i]);
+  if (rc == 0) rc = check_same_owner(r);
   r->record.role = SDM_ROLE_RESTORED;
   if (rc == 0) rc = sdm_tier_random_id(&r->record.owner);
   if (rc == 0) rc = sdm_tier_record_write(r->fs, r->root, &r->record);
@@ -206,6 +210,7 @@ int sdm_tier_restore(sdm_fs *fs, const char *url, const char *path, const sdm_se
   sdm_remote_unref(r.objects.remote);
   sdm_topics_free(&r.topics);
   sdm_tier_record_free(&r.record);
+  sdm_tier_history_free(&r.history);
   sdm_buf_free(&r.text);
   sdm_free(r.root);
   return rc;

@@ -1,32 +1,29 @@
-#include <string.h>
-
 #include "base/clock.h"
 #include "base/mem.h"
 #include "catalog/defaults.h"
 #include "log/reserve.h"
+#include "tier/claim.h"
 #include "tier/partition.h"
+#include "tier/sweep.h"
+#include "tier/takeover.h"
 #include "tier/tier.h"
 #include "tier/versioning.h"
 
 enum { CLOSING_PATIENCE_MS = 3000 };
 
-static const sdm_topic_entry *find_live(const sdm_tier_session *t, const sdm_uuid *id) {
-  for (size_t i = 0; i < t->topic_count; i++) {
-    const sdm_topic_entry *e = &t->topics[i];
-    if (e->state == SDM_TOPIC_LIVE && memcmp(&e->id, id, sizeof *id) == 0) return e;
-  }
-  return NULL;
+/* A failure to fork is counted when the partition tries again. */
+static int sync_partition(sdm_tier_session *t, const sdm_topic_entry *e, sdm_log *l) {
+  int rc = sdm_tier_sync_partition(t, e, l);
+  if (rc != 1) return rc;
+  sdm_failure_note(&t->outage, sdm_tier_fork(t));
+  return sdm_tier_sync_partition(t, e, l);
 }
 
 static void sync_topic(sdm_tier_session *t, const sdm_topic_entry *e, sdm_failure *first) {
-  for (size_t i = 0; i < t->record.count; i++) {
-    const sdm_tier_topic *known = &t->record.topics[i];
-    if (known->deleting && memcmp(&known->id, &e->id, sizeof e->id) == 0) return;
-  }
   for (int32_t p = 0; p < e->partitions && !atomic_load(&t->store->env.stopping); p++) {
     sdm_log *l = NULL;
     int rc = sdm_store_log(t->store, e, p, t->now, &l);
-    if (rc == 0) rc = sdm_tier_sync_partition(t, e, l);
+    if (rc == 0) rc = sync_partition(t, e, l);
     if (rc != SDM_UNKNOWN_TOPIC) sdm_failure_note(first, rc);
     if (rc == SDM_TIMEOUT) sdm_failure_note(&t->outage, rc);
     sdm_log_unref(l);
@@ -35,13 +32,20 @@ static void sync_topic(sdm_tier_session *t, const sdm_topic_entry *e, sdm_failur
 
 static int run_round(sdm_tier_session *t) {
   sdm_failure first = {0};
+  if (t->record.taking_over && t->record.role != SDM_ROLE_COPY) {
+    sdm_failure_note(&t->outage, sdm_tier_take_over(t));
+    first = t->outage;
+  } else if (t->thorough && t->record.role == SDM_ROLE_OWNER) {
+    /* A delayed request may have added a topic. The partitions report any failure. */
+    sdm_tier_sweep_descriptions(t);
+  }
   for (size_t i = t->record.count; i-- > 0;) {
-    const sdm_topic_entry *e = find_live(t, &t->record.topics[i].id);
-    if (e && sdm_topic_is_tiered(e) && !t->record.topics[i].deleting) continue;
+    const sdm_topic_entry *e = sdm_tier_find_topic(t, &t->record.topics[i].id);
+    if (e && sdm_tier_keeps_topic(t, e)) continue;
     sdm_failure_note(&first, sdm_tier_delete_topic(t, i, e));
   }
   for (size_t i = 0; i < t->topic_count; i++) {
-    if (sdm_topic_is_tiered(&t->topics[i])) sync_topic(t, &t->topics[i], &first);
+    if (sdm_tier_keeps_topic(t, &t->topics[i])) sync_topic(t, &t->topics[i], &first);
   }
   sdm_tier_save_versioning(t->store);
   sdm_reserve_keep(&t->store->env);

@@ -10,7 +10,7 @@ int sdm_tier_get_status(sdm_store *s, sdm_tier_status *out) {
   sdm_tier_record record = {0};
   int rc = sdm_store_check(s);
   if (rc == 0) rc = sdm_store_refresh(s);
-  if (rc == 0) rc = sdm_tier_record_read(s->env.fs, s->env.root, &record);
+  if (rc == 0) rc = sdm_tier_record_read(s->env.fs, s->env.root, false, &record);
   if (rc != 0) return rc;
   *out = (sdm_tier_status){.role = ROLES[record.role]};
   out->versioned = sdm_tier_is_versioned(s);

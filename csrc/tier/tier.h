@@ -19,8 +19,15 @@ typedef enum sdm_round_kind {
 ** round makes no request, and a concurrent one gives SDM_LOCKED. Returns the first failure. */
 int sdm_tier_round(sdm_store *s, sdm_round_kind kind, int64_t now);
 
+typedef struct sdm_claim_report {
+  /* Records that other stores have uploaded or deleted. It includes those of which this store has a
+  ** copy that is not uploaded yet. */
+  int64_t discarded;
+  int64_t missing; /* segments that the store lists, but that the tier has lost */
+} sdm_claim_report;
+
 /* Makes this store the tier's owner. Without `force`, the tier must not be ahead of the store. */
-int sdm_tier_claim(sdm_store *s, bool force, int64_t now);
+int sdm_tier_claim(sdm_store *s, bool force, int64_t now, sdm_claim_report *out);
 
 /* The thread that runs rounds in the background. Starting does nothing without a URL. */
 typedef struct sdm_tier_thread sdm_tier_thread;
@@ -61,7 +68,8 @@ typedef struct sdm_restored_partition {
   int64_t start, end;  /* the offsets that the tier has; `end` is exclusive */
   int64_t next_offset; /* where appends continue */
   int64_t segments, size;
-  int64_t missing; /* segments whose object is missing or truncated */
+  int64_t missing;   /* segments whose object is missing or truncated */
+  bool has_diverged; /* a restored store has uploaded records that this restore does not follow */
 } sdm_restored_partition;
 
 struct sdm_fs;

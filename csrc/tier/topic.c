@@ -5,6 +5,7 @@
 #include "base/xxh.h"
 #include "cleaner/policy.h"
 #include "tier/partition.h"
+#include "tier/sweep.h"
 
 typedef struct description {
   sdm_buf topic, policy;
@@ -53,31 +54,33 @@ int sdm_tier_topic_is_published(sdm_tier_session *t, const sdm_topic_entry *e) {
 }
 
 /* A restore must not find two topics of one name, even if the old one's deletion is pending. */
-static int withdraw_namesakes(sdm_tier_session *t, const sdm_tier_topic *topic) {
+static int withdraw_namesakes(sdm_tier_session *t, const char *dir, const sdm_tier_topic *topic) {
   int rc = 0;
   for (size_t i = 0; rc == 0 && i < t->record.count; i++) {
     const sdm_tier_topic *other = &t->record.topics[i];
     char id[SDM_UUID_TEXT + 1];
     if (other == topic || strcmp(other->name, topic->name) != 0) continue;
     sdm_uuid_encode(&other->id, id);
-    rc = sdm_object_delete(&t->objects, SDM_TIER_TOPICS, id);
+    rc = sdm_object_delete(&t->objects, dir, id);
   }
   return rc;
 }
 
 /* The topic is recorded first, so that its objects are found again if it is deleted. */
 int sdm_tier_publish_topic(sdm_tier_session *t, const sdm_topic_entry *e) {
-  char id[SDM_UUID_TEXT + 1];
+  char id[SDM_UUID_TEXT + 1], topics[SDM_KEY_MAX], own[SDM_KEY_MAX];
   description d;
   int rc = describe(t, e, &d);
   if (rc != 0 || d.known->published == d.hash) return finish(&d, rc);
   sdm_uuid_encode(&e->id, id);
+  sdm_writer_key(sdm_tier_writer(&t->record), SDM_TIER_TOPICS, topics);
+  sdm_writer_key(sdm_tier_writer(&t->record), id, own);
   if (d.known->partitions < e->partitions) d.known->partitions = e->partitions;
   d.known->published = 0;
   rc = sdm_tier_save_record(t);
-  if (rc == 0) rc = withdraw_namesakes(t, d.known);
-  if (rc == 0 && d.policy.data) rc = sdm_object_put(&t->objects, id, SDM_TIER_POLICY, &d.policy);
-  if (rc == 0) rc = sdm_object_put(&t->objects, SDM_TIER_TOPICS, id, &d.topic);
+  if (rc == 0) rc = withdraw_namesakes(t, topics, d.known);
+  if (rc == 0 && d.policy.data) rc = sdm_object_put(&t->objects, own, SDM_TIER_POLICY, &d.policy);
+  if (rc == 0) rc = sdm_object_put(&t->objects, topics, id, &d.topic);
   if (rc == 0) d.known->published = d.hash;
   return finish(&d, rc == 0 ? sdm_tier_save_record(t) : rc);
 }
@@ -93,21 +96,6 @@ static int detach_partitions(sdm_tier_session *t, const sdm_topic_entry *e) {
   return rc;
 }
 
-/* The description goes first, so that a restore never brings back part of the topic. */
-static int delete_objects(sdm_tier_session *t, const sdm_tier_topic *topic) {
-  char id[SDM_UUID_TEXT + 1], dir[SDM_KEY_MAX];
-  sdm_uuid_encode(&topic->id, id);
-  int rc = sdm_tier_authorize(t, SDM_TIER_DELETE);
-  if (rc == 0) rc = sdm_object_delete(&t->objects, SDM_TIER_TOPICS, id);
-  if (rc == 0) rc = sdm_object_delete(&t->objects, id, SDM_TIER_POLICY);
-  for (int32_t p = 0; rc == 0 && p < topic->partitions; p++) {
-    sdm_partition_key(&topic->id, topic->name, p, dir);
-    rc = sdm_object_delete(&t->objects, dir, SDM_MANIFEST_NAME);
-    if (rc == 0) rc = sdm_tier_delete_orphans(t, dir, &(sdm_manifest){0});
-  }
-  return rc;
-}
-
 /* Once `deleting` is saved, the deletion is finished even if tiering is enabled again. The sync
 ** makes the decision in sediment.topics durable first. */
 int sdm_tier_delete_topic(sdm_tier_session *t, size_t i, const sdm_topic_entry *e) {
@@ -116,7 +104,7 @@ int sdm_tier_delete_topic(sdm_tier_session *t, size_t i, const sdm_topic_entry *
   topic->deleting = true;
   if (rc == 0) rc = sdm_tier_save_record(t);
   if (rc == 0 && e) rc = detach_partitions(t, e);
-  if (rc == 0) rc = delete_objects(t, topic);
+  if (rc == 0) rc = sdm_tier_sweep_topic(t, topic);
   if (rc != 0) return rc;
   *topic = t->record.topics[--t->record.count];
   return sdm_tier_save_record(t);

@@ -40,7 +40,8 @@ int sdm_tier_upload(sdm_tier_partition *p, size_t i, sdm_uploaded_segment *out) 
   sdm_segment *s = p->segments[i];
   sdm_failure failure = {0};
   *out = (sdm_uploaded_segment){s->base_offset, p->segments[i + 1]->base_offset,
-                                .modified_ms = s->modified_ms, .inode = (int64_t)s->inode};
+                                .modified_ms = s->modified_ms, .inode = (int64_t)s->inode,
+                                .writer = sdm_tier_writer(&p->session->record)};
   int rc = 1;
   while (rc == 1 && l->control->undigested <= s->base_offset) rc = sdm_log_finish_segment(l);
   if (rc >= 0) rc = sdm_log_flush_closed(l, out->next_offset);
@@ -58,40 +59,25 @@ int sdm_tier_upload(sdm_tier_partition *p, size_t i, sdm_uploaded_segment *out) 
   return listed != 1 || rc == 0 ? listed : sdm_failure_tell(&failure);
 }
 
+int sdm_tier_upload_again(sdm_tier_partition *p, size_t i, sdm_uploaded_segment *u) {
+  sdm_uploaded_segment again;
+  int rc = sdm_tier_upload(p, i, &again);
+  again.next_offset = u->next_offset;
+  if (rc == 1) *u = again;
+  return rc;
+}
+
 int sdm_tier_verify(sdm_tier_partition *p, const sdm_uploaded_segment *u) {
+  char dir[SDM_KEY_MAX];
   int rc = 0;
+  sdm_partition_key(u->writer, &p->topic->id, p->topic->name, p->log->partition, dir);
   for (int kind = 0; rc == 0 && kind < SDM_FILE_KINDS; kind++) {
     if (u->objects[kind].size < 0) continue;
     char *path = sdm_segment_path(p->log->dir, u->base_offset, (sdm_file_kind)kind, "");
-    rc = path ? sdm_object_confirm(&p->session->objects, p->dir, strrchr(path, '/') + 1,
+    rc = path ? sdm_object_confirm(&p->session->objects, dir, strrchr(path, '/') + 1,
                                    u->objects[kind], p->log->fs, path)
               : sdm_no_memory();
     sdm_free(path);
   }
-  return rc;
-}
-
-/* Anything that Sediment would not have named is left alone. */
-static bool is_orphan(const char *name, const sdm_manifest *m) {
-  int64_t base;
-  sdm_file_kind kind;
-  const char *suffix;
-  if (sdm_segment_name_decode(name, &base, &kind, &suffix) < 0) {
-    return strcmp(name, SDM_MANIFEST_NAME ".tmp") == 0;
-  }
-  return *suffix ? strcmp(suffix, ".tmp") == 0 : !sdm_manifest_find(m, base);
-}
-
-int sdm_tier_delete_orphans(sdm_tier_session *t, const char *dir, const sdm_manifest *m) {
-  sdm_names names = {0};
-  bool authorized = false;
-  int rc = sdm_object_list(&t->objects, dir, &names);
-  for (size_t i = 0; rc == 0 && i < names.count; i++) {
-    if (!is_orphan(names.items[i], m)) continue;
-    if (!authorized) rc = sdm_tier_authorize(t, SDM_TIER_DELETE);
-    authorized = true;
-    if (rc == 0) rc = sdm_object_delete(&t->objects, dir, names.items[i]);
-  }
-  sdm_names_clear(&names);
   return rc;
 }

@@ -1,4 +1,5 @@
 -- Writes DIR/store with its tier DIR/tier and a shared table, and the script DIR/count.lua.
+-- With the second argument "claimed", the tier has two writers.
 local directory = arg[1]
 local store = assert(require("sediment").open(directory .. "/store", {
   background = false, options = { ["remote.storage.url"] = "file://" .. directory .. "/tier" },
@@ -9,6 +10,7 @@ local topic = assert(store:topic("t", {
 for i = 0, 4 do
   assert(topic:append("k" .. i, i))
   if i % 2 == 1 then assert(topic:roll()) end
+  if i == 1 and arg[2] == "claimed" then assert(store:maintain() and store:claim_tier()) end
 end
 assert(topic:delete_records(1))
 assert(store:maintain().failed == 0)

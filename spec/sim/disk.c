@@ -194,6 +194,8 @@ static int sim_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) {
   sim_entry *e = parent ? sim_entries_find(&parent->entries, name) : NULL;
   int rc = call(d, parent && !e && (flags & SDM_OPEN_CREATE) ? SIM_CREATE : SIM_OPEN, path, NULL);
   if (rc < 0) return rc;
+  parent = parent_of(d, path, &name);       /* The hook may have changed the disk. */
+  e = parent ? sim_entries_find(&parent->entries, name) : NULL;
   if (!parent || (!e && !(flags & SDM_OPEN_CREATE))) return missing(path);
   if (e && e->node->folder) return sdm_fail(SDM_IO, "%s is a directory", path);
   sim_file *f = sdm_calloc(1, sizeof *f);

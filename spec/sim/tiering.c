@@ -115,8 +115,10 @@ static int before_call(void *context, sim_call call, const char *path, size_t *p
   (void)call, (void)partial;
   crash(h);
   if (!(strstr(path, "tier") || strstr(path, "manifest")) || lrand48() % 300 != 0) return 0;
+  /* A tier that stays full loses deleted segments before its manifest says so. */
+  bool is_full = lrand48() % 2 && !h->injected;
   h->injected = true;
-  return sdm_fail(lrand48() % 2 ? SDM_DISK_FULL : SDM_IO, "injected");
+  return sdm_fail(is_full ? SDM_DISK_FULL : SDM_IO, "injected");
 }
 
 static void append(history *h) {

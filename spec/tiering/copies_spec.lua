@@ -61,7 +61,7 @@ describe("a second store on one tier", function()
       f:fill(1, 0, f.store:topic("u", f.config)):maintain()
       assert.equal(2, #assert(sediment.restore(f.url, path .. "2")))
       assert(f.store:delete_topic "t" and f.store:delete_topic "u")
-      assert.same({ "sediment.tier" }, f:maintain():keys())
+      assert.same({}, f:maintain():topic_keys())
     end)
   end
 

@@ -98,6 +98,15 @@ function fixture:keys(pattern)
   return keys
 end
 
+--- All keys except the marker and the list of writers.
+function fixture:topic_keys()
+  local keys = {}
+  for _, key in ipairs(self:keys()) do
+    if key ~= "sediment.tier" and not key:find "^writers/" then keys[#keys + 1] = key end
+  end
+  return keys
+end
+
 function fixture:read(key)
   local path = self.root .. "/" .. key
   return fixture.on_s3 and fixture.curl("", path) or disk.read(path)
@@ -106,6 +115,7 @@ end
 --- Replaces an object, or deletes it without `bytes`.
 function fixture:write(key, bytes)
   local path, upload = self.root .. "/" .. key, self.path .. ".upload"
+  if bytes and not fixture.on_s3 then sh("mkdir -p " .. path:match ".*/") end
   if bytes then disk.write(fixture.on_s3 and upload or path, bytes) end
   if fixture.on_s3 then fixture.curl(bytes and "-T " .. upload or "-X DELETE", path)
   elseif not bytes then assert(os.remove(path)) end

@@ -141,6 +141,7 @@ bool sdm_index_audit_lacks_file(const sdm_index_audit *x) { return x->cursors[OF
 static int check_rest(sdm_index_audit *x, int i) {
   const uint8_t *entry;
   sdm_index_cursor *c = &x->cursors[i];
+  if (c->missing && sdm_segment_is_remote(x->segment)) return 0;      /* The manifest lists none, so none is lost. */
   if (c->missing) return open_failed(x, i, sdm_fail(SDM_NOT_FOUND, "the %s of %s/%020lld.log is missing", kinds[i].name, x->segment->dir, (long long)x->segment->base_offset));
   if (!c->file || !x->closed || x->damaged) return 0;
   int rc = peek(x, i, &entry);

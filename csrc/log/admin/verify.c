@@ -9,6 +9,7 @@
 #include "format/batch_records.h"
 #include "format/epochs.h"
 #include "log/admin/index_audit.h"
+#include "log/admin/verify_objects.h"
 #include "log/bare.h"
 #include "log/offsets.h"
 #include "log/read/reader.h"
@@ -242,25 +243,6 @@ static int verify_remote(verification *x, sdm_segment *listed) {
   return problem(x, -1, listed->base_offset, rc, SDM_HARM_DATA);
 }
 
-/* The uploaded copies of segments that are still local are checked by their checksums. */
-static int verify_copies(verification *x) {
-  sdm_manifest m;
-  char dir[SDM_KEY_MAX];
-  int rc = sdm_manifest_read(x->log->fs, x->log->dir, &m);
-  sdm_partition_key(&m.topic_id, m.topic, m.partition, dir);
-  for (size_t i = 0; rc >= 0 && i < m.count && x->log->remote && !x->tier_is_down; i++) {
-    const sdm_uploaded_segment *u = &m.segments[i];
-    char *key = sdm_segment_path(dir, u->base_offset, SDM_FILE_LOG, "");
-    rc = key ? sdm_log_is_remote_at(x->log, u->base_offset, &(int64_t){0}) : sdm_no_memory();
-    int found = rc == 0 ? sdm_object_verify(&(sdm_objects){.remote = x->log->remote}, NULL, key, u->objects[SDM_FILE_LOG]) : 0;
-    if (found < 0 && u->next_offset > sdm_log_start(x->log)) rc = sdm_report_problem(x->v, key, -1, u->base_offset, found, SDM_HARM_DERIVED);
-    x->tier_is_down = found < 0 && found != SDM_CORRUPT && found != SDM_NOT_FOUND;
-    sdm_free(key);
-  }
-  sdm_manifest_free(&m);
-  return rc < 0 ? rc : 0;
-}
-
 /* The one that has the offset x->from, or the first behind it. */
 static int find_and_verify(sdm_log *l, void *context) {
   verification *x = context;
@@ -408,7 +390,7 @@ static int verify(verification *x) {
   if (rc == 0) rc = verify_epochs(x);
   if (rc == 0) rc = check_bounds(x);
   if (rc == 0) rc = verify_segments(x);
-  return rc == 0 ? verify_copies(x) : rc;
+  return rc == 0 && !x->tier_is_down ? sdm_verify_objects(x->log, x->v) : rc;
 }
 
 int sdm_verify_log(sdm_log *l, sdm_verification *v) {

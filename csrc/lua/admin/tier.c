@@ -52,16 +52,21 @@ static int take_force(lua_State *L, int arg, int which, void *force) {
   return 0;
 }
 
-/* store:claim_tier({ force = }) -> true | nil, message, code */
+/* store:claim_tier({ force = }) -> true, losses if there are any | nil, message, code */
 static int store_claim_tier(lua_State *L) {
   bool force = false;
+  sdm_claim_report report;
   sdml_self(L, SDML_STORE);
   sdml_options(L, 2, (const char *const[]){"force", NULL}, take_force, &force);
   sdml_store *s = sdml_store_check(L, 1);
-  int rc = sdm_tier_claim(s->store, force, sdml_last_now(s));
+  int rc = sdm_tier_claim(s->store, force, sdml_last_now(s), &report);
   if (rc != 0) return sdml_fail(L, rc);
   lua_pushboolean(L, 1);
-  return 1;
+  if (report.discarded == 0 && report.missing == 0) return 1;
+  lua_createtable(L, 0, 2);
+  sdml_set_int(L, "discarded_records", report.discarded);
+  sdml_set_int(L, "missing_segments", report.missing);
+  return 2;
 }
 
 static void push_restored(lua_State *L, const sdm_restored_partition *p) {
@@ -75,6 +80,9 @@ static void push_restored(lua_State *L, const sdm_restored_partition *p) {
   sdml_set_int(L, "segments", p->segments);
   sdml_set_int(L, "size", p->size);
   sdml_set_int(L, "missing_segments", p->missing);
+  if (!p->has_diverged) return;
+  lua_pushboolean(L, 1);
+  lua_setfield(L, -2, "diverged");
 }
 
 /* sediment.restore(url, directory, store options) -> a list of partitions | nil, message, code */

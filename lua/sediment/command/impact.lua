@@ -46,6 +46,40 @@ function impact.topic(store, name)
   return ("topic '%s' (%s)"):format(name, table.concat(parts, ", ")), count == 0
 end
 
+--- The sum of the log start offsets of each topic. Its growth is what maintenance has deleted.
+---@param store sediment.store
+---@return table<string, integer>
+function impact.starts(store)
+  local sums = {}
+  for _, name in ipairs(store:topics() or {}) do
+    local topic, sum = store:topic(name), 0
+    for p = 0, (topic and topic:partitions() or 0) - 1 do
+      local start = topic and topic:earliest(p)
+      sum = sum and start and sum + start
+    end
+    sums[name] = topic and sum
+  end
+  return sums
+end
+
+---@param store sediment.store
+---@param before table<string, integer> the result of impact.starts
+---@return integer total
+---@return string[] lines "t: 30 records deleted"
+function impact.deleted_since(store, before)
+  local total, lines = 0, {}
+  for name, sum in pairs(impact.starts(store)) do
+    local count = sum - (before[name] or sum)
+    local topic = count > 0 and store:topic(name)
+    if topic then
+      total = total + count
+      lines[#lines + 1] = ("%s: %s deleted"):format(name, records(count, (topic:config())))
+    end
+  end
+  table.sort(lines)
+  return total, lines
+end
+
 --- "2 committed offsets: t-0@30, t-1@7"
 ---@param commits table<string, table<integer, { offset: integer }>>
 ---@return string

@@ -1,6 +1,7 @@
 -- sediment maintain: retention, compaction and the rest of what is due, for stores that no program has open.
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
+local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
@@ -19,21 +20,24 @@ function maintain.define(command)
   arguments.json(command)
 end
 
-local function tell(r)
+local function tell(r, deletions)
   print(("%s rolled, %s deleted (%s), %s compacted, %s removed, %s of deleted data removed, %s deleted by scripts, %s expired"):format(
     text.count(r.rolled, "segment"), text.count(r.segments, "segment"), text.size(r.bytes), text.count(r.cleaned, "partition"),
     text.count(r.tombstones_removed, "tombstone"), text.count(r.files_deleted, "file"), text.count(r.expired, "key"),
     text.count(r.offsets_expired, "commit")))
+  for _, line in ipairs(deletions) do print(line) end
   if r.remote then transfers.print(r.remote) end
 end
 
 function maintain.execute(given)
   return stores.with(given, {}, function(store)
-    local before = transfers.snapshot(store)
+    local before, starts = transfers.snapshot(store), impact.starts(store)
     local report, message, code = meter.on_terminal(given, store.maintain, store)
     if not report then return nil, message, code end
     report.remote = before and transfers.since(store, before)
-    if given.json then json.print(report) else tell(report) end
+    local deleted, deletions = impact.deleted_since(store, starts)
+    report.deleted_records = deleted > 0 and deleted or nil
+    if given.json then json.print(report) else tell(report, deletions) end
     local versioned = before and tiering.versioning_warning((store:tier()))
     if versioned then text.complain("sediment maintain", versioned) end
     local evicted = report.remote and report.remote.evicted_segments or 0

@@ -11,7 +11,9 @@ function store:tier() end
 
 ---Makes this store the owner of its remote tier.
 ---@param options? { force?: boolean } `force` discards segments that only the tier knows
----@return true? done, string? message, sediment.code? code
+---@return true? done
+---@return { discarded_records: integer, missing_segments: integer }|string|nil losses_or_message
+---@return sediment.code? code
 function store:claim_tier(options) end
 
 ---@class sediment.segment

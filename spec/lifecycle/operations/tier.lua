@@ -64,6 +64,52 @@ steps.restore_tier = {
   end,
 }
 
+--- A second store appends to the topic and maintains itself. Returns the code of a failure.
+function remote.rival(worker, request)
+  return worker.using("rival", false, function(store)
+    local topic = worker.must(store:topic(request.topic))
+    worker.must(topic:append("k1", model.encode "rival", { partition = 0 }))
+    worker.must(topic:roll(0))
+    if request.deletes then worker.must(topic:delete_records(topic:latest(0), 0)) end
+    return { code = worker.must(store:maintain()).code }
+  end)
+end
+
+function remote.maintain_code(worker)
+  return { code = worker.must(worker.store():maintain()).code }
+end
+
+--- A backup claims the tier, and the store takes it back. The rival then goes on in vain.
+steps.rival_claim = {
+  weight = 2, draw = draw_step,
+  run = function(world, step, topic)
+    if not topic.tiered or not world:has_release "0.3.0" then return "skipped" end
+    upload(world, step)
+    world:remove "rival"
+    if not world:command({ "backup", "rival", "--store", "store" }, world.crashed) then return end
+    world:command { "tier", "--claim", "--store", "rival" }
+    if world:call(step.process, "maintain_code").code ~= "fenced" then fault "two owners" end
+    world:command { "tier", "--claim", "--force", "--store", "store" }
+    local result = world:call(step.process, "rival", { topic = topic.name, deletes = true })
+    if result.code ~= "fenced" then fault "the previous owner is not fenced" end
+    world:perform { op = "restore_tier", topic = step.topic, process = step.process }
+  end,
+}
+
+--- A restored store uploads. The owner goes on, and a later restore has only its records.
+steps.rehearsal = {
+  weight = 2, draw = draw_step,
+  run = function(world, step, topic)
+    if not topic.tiered or not world:has_release "0.3.0" then return "skipped" end
+    upload(world, step)
+    world:remove "rival"
+    world:command { "restore", url_of(world), "rival" }
+    world:call(step.process, "rival", { topic = topic.name })
+    world:perform { op = "append", topic = step.topic, process = step.process }
+    world:perform { op = "restore_tier", topic = step.topic, process = step.process }
+  end,
+}
+
 --- While the tier is down, a new table is complete or reports the outage.
 steps.tier_outage = {
   weight = 2, draw = draw_step,

@@ -71,8 +71,26 @@ local function show(status)
     local topics = text.count(status.pending_deletions, "topic")
     print("Maintenance has yet to delete the objects of " .. topics .. ".")
   end
+  if (status.discarded_records or 0) > 0 then
+    local records = text.count(status.discarded_records, "record")
+    print("Discarded up to " .. records .. " that another store had uploaded or deleted.")
+  end
+  if (status.missing_segments or 0) > 0 then
+    local segments = text.count(status.missing_segments, "segment")
+    print("The tier lacks " .. segments .. " of this store; `sediment verify` lists them.")
+  end
   local warning = tiering.role_warning(status.role)
   if warning then print(warning) end
+end
+
+---@param given table
+---@param store sediment.store
+---@return table losses
+local function claim(given, store)
+  local claimed, losses, code =
+    meter.on_terminal(given, store.claim_tier, store, { force = given.force })
+  must(claimed, losses, code)
+  return losses or { discarded_records = 0, missing_segments = 0 }
 end
 
 ---@param given table
@@ -80,10 +98,9 @@ function tier.execute(given)
   if given.force and not given.claim then return nil, "--force requires --claim", "usage" end
   return stores.with(given, { readonly = not given.claim }, function(store)
     if not must(store:tier()) then return nil, NO_TIER end
-    if given.claim then
-      must(meter.on_terminal(given, store.claim_tier, store, { force = given.force }))
-    end
+    local losses = given.claim and claim(given, store) or {}
     local status = must(store:tier())
+    for name, count in pairs(losses) do status[name] = count end
     status.partitions = {}
     call.each_topic(store, function(...) tiering.add_partitions(status.partitions, ...) end)
     if given.json then json.print(status) else show(status) end

@@ -16,6 +16,9 @@ is restored. The segments stay in the tier, which is not changed. Records that w
 other topics and consumer offsets are not restored. S3 settings come from the AWS_* variables. Exits
 with status 1 if segments are missing.]]
 
+local DIVERGED = "warning: this follows the store that went on; the tier also has uploads of a "
+  .. "store that was restored from it earlier, which only that store can read"
+
 ---@param command table
 function restore.define(command)
   command:argument("URL", "The tier: file:///path or s3://bucket/prefix."):target "url"
@@ -59,6 +62,7 @@ function restore.execute(given)
       or "The tier has no topics.")
     print(tiering.role_warning "restored")
   end
+  if partitions[1] and partitions[1].diverged then text.complain("restore", DIVERGED) end
   if missing == 0 then return 0 end
   local incomplete = "the store was created, but the tier lacks %s; `sediment verify` lists them"
   return nil, incomplete:format(text.count(missing, "segment"))
