@@ -201,6 +201,7 @@ describe("sediment produce", function()
       end
       local toasted = debezium("u", nil, '{"id":1,"v":"__debezium_unavailable_value"}')
       reports(0, "REPLICA IDENTITY FULL", "a", toasted, "--changelog=debezium", "-kid")
+      reports(0, "empty key", "a", debezium("d", '{"id":1,"v":""}'), "--changelog=debezium", "-kv")
       reports(2, "requires --key", "a", "", "--changelog=maxwell")
     end)
   end)

@@ -37,11 +37,10 @@ local function records_of_key(context, p, isolation, from, to)
   if from then from = math.max(from, must(context.topic:earliest(p))) end
   if from and to and from >= to then return function() end end
   local range = { partition = p, isolation = isolation, on_corrupt = "skip", from = from, to = to }
-  local next_record, state = context.topic:records(range)
-  local wanted = context.key
+  local next_record, wanted = context.topic:records(range), context.key
   return function()
     repeat
-      local offset, key, value, timestamp = next_record(state)
+      local offset, key, value, timestamp = next_record()
       if key == wanted then return offset, value, timestamp end
     until not offset
   end

@@ -54,11 +54,12 @@ end
 ---@return { letter?: string, shapes: string[] }[]? steps
 ---@return string? message
 local function steps_of(pattern)
-  local expanded = pattern:gsub(DIRECTIVE, function(c) return ALIASES[c] or "%" .. c end)
+  local expanded = pattern:gsub(DIRECTIVE, function(c) return ALIASES[c] or ("%" .. c) end)
   local steps, at = {}, 1
   while at <= #expanded do
     local token = expanded:match("^%%.?", at) or expanded:match("^%s+", at) or expanded:sub(at, at)
     local letter = token ~= "%%" and token:match "^%%(.?)" or nil
+    ---@type string[]?
     local shapes = { token:find "^%s" and "%s+" or (token:sub(-1):lower():gsub("%p", "%%%0")) }
     at = at + #token
     if letter then

@@ -101,7 +101,8 @@ local function unwrap(sink, event)
     if not value or value == "null" then return nil end
     local ok, after = pcall(scanner.scan, value, 1)
     local inner = ok and not value:find("%S", after) and object(value)
-    event = inner or sink.reject "the record's value is not a JSON object"
+    if not inner then return sink.reject "the record's value is not a JSON object" end
+    event = inner
   end
   if not event.payload or event.op or event.type then return event end
   if event.payload == "null" then return nil end
@@ -170,6 +171,10 @@ local function apply_to_row(sink, change, event)
   local names, values = members.split(change.row)
   local key, null_column = key_of(sink, names, values)
   if not key then sink.reject("the key column '%s' is null", null_column) end
+  if key == "" and not is_put then
+    -- PostgreSQL fills the other columns of a deleted row with placeholders.
+    sink:warn "the deleted row has an empty key; check that --key names the primary key"
+  end
   local time, old_key, value = time_of(sink, change, event), nil, nil
   if is_put then
     old_key = old_key_of(sink, change, names, values)

@@ -75,7 +75,8 @@ end
 ---@param layout table
 ---@param row table
 local function warn_if_rows_are_joined(sink, layout, row)
-  if not row.raw:find "[\r\n][^\r\n]" then return end
+  local lf, cr = row.raw:find("\n", 1, true), row.raw:find("\r", 1, true)
+  if math.min(lf or math.huge, cr or math.huge) >= #row.raw - 1 then return end
   local pattern, lines, like_rows = layout.delimiter:gsub("%p", "%%%0"), 0, 0
   for line in row.raw:gmatch "[^\r\n]+" do
     local is_like_row = select(2, line:gsub(pattern, "")) >= #layout.header - 1

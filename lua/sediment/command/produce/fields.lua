@@ -55,7 +55,7 @@ end
 ---@param sink sediment.sink
 ---@param number string
 local function check_milliseconds(sink, number)
-  local n, is_first = tonumber(number), not sink.has_milliseconds
+  local n, is_first = tonumber(number) or 0, not sink.has_milliseconds
   local pattern, is_likely = time_format.of_compact_date(number, is_first)
   local unit = n >= 1e8 and n < 1e10 and "s" or n >= 1e17 and "ns" or n >= 1e14 and "us"
   if pattern and is_likely and is_first then
@@ -84,7 +84,7 @@ local function parse(sink, word)
     return text.parse_time((word:gsub("^(%d%d%d%d)/(%d%d)/", "%1-%2-")))
   end
   if not unit then check_milliseconds(sink, word) end
-  return to_ms(word, unit or "ms")
+  return (to_ms(word, unit or "ms"))
 end
 
 ---@param sink sediment.sink

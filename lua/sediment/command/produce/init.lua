@@ -61,9 +61,8 @@ function produce.define(command)
   option("--changelog", "TOOL", changelog):choices { "debezium", "maxwell" }
   option("--table", "NAME", "With --changelog: only the events of this table.")
   option("-K --key-delimiter", "TEXT", "For lines: the key ends at this text."):convert(delimiter)
-  option("--delimiter", "CHAR", "For CSV. Default: detect comma, semicolon or tab."):convert(
-    delimiter
-  )
+  local separator = "For CSV and TSV. Default for CSV: detect comma, semicolon or tab."
+  option("--delimiter", "CHAR", separator):convert(delimiter)
   option("--quote", "CHAR", "For CSV and TSV: the character that quotes fields, or none.")
   local header_line = "For CSV and TSV: the line with the field names."
   option("--header-line", "N", header_line):convert(arguments.whole)
