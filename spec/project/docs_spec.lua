@@ -241,8 +241,6 @@ describe("docs/policies.md", function()
 end)
 
 describe("docs/testing.md", function()
-  local NUMBERS = "2 4 5 9 10 11 12 13 15 16 17 18 19 20 21 22 23 24 25 26 29 32 33 34 35 36 37 38 39 40 41 43 44 45 46 47 "
-    .. "50 51 52 54 55 56 57 59 60 61 62 63 64 65 66 67 68 69 70"
   local root = scripts.root .. "/"
 
   local coverage = disk.read(root .. "spec/data/field-failures.txt")
@@ -280,10 +278,8 @@ describe("docs/testing.md", function()
   end
 
   it("has each of the 55 numbers once, in order", function()
-    local list = {}
-    for i, row in ipairs(rows()) do list[i] = row[1] end
-    assert.equal(55, #list)
-    assert.equal(NUMBERS, table.concat(list, " "))
+    for i, row in ipairs(rows()) do assert.equal(tostring(i), row[1]) end
+    assert.equal(55, #rows())
   end)
 
   it("names tests that exist", function()
