@@ -59,6 +59,16 @@ return function(path, name)
   prints("4 records.*would lose .*3 unread records", "explain T --set retention.ms=1d")
   prints('"log":4000000000', "plan --json")
 
+  disk.write(
+    directory .. "/events",
+    '{"op":"c","after":{"id":"c1"}} {"op":"t"} {"op":"c","after":{"id":"c2"}}'
+      .. '{"op":"c","after":{"id":"c3"}} {"op":"d","before":{"id":"c3"}}'
+      .. '{"op":"r","after":{"id":4}}'
+  )
+  prints("^$", "produce T events --changelog debezium --key id --value id")
+  prints("^4\t4\nc2\tc2\n$", "dump T")
+  prints("^c2\tc2\n$", "dump T --prefix c")
+
   prints("^$", "topics T --delete")
   prints("^$", "topics missing --delete --if-exists")
   fails("topic", "topics missing --set retention.ms=1d")
