@@ -56,19 +56,24 @@ static uint8_t *put_raw(uint8_t *out, const void *bytes, int32_t size) {
   return size > 0 ? mempcpy(out, bytes, (size_t)size) : out;
 }
 
-static uint8_t *put_headers(uint8_t *out, const sdm_record *r, bool json) {
+static uint8_t *put_field(const sdml_line_format *f, uint8_t *out, const void *bytes,
+                          int32_t size) {
+  return f->terminal && size > 0 ? put_text(out, bytes, size) : put_raw(out, bytes, size);
+}
+
+static uint8_t *put_headers(const sdml_line_format *f, uint8_t *out, const sdm_record *r) {
   const uint8_t *p = r->headers;
   sdm_header h;
   for (int32_t i = 0; i < r->header_count; i++) {
     p = sdm_header_decode(p, r->headers + r->headers_size, &h);
     if (!p) break;
     if (i > 0) out = PUT(out, ",");
-    if (json) {
+    if (f->style == SDML_JSON) {
       out = put_member(PUT(out, "{\"name"), h.name, h.name_size);
       out = PUT(put_member(PUT(out, ",\"value"), h.value, h.value_size), "}");
     } else {
-      out = PUT(put_raw(out, h.name, h.name_size), "=");
-      out = h.value_size < 0 ? PUT(out, "NULL") : put_raw(out, h.value, h.value_size);
+      out = PUT(put_field(f, out, h.name, h.name_size), "=");
+      out = h.value_size < 0 ? PUT(out, "NULL") : put_field(f, out, h.value, h.value_size);
     }
   }
   return out;
@@ -81,23 +86,24 @@ static uint8_t *put_json(sdml_line_format *f, uint8_t *out, int32_t p, const sdm
   out = sdm_put_decimal(PUT(out, ",\"timestamp\":"), r->timestamp);
   out = put_member(PUT(out, ",\"key"), r->key, r->key_size);
   out = put_member(PUT(out, ",\"value"), r->value, r->value_size);
-  if (r->header_count > 0) out = PUT(put_headers(PUT(out, ",\"headers\":["), r, true), "]");
+  if (r->header_count > 0) out = PUT(put_headers(f, PUT(out, ",\"headers\":["), r), "]");
   return PUT(out, "}\n");
 }
 
 static uint8_t *put_token(sdml_line_format *f, uint8_t *out, int32_t p, const sdm_record *r,
                           char token) {
+  uint8_t size[4];
   switch (token) {
-  case 's': return put_raw(out, r->value, r->value_size);
+  case 's': return put_field(f, out, r->value, r->value_size);
   case 'S': return sdm_put_decimal(out, r->value_size);
-  case 'R': sdm_put32(out, (uint32_t)r->value_size); return out + 4;
-  case 'k': return put_raw(out, r->key, r->key_size);
+  case 'R': sdm_put32(size, (uint32_t)r->value_size); return put_field(f, out, size, sizeof size);
+  case 'k': return put_field(f, out, r->key, r->key_size);
   case 'K': return sdm_put_decimal(out, r->key_size);
-  case 't': return put_raw(out, f->topic, (int32_t)f->topic_size);
+  case 't': return put_field(f, out, f->topic, (int32_t)f->topic_size);
   case 'p': return sdm_put_decimal(out, p);
   case 'o': return sdm_put_decimal(out, r->offset);
   case 'T': return sdm_put_decimal(out, r->timestamp);
-  case 'h': return put_headers(out, r, false);
+  case 'h': return put_headers(f, out, r);
   default: return PUT(out, "%");
   }
 }
@@ -118,7 +124,7 @@ int sdml_line_append(sdml_line_format *f, int32_t partition, const sdm_record *r
     return 0;
   }
   for (const char *c = f->template, *end = c + f->template_size; c < end; c++) {
-    int rc = reserve(out, data + overhead);
+    int rc = reserve(out, (f->terminal ? SDML_ESCAPE_FACTOR : 1) * data + overhead);
     if (rc < 0) return rc;
     uint8_t *at = out->data + out->size;
     at = *c == '%' && c + 1 < end ? put_token(f, at, partition, r, *++c) : put_raw(at, c, 1);

@@ -9,6 +9,7 @@ typedef enum sdml_style { SDML_PLAIN, SDML_JSON, SDML_TEMPLATE } sdml_style;
 
 typedef struct sdml_line_format {
   sdml_style style;
+  bool terminal;                /* a template escapes the text of records too */
   const char *topic, *template; /* the template has kcat's % tokens, and no backslash escapes */
   size_t topic_size, template_size;
   int64_t second; /* `date` is the text of this second, unless date_size is 0 */

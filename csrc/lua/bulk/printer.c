@@ -24,7 +24,7 @@ static const char *string_option(lua_State *L, const char *name, size_t *size) {
   return text;
 }
 
-/* core.printer{topic=, json=, template=, key=, max=} */
+/* core.printer{topic=, json=, template=, key=, max=, terminal=} */
 static int printer_new(lua_State *L) {
   luaL_checktype(L, 1, LUA_TTABLE);
   printer *p = sdml_new(L, sizeof *p, CLASS, 1);
@@ -34,9 +34,11 @@ static int printer_new(lua_State *L) {
   p->key = string_option(L, "key", &p->key_size);
   lua_getfield(L, 1, "json");
   f->style = f->template ? SDML_TEMPLATE : lua_toboolean(L, -1) ? SDML_JSON : SDML_PLAIN;
+  lua_getfield(L, 1, "terminal");
+  f->terminal = lua_toboolean(L, -1);
   lua_getfield(L, 1, "max");
   p->left = lua_isnil(L, -1) ? (int64_t)1 << 53 : sdml_int(L, 1, -1, "max");
-  lua_pop(L, 2);
+  lua_pop(L, 3);
   return 1;
 }
 

@@ -31,7 +31,7 @@ function cat.define(command)
   command:option("--key", "Print only the records with exactly this key."):argname "KEY"
   command:option("--max", "Stop after this many records."):argname("N"):convert(arguments.whole)
   command:flag("--json", "Print one JSON object per line. Keys and values that are not UTF-8 become key_base64 and value_base64.")
-  command:option("--format", "Print each record by a template, without escaping: %k key, %s value, %K and %S their sizes, %t topic, " ..
+  command:option("--format", "Print each record by a template, escaped only on a terminal: %k key, %s value, %K and %S their sizes, %t topic, " ..
     "%p partition, %o offset, %T timestamp, %h headers, \\n newline."):argname("TEMPLATE"):convert(cat_options.template)
   command:flag("--uncommitted", "Include records of aborted and open transactions.")
   command:flag("--skip-corrupt", "Skip corrupt batches and report them on stderr.")
@@ -40,6 +40,7 @@ end
 local function print_all(from, given, ends)
   local printer = core.printer {
     topic = given.topic or from.topic, json = given.json, template = given.format, key = given.key, max = given.max,
+    terminal = core.is_terminal(io.stdout),
   }
   local is_endless, left, warned = given.follow and not given.to, printer:status(), false
   while left > 0 do

@@ -92,6 +92,7 @@ end
 return function(arguments)
   output.install()
   require "sediment"
+  output.escape_terminals(require "sediment.core".is_terminal)
   require "sediment.core".let_interrupt()                -- until a run asks for it
   local first_two = table.concat(arguments, " ", 1, math.min(#arguments, 2))
   if first_two == "--version --json" or first_two == "--json --version" then show_version(true) end

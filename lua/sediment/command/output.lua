@@ -3,7 +3,11 @@
 -- `print` ignores errors, scripts rarely check `write`, and stdio discards a buffer that it could
 -- not write, so a later flush succeeds. The standard functions are therefore wrapped, for modules
 -- that a script requires as well, and the first failure is remembered.
+--
+-- The wrappers also escape control characters on a terminal, so that no command has to.
 ---@diagnostic disable: duplicate-set-field
+local text = require "sediment.command.text"
+
 local output = {}
 
 local stdout, stderr = io.stdout, io.stderr
@@ -19,6 +23,26 @@ output.failure = nil
 
 ---@type table<file*, true> files that may have buffered data
 local unflushed = setmetatable({}, { __mode = "k" })
+
+---@type table<file*, boolean> the files whose text is escaped
+local terminals = {}
+
+--- Writes control characters unchanged from now on, for a script that draws on the terminal.
+function output.stop_escaping() terminals = {} end
+
+--- Escapes what a terminal would obey from now on, on those of stdout and stderr that are one.
+---@param is_terminal fun(file: file*): boolean
+function output.escape_terminals(is_terminal)
+  terminals = { [stdout] = is_terminal(stdout), [stderr] = is_terminal(stderr) }
+end
+
+--- Replaces the last line of the terminal on stderr.
+---@param line string
+function output.redraw(line)
+  local file = io.stderr --[[@as any]]
+  local write = file.raw_write or file.write -- luacheck: ignore 143
+  write(file, "\r", text.printable(line), "\27[K")
+end
 
 --- Passes the results of an operation on `file` through.
 ---@param file file*
@@ -39,6 +63,9 @@ output.checked = checked
 local function write(file, ...)
   if io.type(file) == nil then error("bad argument #1 to 'write' (FILE* expected)", 2) end
   unflushed[file] = true
+  if terminals[file] then
+    return checked(file, file:raw_write(text.printable(table.concat { ... })))
+  end
   return checked(file, file:raw_write(...))
 end
 
@@ -91,6 +118,7 @@ function output.install()
   print, methods.write, methods.flush = print_line, write, flush
   function io.write(...)
     local file = io.output()
+    if terminals[file] then return write(file, ...) end
     unflushed[file] = true
     return checked(file, raw.write(...))
   end

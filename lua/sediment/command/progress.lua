@@ -1,5 +1,6 @@
 -- How far a command is, on stderr: on a terminal one line that is written again and again, otherwise a line now and then.
 local core = require "sediment.core"
+local output = require "sediment.command.output"
 local text = require "sediment.command.text"
 
 local Progress = {}
@@ -75,12 +76,12 @@ end
 
 --- Takes the line away, for what others write to the terminal.
 function Progress:erase()
-  if self.drawn then io.stderr:write "\r\27[K" end
+  if self.drawn then output.redraw "" end
   self.drawn = false
 end
 
 local function show(self, now)
-  if self.terminal then io.stderr:write("\r", line(self, now):sub(1, self.width - 1), "\27[K")
+  if self.terminal then output.redraw(line(self, now):sub(1, self.width - 1))
   else text.complain(self.name, line(self, now)) end
   self.drawn, self.due = self.terminal, now + (self.terminal and DRAW_MS or SAY_MS)
 end

@@ -381,6 +381,7 @@ function run.execute(given)
   end
   local self = { follow = given.follow, quiet = given.quiet, stride = 1, put_aside = 0, in_hand = false }
   local message
+  output.stop_escaping()
   self.script, message = script.load(given.script, given.arguments, function(...)
     if self.progress then self.progress:erase() end
     print(...)

@@ -39,7 +39,7 @@ local function show(given, r)
     print(r.partition, text.value(r.offset), text.time(r.timestamp), text.escaped(r.key), value)
   else
     local value = tostring(r.value)
-    io.stdout:write(core.is_terminal(io.stdout) and text.printable(value) or value, "\n")
+    io.stdout:write(value, "\n")
   end
 end
 
