@@ -28,6 +28,7 @@ LUA
 for p in 0 1 3; do
     "$root/bin/sediment" groups audit --seek $((p * 9 + 5))h -t orders -p $p --store shop
 done > /dev/null
+"$root/bin/sediment" groups billing --seek 2h --topic orders --store shop > /dev/null
 "$root/bin/sediment" report --store shop --output report.html
 sh "$root/tools/chromium.sh" --window-size=1120,1250 --screenshot="$root/docs/report.png" \
     "file://$work/report.html"

@@ -3,6 +3,28 @@
 groups:
   - name: sediment
     rules:
+      # The textfile collector serves its last file for ever, which silences the other alerts.
+      # If you export less often than every 15 minutes, widen the range and `for`.
+      - alert: SedimentExportStale
+        expr: >-
+          changes(sediment_export_timestamp_seconds[15m]) == 0
+          and sediment_export_timestamp_seconds
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "The metrics have not been updated for 30 minutes"
+
+      # One store's series have disappeared within the last day, or there are none at all.
+      - alert: SedimentExportMissing
+        expr: >-
+          (max_over_time(sediment_export_timestamp_seconds[1d])
+            unless sediment_export_timestamp_seconds)
+          or absent_over_time(sediment_export_timestamp_seconds[1d])
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "The metrics are missing"
+
       - alert: SedimentTooManySegments
         expr: sediment_segments > 1000
         for: 15m

@@ -173,7 +173,36 @@ local function add_partitions(lines, definitions, list)
   end
 end
 
-local function text_of(store)
+local RESERVED = { topic = true, partition = true, group = true }
+
+--- Returns why these cannot be added to every series, or nil.
+---@param labels table
+---@return string?
+function metrics.label_error(labels)
+  for name, value in pairs(labels) do
+    local shown = check.shown(name)
+    if type(name) ~= "string" or not name:find "^[A-Za-z_][A-Za-z0-9_]*$" then
+      return ("label name %s must match [A-Za-z_][A-Za-z0-9_]*"):format(shown)
+    end
+    if RESERVED[name] or name:find "^__" then return ("label name %s is reserved"):format(shown) end
+    if type(value) ~= "string" or value == "" then
+      return ("the value of label %s must be a non-empty string"):format(shown)
+    end
+  end
+end
+
+-- Puts the caller's labels first in every sample.
+local function add_labels(lines, labels)
+  local list = {}
+  for i, name in ipairs(call.sorted_keys(labels)) do list[i] = name .. "=" .. quoted(labels[name]) end
+  local added = table.concat(list, ",")
+  for i, line in ipairs(list[1] and lines or {}) do
+    local name, separator, rest = line:match "^([%w_]+)([{ ])(.*)"
+    if name then lines[i] = name .. "{" .. added .. (separator == "{" and "," or "} ") .. rest end
+  end
+end
+
+local function text_of(store, labels)
   local stats, limited, found, now = { topics = {} }, {}, call.must(group_status.all(store)), core.now(store)
   call.each_topic(store, function(name, topic)
     stats.topics[name] = measure(topic, now)
@@ -201,13 +230,18 @@ local function text_of(store)
   gauge(lines, "uncleanable_partitions", "Partitions whose last compaction failed.", uncleanable)
   gauge(lines, "uncleanable_bytes", "Bytes in partitions whose last compaction failed.", bytes)
   gauge(lines, "unretained_partitions", "Partitions whose last retention failed.", unretained)
+  gauge(lines, "export_timestamp_seconds", "Time at which these metrics were collected.", math.floor(now / 1000))
+  add_labels(lines, labels)
   return table.concat(lines, "\n") .. "\n"
 end
 
 -- store:metrics(); described in sediment/types.lua.
-function metrics.of(store)
+function metrics.of(store, options)
   check.store(store, "metrics")
-  return check.catch(text_of, store)
+  local labels = check.options("metrics", 1, options, { labels = "table" }).labels or {}
+  local invalid = metrics.label_error(labels)
+  if invalid then check.refuse("metrics", 1, invalid, 1) end
+  return check.catch(text_of, store, labels)
 end
 
 return metrics

@@ -122,10 +122,11 @@ function store:stats() end
 ---The store's stats in Prometheus' text format, for a page that it scrapes: a series a partition with the labels topic and partition
 ---(sediment_log_end_offset, sediment_size_bytes, ...), sediment_uncleanable_partitions and sediment_unretained_partitions of the whole
 ---store, and, with the labels group, topic and partition, sediment_consumer_group_offset and sediment_consumer_group_lag.
+---@param options? { labels?: table<string, string> } `labels` are added to every series, such as `{ store = "orders" }`
 ---@return string? text
 ---@return string? message
 ---@return sediment.code? code
-function store:metrics() end
+function store:metrics(options) end
 
 ---Makes a folder into a store of its own: a copy of this one, durable on return, with every record that was acknowledged before the call.
 ---Others may append, delete and clean meanwhile, in any process; each partition is copied as of one moment of its own. Closed segments

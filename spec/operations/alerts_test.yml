@@ -188,3 +188,36 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning }
             exp_annotations: { summary: "Deleted topics still have remote objects" }
+
+  # Store a exports every 15 minutes; b stops after 30 minutes, and c's file is then removed.
+  - interval: 1m
+    input_series:
+      - series: sediment_export_timestamp_seconds{store="a"}
+        values: 0+0x14 900+0x14 1800+0x14 2700+0x14 3600+0x14
+      - series: sediment_export_timestamp_seconds{store="b"}
+        values: 0+60x30 1800+0x40
+      - series: sediment_export_timestamp_seconds{store="c"}
+        values: 0+60x30 stale
+    alert_rule_test:
+      - { alertname: SedimentExportStale, eval_time: 16m }
+      - { alertname: SedimentExportStale, eval_time: 55m }
+      - { alertname: SedimentExportMissing, eval_time: 40m }
+      - alertname: SedimentExportStale
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: critical, store: b }
+            exp_annotations: { summary: "The metrics have not been updated for 30 minutes" }
+      - alertname: SedimentExportMissing
+        eval_time: 50m
+        exp_alerts:
+          - exp_labels: { severity: critical, store: c }
+            exp_annotations: { summary: "The metrics are missing" }
+
+  - interval: 1m
+    input_series: []
+    alert_rule_test:
+      - alertname: SedimentExportMissing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations: { summary: "The metrics are missing" }

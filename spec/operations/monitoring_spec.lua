@@ -80,6 +80,34 @@ describe("monitoring", function()
     assert.same({ 0, 0 }, restart())
   end)
 
+  it("adds the given labels to every series, and none by default", function()
+    local labels = { store = 'a "b"\n', zone = "1" }
+    local plain, labeled = store:metrics(), store:metrics { labels = labels }
+    local added = 'store="a \\"b\\"\\n",zone="1"'
+    for line in labeled:gmatch "\n(sediment_[^\n]*)" do
+      assert.matches("{" .. added, line, 1, true)
+    end
+    local function stable(text) return (text:gsub("\nsediment_disk_[^\n]*", "")) end
+    local stripped = labeled:gsub("{" .. added .. "}", ""):gsub("{" .. added .. ",", "{")
+    assert.equal(stable(plain), stable(stripped))
+    assert.equal(math.floor(support.now / 1000), sample(plain, "export_timestamp_seconds"))
+    local text = support.succeeded(scripts.sediment(path, "metrics", "--label", "store=a=b"))
+    assert.matches('\nsediment_topics{store="a=b"} 2\n', text, 1, true)
+    text = support.succeeded(scripts.sediment(path, "metrics", "--label", "store=a", "--json"))
+    assert.matches('{"labels":{"store":"a"},"name":"sediment_topics","value":2}', text, 1, true)
+  end)
+
+  it("rejects labels that Prometheus would drop or confuse", function()
+    for _, word in ipairs { "topic=a", "__name__=a", "1a=b", "a-b=c", "a=", "a" } do
+      local _, message, status = scripts.sediment(path, "metrics", "--label", word)
+      assert.same({ 2, true }, { status, message:find "%-%-label: " ~= nil })
+    end
+    assert.equal(2, select(3, scripts.sediment(path, "metrics", "--label=a=1", "--label=a=2")))
+    for _, labels in ipairs { { group = "a" }, { "a" }, { a = true } } do
+      assert.error_matches(function() store:metrics { labels = labels } end, "bad argument #1")
+    end
+  end)
+
   it("documents every metric, and alerts only on metrics that exist", function()
     assert.not_matches("remote", store:metrics())
     local text = with_tier()

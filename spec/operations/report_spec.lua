@@ -50,6 +50,32 @@ describe("sediment report", function()
     assert.not_matches("\226\128\174", html)
   end)
 
+  it("draws segments as dirty only where compaction is pending", function()
+    for policy, class in pairs { delete = "closed", compact = "dirty" } do
+      local path, _, topic = support.begin { cleanup_policy = policy, retention_ms = -1 }
+      assert(topic:append("k", "v") and topic:roll())
+      local classes = {}
+      for found in page_of(path):gmatch '<rect class="(%a+)" x=' do
+        classes[#classes + 1] = found
+      end
+      assert.same({ class, "active" }, classes)
+    end
+  end)
+
+  it("labels each consumer marker, and hides the groups of copy", function()
+    local path, store, topic = support.begin { retention_bytes = 1 }
+    assert(topic:append("k", "v"))
+    for group, offset in pairs { a = 0, b = 0, c = 1, ["sediment-copy.t"] = 0 } do
+      assert(store:consumer({ group = group, topics = { "t" } }):commit { t = { [0] = offset } })
+    end
+    local html, labels = page_of(path), {}
+    for label in html:gmatch '<text class="group"[^>]*>([^<]*)' do
+      labels[#labels + 1] = label
+    end
+    assert.same({ "a, b", "c" }, labels)
+    assert.not_matches("sediment-copy", html, 1, true)
+  end)
+
   it("shows the largest topic first", function()
     local path, store = support.begin {}
     assert(store:topic("z", { partitions = 2 }))

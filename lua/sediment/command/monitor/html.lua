@@ -73,11 +73,12 @@ td { border-top: 1px solid var(--line) } td a { overflow-wrap: anywhere }
 svg text { fill: var(--muted); font-size: 11px }
 .timeline { display: block; width: 100%; min-width: 720px; margin-top: 6px }
 .clean { fill: var(--clean) } .dirty { fill: var(--dirty) } .active { fill: var(--active) }
-.uploaded { fill: #9467d6 } .remote { fill: var(--muted) }
+.closed { fill: #9db8e0 } .uploaded { fill: #9467d6 } .remote { fill: var(--muted) }
 .track { fill: var(--line) } .over { fill: var(--alert) } .grid { stroke: var(--line) }
 .expired { fill: var(--alert); opacity: .07 } .now { stroke: var(--muted) }
 .boundary { stroke: var(--alert); stroke-width: 1.5; stroke-dasharray: 4 3 }
-.consumer { fill: var(--ink); stroke: var(--card) }
+.consumer { fill: var(--ink); stroke: var(--card) } .stem { stroke: var(--ink) }
+svg text.group { fill: var(--ink); paint-order: stroke; stroke: var(--card); stroke-width: 3px }
 .legend svg { margin: 0 5px -1px 14px }
 </style>]]
 

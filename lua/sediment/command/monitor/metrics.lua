@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local json = require "sediment.command.json"
+local label_error = require("sediment.metrics").label_error
 local stores = require "sediment.command.stores"
 
 local metrics = { summary = "Print metrics in Prometheus text format." }
@@ -9,6 +10,10 @@ local metrics = { summary = "Print metrics in Prometheus text format." }
 ---@param command table
 function metrics.define(command)
   arguments.store(command)
+  command
+    :option("--label", "Add a label to every series, such as store=orders. Can be repeated.")
+    :argname("NAME=VALUE")
+    :count "*"
   arguments.json(command)
 end
 
@@ -23,14 +28,34 @@ local function parse_sample(line)
   return sample
 end
 
+---@param words string[]
+---@return table<string, string>? labels
+---@return string? message
+local function parse_labels(words)
+  local labels = {}
+  for _, word in ipairs(words) do
+    local name, value = word:match "^([^=]*)=(.*)$"
+    if not name then return nil, ("NAME=VALUE expected, got '%s'"):format(word) end
+    if labels[name] then return nil, ("label '%s' is given twice"):format(name) end
+    labels[name] = value
+  end
+  local message = label_error(labels)
+  return not message and labels or nil, message
+end
+
 ---@param given table
 function metrics.execute(given)
+  local labels, message = parse_labels(given.label)
+  if not labels then return nil, "--label: " .. message, "usage" end
   return stores.with(given, { readonly = true }, function(store)
-    local exposition = call.must(store:metrics())
     if given.json then
-      for line in exposition:gmatch "\n([^#\n][^\n]*)" do json.print(parse_sample(line)) end
+      for line in call.must(store:metrics()):gmatch "\n([^#\n][^\n]*)" do
+        local sample = parse_sample(line)
+        sample.labels = next(labels) and labels
+        json.print(sample)
+      end
     else
-      io.stdout:write(exposition)
+      io.stdout:write((call.must(store:metrics { labels = labels })))
     end
     return 0
   end)

@@ -17,7 +17,8 @@ local HEAD = [[<!DOCTYPE html><html lang="en"><head><meta charset="utf-8">
 
 local LEGEND_ENTRY = '<svg width="12" height="12"><path class="%s" d="%s"/></svg>%s'
 local LEGEND = {
-  { "clean", "M0 0h12v12H0z", "clean" },
+  { "closed", "M0 0h12v12H0z", "closed" },
+  { "clean", "M0 0h12v12H0z", "clean (compacted)" },
   { "dirty", "M0 0h12v12H0z", "dirty (not compacted)" },
   { "active", "M0 0h12v12H0z", "active" },
   { "uploaded", "M0 0h12v12H0z", "uploaded", tiered = true },

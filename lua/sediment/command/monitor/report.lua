@@ -42,6 +42,17 @@ local function redact(t)
   end
 end
 
+--- `sediment copy` keeps its progress in a group that reads nothing.
+---@param positions sediment.position[]
+---@return sediment.position[]
+local function without_internal_groups(positions)
+  local shown = {}
+  for _, at in ipairs(positions) do
+    if not at.group:find "^sediment%-copy%." then shown[#shown + 1] = at end
+  end
+  return shown
+end
+
 ---@param store sediment.store
 ---@param advance function
 ---@return table plan with a config, an explanation and positions for each topic
@@ -50,11 +61,11 @@ local function gather(store, advance)
     call.fail("unsupported", "a Kafka cluster does not report its segments; try `sediment plan`")
   end
   local plan, positions = capacity.plan(store)
-  plan.now = core.now(store)
+  plan.now, plan.groups_at_risk = core.now(store), without_internal_groups(plan.groups_at_risk)
   for i, t in ipairs(plan.topics) do
     local topic = must(store:topic(t.topic))
     local function on_progress(done, total) advance(i - 1 + done / total, #plan.topics) end
-    t.config, t.positions = must(topic:config()), positions[t.topic]
+    t.config, t.positions = must(topic:config()), without_internal_groups(positions[t.topic])
     t.explanation, t.failure = topic:explain { now = plan.now, on_progress = on_progress }
     redact(t)
   end

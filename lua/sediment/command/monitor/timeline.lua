@@ -1,4 +1,5 @@
 -- Draws partitions as rows of segments on a time axis.
+local markers = require "sediment.command.monitor.markers"
 local text = require "sediment.command.text"
 local units = require "sediment.admin.units"
 
@@ -14,6 +15,7 @@ local STEPS = { MINUTE, 5 * MINUTE, 15 * MINUTE, DAY / 24, DAY / 8, DAY / 2, DAY
 ---@field to number
 ---@field now integer
 ---@field boundary? number records before this time are past retention.ms
+---@field compacted boolean whether segments are clean or dirty, or merely closed
 
 ---@param partitions table[]
 ---@param config table<string, any>
@@ -36,6 +38,7 @@ function timeline.axis(partitions, config, now)
     from = from - margin,
     to = to + margin,
     now = now,
+    compacted = config["cleanup.policy"]:find "compact" ~= nil,
     boundary = expires and now - retention or nil,
   }
 end
@@ -75,7 +78,9 @@ local function bars_of(axis, segments, narrowest)
   local bars, bar = {}, {}
   for _, s in ipairs(segments) do
     local from, to = x_of(axis, s.first_timestamp), x_of(axis, s.max_timestamp)
-    local state = TIER_STATES[s.tier] or s.state
+    local state = TIER_STATES[s.tier]
+      or (axis.compacted or s.state == "active") and s.state
+      or "closed"
     local joins = bar.state == state
       and math.max(to, bar.to) - math.min(from, bar.from) < narrowest
     if not joins then
@@ -90,12 +95,11 @@ end
 
 ---@param write sediment.html_writer
 ---@param axis sediment.axis
----@param partition table
----@param y integer
+---@param row { partition: table, y: integer, labels: sediment.marker_label[] }
 ---@param narrowest number
-local function draw_row(write, axis, partition, y, narrowest)
-  local size = 0
-  write('<g class="partition" transform="translate(0 %d)">', y)
+local function draw_row(write, axis, row, narrowest)
+  local partition, size = row.partition, 0
+  write('<g class="partition" transform="translate(0 %d)">', row.y)
   write('<text x="%d" y="13" text-anchor="end">%d</text>', LEFT - 10, partition.partition)
   for _, bar in ipairs(bars_of(axis, partition.segments, narrowest)) do
     local width = math.max(3, bar.to - bar.from - 1)
@@ -113,15 +117,7 @@ local function draw_row(write, axis, partition, y, narrowest)
     )
     size = size + bar.size
   end
-  for _, at in ipairs(partition.positions) do
-    write('<path class="consumer" d="M%.1f 10l-6-10h12z">', x_of(axis, at.timestamp))
-    write(
-      "<title>%s: offset %.0f, lag %s</title></path>",
-      at.group,
-      at.offset,
-      text.grouped(at.lag)
-    )
-  end
+  markers.draw(write, row.labels)
   write('<text x="%d" y="13" text-anchor="end">%s</text></g>', WIDTH, units.size(size))
 end
 
@@ -131,21 +127,22 @@ end
 ---@param first integer
 ---@param last integer
 function timeline.draw(write, axis, partitions, first, last)
-  local height = TOP + (last - first + 1) * ROW + 2
+  local rows, height = {}, TOP
+  local function place(ms) return x_of(axis, ms) end
+  for i = first, last do
+    local labels, above = markers.arrange(partitions[i].positions, place, WIDTH / 2)
+    rows[#rows + 1] = { partition = partitions[i], y = height + above, labels = labels }
+    height = height + above + ROW
+  end
+  height = height + 2
   write(
     '<svg class="timeline" viewBox="0 0 %d %d" role="img" aria-label="Segments by time">',
     WIDTH,
     height + 14
   )
   draw_grid(write, axis, height)
-  for i = first, last do
-    draw_row(
-      write,
-      axis,
-      partitions[i],
-      TOP + (i - first) * ROW,
-      math.max(NARROWEST, #partitions / 25)
-    )
+  for _, row in ipairs(rows) do
+    draw_row(write, axis, row, math.max(NARROWEST, #partitions / 25))
   end
   if axis.boundary then
     local x, label = x_of(axis, axis.boundary), "retention boundary " .. units.time(axis.boundary)
