@@ -93,6 +93,11 @@ look_for_full() {
     have kcat || missing wish kcat 'reads what the cluster specs have written'
     have fincore || missing wish util-linux-extra 'fincore, which shows the page cache'
     have chromium || missing wish chromium 'renders the HTML report'
+    if [ "$(id -u)" = 0 ]; then
+        have mkfs.xfs || missing wish xfsprogs 'a full XFS on a loop device'
+        have mkfs.btrfs || missing wish btrfs-progs 'a full Btrfs on a loop device'
+        have mkfs.ext4 || missing wish e2fsprogs 'a full ext4 on a loop device'
+    fi
     have promtool || missing wish prometheus 'promtool, which tests the alert rules'
     have git || missing wish git 'installs the rock from a repository'
     { have zip && have unzip; } || missing need 'zip unzip' 'packs and unpacks rocks'

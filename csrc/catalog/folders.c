@@ -37,6 +37,19 @@ static int remove_file(sdm_fs *fs, const char *path, const char *name) {
   return rc < 0 ? rc : info.directory ? 1 : fs->unlink(fs, path);
 }
 
+/* An unlinked file keeps its space while any process has it open. A backup may share the file. */
+static void empty_segments(sdm_fs *fs, const char *dir, const sdm_names *names) {
+  for (size_t i = 0; i < names->count; i++) {
+    const char *name = names->items[i];
+    sdm_file *f;
+    sdm_file_info info;
+    if (strspn(name, "0123456789") != 20 || strcmp(name + 20, ".log") != 0) continue;
+    if (sdm_fs_open_in(fs, dir, name, SDM_OPEN_WRITE, &f) < 0) continue;
+    if (fs->info(f, &info) == 0 && info.links == 1) fs->truncate(f, 0);
+    fs->close(f);
+  }
+}
+
 static int remove_files(sdm_fs *fs, const char *dir, const sdm_names *names) {
   sdm_failure stays = {0};
   int rc = 0;
@@ -81,6 +94,7 @@ int sdm_folder_remove(sdm_store *s, const char *dir, const char *mark) {
   sdm_names names = {0};
   sdm_fs *fs = s->env.fs;
   int rc = fs->list(fs, dir, &names);
+  if (rc == 0 && sdm_reserve_is_used(&s->env)) empty_segments(fs, dir, &names);
   if (rc == 0) rc = remove_files(fs, dir, &names);
   sdm_names_clear(&names);
   if (rc < 0 && rc != SDM_EXISTS) return rc;
@@ -400,6 +414,7 @@ int sdm_folders_unlink(sdm_store *s, int64_t now, int64_t *count) {
   sdm_names names = {0};
   static const char suffix[] = "-delete";
   sdm_failure first = {0};
+  if (sdm_reserve_disk_is_full(&s->env)) now = INT64_MAX;
   sdm_failure_note(&first, s->env.fs->list(s->env.fs, s->env.root, &names));
   for (size_t i = 0; i < names.count; i++) {
     size_t n = strlen(names.items[i]), m = sizeof suffix - 1;

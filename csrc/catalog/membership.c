@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "os/disk.h"
+
 static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
 
 /* The page's version keeps writers of different formats apart. Format 1 began at version 2. */
@@ -56,6 +58,7 @@ static int map_control(sdm_store *s, bool alone, sdm_file_info *info) {
   if (rc == SDM_NOT_FOUND && !alone) return replaced_while_open(s, SDM_STORE_CONTROL_NAME);
   if (rc < 0) return rc;
   if (alone) rc = fs->allocate(f, 0, CONTROL_BYTES); /* A restored copy may be sparse. */
+  if (rc == 0 && alone) rc = sdm_disk_convert_cow(f, CONTROL_BYTES);
   if (rc == 0) rc = fs->info(f, info);
   if (rc == 0 && info->size < CONTROL_BYTES) rc = replaced_while_open(s, SDM_STORE_CONTROL_NAME);
   if (rc == 0) rc = fs->map(f, CONTROL_BYTES, true, &map);

@@ -15,6 +15,8 @@
 #include "cleaner/uncleanable.h"
 #include "log/counters.h"
 #include "log/offsets.h"
+#include "log/reserve.h"
+#include "log/retired.h"
 #include "log/write/swap.h"
 #include "log/write/write.h"
 #include "remote/manifest.h"
@@ -101,7 +103,7 @@ static int finish_group(sdm_pass *p, size_t i, size_t n, int rc) {
   for (size_t k = i; k < i + n; k++) removed += p->segments[k]->size;
   if (removed > 0) p->log->control->counters.bytes_compacted += (uint64_t)removed;
   p->report->bytes_written += p->output.size;
-  return rc;
+  return sdm_reserve_is_used(p->log->env) ? sdm_retired_unlink(p->log, p->now, 0, &(int64_t){0}) : 0;
 }
 
 /* Cleans up to *n segments from i on, and sets *n to their number. A large segment with nothing to remove ends the group and stays as it is. */
@@ -280,6 +282,18 @@ static int clean_as_configured(sdm_log *l, const sdm_log_config *cfg, const sdm_
   return rc;
 }
 
+/* On a full disk the first output must fit the reserve. Each replaced segment then adds its space. */
+static int clean_with_reserve(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t now, sdm_compact_report *report) {
+  sdm_file *loan;
+  int64_t partitions = report->partitions;
+  sdm_reserve_disk_is_full(l->env);
+  int rc = clean_as_configured(l, cfg, o, now, report);
+  if (!sdm_reserve_borrow(l->env, rc, &loan)) return rc;
+  report->partitions = partitions;
+  rc = sdm_retired_unlink(l, now, 0, &(int64_t){0});
+  return sdm_reserve_repay(l->env, loan, rc < 0 ? rc : clean_as_configured(l, cfg, o, now, report));
+}
+
 int sdm_clean(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t now, sdm_compact_report *report) {
   double began = sdm_monotonic_seconds();
   int64_t corrupt = report->corrupt, partitions = report->partitions;
@@ -288,7 +302,7 @@ int sdm_clean(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o,
   int rc = o->unless_busy ? sdm_maintenance_try(l) : sdm_maintenance_lock(l);
   if (o->unless_busy && rc == 0) return 0;
   if (rc < 0) return sdm_cleaning_ended(l, now, rc);
-  rc = sdm_cleaning_ended(l, now, clean_as_configured(l, cfg, o, now, report));
+  rc = sdm_cleaning_ended(l, now, clean_with_reserve(l, cfg, o, now, report));
   if (rc == 0 && report->partitions > partitions) sdm_count_clean(l, sdm_monotonic_seconds() - began);
   sdm_maintenance_unlock(l);
   report->seconds += sdm_monotonic_seconds() - began;

@@ -5,7 +5,10 @@
 #include "cleaner/maintenance.h"
 #include "cleaner/rewrite.h"
 #include "format/batch_records.h"
+#include "log/reserve.h"
 #include "log/retired.h"
+#include "log/write/write.h"
+#include "segment/seek.h"
 #include "segment/segment_digest.h"
 
 static bool within_a_day(int64_t a, int64_t b) {
@@ -67,4 +70,39 @@ int sdm_erase_now(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   if (rc == 0) rc = l->fs->sync_dir(l->fs, l->dir, NULL);
   sdm_maintenance_unlock(l);
   return sdm_log_explain(l, rc);
+}
+
+static int is_worth_rewriting(sdm_log *l, sdm_segment *s, int64_t start, int64_t size) {
+  sdm_scanner scan = {0};
+  int rc = sdm_seek(s, &scan, start, size, false, &(int64_t){0});
+  int64_t deleted = scan.position, retained = size - deleted;
+  sdm_scanner_free(&scan);
+  sdm_segment_rest(s);
+  return rc < 0 ? rc : deleted > retained && retained < sdm_reserve_room(l->env) / 4 * 3;
+}
+
+static int close_active(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *next_base) {
+  int rc = sdm_log_lock(l);
+  if (rc < 0) return rc;
+  *next_base = atomic_load(&l->control->log_end);
+  rc = sdm_log_roll_locked(l, cfg, *next_base, now);
+  sdm_log_unlock(l);
+  return rc;
+}
+
+int sdm_erase_for_space(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
+  sdm_segment *s = NULL;
+  sdm_end end;
+  int64_t start = sdm_log_start(l), next_base = INT64_MAX;
+  int rc = sdm_log_read_end(l, &end, NULL);
+  if (rc == 0) rc = sdm_log_find(l, start, &s, &next_base);
+  if (s && !sdm_segment_is_remote(s) && s->base_offset < start &&
+      s->base_offset <= end.active_base) {
+    rc =
+        is_worth_rewriting(l, s, start, s->base_offset == end.active_base ? end.position : s->size);
+  }
+  sdm_segment_unref(s);
+  if (rc != 1) return rc;
+  rc = next_base == INT64_MAX ? close_active(l, cfg, now, &next_base) : 0;
+  return rc == 0 && start < next_base ? sdm_clean_prefix(l, cfg, start, next_base, now) : rc;
 }

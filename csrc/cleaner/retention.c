@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "cleaner/age.h"
+#include "cleaner/erase.h"
 #include "cleaner/maintenance.h"
 #include "cleaner/policy.h"
 #include "cleaner/schedule.h"
@@ -230,27 +231,40 @@ static int ask_script(retention *r) {
   return rc;
 }
 
+/* One segment may hold all that fills the disk. */
+static int free_deleted_prefix(retention *r, sdm_retain_report *report) {
+  int rc = sdm_retired_unlink(r->log, r->now, 0, &(int64_t){0});
+  if (rc == 0) rc = sdm_erase_for_space(r->log, r->cfg, r->now);
+  if (rc == 0) rc = look(r);
+  return rc == 0 ? apply(r, below_start, report) : rc;
+}
+
 static int apply_all(retention *r, sdm_retain_report *report) {
   int rc = look(r);
   if (rc == 0) rc = apply(r, below_start, report);
   if (rc == 0) rc = ask_script(r);
-  if (rc < 0) return rc;
-  return r->rulings ? apply_script(r, report) : apply_configs(r, report);
+  if (rc == 0) rc = r->rulings ? apply_script(r, report) : apply_configs(r, report);
+  return rc == 0 && sdm_reserve_is_used(r->log->env) ? free_deleted_prefix(r, report) : rc;
 }
 
 static int retain_all(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report, int64_t *next_ms) {
   retention r = {.log = l, .cfg = cfg, .now = now, .next_ms = SDM_NEVER};
   int rc = apply_all(&r, report);
   *next_ms = cfg->policy_script[0] ? now : r.next_ms;
-  int64_t unlinked = 0;
   sdm_free(r.rulings);
-  if (rc == 0 && sdm_reserve_is_used(l->env)) rc = sdm_retired_unlink(l, now, 0, &unlinked);     /* the disk is full: room is needed now */
   sdm_segments_unref(r.segments, r.count);
-  return rc;
+  sdm_failure first = {0};
+  sdm_failure_note(&first, sdm_reserve_note(l->env, rc));
+  if (sdm_reserve_is_used(l->env)) sdm_failure_note(&first, sdm_retired_unlink(l, now, 0, &(int64_t){0}));     /* the disk is full: room is needed now */
+  return sdm_failure_tell(&first);
 }
 
 static int retain_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_retain_report *report, int64_t *next_ms) {
-  return sdm_retention_ended(l, retain_all(l, cfg, now, report, next_ms));
+  sdm_file *loan;
+  sdm_reserve_disk_is_full(l->env);
+  int rc = retain_all(l, cfg, now, report, next_ms);
+  if (sdm_reserve_borrow(l->env, rc, &loan)) rc = sdm_reserve_repay(l->env, loan, retain_all(l, cfg, now, report, next_ms));
+  return sdm_retention_ended(l, rc);
 }
 
 static int unlink_locked(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *segments, int64_t *next_ms) {

@@ -2,6 +2,9 @@
 
 #include <string.h>
 
+#include "os/disk.h"
+#include "os/mapping.h"
+
 static const char MAGIC[8] = "SDMCTRL";
 enum { VERSION = 4 };
 
@@ -29,6 +32,14 @@ int sdm_control_map(sdm_fs *fs, const char *dir, sdm_file **file, sdm_control **
   return finish_mapping(f, rc, false, file, out);
 }
 
+/* A copied page, or one of an earlier release. One that buffers records waits for the next open. */
+static int convert_cow(sdm_file *f) {
+  sdm_control c = {0};
+  if (!sdm_disk_is_cow(f)) return 0;
+  int rc = f->fs->read(f, &c, sizeof c, 0, &(size_t){0});
+  return rc < 0 || sdm_control_end(&c)->staged_count > 0 ? rc : sdm_disk_convert_cow(f, SDM_CONTROL_BYTES);
+}
+
 int sdm_control_map_locked(sdm_fs *fs, const char *dir, uint64_t incarnation, sdm_file **file, sdm_control **out) {
   sdm_file *f;
   sdm_file_info info;
@@ -38,6 +49,7 @@ int sdm_control_map_locked(sdm_fs *fs, const char *dir, uint64_t incarnation, sd
   rc = fs->lock(f, 0, SDM_LOCK_EXCLUSIVE, true);
   if (rc == 0) rc = fs->info(f, &info);
   if (rc == 0 && info.size >= SDM_CONTROL_BYTES) rc = fs->read(f, &found, sizeof found, offsetof(sdm_control, incarnation), &(size_t){0});
+  if (rc == 0 && found != incarnation && info.size >= SDM_CONTROL_BYTES) rc = convert_cow(f);
   if (rc == 0 && found != incarnation) rc = fs->allocate(f, 0, SDM_CONTROL_BYTES);      /* also when it is long enough: it may have come back with holes */
   return finish_mapping(f, rc, true, file, out);
 }
@@ -48,6 +60,9 @@ void sdm_control_unmap(sdm_fs *fs, sdm_file *file, sdm_control *c) {
 }
 
 int sdm_control_corrupted(const char *dir) {
+  if (sdm_mapping_starved()) {
+    return sdm_fail(SDM_DISK_FULL, "the disk has no space to update %s/" SDM_CONTROL_NAME "; free some space, then close the store and open it again", dir);
+  }
   return sdm_fail(SDM_CORRUPT, "%s/" SDM_CONTROL_NAME " was corrupted while it was in use; close the store in every process and open it again", dir);
 }
 

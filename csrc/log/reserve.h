@@ -1,23 +1,41 @@
-/* Room for the small files that must be written before anything can be deleted. On a full disk the store gives up `sediment.reserve`, a file of zeros
-** that it keeps for that, writes them in its place, and takes it back when there is room again.
+/* Deleting must first write small durable files, so a store keeps disk space for them in
+** `sediment.reserve`. Its upper half may be spent on anything that would otherwise fail. The lower
+** half is only lent, to work that frees space or needs none in the end, and appends never get it.
 */
 #ifndef SDM_LOG_RESERVE_H
 #define SDM_LOG_RESERVE_H
 
 #include "log/log.h"
 
-#define SDM_RESERVE_NAME "sediment.reserve"
-
-/* Makes the reserve if it can be made; that it cannot is no failure. True: it is there. */
+/* Grows the reserve as far as the disk allows, unless it is on loan. Returns true if it is whole. */
 bool sdm_reserve_keep(sdm_env *env);
 
-/* Its room is free on return, if it was there. */
+/* Releases the upper half. Returns false if the file cannot be changed. */
 bool sdm_reserve_give_up(sdm_env *env);
 
-/* sdm_fs_replace for the files of a store: on a full disk it gives up the reserve and tries again. */
-int sdm_reserve_replace(sdm_env *env, const char *dir, const char *name, const void *bytes, size_t size);
+/* If `rc` is SDM_DISK_FULL, releases the whole reserve and returns true. The caller then repeats
+** its work and passes the result through sdm_reserve_repay. */
+bool sdm_reserve_borrow(sdm_env *env, int rc, sdm_file **loan);
+int sdm_reserve_repay(sdm_env *env, sdm_file *loan, int rc);
 
-/* Whether the disk was full and the reserve is not back yet: then what is deleted goes at once, without its delay. */
+/* sdm_fs_replace for the files of a store, with the help of the reserve on a full disk. */
+int sdm_reserve_replace(sdm_env *env, const char *dir, const char *name, const void *bytes,
+                        size_t size);
+
+/* Call before an append writes. Returns SDM_DISK_FULL if it would use space that is on loan. */
+int sdm_reserve_protect(sdm_env *env);
+
+/* Remembers that the disk is full if `rc` says so. Returns `rc`. */
+int sdm_reserve_note(sdm_env *env, int rc);
+
+/* Whether this process has found the disk full, and has not seen free space since. Deleted files
+** are then unlinked without their delay. */
 bool sdm_reserve_is_used(const sdm_env *env);
+
+/* The same, but also asks the file system. */
+bool sdm_reserve_disk_is_full(sdm_env *env);
+
+/* The bytes that a borrower can write: the reserve and the free space. */
+int64_t sdm_reserve_room(sdm_env *env);
 
 #endif

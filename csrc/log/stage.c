@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/mem.h"
+#include "os/mapping.h"
 
 static uint32_t count_of(const sdm_end *e) { return atomic_load_explicit(&e->staged_count, memory_order_relaxed); }
 static uint32_t bytes_of(const sdm_end *e) { return atomic_load_explicit(&e->staged_bytes, memory_order_relaxed); }
@@ -33,6 +35,17 @@ static void begin(sdm_end *e, const sdm_record *r, bool append_time, int64_t now
   atomic_store_explicit(&e->staged_bytes, 0, memory_order_relaxed);
 }
 
+static uint8_t *encode(uint8_t *to, const sdm_record *r, const sdm_end *e) {
+  size_t span = sdm_mapping_safe_span(to);
+  size_t size = span <= SDM_STAGE_BYTES ? sdm_record_size(r, e->sealed_end, e->staged_timestamp) : 0;
+  uint8_t *bytes = size > span ? sdm_malloc(size) : NULL;
+  if (!bytes) return sdm_record_encode(to, r, e->sealed_end, e->staged_timestamp);
+  sdm_record_encode(bytes, r, e->sealed_end, e->staged_timestamp);
+  to = sdm_mapping_copy(to, bytes, size);
+  sdm_free(bytes);
+  return to;
+}
+
 void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_t now) {
   SDM_ASSERT(sdm_lock_is_held(&c->lock));
   SDM_ASSERT(r->offset == sdm_end_offset(sdm_control_end(c)));
@@ -42,7 +55,7 @@ void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_
   if (count == 0) begin(e, r, append_time, now);
   uint32_t used = bytes_of(e);
   uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER + used;
-  size_t size = (size_t)(sdm_record_encode(start, r, e->sealed_end, e->staged_timestamp) - start);
+  size_t size = (size_t)(encode(start, r, e) - start);
   SDM_ASSERT(SDM_BATCH_HEADER + used + size <= SDM_STAGE_CAPACITY);
   sdm_stage_publish(c, e, r, r->offset, start, size);
 }

@@ -33,6 +33,14 @@ void sdm_log_state_place(sdm_state_file *s, int64_t base) {
   s->first_append_ms = -1;
 }
 
+/* An empty file would count as corrupt. */
+static int remove_unwritten(sdm_log *l, const sdm_file *f, int rc) {
+  sdm_failure why = {0};
+  sdm_failure_note(&why, rc);
+  l->fs->unlink(l->fs, f->path);
+  return sdm_failure_tell(&why);
+}
+
 static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->metadata));
   sdm_control *c = l->control;
@@ -45,12 +53,14 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
                       .cleaned_end = atomic_load(&c->cleaned_end), .first_append_ms = e->first_append_ms, .jitter_ms = e->jitter_ms,
                       .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end)};
   bool first = c->state_sequence == 0;
+  bool created = first && sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == SDM_NOT_FOUND;
   int rc = sdm_log_check_page(l);
   if (rc == 0) rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
   if (rc < 0) return rc;
   sdm_state_encode(&s, slot);
   c->clean_end = -1;                       /* a write that fails may have reached the disk all the same */
   rc = l->fs->write(f, slot, sizeof slot, (int64_t)(s.sequence % 2) * SDM_STATE_SLOT);
+  if (rc == SDM_DISK_FULL && created) rc = remove_unwritten(l, f, rc);
   if (rc == 0) rc = l->fs->sync(f);
   l->fs->close(f);
   if (rc == 0 && first) rc = l->fs->sync_dir(l->fs, l->dir, NULL);

@@ -47,6 +47,12 @@ void sdm_location_release(const sdm_location *at) {
   }
 }
 
+const char *sdm_directory_root(const sdm_fs *fs) {
+  const sdm_directory *d = fs->directory;
+  while (d && d->base) d = d->base;
+  return d ? d->path : NULL;
+}
+
 /* Returns NULL if the path is outside the directory. */
 static const char *relative_name(const sdm_directory *d, const char *path) {
   if (strncmp(path, d->path, d->path_size) != 0) return NULL;

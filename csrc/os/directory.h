@@ -13,6 +13,9 @@ typedef struct sdm_location {
 
 int sdm_directory_pin(sdm_fs *fs, const char *path, sdm_pin_mode mode, sdm_fs **out);
 
+/* The path of the outermost pinned directory, which is the store. NULL if nothing is pinned. */
+const char *sdm_directory_root(const sdm_fs *fs);
+
 /* Like system calls, the functions below return -1 and set errno on failure. */
 
 /* Fails with ENOENT if a pinned directory that is not held open was moved or replaced. */

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "os/descriptor.h"
 #include "os/directory.h"
+#include "os/disk.h"
 #include "os/mapping.h"
 
 typedef struct posix_file {
@@ -148,9 +149,15 @@ static int allocate_by_writing(sdm_file *f, int64_t size) {
 }
 
 static int posix_allocate(sdm_file *f, int64_t from, int64_t size) {
+  struct stat st;
+  if (fstat(fd_of(f), &st) < 0) return sdm_fail_errno(errno, "stat %s", f->path);
+  /* These files are mapped, and a store into a mapping cannot report a full disk. */
+  if (st.st_size == 0) sdm_disk_disable_cow(fd_of(f));
   int rc;
   UNINTERRUPTED(rc, fallocate(fd_of(f), 0, (off_t)from, (off_t)(size - from)));
   if (rc < 0 && (errno == EOPNOTSUPP || errno == ENOSYS)) return allocate_by_writing(f, size);
+  /* A full XFS rejects the call even if there is nothing to allocate. */
+  if (rc < 0 && errno == ENOSPC && st.st_size >= size && st.st_blocks * 512 >= st.st_size) return 0;
   return rc == 0 ? 0 : sdm_fail_errno(errno, "reserve %lld bytes for %s", (long long)size, f->path);
 }
 
@@ -217,7 +224,9 @@ static int posix_probe_lock(sdm_file *f, int64_t first, int64_t count) {
   return l.l_type == F_UNLCK ? SDM_LOCK_NONE : l.l_type == F_RDLCK ? SDM_LOCK_SHARED : SDM_LOCK_EXCLUSIVE;
 }
 
-static int posix_map(sdm_file *f, size_t size, bool writable, void **out) { return sdm_mapping_open(fd_of(f), f->path, size, writable, out); }
+static int posix_map(sdm_file *f, size_t size, bool writable, void **out) {
+  return sdm_mapping_open(fd_of(f), f->path, sdm_directory_root(f->fs), size, writable, out);
+}
 
 static int posix_map_sync(sdm_file *f, void *map, size_t size) {
   return msync(map, size, MS_SYNC) == 0 ? 0 : sdm_fail_errno(errno, "msync %s", f->path);

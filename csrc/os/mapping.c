@@ -2,17 +2,21 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err.h"
 #include "base/mem.h"
 #include "os/descriptor.h"
+#include "os/disk.h"
 
 enum { BUCKETS = 1021, DEFAULT_MAX_MAP_COUNT = 65530, LEFT_FOR_HOST = 4096 };
 
@@ -20,35 +24,69 @@ enum { BUCKETS = 1021, DEFAULT_MAX_MAP_COUNT = 65530, LEFT_FOR_HOST = 4096 };
 typedef struct entry {
   _Atomic uintptr_t start; /* 0 if the entry is unused */
   _Atomic size_t size;
+  char *_Atomic reserve; /* its path; NULL if the mapping is read-only or outside a store */
+  atomic_bool starved;
   struct entry *next;
 } entry;
 
 static entry *_Atomic buckets[BUCKETS];
-static atomic_size_t mapped;
+static atomic_size_t mapped, starved;
+static atomic_bool on_btrfs; /* whether any writable mapping has been */
 static pthread_once_t installed = PTHREAD_ONCE_INIT;
 static struct sigaction previous;
 static size_t page_size;
 
-static bool is_registered(uintptr_t address) {
+static entry *find_entry(uintptr_t address) {
   for (size_t i = 0; i < BUCKETS; i++) {
     for (entry *e = atomic_load(&buckets[i]); e; e = e->next) {
-      if (address - atomic_load(&e->start) < atomic_load(&e->size)) return true;
+      if (address - atomic_load(&e->start) < atomic_load(&e->size)) return e;
     }
+  }
+  return NULL;
+}
+
+static bool shrink_reserve(const char *path) {
+  struct stat st;
+  int fd = open(path, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+  if (fd < 0) return false;
+  bool shrunk = fstat(fd, &st) == 0 && st.st_size > 0 &&
+                ftruncate(fd, (st.st_size - 1) / SDM_RESERVE_STEP * SDM_RESERVE_STEP) == 0;
+  close(fd);
+  return shrunk;
+}
+
+/* A page that can be read but not written lacks a block. Past the end of a file, reads fail too. */
+static bool make_writable(entry *e, char *page) {
+  enum { POPULATE_READ = 22, POPULATE_WRITE = 23, WAITS = 20, WAIT_MS = 25 }; /* Linux 5.14 */
+  const char *reserve = atomic_load(&e->reserve);
+  for (int waits = 0; reserve && madvise(page, page_size, POPULATE_READ) == 0;) {
+    if (madvise(page, page_size, POPULATE_WRITE) == 0) return true;
+    if (shrink_reserve(reserve)) continue;
+    if (waits++ == WAITS) {
+      if (!atomic_exchange(&e->starved, true)) atomic_fetch_add(&starved, 1);
+      break;
+    }
+    poll(NULL, 0, WAIT_MS); /* A borrower of the reserve may be about to free space. */
   }
   return false;
 }
 
-static bool substitute_zeros(char *address) {
+static bool handle_fault(char *address) {
   int error = errno;
-  void *page = mmap(address - (uintptr_t)address % page_size, page_size, PROT_READ | PROT_WRITE,
-                    MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
+  entry *e = find_entry((uintptr_t)address);
+  char *page = address - (uintptr_t)address % page_size;
+  bool handled = e && (make_writable(e, page) ||
+                       mmap(page, page_size, PROT_READ | PROT_WRITE,
+                            MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) != MAP_FAILED);
   errno = error;
-  return page != MAP_FAILED;
+  return handled;
 }
+
+bool sdm_mapping_starved(void) { return atomic_load(&starved) > 0; }
 
 static void on_sigbus(int number, siginfo_t *info, void *context) {
   bool fault = info->si_code > 0;
-  if (fault && is_registered((uintptr_t)info->si_addr) && substitute_zeros(info->si_addr)) return;
+  if (fault && handle_fault(info->si_addr)) return;
   if (previous.sa_handler == SIG_IGN && !fault) return;
   if (previous.sa_handler == SIG_DFL || previous.sa_handler == SIG_IGN) {
     signal(number, SIG_DFL);
@@ -100,17 +138,23 @@ int sdm_mapping_check_room(size_t count) {
                   limit, total + LEFT_FOR_HOST);
 }
 
-int sdm_mapping_open(int fd, const char *path, size_t size, bool writable, void **out) {
+int sdm_mapping_open(int fd, const char *path, const char *root, size_t size, bool writable,
+                     void **out) {
   pthread_once(&installed, install_handler);
   int rc = sdm_mapping_check_room(1);
   if (rc < 0) return rc;
   void *start = mmap(NULL, size, PROT_READ | (writable ? PROT_WRITE : 0), MAP_SHARED, fd, 0);
   if (start == MAP_FAILED) return sdm_fail_errno(errno, "map %s", path);
-  entry *e = claim_entry((uintptr_t)start);
+  bool has_reserve = root && writable;
+  char *reserve = has_reserve ? sdm_format("%s/" SDM_RESERVE_NAME, root) : NULL;
+  entry *e = has_reserve && !reserve ? NULL : claim_entry((uintptr_t)start);
   if (!e) {
+    sdm_free(reserve);
     munmap(start, size);
     return sdm_no_memory();
   }
+  if (writable && sdm_disk_is_btrfs(fd)) atomic_store(&on_btrfs, true);
+  atomic_store(&e->reserve, reserve);
   atomic_store(&e->size, size);
   atomic_fetch_add(&mapped, 1);
   *out = start;
@@ -121,8 +165,23 @@ void sdm_mapping_close(void *start, size_t size) {
   for (entry *e = atomic_load(&buckets[(uintptr_t)start % BUCKETS]); e; e = e->next) {
     if (atomic_load(&e->start) != (uintptr_t)start) continue;
     atomic_store(&e->size, 0);
+    sdm_free(atomic_exchange(&e->reserve, NULL));
+    if (atomic_exchange(&e->starved, false)) atomic_fetch_sub(&starved, 1);
     atomic_store(&e->start, 0);
   }
   atomic_fetch_sub(&mapped, 1);
   munmap(start, size);
+}
+
+size_t sdm_mapping_safe_span(const void *to) {
+  if (!atomic_load_explicit(&on_btrfs, memory_order_relaxed)) return INT32_MAX;
+  return page_size - ((uintptr_t)to & (page_size - 1));
+}
+
+void *sdm_mapping_copy(void *to, const void *from, size_t size) {
+  const char *rest = from;
+  for (size_t span; (span = sdm_mapping_safe_span(to)) < size; rest += span, size -= span) {
+    to = mempcpy(to, rest, span);
+  }
+  return mempcpy(to, rest, size);
 }

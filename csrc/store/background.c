@@ -18,7 +18,7 @@
 #include "store/upkeep.h"
 #include "tier/tier.h"
 
-enum { TICK_MAX_MS = 500, TICK_MIN_MS = 10, RELEASE_MS = 10000 };
+enum { TICK_MAX_MS = 500, TICK_MIN_MS = 10, RELEASE_MS = 10000, FULL_DISK_MS = 1000 };
 
 struct sdm_background {
   sdm_store *store;
@@ -30,7 +30,7 @@ struct sdm_background {
   sdm_tier_thread *tier;
   int64_t started_ms;                      /* delays count from here, so that a change of leader does not restart them */
   sdm_cleaners *cleaners;                  /* the round that is going on */
-  int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release;   /* by the monotonic clock */
+  int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release, next_space;   /* by the monotonic clock */
 };
 
 static bool stopping(sdm_background *b) {
@@ -155,9 +155,11 @@ static void work(sdm_background *b) {
   int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;
   schedule t = {o, due(&b->next_flush, flush_interval)};
   each_log(b, &t, needs_timers, timers_job);
-  if (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms)) {
+  bool full = due(&b->next_space, FULL_DISK_MS) && sdm_reserve_disk_is_full(&s->env);
+  if (full || (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms))) {
     each_log(b, &t, NULL, retain_job);
     if (!stopping(b)) sdm_store_end_retention(s, sdm_store_now(s), &(sdm_failure){0}, &(sdm_maintain_report){0});
+    sdm_reserve_keep(&s->env);
   }
   if (uptime >= o.cleaner_backoff_ms) clean(b, &t);
   if (uptime >= o.flush_checkpoint_interval_ms && due(&b->next_checkpoint, o.flush_checkpoint_interval_ms)) sdm_store_checkpoint(s);
@@ -187,6 +189,7 @@ int sdm_background_start(sdm_store *s) {
   if (!b) return sdm_no_memory();
   b->store = s;
   b->started_ms = sdm_monotonic_ms();
+  b->next_space = b->started_ms + FULL_DISK_MS;
   b->next_release = b->started_ms + RELEASE_MS;
   sdm_mutex_init(&b->lock);
   int rc = sdm_cond_init(&b->wake);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "catalog/new_partitions.h"
 #include "cleaner/policy.h"
+#include "log/reserve.h"
 #include "log/write/write.h"
 #include "os/mapping.h"
 #include "store/catch_up.h"
@@ -129,14 +130,21 @@ int sdm_topic_logs(sdm_topic *t, int64_t now, sdm_log *const **out) {
 /* ---- the end of a deletion ---- */
 
 /* The topic is gone once the file says so; its folders follow, also after a crash in between. One that cannot go does not keep the others. */
-static int finish_deletion_locked(sdm_store *s, sdm_topic_entry *e, int64_t now) {
+static int remove_partitions(sdm_store *s, const sdm_topic_entry *e, int64_t now) {
   int64_t delay_ms = sdm_config_file_delete_delay_ms(&e->config, &s->defaults);
   sdm_failure first = {0};
   for (int32_t p = 0; p < e->partitions; p++) sdm_failure_note(&first, sdm_folder_delete(s, e->name, &e->id, p, now, delay_ms));
   if (first.code == 0) sdm_failure_note(&first, sdm_folders_forget_offsets(s, e->name, e->partitions));
   if (first.code == 0) sdm_failure_note(&first, sdm_snapshots_remove(s, &e->id, true));
   if (first.code == 0) sdm_failure_note(&first, s->env.fs->sync_dir(s->env.fs, s->env.root, NULL));
-  if (first.code < 0) return sdm_failure_tell(&first);
+  return sdm_failure_tell(&first);
+}
+
+static int finish_deletion_locked(sdm_store *s, sdm_topic_entry *e, int64_t now) {
+  sdm_file *loan;
+  int rc = remove_partitions(s, e, now);
+  if (sdm_reserve_borrow(&s->env, rc, &loan)) rc = sdm_reserve_repay(&s->env, loan, remove_partitions(s, e, now));
+  if (rc < 0) return rc;
   sdm_topics_remove(&s->topics, e);
   return sdm_store_topics_save(s);
 }
@@ -421,6 +429,7 @@ int sdm_store_delete_topic(sdm_store *s, const char *name, bool if_exists, int64
   sdm_store_forget_deleted(s);
   if (rc == 0) finish_deletion_locked(s, e, now);      /* what fails of it is left to upkeep: the topic is deleted, durably */
   sdm_store_topics_unlock(s);
+  if (rc == 0 && sdm_reserve_disk_is_full(&s->env)) sdm_folders_unlink(s, now, &(int64_t){0});
   return rc;
 }
 

@@ -135,6 +135,8 @@ static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int
   sdm_retain_report gone = {0};
   sdm_compact_report cleaned = {0};
   int rc = sdm_log_age(l, cfg, -1, now, report);
+  bool postponed = sdm_reserve_note(l->env, rc) == SDM_DISK_FULL;      /* until the work below has freed space */
+  if (postponed) rc = 0;
   if (rc == 0 && (cfg->cleanup_policy & SDM_POLICY_COMPACT)) {
     sdm_clean_options o = sdm_store_clean_options(s, false);
     rc = sdm_clean(l, cfg, &o, now, &cleaned);
@@ -142,6 +144,7 @@ static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int
   }
   int after = sdm_retain(l, cfg, now, &gone);        /* a log that cannot be cleaned is still retained */
   if (after == 0) after = sdm_retention_unlink(l, cfg, now, &report->files_deleted);
+  if (after == 0 && postponed) after = sdm_log_age(l, cfg, -1, now, report);
   if (after == 0) after = sdm_log_flush_if_due(l, cfg, now, report);
   if (after == 0) after = sdm_erase_deleted_prefix(l, cfg, now);
   sdm_count_maintenance(l, now);
@@ -173,6 +176,28 @@ void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_
   atomic_store(&s->control->retained_ms, now);
 }
 
+/* A partition that finds the disk full gets a second turn, after the others have freed space. Reorders `logs`. */
+static int maintain_logs(sdm_store *s, sdm_log **logs, size_t count, int64_t now, sdm_failure *first, sdm_maintain_report *report) {
+  size_t waiting = 0;
+  int rc = 0;
+  if (sdm_reserve_disk_is_full(&s->env)) sdm_folders_unlink(s, now, &report->files_deleted);
+  for (size_t i = 0; i < count && (rc = sdm_store_update_logs(s, now)) == 0; i++) {
+    sdm_log *l = logs[i];
+    sdm_maintain_report before = *report;
+    int result = sdm_maintain_log(s, l, now, report);
+    if (result != SDM_DISK_FULL) {
+      sdm_failure_note(first, result);
+      continue;
+    }
+    report->failed = before.failed;
+    report->uncleanable = before.uncleanable;
+    logs[i] = logs[waiting];
+    logs[waiting++] = l;
+  }
+  for (size_t i = 0; rc == 0 && i < waiting; i++) sdm_failure_note(first, sdm_maintain_log(s, logs[i], now, report));
+  return rc;
+}
+
 int sdm_store_maintain(sdm_store *s, int64_t now, sdm_maintain_report *out) {
   return sdm_maintain_store(s, now, out, &(int){0});
 }
@@ -187,7 +212,7 @@ int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int 
   sdm_store_saw(s, now);
   sdm_failure first = {0};
   if ((rc = sdm_store_open_all(s, now, &first, &report.failed)) < 0 || (rc = sdm_store_log_refs(s, &logs, &count)) < 0) return rc;
-  for (size_t i = 0; i < count && (rc = sdm_store_update_logs(s, now)) == 0; i++) sdm_failure_note(&first, sdm_maintain_log(s, logs[i], now, &report));
+  rc = maintain_logs(s, logs, count, now, &first, &report);
   sdm_logs_unref(logs, count);
   if (rc < 0) return rc;
   note(&first, sdm_tier_round(s, SDM_ROUND_THOROUGH, now), &report);

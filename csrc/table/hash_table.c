@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/xxh.h"
+#include "os/mapping.h"
 #include "table/varint.h"
 
 /* A slot has 40 bits for the entry's position plus one, 8 bits of the key's hash and 16 check
@@ -169,11 +170,11 @@ static uint64_t write_entry(sdm_table_file *f, uint64_t position, const sdm_tabl
   p = sdm_table_put_varint(p, (uint64_t)e->offset);
   p = sdm_table_put_varint(p, (uint64_t)e->timestamp);
   if (e->is_extended) p = sdm_table_put_varint(p, e->others_size);
-  if (e->key_size > 0) p = mempcpy(p, e->key, (size_t)e->key_size);
-  if (e->value_size > 0) p = mempcpy(p, e->value, (size_t)e->value_size);
-  if (e->others_size > 0) p = mempcpy(p, e->others, e->others_size);
+  if (e->key_size > 0) p = sdm_mapping_copy(p, e->key, (size_t)e->key_size);
+  if (e->value_size > 0) p = sdm_mapping_copy(p, e->value, (size_t)e->value_size);
+  if (e->others_size > 0) p = sdm_mapping_copy(p, e->others, e->others_size);
   uint32_t checksum = entry_checksum(f, position, (uint64_t)(p - start));
-  memcpy(start, &checksum, CHECKSUM_BYTES);
+  sdm_mapping_copy(start, &checksum, CHECKSUM_BYTES);
   return (uint64_t)(p - start);
 }
 

@@ -118,6 +118,16 @@ describe("on a full disk", function()
     works_again(store, t)
   end)
 
+  it("a failed first append leaves no corrupt state file", function()
+    if not mounted then return pending "needs the right to mount" end
+    local store = support.open(path)
+    local t = assert(store:topic("t", CONFIG))
+    assert(t:latest())
+    disk.run("cat /dev/zero > '" .. folder .. "/filler' 2> /dev/null")
+    assert.equal("disk_full", select(3, t:append("k", "v")))
+    assert.is_false(disk.exists(path .. "/t-0/sediment.state"))
+  end)
+
   it("a topic may be made, and is empty", function()
     local store, t = full()
     if not store then return end

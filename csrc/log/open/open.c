@@ -7,6 +7,7 @@
 #include "format/checkpoint.h"
 #include "log/bare.h"
 #include "log/open/recover.h"
+#include "log/reserve.h"
 #include "log/state.h"
 #include "segment/lost.h"
 
@@ -94,8 +95,8 @@ static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   return sdm_log_sync(l);
 }
 
-int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg,
-                 int64_t now, sdm_log **out) {
+static int open_log(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg,
+                    int64_t now, sdm_log **out) {
   char *dir = sdm_format("%s/%s-%d", env->root, topic, partition);
   sdm_log *l = dir ? sdm_log_new(env->fs, dir, topic, partition) : NULL;
   sdm_free(dir);
@@ -112,6 +113,28 @@ int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_l
   }
   *out = l;
   return 0;
+}
+
+static bool has_control_page(sdm_env *env, const char *topic, int32_t partition) {
+  sdm_file_info info;
+  char *name = sdm_format("%s-%d/%s", topic, partition, SDM_CONTROL_NAME);
+  bool found = name && sdm_fs_info_in(env->fs, env->root, name, &info) == 0;
+  sdm_free(name);
+  return found && info.size >= SDM_CONTROL_BYTES;
+}
+
+/* Records cannot be deleted before their partition is recovered. A new partition gets no loan. */
+int sdm_log_open(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg,
+                 int64_t now, sdm_log **out) {
+  sdm_file *loan;
+  sdm_failure why = {0};
+  int rc = open_log(env, topic, partition, cfg, now, out);
+  if (rc != SDM_DISK_FULL) return rc;
+  sdm_failure_note(&why, rc);
+  bool existed = has_control_page(env, topic, partition);
+  rc = sdm_failure_tell(&why);
+  if (!existed || !sdm_reserve_borrow(env, rc, &loan)) return rc;
+  return sdm_reserve_repay(env, loan, open_log(env, topic, partition, cfg, now, out));
 }
 
 static sdm_log *new_bare(sdm_fs *fs, const char *given) {

@@ -7,6 +7,7 @@
 #include "format/codec.h"
 #include "format/short_record.h"
 #include "log/log.h"
+#include "log/reserve.h"
 #include "log/stage.h"
 #include "log/state.h"
 #include "log/write/deferred.h"
@@ -104,7 +105,7 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
   r->offset = sdm_end_offset(e);
   if (r->offset == INT64_MAX) return no_offset_left(l, r->offset);
   bool joins = sdm_stage_size(e) > 0 && sdm_stage_fits(e, r, most, cfg->log_append_time, stage_capacity(l, cfg), now, l->env->linger_ms);
-  if (!joins) rc = sdm_log_seal_locked(l, cfg);
+  if (!joins && (rc = sdm_reserve_protect(l->env)) == 0) rc = sdm_log_seal_locked(l, cfg);
   if (rc == 0 && must_roll(sdm_control_end(c), cfg, r, joins, most, now)) rc = sdm_log_roll_locked(l, cfg, r->offset, now);
   if (rc == 0 && r->offset >= atomic_load_explicit(&c->reserved_end, memory_order_relaxed)) rc = sdm_log_reserve_locked(l, r->offset + 1);
   if (rc < 0) return rc;
@@ -198,6 +199,7 @@ static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append 
   if (rc == 0) rc = check_batch_size(cfg, b.size);
   if (rc == 0) rc = check_records(cfg, a->records, a->count, now);
   if (rc == 0) rc = check_segment_size(cfg, b.size);
+  if (rc == 0) rc = sdm_reserve_protect(l->env);
   if (rc == 0) rc = sdm_log_lock(l);
   if (rc < 0) return rc;
   rc = batch_locked(l, cfg, a, &b, tombstone, now);
@@ -255,5 +257,5 @@ int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, i
   else if ((rc = append_staged(l, cfg, a, most, now, first)) == 0) *last = *first;
   if (rc == 0 && sdm_log_reservation_is_low(l)) sdm_log_defer(l);
   if (rc == 0 && flush_due(l, cfg, a->flags)) rc = not_durable(sdm_log_flush_to_disk(l, cfg, now, &(int64_t){0}), *first);
-  return sdm_log_explain(l, rc);
+  return rc == 0 ? 0 : sdm_log_explain(l, sdm_reserve_note(l->env, rc));
 }

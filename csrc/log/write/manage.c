@@ -1,5 +1,6 @@
 /* What the owner of a partition may ask of its log: roll, flush, delete a prefix. */
 #include "log/log.h"
+#include "log/reserve.h"
 #include "log/write/file_check.h"
 #include "log/write/write.h"
 
@@ -11,6 +12,7 @@ int sdm_log_roll(sdm_log *l, int64_t now, int64_t *base_offset) {
   sdm_log_get_config(l, &cfg);
   int64_t base = atomic_load(&l->control->log_end);
   rc = sdm_log_roll_locked(l, &cfg, base, now);
+  if (rc == SDM_DISK_FULL && sdm_reserve_give_up(l->env)) rc = sdm_log_roll_locked(l, &cfg, base, now);
   sdm_log_unlock(l);
   if (rc == 0) *base_offset = base;
   return sdm_log_explain(l, rc);

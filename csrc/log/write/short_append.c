@@ -4,6 +4,7 @@
 #include "format/short_record.h"
 #include "log/stage.h"
 #include "log/write/write.h"
+#include "os/mapping.h"
 
 #define LOAD(field) atomic_load_explicit(&(field), memory_order_relaxed)
 
@@ -22,7 +23,8 @@ bool sdm_appender_prepare(sdm_appender *a, sdm_log *l, const sdm_log_config *cfg
   return true;
 }
 
-/* What this checks stays true until the buffer is written, which changes the commit number. */
+/* What this checks stays true until the buffer is written, which changes the commit number, or
+** until `room` is used up. */
 __attribute__((noinline)) static bool join_buffer(sdm_appender *a) {
   const sdm_log_config *cfg = a->cfg;
   sdm_control *c = a->log->control;
@@ -36,6 +38,9 @@ __attribute__((noinline)) static bool join_buffer(sdm_appender *a) {
   a->room = least(least(SDM_STAGE_CAPACITY, LOAD(a->log->env->batch_size)),
                   least(cfg->max_message_bytes, cfg->segment_bytes - e->position)) -
             SDM_BATCH_HEADER - FRAMING_MAX;
+  int64_t used = LOAD(e->staged_bytes);
+  size_t span = sdm_mapping_safe_span(sdm_control_stage(c) + SDM_BATCH_HEADER + used);
+  a->room = least(a->room, used + (int64_t)span - FRAMING_MAX);
   a->timestamp_delta = sdm_sub_sat(a->timestamp, e->staged_timestamp);
   a->end = e;
   a->commit = LOAD(c->commit);
@@ -52,7 +57,10 @@ SDM_INLINE int64_t add_locked(sdm_appender *a, sdm_control *c, const sdm_record 
   sdm_end *e = a->end;
   int64_t used = LOAD(e->staged_bytes), count = LOAD(e->staged_count),
           offset = e->sealed_end + count;
-  if (SDM_UNLIKELY(used + r->key_size + r->value_size > a->room)) return SDM_DECLINED;
+  if (SDM_UNLIKELY(used + r->key_size + r->value_size > a->room)) {
+    a->end = NULL;
+    return SDM_DECLINED;
+  }
   if (only_at != SDM_ANY_END && only_at != offset) return SDM_DECLINED;
   uint8_t *start = sdm_control_stage(c) + SDM_BATCH_HEADER + used;
   uint8_t *end = sdm_short_record_encode(start, r, (uint64_t)count, a->timestamp_delta);

@@ -1,0 +1,54 @@
+-- Full disks on real file systems. Each case mounts a new image in a mount namespace of its own, so
+-- the kernel unmounts it and detaches its loop device even if the case is killed.
+local support = require "support"
+local disk = require "disk"
+
+local LUA = os.getenv "SEDIMENT_LUA" or "lua5.4"
+
+-- Image sizes are near the minimum of each mkfs.
+local FILE_SYSTEMS = {
+  { name = "xfs", size = "300M", mkfs = "mkfs.xfs -q -K" },
+  { name = "btrfs", size = "128M", mkfs = "mkfs.btrfs -q -K" },
+  { name = "ext4", size = "64M", mkfs = "mkfs.ext4 -q -b 4096" },
+  { name = "tmpfs" },
+}
+
+local WAYS = { "delete_records", "one_segment", "retention", "delete_topic", "compaction" }
+
+-- Options of spec/full_disk/case.lua. The two Luas share the combinations between them.
+local VARIANTS = rawget(_G, "jit")
+    and { "cloned foreign", "background competitor", "command foreign", "killed" }
+  or { "plain", "foreign reopen", "command", "copied foreign competitor" }
+
+local function run(fs, command)
+  local dir = support.path()
+  local mount = "mount -t tmpfs -o size=32m tmpfs disk"
+  if fs.mkfs then
+    mount = ("truncate -s %s image && %s image > /dev/null"):format(fs.size, fs.mkfs)
+      .. " && mount -o loop image disk"
+  end
+  local script = ("mkdir -p '%s/disk' && (cd '%s' && %s) || exit 77\ntimeout 120 %s '%s/disk'\n")
+  disk.write(dir .. ".sh", script:format(dir, dir, mount, command, dir))
+  local status = disk.run(("unshare -m sh '%s.sh' > '%s.out' 2>&1"):format(dir, dir))
+  os.remove(dir .. "/image")
+  return status, disk.read(dir .. ".out")
+end
+
+for _, fs in ipairs(FILE_SYSTEMS) do
+  describe("a full " .. fs.name, function()
+    local mountable
+    after_each(function() support.cleanup() end)
+
+    for _, variant in ipairs(VARIANTS) do
+      it(("is freed by each way to delete (%s)"):format(variant), function()
+        if mountable == nil then mountable = run(fs, "true") == 0 end
+        if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+        for _, way in ipairs(WAYS) do
+          local case = ("%s spec/full_disk/case.lua %s '%s'"):format(LUA, way, variant)
+          local _, output = run(fs, case)
+          assert.equal(way .. " freed the disk\n", output)
+        end
+      end)
+    end
+  end)
+end
