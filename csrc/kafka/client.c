@@ -27,14 +27,7 @@ static void silent(const rd_kafka_t *rk, int level, const char *facility, const 
   (void)rk, (void)level, (void)facility, (void)text;
 }
 
-/* Who speaks TLS to a listener that does not hears only that it hangs up; what is no broker is taken for an old one. */
-static const char *hint(const char *reason) {
-  if (strstr(reason, "api.version.request")) return "; the port may not belong to a Kafka broker";
-  bool ends = strstr(reason, "unexpected eof") || strstr(reason, "wrong version number") || strstr(reason, "packet length too long");
-  return ends && (strstr(reason, "SSL handshake failed") || strstr(reason, "state SSL_HANDSHAKE")) ? "; the listener may not use TLS: verify security.protocol" : "";
-}
-
-static void note_text(sdk_client *c, const char *reason) { snprintf(c->note.text, sizeof c->note.text, "%s%s", reason, hint(reason)); }
+static void note_text(sdk_client *c, const char *reason) { snprintf(c->note.text, sizeof c->note.text, "%s%s", reason, sdk_connection_hint(reason)); }
 
 void sdk_note_error(sdk_client *c, int err, const char *reason) {
   c->troubles++;
@@ -262,7 +255,7 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
   }
   for (; more && more->name; more++) set(conf, more->name, more->value);
   fit_linger(conf, c->timeout_ms - spare);
-  return sdk_handle_new(c, RD_KAFKA_PRODUCER, conf, extra, out);
+  return sdk_watched_handle_new(c, RD_KAFKA_PRODUCER, conf, extra, out);
 }
 
 /* ---- checking settings ---- */

@@ -49,6 +49,10 @@ void sdk_client_release(sdk_client *c);
 /* A handle of the client's settings and `extra` ones (name NULL ends them). `conf` NULL: none was prepared. */
 int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, const sdk_setting *extra, rd_kafka_t **out);
 
+/* The same, but lost connections reach the client's note with every librdkafka. It must be polled. */
+int sdk_watched_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, const sdk_setting *extra, rd_kafka_t **out);
+const char *sdk_connection_hint(const char *reason);   /* advice to append to librdkafka's text, or "" */
+
 /* Its end, which is waited for some seconds, or a moment if it is known to be `stuck`: after that its threads end when they can. */
 void sdk_handle_end(rd_kafka_t *rk, bool stuck);
 

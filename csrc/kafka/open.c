@@ -31,7 +31,7 @@ int sdk_client_new(const char *servers, const sdk_setting *settings, size_t coun
   int rc = sdk_client_prepare(c, servers, settings, count, timeout_ms);
   /* of the log, and not to the last stable offset */
   const sdk_setting to_the_end[] = {{"isolation.level", "read_uncommitted"}, {NULL, NULL}};
-  if (rc == 0) rc = sdk_handle_new(c, RD_KAFKA_CONSUMER, NULL, to_the_end, &c->asking);
+  if (rc == 0) rc = sdk_watched_handle_new(c, RD_KAFKA_CONSUMER, NULL, to_the_end, &c->asking);
   if (rc < 0)
     sdk_client_close(c);
   else
