@@ -8,6 +8,9 @@ lua=${LUA54:-lua5.4} build=5.4
 [ "$group" != luajit ] || lua=${LUAJIT:-luajit} build=luajit
 export LUA_PATH="$PWD/lua/?.lua;$PWD/lua/?/init.lua;$PWD/spec/?.lua;$PWD/spec/support/?.lua;;"
 export LUA_CPATH="$PWD/build/$build/?.so;;" SEDIMENT_LUA="$lua"
+# The specs' servers are on loopback, and the user's AWS settings must not apply to them.
+export no_proxy="*" AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
+unset AWS_REGION AWS_DEFAULT_REGION AWS_S3_ADDRESSING_STYLE
 set -- ${TEST_FAIL_FAST:+--no-keep-going} --output=plainTerminal "$file"
 
 # Debian installs busted as a Lua script, LuaRocks as a shell wrapper. A sanitizer must be linked
