@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs test tools from conda-forge into build/NAME. Exit status 77 means that it cannot.
 #     tools/conda-forge.sh install NAME PACKAGE
-#     tools/conda-forge.sh newest PACKAGE COMMAND...    runs a command with that library's newest release
+#     tools/conda-forge.sh newest PACKAGE COMMAND...    runs it with the library's newest release
 project=$(cd "$(dirname "$0")/.." && pwd) || exit 1
 
 # The stamp is written last, so an interrupted installation is repeated. After a week, a newer
@@ -17,13 +17,25 @@ install() (
     fi
 )
 
+# The system's own programs that the specs call do not work with these libraries.
+shield() (
+    mkdir -p "$1/shielded" && exec 9> "$1.lock" && flock 9 || exit 1
+    for name in curl openssl; do
+        [ ! -e "$1/shielded/$name" ] && path=$(command -v $name) || continue
+        printf '#!/bin/sh\nexec env -u LD_LIBRARY_PATH "%s" "$@"\n' "$path" > "$1/shielded/$name"
+        chmod +x "$1/shielded/$name"
+    done
+)
+
 case $1 in
 install) install "$2" "$3" ;;
 newest)
     install "newest-$2" "$2" || exit
     prefix=$project/build/newest-$2
     echo "notice: $(basename "$prefix/conda-meta/$2"-[0-9]*.json .json)"
+    shield "$prefix"
     shift 2
+    export PATH="$prefix/shielded:$PATH"
     LD_LIBRARY_PATH=$prefix/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} exec "$@"
     ;;
 *) echo 'usage: conda-forge.sh install NAME PACKAGE | newest PACKAGE COMMAND...' >&2; exit 2 ;;

@@ -45,10 +45,11 @@ specs() {                                 # specs GROUP VARIANT FILE...
 }
 
 # Runs the specs that a script in spec/kafka/ lists, against brokers of its own.
-on_broker() {                             # on_broker SCRIPT LUA
+on_broker() {                             # on_broker SCRIPT LUA [NAME WRAPPER]
+    name=broker/${3:-$1_${2##*/}}
     if command -v javac > /dev/null && command -v mvn > /dev/null && pkg-config --exists rdkafka
-    then part "broker/$1_${2##*/}" cases '' '' "spec/kafka/$1 $2"
-    else check "broker/$1_${2##*/}" "echo 'needs a JDK, Maven and librdkafka'; exit 77"
+    then part "$name" cases '' '' "${4:+$4 }spec/kafka/$1 $2"
+    else check "$name" "echo 'needs a JDK, Maven and librdkafka'; exit 77"
     fi
 }
 
@@ -65,6 +66,7 @@ kills='--seconds 6 --folder "$KEEP_DIR"'
 suite=full
 # To save time, three of these run on one Lua only. make kafka runs all on both.
 for lua in $lua54 $luajit; do on_broker cluster "$lua"; done
+on_broker cluster "$lua54" newest_librdkafka "$newest librdkafka"
 on_broker replicated "$luajit"
 on_broker copying "$lua54"
 on_broker nginx "$luajit"
@@ -78,6 +80,7 @@ on_s3 minio_lua5.4 minio '' "sh tools/run-spec.sh lua5.4"
 on_s3 minio_luajit minio '' "sh tools/run-spec.sh luajit"
 on_s3 seaweedfs_luajit seaweedfs '' "sh tools/run-spec.sh luajit"
 on_s3 newest_libcurl minio '' "$newest libcurl sh tools/run-spec.sh lua5.4"
+part s3/newest_libcurl_services cases '' '' "$newest libcurl sh tools/run-spec.sh luajit spec/s3"
 on_s3 asan minio asan 'sh tools/run-spec.sh asan'
 # Fixed seeds make every run inject the same faults.
 faults sim/torture '' torture '--histories 24'
@@ -96,7 +99,7 @@ specs tsan tsan spec/api/agents_spec.lua spec/tiering/lifecycle_spec.lua \
     spec/cleaner/large_segment_spec.lua
 c_tests asan asan
 # The other directories run the binding in child processes, which have no sanitizer.
-for feature in log recovery cleaner interop store table consumer api tiering; do
+for feature in log recovery cleaner interop store table consumer api tiering s3; do
     specs asan asan spec/$feature/*_spec.lua
 done
 if command -v musl-gcc > /dev/null; then

@@ -145,6 +145,19 @@ TEST(what_is_missing_may_be_known_to_another_broker) {
   sdk_client_close(c);
 }
 
+static bool hints(const char *reason, const char *advice) {
+  return strstr(sdk_connection_hint(reason), advice);
+}
+
+TEST(a_lost_connection_is_explained_by_its_state) {
+  CHECK(hints("h:1/1: Disconnected: connection closed by peer (after 3ms in state UP)", "SASL"));
+  CHECK(hints("h:1/1: Disconnected: reset by peer (after 1ms in state APIVERSION_QUERY)", "require TLS"));
+  CHECK(hints("ssl://h:1/1: Disconnected: closed (after 0ms in state SSL_HANDSHAKE)", "not use TLS"));
+  CHECK(!*sdk_connection_hint("h:1/1: Disconnected: closed (after 60000ms in state UP)"));
+  CHECK(!*sdk_connection_hint("sasl_ssl://h:1/1: Disconnected: closed (after 3ms in state UP)"));
+  CHECK(!*sdk_connection_hint("h:1/1: Disconnected: verify that security.protocol (after 3ms in state UP)"));
+}
+
 /* ---- clusters ---- */
 
 TEST(a_cluster_that_is_there_answers) {

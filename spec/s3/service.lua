@@ -15,9 +15,9 @@ local count = 0
 ---   checksums           "rejected" or "omitted"
 ---   versioning          the bucket's status; every response then has a version id
 ---   region, clock_offset, virtual_hosts_only, limits_writes, ignores_md5, opaque_etags
----   fault               for requests that match the regular expression `on`, at most `times` times:
----                       `status`, `code`, `message` and `headers`; `corrupt`; or `stall`, which
----                       is "before" or "during" the response
+---   fault               for requests that match the regular expression `on`, at most `times`
+---                       times: `status`, `code`, `message` and `headers`; `corrupt`; or `stall`,
+---                       which is "before" or "during" the response
 function service.set(quirks)
   quirks.users = quirks.users or { [service.KEY] = { secret = service.SECRET } }
   count = count + 1

@@ -59,7 +59,8 @@ describe("an S3 tier", function()
     it("no longer once the store closes", function()
       local f = service.store()
       f.store:close()
-      service.set { fault = { on = ".", times = 1, status = 503, headers = { ["Retry-After"] = 60 } } }
+      local headers = { ["Retry-After"] = 60 }
+      service.set { fault = { on = ".", times = 1, status = 503, headers = headers } }
       f:reopen { background = true, options = service.options() }
       fixture.eventually(function() return requests " 503"[1] end)
       local began = os.time()
@@ -165,6 +166,8 @@ describe("an S3 tier", function()
     assert.matches("versioned.*status 0", service.command(f, service.variables(), "maintain"))
     assert.matches("versioned", service.command(f, {}, "tier"))
     assert.is_true(f.store:tier().versioned)
+    assert.same({}, f.store:verify().problems)
+    assert(f.store:backup(support.path()))
     service.set { versioning = "" } -- R2 returns version ids without keeping versions.
     assert.is_nil(f:fill(1):maintain().store:tier().versioned)
     service.set { versioning = "", fault = { on = "versioning", status = 403 } }
