@@ -387,7 +387,7 @@ describe("a cluster", function()
       local offset
       repeat offset = iterator() until offset == topic:latest() - 1
       local more = {}
-      await(30, function()
+      await(90, function()                     -- Rejoining can take the session timeout of 45 s.
         for _, record in ipairs(consumer:poll { timeout_ms = 200 } or {}) do more[record.offset] = true end
         return more[topic:latest() - 1]
       end)
