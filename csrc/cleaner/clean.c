@@ -290,7 +290,11 @@ static int clean_with_reserve(sdm_log *l, const sdm_log_config *cfg, const sdm_c
   int rc = clean_as_configured(l, cfg, o, now, report);
   if (!sdm_reserve_borrow(l->env, rc, &loan)) return rc;
   report->partitions = partitions;
-  rc = sdm_retired_unlink(l, now, 0, &(int64_t){0});
+  if ((rc = sdm_log_lock_settled(l)) == 0) {           /* finishes a swap that failed half-way */
+    rc = sdm_log_sync_locked(l);
+    sdm_log_unlock(l);
+  }
+  if (rc == 0) rc = sdm_retired_unlink(l, now, 0, &(int64_t){0});
   return sdm_reserve_repay(l->env, loan, rc < 0 ? rc : clean_as_configured(l, cfg, o, now, report));
 }
 
