@@ -65,9 +65,13 @@ int s3_connection_begin(s3_connection **out) {
   return rc;
 }
 
+/* OpenSSL would otherwise free this thread's state when the thread ends. That can coincide with
+** its exit handler, which frees the same state without a lock. */
 void s3_connection_end(s3_connection *c) {
+  bool used = c;
   for (int i = 0; c && i < POOL; i++) c = atomic_exchange(&pool[i], c);
   destroy(c);
+  if (used) OPENSSL_thread_stop();
   in_flight--;
 }
 
