@@ -55,6 +55,16 @@ sdm_remote *sdm_remote_new(sdm_fs *fs) {
   return sdm_remote_ref(r);
 }
 
+sdm_remote *sdm_remote_copy(sdm_remote *from) {
+  sdm_remote *r = sdm_remote_new(from->fs);
+  if (!r) return NULL;
+  sdm_mutex_lock(&from->lock);
+  r->settings = from->settings;
+  sdm_mutex_unlock(&from->lock);
+  r->settings.traits = &r->traits;
+  return r;
+}
+
 sdm_remote *sdm_remote_ref(sdm_remote *r) {
   if (r) atomic_fetch_add(&r->refs, 1);
   return r;

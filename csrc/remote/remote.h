@@ -12,7 +12,8 @@ typedef struct sdm_remote sdm_remote;
 
 /* `fs` serves file:// URLs, and gives new files the store's permissions. NULL if out of memory. */
 sdm_remote *sdm_remote_new(sdm_fs *fs);
-sdm_remote *sdm_remote_ref(sdm_remote *r); /* both accept NULL */
+sdm_remote *sdm_remote_copy(sdm_remote *from); /* a new one with the same settings */
+sdm_remote *sdm_remote_ref(sdm_remote *r);     /* both accept NULL */
 void sdm_remote_unref(sdm_remote *r);
 
 uint64_t sdm_remote_id(const sdm_remote *r); /* unique in the process */

@@ -121,7 +121,7 @@ int sdm_tier_configure(sdm_store *s, const sdm_settings *options) {
   sdm_tier_session t;
   const char *given = sdm_options_remote_url(options);
   if (!given) return 0;
-  sdm_remote *remote = sdm_remote_new(s->env.fs);
+  sdm_remote *remote = sdm_remote_copy(s->env.remote);
   if (!remote) return sdm_no_memory();
   int rc = sdm_remote_set(remote, SDM_REMOTE_URL, given);
   sdm_remote_url(remote, url);

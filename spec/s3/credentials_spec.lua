@@ -119,6 +119,16 @@ describe("S3 credentials", function()
       use("other-key", without_keys { ["s3.credentials.file"] = path, ["s3.profile"] = "p" }))
   end)
 
+  it("in the options are also used to check a new location", function()
+    service.set {}
+    local f = service.store():maintain()
+    f.store:close()
+    local options = service.options { url = "s3://bucket/elsewhere" }
+    local _, message = require("sediment").open(f.path, { background = false, options = options })
+    assert.matches("has no sediment.tier", message, 1, true)
+    assert.equal(1, #service.requests "GET .*/elsewhere/sediment.tier 404")
+  end)
+
   it("stay out of a message that quotes a part of them", function()
     only "other-key"
     local reason = service.store { ["s3.access.key.id"] = "other-key",
