@@ -134,7 +134,7 @@ static int diagnose(s3_transfer *t, const document *d, char *advice, size_t size
   } else if (HAS_CODE(d, "InvalidObjectState")) {
     text = "the object is archived; restore it, and exempt the tier from lifecycle rules";
   } else {
-    /* Servers word their rejection of an unknown header in many ways, and some as a bad signature. */
+    /* Servers reject an unknown header in many ways, even as a bad signature. */
     bool suspect = denied ? HAS_CODE(d, "SignatureDoesNotMatch") || strstr(d->message, "checksum")
                           : t->status == 400 || t->status == 501;
     if (suspect) t->remedy = S3_OMIT_CHECKSUM;

@@ -104,7 +104,7 @@ static int use_endpoint(s3_target *t, const char *endpoint, const char *bucket, 
     return sdm_fail(SDM_UNAVAILABLE,
                     "the endpoint must be http://host[:port] or https://host[:port]");
   }
-  while (rest[end - 1] == '/') end--;
+  while (end > size && rest[end - 1] == '/') end--;
   snprintf(host, sizeof host, "%.*s", (int)size, rest);
   snprintf(path, sizeof path, "%.*s", (int)(end - size), rest + size);
   /* Proxies drop a default port from the Host header, which would break the signature. */
