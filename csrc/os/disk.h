@@ -12,7 +12,7 @@ enum { SDM_RESERVE_STEP = 65536 };
 /* As in df, the blocks that are reserved for root count neither as free nor towards the total. */
 int sdm_disk_space(sdm_fs *fs, const char *directory, int64_t *free_bytes, int64_t *total_bytes);
 
-/* The free space that creating, syncing and renaming a few small files needs on this file system. */
+/* The free space that creating, syncing and renaming a few small files needs there. */
 int64_t sdm_disk_working_space(sdm_fs *fs, const char *directory);
 
 bool sdm_disk_is_btrfs(int fd);

@@ -31,8 +31,8 @@ function cat.define(command)
   command:option("--key", "Print only the records with exactly this key."):argname "KEY"
   command:option("--max", "Stop after this many records."):argname("N"):convert(arguments.whole)
   command:flag("--json", "Print one JSON object per line. Keys and values that are not UTF-8 become key_base64 and value_base64.")
-  command:option("--format", "Print each record by a template, escaped only on a terminal: %k key, %s value, %K and %S their sizes, %t topic, " ..
-    "%p partition, %o offset, %T timestamp, %h headers, \\n newline."):argname("TEMPLATE"):convert(cat_options.template)
+  command:option("--format", "Print each record by a template, escaped only on a terminal: %k key, %s value, %K and %S their sizes, " ..
+    "%t topic, %p partition, %o offset, %T timestamp, %h headers, \\n newline."):argname("TEMPLATE"):convert(cat_options.template)
   command:flag("--uncommitted", "Include records of aborted and open transactions.")
   command:flag("--skip-corrupt", "Skip corrupt batches and report them on stderr.")
 end
