@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
@@ -140,6 +141,26 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
   else *out = rk;
   if (rc < 0) return rc;
   return rk ? 0 : sdm_fail(SDM_MISUSE, "options: %s%s%s", text, mechanism_hint(text), producer_hint(text));
+}
+
+/* Newer releases of librdkafka only log a lost connection. More severe failures also reach the
+** error callback, with their own codes. */
+static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text) {
+  if (level <= LOG_ERR || strcmp(facility, "FAIL") != 0) return;
+  sdk_note_error(rd_kafka_opaque(rk), RD_KAFKA_RESP_ERR__TRANSPORT, text);
+}
+
+/* The queue makes rd_kafka_poll deliver the log, on the client's own thread. */
+int sdk_watched_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf,
+                           const sdk_setting *extra, rd_kafka_t **out) {
+  if (!conf && !(conf = rd_kafka_conf_dup(c->conf))) return sdm_no_memory();
+  rd_kafka_conf_set(conf, "log.queue", "true", NULL, 0);
+  rd_kafka_conf_set(conf, "log.thread.name", "false", NULL, 0);
+  rd_kafka_conf_set(conf, "log_level", "6", NULL, 0);
+  rd_kafka_conf_set_log_cb(conf, on_log);
+  int rc = sdk_handle_new(c, type, conf, extra, out);
+  if (rc == 0) rd_kafka_set_log_queue(*out, NULL);
+  return rc;
 }
 
 /* ---- opening ---- */
