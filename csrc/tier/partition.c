@@ -110,8 +110,9 @@ static int save_manifest(sdm_tier_partition *p) {
   rc = l->fs->sync_dir(l->fs, l->dir, NULL);
   if (rc == 0) rc = describe_log(p);
   if (rc == 0) rc = sdm_manifest_write(l->fs, l->dir, &p->manifest);
-  if (rc == SDM_DISK_FULL && sdm_reserve_give_up(l->env)) {
-    rc = sdm_manifest_write(l->fs, l->dir, &p->manifest);
+  sdm_file *loan = NULL;
+  if (sdm_reserve_borrow(l->env, rc, &loan)) {
+    rc = sdm_reserve_repay(l->env, loan, sdm_manifest_write(l->fs, l->dir, &p->manifest));
   }
   sdm_maintenance_unlock(l);
   return rc;

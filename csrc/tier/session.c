@@ -34,8 +34,9 @@ void sdm_tier_session_end(sdm_tier_session *t) {
 int sdm_tier_save_record(sdm_tier_session *t) {
   sdm_env *env = &t->store->env;
   int rc = sdm_tier_record_write(env->fs, env->root, &t->record);
-  if (rc != SDM_DISK_FULL || !sdm_reserve_give_up(env)) return rc;
-  return sdm_tier_record_write(env->fs, env->root, &t->record);
+  sdm_file *loan = NULL;
+  if (!sdm_reserve_borrow(env, rc, &loan)) return rc;
+  return sdm_reserve_repay(env, loan, sdm_tier_record_write(env->fs, env->root, &t->record));
 }
 
 const sdm_topic_entry *sdm_tier_find_topic(const sdm_tier_session *t, const sdm_uuid *id) {

@@ -52,7 +52,9 @@ end
 function impact.starts(store)
   local sums = {}
   for _, name in ipairs(store:topics() or {}) do
-    local topic, sum = store:topic(name), 0
+    local topic = store:topic(name)
+    ---@type integer?
+    local sum = 0
     for p = 0, (topic and topic:partitions() or 0) - 1 do
       local start = topic and topic:earliest(p)
       sum = sum and start and sum + start
