@@ -79,7 +79,8 @@ local function warn_if_rows_are_joined(sink, layout, row)
   if math.min(lf or math.huge, cr or math.huge) >= #row.raw - 1 then return end
   local pattern, lines, like_rows = layout.delimiter:gsub("%p", "%%%0"), 0, 0
   for line in row.raw:gmatch "[^\r\n]+" do
-    local is_like_row = select(2, line:gsub(pattern, "")) >= #layout.header - 1
+    -- A column that was inferred from this very row may come from the stray quotes.
+    local is_like_row = select(2, line:gsub(pattern, "")) >= #layout.header - layout.slack
     lines, like_rows = lines + 1, like_rows + (is_like_row and 1 or 0)
   end
   -- Prose has commas, but rarely tabs.
@@ -104,7 +105,7 @@ local function append_row(sink, layout, row)
   end
   if #row ~= width then
     local advice = sink.count == 0 and "; see --header-line and --delimiter" or ""
-    if layout.delimiter == "\t" and #row < width and row.raw:find '"' then
+    if layout.delimiter == "\t" and row.raw:find '"' then
       advice = "; if quotes are ordinary text, pass --quote none"
     end
     local expected = text.count(width, "field")
@@ -167,7 +168,7 @@ return function(source, sink)
     end
   end
   local layout = layout_of(sink, header)
-  layout.delimiter = reader.delimiter
+  layout.delimiter, layout.slack = reader.delimiter, is_short and 2 or 1
   warn_if_rows_are_joined(sink, layout, header)
   if index > 1 then
     sink:warn "using this line as the header and skipping the title; see --header-line"
