@@ -23,11 +23,11 @@ static int64_t half_size(sdm_env *env) {
   return sdm_disk_working_space(env->fs, env->root) + files / STEP * STEP;
 }
 
-/* A simulated disk is full only when a call says so. */
+/* A simulated disk, or one without a size such as ramfs, is full only when a call says so. */
 static int64_t free_bytes(sdm_env *env) {
-  int64_t bytes;
-  bool known = env->fs->directory && sdm_disk_space(env->fs, env->root, &bytes, &(int64_t){0}) == 0;
-  return known ? bytes : INT32_MAX;
+  int64_t bytes = 0, total = 0;
+  bool known = env->fs->directory && sdm_disk_space(env->fs, env->root, &bytes, &total) == 0;
+  return known && total > 0 ? bytes : INT32_MAX;
 }
 
 static bool is_tight(sdm_env *env) {

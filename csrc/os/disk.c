@@ -5,11 +5,14 @@
 #include <sys/ioctl.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "os/directory.h"
 
-/* From the headers of Linux, which musl's compiler does not find. */
+/* From the headers of Linux, which musl's compiler does not find. They are passed to syscall,
+** because musl and glibc disagree on the type of a request. */
 #define XFS_MAGIC 0x58465342u
 #define BTRFS_MAGIC 0x9123683eu
 #define GET_FLAGS _IOR('f', 1, long)
@@ -48,13 +51,13 @@ bool sdm_disk_is_btrfs(int fd) {
 }
 
 static bool get_btrfs_flags(int fd, int *flags) {
-  return sdm_disk_is_btrfs(fd) && ioctl(fd, GET_FLAGS, flags) == 0;
+  return sdm_disk_is_btrfs(fd) && syscall(SYS_ioctl, fd, GET_FLAGS, flags) == 0;
 }
 
 void sdm_disk_await_freed(sdm_file *f) {
   if (!f->fs->descriptor) return;
   int fd = f->fs->descriptor(f);
-  if (sdm_disk_is_btrfs(fd)) ioctl(fd, BTRFS_SYNC, NULL);
+  if (sdm_disk_is_btrfs(fd)) syscall(SYS_ioctl, fd, BTRFS_SYNC, NULL);
 }
 
 bool sdm_disk_is_cow(sdm_file *f) {
@@ -79,5 +82,5 @@ void sdm_disk_disable_cow(int fd) {
   int flags = 0;
   if (!get_btrfs_flags(fd, &flags)) return;
   flags |= NO_COW;
-  ioctl(fd, SET_FLAGS, &flags);
+  syscall(SYS_ioctl, fd, SET_FLAGS, &flags);
 }

@@ -22,7 +22,8 @@ static uint64_t creation_time(int fd) {
 /* It tells a reused inode number where statx is not available. */
 static uint64_t generation(int fd) {
   long number = 0;
-  return ioctl(fd, _IOR('v', 1, long), &number) == 0 ? (uint64_t)number : 0; /* FS_IOC_GETVERSION */
+  unsigned long get_version = _IOR('v', 1, long); /* FS_IOC_GETVERSION, which musl lacks */
+  return syscall(SYS_ioctl, fd, get_version, &number) == 0 ? (uint64_t)number : 0;
 }
 
 /* A snapshot keeps both, but has its own file system id. Elsewhere that id can change at boot. */

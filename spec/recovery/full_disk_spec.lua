@@ -15,6 +15,14 @@ describe("on a full disk", function()
     support.cleanup(mount and function() disk.run("umount -l '" .. mount .. "'") end)
   end)
 
+  it("does not take a file system that reports no size for a full one", function()
+    if not mounted or disk.run("umount '" .. folder .. "' && mount -t ramfs ramfs '" .. folder .. "'") ~= 0 then return pending "needs the right to mount" end
+    local store = support.open(path)
+    local topic = assert(store:topic("t", { file_delete_delay_ms = 60000 }))
+    assert(topic:append("k", "v") and topic:roll() and topic:delete_records(1))
+    assert.equal(0, store:maintain().files_deleted)    -- A full disk would not wait for the delay.
+  end)
+
   local CONFIG = { segment_bytes = 100000, retention_ms = -1, file_delete_delay_ms = 60000 }
   local kept                                             -- what was acknowledged: value by offset
 
