@@ -6,7 +6,7 @@
 #include "catalog/defaults.h"
 #include "os/host.h"
 #include "segment/segment.h"
-#include "tier/session.h"
+#include "tier/partition.h"
 #include "tier/tier.h"
 
 static bool is_within(const char *path, const char *root) {
@@ -54,6 +54,12 @@ static int check_segment(sdm_tier_session *t, const sdm_manifest *m,
   return rc == SDM_NOT_FOUND || rc == SDM_CORRUPT ? fail_stale(t, m->topic) : rc;
 }
 
+/* It is from before the last move, or lacks a deletion that was not merely interrupted. */
+static bool is_outdated(const sdm_manifest *remote, const sdm_manifest *local) {
+  return strcmp(remote->url, local->url) != 0 ||
+         (remote->log_start < local->log_start && remote->version != local->parent);
+}
+
 /* After a crash, the tier has segments that its manifest does not list yet. A store that only
 ** reads may refer to what the owner has deleted. */
 static int check_segments(sdm_tier_session *t, const sdm_topic_entry *e, sdm_log *l) {
@@ -63,6 +69,7 @@ static int check_segments(sdm_tier_session *t, const sdm_topic_entry *e, sdm_log
   if (rc == 1) rc = sdm_tier_fetch_manifest(&t->objects, writer, e, l->partition, &remote);
   int64_t start = remote.log_start > sdm_log_start(l) ? remote.log_start : sdm_log_start(l);
   bool compares = rc == 1 || writes(&t->record);
+  if (rc == 1 && writes(&t->record) && is_outdated(&remote, &local)) rc = fail_stale(t, e->name);
   for (size_t i = 0; rc >= 0 && compares && i < local.count; i++) {
     const sdm_uploaded_segment *u = &local.segments[i];
     const sdm_uploaded_segment *listed = sdm_manifest_find(&remote, u->base_offset);
@@ -98,6 +105,14 @@ static int start_afresh(sdm_tier_session *t) {
   return rc == 0 ? sdm_tier_save_record(t) : rc;
 }
 
+static int publish_url(sdm_tier_session *t, const sdm_topic_entry *e, sdm_log *l) {
+  sdm_tier_partition p;
+  int rc = sdm_tier_partition_open(&p, t, e, l);
+  if (rc == 0 && p.manifest.version != 0) rc = sdm_tier_publish_manifest(&p);
+  sdm_tier_partition_close(&p);
+  return rc;
+}
+
 /* A store without objects may start another tier. Otherwise the tier must have moved. */
 static int change_url(sdm_tier_session *t) {
   sdm_tier_record *r = &t->record, marker;
@@ -113,7 +128,10 @@ static int change_url(sdm_tier_session *t) {
     for (size_t i = 0; i < r->count; i++) r->topics[i].published = 0;
     rc = sdm_tier_save_record(t);
   }
-  return rc == 0 ? sdm_defaults_save_url(t->store, t->defaults.remote_url) : rc;
+  if (rc == 0) rc = sdm_defaults_save_url(t->store, t->defaults.remote_url);
+  /* This outdates the previous location. After a failure, the next round does it. */
+  if (rc == 0 && writes(r) && !unused && !r->taking_over) sdm_tier_each_partition(t, publish_url);
+  return rc;
 }
 
 int sdm_tier_configure(sdm_store *s, const sdm_settings *options) {
@@ -133,7 +151,7 @@ int sdm_tier_configure(sdm_store *s, const sdm_settings *options) {
   }
   sdm_mutex_unlock(&s->lock);
   if (changes && s->env.writable) {
-    rc = sdm_tier_session_begin(&t, s, true, 0);
+    rc = sdm_tier_session_begin(&t, s, true, sdm_store_now(s));
     t.objects.remote = remote;
     if (rc == 0) rc = change_url(&t);
     sdm_tier_session_end(&t);

@@ -99,6 +99,7 @@ static void check_restore(const history *h, bool whole) {
 static bool maintain(rival *r) {
   sdm_maintain_report report = {0};
   REQUIRE(sdm_store_maintain(r->store, NOW, &report) == 0);
+  REQUIRE(report.failed == 0 || !strstr(sdm_errmsg(), "after its upload")); /* It is fenced. */
   return report.failed == 0;
 }
 

@@ -110,6 +110,7 @@ describe("the owner of a tier", function()
   if fixture.on_s3 then return end
 
   for name, change in pairs {
+    ["the move itself"] = function() end,
     ["an upload"] = function() f:fill(1) end,
     ["a deleted topic"] = function() assert(f.store:delete_topic "t") end,
     ["a claim"] = function() assert(f.store:claim_tier()) end,

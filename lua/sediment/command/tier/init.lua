@@ -42,9 +42,9 @@ function tier.print_partitions(partitions, role)
   local rows = {
     { "partition", "remote offsets", "segments", "size", "local start", "pending", "state" },
   }
-  local failed = false
+  local failed, fenced = false, false
   for i, r in ipairs(partitions) do
-    failed = failed or r.failed
+    failed, fenced = failed or r.failed, fenced or r.failed == "fenced"
     rows[i + 1] = {
       ("%s-%d"):format(r.topic, r.partition),
       r.segments > 0 and ("%.0f-%.0f"):format(r.start_offset, r.end_offset - 1) or "-",
@@ -56,7 +56,11 @@ function tier.print_partitions(partitions, role)
     }
   end
   text.print_rows(rows, { false, true, true, true, true, true })
-  if failed and role ~= "copy" then print "`sediment maintain` retries and prints the cause." end
+  if fenced and role == "owner" then
+    print "This store may no longer change its tier; `sediment maintain` prints the cause."
+  elseif failed and role ~= "copy" then
+    print "`sediment maintain` retries and prints the cause."
+  end
 end
 
 ---@param status table
