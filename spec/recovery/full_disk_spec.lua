@@ -16,7 +16,8 @@ describe("on a full disk", function()
   end)
 
   it("does not take a file system that reports no size for a full one", function()
-    if not mounted or disk.run("umount '" .. folder .. "' && mount -t ramfs ramfs '" .. folder .. "'") ~= 0 then return pending "needs the right to mount" end
+    local remount = ("umount '%s' && mount -t ramfs ramfs '%s'"):format(folder, folder)
+    if not mounted or disk.run(remount) ~= 0 then return pending "needs the right to mount" end
     local store = support.open(path)
     local topic = assert(store:topic("t", { file_delete_delay_ms = 60000 }))
     assert(topic:append("k", "v") and topic:roll() and topic:delete_records(1))
