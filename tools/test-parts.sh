@@ -66,7 +66,7 @@ kills='--seconds 6 --folder "$KEEP_DIR"'
 suite=full
 # To save time, three of these run on one Lua only. make kafka runs all on both.
 for lua in $lua54 $luajit; do on_broker cluster "$lua"; done
-on_broker cluster "$lua54" newest_librdkafka "$newest librdkafka"
+on_broker cluster "$lua54" cluster_newest_librdkafka "$newest librdkafka"
 on_broker replicated "$luajit"
 on_broker copying "$lua54"
 on_broker nginx "$luajit"

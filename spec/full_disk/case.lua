@@ -55,7 +55,8 @@ local function exhaust()
 end
 
 local function fill(topic)
-  for _ = 1, 1500 do assert(append(topic)) end
+  -- Deleting these must free more than the competitor and the later appends take together.
+  for _ = 1, 2200 do assert(append(topic)) end
   if has "cloned" then
     disk.run(([[cd '%s' && mkdir clones && { chattr +C clones
       cp --reflink=always --parents s/sediment.control s/*/sediment.control clones
