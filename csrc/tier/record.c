@@ -127,7 +127,7 @@ int sdm_tier_record_read(sdm_fs *fs, const char *root, bool is_locked, sdm_tier_
   sdm_free(path);
   if (rc != 0 || out->role == SDM_ROLE_COPY)
     return rc == SDM_NOT_FOUND || rc == SDM_CORRUPT ? 0 : rc;
-  if ((rc = sdm_tier_home_check(fs, root, out->directory, is_locked)) == 1) return 0;
+  if ((rc = sdm_tier_home_check(fs, root, out, is_locked)) == 1) return 0;
   out->home_role = out->role;
   out->role = SDM_ROLE_COPY;
   return rc;

@@ -134,16 +134,27 @@ describe("the owner of a tier", function()
     local function confined(command, store)
       return fixture.sh(("%s bin/sediment %s --store %s || true"):format(program, command, store))
     end
-    assert(f.store:delete_topic "t" and f.store:close())
+    assert(f.topic:alter { local_retention_bytes = -2 })
+    assert(f:fill(1):maintain().store:close())
     fixture.sh(("cp -a %s %s"):format(f.path, path))
-    assert.matches("%(owner%)", confined("tier", f.path))
-    assert.matches("%(copy%)", confined("tier", path))
-    -- Without this file, as 0.2.0 leaves a store, the process cannot tell but changes nothing.
+    local function assert_roles()
+      assert.matches("%(owner%)", confined("tier", f.path))
+      assert.matches("%(copy%)", confined("tier", path))
+    end
+    assert_roles()
+    -- Release 0.2.0 does not write this file.
+    for _, store in ipairs { f.path, path } do assert(os.remove(store .. "/sediment.tier.home")) end
+    assert_roles()
+    for _, store in ipairs { f.path, path } do confined("maintain 2> /dev/null", store) end
+    f:reopen()
+    assert(f.store:delete_topic "t" and f.store:close())
+    assert_roles()
+    -- Without an uploaded segment either, the process cannot tell, but changes nothing.
     assert(os.remove(f.path .. "/sediment.tier.home"))
     confined("maintain 2> /dev/null", f.path)
     f:reopen()
     assert.same({ "owner", {} }, { f.store:tier().role, f:maintain():topic_keys() })
-    assert.matches("%(owner%)", confined("tier", f.path))
+    assert_roles()
   end)
 
   for name, delete in pairs {

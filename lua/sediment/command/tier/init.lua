@@ -91,9 +91,14 @@ end
 ---@param store sediment.store
 ---@return table losses
 local function claim(given, store)
+  local was_copy = must(store:tier()).role == "copy"
   local claimed, losses, code =
     meter.on_terminal(given, store.claim_tier, store, { force = given.force })
   must(claimed, losses, code)
+  if was_copy then
+    text.complain("sediment tier", "warning: this store continues at its own log end, and so "
+      .. "reuses any offsets that the original has assigned since the copy was made")
+  end
   return losses or { discarded_records = 0, missing_segments = 0 }
 end
 
