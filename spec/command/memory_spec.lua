@@ -1,15 +1,17 @@
 local commands = require "commands"
+local scripts = require "scripts"
 local support = require "support"
+local survivors = require "sediment.command.keys.survivors"
 
 describe("reading a large topic", function()
-  local store
+  local directory, store
   local RECORDS, LIMIT_KB = 20000, 300
 
-  before_each(function() store = select(2, commands.begin()) end)
+  before_each(function() directory, store = commands.begin() end)
   after_each(support.cleanup)
 
   -- The most that the Lua heap grows. A hook samples it.
-  local function peak_kb(f)
+  local function peak_kb(f, interval)
     local function settled()
       collectgarbage()
       collectgarbage()
@@ -19,7 +21,7 @@ describe("reading a large topic", function()
     if jit then jit.off() jit.flush() end
     debug.sethook(function()
       steps, peak = steps + 1, math.max(peak, settled() - base)
-    end, "", 100000)
+    end, "", interval or 100000)
     local result = assert(f())
     debug.sethook()
     if jit then jit.on() end
@@ -52,5 +54,60 @@ describe("reading a large topic", function()
       assert.equal(count, state:count())
       assert.is_true(peak < LIMIT_KB, peak)
     end
+  end)
+
+  describe("whose keys were deleted later", function()
+    local topic
+
+    before_each(function()
+      topic = store:topic("t", { cleanup_policy = "compact", partitions = 2 })
+      for i = 1, RECORDS do topic:append("k" .. i, "v", { timestamp = 10 }) end
+      for i = 3, RECORDS do topic:append("k" .. i, nil, { timestamp = 20 }) end
+    end)
+
+    it("does not hold them all to dump the rest", function()
+      local past = { topic = "t", prefix = "k", at = { time = 20 } }
+      for _, query in ipairs { { topic = "t" }, past } do
+        local peak, found = peak_kb(function() return survivors.read(store, query) end, 600000)
+        assert.same({ "v", "v" }, { found.k1.value, found.k2.value })
+        assert.is_nil(found.k3)
+        assert.is_true(peak < 3000, peak)
+      end
+    end)
+
+    it("dumps what a table has", function()
+      assert(topic:alter { partitions = 3 })
+      local random = 1
+      local function draw(n)
+        random = random * 16807 % 2147483647
+        return random % n
+      end
+      for i = 1, 600 do
+        local key = ({ "k", "k\n1 +", "x" })[draw(3) + 1] .. draw(60)
+        local options = { partition = draw(3), timestamp = draw(8) * 5 }
+        topic:append(key, draw(3) > 0 and tostring(i) or nil, options)
+      end
+      assert(topic:flush())
+      for _, options in ipairs { {}, { at = { time = 25 } }, { prefix = "k" } } do
+        local state, count = assert(store:table("t", options)), 0
+        options.topic = "t"
+        for key, r in pairs(assert(survivors.read(store, options))) do
+          assert.same({ state:entry(key) }, { r.value, r.offset, r.timestamp })
+          count = count + 1
+        end
+        assert.equal(state:count(), count)
+      end
+    end)
+
+    it("rejects a time whose records are gone", function()
+      local function dump(...) return scripts.sediment(directory, "dump", "t", "-q", ...) end
+      assert(topic:flush())
+      assert.same({ "k1\tv\nk2\tv\n", "", 0 }, { dump("--store=store", "--at=2020-01-01") })
+      assert(topic:alter { cleanup_policy = "compact,delete" })
+      assert(topic:delete_records(1, 0))
+      local stdout, stderr, status = dump("--store=store", "--at=2020-01-01")
+      assert.same({ "", 1 }, { stdout, status })
+      assert.matches("no longer available", stderr)
+    end)
   end)
 end)

@@ -12,12 +12,14 @@ local must = call.must
 ---@field partition? integer
 ---@field on_progress fun(done: number, total: integer)
 
---- Calls `visit` for each retained record of the key, partition by partition.
+--- Takes the partition, offset, key, value, timestamp and headers. Returns true to stop.
+---@alias sediment.record_visitor fun(...: any): boolean?
+
+--- Calls `visit` for each retained record, partition by partition.
 ---@param topic sediment.topic
----@param wanted string
 ---@param options sediment.lookup_options
----@param visit fun(record: table)
-function keys.history(topic, wanted, options, visit)
+---@param visit sediment.record_visitor
+function keys.scan(topic, options, visit)
   local count = must(topic:partitions())
   for p = options.partition or 0, options.partition or count - 1 do
     local start, stop = must(topic:earliest(p)), must(topic:latest(p))
@@ -26,44 +28,82 @@ function keys.history(topic, wanted, options, visit)
       for offset, key, value, timestamp, headers in
         topic:records { partition = p, from = from, to = stop }
       do
-        if key == wanted then
-          visit {
-            partition = p,
-            offset = offset,
-            timestamp = timestamp,
-            key = key,
-            value = value,
-            headers = headers,
-          }
-        end
+        if visit(p, offset, key, value, timestamp, headers) then return end
         if offset >= report_at then
           report_at = offset + 10000
           options.on_progress(p + (offset - start) / (stop - start), count)
         end
       end
-      -- Compaction may have dropped the key's record in favor of one that was appended meanwhile.
+      -- Compaction may have dropped a record in favor of one that was appended meanwhile. A cluster
+      -- does not report how far it has cleaned, so its new records are read once.
+      local is_first = not from
       from = stop
-      if call.is_local(topic) then stop = select(4, core.bounds(topic, p)) or stop end
+      if call.is_local(topic) then
+        stop = select(4, core.bounds(topic, p)) or stop
+      elseif is_first then
+        stop = must(topic:latest(p))
+      end
     until stop <= from
   end
 end
 
---- The key's latest record, which may be a tombstone. Between partitions, it decides as tables do.
+--- Calls `visit` for each retained record of the key.
+---@param topic sediment.topic
+---@param wanted string
+---@param options sediment.lookup_options
+---@param visit fun(record: table)
+function keys.history(topic, wanted, options, visit)
+  keys.scan(topic, options, function(p, offset, key, value, timestamp, headers)
+    if key ~= wanted then return end
+    visit {
+      partition = p,
+      offset = offset,
+      timestamp = timestamp,
+      key = key,
+      value = value,
+      headers = headers,
+    }
+  end)
+end
+
+---@param topic sediment.topic
+---@return table<integer, integer> floors by partition; empty on a cluster
+function keys.purge_floors(topic)
+  local floors = {}
+  for p = 0, call.is_local(topic) and must(topic:partitions()) - 1 or -1 do
+    floors[p] = select(3, must(core.bounds(topic, p)))
+  end
+  return floors
+end
+
+--- Decides between partitions as tables do.
+---@param list sediment.table.version[] a key's last record in each partition
+---@param floors table<integer, integer>
+---@return sediment.table.version?
+function keys.winner(list, floors)
+  local winner
+  for _, version in ipairs(list) do
+    local floor = floors[version.partition] or -1
+    local counts = #list == 1 or not versions.is_expired(version, 0, floor)
+    if counts and (not winner or versions.beats(version, winner)) then winner = version end
+  end
+  return winner
+end
+
+--- The key's latest record, which may be a tombstone.
 ---@param topic sediment.topic
 ---@param key string
 ---@param options sediment.lookup_options
 ---@return table? record
 ---@return integer[] partitions those that have the key
 function keys.latest(topic, key, options)
-  local last, latest = {}, nil
+  local last, list = {}, {}
   keys.history(topic, key, options, function(record) last[record.partition] = record end)
   local partitions = call.sorted_keys(last)
-  for _, p in ipairs(partitions) do
-    local floor = call.is_local(topic) and select(3, must(core.bounds(topic, p))) or -1
-    local counts = #partitions == 1 or not versions.is_expired(last[p], 0, floor)
-    if counts and (not latest or versions.beats(last[p], latest)) then latest = last[p] end
+  for i, p in ipairs(partitions) do
+    list[i] = last[p]
   end
-  return latest, partitions
+  return keys.winner(list, list[2] and keys.purge_floors(topic) or {}), partitions
 end
 
 return keys

@@ -26,8 +26,10 @@ local function scan(self, p, start, time, rivals, only_tombstones)
       if key and key:sub(1, #prefix) == prefix then
         local is_kept = value and not only_tombstones or not value and rivals[key]
         found.has_dropped = found.has_dropped or not is_kept
-        found.records[key] = is_kept
-          and { partition = p, offset = offset, timestamp = timestamp, value = value } or nil
+        if is_kept or found.records[key] then
+          found.records[key] = is_kept
+            and { partition = p, offset = offset, timestamp = timestamp, value = value } or nil
+        end
       end
     elseif offset < found.later then
       found.later, found.later_time = offset, timestamp
@@ -112,6 +114,20 @@ function history.read(self, count, time, now)
     if not version.value then winners[key] = nil end
   end
   return winners, positions
+end
+
+--- Fails as `read` does if cleanup may have removed records of that state, but keeps no keys.
+---@param self { log: table, topic: sediment.topic, name: string }
+---@param count integer its partitions
+---@param time integer
+---@param now integer
+---@return true?, string?, string?
+function history.verify(self, count, time, now)
+  for p = 0, count - 1 do
+    local done, message, code = read_partition(self, p, time, now, {}, true)
+    if not done then return nil, message, code end
+  end
+  return true
 end
 
 return history

@@ -5,14 +5,14 @@ local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
 local stores = require "sediment.command.stores"
+local survivors = require "sediment.command.keys.survivors"
 local text = require "sediment.command.text"
 
 local dump = { summary = "Print the latest value of each key." }
 
 dump.description = [[
-Prints the topic's state sorted by key: the key, a tab and the value, escaped as in `cat`. The keys
-that --prefix selects must fit in memory. `sediment produce --format json` reads the output of
---json.]]
+Prints the topic's state sorted by key: the key, a tab and the value, escaped as in `cat`. Only what
+it prints must fit in memory. `sediment produce --format json` reads the output of --json.]]
 
 ---@param word string
 ---@return table? at
@@ -39,27 +39,38 @@ function dump.define(command)
   arguments.quiet(command)
 end
 
+---@param store sediment.store
+---@param given table
+---@return string[] keys
+---@return fun(key: string): string, integer, integer entry the value, offset and timestamp
+local function load(store, given)
+  local keys, found = {}, survivors.read(store, given)
+  if found then
+    return call.sorted_keys(found), function(key)
+      return found[key].value --[[@as string]], found[key].offset, found[key].timestamp
+    end
+  end
+  local state = call.must(store:table(given.topic, { at = given.at, prefix = given.prefix }))
+  for key in state:pairs() do
+    keys[#keys + 1] = key
+  end
+  table.sort(keys)
+  local read = given.json and state.entry or state.get
+  return keys, function(key) return read(state, key) end
+end
+
 ---@param given table
 function dump.execute(given)
   return stores.with(given, { readonly = true }, function(store)
-    local state, keys = meter.run(given, function()
-      local options = { at = given.at, prefix = given.prefix }
-      local loaded, sorted = call.must(store:table(given.topic, options)), {}
-      for key in loaded:pairs() do
-        sorted[#sorted + 1] = key
-      end
-      table.sort(sorted)
-      return loaded, sorted
-    end)
+    local keys, entry = meter.run(given, function() return load(store, given) end)
     for _, key in ipairs(keys) do
+      local value, offset, timestamp = entry(key)
       if given.json then
-        local value, offset, timestamp = state:entry(key)
         json.print { key = key, value = value, offset = offset, timestamp = timestamp }
       else
-        io.stdout:write(text.escaped(key), "\t", text.escaped(state:get(key)), "\n")
+        io.stdout:write(text.escaped(key), "\t", text.escaped(value), "\n")
       end
     end
-    state:close()
     return 0
   end)
 end
