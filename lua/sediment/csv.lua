@@ -16,6 +16,7 @@ local CR, LF = 13, 10
 ---@field delimiter string
 ---@field line integer the line on which the last row began
 ---@field raw string the text of the last row
+---@field trimmed boolean whether `trim` removed spaces from the last row
 ---@field package quote string|false
 ---@field package file? file* nil once the buffer holds the rest of the input
 ---@field package buffer string
@@ -97,7 +98,8 @@ end
 ---@return integer stop the position after the field
 local function parse_field(self, from)
   local buffer = self.buffer
-  local padding = self.delimiter == " " and "^()" or "^ *()"
+  local is_exact = self.delimiter == " " or self.options.stray_quotes and not self.options.trim
+  local padding = is_exact and "^()" or "^ *()"
   local first = buffer:match(padding, from)
   if buffer:sub(first, first) == self.quote then
     local field, stop = parse_quoted(self, first, padding)
@@ -105,7 +107,9 @@ local function parse_field(self, from)
   end
   local stop = buffer:find(self.field_end, from) or #buffer + 1
   if not self.options.trim then return buffer:sub(from, stop - 1), stop end
-  return buffer:sub(first, stop - 1):match "^.*[^ ]" or "", stop
+  local field = buffer:sub(first, stop - 1):match "^.*[^ ]" or ""
+  self.trimmed = self.trimmed or #field < stop - from
+  return field, stop
 end
 
 ---@param self sediment.csv_reader
@@ -134,6 +138,7 @@ end
 function Reader:read()
   local limit = self.options.max_row_bytes or MAX_ROW_BYTES
   while self.file or self.position <= #self.buffer do
+    self.trimmed = false
     local fields, stop, problem = parse_row(self)
     self.line = self.next_line
     if stop - self.position > limit then

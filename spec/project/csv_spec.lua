@@ -50,7 +50,7 @@ describe("the CSV reader", function()
         at = at + size
         return at <= #text and text:sub(at, at + size - 1) or nil
       end }
-      local options = { delimiter = "\t", stray_quotes = true }
+      local options = { delimiter = "\t", stray_quotes = true, trim = true }
       assert.equal('1:"a" b|c\t"d" 2:"e|f 3:g|"h""', read(file, options))
     end
     local options = { stray_quotes = true, max_row_bytes = 6 }

@@ -8,7 +8,8 @@ local scanner = require "sediment.command.produce.json_scanner"
 local text = require "sediment.command.text"
 
 ---@class sediment.change
----@field action "put"|"delete"|"truncate"|"drop"
+---@field action "put"|"delete"|"truncate"|"ddl"
+---@field effect? string for "ddl": what happened to the table
 ---@field row? string the JSON text of the new row, or of the deleted one
 ---@field old? string that of the columns before an update; it may lack some
 ---@field path string[] the table's name, after those of its database and schema
@@ -18,7 +19,7 @@ local DEBEZIUM = { c = "put", r = "put", u = "put", d = "delete", t = "truncate"
 local MAXWELL = {
   insert = "put", update = "put", delete = "delete", ["bootstrap-insert"] = "put",
   ["bootstrap-start"] = false, ["bootstrap-complete"] = false,
-  ["table-create"] = false, ["table-alter"] = false, ["table-drop"] = "drop",
+  ["table-create"] = false, ["table-alter"] = false, ["table-drop"] = "ddl",
   ["database-create"] = false, ["database-alter"] = false, ["database-drop"] = false,
 }
 local UNAVAILABLE = "__debezium_unavailable_value"
@@ -47,6 +48,35 @@ local function path_of(sink, ...)
   return path
 end
 
+-- Statements that remove rows without an event for each. Patterns match the lowercase statement.
+local DDL_EFFECTS = {
+  { "^drop table ", "dropped" },
+  { "^truncate ", "truncated" },
+  { "^rename table ", "renamed" },
+  { "^alter table %S+ rename to ", "renamed" },
+  { "^alter table %S+ drop partition ", "changed by DROP PARTITION" },
+  { "^alter table %S+ truncate partition ", "changed by TRUNCATE PARTITION" },
+}
+
+--- Schema changes have their own topic, so their order among the rows is unknown, and they are
+--- only reported. A snapshot begins by dropping each table, which means nothing.
+---@param sink sediment.sink
+---@param event table<string, string>
+---@return sediment.change?
+local function schema_change(sink, event)
+  local source = object(event.source) or {}
+  local in_snapshot = (members.bytes(sink, source.snapshot) or "false") ~= "false"
+  if in_snapshot or not members.bytes(sink, source.table) then return nil end
+  local ddl = (members.bytes(sink, event.ddl) or ""):sub(1, 4096):lower()
+  ddl = ddl:gsub("/%*.-%*/", " "):gsub("%s+", " "):gsub("^ ", "")
+  local effect = (event.tableChanges or ""):find '"type"%s*:%s*"DROP"' and "dropped" or nil
+  for _, rule in ipairs(DDL_EFFECTS) do
+    effect = effect or ddl:find(rule[1]) and rule[2]
+  end
+  local path = path_of(sink, source.db, source.schema, source.table)
+  return effect and { action = "ddl", effect = effect, path = path }
+end
+
 --- Each returns nil for an event that changes no row.
 ---@type table<string, fun(sink: sediment.sink, event: table<string, string>): sediment.change?>
 local READERS = {}
@@ -56,9 +86,8 @@ function READERS.debezium(sink, event)
   if not op then
     local is_heartbeat = event.ts_ms and not next(event, (next(event)))
     local is_boundary = event.id and (event.status == '"BEGIN"' or event.status == '"END"')
-    if is_heartbeat or is_boundary or event.source and (event.ddl or event.tableChanges) then
-      return nil
-    end
+    if is_heartbeat or is_boundary then return nil end
+    if event.source and (event.ddl or event.tableChanges) then return schema_change(sink, event) end
     sink.reject "this is not a Debezium change event: it has no field 'op'"
   end
   local action, source = DEBEZIUM[op], object(event.source) or {}
@@ -85,6 +114,7 @@ function READERS.maxwell(sink, event)
     action = action,
     row = event.data,
     old = event.old,
+    effect = "dropped",
     path = path_of(sink, event.database, event.table),
     -- Rows have seconds, and schema changes have milliseconds.
     time = seconds and math.floor(seconds < 1e11 and seconds * 1000 or seconds),
@@ -200,6 +230,45 @@ local function truncate(sink, time)
   text.complain("sediment produce", ("line %d: a truncation deleted %s"):format(sink.line, deleted))
 end
 
+--- A truncation has no key, so it is not ordered with the rows of a topic's other partitions.
+---@param sink sediment.sink
+---@param load { newest?: number, truncated_at?: number }
+---@param change sediment.change
+local function check_order(sink, load, change)
+  local time, is_truncation = change.time, change.action == "truncate"
+  if not time then return end
+  if time < (is_truncation and load.newest or load.truncated_at or 0) then
+    local problem = is_truncation and "this truncation also deletes rows that are newer than it"
+      or "this row is older than the truncation before it"
+    sink:warn("%s; sort the events by source.ts_ms", problem)
+  end
+  load.newest = math.max(load.newest or 0, time)
+  if is_truncation then load.truncated_at = time end
+end
+
+---@param name string with its database and schema
+---@param wanted string
+---@return boolean
+local function is_named(name, wanted) return ("." .. name):sub(-#wanted - 1) == "." .. wanted end
+
+---@param sink sediment.sink
+---@param load { table?: string, truncated_at?: number }
+---@param change sediment.change
+local function report_ddl(sink, load, change)
+  local wanted, path = sink.given.table or load.table, change.path
+  local warning = "the table %s was " .. change.effect .. "; its rows stay in the topic"
+  if change.effect == "truncated" then
+    if load.truncated_at then return end -- The connector sends truncate events too.
+    warning = warning .. " unless a truncate event follows (see skipped.operations)"
+  end
+  -- A statement can concern several tables, as a rename does.
+  for name in (table.remove(path) or ""):gmatch "[^,]+" do
+    if wanted and is_named(table.concat(path, ".") .. "." .. name, wanted) then
+      sink:warn(warning, name)
+    end
+  end
+end
+
 --- Whether the event is of the table to load. The keys of different tables would collide.
 ---@param sink sediment.sink
 ---@param load { table?: string, is_mixed?: boolean }
@@ -207,9 +276,8 @@ end
 ---@return boolean
 local function is_selected(sink, load, change)
   local name, wanted = table.concat(change.path, "."), sink.given.table
-  if wanted and ("." .. name):sub(-#wanted - 1) ~= "." .. wanted then return false end
+  if wanted and not is_named(name, wanted) then return false end
   if name == "" or name == load.table then return true end
-  if change.action == "drop" then return wanted ~= nil end
   if load.table and (not wanted or change.action == "truncate") then
     sink.reject("the input has the tables %s and %s; choose one with --table", load.table, name)
   elseif load.table then
@@ -232,15 +300,17 @@ return function(sink)
     local event = unwrap(sink, members.by_name(names, values))
     local change = event and read(sink, event)
     if not (event and change) then return end
-    if not is_selected(sink, load, change) then
+    if change.action == "ddl" then
+      report_ddl(sink, load, change)
+    elseif not is_selected(sink, load, change) then
       sink.other_table = table.concat(change.path, ".")
-    elseif change.action == "drop" then
-      sink:warn("the table %s was dropped; its rows stay in the topic", change.path[#change.path])
     elseif change.action ~= "truncate" then
+      check_order(sink, load, change)
       apply_to_row(sink, change, event)
     elseif load.is_mixed then
       sink.reject "a truncation would also delete the rows of the other tables; narrow --table"
     else
+      check_order(sink, load, change)
       truncate(sink, time_of(sink, change, event))
     end
   end

@@ -112,6 +112,10 @@ local function append_row(sink, layout, row)
     sink.reject("the header has %s, but this row has %d%s", expected, #row, advice)
   end
   warn_if_rows_are_joined(sink, layout, row)
+  -- A space after a comma is usually padding. Next to a tab, it is usually data.
+  if row.trimmed and layout.delimiter == "\t" then
+    sink:warn "spaces around fields are removed; to keep them, pass --no-trim"
+  end
   if row[1]:find "^[Tt][Oo][Tt][Aa][Ll]:?$" then
     sink:warn "this row looks like a total, but is read as data"
   end
@@ -120,6 +124,7 @@ local function append_row(sink, layout, row)
     sink:warn "numbers with a decimal comma are stored as they are written"
   end
   key = key ~= "" and key or nil
+  fields.check_key(sink, key)
   local timestamp = layout.timestamp and fields.timestamp(sink, row[layout.timestamp])
   sink:append(key, value, timestamp)
   sink.order:add(key, timestamp, row, layout.header)
@@ -151,7 +156,7 @@ return function(source, sink)
     delimiter = given.delimiter or tsv and "\t" or nil,
     quote = given.quote ~= "none" and given.quote,
     stray_quotes = tsv and not given.quote,
-    trim = true,
+    trim = not given.no_trim,
     max_row_bytes = sink.row_limit,
   }))
   local rows, index, is_short = headers.find(reader, given)

@@ -39,6 +39,14 @@ function fields.check_utf8(sink, bytes)
   sink.reject "the text is not UTF-8; convert it, for example with `iconv -f windows-1252 -t utf-8`"
 end
 
+--- pandas writes integers in this way if their column has a gap.
+---@param sink sediment.sink
+---@param key? string
+function fields.check_key(sink, key)
+  local integer = key and key:match "^(%-?%d+)%.0$"
+  if integer then sink:warn("the key %s is stored as written, not as %s", key, integer) end
+end
+
 local DIGITS_BELOW_MS = { s = -3, ms = 0, us = 3, ns = 6 }
 
 --- Moves the decimal point in the text, because a double cannot hold nanoseconds since 1970.

@@ -24,6 +24,7 @@ function header.read_row(reader)
     rawset(row, "line", reader.line)
     rawset(row, "filled", filled)
     rawset(row, "raw", reader.raw)
+    rawset(row, "trimmed", reader.trimmed)
     if filled > 0 then return row end
   end
 end

@@ -27,6 +27,7 @@ local APPLIES_TO = {
   timestamp_format = "csv, tsv or json",
   delimiter = "csv or tsv",
   quote = "csv or tsv",
+  no_trim = "csv or tsv",
   header_line = "csv or tsv",
   changelog = "json",
   key_delimiter = "lines",
@@ -64,6 +65,7 @@ function produce.define(command)
   local separator = "For CSV and TSV. Default for CSV: detect comma, semicolon or tab."
   option("--delimiter", "CHAR", separator):convert(delimiter)
   option("--quote", "CHAR", "For CSV and TSV: the character that quotes fields, or none.")
+  command:flag("--no-trim", "For CSV and TSV: keep the spaces around unquoted fields.")
   local header_line = "For CSV and TSV: the line with the field names."
   option("--header-line", "N", header_line):convert(arguments.whole)
   option("-H --header", "NAME=VALUE", "Add a record header."):count("*"):convert(arguments.pair)

@@ -18,6 +18,7 @@ local function append_row(sink, raw, names, values)
   end
   if not given.value then row.value = scanner.minify(raw) end
   local timestamp = given.timestamp and fields.timestamp(sink, row.timestamp or "null")
+  fields.check_key(sink, row.key)
   sink:append(row.key, row.value, timestamp)
   sink.order:add(row.key, timestamp, values, names)
 end
