@@ -1,5 +1,6 @@
 local commands = require "commands"
 local scripts = require "scripts"
+local Spill = require "sediment.command.keys.spill"
 local support = require "support"
 local survivors = require "sediment.command.keys.survivors"
 
@@ -97,6 +98,25 @@ describe("reading a large topic", function()
         end
         assert.equal(state:count(), count)
       end
+    end)
+
+    it("leaves it to a table if compaction removes a value between the passes", function()
+      local drain = Spill.drain
+      finally(function() Spill.drain = drain end)
+      function Spill.drain(...)
+        assert(topic:append("k1", "new"))
+        for p = 0, 1 do assert(topic:roll(p)) end
+        assert(topic:compact())
+        return drain(...)
+      end
+      assert.is_nil(survivors.read(store, { topic = "t" }))
+    end)
+
+    it("dumps them without room for a temporary file", function()
+      assert(topic:flush())
+      local dump = scripts.sediment_command(directory, "dump", "t", "--store=store", "-q")
+      local output = scripts.shell("trap '' XFSZ; ulimit -f 8; (" .. dump .. ") 2>&1; echo $?")
+      assert.matches("cannot use a temporary file.*\nk1\tv\nk2\tv\n0\n$", output)
     end)
 
     it("rejects a time whose records are gone", function()

@@ -7,6 +7,18 @@ describe("on a cluster", function()
 
   it("the daily jobs work", function() require "daily_jobs"(real.PATH, real.fresh "jobs") end)
 
+  it("dump skips many deleted keys", function()
+    local name = real.fresh "deleted"
+    assert(support.open(real.PATH):topic(name, { partitions = 2, cleanup_policy = "compact" }))
+    local produce =
+      scripts.sediment_command(".", "produce", name, "--store", real.PATH, "-K:", "-Z", "-q")
+    scripts.shell("(seq -f %g:v 10000; seq -f %g: 3 10000) | (" .. produce .. ")")
+    for _, option in ipairs { "--prefix=", "--at=2099-01-01" } do
+      local result = { scripts.sediment(".", "dump", name, "--store", real.PATH, "-q", option) }
+      assert.same({ "1\tv\n2\tv\n", "", 0 }, result)
+    end
+  end)
+
   it("produce streams, and records reads all partitions", function()
     local name, sum, counts = real.fresh "all", 0, {}
     local topic = assert(support.open(real.PATH):topic(name, { partitions = 2 }))

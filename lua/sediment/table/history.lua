@@ -121,7 +121,9 @@ end
 ---@param count integer its partitions
 ---@param time integer
 ---@param now integer
----@return true?, string?, string?
+---@return true?
+---@return any message
+---@return string? code
 function history.verify(self, count, time, now)
   for p = 0, count - 1 do
     local done, message, code = read_partition(self, p, time, now, {}, true)

@@ -28,7 +28,9 @@ function Spill.new(records)
   for i = 1, math.min(MAX_BUCKETS, math.floor(records / RECORDS_PER_BUCKET) + 1) do
     buckets[i] = { entries = {}, bytes = 0, at = 0, length = 0 }
   end
-  return setmetatable({ file = checked(io.tmpfile()), size = 0, buckets = buckets }, Spill)
+  local file = checked(io.tmpfile())
+  file:setvbuf "no"
+  return setmetatable({ file = file, size = 0, buckets = buckets }, Spill)
 end
 
 ---@param self sediment.spill
@@ -39,7 +41,11 @@ local function flush(self, bucket)
     parts[#parts + 1] = entries[i]
   end
   local chunk = table.concat(parts)
-  checked(self.file:write(chunk))
+  -- The command's `write` would make a failure fatal, but the caller can do without the file.
+  local file = self.file --[[@as any]]
+  local written, message = (file.raw_write or file.write)(file, chunk)
+  if not written then file:close() end
+  checked(written, message)
   bucket.entries, bucket.bytes, bucket.at, bucket.length = {}, 0, self.size, #chunk
   self.size = self.size + #chunk
 end
@@ -106,7 +112,6 @@ function Spill:drain(visit)
   for _, bucket in ipairs(self.buckets) do
     flush(self, bucket)
   end
-  checked(self.file:flush())
   for _, bucket in ipairs(self.buckets) do
     local last, candidates = read_bucket(self, bucket)
     for key in pairs(candidates) do
