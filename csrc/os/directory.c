@@ -21,6 +21,8 @@ struct sdm_directory {
   dev_t device;
   ino_t inode;
   mode_t denied;           /* permission bits that new entries do not get */
+  bool has_model;          /* new entries follow `model` if the store has another owner */
+  sdm_permissions model;
   atomic_bool in_place[2]; /* the last new file [0] or directory [1] needed no adjustment */
   size_t path_size;
   char path[];
@@ -178,6 +180,7 @@ static int inherited_permissions(sdm_directory *d, sdm_permissions *out) {
     if (fstatat(store->fd, ".lock", &st, AT_SYMLINK_NOFOLLOW) == 0) out->owner = st.st_uid;
     return_descriptor(store);
   }
+  if (d->has_model && d->model.owner != out->owner) *out = d->model;
   return 0;
 }
 
@@ -209,6 +212,16 @@ int sdm_fs_restrict_like(sdm_fs *fs, const char *path) {
   if (inherited_permissions(d, &p) < 0 || p.group != st.st_gid ||
       getxattr(path, "system.posix_acl_access", NULL, 0) > 0)
     d->denied |= S_IRWXG;
+  return 0;
+}
+
+int sdm_fs_follow_owner(sdm_fs *fs, const char *path) {
+  struct stat st;
+  sdm_directory *d = fs->directory;
+  if (!d) return fs->path_info(fs, path, &(sdm_file_info){0});
+  if (stat_path(d, path, &st) < 0) return sdm_fail_errno(errno, "stat %s", path);
+  d->model = (sdm_permissions){st.st_uid, st.st_gid, st.st_mode | (st.st_mode & 0444) >> 2};
+  d->has_model = st.st_uid != 0;
   return 0;
 }
 

@@ -97,6 +97,7 @@ void sdm_fs_unref(sdm_fs *fs);                             /* accepts NULL */
 void sdm_fs_close_directory(sdm_fs *fs);                   /* releases the descriptor; later calls work as with SDM_PIN_VERIFY */
 int sdm_fs_set_mode(sdm_fs *fs, unsigned mode);            /* of the pinned directory */
 int sdm_fs_inherit_permissions(sdm_fs *fs);                /* gives the pinned directory the permissions of a new entry */
+int sdm_fs_follow_owner(sdm_fs *fs, const char *path);     /* new entries follow this file if it belongs to neither root nor the store's owner */
 int sdm_fs_restrict_like(sdm_fs *fs, const char *path);    /* closes new entries to the group and to others if `path` is closed to them */
 
 /* A new entry may have such a name in the store's directory until its permissions are set. */

@@ -113,6 +113,14 @@ static int create_root(sdm_fs *fs, const char *root) {
   return rc == 0 ? sdm_fs_sync_parent(fs, root) : rc;
 }
 
+/* A rehearsal by another user must not leave files that the original's user cannot change. */
+static int find_marker(sdm_fs *pinned, const char *root, bool is_needed) {
+  char *path = sdm_format("%s/" SDM_TIER_MARKER, root);
+  int rc = path ? sdm_fs_follow_owner(pinned, path) : sdm_no_memory();
+  sdm_free(path);
+  return rc == SDM_NOT_FOUND && !is_needed ? 0 : rc;
+}
+
 /* The pin keeps the request in the directory that has the marker, even if it is unmounted. */
 int sdm_file_backend_request(sdm_fs *fs, const char *root, sdm_object_request *r) {
   bool is_marker = strcmp(r->key, SDM_TIER_MARKER) == 0;
@@ -124,8 +132,7 @@ int sdm_file_backend_request(sdm_fs *fs, const char *root, sdm_object_request *r
   if (!path) return sdm_no_memory();
   int rc = is_marker && r->op == SDM_OBJECT_PUT ? create_root(fs, root) : 0;
   if (rc == 0) rc = sdm_fs_pin(fs, root, SDM_PIN_HOLD, &pinned);
-  if (rc == 0 && needs_marker)
-    rc = sdm_fs_info_in(pinned, root, SDM_TIER_MARKER, &(sdm_file_info){0});
+  if (rc == 0) rc = find_marker(pinned, root, needs_marker);
   if (rc == SDM_NOT_FOUND && !is_marker) {
     rc = sdm_fail(SDM_UNAVAILABLE, "the remote tier %s has no " SDM_TIER_MARKER "; is it mounted?",
                   root);

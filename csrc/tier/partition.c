@@ -9,7 +9,7 @@
 #include "tier/sweep.h"
 
 /* Small segments share a manifest update, which costs time in proportion to the whole list. */
-enum { BATCH_BYTES = 32 << 20, BATCH_SEGMENTS = 256 };
+enum { BATCH_BYTES = 32 << 20, BATCH_SEGMENTS_MIN = 8, BATCH_SEGMENTS_MAX = 256 };
 
 static int list_segments(sdm_tier_partition *p) {
   sdm_segments_unref(p->segments, p->count);
@@ -141,14 +141,17 @@ static int stable_end(sdm_log *l, int64_t *out) {
   return rc;
 }
 
-/* Returns the number of segments that it has added to the manifest, or an error. */
+/* Returns the number of segments that it has added to the manifest, or an error. Batches start
+** small, so that a process that is always killed early still makes progress. */
 static int upload_batch(sdm_tier_partition *p, int64_t end) {
   int64_t bytes = 0, stable;
   int count = 0, rc = stable_end(p->log, &stable);
+  if (p->batch_size < BATCH_SEGMENTS_MAX) {
+    p->batch_size = p->batch_size ? 2 * p->batch_size : BATCH_SEGMENTS_MIN;
+  }
   for (size_t i = first_pending(p); rc == 0 && i + 1 < p->count; i++, count++) {
     sdm_uploaded_segment u;
-    if (p->segments[i]->base_offset >= end || bytes >= BATCH_BYTES || count == BATCH_SEGMENTS)
-      break;
+    if (p->segments[i]->base_offset >= end || bytes >= BATCH_BYTES || count == p->batch_size) break;
     if (p->segments[i + 1]->base_offset > stable) {
       if (count > 0) break;
       return sdm_fail(SDM_BUSY, "%s cannot be uploaded past the open transaction at offset %lld",

@@ -19,6 +19,7 @@ typedef struct sdm_tier_partition {
   size_t count;
   int64_t remote_version; /* of the manifest in the tier */
   int64_t verified_from;  /* segments from this offset on were verified in this round */
+  int batch_size;         /* the limit on the segments of the last upload batch */
   bool deleting;          /* a failure is counted as a delete error */
 } sdm_tier_partition;
 

@@ -26,6 +26,13 @@ describe("an S3 tier", function()
     assert.same({ 4, 0 }, { #requests "DELETE .*%.log 204", #requests " 403" })
   end)
 
+  it("records the first uploads of a backlog before it continues", function()
+    service.store():fill(11):maintain()
+    local manifests, logs = requests "PUT .*manifest ", requests "PUT .*%.log "
+    assert.equal(12, #logs)
+    assert.is_true(manifests[#manifests - 1] > logs[8] and manifests[#manifests - 1] < logs[9])
+  end)
+
   describe("waits", function()
     it("a second before it writes to a throttled key again", function()
       service.set { fault = { on = "PUT .*log$", times = 1, status = 429 } }

@@ -128,6 +128,17 @@ describe("the owner of a tier", function()
     end)
   end
 
+  it("keeps access to a directory tier after a rehearsal by root", function()
+    if fixture.on_s3 or disk.run(("chown -R 61001 %s 2> /dev/null"):format(f.root)) ~= 0 then
+      return pending "needs a directory tier, and root"
+    end
+    local store = restore()
+    f:fill(1, 0, store:topic "t")
+    assert.equal(0, store:maintain().failed)
+    assert.matches("/writers/", fixture.sh("find " .. f.root))
+    assert.equal("", fixture.sh(("find %s ! -uid 61001"):format(f.root)))
+  end)
+
   it("keeps its role, and a copy its own, in a process that cannot call statx", function()
     local program = support.foreign() .. "without_statx"
     fixture.sh("cc -o " .. program .. " spec/tiering/without_statx.c")

@@ -16,8 +16,8 @@ is restored. The segments stay in the tier, which is not changed. Records that w
 other topics and consumer offsets are not restored. S3 settings come from the AWS_* variables. Exits
 with status 1 if segments are missing.]]
 
-local DIVERGED = "warning: this follows the store that went on; the tier also has uploads of a "
-  .. "store that was restored from it earlier, which only that store can read"
+local DIVERGED = "warning: restored the records of the tier's owner; the tier also has uploads of "
+  .. "a store that was restored earlier and has diverged, which only that store can read"
 
 ---@param command table
 function restore.define(command)
