@@ -42,11 +42,13 @@ describe("the patience of a cluster's store", function()
 
   -- A broker takes a while to tell that a partition has no more; all are asked at once.
   it("is enough for the ends of many partitions", function()
+    -- Creating the partitions can outlast a short timeout. Failed appends are reported by close.
+    local writer, name = open(60000), real.fresh "many"
+    local filled = assert(writer:topic(name, { partitions = 60, cleanup_policy = "compact" }))
+    for i = 1, 600 do assert(filled:append_async("k" .. i, "v")) end
+    assert(writer:close())
     local store = open(3000)
-    local name = real.fresh "many"
-    local topic = assert(store:topic(name, { partitions = 60, cleanup_policy = "compact" }))
-    for i = 1, 600 do assert(topic:append_async("k" .. i, "v")) end
-    assert(topic:flush())
+    local topic = assert(store:topic(name))
     local grouped = assert(store:consumer { topics = { name }, group = name })
     local alone = assert(store:consumer { topics = { name } })
     local uncommitted = assert(store:consumer { topics = { name }, isolation = "read_uncommitted" })
