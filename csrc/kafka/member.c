@@ -51,6 +51,8 @@ static bool is_cooperative(rd_kafka_t *rk) {
 static void rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err, rd_kafka_topic_partition_list_t *partitions, void *opaque) {
   sdk_member *m = opaque;
   bool assigned = err == RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS;
+  /* Unassigning clears the library's flag, so it is read first. */
+  bool keeps_others = is_cooperative(rk) && !rd_kafka_assignment_lost(rk);
   note_loss(m);
   if (is_cooperative(rk)) {
     sdk_taken(assigned ? rd_kafka_incremental_assign(rk, partitions) : rd_kafka_incremental_unassign(rk, partitions));
@@ -58,7 +60,7 @@ static void rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err, rd_kafka_topic_pa
     rd_kafka_assign(rk, assigned ? partitions : NULL);
     m->epoch++;
   }
-  m->joined = assigned || (m->joined && is_cooperative(rk));
+  m->joined = assigned || (m->joined && keeps_others);
   take_over(m);
 }
 

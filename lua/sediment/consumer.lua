@@ -22,6 +22,7 @@ local iterator = require "sediment.consumer.iterator"
 ---@field bounds fun(self, place: sediment.consumer.place): ... the log start and end offsets
 ---@field poll fun(self, max: integer, timeout_ms: number): ...
 ---@field read_ahead fun(self, max: integer, timeout_ms: number): ... see consumer/iterator.lua
+---@field await_rebalance? fun(self): ... whether an empty poll may be due to a rebalance
 ---@field read_into fun(self, buffer: userdata) polls then return spans; see command/source.lua
 ---@field position fun(self, place: sediment.consumer.place): ...
 ---@field seek fun(self, place: sediment.consumer.place, offset: integer): ...
@@ -70,10 +71,12 @@ function Consumer:records(options)
   local every, timeout_ms = consumer_options.iteration(options, backend.group)
   return iterator(every, timeout_ms, {
     life = backend.life,
+    follows = options and options.follow,
     check_open = function() backend_of(self, "records", 4) end,
     read = function(wait_ms, max) return backend:read_ahead(max, wait_ms) end,
     commit = function() return backend:commit(backend:moved()) end,
     refresh = function() return backend:refresh() end,
+    await_rebalance = backend.await_rebalance and function() return backend:await_rebalance() end,
   })
 end
 

@@ -1,7 +1,9 @@
 -- Consumers of resty.sediment over a Kafka cluster, in a real nginx, against a real broker; spec/kafka/nginx starts one and runs this.
 local disk = require "disk"
 local real = require "kafka.real"
+local rebalance = require "kafka.rebalance"
 local server = require "nginx.server"
+local support = require "support"
 local workers = require "kafka.workers"
 
 local fresh = real.fresh
@@ -36,6 +38,21 @@ describe("a consumer of resty.sediment over a cluster", function()
       assert(consumer:close())
     end)
   ]]
+
+  it("reads to the end across a long rebalance", function()
+    for i = 1, 3 do assert(topic:append(nil, "value " .. i)) end
+    local directory = support.foreign():gsub("/$", "")
+    start { server = ([[location /read { content_by_lua_block { %s
+      local own = assert(sediment.open(%q, %s))
+      local consumer = assert(own:consumer { topics = { topic.name }, group = topic.name })
+      for record in consumer:records() do pause() ngx.say(record.value) end
+      ngx.say "done"
+    } }]]):format(rebalance.pause(directory), real.PATH, rebalance.OPTIONS) }
+    finally(real.close_all)
+    local response
+    rebalance.stall(name, directory, function() response = begin "/read" end)
+    assert.matches("value 3\ndone", response:read "*a")
+  end)
 
   it("of a group divide the partitions among workers, and take over from one that ends", function()
     local group, results_name = fresh "g", fresh "results"

@@ -147,6 +147,15 @@ local function read(self)
   return list, message, code
 end
 
+-- A member of a cluster's group has no partitions during a rebalance, which looks like the end.
+local function confirm_end(self)
+  local backend = self.source.consumer and self.source.consumer.backend
+  if not (backend and backend.await_rebalance) then return "end" end
+  local rebalanced, message, code = backend:await_rebalance()
+  if rebalanced == nil then return nil, message, code end
+  return rebalanced and "more" or "end"
+end
+
 -- Reads and handles some. "more", "end", "signal"; nil, message, code.
 local function step(self)
   local list, message, code = read(self)
@@ -164,11 +173,12 @@ local function step(self)
   self.progress:tick()
   if core.caught_signal() then return "signal" end
   if self.follow then return "more" end
-  if #list == 0 then return "end" end
+  if #list == 0 then return confirm_end(self) end
   if self.checkpoint then return "more" end
   done, message, code = self.source:is_done()
   if done == nil then return nil, message, code end
-  return done and "end" or "more"
+  if done then return confirm_end(self) end
+  return "more"
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ the end

@@ -16,6 +16,8 @@ local NO_PLACE = {} -- absorbs the position when the backend has already advance
 --- become false in the list, and the backend empties the list to take the rest back.
 ---@field commit fun(): ...
 ---@field refresh fun(): ...
+---@field follows? boolean
+---@field await_rebalance? fun(): ... whether an empty read may be due to a rebalance
 
 --- A partition that has moved to another member is left to that member.
 ---@param of sediment.consumer.iteration
@@ -35,6 +37,7 @@ return function(every, timeout_ms, of)
   local life, list, returned, size = of.life, {}, 0, 0
   local place ---@type table
   local uncommitted, streak, read_ms = 0, 0, 0
+  local await_rebalance = not of.follows and of.await_rebalance
 
   local function commit_from(count)
     if not every or uncommitted < count then return end
@@ -58,6 +61,7 @@ return function(every, timeout_ms, of)
     if not list[1] then
       commit_from(1)
       if timeout_ms > 0 then read(timeout_ms, 1) end
+      while not list[1] and await_rebalance and must(await_rebalance()) do read(0, 1) end
     end
     read_ms = core.monotonic_ms()
     return list[1]

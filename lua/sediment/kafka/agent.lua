@@ -222,7 +222,8 @@ function tasks.call(number, call, had, method, ...)
   local done, message, code = take_back(consumer, had)
   if not done and method ~= "close" then return nil, message, code end
   local first
-  first, message, code = consumer[method](consumer, ...)
+  local receiver = method == "await_rebalance" and consumer.backend or consumer
+  first, message, code = receiver[method](receiver, ...)
   if method == "poll" and first then given_by[consumer] = { call = call, firsts = firsts_of(first), is_lost = false } end
   return first, message, code
 end

@@ -21,6 +21,7 @@ end
 
 function Backend:poll(max, timeout_ms) return self.feed:poll(max, timeout_ms) end
 function Backend:read_ahead(max, timeout_ms) return self.feed:read_ahead(max, timeout_ms) end
+function Backend:await_rebalance() return self.feed:await_rebalance() end
 function Backend:read_into(buffer) self.feed.buffer = buffer end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- commits

@@ -97,6 +97,8 @@ local function records(self, options)
   return iterator(every, timeout_ms, {
     life = {}, check_open = function() check_self(self, "records", 3) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
     commit = function() return ask(self, "commit") end, refresh = function() return ask(self, "assignment") end,
+    follows = options and options.follow,
+    await_rebalance = function() return ask(self, "await_rebalance") end,
   })
 end
 

@@ -373,6 +373,25 @@ local function join(self)
   return true
 end
 
+--- Whether the member has been without its assignment since the previous call. If so, an empty poll
+--- was not the end of the log, and the caller must read again. Waits briefly for the group.
+---@return boolean? rebalanced
+---@return string? message
+---@return string? code
+function Feed:await_rebalance()
+  local rebalanced = self.rebalanced
+  self.rebalanced = self.group ~= nil and not self.joined
+  if not self.rebalanced then return rebalanced end
+  self.rejoin_by = self.rejoin_by or core.monotonic_ms() + Feed.JOIN_MS
+  if core.monotonic_ms() >= self.rejoin_by then
+    self.rejoin_by = nil
+    return nil, NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout"
+  end
+  local came, message, code = wait(self, SLICE_MS)
+  if came == nil then return nil, message, code end
+  return true
+end
+
 local function check_topics(self)
   for name in pairs(self.wanted) do
     local handle, message, code = self:topic(name)
@@ -391,6 +410,7 @@ function Feed.open(store, given)
     held = {}, had = {},                                   -- places.lua: hold, new_share
     ready = {}, next = 1,                                  -- records that were met and not given yet, from `next` on
     last_count = 0, last_bytes = 0,                        -- of the previous poll
+    rebalanced = false,                                    -- see await_rebalance
     epoch = 0, joined = false, looked_ms = 0, turn = 0, polls = 0, closed = false,
     asked_ms = core.monotonic_ms(), heard_ms = core.monotonic_ms(), silent = false,       -- see is_gone
   }, Feed)

@@ -85,6 +85,7 @@ function Places:reassign()
     if not self.deleted[topic] then places[#places + 1] = same and place_at(self, topic, p) or new_share(self, topic, p) end
   end
   if self.joined and not joined then self.divided_ms = core.monotonic_ms() end
+  if joined then self.rejoin_by = nil else self.rebalanced = true end
   self.epoch, self.joined, self.missing = epoch, joined, {}
   set_places(self, places)
   if places[1] then self.had = self.by_topic end
