@@ -20,8 +20,8 @@ struct sdm_directory {
   atomic_bool held;
   dev_t device;
   ino_t inode;
-  mode_t denied;           /* permission bits that new entries do not get */
-  bool has_model;          /* new entries follow `model` if the store has another owner */
+  mode_t denied;  /* permission bits that new entries do not get */
+  bool has_model; /* new entries follow `model` if the store has another owner */
   sdm_permissions model;
   atomic_bool in_place[2]; /* the last new file [0] or directory [1] needed no adjustment */
   size_t path_size;
