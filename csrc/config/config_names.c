@@ -36,7 +36,7 @@ static const sdm_synonym SYNONYMS[] = {
     {NULL, NULL, 0},
 };
 
-/* lua/sediment/cluster_configs.lua has the types of the topic configs among these. */
+/* lua/sediment/base/cluster_configs.lua has the types of the topic configs among these. */
 static const char *const CLUSTER_ONLY[] = {
     "default.replication.factor",
     "follower.replication.throttled.replicas",

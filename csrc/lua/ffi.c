@@ -1,4 +1,4 @@
-/* What lua/sediment/compiled.lua needs to call the module through LuaJIT's FFI. */
+/* What lua/sediment/base/compiled.lua needs to call the module through LuaJIT's FFI. */
 #include "lua/table/map.h"
 #include "os/signals.h"
 

@@ -1,4 +1,4 @@
-/* The files of consumer groups (store/roster.h), for lua/sediment/consumer/group.lua. A roster goes with the store's handle that it came from. */
+/* The files of consumer groups (store/roster.h), for lua/sediment/local/group.lua. A roster goes with the store's handle that it came from. */
 #include "lua/local.h"
 #include "store/roster.h"
 

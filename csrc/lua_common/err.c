@@ -36,7 +36,7 @@ static void make_error(lua_State *L) {
   lua_setfield(L, -2, "message");
   luaL_getmetatable(L, SDML_ERROR);
   lua_setmetatable(L, -2);
-  if (!luaL_getmetafield(L, -1, "on_raise")) return;     /* Set by sediment/nginx_errors.lua. */
+  if (!luaL_getmetafield(L, -1, "on_raise")) return;     /* Set by sediment/base/nginx_errors.lua. */
   lua_pushvalue(L, -2);
   if (lua_pcall(L, 1, 0, 0) != 0) lua_pop(L, 1);
 }

@@ -1,5 +1,5 @@
 /* Agents: threads with a Lua state of their own, which do for a program that must not wait, as a worker of nginx, what waits for a cluster. The program asks,
-** goes on, and looks now and then whether the answer is there. What an agent does is Lua, lua/sediment/kafka/agent.lua.
+** goes on, and looks now and then whether the answer is there. What an agent does is Lua, lua/sediment/api/agent.lua.
 **
 ** Invariants: the two states share nothing but jobs. A job belongs to its ticket, which is the program's, and to the agent until it is done; its bytes
 ** are the agent's until then, and the ticket's afterwards. An agent does one job at a time, in the order in which they were asked. One with a deadline is a

@@ -16,11 +16,11 @@
 --- is never open across a fork, and never by the master, whose user is another.
 if not ngx then error('resty.sediment works only in nginx; use require "sediment"', 2) end
 
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local core = require "sediment.core"
 local sediment = require "sediment"
-local check = require "sediment.check"
-local deferred = require "resty.sediment.deferred"
+local check = require "sediment.base.check"
+local deferred = require "sediment.base.deferred"
 local handle = require "resty.sediment.handle"
 local phase = require "resty.sediment.phase"
 local topic = require "resty.sediment.topic"
@@ -77,7 +77,7 @@ function Store:__tostring() return Store.__name .. " (" .. self.path .. ")" end
 -- A cluster's store needs a module that may not be there: then `sediment` tells what to do.
 local function open_cluster(path, options)
   if not pcall(require, "sediment.kafka") then return sediment.open(path, options) end
-  return relay("open", pcall(require("resty.sediment.cluster.store").open, path, options))
+  return relay("open", pcall(require("sediment.kafka.threaded.store").open, path, options))
 end
 
 --- Opens a store, or joins it; in init_by_lua* gives a handle that does so in each worker.

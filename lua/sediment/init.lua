@@ -27,10 +27,10 @@ if core.interface ~= INTERFACE then
         ": they come from different installations (a running nginx keeps the old C module until a full restart)")
 end
 
-require "sediment.compiled"
-local address = require "sediment.address"
-local all_partitions = require "sediment.all_partitions"
-local check = require "sediment.check"
+require "sediment.base.compiled"
+local address = require "sediment.base.address"
+local all_partitions = require "sediment.base.all_partitions"
+local check = require "sediment.base.check"
 local lazy = require("sediment.lazy").func
 
 local Store, Topic = core.store, core.topic
@@ -39,20 +39,20 @@ local close, flush, maintain = Store.close, Topic.flush, Store.maintain
 -- Without append_async nothing is in flight. Closing then loads no file, which could fail.
 local function if_async(name, wrapped, plain)
   return function(...)
-    if package.loaded["sediment.append_async"] then return wrapped(...) end
+    if package.loaded["sediment.local.append_async"] then return wrapped(...) end
     return check.relay_to(2, name, pcall(plain, ...))
   end
 end
 
-local ASYNC, GROUPS = "sediment.append_async", "sediment.consumer.groups"
+local ASYNC, GROUPS = "sediment.local.append_async", "sediment.local.groups"
 Topic.append_async, Store.pending, Store.deliver = lazy(ASYNC, "append"), lazy(ASYNC, "pending"), lazy(ASYNC, "deliver")
-Topic.flush = if_async("flush", lazy("sediment.pending", function(pending) return pending.flushing(core.life, flush) end), flush)
-Store.close = if_async("close", lazy("sediment.pending", function(pending)
+Topic.flush = if_async("flush", lazy("sediment.base.pending", function(pending) return pending.flushing(core.life, flush) end), flush)
+Store.close = if_async("close", lazy("sediment.base.pending", function(pending)
   return pending.closing(core.life, close, nil, require(ASYNC).give_up)
 end), close)
 Store.table = lazy("sediment.table", "open")
-Store.metrics = lazy("sediment.metrics", "of")
-Store.consumer = lazy("sediment.consumer.backend", "open")
+Store.metrics = lazy("sediment.admin.metrics", "of")
+Store.consumer = lazy("sediment.local.backend", "open")
 Store.groups, Store.group, Store.delete_group = lazy(GROUPS, "names"), lazy(GROUPS, "describe"), lazy(GROUPS, "delete")
 Store.maintain = lazy(GROUPS, function(groups) return groups.maintaining(maintain) end)
 local import = Store.import

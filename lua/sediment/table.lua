@@ -1,5 +1,5 @@
 -- Opens state tables: a topic's last value of every key, in memory or in a shared file.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local lazy = require "sediment.lazy"
 local offsets = require "sediment.table.offsets"

@@ -1,6 +1,6 @@
 -- What looks like a cluster's address, and is none that sediment.open takes for one, does not become a folder.
 local sediment = require "sediment"
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local disk = require "disk"
 local scripts = require "scripts"
 local support = require "support"

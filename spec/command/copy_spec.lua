@@ -1,6 +1,6 @@
 -- sediment copy between stores in folders, and from a partition's folder. Over a cluster: spec/kafka/copying.
 local ends = require "sediment.command.copy.ends"
-local Journal = require "sediment.command.copy.journal"
+local Journal = require "sediment.mirror.journal"
 local core = require "sediment.core"
 local disk = require "disk"
 local scripts = require "scripts"

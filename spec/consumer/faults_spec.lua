@@ -4,7 +4,7 @@ local sediment = require "sediment"
 local support = require "support"
 local disk = require "disk"
 local members = require "members"
-local bytes = require "sediment.bytes"
+local bytes = require "sediment.base.bytes"
 local offsets = require "sediment.offsets"
 
 local raised = support.raised

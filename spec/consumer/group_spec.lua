@@ -2,7 +2,7 @@
 local support = require "support"
 local disk = require "disk"
 local members = require "members"
-local group = require "sediment.consumer.group"
+local group = require "sediment.local.group"
 
 local places = members.places
 

@@ -1,7 +1,7 @@
 -- The records of `__consumer_offsets`: those that Kafka's group coordinator has written, and ours. (`make kafka` shows ours to Kafka.)
 local sediment = require "sediment"
 local support = require "support"
-local bytes = require "sediment.bytes"
+local bytes = require "sediment.base.bytes"
 local offsets = require "sediment.offsets"
 
 describe("numbers as bytes", function()

@@ -65,7 +65,7 @@ end
 --- The process signals itself, because a signal from outside may arrive after the copy has ended.
 function scripts.interrupted_copy(directory, signal, ...)
   disk.write(directory .. "/interrupted.lua", ([[
-    local batches = require "sediment.command.copy.batches"
+    local batches = require "sediment.mirror.batches"
     local last, calls = batches.last, 0
     function batches.last(...)
       calls = calls + 1

@@ -1,6 +1,6 @@
 -- Consumers whose polls let other requests run while they wait.
 local core = require "sediment.core"
-local plain_consumer = require "sediment.consumer.backend"
+local plain_consumer = require "sediment.local.backend"
 local phase = require "resty.sediment.phase"
 local remote = require "resty.sediment.remote"
 local topic = require "resty.sediment.topic"

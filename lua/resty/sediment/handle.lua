@@ -1,10 +1,10 @@
 -- Handles: what stands in a worker for a store or a topic of the plain module, and hands calls on to it.
 --
 -- One that was made in init_by_lua* has nothing behind it: it remembers what it was given, and opens when it is first used in a worker.
-local append_async = require "sediment.append_async"
+local append_async = require "sediment.local.append_async"
 local core = require "sediment.core"
 local sediment = require "sediment"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local phase = require "resty.sediment.phase"
 local remote = require "resty.sediment.remote"
 

@@ -1,7 +1,7 @@
 -- Reads of the remote tier. Threads fetch the bytes; meanwhile the C module reports would_block,
 -- and these wrappers repeat the call. Stores opened with the plain module never report it.
 require "sediment"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local phase = require "resty.sediment.phase"
 

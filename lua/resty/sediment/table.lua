@@ -3,13 +3,13 @@
 -- An update gives way after a piece of work, in front of a record: there a table may be read by others, and a second update is refused
 -- (table/memory/turn.lua). Here the second one waits for the first. What would block for long, a snapshot, is left to the phases in which
 -- nobody waits for the worker.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local handle = require "resty.sediment.handle"
-local pacer = require "resty.sediment.pace"
+local pacer = require "sediment.scheduler.pace"
 local phase = require "resty.sediment.phase"
-local poller = require "resty.sediment.poller"
-local scheduler = require "resty.sediment.table_scheduler"
+local poller = require "sediment.scheduler.poller"
+local scheduler = require "sediment.table.scheduling"
 local state_table = require "sediment.table"
 local topic_handle = require "resty.sediment.topic"
 local turn = require "sediment.table.memory.turn"

@@ -1,12 +1,12 @@
 -- Topics in nginx: what is short goes straight to the plain topic; what waits, for records or for the disk, yields.
-local append_async = require "sediment.append_async"
-local check = require "sediment.check"
-local follow = require "resty.sediment.follow"
+local append_async = require "sediment.local.append_async"
+local check = require "sediment.base.check"
+local follow = require "sediment.scheduler.follow"
 local core = require "sediment.core"
-local deferred = require "resty.sediment.deferred"
+local deferred = require "sediment.base.deferred"
 local handle = require "resty.sediment.handle"
 local phase = require "resty.sediment.phase"
-local poller = require "resty.sediment.poller"
+local poller = require "sediment.scheduler.poller"
 
 local copy_with = handle.copy_with
 local Topic, plain_topic, relay, relay_to = handle.Topic, handle.plain_topic, handle.relay, check.relay_to

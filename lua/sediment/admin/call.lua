@@ -1,6 +1,6 @@
 -- The administrative modules raise failures as error objects. This turns them back into results
 -- where a function becomes a public method.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 
 local call = {}

@@ -2,7 +2,7 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local files = require "sediment.admin.files"
-local group_status = require "sediment.consumer.group_status"
+local group_status = require "sediment.admin.group_status"
 local positions = require "sediment.admin.positions"
 local tiering = require "sediment.admin.tiering"
 

@@ -1,7 +1,7 @@
 -- topic:erase. It reads the files themselves before and after, because a value can outlive its
 -- record: before the log start, in a retired segment, or in the directory of a deleted topic.
 local call = require "sediment.admin.call"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local checkpoints = require "sediment.admin.checkpoints"
 local core = require "sediment.core"
 local files = require "sediment.admin.files"

@@ -1,7 +1,7 @@
 -- topic:explain. The core predicts what happens to each segment; this module groups the
 -- predictions into runs.
 local call = require "sediment.admin.call"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local key_fates = require "sediment.admin.key_fates"
 local loss = require "sediment.admin.loss"

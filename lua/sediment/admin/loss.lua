@@ -1,6 +1,6 @@
 -- What retention would delete now, and which groups have not read it.
 local call = require "sediment.admin.call"
-local group_status = require "sediment.consumer.group_status"
+local group_status = require "sediment.admin.group_status"
 
 local loss = {}
 

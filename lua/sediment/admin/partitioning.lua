@@ -1,8 +1,8 @@
 -- Recognizes the partitioner that wrote a topic from a sample of its keys, and gives it to the
 -- topic's copy. Failures are raised as error objects.
 local call = require "sediment.admin.call"
-local check = require "sediment.check"
-local partitioner = require "sediment.partitioner"
+local check = require "sediment.base.check"
+local partitioner = require "sediment.base.partitioner"
 
 local partitioning = {}
 

@@ -1,8 +1,8 @@
 -- Where consumer groups are, in time and relative to retention, and moving them.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local group_status = require "sediment.consumer.group_status"
-local offsets = require "sediment.offsets"
+local group_status = require "sediment.admin.group_status"
+local offsets = require "sediment.local.offsets"
 local tiering = require "sediment.admin.tiering"
 
 local positions = {}
@@ -134,7 +134,7 @@ local function accept_purges(store, group, moves)
   end
   if not list[1] then return end
   local commits = offsets.of_group(store, group)
-  must(require("sediment.consumer.group").alone(store, group, function(members)
+  must(require("sediment.local.group").alone(store, group, function(members)
     if members > 0 then return nil, HAS_MEMBERS:format(group), "busy" end
     return commits:put(list)
   end))

@@ -1,5 +1,5 @@
 -- Arguments that several commands have, for argparse.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local text = require "sediment.command.text"
 

@@ -1,5 +1,5 @@
 -- sediment backup: a copy of a store that is in use.
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local arguments = require "sediment.command.arguments"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"

@@ -1,6 +1,6 @@
 -- sediment cat: prints records, one a line.
 local core = require "sediment.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local arguments = require "sediment.command.arguments"
 local cat_options = require "sediment.command.cat_options"
 local notices = require "sediment.command.notices"

@@ -1,5 +1,5 @@
 -- The options of `sediment cat` that select and format records.
-local must = require("sediment.check").or_throw
+local must = require("sediment.base.check").or_throw
 
 local cat_options = {}
 

@@ -4,8 +4,8 @@
 --
 -- A letter that is too large would block the job for good. Its error message is shortened first,
 -- then the topic's limits are raised; the record itself is truncated only as a last resort.
-local record_size = require "sediment.record_size"
-local unicode = require "sediment.unicode"
+local record_size = require "sediment.base.record_size"
+local unicode = require "sediment.base.unicode"
 
 local dead_letters = {}
 

@@ -1,7 +1,7 @@
 -- sediment defaults
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"

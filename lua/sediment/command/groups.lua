@@ -5,7 +5,7 @@ local json = require "sediment.command.json"
 local seek = require "sediment.command.group_seek"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
-local group_status = require "sediment.consumer.group_status"
+local group_status = require "sediment.admin.group_status"
 
 local groups = { summary = "List, describe, move or delete consumer groups." }
 

@@ -1,6 +1,6 @@
 -- Describes what a change destroys. Nothing here fails: a corrupt topic must remain deletable.
 local call = require "sediment.admin.call"
-local offsets = require "sediment.offsets"
+local offsets = require "sediment.local.offsets"
 local text = require "sediment.command.text"
 local tiering = require "sediment.admin.tiering"
 

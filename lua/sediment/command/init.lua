@@ -80,7 +80,7 @@ end
 
 local function perform(module, given, parser)
   if given.times then require "sediment.command.notices".times("sediment " .. given.command, given.times) end
-  local status, message, code = require "sediment.check".catch(module.execute, given, parser)
+  local status, message, code = require "sediment.base.check".catch(module.execute, given, parser)
   local flushed, why = output.flush()
   if status and flushed then return status end
   message = message or why
@@ -106,6 +106,6 @@ return function(arguments)
   local given = parser:parse(arguments)
   local ok, status = pcall(perform, modules[given.command], given, parser)
   if ok then return status end
-  text.complain("sediment " .. given.command, require "sediment.check".bare(tostring(status)))
+  text.complain("sediment " .. given.command, require "sediment.base.check".bare(tostring(status)))
   return 1
 end

@@ -2,7 +2,7 @@
 -- UTF-8 becomes NAME_base64, as in `cat --json`.
 local call = require "sediment.admin.call"
 local text = require "sediment.command.text"
-local unicode = require "sediment.unicode"
+local unicode = require "sediment.base.unicode"
 
 local json = {}
 

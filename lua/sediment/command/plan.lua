@@ -3,7 +3,7 @@
 -- Values are compared as they work: "7d" is 604800000, and a config that is defined as what it is by default is no difference. What the
 -- store has and the file does not name, topics as well as configs, is left alone unless that was asked for.
 local core = require "sediment.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local policies = require "sediment.command.policies"
 local text = require "sediment.command.text"
 

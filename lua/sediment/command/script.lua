@@ -3,12 +3,12 @@
 -- Whatever is wrong is told as a message that begins with the script's name and, where there is one, the line: also of failures that the
 -- library answers to a call of the script's, such as `assert(topic:append(...))`.
 local core = require "sediment.core"
-local check = require "sediment.check"
-local cluster_configs = require "sediment.cluster_configs"
+local check = require "sediment.base.check"
+local cluster_configs = require "sediment.base.cluster_configs"
 local input = require "sediment.command.input"
 local policies = require "sediment.command.policies"
 local undefined = require "sediment.command.undefined"
-local offsets = require "sediment.offsets"
+local offsets = require "sediment.local.offsets"
 
 local script = {}
 

@@ -17,7 +17,7 @@
 --   close()
 local sediment = require "sediment"
 local core = require "sediment.core"
-local Share = require "sediment.consumer.share"
+local Share = require "sediment.local.share"
 
 local source = {}
 

@@ -2,7 +2,7 @@
 --
 -- Nothing runs in the background of a command: only `maintain` applies retention and compaction.
 local sediment = require "sediment"
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local core = require "sediment.core"
 local client = require "sediment.command.client"
 
@@ -57,7 +57,7 @@ function stores.configs(given)
     if known == nil then known = has_tier(path) end
     return known
   end
-  return function(values) return require "sediment.cluster_configs".read_locally(values, is_tiered) end
+  return function(values) return require "sediment.base.cluster_configs".read_locally(values, is_tiered) end
 end
 
 -- A partition's folder is taken for a store now and then.

@@ -1,5 +1,5 @@
 -- How the command writes numbers, times, bytes and tables, and reads times.
-local unicode = require "sediment.unicode"
+local unicode = require "sediment.base.unicode"
 
 local text = {}
 

@@ -1,6 +1,6 @@
 -- Reads times by a strftime pattern. The C library's strptime depends on the locale, has no
 -- fractions of a second and accepts days such as 30 February.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local text = require "sediment.command.text"
 
 local time_format = {}

@@ -1,6 +1,6 @@
 -- sediment topics --create, --set, --unset and --partitions: `apply` for one topic.
 local arguments = require "sediment.command.arguments"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local notices = require "sediment.command.notices"

@@ -1,5 +1,5 @@
 -- What the methods of consumers take and say, here and on a Kafka cluster. What is wrong is raised at the caller of the method that asks.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 
 local consumer_options = {}
 

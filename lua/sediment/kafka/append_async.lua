@@ -1,8 +1,8 @@
 -- topic:append_async of a cluster: librdkafka collects the records and sends them; the reports of their delivery are fetched by whoever
 -- asks, on its thread.
 local core = require "sediment.kafka.core"
-local check = require "sediment.check"
-local pending = require "sediment.pending"
+local check = require "sediment.base.check"
+local pending = require "sediment.base.pending"
 
 local async = {}
 

@@ -1,7 +1,7 @@
--- The cluster backend of sediment/consumer.lua, over Kafka's group protocol.
+-- The cluster backend of sediment/consumer/class.lua, over Kafka's group protocol.
 local core = require "sediment.kafka.core"
-local check = require "sediment.check"
-local consumer = require "sediment.consumer"
+local check = require "sediment.base.check"
+local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
 local objects = require "sediment.kafka.objects"
 local Feed = require "sediment.kafka.consumer.feed"

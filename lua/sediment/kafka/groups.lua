@@ -1,6 +1,6 @@
 -- Consumer groups of a cluster, as store:groups and its like tell of them; described in sediment/types.lua.
 local core = require "sediment.kafka.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local objects = require "sediment.kafka.objects"
 
 local groups = {}

@@ -2,7 +2,7 @@
 -- that to the method's caller.
 local core = require "sediment.kafka.core"
 local ours = require "sediment.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 
 local objects = {}
 

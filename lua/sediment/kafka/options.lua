@@ -1,7 +1,7 @@
 -- What sediment.open takes for a cluster: its address and its options.
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local core = require "sediment.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local configs = require "sediment.kafka.configs"
 local kafka_core = require "sediment.kafka.core"
 

@@ -1,6 +1,6 @@
 -- Topics of a cluster: making, describing and changing them; waiting.
 local core = require "sediment.kafka.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local configs = require "sediment.kafka.configs"
 local Feed = require "sediment.kafka.consumer.feed"
 local objects = require "sediment.kafka.objects"

@@ -1,5 +1,5 @@
 -- The methods and argument checks that in-memory and shared tables have in common.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local offsets = require "sediment.table.offsets"
 local write = require "sediment.table.write"

@@ -1,5 +1,5 @@
 -- Reads the state of a topic at a past time: each key's last record up to that timestamp.
-local record_size = require "sediment.record_size"
+local record_size = require "sediment.base.record_size"
 local versions = require "sediment.table.versions"
 
 local history = {}

@@ -9,7 +9,7 @@
 --   2. A key's value may still lie in the snapshot that the table began with (sediment/table/snapshot.lua). Who looks at `values` for more
 --      than one key, or starts over, takes over all of it first.
 local core = require "sediment.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local contents = require "sediment.table.memory.contents"
 local history = require "sediment.table.history"

@@ -1,5 +1,5 @@
 -- The options of store:table, and what is misuse of them.
-local all = require "sediment.check"
+local all = require "sediment.base.check"
 
 local table_options = {}
 

@@ -1,7 +1,7 @@
 -- State tables in a mapped file that all processes share (csrc/table).
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local class = require "sediment.table.class"
-local compiled = require "sediment.compiled"
+local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 local iterator = require "sediment.table.shared.iterator"
 local lazy = require "sediment.lazy"

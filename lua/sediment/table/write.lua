@@ -12,11 +12,11 @@
 -- A write goes to the partition that holds the key, which keeps the key's records in order. It is
 -- also written wherever a record of the key would still win, or would after a tombstone expires.
 -- Those partitions come first, so that an interrupted write does not uncover an older value.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local lazy = require "sediment.lazy"
 local offsets = require "sediment.table.offsets"
-local partitioner = require "sediment.partitioner"
+local partitioner = require "sediment.base.partitioner"
 local versions = require "sediment.table.versions"
 
 local shown_key = lazy.func "sediment.table.shown_key"

@@ -3,7 +3,7 @@
 -- The records come from a source without a group, which reads every partition. The group's commits
 -- only mirror the checkpoint, for monitoring. Methods return nil, message, code on failure.
 local core = require "sediment.core"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local anchors = require "sediment.command.checkpoint.anchors"
 local Budget = require "sediment.command.checkpoint.budget"
 local Expiry = require "sediment.command.expiry"

@@ -1,7 +1,7 @@
 -- Describes the partitions that a checkpointed run reads, and decides whether a saved position in
 -- one is still valid. Failures are raised as error objects.
 local core = require "sediment.core"
-local must = require("sediment.check").or_throw
+local must = require("sediment.base.check").or_throw
 
 local inputs = {}
 

@@ -1,8 +1,8 @@
 -- Where a run's checkpoint is kept: in the store that it reads, or else in a state directory.
 -- Failures are raised as error objects.
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local core = require "sediment.core"
-local must = require("sediment.check").or_throw
+local must = require("sediment.base.check").or_throw
 local inputs = require "sediment.command.checkpoint.inputs"
 local source = require "sediment.command.source"
 local stores = require "sediment.command.stores"

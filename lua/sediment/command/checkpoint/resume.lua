@@ -1,7 +1,7 @@
 -- Decides whether a run resumes from its checkpoint, rebuilds it, or must stop. A checkpoint is the
 -- user's data: it is discarded unasked only if the log can rebuild it. Failures are raised as error
 -- objects.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local inputs = require "sediment.command.checkpoint.inputs"
 
 local resume = {}

@@ -1,5 +1,5 @@
 -- What the clients of a copy's two sides are told, each by a file of its own or both by one (sediment.command.client).
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local client = require "sediment.command.client"
 
 local clients = {}

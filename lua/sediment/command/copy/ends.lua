@@ -12,11 +12,11 @@
 --   may_compact(p)          whether compaction may have removed records; raises
 --   close()
 local sediment = require "sediment"
-local address = require "sediment.address"
+local address = require "sediment.base.address"
 local client = require "sediment.command.client"
-local cluster_configs = require "sediment.cluster_configs"
+local cluster_configs = require "sediment.base.cluster_configs"
 local core = require "sediment.core"
-local must = require("sediment.check").or_throw
+local must = require("sediment.base.check").or_throw
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 

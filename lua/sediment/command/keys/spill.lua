@@ -2,7 +2,7 @@
 -- one bucket at a time. The file holds no values. A bucket is read from newest to oldest: each
 -- chunk has its entries in that order, and points to the previous chunk.
 local call = require "sediment.admin.call"
-local partitioner = require "sediment.partitioner"
+local partitioner = require "sediment.base.partitioner"
 
 local RECORDS_PER_BUCKET, MAX_BUCKETS, CHUNK_BYTES = 8192, 1021, 4096
 

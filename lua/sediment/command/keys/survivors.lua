@@ -1,7 +1,7 @@
 -- Reads the state of a topic with many deleted keys. A state table holds each key until it reaches
 -- the tombstone; this finds the surviving keys in a temporary file first, and then their values.
 local call = require "sediment.admin.call"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local history = require "sediment.table.history"
 local keys = require "sediment.admin.keys"

@@ -1,6 +1,6 @@
 -- Draws the consumer groups of one partition above its segments, each with its name.
 local text = require "sediment.command.text"
-local unicode = require "sediment.unicode"
+local unicode = require "sediment.base.unicode"
 
 local markers = {}
 

@@ -2,7 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local json = require "sediment.command.json"
-local label_error = require("sediment.metrics").label_error
+local label_error = require("sediment.admin.metrics").label_error
 local stores = require "sediment.command.stores"
 
 local metrics = { summary = "Print metrics in Prometheus text format." }

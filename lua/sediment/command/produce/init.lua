@@ -1,7 +1,7 @@
 -- sediment produce
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"

@@ -1,6 +1,6 @@
 -- Splits a stream of JSON into objects and their members. Values keep their source text, which a
 -- decoder such as cjson would not do: it rounds 64-bit ids and reorders members.
-local unicode = require "sediment.unicode"
+local unicode = require "sediment.base.unicode"
 
 local scanner = {}
 

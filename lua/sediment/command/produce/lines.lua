@@ -2,7 +2,7 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local fields = require "sediment.command.produce.fields"
-local unicode = require "sediment.unicode"
+local unicode = require "sediment.base.unicode"
 
 -- How the output of `kcat -J` and `cat --json` starts.
 local DUMP = '^{"topic":"[^"]*","partition":%d+,"offset":%d+,'

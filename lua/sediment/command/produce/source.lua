@@ -1,7 +1,7 @@
 -- The input of `produce` as a stream of UTF-8, from a file or from a pipe that may pause.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local unicode = require "sediment.unicode"
+local unicode = require "sediment.base.unicode"
 
 ---@class sediment.input
 ---@field file file*

@@ -1,6 +1,6 @@
 -- sediment restore
 local arguments = require "sediment.command.arguments"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local sediment = require "sediment"

@@ -1,6 +1,6 @@
 -- Measures what `sediment maintain` moves to the remote tier.
 local call = require "sediment.admin.call"
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local text = require "sediment.command.text"
 local tiering = require "sediment.admin.tiering"
 

@@ -8,7 +8,7 @@ local collector = require "sediment.consumer.collector"
 local new_list = require("sediment.core").new_list
 local Places = require "sediment.kafka.consumer.places"
 local record_tables = require "sediment.consumer.record_tables"
-local record_size = require "sediment.record_size"
+local record_size = require "sediment.base.record_size"
 
 local Feed = setmetatable({}, Places)
 Feed.__index = Feed

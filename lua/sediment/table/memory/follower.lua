@@ -6,7 +6,7 @@
 local contents = require "sediment.table.memory.contents"
 local core = require "sediment.core"
 local origins = require "sediment.table.origins"
-local record_size = require "sediment.record_size"
+local record_size = require "sediment.base.record_size"
 local sync = require "sediment.table.sync"
 local table_snapshot = require "sediment.table.snapshot"
 local turn = require "sediment.table.memory.turn"

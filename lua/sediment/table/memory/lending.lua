@@ -4,7 +4,7 @@
 -- back. A write therefore marks the key as `lent`, and applying a record clears the mark. If it is
 -- still there at the next read, the value is decoded again from `texts`. Only a value that a
 -- snapshot has saved decoded has no text there, and is read from the log.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 

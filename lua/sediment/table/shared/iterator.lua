@@ -3,7 +3,7 @@
 -- Keys have the same order in all files of a topic (csrc/table/hash_table.h), so the iteration
 -- continues in whichever is current. It lists a few keys at a time, and looks each one up when its
 -- turn comes.
-local check = require "sediment.check"
+local check = require "sediment.base.check"
 
 local REPAIRS = 10
 

@@ -2,7 +2,7 @@
 -- true, false if the overlay is unusable, or a failure.
 local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
-local record_size = require "sediment.record_size"
+local record_size = require "sediment.base.record_size"
 local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.sync"
 local versions = require "sediment.table.versions"

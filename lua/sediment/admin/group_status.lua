@@ -1,0 +1,100 @@
+-- Members, commits and subscriptions of consumer groups, for monitoring. It takes no group lock and
+-- creates no file, so read access is enough and a frozen member cannot block it.
+local core = require "sediment.core"
+local group = require "sediment.local.group"
+local groups = require "sediment.local.groups"
+
+local group_status = {}
+
+---@class sediment.group_status
+---@field members integer
+---@field offsets table<string, table<integer, { offset: integer }>> by topic and partition
+---@field subscribed? table<string, true> the topics of the live members
+
+---@param store sediment.store
+---@return boolean
+local function is_local(store) return getmetatable(store).__name == "sediment.store" end
+
+---@param store sediment.store
+---@return table<string, sediment.group_status>? groups, string? message, string? code
+local function of_local_store(store)
+  local found, message, code = groups.look(store)
+  if not found then return nil, message, code end
+  local texts
+  texts, message, code = core.roster_scan(store)
+  if not texts then return nil, message, code end
+  local all = {}
+  for name, g in pairs(found) do
+    if next(g.topics) then all[name] = { members = 0, offsets = g.topics, subscribed = {} } end
+  end
+  for _, text in ipairs(texts) do
+    local name, members = group.parse(text)
+    for _, member in ipairs(members) do
+      local alive
+      alive, message, code = core.roster_probe(store, name, member.slot, member.slot)
+      if not alive then return nil, message, code end
+      if alive > 0 then
+        local status = all[name] or { members = 0, offsets = {}, subscribed = {} }
+        all[name], status.members = status, status.members + 1
+        for _, topic in ipairs(member.topics) do status.subscribed[topic] = true end
+      end
+    end
+  end
+  return all
+end
+
+--- Every group that has a commit or a live member, by name.
+---@param store sediment.store
+---@return table<string, sediment.group_status>? groups, string? message, string? code
+function group_status.all(store)
+  if is_local(store) then return of_local_store(store) end
+  local names, message, code = store:groups()
+  if not names then return nil, message, code end
+  local all = {}
+  for _, name in ipairs(names) do
+    all[name], message, code = store:group(name)
+    if not all[name] and code ~= "not_found" then return nil, message, code end
+  end
+  return all
+end
+
+---@param store sediment.store
+---@param name string
+---@return sediment.group_status? status, string? message, string? code
+function group_status.of(store, name)
+  if not is_local(store) then return store:group(name) end
+  local all, message, code = of_local_store(store)
+  if not all then return nil, message, code end
+  local status = all[name] or { members = 0, offsets = {} }
+  if status.members == 0 then
+    -- Members hold their slots even if the membership file is corrupt.
+    status.members, message, code = core.roster_probe(store, name, 0, group.MOST - 1)
+    if not status.members then return nil, message, code end
+  end
+  if status.members == 0 and not all[name] then return groups.not_found(name) end
+  return status
+end
+
+--- The topics whose partitions all count towards a group's lag, sorted.
+---@param status sediment.group_status
+---@return string[]
+function group_status.topics(status)
+  local names = {}
+  for name in pairs(status.offsets) do names[#names + 1] = name end
+  for name in pairs(status.subscribed or {}) do
+    if not status.offsets[name] then names[#names + 1] = name end
+  end
+  table.sort(names)
+  return names
+end
+
+--- Without a commit, lag counts from the log start, as in consumer:lag().
+---@param commit? { offset: integer }
+---@param log_start integer
+---@param log_end integer
+---@return integer
+function group_status.lag(commit, log_start, log_end)
+  return math.max(0, log_end - math.max(commit and commit.offset or 0, log_start))
+end
+
+return group_status

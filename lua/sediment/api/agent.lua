@@ -1,0 +1,237 @@
+-- What an agent does (csrc/lua_kafka/agent.c): it has a store on a cluster in a Lua state and a thread of its own, and does with that what
+-- it is asked to by a program that must not wait. lua/resty/sediment/cluster/ is the other side. This file is loaded by the agent alone.
+local sediment = require "sediment"
+local core = require "sediment.kafka.core"
+local cluster_log = require("sediment.kafka.table").log
+local record_size = require "sediment.base.record_size"
+
+local BATCH, BATCH_BYTES, FIELDS = 512, 1024 * 1024, 5
+
+local path, options                       -- of the store
+local store
+local topics = {}                         -- name -> topic
+local objects = {}                        -- number -> what the program has one of its own for
+local given_by = setmetatable({}, { __mode = "k" })    -- consumer -> what its last poll gave
+
+-- ------------------------------------------------------------------------------------------------------------------------------ finding
+
+-- It is opened when it is first needed, and after a failure tried again.
+local function the_store()
+  if store then return store end
+  local message, code
+  store, message, code = sediment.open(path, options)
+  return store, message, code
+end
+
+local function topic_of(name)
+  if topics[name] then return topics[name] end
+  local found, message, code = the_store()
+  if found then found, message, code = store:topic(name) end
+  topics[name] = found
+  return found, message, code
+end
+
+-- What was opened for the program, under the number that it has chosen.
+local function keep(number, object, message, code)
+  if not object then return nil, message, code end
+  objects[number] = object
+  return true
+end
+
+-- ------------------------------------------------------------------------------------------------------------------------------ reading
+
+-- What an iterator raises, as results.
+local function failure(raised)
+  local found, message, code = pcall(function() return raised.message, raised.code end)
+  if type(raised) == "string" or not (found and code) then error(raised, 0) end
+  return nil, message, code
+end
+
+local function calmly(iterator)
+  local function results(ok, first, ...)
+    if ok then return first, ... end
+    return failure(first)
+  end
+  return function() return results(pcall(iterator)) end
+end
+
+-- Both kinds of readers: what gives the next record, or nil, or nil, message, code.
+local function reader_of(iterator) return { next = calmly(iterator) } end
+
+local function log_reader_of(reader)
+  return { next = function() return reader:next() end, position = function() return reader:position() end }
+end
+
+-- A batch of records, FIELDS values each, with false for what is not there; whether the end was met, and why if that is a failure.
+local function read(reader)
+  local list, n, bytes = {}, 0, 0
+  while n < BATCH * FIELDS and bytes < BATCH_BYTES do
+    local offset, key, value, timestamp, headers = reader.next()
+    if offset == nil then return list, true, key, value end
+    list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = offset, key or false, value or false, timestamp, headers or false
+    n, bytes = n + FIELDS, bytes + record_size(key, value, headers)
+  end
+  return list, false
+end
+
+-- -------------------------------------------------------------------------------------------------------------------------------- tasks
+
+local tasks = {}
+
+function tasks.begin(its_path, its_options)
+  path, options = its_path, its_options
+  return true
+end
+
+function tasks.open()
+  local opened, message, code = the_store()
+  return opened and true, message, code
+end
+
+function tasks.store(method, ...)
+  local opened, message, code = the_store()
+  if not opened then return nil, message, code end
+  return opened[method](opened, ...)
+end
+
+--- How many partitions it has.
+function tasks.open_topic(name, config)
+  local opened, message, code = the_store()
+  local topic
+  if opened then topic, message, code = opened:topic(name, config) end
+  if not topic then return nil, message, code end
+  topics[name] = topic
+  return topic:partitions()
+end
+
+function tasks.topic(name, method, ...)
+  local topic, message, code = topic_of(name)
+  if not topic then return nil, message, code end
+  return topic[method](topic, ...)
+end
+
+--- As tasks.topic, with the partitioner of the program's handle.
+function tasks.handle(name, partitioner, method, ...)
+  local topic, message, code = topic_of(name)
+  if not topic then return nil, message, code end
+  core.partitioner(topic, partitioner or "murmur2")
+  return topic[method](topic, ...)
+end
+
+--- Returns the partitioner after the change.
+function tasks.alter(name, partitioner, ...)
+  local done, message, code = tasks.handle(name, partitioner, "alter", ...)
+  return done and core.partitioner(topics[name]), message, code
+end
+
+function tasks.bounds(name, p)
+  local topic, message, code = topic_of(name)
+  if not topic then return nil, message, code end
+  return core.bounds(topic, p)
+end
+
+function tasks.cluster_id()
+  local opened, message, code = the_store()
+  if not opened then return nil, message, code end
+  return core.cluster_id(opened)
+end
+
+function tasks.size_limit(name)
+  local topic = topic_of(name)
+  return topic and core.size_limit(topic)
+end
+
+--- The log end offset of a partition; without `p`, the sum over all partitions.
+function tasks.log_end(name, p)
+  if p then return tasks.topic(name, "latest", p) end
+  local count, message, code = tasks.topic(name, "partitions")
+  if not count then return nil, message, code end
+  local sum = 0
+  for each = 0, count - 1 do
+    local log_end, why, its_code = tasks.topic(name, "latest", each)
+    if not log_end then return nil, why, its_code end
+    sum = sum + log_end
+  end
+  return sum
+end
+
+function tasks.consumer(number, its_options)
+  local opened, message, code = the_store()
+  if not opened then return nil, message, code end
+  return keep(number, opened:consumer(its_options))
+end
+
+function tasks.records(number, name, its_options)
+  local topic, message, code = topic_of(name)
+  if not topic then return nil, message, code end
+  local iterator
+  iterator, message, code = calmly(function() return topic:records(its_options) end)()
+  return keep(number, iterator and reader_of(iterator), message, code)
+end
+
+--- For a state table.
+function tasks.log_reader(number, name, p, from, latest)
+  local topic, message, code = topic_of(name)
+  local reader
+  if topic then reader, message, code = cluster_log.reader(topic, p, from, latest) end
+  return keep(number, reader and log_reader_of(reader), message, code)
+end
+
+function tasks.read(number) return read(objects[number]) end
+function tasks.position(number) return objects[number].position() end
+
+-- The first record of each partition in a list.
+local function firsts_of(list)
+  local firsts, seen = {}, {}
+  for _, record in ipairs(list) do
+    local place = record.topic .. " " .. record.partition
+    if not seen[place] then firsts[#firsts + 1] = { topic = record.topic, partition = record.partition, offset = record.offset } end
+    seen[place] = true
+  end
+  return firsts
+end
+
+-- Partitions that are not the consumer's any more are given by the group to who has them now.
+local NOT_OURS = { fenced = true, unknown_topic = true, unknown_partition = true }
+
+local function go_back(consumer, to)
+  local position, message, code = consumer:position(to.topic, to.partition)
+  if position and position <= to.offset then return true end
+  local done
+  if position or code == "offset_out_of_range" then done, message, code = consumer:seek(to.topic, to.partition, to.offset) end
+  return done or NOT_OURS[code], message, code
+end
+
+-- What its last poll gave is taken back if nobody has had it. What cannot be now stays owed.
+local function take_back(consumer, had)
+  local given = given_by[consumer]
+  if not given then return true end
+  given.is_lost = given.is_lost or given.call > had
+  while given.is_lost and given.firsts[1] do
+    local done, message, code = go_back(consumer, given.firsts[1])
+    if not done then return nil, "cannot rewind to redeliver the records of an abandoned poll: " .. message, code end
+    table.remove(given.firsts, 1)
+  end
+  given_by[consumer] = nil
+  return true
+end
+
+--- A method of a consumer. `call`: the number of this one; `had`: of the last one whose answer the program has had.
+function tasks.call(number, call, had, method, ...)
+  local consumer = objects[number]
+  local done, message, code = take_back(consumer, had)
+  if not done and method ~= "close" then return nil, message, code end
+  local first
+  local receiver = method == "await_rebalance" and consumer.backend or consumer
+  first, message, code = receiver[method](receiver, ...)
+  if method == "poll" and first then given_by[consumer] = { call = call, firsts = firsts_of(first), is_lost = false } end
+  return first, message, code
+end
+
+--- What a reader holds of librdkafka goes at once.
+function tasks.drop(number)
+  objects[number] = nil
+  collectgarbage()
+end
+
+return function(task, ...) return tasks[task](...) end

@@ -1,0 +1,67 @@
+-- Extends `records` and `roll` with the partition "all".
+local check = require "sediment.base.check"
+
+local all_partitions = {}
+
+local function results(...) return ... end
+
+---@param records function the method for one partition
+---@param topic sediment.topic
+---@param options table
+local function chain(records, topic, options)
+  if options.follow then
+    check.refuse("records", 1, 'follow needs one partition; to follow all, use store:consumer', 0)
+  end
+  local count, range = check.or_throw(topic:partitions()), {}
+  for name, value in pairs(options) do range[name] = value end
+  range.partition = 0
+  local read, state, _, reader = records(topic, range)
+  local function iterate()
+    while true do
+      if not read then read, state, _, reader = records(topic, range) end
+      if not read then return false end -- See resty/sediment/remote.lua.
+      local offset, key, value, timestamp, headers = read(state)
+      if offset then return offset, key, value, timestamp, headers, range.partition end
+      if offset == false or range.partition + 1 == count then return offset end
+      range.partition, read = range.partition + 1, nil
+    end
+  end
+  return iterate, nil, nil, reader and setmetatable({}, { __close = function() reader:close() end })
+end
+
+---@param records function
+---@return function
+function all_partitions.records(records)
+  return function(topic, options)
+    if type(options) == "table" and rawget(options, "partition") == "all" then
+      return results(check.relay_to(3, "records", pcall(chain, records, topic, options)))
+    end
+    return results(check.relay_to(3, "records", pcall(records, topic, options)))
+  end
+end
+
+---@param roll function
+---@param topic sediment.topic
+local function roll_all(roll, topic)
+  local count, message, code = topic:partitions()
+  if not count then return nil, message, code end
+  local bases = {}
+  for p = 0, count - 1 do
+    bases[p], message, code = roll(topic, p)
+    if not bases[p] then return nil, message, code end
+  end
+  return bases
+end
+
+---@param roll function
+---@return function
+function all_partitions.roll(roll)
+  return function(topic, partition)
+    if partition == "all" then
+      return results(check.relay_to(3, "roll", pcall(roll_all, roll, topic)))
+    end
+    return results(check.relay_to(3, "roll", pcall(roll, topic, partition)))
+  end
+end
+
+return all_partitions

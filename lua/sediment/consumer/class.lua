@@ -1,0 +1,220 @@
+-- The consumer class of local stores and Kafka clusters; sediment/types.lua documents its methods.
+-- The backends are sediment/local/backend.lua and sediment/kafka/consumer.lua.
+local check = require "sediment.base.check"
+local consumer_options = require "sediment.consumer.options"
+local iterator = require "sediment.consumer.iterator"
+
+--- An assigned partition. Backends add their own fields.
+---@class sediment.consumer.place
+---@field topic string
+---@field partition integer
+---@field position? integer the next offset to deliver, once known
+
+--- A method that fails returns nil, message, code.
+---@class sediment.consumer.backend
+---@field group? string
+---@field life { closed: boolean } the state of the store
+---@field call fun(self, method: string, wait_ms: number, f: function, ...): ... runs f(self, ...)
+---@field refresh fun(self): ... applies changes of the assignment
+---@field assigned fun(self): sediment.consumer.place[]
+---@field place fun(self, topic: string, p: integer): ...
+---@field topic fun(self, name: string): ...
+---@field bounds fun(self, place: sediment.consumer.place): ... the log start and end offsets
+---@field poll fun(self, max: integer, timeout_ms: number): ...
+---@field read_ahead fun(self, max: integer, timeout_ms: number): ... see consumer/iterator.lua
+---@field await_rebalance? fun(self): ... whether an empty poll may be due to a rebalance
+---@field read_into fun(self, buffer: userdata) polls then return spans; see command/source.lua
+---@field position fun(self, place: sediment.consumer.place): ...
+---@field seek fun(self, place: sediment.consumer.place, offset: integer): ...
+---@field pause fun(self, place: sediment.consumer.place, paused: boolean): ...
+---@field moved fun(self): table[] the positions that changed since their last commit
+---@field commit fun(self, list: table[]?, sync: boolean?): ... `list` defaults to moved()
+---@field committed fun(self, topic: string, p: integer): ... the offset and its metadata
+---@field metadata_limit fun(self): integer
+---@field close fun(self): ...
+
+---@class sediment.consumer.object
+---@field backend sediment.consumer.backend
+---@field closed boolean
+local Consumer = { __name = "sediment.consumer" }
+Consumer.__index = Consumer
+
+local MAX_RECORDS = 500 -- Kafka's max.poll.records
+local POLL = { max = "count", timeout_ms = "count" }
+local COMMIT = { sync = "boolean" }
+
+--- Raises at the method's caller unless `self` is an open consumer.
+---@param self any
+---@param method string
+---@param level? integer
+---@return sediment.consumer.backend
+local function backend_of(self, method, level)
+  level = level or 3
+  check.receiver(self, Consumer, method, level)
+  local backend = self.backend
+  if self.closed then error("use after close: the consumer is closed", level) end
+  if backend.life.closed then error("use after close: the store is closed", level) end
+  return backend
+end
+
+---@param options? { max?: integer, timeout_ms?: integer }
+function Consumer:poll(options)
+  local backend = backend_of(self, "poll")
+  local given = check.options("poll", 1, options, POLL)
+  local timeout_ms = given.timeout_ms or 0
+  return backend:call("poll", timeout_ms, backend.poll, given.max or MAX_RECORDS, timeout_ms)
+end
+
+---@param options? { follow?: boolean, timeout_ms?: integer, commit_every?: integer }
+function Consumer:records(options)
+  local backend = backend_of(self, "records")
+  local every, timeout_ms = consumer_options.iteration(options, backend.group)
+  return iterator(every, timeout_ms, {
+    life = backend.life,
+    follows = options and options.follow,
+    check_open = function() backend_of(self, "records", 4) end,
+    read = function(wait_ms, max) return backend:read_ahead(max, wait_ms) end,
+    commit = function() return backend:commit(backend:moved()) end,
+    refresh = function() return backend:refresh() end,
+    await_rebalance = backend.await_rebalance and function() return backend:await_rebalance() end,
+  })
+end
+
+---@param what? table a record, or offsets by topic and partition
+---@param options? { sync?: boolean }
+function Consumer:commit(what, options)
+  local backend = backend_of(self, "commit")
+  if not backend.group then
+    error("commit: this consumer has no group; give group= to store:consumer", 2)
+  end
+  local sync = check.options("commit", 2, options, COMMIT).sync
+  local list = what ~= nil and consumer_options.places(what, backend:metadata_limit()) or nil
+  return backend:call("commit", 0, backend.commit, list, sync)
+end
+
+---@param topic string
+---@param p? integer|string
+function Consumer:committed(topic, p)
+  local backend = backend_of(self, "committed")
+  p = consumer_options.partition("committed", topic, p)
+  if not backend.group then return nil end
+  return backend:call("committed", 0, backend.committed, topic, p)
+end
+
+--- Calls f(backend, place, ...) if the partition is still assigned to this consumer.
+---@param backend sediment.consumer.backend
+---@param topic string
+---@param p integer
+---@param f function
+local function with_place(backend, topic, p, f, ...)
+  local done, message, code = backend:refresh()
+  if not done then return nil, message, code end
+  local place
+  place, message, code = backend:place(topic, p)
+  if not place then return nil, message, code end
+  return f(backend, place, ...)
+end
+
+---@param topic string
+---@param p? integer|string
+function Consumer:position(topic, p)
+  local backend = backend_of(self, "position")
+  p = consumer_options.partition("position", topic, p)
+  return backend:call("position", 0, with_place, topic, p, backend.position)
+end
+
+---@param backend sediment.consumer.backend
+---@param place sediment.consumer.place
+---@param to integer|string|{ time: integer }
+local function seek(backend, place, to)
+  if type(to) == "number" then return backend:seek(place, to) end
+  local start, log_end, code = backend:bounds(place)
+  if not start then return nil, log_end, code end
+  if type(to) == "string" then return backend:seek(place, to == "earliest" and start or log_end) end
+  local topic, offset, message
+  topic, message, code = backend:topic(place.topic)
+  if topic then offset, message, code = topic:offset_for_time(to.time, place.partition) end
+  if not offset and message then return nil, message, code end
+  return backend:seek(place, offset or log_end)
+end
+
+---@param topic string
+---@param p? integer|string
+---@param to integer|string|{ time: integer|string }
+function Consumer:seek(topic, p, to)
+  local backend = backend_of(self, "seek")
+  p = consumer_options.partition("seek", topic, p)
+  return backend:call("seek", 0, with_place, topic, p, seek, consumer_options.target(to))
+end
+
+---@param topic string
+---@param p? integer|string
+function Consumer:pause(topic, p)
+  local backend = backend_of(self, "pause")
+  p = consumer_options.partition("pause", topic, p)
+  return backend:call("pause", 0, with_place, topic, p, backend.pause, true)
+end
+
+---@param topic string
+---@param p? integer|string
+function Consumer:resume(topic, p)
+  local backend = backend_of(self, "resume")
+  p = consumer_options.partition("resume", topic, p)
+  return backend:call("resume", 0, with_place, topic, p, backend.pause, false)
+end
+
+---@param backend sediment.consumer.backend
+local function assignment(backend)
+  local done, message, code = backend:refresh()
+  if not done then return nil, message, code end
+  return consumer_options.assignment(backend:assigned())
+end
+
+function Consumer:assignment()
+  return backend_of(self, "assignment"):call("assignment", 0, assignment)
+end
+
+---@param backend sediment.consumer.backend
+---@param place sediment.consumer.place
+local function partition_lag(backend, place)
+  local start, log_end, code = backend:bounds(place)
+  if not start then return nil, log_end, code end
+  local from = place.position
+  if not from and backend.group then
+    local message
+    from, message, code = backend:committed(place.topic, place.partition)
+    if not from and message then return nil, message, code end
+  end
+  return math.max(0, log_end - math.max(from or start, start))
+end
+
+---@param backend sediment.consumer.backend
+local function lag(backend)
+  local done, message, code = backend:refresh()
+  if not done then return nil, message, code end
+  return consumer_options.lag(backend:assigned(), function(place)
+    return partition_lag(backend, place)
+  end)
+end
+
+function Consumer:lag() return backend_of(self, "lag"):call("lag", 0, lag) end
+
+function Consumer:close()
+  check.receiver(self, Consumer, "close", 2)
+  if self.closed then return true end
+  self.closed = true
+  return self.backend:close()
+end
+
+Consumer.__close = Consumer.close
+
+function Consumer:__tostring()
+  local state = self.closed and "closed" or self.backend.group or "no group"
+  return ("sediment.consumer (%s)"):format(state)
+end
+
+---@param backend sediment.consumer.backend
+---@return sediment.consumer.object
+local function new(backend) return setmetatable({ backend = backend, closed = false }, Consumer) end
+
+return { new = new }

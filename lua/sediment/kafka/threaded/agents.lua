@@ -1,0 +1,204 @@
+-- The agents of a store on a cluster, and waiting for them. An agent is a thread that has a store of its own (sediment/api/agent.lua);
+-- what waits for the cluster is asked of one. Where the phase can yield, other requests run meanwhile; where it may block, it blocks.
+--
+-- A question's time counts from when it is asked. An agent does not begin one that comes to its turn too late, or that nobody waits for any
+-- more, as when the request was cut off; and who asks does not wait for much longer than that, whatever his agent is doing.
+--
+-- Questions that are short go to whichever agent has least to do; there are as many as have been needed at the same time, up to a limit. A
+-- consumer waits for long, so each group has an agent of its own, and each consumer without a group.
+local check = require "sediment.base.check"
+local core = require "sediment.kafka.core"
+local phase = require "resty.sediment.phase"
+local poller = require "sediment.scheduler.poller"
+
+local Agents = {}
+Agents.__index = Agents
+
+local MOST = 4                            -- for what is short
+local SLICE_MS = 200
+local SLACK_MS = 300                      -- an agent that is at it answers in time, but for what librdkafka does in one piece
+local LATE = "timed out; the request may have been applied, or may be applied later"
+
+-- `timeout_ms`: of a question that has no time of its own.
+local function new(path, options, timeout_ms)
+  return setmetatable({
+    path = path, options = options, timeout_ms = timeout_ms,
+    common = {}, own = {},                -- agents for what is short; name -> { agent =, users = }
+    answers = poller.for_events(function() return true end),
+    last_number = 0,                      -- of what agents keep for us
+  }, Agents)
+end
+
+-- ------------------------------------------------------------------------------------------------------------------------------- asking
+
+local function start(self)
+  local agent, message, code = core.agent(package.path, package.cpath)
+  local begun
+  if agent then begun, message, code = core.ask(agent, nil, "begin", self.path, self.options) end
+  return begun and agent, message, code
+end
+
+-- One that has nothing to do; else one more, while there may be; else the one with least.
+local function least_busy(self)
+  local best, least = nil, math.huge
+  for _, agent in ipairs(self.common) do
+    local load = core.load(agent)
+    if load < least then best, least = agent, load end
+  end
+  if best and (least == 0 or #self.common >= MOST) then return best end
+  local agent, message, code = start(self)
+  if agent then self.common[#self.common + 1] = agent end
+  return agent or best, message, code
+end
+
+local function results(ok, ...)
+  if ok then return ... end
+  error(..., 0)
+end
+
+local Question = {}
+Question.__index = Question
+
+-- nil, message, code: it could not be asked.
+local function question(self, agent, ms, ...)
+  local ticket, message, code = core.ask(agent, ms, ...)
+  if not ticket then return nil, message, code end
+  return setmetatable({ agents = self, ticket = ticket, until_ms = core.monotonic_ms() + ms + SLACK_MS }, Question)
+end
+
+function Question:is_answered() return core.answered(self.ticket) end
+
+--- Waits until there is an answer, or its time is over; more than one may, and one of them take it. `ms`: another time, from now on.
+function Question:wait(ms)
+  local until_ms = ms and core.monotonic_ms() + ms or self.until_ms
+  while not self:is_answered() do
+    local left = until_ms - core.monotonic_ms()
+    if left <= 0 then return end
+    if phase.can_yield() then self.agents.answers:wait(function() return self:is_answered() end, left / 1000)
+    else core.answered(self.ticket, math.min(left, SLICE_MS)) end
+  end
+end
+
+--- Takes it: the task's results, or what it raised, as a text without a place; nil, message, code: there is none yet.
+function Question:take()
+  if not self:is_answered() then return nil, LATE, "timeout" end
+  return results(core.answer(self.ticket))
+end
+
+local function ask_of(self, agent, ms, ...)
+  local asked, message, code = question(self, agent, ms, ...)
+  if not asked then return nil, message, code end
+  asked:wait()
+  return asked:take()
+end
+
+--- Asks any agent, and waits so long at most.
+function Agents:ask_within(ms, task, ...)
+  local agent, message, code = least_busy(self)
+  if not agent then return nil, message, code end
+  return ask_of(self, agent, ms, task, ...)
+end
+
+--- The same within the store's time.
+function Agents:ask(task, ...) return self:ask_within(self.timeout_ms, task, ...) end
+
+--- Sends a request to any agent and returns it without waiting; or nil, message, code.
+function Agents:begin(task, ...)
+  local agent, message, code = least_busy(self)
+  if not agent then return nil, message, code end
+  return question(self, agent, self.timeout_ms, task, ...)
+end
+
+-- What one call of the program asks, one thing after the other: all of it within the store's time.
+local Errand = {}
+Errand.__index = Errand
+
+function Agents:errand() return setmetatable({ agents = self, until_ms = core.monotonic_ms() + self.timeout_ms }, Errand) end
+
+function Errand:left_ms() return math.max(0, self.until_ms - core.monotonic_ms()) end
+
+function Errand:ask(task, ...) return self.agents:ask_within(self:left_ms(), task, ...) end
+
+-- ---------------------------------------------------------------------------------------------------------------------- what is kept there
+
+-- f() is called when what it returns is collected.
+local function on_collection(f)
+  local new_guard = rawget(_G, "newproxy")
+  if not new_guard then return setmetatable({}, { __gc = f }) end
+  local guard = new_guard(true)
+  getmetatable(guard).__gc = f
+  return guard
+end
+
+-- An agent of that name, made when it is missing, and how many things it keeps.
+local function own_agent(self, name)
+  if self.own[name] then return self.own[name] end
+  local agent, message, code = start(self)
+  if not agent then return nil, message, code end
+  self.own[name] = { agent = agent, users = 0 }
+  return self.own[name]
+end
+
+-- Something that an agent keeps for us, until it is dropped. An agent of its own that keeps nothing any more ends.
+local Kept = {}
+Kept.__index = Kept
+
+local function drop(self, place)
+  if place.dropped then return end
+  place.dropped = true
+  pcall(core.ask, place.agent, nil, "drop", place.number)
+  if not place.own then return end
+  place.own.users = place.own.users - 1
+  if place.own.users > 0 then return end
+  if self.own[place.name] == place.own then self.own[place.name] = nil end
+  core.stop(place.agent, 0)
+end
+
+local function new_place(self, name)
+  local own, agent, message, code
+  if name then own, message, code = own_agent(self, name)
+  else agent, message, code = least_busy(self) end
+  if not (own or agent) then return nil, message, code end
+  if own then own.users = own.users + 1 end
+  self.last_number = self.last_number + 1
+  return { agent = agent or own.agent, own = own, name = name, number = self.last_number, dropped = false }
+end
+
+--- Has an agent open something by `task(number, ...)`, within so long, and keep it. `name`: of an agent of its own; nil: any.
+function Agents:keep(ms, name, task, ...)
+  local place, message, code = new_place(self, name)
+  if not place then return nil, message, code end
+  local guard = on_collection(function() drop(self, place) end)
+  local ok, opened
+  ok, opened, message, code = pcall(ask_of, self, place.agent, ms, task, place.number, ...)
+  if ok and opened then return setmetatable({ agents = self, place = place, guard = guard }, Kept) end
+  drop(self, place)
+  if not ok then error(opened, 0) end
+  return nil, message, code
+end
+
+--- A question to it, for who waits himself; or nil, message, code.
+function Kept:begin(ms, task, ...) return question(self.agents, self.place.agent, ms, task, self.place.number, ...) end
+
+--- Asks for something to be done with it.
+function Kept:ask(task, ...) return ask_of(self.agents, self.place.agent, self.agents.timeout_ms, task, self.place.number, ...) end
+
+function Kept:drop() drop(self.agents, self.place) end
+
+--- Stops all of them; each has a moment for what it does.
+function Agents:stop(ms)
+  for _, agent in ipairs(self.common) do core.stop(agent, ms) end
+  for _, own in pairs(self.own) do core.stop(own.agent, ms) end
+  self.common, self.own = {}, {}
+end
+
+--- The results of a pcall of what asks an agent, or what it raised, at the caller of the method that this ends.
+local function relay(call, ok, ...)
+  if ok then return ... end
+  local raised = ...
+  local kind = type(raised) == "string" and raised:match "^a %w+, where only nil.*"
+  if kind then raised = ("bad argument to '%s' (%s)"):format(call, kind) end
+  check.raise_to(2, call, 1, raised)
+end
+
+return { new = new, relay = relay, LATE = LATE }

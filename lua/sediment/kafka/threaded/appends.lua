@@ -1,0 +1,84 @@
+-- Appends of a worker to a cluster. They go out by append_async, which never waits; who waits for the result lets other requests run. One
+-- timer of the worker fetches the reports for all that wait; who waits fetches them himself now and then, for it may not run.
+local append_async = require "sediment.kafka.append_async"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local pending = require "sediment.base.pending"
+local phase = require "resty.sediment.phase"
+local poller = require "sediment.scheduler.poller"
+
+local appends = {}
+
+local STEP = 0.001                        -- seconds
+local SETTLE_MS = 1000                    -- how long a topic that the producer does not know is asked for
+
+appends.LATE = "append: timed out; the record may be in the log, or may reach it later"
+
+--- Readies a store whose producer is its `writer`: waiting for its reports yields, where that is possible.
+function appends.begin(store)
+  local reports = append_async.reports(store.writer)
+  local pull = reports.pull
+  function reports:pull(ms, hurry)
+    if ms > 0 and phase.can_yield() then
+      ngx.sleep(STEP)
+      ms = 0
+    end
+    return pull(self, phase.can_block() and ms or 0, hurry)
+  end
+  reports.to_wait = phase.to_wait
+  store.delivered = poller.for_events(function() return pull(reports, 0) end)
+end
+
+-- librdkafka gives a record up within the store's time; a request that is on its way may keep it for longer.
+local function wait_for(store, p, until_ms)
+  local reports = append_async.reports(store.writer)
+  local function left() return math.max(0, until_ms - core.monotonic_ms()) end
+  if phase.can_yield() then
+    reports:pull(0)
+    while not p.is_done and left() > 0 do
+      store.delivered:wait(function() return p.is_done end, left() / 1000)
+      if not p.is_done then reports:pull(0) end
+    end
+  else p:wait(left()) end
+  if p.is_done then return pending.result_of(p) end
+  return nil, appends.LATE, "timeout"
+end
+
+-- Where too much is under way, there is room again in a moment. A topic that was made, or grew, is not known to the producer yet; it asks.
+local function is_early(code, since)
+  if code == "busy" then return true end
+  return (code == "unknown_topic" or code == "unknown_partition") and core.monotonic_ms() - since < SETTLE_MS
+end
+
+local function no_room(message) return nil, message .. "; the record is not in the log", "timeout" end
+
+local function pause(store)
+  if phase.can_yield() then ngx.sleep(10 * STEP)
+  else append_async.deliver(store.writer, 10) end
+end
+
+--- append: what it answers, when all replicas in sync have the record; by `until_ms` at the latest.
+function appends.append(store, topic, key, value, options, until_ms)
+  if type(options) == "table" and options.on_done ~= nil then check.refuse("append", 3, "unknown option 'on_done'", 1) end
+  local since = core.monotonic_ms()
+  while true do
+    local p, message, code = append_async.append(topic, key, value, options, true)
+    if p then
+      local offset
+      offset, message, code = wait_for(store, p, until_ms)
+      if offset then return offset, message end
+    end
+    -- Sending a record again that may be in the log could duplicate it.
+    if not is_early(code, since) or message:find("may be in the log", 1, true) then return nil, message, code end
+    if core.monotonic_ms() >= until_ms then
+      if code == "busy" then return no_room(message) end
+      return nil, message, code
+    end
+    pause(store)
+  end
+end
+
+--- What was begun is delivered, and told, or nil, message, code.
+function appends.flush(store, ms) return pending.flush(append_async.reports(store.writer), ms) end
+
+return appends

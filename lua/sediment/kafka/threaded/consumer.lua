@@ -1,0 +1,151 @@
+-- Consumers of a cluster in nginx. The consumer itself is an agent's; each group that this worker has a member of has an agent of its own,
+-- so that a poll that waits holds up nobody else's.
+local check = require "sediment.base.check"
+local consumer_options = require "sediment.consumer.options"
+local iterator = require "sediment.consumer.iterator"
+local Feed = require "sediment.kafka.consumer.feed"
+local phase = require "resty.sediment.phase"
+local agents = require "sediment.kafka.threaded.agents"
+
+local relay = agents.relay
+
+local Consumer = { __name = "sediment.consumer" }
+Consumer.__index = Consumer
+
+local SLICE_MS = 200                      -- of a poll: after that an exiting worker is noticed, and others of the group have their turn
+local POLL = { max = "count", timeout_ms = "count" }
+
+local function check_self(self, method, level)
+  check.receiver(self, Consumer, method, level + 1)
+  if self.closed then error("use after close: the consumer is closed", level + 1) end
+  if self.store.closed then error("use after close: the store is closed", level + 1) end
+end
+
+-- ----------------------------------------------------------------------------------------------------------------------------- one by one
+
+-- One call at a time. A coroutine may be cut off while it waits, with its request: then a poll has given records that nobody has, and those
+-- must come again. So each call tells the agent the number of the last poll whose records have been had here, `had`; before the agent does
+-- what is asked it takes back what it gave since (sediment/api/agent.lua). It does one thing after the other: nobody gets in between.
+--
+-- Who comes next sees that the one before is gone: when an answer is there its owner is woken in the same turn of the event loop, or the
+-- next. One that was only late is told so, and what he was to be given comes again, too.
+local TURNS = 5
+
+local function wait_for_turn(self)
+  local now, turns = self.now, 0
+  now:wait()
+  while self.now == now and turns < TURNS and phase.can_yield() do
+    ngx.sleep(0.001)
+    turns = turns + 1
+  end
+  if self.now == now then self.now = nil end
+end
+
+-- `ms`: how long the call itself waits for what may come.
+local function begin(self, ms, method, ...)
+  while self.now do wait_for_turn(self) end
+  if self.closed and method ~= "close" then error("use after close: the consumer is closed", 0) end
+  self.asked = self.asked + 1
+  local now, message, code = self.kept:begin(self.kept.agents.timeout_ms + ms, "call", self.asked, self.had, method, ...)
+  self.now = now
+  return now, message, code, self.asked
+end
+
+local function ask_for(self, ms, method, ...)
+  local now, message, code, number = begin(self, ms, method, ...)
+  if not now then return nil, message, code end
+  now:wait()
+  if self.now ~= now then return nil, "the consumer was used concurrently by another request; call again", "busy" end
+  self.now = nil
+  if now:is_answered() then self.had = number end
+  return now:take()
+end
+
+local function ask(self, method, ...) return ask_for(self, 0, method, ...) end
+
+-- --------------------------------------------------------------------------------------------------------------------------------- calls
+
+for name in ("committed position seek pause resume assignment lag commit"):gmatch "%S+" do
+  Consumer[name] = function(self, ...)
+    check_self(self, name, 2)
+    phase.to_wait(name, 2)
+    return relay(name, pcall(ask, self, name, ...))
+  end
+end
+
+-- In slices. An exiting worker does not wait: what is there comes.
+local function poll(self, max, timeout_ms)
+  local until_ms = ngx.now() * 1000 + timeout_ms
+  while true do
+    local left = ngx.worker.exiting() and 0 or math.max(0, until_ms - ngx.now() * 1000)
+    local slice = math.floor(math.min(left, SLICE_MS))
+    local list, message, code = ask_for(self, slice, "poll", { max = max, timeout_ms = slice })
+    if not list or list[1] or left <= SLICE_MS then return list, message, code end
+  end
+end
+
+function Consumer:poll(options)
+  check_self(self, "poll", 2)
+  phase.to_wait("poll", 2)
+  options = check.options("poll", 1, options, POLL)
+  return relay("poll", pcall(poll, self, options.max, options.timeout_ms or 0))
+end
+
+-- Positions move as the loop is given records: an iterator asks for one at a time.
+local function records(self, options)
+  local every, timeout_ms = consumer_options.iteration(options, self.grouped)
+  return iterator(every, timeout_ms, {
+    life = {}, check_open = function() check_self(self, "records", 3) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
+    commit = function() return ask(self, "commit") end, refresh = function() return ask(self, "assignment") end,
+    follows = options and options.follow,
+    await_rebalance = function() return ask(self, "await_rebalance") end,
+  })
+end
+
+function Consumer:records(options)
+  check_self(self, "records", 2)
+  phase.to_wait("records", 2)
+  return relay("records", pcall(records, self, options))
+end
+
+-- It is gone for us in any case.
+function Consumer:close()
+  check.receiver(self, Consumer, "close", 2)
+  if self.closed or self.store.closed then
+    self.closed = true
+    return true
+  end
+  phase.to_wait("close", 2)
+  self.closed = true
+  local ok, closed, message, code = pcall(ask, self, "close")
+  self.kept:drop()
+  return relay("close", ok, closed, message, code)
+end
+
+function Consumer:__tostring()
+  return ("sediment.consumer (%s)"):format(self.closed and "closed" or self.grouped or "no group")
+end
+
+local unnamed = 0
+
+-- Of the agent that has it.
+local function name_of(options)
+  local group = type(options) == "table" and options.group
+  if type(group) == "string" then return "group " .. group end
+  unnamed = unnamed + 1
+  return unnamed
+end
+
+--- store:consumer(options), within so long, and as long as a group may wait for its members
+local function open(store, ms, options)
+  local grouped = type(options) == "table" and options.group
+  local kept, message, code = store.agents:keep(ms + (grouped and Feed.JOIN_MS or 0), name_of(options), "consumer", options)
+  if not kept then return nil, message, code end
+  return setmetatable({
+    store = store, kept = kept, grouped = options.group or false, closed = false,
+    now = nil,                            -- the question that is under way
+    asked = 0, had = 0,                   -- numbers of calls: the last one, and the last one whose answer was taken
+  }, Consumer)
+end
+
+return { open = open }

@@ -1,0 +1,90 @@
+-- Topics that init_by_lua* asked for: handles there, which remember their configs. They are looked for, or made, with the store's first use
+-- in a worker, since tables and consumers find them by their names, and append_async waits for nothing: by whatever call may wait, and by a
+-- timer, which tries again until it is done.
+--
+-- One that cannot be is told where its handle is used, with its name, and once in nginx's log; the calls of others go on.
+local kafka_configs = require "sediment.kafka.configs"
+local check = require "sediment.base.check"
+local deferred = require "sediment.base.deferred"
+
+local remembered = {}
+
+local PAUSE = 1                           -- seconds between two tries of the timer
+local PASSES = { unavailable = true, timeout = true }
+
+--- Raises what is wrong with a name and a config as far as that can be seen without a cluster.
+function remembered.check(name, config)
+  if type(name) ~= "string" then check.refuse("topic", 1, "name: string expected, got " .. type(name), 1) end
+  if config ~= nil then kafka_configs.take("topic", config) end
+end
+
+--- A topic of resty.sediment's is to be opened.
+function remembered.add(store, topic)
+  topic.is_owed = true
+  deferred.add(store, topic)
+end
+
+local function named(topic, what) return ("topic '%s', declared in init_by_lua*: %s"):format(topic.name, what) end
+
+-- It is not tried any more but for its own sake.
+local function leave(store, topic, what)
+  deferred.remove(store, topic)
+  if not topic.is_told then ngx.log(ngx.ERR, named(topic, what)) end
+  topic.is_told = true
+end
+
+-- true; nil, message, code: it cannot be now, or what the cluster has against it. A mistake is raised when the topic is used.
+local function open_one(errand, store, topic)
+  local ok, partitions, message, code = pcall(errand.ask, errand, "open_topic", topic.name, topic.given)
+  if ok and not partitions and PASSES[code] then return nil, message, code end
+  if ok and partitions then
+    topic.is_owed = false
+    deferred.remove(store, topic)
+    return true
+  end
+  if not ok then message = check.bare(partitions) end
+  topic.mistake = not ok and named(topic, message) or nil
+  leave(store, topic, message)
+  return nil, named(topic, message), code
+end
+
+-- Only an unreachable cluster stops the queue: a rejected topic must not block the others.
+local function open_or_skip(topic, errand)
+  local done, message, code = open_one(errand, topic.store, topic)
+  return done or not PASSES[code], message, code
+end
+
+--- Opens those that are still to be; nil, message, code: the cluster does not answer.
+function remembered.open(errand, store) return deferred.drain(store, open_or_skip, errand) end
+
+--- Raises, `level` above, the mistake that a handle was made with.
+function remembered.raise_mistake(topic, level)
+  if topic.mistake then error(topic.mistake, level + 1) end
+end
+
+--- The same of one, for its own sake: one that was refused may be taken now. Mistakes are raised, `level` above.
+function remembered.open_own(errand, topic, level)
+  remembered.raise_mistake(topic, level + 1)
+  if not topic.is_owed then return true end
+  local done, message, code = open_one(errand, topic.store, topic)
+  remembered.raise_mistake(topic, level + 1)
+  return done, message, code
+end
+
+local function try(premature, store)
+  local told = false
+  while not (premature or ngx.worker.exiting() or store.closed) do
+    local done, message = remembered.open(store.agents:errand(), store)
+    if done then return end
+    if not told then ngx.log(ngx.ERR, named(deferred.first(store), message), "; retrying") end
+    told = true
+    ngx.sleep(PAUSE)
+  end
+end
+
+--- Begins to. Where there is no timer left it is done by the first call that may wait.
+function remembered.begin(store)
+  if deferred.first(store) and ngx.get_phase() ~= "exit_worker" then ngx.timer.at(0, try, store) end
+end
+
+return remembered

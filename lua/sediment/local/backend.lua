@@ -1,0 +1,382 @@
+-- The local backend of sediment/consumer/class.lua: reading topics together with the other members of a group, or alone.
+--
+-- A consumer has a *share* for each partition that it reads: where it stands, and a reader that stays open between polls. What the
+-- position says has been delivered; what is committed is up to the program.
+local core = require "sediment.core"
+local check = require "sediment.base.check"
+local collector = require "sediment.consumer.collector"
+local consumer = require "sediment.consumer.class"
+local consumer_options = require "sediment.consumer.options"
+local group = require "sediment.local.group"
+local groups = require "sediment.local.groups"
+local offsets = require "sediment.local.offsets"
+local Schedule = require "sediment.local.schedule"
+local Share = require "sediment.local.share"
+
+local Backend = {}
+Backend.__index = Backend
+
+local MAX_BYTES = 50 * 1024 * 1024                       -- Kafka's fetch.max.bytes
+local TURN_BYTES = 48 * 1024
+local SLICE, LONE_SLICE = 50, 500                        -- milliseconds between looks for members; for new partitions alone
+
+-- Local calls need no deadline.
+function Backend:call(_, _, f, ...) return f(self, ...) end
+
+-- ------------------------------------------------------------------------------------------------------------------------------ shares
+
+-- Shares for what is assigned: those that stay keep where they stand. In the order of topics as they were given, and of partitions.
+local function reshare(self, assignment)
+  local shares, by_topic = {}, {}
+  for _, topic in ipairs(self.topics) do
+    local numbers, before, mine = assignment[topic] or {}, self.by_topic[topic] or {}, {}
+    for p = 0, (self.counts[topic] or 0) - 1 do
+      if numbers[p] then
+        local share = before[p]
+        if not share or share.number ~= numbers[p] then share = Share.new(topic, p, numbers[p]) end
+        before[p] = before[p] ~= share and before[p] or nil
+        mine[p], shares[#shares + 1] = share, share
+      end
+    end
+    for _, share in pairs(before) do Share.drop_reader(share) end
+    by_topic[topic] = mine
+  end
+  self.shares, self.by_topic = shares, by_topic
+  self.schedule, self.touched = Schedule.new(shares), nil
+  for i, share in ipairs(shares) do share.index = i end
+end
+
+-- All partitions of all topics, for one without a group.
+local function everything(self)
+  for _, topic in ipairs(self.topics) do
+    local count, message, code = Share.count_of(self, topic)
+    if not count then return nil, message, code end
+    self.fresh = self.fresh or self.counts[topic] ~= count
+    self.counts[topic] = count
+  end
+  if not self.fresh then return true end
+  local assignment = {}
+  for topic, count in pairs(self.counts) do
+    assignment[topic] = {}
+    for p = 0, count - 1 do assignment[topic][p] = 0 end
+  end
+  reshare(self, assignment)
+  self.fresh = false
+  return true
+end
+
+-- Takes over what has changed in the group or in the topics.
+function Backend:refresh()
+  if not self.member then return everything(self) end
+  local changed, message, code = self.member:refresh()
+  if changed == nil then return nil, message, code end
+  if changed or self.fresh then
+    self.fresh, self.counts = false, self.member.counts
+    reshare(self, self.member.assignment)
+  end
+  return true
+end
+
+-- `touched` has every share whose position may differ from its commit, so that a commit skips the idle ones; nil stands for all.
+local function touch(self, share)
+  if self.touched then self.touched[share] = true end
+  return share
+end
+
+-- With more busy shares than open readers, each turn reopens a reader. Small polls then stay with a share until that has paid off.
+local function end_turn(self, share, bytes)
+  local schedule = self.schedule
+  self.turn = self.turn + bytes
+  if self.turn < TURN_BYTES and schedule:length() > Share.MOST_READERS then return end
+  self.turn = 0
+  schedule:pop()
+  schedule:wake(share)
+end
+
+-- Gives each queued share a turn, and returns the room and bytes that are left. A failure is returned only if no record precedes it. The
+-- next call begins with the following share, so that one partition cannot block the others.
+local function take_turns(self, list, room, bytes_left, one_share)
+  local schedule = self.schedule
+  for _ = 1, schedule:length() do
+    local share = schedule:front()
+    if not share or room <= 0 or bytes_left <= 0 then break end
+    if share.paused then schedule:pop()
+    else
+      touch(self, share)
+      local count, bytes, at_end = Share.read(self, share, list, room, bytes_left)
+      -- It keeps its turn, or the fetches of many shares would evict each other from the cache.
+      if at_end == "would_block" and list[1] then return 0, bytes_left end
+      if at_end == "would_block" then return nil, bytes, at_end end
+      if count and at_end then schedule:pop(math.max(share.position, share.seen or 0))
+      else end_turn(self, share, count and bytes or TURN_BYTES) end
+      if not count and not list[1] then return nil, bytes, at_end end
+      if count then room, bytes_left = one_share and count > 0 and 0 or room - count, bytes_left - bytes end
+    end
+  end
+  return room, bytes_left
+end
+
+local function fetch(self, max, one_share)
+  if self.ahead then Share.take_back(self.ahead) end
+  if not self.buffer then collector.prepay(self.last_count, self.last_bytes) end
+  local list, checks_first = core.new_list(math.min(max, self.last_count)), self.schedule:is_check_due(max)
+  self.ahead, self.last_count, self.last_bytes = nil, 0, 0
+  if checks_first then self.schedule:check(self.handles) end
+  local has_hot = not checks_first and self.schedule:wake_hot()
+  local room, bytes_left, code = take_turns(self, list, max, MAX_BYTES, one_share)
+  if not checks_first and room and room > 0 and not (has_hot and list[1]) then
+    self.schedule:check(self.handles)
+    room, bytes_left, code = take_turns(self, list, room, bytes_left, one_share)
+  end
+  if not room then return nil, bytes_left, code end
+  self.last_count, self.last_bytes = #list, MAX_BYTES - bytes_left
+  return list
+end
+
+-- What can be waited for: { topic, partition, offset, ... }. What was there at the last look and was not given, of an open transaction,
+-- is not news.
+local function awaited(self)
+  local list = {}
+  for _, share in ipairs(self.shares) do
+    local topic = not share.paused and share.position and self.handles[share.topic]
+    if topic then
+      list[#list + 1], list[#list + 2], list[#list + 3] = topic, share.partition, math.max(share.position, share.seen or 0)
+    end
+  end
+  return list
+end
+
+-- Until a share may have more, the members have changed, or the time is over. Many shares make a look costly, and so less frequent.
+local function wait(self, left)
+  local list = awaited(self)
+  return self.wait_any(list, math.min(left, LONE_SLICE, self.member and math.max(SLICE, math.floor(#self.shares / 2)) or LONE_SLICE))
+end
+
+-- A missing topic is told of, and the others go on.
+local function missing(self)
+  for _, name in ipairs(self.topics) do
+    if (self.counts[name] or 0) == 0 then return name end
+  end
+end
+
+local function poll(self, max, timeout_ms, one_share)
+  local until_ms = timeout_ms > 0 and core.monotonic_ms() + timeout_ms
+  while true do
+    local done, message, code = self:refresh()
+    if not done then return nil, message, code end
+    local list
+    list, message, code = fetch(self, max, one_share)
+    if not list or #list > 0 then return list, message, code end
+    local name = missing(self)
+    if name then return nil, "there is no topic '" .. name .. "' (any more)", "unknown_topic" end
+    local left = until_ms and until_ms - core.monotonic_ms() or 0
+    if left <= 0 then return list end
+    done, message, code = wait(self, left)
+    if done == nil then return nil, message, code end
+    if done == "over" then return list end
+  end
+end
+
+-- What a call that raises has taken it has not given: it is taken back.
+local function finish(self, ok, ...)
+  local taken = self.taken
+  for share, position in pairs(taken) do
+    taken[share] = nil
+    if not ok then
+      Share.drop_reader(share)
+      share.position = position
+      if self.by_topic[share.topic][share.partition] == share then self.schedule:wake(share) end
+    end
+  end
+  if not ok then error(..., 0) end
+  return ...
+end
+
+function Backend:poll(max, timeout_ms) return finish(self, pcall(poll, self, max, timeout_ms)) end
+
+function Backend:read_into(buffer) self.buffer = buffer end
+
+-- For consumer/iterator.lua: records of one share, whose position stays before them.
+function Backend:read_ahead(max, timeout_ms)
+  local list, message, code = finish(self, pcall(poll, self, max, timeout_ms, true))
+  if not list or not list[2] then return list, message, code end
+  local share = self.by_topic[list[1].topic][list[1].partition]
+  share.position, share.ahead, share.ahead_end = list[1].offset, list, list[#list].offset + 1
+  self.schedule:wake(share)               -- The records may be taken back.
+  self.ahead = share
+  return list, share
+end
+
+-- -------------------------------------------------------------------------------------------------------------------------- commits
+
+local function share_of(self, topic, p) return self.by_topic[topic] and self.by_topic[topic][p] end
+
+-- The positions that have moved since they were committed, in the topic of commits that is there now.
+function Backend:moved()
+  local list, place = {}, self.commits:place()
+  local shares = self.shares
+  if self.touched and place == self.touched_in then
+    shares = {}
+    for share in pairs(self.touched) do shares[#shares + 1] = share end
+    table.sort(shares, function(a, b) return a.index < b.index end)
+  end
+  local touched = {}
+  for _, share in ipairs(shares) do
+    local is_committed = share.position == share.committed and place and share.committed_in == place
+    if share.position and not is_committed and not share.wants_resync then
+      list[#list + 1] = { topic = share.topic, partition = share.partition, offset = share.position }
+    end
+    touched[share] = (share.position and not is_committed or share == self.ahead) or nil
+  end
+  self.touched, self.touched_in = touched, place
+  return list
+end
+
+function Backend:metadata_limit() return core.option(self.store, "offset.metadata.max.bytes") end
+
+-- The share of a partition, and why there is none.
+function Backend:place(topic, p)
+  local share = share_of(self, topic, p)
+  if share then return touch(self, share) end
+  local count = self.counts[topic]
+  if not count then return nil, ("the consumer does not read topic %s"):format(check.shown(topic)), "unknown_topic" end
+  if p >= count or p < 0 then
+    return nil, ("topic '%s' has no partition %.0f; it has %d, counted from 0"):format(topic, p, count), "unknown_partition"
+  end
+  return nil, ("group '%s': partition %s-%.0f is not assigned to this consumer; " ..
+    "call poll() to refresh the assignment"):format(self.group, topic, p), "fenced"
+end
+
+-- Completes a list of commits: by which number each partition is this consumer's, and of which topic it is.
+local function number(self, list)
+  for _, c in ipairs(list) do
+    local share, topic, message, code
+    share, message, code = self:place(c.topic, c.partition)
+    if share then topic, message, code = Share.topic_of(self, c.topic) end
+    if not topic then return nil, message, code end
+    c.number, c.topic_id = share.number, core.topic_id(topic)
+    if share.topic_id and share.topic_id ~= c.topic_id then
+      return nil, ("topic '%s' was deleted and recreated; poll again"):format(c.topic), "unknown_topic"
+    end
+  end
+  return true
+end
+
+function Backend:commit(list, sync)
+  list = list or self:moved()
+  if #list == 0 and not sync then return true end
+  local done, message, code = number(self, list)
+  if done then done, message, code = self.member:while_owned(list, function() return self.commits:put(list) end) end
+  if done and sync then done, message, code = self.commits:flush() end
+  if not done then return nil, message, code end
+  for _, c in ipairs(list) do
+    local share = share_of(self, c.topic, c.partition)
+    if share then share.committed, share.committed_in = c.offset, self.commits:place() end
+  end
+  return true
+end
+
+function Backend:committed(topic, p)
+  local handle = Share.topic_of(self, topic)
+  local found, message, code = self.commits:get(topic, p, handle and core.topic_id(handle))
+  if not found then return nil, message, code end
+  return found.offset, found.metadata
+end
+
+-- ------------------------------------------------------------------------------------------------------------------------- positions
+
+Backend.topic = Share.topic_of
+
+function Backend:assigned() return self.shares end
+
+function Backend:position(share)
+  local done, message, code = Share.locate(self, share)
+  if not done then return nil, message, code end
+  return share.position
+end
+
+function Backend:bounds(share)
+  local topic, message, code = self:topic(share.topic)
+  if not topic then return nil, message, code end
+  return core.bounds(topic, share.partition)
+end
+
+function Backend:seek(share, offset)
+  local topic, message, code = self:topic(share.topic)
+  if not topic then return nil, message, code end
+  local start, log_end, floor = core.bounds(topic, share.partition)
+  if not start then return nil, log_end, floor end
+  share.topic_id = core.topic_id(topic)
+  self.schedule:wake(share)
+  return Share.stand(share, offset, floor)
+end
+
+function Backend:pause(share, paused)
+  if paused then Share.take_back(share) else self.schedule:wake(share) end
+  share.paused = paused
+  return true
+end
+
+-- ------------------------------------------------------------------------------------------------------------------- opening and closing
+
+function Backend:close()
+  for _, share in ipairs(self.shares) do Share.drop_reader(share) end
+  if not self.member or self.life.closed then return true end
+  local done, message, code = self.member:leave()
+  if not done then return nil, message, code end
+  return true
+end
+
+-- Where "latest" is for a group is decided once, when it begins: it is committed at once, or the next owner of a partition would find a
+-- later end.
+local function begin(self)
+  local done, message, code = self:refresh()
+  if not done or self.reset ~= "latest" then return done, message, code end
+  for _, share in ipairs(self.shares) do
+    done, message, code = Share.locate(self, share)
+    if not done and code ~= "resync" then return nil, message, code end
+  end
+  done, message, code = self:commit()
+  return done or code == "fenced" or nil, message, code
+end
+
+-- store:consumer{...}; described in sediment/types.lua.
+local function open(store, options)
+  check.store(store, "consumer")
+  local given = consumer_options.take(options)
+  local self = setmetatable({
+    store = store, life = core.life(store), topics = given.topics, group = given.group, handles = {},
+    reset = given.reset, uncommitted = given.uncommitted, on_corrupt = given.on_corrupt,
+    shares = {}, by_topic = {},           -- in their order; topic -> partition -> share
+    counts = {},                          -- topic -> partitions, 0 when it is missing
+    schedule = Schedule.new {}, turn = 0, -- turn: the bytes that the share in front has delivered
+    last_count = 0, last_bytes = 0,       -- of the previous poll
+    taken = {}, opened = {},              -- share -> its position before the call that is under way; shares whose readers were opened
+    fresh = true,                         -- the member's assignment is not taken over yet
+    wait_any = core.wait_any,
+  }, Backend)
+  for _, name in ipairs(given.topics) do
+    local topic, message, code = Share.topic_of(self, name)
+    if not topic then return nil, message, code end
+  end
+  if not self.group then
+    everything(self)
+    return consumer.new(self)
+  end
+  groups.expire_now_and_then(store)
+  self.commits = offsets.of_group(store, self.group)
+  local message, code
+  self.member, message, code = group.join(store, self.group, given.topics, {
+    count_of = function(name) return Share.count_of(self, name) end,
+    joined = function() return self.commits:note_empty(false) end,
+    emptied = function() return self.commits:note_empty(true) end,
+  })
+  if not self.member then return nil, message, code end
+  local done
+  done, message, code = begin(self)
+  if done then return consumer.new(self) end
+  self:close()
+  return nil, message, code
+end
+
+return { open = open }

@@ -1,0 +1,60 @@
+-- Finds the keys whose tombstones compaction removed from the source before they were copied.
+-- Failures are raised as error objects.
+local call = require "sediment.admin.call"
+local equality = require "sediment.mirror.equality"
+local keys = require "sediment.mirror.keys"
+
+local deletions = {}
+
+local must = call.must
+
+--- A missed tombstone leaves a gap in the offsets, at or after `checked`.
+---@param partition table
+---@return boolean
+local function are_possible(partition)
+  local source, state, p = partition.source, partition.state, partition.p
+  if state.count == 0 or state.checked >= partition.log_end then return false end
+  local floor = source:purge_floor(p)
+  if floor then return floor >= state.checked end
+  if source.store then return source:may_compact(p) end
+  -- A broker's directory does not reveal its policy, so retention could be the cause.
+  return must(source:earliest(p)) <= state.first
+end
+
+--- The target may be meant to keep what the source's retention has deleted.
+---@param partition table
+---@return number
+local function expired_before(partition)
+  local config = partition.source.topic and must(partition.source.topic:config())
+  if not config or not config["cleanup.policy"]:find "delete" then return -math.huge end
+  return config["retention.ms"] < 0 and -math.huge or os.time() * 1000 - config["retention.ms"]
+end
+
+--- Across partitions the later timestamp wins, and the key may live on in another partition, with
+--- any timestamp. The tombstone must lose to that record, since the source no longer has it.
+---@param partition table
+---@return integer
+local function earliest_accepted(partition)
+  local limit_ms = partition.config["message.timestamp.before.max.ms"] or math.huge
+  return math.max(1, os.time() * 1000 - math.floor(math.min(limit_ms, 2 ^ 52) / 2))
+end
+
+--- Returns the tombstones to append to the target, sorted by key.
+---@param partition table
+---@return { key: string, timestamp: integer? }[]
+function deletions.missed(partition)
+  if not are_possible(partition) then return {} end
+  local source = equality.side(partition, "source")
+  if source.digest == partition.state.digest then return {} end
+  local limit = source.trimmed and expired_before(partition) or -math.huge
+  local timestamp = must(partition.source:count()) > 1 and earliest_accepted(partition) or nil
+  local found, tombstones = keys.compare(partition).only_target, {}
+  for _, key in ipairs(call.sorted_keys(found)) do
+    if found[key] >= limit or found[key] < 0 then
+      tombstones[#tombstones + 1] = { key = key, timestamp = timestamp }
+    end
+  end
+  return tombstones
+end
+
+return deletions
