@@ -125,7 +125,6 @@ static void add_functions(lua_State *L) {
   sdml_functions(L, functions);
   sdml_add_checkpoints(L);
   sdml_add_json(L);
-  sdml_add_pool(L);
   sdml_add_buffer(L);
   sdml_add_polling(L);
   sdml_add_printer(L);

@@ -1,4 +1,4 @@
--- Large polls move garbage collection and cache allocations; the host must not notice.
+-- Large polls beside the host's garbage collector.
 local support = require "support"
 
 describe("large polls", function()
@@ -30,7 +30,7 @@ describe("large polls", function()
     assert.is_true(growth_kb(20) > 2000)
   end)
 
-  it("survive a finalizer that closes the consumer or the state", function()
+  it("survive a finalizer that closes the consumer", function()
     local output = support.start(path, [[
       local store = require("sediment").open(arg[1])
       local function finalized(f)
@@ -43,7 +43,7 @@ describe("large polls", function()
         local ok, records = pcall(c.poll, c)
         for i, r in ipairs(ok and records or {}) do assert(r.value == i .. ("v"):rep(100)) end
       end
-      require("sediment.core").pooled(os.exit, 7, true)]]):read "*a"
+      os.exit(7, true)]]):read "*a"
     assert.equal("status 7\n", output)
   end)
 end)

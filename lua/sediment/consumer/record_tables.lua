@@ -5,13 +5,13 @@ local compiled = require "sediment.base.compiled"
 
 local record_tables = {
   --- fill(f, ...) calls `f`, which is core.fill (csrc/lua/bulk/poll.c).
-  fill = core.pooled,
+  fill = function(f, ...) return f(...) end,
   --- See buffer:call in csrc/lua/bulk/buffer.c.
-  call = function(buffer, ...) return core.pooled(buffer.call, buffer, ...) end,
+  call = function(buffer, ...) return buffer:call(...) end,
 }
 
 ---@type fun(buffer: any, list: table[], topic: string, p: integer)
-local add_tables = function(buffer, ...) core.pooled(buffer.list, buffer, ...) end
+local add_tables = function(buffer, ...) buffer:list(...) end
 
 local KEPT_BYTES = 1024 * 1024
 local spare -- Taken while in use, because a finalizer may poll too.

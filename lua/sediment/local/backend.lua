@@ -4,7 +4,6 @@
 -- position says has been delivered; what is committed is up to the program.
 local core = require "sediment.core"
 local check = require "sediment.base.check"
-local collector = require "sediment.consumer.collector"
 local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
 local group = require "sediment.local.group"
@@ -118,9 +117,8 @@ end
 
 local function fetch(self, max, one_share)
   if self.ahead then Share.take_back(self.ahead) end
-  if not self.buffer then collector.prepay(self.last_count, self.last_bytes) end
   local list, checks_first = core.new_list(math.min(max, self.last_count)), self.schedule:is_check_due(max)
-  self.ahead, self.last_count, self.last_bytes = nil, 0, 0
+  self.ahead, self.last_count = nil, 0
   if checks_first then self.schedule:check(self.handles) end
   local has_hot = not checks_first and self.schedule:wake_hot()
   local room, bytes_left, code = take_turns(self, list, max, MAX_BYTES, one_share)
@@ -129,7 +127,7 @@ local function fetch(self, max, one_share)
     room, bytes_left, code = take_turns(self, list, room, bytes_left, one_share)
   end
   if not room then return nil, bytes_left, code end
-  self.last_count, self.last_bytes = #list, MAX_BYTES - bytes_left
+  self.last_count = #list
   return list
 end
 
@@ -350,7 +348,7 @@ local function open(store, options)
     shares = {}, by_topic = {},           -- in their order; topic -> partition -> share
     counts = {},                          -- topic -> partitions, 0 when it is missing
     schedule = Schedule.new {}, turn = 0, -- turn: the bytes that the share in front has delivered
-    last_count = 0, last_bytes = 0,       -- of the previous poll
+    last_count = 0,                       -- of the previous poll
     taken = {}, opened = {},              -- share -> its position before the call that is under way; shares whose readers were opened
     fresh = true,                         -- the member's assignment is not taken over yet
     wait_any = core.wait_any,

@@ -4,7 +4,6 @@
 -- is read up to its end, so that a loop over poll ends where the logs end, as it does on a store in a folder; what does not tell within the
 -- store's timeout_ms is a failure.
 local core = require "sediment.kafka.core"
-local collector = require "sediment.consumer.collector"
 local new_list = require("sediment.core").new_list
 local Places = require "sediment.kafka.consumer.places"
 local record_tables = require "sediment.consumer.record_tables"
@@ -144,7 +143,6 @@ end
 
 -- What is there, as far as there is room.
 local function gather(self, max)
-  if not self.buffer then collector.prepay(self.last_count, self.last_bytes) end
   local list, count, bytes = new_list(math.min(max, self.last_count)), 0, 0
   while count < max and bytes < MAX_BYTES and not (self.one_place and count > 0) do
     local record = take(self)
@@ -157,7 +155,7 @@ local function gather(self, max)
       if not came then break end
     end
   end
-  self.last_count, self.last_bytes = count, bytes
+  self.last_count = count
   return list
 end
 
@@ -409,7 +407,7 @@ function Feed.open(store, given)
     deleted = {},                                          -- topic -> whether the program was "told", or is "untold"
     held = {}, had = {},                                   -- places.lua: hold, new_share
     ready = {}, next = 1,                                  -- records that were met and not given yet, from `next` on
-    last_count = 0, last_bytes = 0,                        -- of the previous poll
+    last_count = 0,                                        -- of the previous poll
     rebalanced = false,                                    -- see await_rebalance
     epoch = 0, joined = false, looked_ms = 0, turn = 0, polls = 0, closed = false,
     asked_ms = core.monotonic_ms(), heard_ms = core.monotonic_ms(), silent = false,       -- see is_gone
