@@ -1,6 +1,6 @@
 # Sediment. `make help` lists the targets.
 #
-# The core (csrc/ but csrc/lua/) is compiled once and linked into a module for each Lua; csrc/lua/ is compiled per Lua, since the two Lua ABIs
+# The core (csrc/ but csrc/lua/) is compiled once and linked into a module for each Lua; csrc/lua/ is compiled per Lua, since their ABIs
 # differ. V=asan and V=tsan build the core and the C tests again, with a sanitizer, in a folder of their own.
 # V=musl builds them against musl, without the codecs and librdkafka, whose libraries need glibc.
 
@@ -16,7 +16,9 @@ CODECS ?= gzip snappy lz4 zstd
 
 LUA54  ?= lua5.4
 LUAJIT ?= luajit
-LUA    ?= $(LUA54)
+# The first of these interpreters that is installed.
+interpreter = $(shell for n in $(1); do command -v $$n > /dev/null && echo $$n && break; done)
+LUA    ?= $(or $(call interpreter,$(LUA54) $(LUAJIT) lua5.5 lua5.3 lua),$(LUA54))
 
 VERSION := $(shell sed -n 's/^.define SDM_VERSION "\(.*\)"/\1/p' csrc/sediment.h)
 GOALS   := $(or $(MAKECMDGOALS),all)
@@ -34,6 +36,21 @@ show = $(if $(VERBOSE)$(SILENT),,@echo '  $(1) $(patsubst $(O)/%,%,$@)';)
 # These goals compile nothing themselves, so they leave the record of detected codecs alone.
 PROBE := $(filter-out clean help deps env rock install-rock uninstall torture kills lifecycle fuzz nginx \
   kafka bench-nginx bench-kafka,$(GOALS))
+
+# Each Lua whose headers are found gets modules. CFLAGS_5.4=-IDIR and the like name other headers.
+KINDS := 5.4 luajit 5.5 5.3
+HEADERS := $(if $(PROBE),$(shell CPPFLAGS='$(CPPFLAGS)' sh tools/find-luas.sh '$(LUA)'))
+$(foreach k,$(KINDS),$(eval CFLAGS_$(k) := $(patsubst $(k)=%,-I%,$(filter $(k)=%,$(HEADERS)))))
+LUAS := $(strip $(foreach k,$(KINDS),$(if $(CFLAGS_$(k)),$(k))))
+NO_HEADERS = cannot find the headers of $(1); see docs/install.md
+ifeq ($(origin LUA) $(if $(filter all built install,$(GOALS)),builds),command line builds)
+CHOSEN := $(shell sh tools/lua-kind.sh '$(LUA)' 2>&1)
+$(if $(filter-out $(KINDS),$(CHOSEN)),$(error $(CHOSEN)))
+$(if $(filter $(CHOSEN),$(LUAS)),,$(error $(call NO_HEADERS,$(LUA))))
+endif
+ifneq ($(filter all built install,$(GOALS)),)
+$(if $(LUAS),,$(error $(call NO_HEADERS,any of Lua 5.3 to 5.5 and LuaJIT)))
+endif
 
 O := build$(if $(V),/$(V))
 CODEC_DIR := build/codecs
@@ -58,13 +75,13 @@ CODEC_FLAGS := $(if $(PROBE),$(call find_codecs,flags))
 CODEC_LIBS  := $(if $(CODEC_FLAGS),$(call find_codecs,libs))
 LDLIBS      := $(CODEC_LIBS) -lpthread -ldl
 
-COMPILE = $(call show,CC) $(CC) -std=gnu11 -D_GNU_SOURCE $(if $(V),-DSDM_ASSERTIONS) -Icsrc $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
+COMPILE = $(call show,CC) $(CC) -std=gnu11 -D_GNU_SOURCE $(if $(V),-DSDM_ASSERTIONS) -Icsrc $(LUA_FLAGS) $(CPPFLAGS) $(WARN) $(CFLAGS) $(SANITIZE) -fPIC -fno-plt -fvisibility=hidden -MMD -MP
 LINK    = $(call show,LD) $(CC) $(CFLAGS) $(SANITIZE) $(LDFLAGS)
 
 CORE_SRC := $(filter-out csrc/lua% csrc/kafka/% csrc/s3/%,$(sort $(wildcard csrc/*/*.c csrc/*/*/*.c)))
 LUA_SRC  := $(sort $(wildcard csrc/lua/*.c csrc/lua/*/*.c csrc/lua_common/*.c))
 CORE_OBJ := $(CORE_SRC:csrc/%.c=$(O)/obj/%.o)
-MODULES  := $(if $(LUA_SRC),build/5.4/sediment/core.so build/luajit/sediment/core.so)
+MODULES  := $(LUAS:%=build/%/sediment/core.so)
 
 # Stores on a Kafka cluster: a module of its own, built where librdkafka is. Of the rest it takes what needs no store.
 HAS_KAFKA := $(if $(PROBE),$(shell pkg-config --exists rdkafka 2>/dev/null && echo yes))
@@ -72,14 +89,14 @@ KAFKA_CFLAGS = $(shell pkg-config --cflags rdkafka)
 KAFKA_LIBS   = $(shell pkg-config --libs rdkafka)
 KAFKA_OBJ   := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/kafka/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c csrc/format/record.c)
 KAFKA_LUA   := $(sort $(wildcard csrc/lua_kafka/*.c csrc/lua_common/*.c))
-KAFKA_MODULES := $(if $(HAS_KAFKA),build/5.4/sediment/kafka/core.so build/luajit/sediment/kafka/core.so)
+KAFKA_MODULES := $(if $(HAS_KAFKA),$(LUAS:%=build/%/sediment/kafka/core.so))
 
 # S3 as a remote tier: a module that the core loads on first use, built where libcurl, libcrypto and Expat are.
 HAS_S3    := $(if $(PROBE),$(shell pkg-config --exists 'libcurl >= 7.88' libcrypto expat 2>/dev/null && echo yes))
 S3_CFLAGS  = $(shell pkg-config --cflags libcurl libcrypto expat)
 S3_LIBS    = $(shell pkg-config --libs libcurl libcrypto expat)
 S3_OBJ    := $(patsubst csrc/%.c,$(O)/obj/%.o,$(sort $(wildcard csrc/s3/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c csrc/os/user_file.c)
-S3_MODULES := $(if $(HAS_S3),build/libsediment-s3.so build/5.4/sediment/s3.so build/luajit/sediment/s3.so)
+S3_MODULES := $(if $(HAS_S3),build/libsediment-s3.so $(LUAS:%=build/%/sediment/s3.so))
 
 KAFKA_TEST_SRC := $(sort $(wildcard spec/c/kafka_*_test.c))
 TEST_SRC   := $(filter-out $(if $(HAS_KAFKA),,$(KAFKA_TEST_SRC)),$(sort $(wildcard spec/c/*_test.c)))
@@ -93,7 +110,7 @@ C_TESTS    := $(patsubst spec/c/%.c,$(O)/spec/%,$(if $(filter tsan,$(V)),$(TSAN_
 .PHONY: all help deps torture flips sweeps kills sabotage test tidy rockspec-check c-tests env demo bench kafka install uninstall clean list-c-tests
 MAKEFLAGS += --no-print-directory
 
-all: build/libsediment.a $(MODULES) $(KAFKA_MODULES) $(S3_MODULES)  ## build the library and the modules for both Luas (default; VERBOSE=1)
+all: build/libsediment.a $(MODULES) $(KAFKA_MODULES) $(S3_MODULES)  ## build the library and the modules for each installed Lua (default; VERBOSE=1)
 
 # The same for other targets to call, without make's "Nothing to be done".
 .PHONY: built
@@ -123,20 +140,19 @@ $(O)/libsediment.a: $(CORE_OBJ)
 # ---- the modules ----
 
 pkg_config = $(shell for n in $(2); do pkg-config $(1) $$n 2>/dev/null && break; done)
-CFLAGS_5.4    = $(call pkg_config,--cflags,lua5.4 lua-5.4 lua54)
-CFLAGS_luajit = $(call pkg_config,--cflags,luajit)
 
+# LUA_FLAGS precedes CPPFLAGS, whose directories may hold the headers of another Lua.
 define module
+$(O)/$(1)/obj/%.o: LUA_FLAGS = $$(CFLAGS_$(1))
 $(O)/$(1)/obj/%.o: csrc/%.c Makefile
 	@mkdir -p $$(@D)
-	$$(COMPILE) $$(CFLAGS_$(1)) -c -o $$@ $$<
+	$$(COMPILE) -c -o $$@ $$<
 
 $(O)/$(1)/sediment/core.so: $$(LUA_SRC:csrc/%.c=$(O)/$(1)/obj/%.o) $$(CORE_OBJ)
 	@mkdir -p $$(@D)
 	$$(LINK) -shared -o $$@ $$^ $$(LDLIBS)
 endef
-$(eval $(call module,5.4))
-$(eval $(call module,luajit))
+$(foreach k,$(KINDS),$(eval $(call module,$(k))))
 
 $(O)/obj/kafka/%.o: csrc/kafka/%.c Makefile
 	@mkdir -p $(@D)
@@ -147,14 +163,13 @@ $(O)/$(1)/sediment/kafka/core.so: $$(patsubst csrc/%.c,$(O)/$(1)/obj/%.o,$$(KAFK
 	@mkdir -p $$(@D)
 	$$(LINK) -shared -o $$@ $$^ $$(KAFKA_LIBS) -lpthread -ldl
 endef
-$(eval $(call kafka_module,5.4))
-$(eval $(call kafka_module,luajit))
+$(foreach k,$(KINDS),$(eval $(call kafka_module,$(k))))
 
 $(O)/obj/s3/%.o: csrc/s3/%.c Makefile
 	@mkdir -p $(@D)
 	$(COMPILE) $(S3_CFLAGS) -c -o $@ $<
 
-$(O)/libsediment-s3.so $(O)/5.4/sediment/s3.so $(O)/luajit/sediment/s3.so: $(S3_OBJ)
+$(O)/libsediment-s3.so $(KINDS:%=$(O)/%/sediment/s3.so): $(S3_OBJ)
 	@mkdir -p $(@D)
 	$(LINK) -shared -o $@ $^ $(S3_LIBS) -lpthread -ldl
 
@@ -516,7 +531,7 @@ bench-kafka:  ## compare appends to and reads from a broker with kcat (COUNT=100
 	@$(MAKE) $(PARALLEL) built
 	@bench/kafka $(or $(COUNT),1000000) $(or $(ROUNDS),3)
 
-# ---- installing: for both Luas, or for one with LUA=... on the command line ----
+# ---- installing: for each Lua that is found, or for one with LUA=... on the command line ----
 
 MAN_PAGE := share/man/man1/sediment.1
 SHELLS := bash zsh fish
@@ -524,18 +539,16 @@ COMPLETION_bash := share/bash-completion/completions/sediment
 COMPLETION_zsh := share/zsh/site-functions/_sediment
 COMPLETION_fish := share/fish/vendor_completions.d/sediment.fish
 
-INSTALL_FOR := 5.4 luajit
-INSTALL_LUA := $(LUA54)
-ifeq ($(filter install,$(GOALS)) $(origin LUA),install command line)
-INSTALL_FOR := $(shell sh tools/lua-kind.sh '$(LUA)' 2>&1)
-INSTALL_LUA := $(LUA)
-$(if $(filter-out 5.4 luajit,$(INSTALL_FOR)),$(error $(INSTALL_FOR)))
-endif
+INSTALL_FOR := $(or $(CHOSEN),$(LUAS))
+# The command's interpreter. A relative path would not work from other directories.
+NAMES = $(patsubst lua5.4,$(LUA54),$(patsubst luajit,$(LUAJIT),$(LUAS:5.%=lua5.%)))
+absolute = $(if $(findstring /,$(1)),$(abspath $(1)),$(1))
+INSTALL_LUA = $(call absolute,$(if $(CHOSEN),$(LUA),$(or $(call interpreter,$(NAMES)),lua)))
 INCLUDES = $(filter csrc/%,$(shell $(CC) -MM -Icsrc csrc/sediment.h))
 at = $(DESTDIR)$(PREFIX)
 abi = $(if $(filter luajit,$(1)),5.1,$(1))
 
-install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES)) $(S3_MODULES)  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
+install: build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES) $(S3_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
 	@set -e; $(foreach v,$(INSTALL_FOR), \
 	  (cd lua && find . -name '*.lua') | while read -r f; do install -D -m 644 "lua/$$f" "$(at)/share/lua/$(call abi,$(v))/$$f"; done; \
 	  install -D -m 755 build/$(v)/sediment/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/core.so'; \
@@ -559,7 +572,7 @@ install: build/libsediment.a $(filter $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KA
 	@echo "installed under $(at)"
 
 uninstall:  ## remove the installed files (PREFIX= DESTDIR=)
-	rm -rf $(foreach v,5.4 5.1,'$(at)/share/lua/$(v)/sediment' '$(at)/share/lua/$(v)/resty/sediment.lua' '$(at)/share/lua/$(v)/resty/sediment' '$(at)/lib/lua/$(v)/sediment') \
+	rm -rf $(foreach v,5.1 5.3 5.4 5.5,'$(at)/share/lua/$(v)/sediment' '$(at)/share/lua/$(v)/resty/sediment.lua' '$(at)/share/lua/$(v)/resty/sediment' '$(at)/lib/lua/$(v)/sediment') \
 	  '$(at)/include/sediment' '$(at)/lib/libsediment.a' '$(at)/lib/libsediment-s3.so' '$(at)/lib/pkgconfig/sediment.pc' \
 	  '$(at)/$(MAN_PAGE)' $(foreach s,$(SHELLS),'$(at)/$(COMPLETION_$(s))') \
 	  '$(at)/share/doc/sediment' $(foreach f,$(wildcard bin/*),'$(at)/$(f)')
@@ -576,4 +589,4 @@ install-rock:
 clean:  ## remove build/
 	rm -rf build
 
--include $(wildcard $(O)/obj/*/*.d $(O)/obj/*/*/*.d $(O)/spec/*.d $(O)/spec/obj/*.d $(O)/spec/sim/*.d $(O)/spec/kills/*.d $(O)/spec/fuzz/*.d $(O)/5.4/obj/*/*.d $(O)/luajit/obj/*/*.d $(O)/5.4/obj/*/*/*.d $(O)/luajit/obj/*/*/*.d build/bench/*.d)
+-include $(wildcard $(O)/obj/*/*.d $(O)/obj/*/*/*.d $(O)/spec/*.d $(O)/spec/obj/*.d $(O)/spec/sim/*.d $(O)/spec/kills/*.d $(O)/spec/fuzz/*.d $(KINDS:%=$(O)/%/obj/*/*.d) $(KINDS:%=$(O)/%/obj/*/*/*.d) build/bench/*.d)

@@ -13,7 +13,7 @@ sediment.open "kafka://host:port": topics, consumers and state tables of a Kafka
 }
 supported_platforms = { "linux" }
 dependencies = {
-  "lua >= 5.1, < 5.5",
+  "lua >= 5.1, < 5.6",
   "sediment",
 }
 external_dependencies = {

@@ -14,7 +14,7 @@ OpenSSL's libcrypto and Expat, which are located with pkg-config.]],
 }
 supported_platforms = { "linux" }
 dependencies = {
-  "lua >= 5.1, < 5.5",
+  "lua >= 5.1, < 5.6",
   "sediment",
 }
 build = {

@@ -7,14 +7,14 @@ description = {
   summary = "An embedded log store with Apache Kafka's storage semantics and bytes on disk",
   detailed = [[
 Topics of keyed records in append-only segments, retention by time and size, log compaction by key with tombstones, consumer groups,
-and state tables rebuilt from compacted topics, in Apache Kafka's own on-disk format. For Lua 5.4, LuaJIT and OpenResty.]],
+and state tables rebuilt from compacted topics, in Apache Kafka's own on-disk format. For Lua 5.3 to 5.5, LuaJIT and OpenResty.]],
   license = "MIT",
   maintainer = "Sediment authors",
   labels = { "database", "log", "kafka", "openresty" },
 }
 supported_platforms = { "linux" }
 dependencies = {
-  "lua >= 5.1, < 5.5",
+  "lua >= 5.1, < 5.6",
   "argparse >= 0.7.0",                     -- of the command alone
 }
 external_dependencies = {

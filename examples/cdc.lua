@@ -92,8 +92,8 @@ local read = 0
 for line in file:lines() do
   read = read + 1
   if read > lines then break end
-  line = line:gsub("^\239\187\191", "")   -- byte order mark
-  if line:find "%S" then apply(parse(line, events .. ":" .. read)) end
+  local text = line:gsub("^\239\187\191", "")   -- byte order mark
+  if text:find "%S" then apply(parse(text, events .. ":" .. read)) end
 end
 file:close()
 

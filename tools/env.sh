@@ -8,7 +8,7 @@ version=$(sh "$root/tools/lua-kind.sh" "$lua") || exit 1
 
 quote() { printf "'%s'" "$(printf '%s' "$1" | sed "s/'/'\\\\''/g")"; }
 
-# Ours must come first, also where this was evaluated before for the other Lua: its module must not be met on the way.
+# Ours must come first, also where this was evaluated before for another Lua: its module must not be met on the way.
 without() {                               # without LIST SEPARATOR ITEM...
     list=$2$1$2; separator=$2; shift 2
     for item in "$@"; do
@@ -25,7 +25,8 @@ without() {                               # without LIST SEPARATOR ITEM...
 
 put() {                                   # put NAME OURS ITEM...: the items are what ours may have been
     name=$1; ours=$2; shift 2
-    if [ "$version" = 5.4 ] && eval "[ -n \"\${${name}_5_4+set}\" ]"; then name=${name}_5_4; fi    # it would hide the plain one
+    versioned=${name}_5_${version#5.}     # It would hide the plain one.
+    if eval "[ -n \"\${$versioned+set}\" ]"; then name=$versioned; fi
     eval "old=\${$name-}"
     old=$(without "$old" ';' "$@")
     new=$ours\;${old#;}
@@ -34,7 +35,8 @@ put() {                                   # put NAME OURS ITEM...: the items are
 }
 
 put LUA_PATH "$root/lua/?.lua;$root/lua/?/init.lua" "$root/lua/?.lua" "$root/lua/?/init.lua"
-put LUA_CPATH "$root/build/$version/?.so" "$root/build/5.4/?.so" "$root/build/luajit/?.so"
+put LUA_CPATH "$root/build/$version/?.so" "$root/build/luajit/?.so" \
+    "$root/build/5.3/?.so" "$root/build/5.4/?.so" "$root/build/5.5/?.so"
 path=$PATH
 if [ -d "$root/bin" ]; then path=$root/bin:$(without "$PATH" : "$root/bin"); fi
 printf 'export PATH=%s\n' "$(quote "$path")"

@@ -1,11 +1,14 @@
 #!/bin/sh
 # Runs one spec file against the modules in build/.
-#     tools/run-spec.sh lua5.4|luajit|asan|tsan FILE
+#     tools/run-spec.sh lua5.3|lua5.4|lua5.5|luajit|asan|tsan FILE
 cd "$(dirname "$0")/.." || exit 1
 group=$1 file=$2
 busted=$(command -v busted) || { echo 'busted is not installed'; exit 1; }
 lua=${LUA54:-lua5.4} build=5.4
-[ "$group" != luajit ] || lua=${LUAJIT:-luajit} build=luajit
+case $group in
+luajit) lua=${LUAJIT:-luajit} build=luajit ;;
+lua5.[35]) lua=$group build=${group#lua} ;;
+esac
 export LUA_PATH="$PWD/lua/?.lua;$PWD/lua/?/init.lua;$PWD/spec/?.lua;$PWD/spec/support/?.lua;;"
 export LUA_CPATH="$PWD/build/$build/?.so;;" SEDIMENT_LUA="$lua"
 # The specs' servers are on loopback, and the user's AWS settings must not apply to them.

@@ -201,7 +201,7 @@ int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log 
   if (rc < 0) return sdml_throw(L, rc);
   lua_pushvalue(L, reader);
   lua_pushcclosure(L, iterate, 1);
-#if LUA_VERSION_NUM >= 504
+#if LUA_VERSION_NUM >= 503
   lua_pushnil(L);
   lua_pushnil(L);
   lua_pushvalue(L, reader);

@@ -301,7 +301,7 @@ int sdml_sandbox_open(sdml_sandbox **out) {
   const char *why;
   sdml_sandbox *s = sdm_calloc(1, sizeof *s);
   if (!s) return sdm_no_memory();
-  s->L = lua_newstate(allocate, s);
+  s->L = sdml_newstate(allocate, s);
   int rc = s->L ? sdml_sandbox_run(s, set_up, NULL, &why) : no_state(s);
   if (rc == 0) *out = s;
   else sdml_sandbox_close(s);

@@ -1,4 +1,4 @@
-/* The differences between Lua 5.1 with LuaJIT and Lua 5.4 that the binding meets. */
+/* The differences between LuaJIT and Lua 5.3 to 5.5 that the binding meets. */
 #ifndef SDM_LUA_COMMON_COMPAT_H
 #define SDM_LUA_COMMON_COMPAT_H
 
@@ -6,19 +6,26 @@
 #include <lua.h>
 #include <stdint.h>
 
-#if LUA_VERSION_NUM != 501 && LUA_VERSION_NUM != 504
-#error "Sediment needs Lua 5.4 or LuaJIT; these headers belong to another Lua version"
+#if LUA_VERSION_NUM != 501 && (LUA_VERSION_NUM < 503 || LUA_VERSION_NUM > 505)
+#error "Sediment needs Lua 5.3, 5.4, 5.5 or LuaJIT; these headers belong to another Lua version"
 #endif
 
 /* A userdata's companion table: what it keeps alive. Pushes it, or pops it off. */
-#if LUA_VERSION_NUM >= 504
-#define sdml_getcompanion(L, index) lua_getiuservalue(L, index, 1)
-#define sdml_setcompanion(L, index) lua_setiuservalue(L, index, 1)
+#if LUA_VERSION_NUM >= 503
+#define sdml_getcompanion(L, index) lua_getuservalue(L, index)
+#define sdml_setcompanion(L, index) lua_setuservalue(L, index)
 #else
 #define sdml_getcompanion(L, index) lua_getfenv(L, index)
 #define sdml_setcompanion(L, index) lua_setfenv(L, index)
 #define lua_rawlen lua_objlen
 #define luaL_checkversion(L) ((void)(L))
+#endif
+
+/* Lua 5.5 takes the seed of its string hashes from the caller. */
+#if LUA_VERSION_NUM >= 505
+#define sdml_newstate(allocate, context) lua_newstate(allocate, context, luaL_makeseed(NULL))
+#else
+#define sdml_newstate(allocate, context) lua_newstate(allocate, context)
 #endif
 
 /* Offsets, times and sizes are Lua numbers: integers where Lua has them. */

@@ -361,7 +361,7 @@ int sdkl_topic_records(lua_State *L) {
   if (rc < 0) return sdml_throw(L, rc);
   lua_pushvalue(L, 3);
   lua_pushcclosure(L, iterate, 1);
-#if LUA_VERSION_NUM >= 504
+#if LUA_VERSION_NUM >= 503
   lua_pushnil(L);
   lua_pushnil(L);
   lua_pushvalue(L, 3);

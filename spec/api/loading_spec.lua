@@ -10,8 +10,8 @@ describe("loading in the wrong environment", function()
   end
 
   it("names the supported Lua versions", function()
-    local message = load_error("/lua/sediment/init.lua", { _VERSION = "Lua 5.3" })
-    assert.matches("needs Lua 5.4 or LuaJIT; this is Lua 5.3", message, 1, true)
+    local message = load_error("/lua/sediment/init.lua", { _VERSION = "Lua 5.2" })
+    assert.matches("needs Lua 5.3, 5.4, 5.5 or LuaJIT; this is Lua 5.2", message, 1, true)
   end)
 
   it("says that resty.sediment needs nginx", function()

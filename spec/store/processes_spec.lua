@@ -110,8 +110,8 @@ describe("processes on one store", function()
     local owner, total = {}, 0
     for i, name in ipairs(names) do
       local n = 0
-      for offset in outputs[i]:gmatch "(%d+) %w+ %d+\n" do
-        offset = tonumber(offset)
+      for digits in outputs[i]:gmatch "(%d+) %w+ %d+\n" do
+        local offset = tonumber(digits)
         assert(owner[offset] == nil, "offset " .. offset .. " was given twice")
         owner[offset], n = name, n + 1
       end

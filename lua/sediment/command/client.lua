@@ -63,9 +63,9 @@ end
 
 local function parse(config, text)
   local number = 0
-  for line in (text:gsub("\r\n?", "\n") .. "\n"):gmatch "(.-)\n" do
+  for raw in (text:gsub("\r\n?", "\n") .. "\n"):gmatch "(.-)\n" do
     number = number + 1
-    line = trim(line)
+    local line = trim(raw)
     local done, message = true, nil
     if line ~= "" and not line:find "^[#!]" then done, message = take_line(config, number, line) end
     if not done then return nil, ("%s:%d: %s"):format(config.path, number, message) end

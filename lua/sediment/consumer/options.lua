@@ -87,10 +87,11 @@ local function list_given(what, most)
   local list = {}
   for topic, partitions in pairs(what) do
     if type(topic) ~= "string" or type(partitions) ~= "table" then check.refuse("commit", 1, GIVEN, 2) end
-    for p, offset in pairs(partitions) do
+    for key, offset in pairs(partitions) do
       local metadata = type(offset) == "table" and offset.metadata or nil
       if type(offset) == "table" then offset = offset.offset end
-      p, offset = check.position(p), check.position(offset)
+      local p = check.position(key)
+      offset = check.position(offset)
       local fits = check.whole(p) and check.whole(offset) and offset >= 0
       if not fits then check.refuse("commit", 1, topic:sub(1, 300) .. ": [partition] = offset expected", 2) end
       if metadata ~= nil and (type(metadata) ~= "string" or #metadata > most) then

@@ -52,7 +52,7 @@ local function print_man(parser)
   print ".SH ENVIRONMENT"
   item("SEDIMENT_STORE", "The default of --store.")
   item("SEDIMENT_COMMAND_CONFIG", "The default of --command-config.")
-  item("SEDIMENT_LUA", "The Lua 5.4 or LuaJIT interpreter to use.")
+  item("SEDIMENT_LUA", "The Lua 5.3, 5.4, 5.5 or LuaJIT interpreter to use.")
   item("AWS_ENDPOINT_URL, AWS_REGION, AWS_CA_BUNDLE", "The server of an s3:// tier.")
   item("AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN", "Its credentials.")
   print(".SH EXIT STATUS\n" .. roff(parser._epilog))
