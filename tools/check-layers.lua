@@ -25,9 +25,9 @@ local BESIDE = {
   lua = {
     base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
-    ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot.h"] = true, ["store/run_file.h"] = true,
+    ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot/snapshot.h"] = true, ["store/run_file.h"] = true,
     ["store/upkeep.h"] = true,
-    ["store/topic.h"] = true, ["tier/tier.h"] = true, ["log/read/reader.h"] = true,
+    ["store/topic.h"] = true, ["store/watch.h"] = true, ["tier/tier.h"] = true, ["log/read/reader.h"] = true,
   },
 }
 

@@ -88,6 +88,13 @@ sdm_options sdm_store_copy_options(sdm_store *s);
 sdm_store *sdm_store_ref(sdm_store *s);
 void sdm_store_unref(sdm_store *s);
 
+/* Starts the schedule of store/catch_up.h if there is none. Call it only when a program appends or
+** sets configs: a store of format 1 may rely on defaults that its application has not saved yet. */
+static inline void sdm_catch_up_enable(sdm_store *s, int64_t now) {
+  atomic_compare_exchange_strong(&s->control->retained_ms, &(int64_t){0}, now);
+  atomic_compare_exchange_strong(&s->control->compacted_ms, &(int64_t){0}, now);
+}
+
 /* The locks of the shared tables fill the second half of the root page, a cache line each. Those of an earlier incarnation have dead tickets. */
 typedef struct sdm_table_lock {
   sdm_shared_mutex mutex;

@@ -2,7 +2,7 @@
 
 #include "cleaner/erase.h"
 #include "store/table/erase.h"
-#include "store/snapshot_erase.h"
+#include "store/snapshot/snapshot_erase.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
 

@@ -1,6 +1,6 @@
 /* Snapshots of state tables: those that were read, and those that are written. For lua/sediment/table/snapshot.lua alone. */
 #include "base/mem.h"
-#include "store/snapshot.h"
+#include "store/snapshot/snapshot.h"
 
 #include "lua/local.h"
 

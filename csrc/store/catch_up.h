@@ -7,13 +7,6 @@
 
 #include "catalog/store.h"
 
-/* Starts the schedule if there is none. Call it only when a program appends or sets configs: a
-** store of format 1 may rely on defaults that its application has not saved yet. */
-static inline void sdm_catch_up_enable(sdm_store *s, int64_t now) {
-  atomic_compare_exchange_strong(&s->control->retained_ms, &(int64_t){0}, now);
-  atomic_compare_exchange_strong(&s->control->compacted_ms, &(int64_t){0}, now);
-}
-
 bool sdm_catch_up_due(sdm_store *s);
 
 /* Runs what is overdue, and skips partitions that are being maintained. Failures are recorded in

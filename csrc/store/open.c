@@ -15,7 +15,7 @@
 #include "store/backup.h"
 #include "store/catch_up.h"
 #include "store/flusher.h"
-#include "store/snapshot_file.h"
+#include "store/snapshot/snapshot_file.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"

@@ -10,9 +10,8 @@
 #include "log/reserve.h"
 #include "log/write/write.h"
 #include "os/mapping.h"
-#include "store/catch_up.h"
 #include "store/flusher.h"
-#include "store/snapshot_file.h"
+#include "store/snapshot/snapshot_file.h"
 #include "catalog/defaults.h"
 #include "tier/tier.h"
 

@@ -14,7 +14,7 @@
 #include "log/stage.h"
 #include "log/write/write.h"
 #include "store/run_file.h"
-#include "store/snapshot_erase.h"
+#include "store/snapshot/snapshot_erase.h"
 #include "store/topic.h"
 #include "tier/tier.h"
 

@@ -9,8 +9,8 @@
 #include "golden.h"
 #include "sim/disk.h"
 #include "store/open.h"
-#include "store/snapshot.h"
-#include "store/snapshot_file.h"
+#include "store/snapshot/snapshot.h"
+#include "store/snapshot/snapshot_file.h"
 #include "catalog/store.h"
 #include "test.h"
 

@@ -14,7 +14,7 @@ local table_index = require "sediment.table.index"
 
 local table_snapshot = {}
 
-local ERASED = -2                                      -- as in csrc/store/snapshot_erase.c
+local ERASED = -2                                      -- as in csrc/store/snapshot/snapshot_erase.c
 
 -- ------------------------------------------------------------------------------------------------------------------------------ reading
 

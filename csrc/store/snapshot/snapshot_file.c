@@ -1,9 +1,9 @@
-#include "store/snapshot_file.h"
+#include "store/snapshot/snapshot_file.h"
 
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/snapshot.h"
+#include "store/snapshot/snapshot.h"
 #include "table/shared_table.h"
 
 static const char PREFIX[] = SDM_SNAPSHOT_PREFIX;

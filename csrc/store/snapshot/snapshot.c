@@ -1,14 +1,14 @@
 /* Snapshots that are read. Nothing in the file is believed before its checksum was right; and since whoever can write it can make that right, too, a place that the
 ** index or an entry leads to is looked at with care all the same.
 */
-#include "store/snapshot.h"
+#include "store/snapshot/snapshot.h"
 
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/xxh.h"
-#include "store/snapshot_file.h"
+#include "store/snapshot/snapshot_file.h"
 
 enum { BLOCK = SDM_SNAPSHOT_BLOCK, PIECE = 64 * BLOCK, AHEAD_ONE = 512 };
 

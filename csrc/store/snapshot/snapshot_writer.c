@@ -7,8 +7,8 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/xxh.h"
-#include "store/snapshot.h"
-#include "store/snapshot_file.h"
+#include "store/snapshot/snapshot.h"
+#include "store/snapshot/snapshot_file.h"
 
 enum { BLOCK = SDM_SNAPSHOT_BLOCK, BUFFER = 64 * BLOCK };
 

@@ -1,11 +1,11 @@
-#include "store/snapshot_erase.h"
+#include "store/snapshot/snapshot_erase.h"
 
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "store/snapshot.h"
-#include "store/snapshot_file.h"
+#include "store/snapshot/snapshot.h"
+#include "store/snapshot/snapshot_file.h"
 #include "store/table/erase.h"
 
 /* As `checked`, this is below every purge floor, so no table resumes from the snapshot. */
