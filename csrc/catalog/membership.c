@@ -125,6 +125,7 @@ int sdm_membership_join(sdm_store *s, bool *alone) {
   if (rc != 0) return rc;
   s->env.lock_file = s->lock_file;
   s->env.checkpoint_lock = &s->control->checkpoint_lock;
+  s->env.changes = &s->control->changes;
   s->env.incarnation = s->control->incarnation;
   return sdm_lock_owner_new(s->lock_file, &s->env.owner);
 }

@@ -34,6 +34,7 @@ typedef struct sdm_store_control {         /* sediment.control in the root */
   _Atomic uint64_t leader, heartbeat;      /* election.h: a ticket and a counter */
   _Atomic int64_t retained_ms, compacted_ms;       /* catch_up.h; 0: no schedule. They outlast the incarnation */
   uint64_t file_inode;                     /* distinguishes the page from a copy of it */
+  _Alignas(64) sdm_changes changes;        /* apart from topics_generation, which each append reads */
   uint64_t end_marker;                     /* repeats the incarnation, so that truncation is noticed; must stay last */
 } sdm_store_control;
 
@@ -75,6 +76,7 @@ struct sdm_store {
   sdm_options options;
   bool own_remote_url;                     /* a read-only open has overridden the saved one */
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
+  struct sdm_watch *_Atomic watch;         /* store/watch.h; NULL until an event is armed */
   bool claims_all;                         /* sdm_log_claim_all has succeeded */
   sdm_open_log *logs;                      /* ascending by topic id, then partition */
   size_t log_count, log_capacity;

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "catalog/membership.h"
 #include "log/reserve.h"
-#include "log/stamp.h"
+#include "os/stamp.h"
 
 enum { LIMIT = 64 << 20 };
 
@@ -113,7 +113,10 @@ int sdm_store_topics_hold(sdm_store *s) {
   bool died;                               /* the file is replaced in one step: a dead owner left the old or the new one */
   int rc = sdm_membership_check(s);
   if (rc == 0) rc = sdm_ranked_lock(&s->control->topics_lock, SDM_RANK_TOPICS, s->env.owner, &died);
-  if (rc == 0 && died) atomic_fetch_add(&s->control->topics_generation, 1);
+  if (rc == 0 && died) {
+    atomic_fetch_add(&s->control->topics_generation, 1);
+    sdm_changes_wake(s->env.changes, SDM_ALL_CHANNELS);
+  }
   return rc;
 }
 
@@ -149,6 +152,7 @@ int sdm_store_topics_save(sdm_store *s) {
   }
   atomic_store(&s->control->topics_doubtful, 0);
   s->topics_generation = atomic_fetch_add(&s->control->topics_generation, 1) + 1;
+  sdm_changes_wake(s->env.changes, SDM_ALL_CHANNELS);
   return 0;
 }
 

@@ -6,7 +6,7 @@
 #include "log/attach.h"
 #include "log/offsets.h"
 #include "log/state.h"
-#include "log/stamp.h"
+#include "os/stamp.h"
 #include "segment/lost.h"
 
 /* ---- the files ---- */

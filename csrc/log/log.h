@@ -13,6 +13,7 @@
 
 #include "base/buf.h"
 #include "format/state_file.h"
+#include "log/changes.h"
 #include "log/control.h"
 #include "log/log_config.h"
 #include "remote/remote.h"
@@ -39,6 +40,7 @@ typedef struct sdm_env {
   uint64_t incarnation;                    /* control pages of other incarnations are taken over and made anew */
   sdm_lock_owner *owner;                   /* for all shared mutexes; NULL when not writable */
   sdm_shared_mutex *checkpoint_lock;       /* guards the checkpoint files of the root; NULL when not writable */
+  sdm_changes *changes;                    /* in the root page; NULL when not writable */
   struct sdm_offsets_memory *offsets;      /* what they hold, for a while in which nobody else can change them (offsets.h); else NULL */
   struct sdm_offsets_memory *_Atomic offsets_cache;      /* the same at other times, checked against the files */
   sdm_file *lock_file;                     /* in which each process that has a partition open holds a byte; NULL: nobody else can have it open */
@@ -193,10 +195,11 @@ int sdm_log_segment_limit(sdm_log *l, sdm_segment *s, int64_t *limit);
 
 bool sdm_log_starts_remote(sdm_log *l);                /* as the list stands, its first segment is only in the remote tier */
 
-/* ---- wait.c ---- */
+/* ---- changes.c, wait.c ---- */
 
-/* Wakes those who wait for records, if there are any. After control->lock was let go, so that they find it free. */
-void sdm_log_tell_news(sdm_control *c);
+/* Wakes any waiting readers and watchers after the log's end, start or purge floor has moved.
+** Appends call it after they release control->lock, so that the woken find it free. */
+void sdm_log_tell_news(sdm_log *l);
 
 /* Wakes those who wait on `word`, or are about to. */
 void sdm_log_wake(_Atomic uint32_t *word, _Atomic uint32_t *awaited);

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "log/reserve.h"
-#include "log/stamp.h"
+#include "os/stamp.h"
 
 enum { LIMIT = 64 << 20 };
 

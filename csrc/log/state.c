@@ -138,6 +138,12 @@ static int raise_durably(sdm_log *l, _Atomic int64_t *number, int64_t value) {
   return rc;
 }
 
-int sdm_log_raise_floor(sdm_log *l, int64_t floor) { return raise_durably(l, &l->control->purge_floor, floor); }
+int sdm_log_raise_floor(sdm_log *l, int64_t floor) {
+  int64_t before = atomic_load(&l->control->purge_floor);
+  int rc = raise_durably(l, &l->control->purge_floor, floor);
+  if (floor > before) sdm_log_tell_news(l);
+  return rc;
+}
+
 
 int sdm_log_raise_cleaned(sdm_log *l, int64_t end) { return raise_durably(l, &l->control->cleaned_end, end); }

@@ -11,20 +11,14 @@ enum { SLICE_MS = 50 };                    /* the longest sleep */
 enum { POLL_MS = 5, BARE_POLL_MS = 50 };   /* of those who cannot say that they wait: their page is mapped to be read, or there is none */
 
 void sdm_log_wake(_Atomic uint32_t *word, _Atomic uint32_t *awaited) {
-  atomic_store(awaited, 0);
+  atomic_fetch_and(awaited, ~(uint32_t)SDM_AWAITED_READER);
   atomic_fetch_add(word, 1);
   sdm_futex_wake_all((uint32_t *)word);
 }
 
-/* What was published must be visible before it is asked who waits. */
-void sdm_log_tell_news(sdm_control *c) {
-  atomic_thread_fence(memory_order_seq_cst);
-  if (atomic_load_explicit(&c->awaited, memory_order_relaxed) != 0) sdm_log_wake(&c->news, &c->awaited);
-}
-
 bool sdm_log_sleep(sdm_log *l, _Atomic uint32_t *word, _Atomic uint32_t *awaited, bool (*done)(sdm_log *l, int64_t offset), int64_t offset, int64_t timeout_ms) {
   uint32_t seen = atomic_load(word);
-  atomic_store(awaited, 1);
+  atomic_store(awaited, SDM_AWAITED_READER);
   return done(l, offset) || sdm_futex_wait((uint32_t *)word, seen, timeout_ms < SLICE_MS ? timeout_ms : SLICE_MS);
 }
 
@@ -43,7 +37,7 @@ static int64_t longest_sleep(const sdm_log *l) { return l->writable ? SLICE_MS :
 /* Says in the page that somebody waits; what it was before is for the sleep. */
 static sdm_futex announce(sdm_log *l) {
   sdm_futex f = {(uint32_t *)&l->control->news, atomic_load(&l->control->news)};
-  atomic_store(&l->control->awaited, 1);
+  atomic_fetch_or(&l->control->awaited, SDM_AWAITED_READER);
   return f;
 }
 

@@ -112,6 +112,9 @@ int sdml_roster_scan(lua_State *L);     /* core.roster_scan */
 int sdml_roster_probe(lua_State *L);    /* core.roster_probe */
 void sdml_rosters_close(sdml_store *s); /* all that came from this handle */
 
+/* ---- events.c ---- */
+void sdml_add_events(lua_State *L); /* to the table on top */
+
 /* ---- wait.c ---- */
 int sdml_wait_any(lua_State *L);    /* core.wait_any */
 int sdml_flush_begin(lua_State *L); /* core.flush_begin, core.flush_poll */

@@ -10,7 +10,9 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "lua_common/events.h"
 #include "lua_kafka/sdkl.h"
+#include "os/event.h"
 #include "os/host.h"
 #include "os/thread.h"
 
@@ -35,6 +37,7 @@ typedef struct agent {
   atomic_bool stops;
   int64_t until;                          /* of the job that is done now; the thread's alone */
   char *path, *cpath;                     /* package.path and package.cpath */
+  sdm_event *event;                       /* a reference, notified when a job is done; may be NULL */
 } agent;
 
 typedef struct sdkl_agent {
@@ -72,6 +75,7 @@ static void let_go_of_job(job *j) {
 static void free_agent(agent *a) {
   sdm_cond_destroy(&a->changed);
   sdm_mutex_destroy(&a->lock);
+  if (a->event) sdm_event_calls_of(a->event)->unref(a->event);
   sdm_free(a->path);
   sdm_free(a->cpath);
   sdm_free(a);
@@ -107,6 +111,7 @@ static void end_job(agent *a, job *j, ending how) {
   j->ending = how;
   j->done = true;
   a->load--;
+  if (a->event) sdm_event_calls_of(a->event)->notify(a->event);
 }
 
 /* One that is not begun yet, and shall not be. */
@@ -143,7 +148,7 @@ static job *take_wanted(agent *a) {
 }
 
 static job *next_job(agent *a) {
-  enum { LOOK_MS = 1000 };
+  enum { LOOK_MS = 3600000 };
   job *j = NULL;
   sdm_mutex_lock(&a->lock);
   while (!a->stops && !(j = take_wanted(a))) sdm_cond_wait(&a->changed, &a->lock, LOOK_MS);
@@ -273,12 +278,15 @@ static int start(agent *a) {
   return 0;
 }
 
-/* core.agent(package.path, package.cpath) -> agent | nil, message, code */
+/* core.agent(package.path, package.cpath [, events]) -> agent | nil, message, code */
 int sdkl_agent_start(lua_State *L) {
   const char *path = luaL_checkstring(L, 1), *cpath = luaL_checkstring(L, 2);
+  lua_settop(L, 3);
   sdkl_agent *o = sdml_new(L, sizeof *o, SDKL_AGENT, 0);
+  sdm_event *event = lua_isnil(L, 3) ? NULL : sdml_events_check(L, 3);
   o->forks = sdm_fork_count();
   agent *a = new_agent(path, cpath);
+  if (a && event) a->event = sdm_event_calls_of(event)->ref(event);
   int rc = a ? start(a) : sdm_no_memory();
   if (rc == 0) {
     o->agent = a;

@@ -69,7 +69,7 @@ static int push_reports(lua_State *L, sdkl_store *s) {
       continue;
     }
     sdk_pipeline_next(s->client, &r);
-    lua_pushinteger(L, (lua_Integer)r.number);
+    lua_pushinteger(L, r.err && r.maybe ? -(lua_Integer)r.number : (lua_Integer)r.number);
     lua_rawseti(L, 2, n + 1);
     push_result(L, &r, &f);
     lua_rawseti(L, 2, n + 3);
@@ -82,7 +82,8 @@ static int push_reports(lua_State *L, sdkl_store *s) {
 }
 
 /* core.reports(store, list, ms, hurry) -> how many fields of the list were set, whether there are more | nil, message, code. Of each report three: its number;
-** offset and partition, or message and code. The list has 3072 fields. Waits so long at most if there is none, or with hurry until nothing is under way. */
+** offset and partition, or message and code. The number is negated if a failed record may be in the log.
+** The list has 3072 fields. Waits so long at most if there is none, or with hurry until nothing is under way. */
 int sdkl_reports(lua_State *L) {
   sdkl_store *s = sdkl_store_check(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);

@@ -22,16 +22,20 @@ static void occupy_standard_streams(void) {
   if (fd >= 0) close(fd);
 }
 
-int sdm_openat(int dir, const char *name, int flags, mode_t mode) {
-  int fd;
-  do {
-    fd = openat(dir, name, flags | O_CLOEXEC, mode);
-  } while (fd < 0 && errno == EINTR);
+int sdm_avoid_standard_streams(int fd) {
   if (fd < 0 || fd > STDERR_FILENO) return fd;
   int moved = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
   sdm_close(fd);
   if (moved >= 0) occupy_standard_streams();
   return moved;
+}
+
+int sdm_openat(int dir, const char *name, int flags, mode_t mode) {
+  int fd;
+  do {
+    fd = openat(dir, name, flags | O_CLOEXEC, mode);
+  } while (fd < 0 && errno == EINTR);
+  return sdm_avoid_standard_streams(fd);
 }
 
 static sdm_mutex list_lock = SDM_MUTEX_INIT;

@@ -104,6 +104,16 @@ static bool wait_for_a_moment(int64_t timeout_ms) {
   return sdm_futex_wait(&nobody, 0, timeout_ms < 0 || timeout_ms > SDM_FUTEX_POLL_MS ? SDM_FUTEX_POLL_MS : timeout_ms);
 }
 
+void sdm_futex_wait_bits(uint32_t *word, uint32_t seen, uint32_t bits, int64_t timeout_ms) {
+  struct timespec until = after(CLOCK_MONOTONIC, timeout_ms);
+  if (syscall(SYS_futex, word, FUTEX_WAIT_BITSET, seen, &until, NULL, bits) == 0) return;
+  if (errno != EAGAIN && errno != ETIMEDOUT) wait_for_a_moment(timeout_ms); /* Do not spin. */
+}
+
+void sdm_futex_wake_bits(uint32_t *word, uint32_t bits) {
+  syscall(SYS_futex, word, FUTEX_WAKE_BITSET, INT_MAX, NULL, NULL, bits);
+}
+
 #if defined(SYS_futex_waitv) && defined(FUTEX_32)
 /* 0, or the error. The timeout is a time of the clock here. */
 static int wait_on_all(const sdm_futex *of, size_t count, int64_t timeout_ms) {

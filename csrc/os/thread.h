@@ -40,6 +40,10 @@ bool sdm_futex_wait(uint32_t *word, uint32_t seen, int64_t timeout_ms);
 void sdm_futex_wake_one(uint32_t *word);
 void sdm_futex_wake_all(uint32_t *word);
 
+/* A wake-up reaches only the waiters with which it shares a bit. */
+void sdm_futex_wait_bits(uint32_t *word, uint32_t seen, uint32_t bits, int64_t timeout_ms);
+void sdm_futex_wake_bits(uint32_t *word, uint32_t bits);
+
 /* The same for several words: until one of them changes. Where the kernel cannot do that (before Linux 5.16), and beyond SDM_FUTEXES_MAX, it waits for a
 ** moment. */
 typedef struct sdm_futex {

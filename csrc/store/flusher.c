@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "store/watch.h"
 
 /* One log's flushes are numbered. A ticket is the number of the first one that begins after it was asked for, and so covers what was appended before. */
 typedef struct job {
@@ -14,6 +15,7 @@ typedef struct job {
 } job;
 
 struct sdm_flusher {
+  sdm_store *store;
   sdm_thread thread;
   sdm_mutex lock;                          /* guards what follows */
   sdm_cond wake;
@@ -49,6 +51,7 @@ static void run_job(sdm_flusher *f, job *j) {
   j->done = j->begun;
   sdm_cond_broadcast(&f->wake);
   j->failure = failure;
+  sdm_watch_flushed(f->store);
 }
 
 static void *run(void *argument) {
@@ -65,9 +68,10 @@ static void *run(void *argument) {
   return NULL;
 }
 
-int sdm_flusher_start(sdm_flusher **out) {
+int sdm_flusher_start(sdm_store *s, sdm_flusher **out) {
   sdm_flusher *f = sdm_calloc(1, sizeof *f);
   if (!f) return sdm_no_memory();
+  f->store = s;
   sdm_mutex_init(&f->lock);
   int rc = sdm_cond_init(&f->wake);
   if (rc == 0 && (rc = sdm_thread_start(&f->thread, run, f)) < 0) sdm_cond_destroy(&f->wake);

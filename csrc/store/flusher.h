@@ -8,7 +8,7 @@
 
 typedef struct sdm_flusher sdm_flusher;
 
-int sdm_flusher_start(sdm_flusher **out);
+int sdm_flusher_start(sdm_store *s, sdm_flusher **out);
 void sdm_flusher_stop(sdm_flusher *f);                     /* NULL is fine. What has been asked for is done first */
 
 int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t delete_before, int64_t now, uint64_t *ticket);

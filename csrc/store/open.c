@@ -18,6 +18,7 @@
 #include "store/snapshot/snapshot_file.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
+#include "store/watch.h"
 #include "tier/tier.h"
 
 static sdm_mutex registry_lock = SDM_MUTEX_INIT_RANKED(SDM_RANK_REGISTRY);
@@ -378,6 +379,7 @@ static int close_last(sdm_store *s, int64_t now) {
   }
   sdm_flusher_stop(s->flusher);
   s->flusher = NULL;
+  sdm_watch_stop(s);
   if (s->env.writable) {
     rc = close_logs(s, now);
     if (rc == 0) leave_clean_mark(s);
@@ -394,6 +396,7 @@ static int close_last(sdm_store *s, int64_t now) {
 int sdm_store_close(sdm_store *s, int64_t now) {
   int rc = 0;
   sdm_mutex_lock(&registry_lock);
+  sdm_watch_interrupt(s);
   if (--s->handles == 0) {
     unregister(s);
     rc = close_last(s, now);

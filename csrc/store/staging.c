@@ -90,6 +90,7 @@ static int replace_held(sdm_store *s, sdm_control *c, sdm_staging *g, const char
     rc = exchange(s, g, dir, gone, now);
     atomic_store(&c->deleted, rc < 0 ? SDM_GONE_NOT : SDM_GONE_REPLACED);
     if (rc == 0) sdm_log_wake(&c->news, &c->awaited);
+    sdm_changes_wake(s->env.changes, SDM_ALL_CHANNELS);
   }
   sdm_shared_mutex_unlock(&c->lock);
   return rc;

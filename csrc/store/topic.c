@@ -455,7 +455,7 @@ int sdm_topic_check_change(sdm_store *s, const char *name, const sdm_settings *s
 
 static int flusher_of(sdm_store *s, sdm_flusher **out) {
   sdm_mutex_lock(&s->lock);
-  int rc = s->flusher ? 0 : sdm_flusher_start(&s->flusher);
+  int rc = s->flusher ? 0 : sdm_flusher_start(s, &s->flusher);
   *out = s->flusher;
   sdm_mutex_unlock(&s->lock);
   return rc;

@@ -206,7 +206,7 @@ static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append 
   if (rc == 0) note_append(l->control, now);
   sdm_log_unlock(l);
   if (rc < 0) return rc;
-  sdm_log_tell_news(l->control);
+  sdm_log_tell_news(l);
   *first = b.base_offset;
   *last = sdm_batch_last_offset(&b);
   return 0;
@@ -222,7 +222,7 @@ static int append_staged(sdm_log *l, const sdm_log_config *cfg, const sdm_append
   if (rc == 0) rc = stage_locked(l, cfg, &r, most, now, offset);
   if (rc == 0) note_append(l->control, now);
   sdm_log_unlock(l);
-  if (rc == 0) sdm_log_tell_news(l->control);
+  if (rc == 0) sdm_log_tell_news(l);
   return rc;
 }
 

@@ -138,7 +138,10 @@ static void raise_start(sdm_log *l, int64_t base) {
   sdm_mutex_lock(&l->lock);
   bool first = l->segments[0]->base_offset == base;
   sdm_mutex_unlock(&l->lock);
-  if (first && atomic_load(&l->control->log_start) < base) atomic_store(&l->control->log_start, base);
+  if (first && atomic_load(&l->control->log_start) < base) {
+    atomic_store(&l->control->log_start, base);
+    sdm_log_tell_news(l);
+  }
 }
 
 /* An empty file in the midst of what is appended next would look like damage. Where it cannot go now, who locks next removes it, or does not get the lock. */

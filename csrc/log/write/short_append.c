@@ -85,6 +85,6 @@ int64_t sdm_appender_append(sdm_appender *a, const sdm_record *r, int64_t only_a
   int64_t offset = add_locked(a, c, r, only_at);
   sdm_shared_mutex_unlock(&c->lock);
   /* Unlocking is sequentially consistent, so a reader that this load misses sees the record. */
-  if (SDM_UNLIKELY(atomic_load(&c->awaited) != 0) && offset >= 0) sdm_log_tell_news(c);
+  if (SDM_UNLIKELY(atomic_load(&c->awaited) != 0) && offset >= 0) sdm_log_tell_news(a->log);
   return offset;
 }

@@ -21,7 +21,8 @@ local function settle_all(reports, list)
   while list.first <= list.last do
     local i = list.first
     list.first = i + FIELDS
-    local p, first, second = reports.places[list[i]], list[i + 1], list[i + 2]
+    local p, first, second = reports.places[math.abs(list[i])], list[i + 1], list[i + 2]
+    if p and list[i] < 0 then p.maybe_written = true end
     if type(first) == "number" then reports:settle(p, first, second)
     else reports:settle(p, nil, first, second) end
   end

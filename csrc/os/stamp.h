@@ -1,6 +1,6 @@
 /* Detects with one stat call that a file has not been replaced or modified. */
-#ifndef SDM_LOG_STAMP_H
-#define SDM_LOG_STAMP_H
+#ifndef SDM_OS_STAMP_H
+#define SDM_OS_STAMP_H
 
 #include "os/fs.h"
 

@@ -1,4 +1,4 @@
-#include "log/stamp.h"
+#include "os/stamp.h"
 
 #include "base/clock.h"
 #include "base/xxh.h"
