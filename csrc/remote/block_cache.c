@@ -16,6 +16,8 @@ enum { HELD_MAX = 80, PIN_MS = 1000, STALL_MS = 10 };
 enum { FAILURE_MS = 1000, REPORTED_MS = 10 }; /* a failure waits for the readers that poll for it */
 enum { LIFETIME_MS = 300000 };                /* so that a repaired object is fetched again */
 
+enum { LOADED = 1 }; /* a fetch has completed in the calling thread */
+
 typedef enum block_state { EMPTY, LOADING, READY, FAILED } block_state;
 
 typedef struct block {
@@ -186,7 +188,18 @@ static int claim_blocks(const reading *by, run *r, int64_t first, int length, bo
   return 0;
 }
 
-/* Does nothing if all threads are busy. */
+/* For a process that cannot start threads. It releases the lock meanwhile. */
+static int load_in_place(run *r) {
+  cache *c = r->cache;
+  sdm_remote_ref(r->object.remote);
+  c->threads++;
+  sdm_mutex_unlock(&c->lock);
+  load(r);
+  sdm_mutex_lock(&c->lock);
+  return LOADED;
+}
+
+/* Does nothing if all threads are busy. Returns 0, LOADED or an error. */
 static int start_run(const reading *by, int64_t first, int length, bool needed) {
   cache *c = by->cache;
   const sdm_cached_object *o = by->object;
@@ -197,12 +210,14 @@ static int start_run(const reading *by, int64_t first, int length, bool needed) 
   *r = (run){.cache = c, .object = *o, .position = first * BLOCK};
   int rc = claim_blocks(by, r, first, (int)smaller(length, RUN_MAX), needed);
   r->size = smaller((int64_t)r->count * BLOCK, o->size - r->position);
-  if (rc == 0 && r->count > 0 && (rc = sdm_thread_start(&thread, load, r)) == 0) {
+  bool claimed = rc == 0 && r->count > 0;
+  if (claimed && sdm_thread_start(&thread, load, r) == 0) {
     sdm_remote_ref(o->remote); /* The thread needs the lock before it can drop this. */
     sdm_thread_join_within(&thread, 0);
     c->threads++;
     return 0;
   }
+  if (claimed && needed) return load_in_place(r);
   for (int i = 0; i < r->count; i++) r->blocks[i]->state = EMPTY;
   sdm_free(r);
   return rc;
@@ -258,7 +273,7 @@ static int postpone(const reading *r, int64_t index, bool loading) {
   for (block *b = c->blocks; b < c->blocks + BLOCKS; b++) {
     if (b->call == r->call) b->pinned_until_ms = now + PIN_MS;
   }
-  if (rc < 0) return rc;
+  if (rc != 0) return rc;
   return sdm_fail(SDM_WOULD_BLOCK, "%s must be fetched from the remote tier", r->object->key);
 }
 
@@ -287,11 +302,10 @@ static int read_blocks(const reading *r, uint8_t *to, int64_t at, int64_t end) {
       mark_read(r, b);
       continue;
     }
-    if (r->call) return postpone(r, at / BLOCK, b != NULL);
-    int rc = b ? 0 : request_block(r, at / BLOCK);
+    int rc = r->call ? postpone(r, at / BLOCK, b != NULL) : b ? 0 : request_block(r, at / BLOCK);
     if (rc < 0) return rc;
     awaited = at;
-    sdm_cond_wait(&c->changed, &c->lock, 1000);
+    if (rc != LOADED) sdm_cond_wait(&c->changed, &c->lock, 1000);
   }
   return 0;
 }

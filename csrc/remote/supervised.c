@@ -127,6 +127,7 @@ int sdm_supervised_request(sdm_remote *remote, sdm_object_request *r, sdm_patien
     sdm_thread_join_within(&thread, 0);
   } else {
     j->refs--;
+    rc = sdm_remote_request(remote, r); /* Only the timeouts of the backend apply. */
   }
   release(j);
   return rc;

@@ -19,10 +19,13 @@ struct sdm_flusher {
   sdm_thread thread;
   sdm_mutex lock;                          /* guards what follows */
   sdm_cond wake;
-  bool stop;
+  bool started, stop;
+  bool running;                            /* a job is in progress */
   job **jobs;
   size_t count, capacity;
 };
+
+enum { IDLE_MS = 60000 };
 
 static job *find(sdm_flusher *f, const sdm_log *l) {
   for (size_t i = 0; i < f->count; i++) {
@@ -42,28 +45,32 @@ static job *next_job(sdm_flusher *f) {
 static void run_job(sdm_flusher *f, job *j) {
   int64_t durable, now = j->now, delete_before = j->delete_before;
   sdm_failure failure = {0};
+  f->running = true;
   j->begun++;
   j->delete_before = 0;
   sdm_mutex_unlock(&f->lock);
   sdm_failure_note(&failure, sdm_log_flush(j->log, now, &durable));
   if (delete_before > 0) sdm_log_delete_records(j->log, delete_before, now, &(int64_t){0});
   sdm_mutex_lock(&f->lock);
+  f->running = false;
   j->done = j->begun;
   sdm_cond_broadcast(&f->wake);
   j->failure = failure;
-  sdm_watch_flushed(f->store);
+  if (f->store) sdm_watch_flushed(f->store);
+}
+
+/* Returns once no job is left. Without the thread, several callers may be here at once. */
+static void run_jobs(sdm_flusher *f) {
+  for (job *j; (j = next_job(f)) || f->running;) {
+    if (f->running) sdm_cond_wait(&f->wake, &f->lock, IDLE_MS);
+    else run_job(f, j);
+  }
 }
 
 static void *run(void *argument) {
-  enum { IDLE_MS = 60000 };
   sdm_flusher *f = argument;
   sdm_mutex_lock(&f->lock);
-  for (;;) {
-    job *j = next_job(f);
-    if (j) run_job(f, j);
-    else if (f->stop) break;
-    else sdm_cond_wait(&f->wake, &f->lock, IDLE_MS);
-  }
+  for (run_jobs(f); !f->stop; run_jobs(f)) sdm_cond_wait(&f->wake, &f->lock, IDLE_MS);
   sdm_mutex_unlock(&f->lock);
   return NULL;
 }
@@ -74,7 +81,6 @@ int sdm_flusher_start(sdm_store *s, sdm_flusher **out) {
   f->store = s;
   sdm_mutex_init(&f->lock);
   int rc = sdm_cond_init(&f->wake);
-  if (rc == 0 && (rc = sdm_thread_start(&f->thread, run, f)) < 0) sdm_cond_destroy(&f->wake);
   if (rc < 0) {
     sdm_mutex_destroy(&f->lock);
     sdm_free(f);
@@ -96,7 +102,7 @@ void sdm_flusher_stop(sdm_flusher *f) {
   f->stop = true;
   sdm_cond_broadcast(&f->wake);
   sdm_mutex_unlock(&f->lock);
-  sdm_thread_join(&f->thread);
+  if (f->started) sdm_thread_join(&f->thread);
   while (f->count > 0) remove_job(f, f->count - 1);
   sdm_free(f->jobs);
   sdm_cond_destroy(&f->wake);
@@ -134,7 +140,9 @@ int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t delete_before, int64_t
     j->now = now;
     if (delete_before > j->delete_before && delete_before <= atomic_load(&l->control->log_end)) j->delete_before = delete_before;
     j->asked = *ticket = j->begun + 1;
-    sdm_cond_broadcast(&f->wake);
+    if (!f->started) f->started = sdm_thread_start(&f->thread, run, f) == 0;
+    if (f->started) sdm_cond_broadcast(&f->wake);
+    else run_jobs(f);
   }
   sdm_mutex_unlock(&f->lock);
   return rc;

@@ -8,6 +8,8 @@
 
 typedef struct sdm_flusher sdm_flusher;
 
+/* Completions are announced to the watchers of `s`, unless it is NULL. While no thread can be
+** started, sdm_flusher_begin does the work itself. */
 int sdm_flusher_start(sdm_store *s, sdm_flusher **out);
 void sdm_flusher_stop(sdm_flusher *f);                     /* NULL is fine. What has been asked for is done first */
 

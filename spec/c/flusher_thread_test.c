@@ -49,7 +49,7 @@ TEST(what_was_appended_before_is_durable_when_it_is_done) {
   sdm_flusher *flusher;
   fixture_begin(&f);
   fixture_open(&f);
-  CHECK_INT(sdm_flusher_start(&flusher), 0);
+  CHECK_INT(sdm_flusher_start(NULL, &flusher), 0);
   for (int i = 0; i < ASKERS; i++) {
     askers[i] = (asker){.f = &f, .flusher = flusher};
     pthread_create(&askers[i].thread, NULL, ask, &askers[i]);
@@ -70,7 +70,7 @@ TEST(a_failure_is_told_to_who_asked) {
   fixture_begin(&f);
   fixture_open(&f);
   CHECK_INT(append(&f, &offset), 0);
-  CHECK_INT(sdm_flusher_start(&flusher), 0);
+  CHECK_INT(sdm_flusher_start(NULL, &flusher), 0);
   fixture_faults.sync_code = SDM_IO;
   fixture_faults.only = ".log";
   CHECK_INT(sdm_flusher_begin(flusher, f.log, 0, f.now, &ticket), 0);
@@ -90,7 +90,7 @@ TEST(a_stop_does_what_was_asked_for) {
   fixture_open(&f);
   for (int i = 0; i < 100; i++) {
     CHECK_INT(append(&f, &offset), 0);
-    CHECK_INT(sdm_flusher_start(&flusher), 0);
+    CHECK_INT(sdm_flusher_start(NULL, &flusher), 0);
     CHECK_INT(sdm_flusher_begin(flusher, f.log, 0, f.now, &ticket), 0);
     sdm_flusher_stop(flusher);
     if (!CHECK_INT(atomic_load(&f.log->control->durable_end), i + 1)) break;
@@ -106,7 +106,7 @@ TEST(the_thread_deletes_records_so_that_the_caller_needs_no_sync) {
   fixture_begin(&f);
   fixture_open(&f);
   for (uint32_t i = 0; i < 5; i++) CHECK_INT(fixture_add(&f, i), 0);
-  CHECK_INT(sdm_flusher_start(&flusher), 0);
+  CHECK_INT(sdm_flusher_start(NULL, &flusher), 0);
   CHECK_INT(sdm_flusher_begin(flusher, f.log, 3, f.now, &ticket), 0);
   CHECK_INT(sdm_flusher_begin(flusher, f.log, 99, f.now, &ticket), 0);
   CHECK_INT(sdm_flusher_begin(flusher, f.log, 2, f.now, &ticket), 0);
