@@ -13,3 +13,10 @@ int sdm_library_find(const char *library, const char *name, void *_Atomic *slot)
   *slot = address;
   return 0;
 }
+
+void sdm_library_pin(const void *inside) {
+  Dl_info info;
+  if (!dladdr(inside, &info) || !info.dli_fname) return;
+  /* This fails for the main program. The host must not find that error in its own dlerror(). */
+  if (!dlopen(info.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE)) dlerror();
+}

@@ -5,4 +5,7 @@
 /* Stores the address of a function in `*slot`, unless it is there already. Returns 0 or SDM_IO. */
 int sdm_library_find(const char *library, const char *name, void *_Atomic *slot);
 
+/* Keeps the shared object that contains this address loaded, even after dlclose. */
+void sdm_library_pin(const void *inside);
+
 #endif

@@ -19,13 +19,21 @@ struct sdm_policy {
 };
 
 static const sdm_policy_engine *_Atomic the_engine;
+static const sdm_policy_engine *_Atomic unsupported_engine;
 
 void sdm_policy_engine_set(const sdm_policy_engine *engine) { atomic_store(&the_engine, engine); }
 
+bool sdm_policy_can_run(void) {
+  const sdm_policy_engine *engine = atomic_load(&the_engine);
+  return engine && engine != atomic_load(&unsupported_engine);
+}
+
 static int start(const char *name, const char *text, size_t size, const sdm_policy_engine **engine, void **script, unsigned *asks) {
   *engine = atomic_load(&the_engine);
-  if (*engine) return (*engine)->open(name, text, size, script, asks);
-  return sdm_fail(SDM_POLICY, "policy script '%s': this process cannot run scripts; open the store with the Lua module", name);
+  if (!*engine) return sdm_fail(SDM_POLICY, "policy script '%s': this process cannot run scripts; open the store with the Lua module", name);
+  int rc = (*engine)->open(name, text, size, script, asks);
+  if (rc == SDM_UNSUPPORTED) atomic_store(&unsupported_engine, *engine);
+  return rc;
 }
 
 int sdm_policy_fits(const char *name, unsigned asks, const char *topic, bool compacted) {

@@ -6,6 +6,9 @@
 
 typedef struct sdm_policy sdm_policy;
 
+/* False if this process has no engine, or once its engine has returned SDM_UNSUPPORTED. */
+bool sdm_policy_can_run(void);
+
 /* The script that cfg->policy_script names, read and ready; *out is NULL when it names none. SDM_POLICY: it is missing, damaged or refused, or nobody knows
 ** how to run it. */
 int sdm_policy_open(sdm_log *l, const sdm_log_config *cfg, sdm_policy **out);

@@ -1,6 +1,7 @@
 #include "cleaner/uncleanable.h"
 
 #include "base/clock.h"
+#include "cleaner/policy.h"
 
 enum { LEAST_MS = 1000, MOST_MS = 3600000, MOST_DOUBLINGS = 12 };
 
@@ -12,7 +13,9 @@ int sdm_cleaning_ended(sdm_log *l, int64_t now, int rc) {
   sdm_control *c = l->control;
   if (!c || says_nothing(rc)) return rc;
   if (rc < 0) {
-    atomic_store(&c->clean_failed_ms, now);
+    /* A process that can run the script need not wait: a time in the future ends the backoff. */
+    bool lacks_engine = (rc == SDM_POLICY || rc == SDM_UNSUPPORTED) && !sdm_policy_can_run();
+    atomic_store(&c->clean_failed_ms, lacks_engine ? INT64_MAX : now);
     atomic_store(&c->clean_failed_start, atomic_load(&c->log_start));
     atomic_fetch_add(&c->clean_failures, 1);
   } else {

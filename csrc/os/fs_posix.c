@@ -16,6 +16,7 @@
 #include "os/directory.h"
 #include "os/disk.h"
 #include "os/mapping.h"
+#include "os/signals.h"
 
 typedef struct posix_file {
   sdm_file file;
@@ -116,7 +117,7 @@ static int posix_read(sdm_file *f, void *bytes, size_t size, int64_t position, s
 static int posix_write(sdm_file *f, const void *bytes, size_t size, int64_t position) {
   size_t done = 0;
   while (done < size) {
-    ssize_t n = pwrite(fd_of(f), (const char *)bytes + done, size - done, (off_t)(position + (int64_t)done));
+    ssize_t n = sdm_pwrite(fd_of(f), (const char *)bytes + done, size - done, (off_t)(position + (int64_t)done));
     if (n < 0 && errno == EINTR) continue;
     if (n <= 0) return sdm_fail_errno(n < 0 ? errno : ENOSPC, "write %zu bytes to %s at position %lld", size, f->path, (long long)position);
     done += (size_t)n;
@@ -132,7 +133,7 @@ static int posix_sync(sdm_file *f) {
 
 static int posix_truncate(sdm_file *f, int64_t size) {
   int rc;
-  UNINTERRUPTED(rc, ftruncate(fd_of(f), (off_t)size));
+  UNINTERRUPTED(rc, sdm_ftruncate(fd_of(f), (off_t)size));
   return rc == 0 ? 0 : sdm_fail_errno(errno, "truncate %s to %lld bytes", f->path, (long long)size);
 }
 
@@ -154,7 +155,7 @@ static int posix_allocate(sdm_file *f, int64_t from, int64_t size) {
   /* These files are mapped, and a store into a mapping cannot report a full disk. */
   if (st.st_size == 0) sdm_disk_disable_cow(fd_of(f));
   int rc;
-  UNINTERRUPTED(rc, fallocate(fd_of(f), 0, (off_t)from, (off_t)(size - from)));
+  UNINTERRUPTED(rc, sdm_fallocate(fd_of(f), (off_t)from, (off_t)(size - from)));
   if (rc < 0 && (errno == EOPNOTSUPP || errno == ENOSYS)) return allocate_by_writing(f, size);
   /* A full XFS rejects the call even if there is nothing to allocate. */
   if (rc < 0 && errno == ENOSPC && st.st_size >= size && st.st_blocks * 512 >= st.st_size) return 0;

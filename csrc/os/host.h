@@ -32,9 +32,6 @@ void sdm_after_fork(void (*fn)(void));
 /* How many descriptors the process may have, as of the first call. */
 size_t sdm_descriptors(void);
 
-/* A write past RLIMIT_FSIZE shall fail with EFBIG and not kill the host program: unless it has a handler of its own, SIGXFSZ is ignored. */
-void sdm_survive_file_size_limit(void);
-
 /* Memory for big tables: zeroed, on huge pages where the machine has them, outside the allocator. NULL when short. */
 void *sdm_pages_alloc(size_t size);
 void sdm_pages_free(void *p, size_t size);

@@ -3,8 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -17,6 +15,7 @@
 #include "base/mem.h"
 #include "os/descriptor.h"
 #include "os/disk.h"
+#include "os/signals.h"
 
 enum { BUCKETS = 1021, DEFAULT_MAX_MAP_COUNT = 65530, LEFT_FOR_HOST = 4096 };
 
@@ -32,9 +31,7 @@ typedef struct entry {
 static entry *_Atomic buckets[BUCKETS];
 static atomic_size_t mapped, starved;
 static atomic_bool on_btrfs; /* whether any writable mapping has been */
-static pthread_once_t installed = PTHREAD_ONCE_INIT;
-static struct sigaction previous;
-static size_t page_size;
+static atomic_size_t page_size;
 
 static entry *find_entry(uintptr_t address) {
   for (size_t i = 0; i < BUCKETS; i++) {
@@ -84,26 +81,6 @@ static bool handle_fault(char *address) {
 
 bool sdm_mapping_starved(void) { return atomic_load(&starved) > 0; }
 
-static void on_sigbus(int number, siginfo_t *info, void *context) {
-  bool fault = info->si_code > 0;
-  if (fault && handle_fault(info->si_addr)) return;
-  if (previous.sa_handler == SIG_IGN && !fault) return;
-  if (previous.sa_handler == SIG_DFL || previous.sa_handler == SIG_IGN) {
-    signal(number, SIG_DFL);
-    raise(number);
-  } else if (previous.sa_flags & SA_SIGINFO) {
-    previous.sa_sigaction(number, info, context);
-  } else {
-    previous.sa_handler(number);
-  }
-}
-
-static void install_handler(void) {
-  struct sigaction action = {.sa_sigaction = on_sigbus, .sa_flags = SA_SIGINFO | SA_ONSTACK};
-  page_size = (size_t)sysconf(_SC_PAGESIZE);
-  sigaction(SIGBUS, &action, &previous);
-}
-
 static entry *claim_entry(uintptr_t start) {
   entry *_Atomic *bucket = &buckets[start % BUCKETS];
   for (entry *e = atomic_load(bucket); e; e = e->next) {
@@ -140,7 +117,7 @@ int sdm_mapping_check_room(size_t count) {
 
 int sdm_mapping_open(int fd, const char *path, const char *root, size_t size, bool writable,
                      void **out) {
-  pthread_once(&installed, install_handler);
+  page_size = (size_t)sysconf(_SC_PAGESIZE);
   int rc = sdm_mapping_check_room(1);
   if (rc < 0) return rc;
   void *start = mmap(NULL, size, PROT_READ | (writable ? PROT_WRITE : 0), MAP_SHARED, fd, 0);
@@ -157,6 +134,7 @@ int sdm_mapping_open(int fd, const char *path, const char *root, size_t size, bo
   atomic_store(&e->reserve, reserve);
   atomic_store(&e->size, size);
   atomic_fetch_add(&mapped, 1);
+  sdm_sigbus_acquire(handle_fault);
   *out = start;
   return 0;
 }
@@ -171,6 +149,7 @@ void sdm_mapping_close(void *start, size_t size) {
   }
   atomic_fetch_sub(&mapped, 1);
   munmap(start, size);
+  sdm_sigbus_release();
 }
 
 size_t sdm_mapping_safe_span(const void *to) {

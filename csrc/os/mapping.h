@@ -2,7 +2,7 @@
 **
 ** Touching a mapping past the end of a truncated file raises SIGBUS. For these mappings a handler
 ** substitutes a private page of zeros, and their users detect that. Any other SIGBUS goes to the
-** handler that was installed before.
+** host (signals.h).
 **
 ** So does a write to a page that needs a new block on a full disk: on Btrfs, after a snapshot or a
 ** reflink copy. The handler then takes the space from the reserve of the store at `root`.

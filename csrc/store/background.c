@@ -4,9 +4,11 @@
 */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "catalog/defaults.h"
 #include "catalog/restore.h"
 #include "catalog/store.h"
 #include "cleaner/erase.h"
+#include "cleaner/policy.h"
 #include "cleaner/retention.h"
 #include "log/counters.h"
 #include "log/idle.h"
@@ -30,7 +32,7 @@ struct sdm_background {
   sdm_tier_thread *tier;
   int64_t started_ms;                      /* delays count from here, so that a change of leader does not restart them */
   sdm_cleaners *cleaners;                  /* the round that is going on */
-  int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release, next_space;   /* by the monotonic clock */
+  int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release, next_space, next_upload;   /* by the monotonic clock */
 };
 
 static bool stopping(sdm_background *b) {
@@ -72,7 +74,7 @@ static void timers_job(const schedule *t, sdm_log *l, int64_t now) {
   l->timers_idle = sdm_idle_begin(l, now);
   sdm_log_get_config(l, &cfg);
   sdm_log_age(l, &cfg, l->env->linger_ms, now, &report);
-  if (atomic_load(&l->control->undigested) >= 0) sdm_log_defer(l);
+  if (atomic_load(&l->control->undigested) >= 0 && !sdm_log_defer(l)) sdm_log_finish_segment(l);
   if (t->flush) sdm_log_flush_if_due(l, &cfg, now, &report);
   l->timers_idle.until_ms = next_visit(t, now, sdm_log_next_timer(l, &cfg, now));
 }
@@ -105,7 +107,8 @@ static void each_log(sdm_background *b, const schedule *t, sdm_log_filter *wante
 }
 
 static void note_compacted(sdm_background *b) {
-  if (!atomic_load(&b->store->env.stopping)) atomic_store(&b->store->control->compacted_ms, sdm_store_now(b->store));
+  b->election.needs_scripts = sdm_store_leaves_scripts(b->store);
+  if (!atomic_load(&b->store->env.stopping)) sdm_store_end_compaction(b->store, sdm_store_now(b->store));
 }
 
 /* One round after another: at once where the last one found something, as then there may be more, and after log.cleaner.backoff.ms where it did not. As in Kafka
@@ -149,6 +152,7 @@ static void work(sdm_background *b) {
   sdm_options o = sdm_store_copy_options(s);
   int64_t uptime = sdm_monotonic_ms() - b->started_ms;
   if (due(&b->next_release, RELEASE_MS)) release_rolled(s);
+  b->election.offers_scripts = sdm_policy_can_run() && (uptime >= o.initial_task_delay_ms || uptime >= o.cleaner_backoff_ms);
   if (sdm_store_refresh(s) < 0 || !sdm_election_poll(s, &b->election)) return;       /* in every process, which so lets go of what others have deleted */
   sdm_store_restore_metadata(&s->env, NULL);
   sdm_store_update_logs(s, sdm_store_now(s));
@@ -159,6 +163,7 @@ static void work(sdm_background *b) {
   if (full || (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms))) {
     each_log(b, &t, NULL, retain_job);
     if (!stopping(b)) sdm_store_end_retention(s, sdm_store_now(s), &(sdm_failure){0}, &(sdm_maintain_report){0});
+    b->election.needs_scripts = sdm_store_leaves_scripts(s);
     sdm_reserve_keep(&s->env);
   }
   if (uptime >= o.cleaner_backoff_ms) clean(b, &t);
@@ -171,6 +176,15 @@ static int64_t tick_of(sdm_store *s) {
   return tick < TICK_MIN_MS ? TICK_MIN_MS : tick;
 }
 
+/* A host may forbid new threads after this one has started. Uploads then run here. */
+static void run_tier(sdm_background *b) {
+  sdm_store *s = b->store;
+  sdm_tier_thread_start(s, &b->tier);
+  if (b->tier || !sdm_store_has_tier(s) || sdm_monotonic_ms() < b->next_upload) return;
+  sdm_tier_round(s, SDM_ROUND_BACKGROUND, sdm_store_now(s));
+  b->next_upload = sdm_add_sat(sdm_monotonic_ms(), sdm_store_copy_options(s).remote_task_interval_ms);
+}
+
 static void *run(void *argument) {
   sdm_background *b = argument;
   for (;;) {
@@ -180,7 +194,7 @@ static void *run(void *argument) {
     sdm_mutex_unlock(&b->lock);
     if (stop) return NULL;
     work(b);
-    sdm_tier_thread_start(b->store, &b->tier);
+    run_tier(b);
   }
 }
 
@@ -193,7 +207,11 @@ int sdm_background_start(sdm_store *s) {
   b->next_release = b->started_ms + RELEASE_MS;
   sdm_mutex_init(&b->lock);
   int rc = sdm_cond_init(&b->wake);
-  if (rc == 0 && (rc = sdm_thread_start(&b->thread, run, b)) < 0) sdm_cond_destroy(&b->wake);
+  if (rc == 0 && (rc = sdm_thread_start(&b->thread, run, b)) < 0) {
+    sdm_cond_destroy(&b->wake);
+    sdm_fail_within(rc, "cannot run background work for %s (open it with background = false, and "
+                        "call maintain regularly or let another process do so): ", s->env.root);
+  }
   if (rc < 0) {
     sdm_mutex_destroy(&b->lock);
     sdm_free(b);

@@ -49,5 +49,5 @@ void sdm_catch_up(sdm_store *s, int64_t now) {
   sdm_logs_unref(logs, count);
   sdm_store_end_retention(s, now, &(sdm_failure){0}, &(sdm_maintain_report){0});
   sdm_tier_round(s, SDM_ROUND_CLOSING, now);
-  if (compacts(&o)) atomic_store(&s->control->compacted_ms, now);
+  if (compacts(&o)) sdm_store_end_compaction(s, now);
 }

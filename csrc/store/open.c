@@ -274,7 +274,6 @@ int sdm_store_open_with_mode(const char *path, const sdm_store_options *o, unsig
   sdm_mutex_lock(&registry_lock);
   static bool exit_handler_set;
   if (o->background && !exit_handler_set) exit_handler_set = atexit(catch_up_at_exit) == 0;
-  if (!o->readonly) sdm_survive_file_size_limit();
   rc = find_root(sdm_fs_posix(), path, o->create && !o->readonly, &info);
   if (rc == 0 && (s = find_open(&info, o->readonly))) {
     rc = share(s, o);

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "cleaner/erase.h"
+#include "cleaner/policy.h"
 #include "cleaner/retention.h"
 #include "cleaner/schedule.h"
 #include "cleaner/uncleanable.h"
@@ -168,12 +169,30 @@ static void note(sdm_failure *first, int rc, sdm_maintain_report *report) {
   report->failed += rc < 0;
 }
 
+bool sdm_store_leaves_scripts(sdm_store *s) {
+  sdm_log **logs;
+  size_t count;
+  bool scripted = false;
+  if (sdm_policy_can_run() || sdm_store_log_refs(s, &logs, &count) < 0) return false;
+  for (size_t i = 0; i < count && !scripted; i++) {
+    sdm_log_config cfg;
+    sdm_log_get_config(logs[i], &cfg);
+    scripted = cfg.policy_script[0] != 0;
+  }
+  sdm_logs_unref(logs, count);
+  return scripted;
+}
+
+void sdm_store_end_compaction(sdm_store *s, int64_t now) {
+  if (!sdm_store_leaves_scripts(s)) atomic_store(&s->control->compacted_ms, now);
+}
+
 void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_maintain_report *report) {
   note(first, sdm_store_finish_deletions(s, now), report);
   note(first, sdm_folders_unlink(s, now, &report->files_deleted), report);
   note(first, sdm_run_files_remove_obsolete(s, now), report);
   note(first, sdm_snapshots_erase_stale(s, now), report);
-  atomic_store(&s->control->retained_ms, now);
+  if (!sdm_store_leaves_scripts(s)) atomic_store(&s->control->retained_ms, now);
 }
 
 /* A partition that finds the disk full gets a second turn, after the others have freed space. Reorders `logs`. */
@@ -217,7 +236,7 @@ int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int 
   if (rc < 0) return rc;
   note(&first, sdm_tier_round(s, SDM_ROUND_THOROUGH, now), &report);
   sdm_store_end_retention(s, now, &first, &report);
-  atomic_store(&s->control->compacted_ms, now);
+  sdm_store_end_compaction(s, now);
   sdm_reserve_keep(&s->env);
   *first_failure = sdm_failure_tell(&first);   /* the report's reason is the thread's last message */
   *out = report;

@@ -25,4 +25,10 @@ int sdm_maintain_log(sdm_store *s, sdm_log *l, int64_t now, sdm_maintain_report 
 int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int *first_failure);
 int sdm_store_checkpoint(sdm_store *s);                    /* recovery points and log starts into their files */
 
+/* Whether a topic has a policy script that this process cannot run. Its retention and compaction
+** then do not count as complete, so that a process that can run the script finds them overdue. */
+bool sdm_store_leaves_scripts(sdm_store *s);
+
+void sdm_store_end_compaction(sdm_store *s, int64_t now);
+
 #endif

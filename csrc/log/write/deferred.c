@@ -111,15 +111,17 @@ static bool start(sdm_deferred *d) {
   return d->started;
 }
 
-void sdm_log_defer(sdm_log *l) {
-  if (!sdm_log_can_defer(l)) return;
+bool sdm_log_defer(sdm_log *l) {
+  if (!sdm_log_can_defer(l)) return false;
   sdm_deferred *d = &l->env->deferred;
   sdm_mutex_lock(&d->lock);
-  if (!d->stop && (d->started || start(d))) {
+  bool queued = !d->stop && (d->started || start(d));
+  if (queued) {
     enqueue(d, l);
     sdm_cond_broadcast(&d->wake);
   }
   sdm_mutex_unlock(&d->lock);
+  return queued;
 }
 
 /* The mutex is never destroyed, because another thread may append while the store closes. */

@@ -13,7 +13,7 @@ static inline bool sdm_log_can_defer(const sdm_log *l) {
 }
 
 /* Asks the thread to do what is due, if background work is on. May hold control->lock. */
-void sdm_log_defer(sdm_log *l);
+bool sdm_log_defer(sdm_log *l); /* false: there is no thread to do it */
 
 void sdm_deferred_enable(sdm_env *env);
 void sdm_deferred_stop(sdm_env *env); /* finishes the queued work first */
