@@ -3,7 +3,8 @@
 #     tools/check-install.sh make|rock|git LUA
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd) method=$1 lua=$2
-unset LUA_PATH LUA_CPATH LUA_PATH_5_4 LUA_CPATH_5_4 SEDIMENT_LUA MAKEFLAGS
+unset LUA_PATH LUA_CPATH SEDIMENT_LUA MAKEFLAGS
+for v in 3 4 5; do unset LUA_PATH_5_$v LUA_CPATH_5_$v; done
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP

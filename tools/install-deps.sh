@@ -22,6 +22,10 @@ header() {                                # header NAME [PKG-CONFIG NAME...]: ca
 
 has_argparse() { "$1" -e 'require "argparse"' > /dev/null 2>&1; }
 
+has_module() { "${LUA54:-lua5.4}" -e "require '$1'" > /dev/null 2>&1; }
+
+has_headers() { sh "$(dirname "$0")/find-luas.sh" 2> /dev/null | grep -q "^$1"; }
+
 nginx_lua() { sh "$(dirname "$0")/find-nginx.sh" > /dev/null; }
 
 offered() {                               # is the package to be had?
@@ -42,7 +46,7 @@ look() {
     have cc || missing need 'gcc libc6-dev' 'a C compiler with the address, undefined-behaviour and thread sanitizers'
     have make || missing need make 'the build'
     have ar || missing need binutils 'the build'
-    have pkg-config || missing need pkg-config 'finds the headers of both Luas'
+    have pkg-config || missing need pkg-config 'finds the headers of each Lua'
     have "${LUA54:-lua5.4}" || missing need lua5.4 'Lua 5.4'
     header lua.h lua5.4 lua-5.4 lua54 || missing need liblua5.4-dev "Lua 5.4's headers"
     { have "${LUAJIT:-luajit}" && header luajit.h luajit; } || missing need "$luajit" 'LuaJIT and its headers'
@@ -87,6 +91,13 @@ look_for_nginx() {
 }
 
 look_for_full() {
+    have lua5.3 || missing need lua5.3 'Lua 5.3'
+    has_headers 5.3 || missing need liblua5.3-dev "Lua 5.3's headers"
+    have dpkg-source || missing wish dpkg-dev 'unpacks the sources of the libraries for Lua 5.5'
+    have haproxy || missing wish haproxy 'a host that embeds Lua 5.3'
+    have tarantool || missing wish tarantool 'a host with a scheduler of its own'
+    has_module luv || missing wish lua-luv 'an event loop'
+    has_module cqueues || missing wish lua-cqueues 'an event loop'
     have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
     have mvn || missing wish maven "fetches Kafka's jars"
     have python3 || missing need python3 "checks the broker's ports"
@@ -130,7 +141,7 @@ look_for_clang() {
     missing need "libclang-rt-${version%%.*}-dev" 'libFuzzer and the sanitizers of clang'
 }
 
-# policy-rc.d keeps nginx and Prometheus from being started by their installation.
+# policy-rc.d keeps nginx, HAProxy, Tarantool and Prometheus from being started by their installation.
 install() {
     export DEBIAN_FRONTEND=noninteractive
     apt-get -q update > "$log" 2>&1 || echo "apt-get update failed; using the existing package lists" >&2

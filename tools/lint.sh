@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs one linter on the source files that tools/lint-exempt.txt does not list.
-#     tools/lint.sh clang-format|clang-tidy|luacheck|lua-language-server|format [ROOT]
+#     tools/lint.sh clang-format|clang-tidy|luacheck|lua-language-server|syntax|format [ROOT]
 # `format` rewrites the C files. Exit status 77 means that the linter is not installed.
 project=$(cd "$(dirname "$0")/.." && pwd) || exit 1
 cd "${2:-$project}" || exit 1
@@ -60,7 +60,21 @@ language_server() {
     return 1
 }
 
+# Lua 5.5 rejects assignments to loop variables, and Lua 5.3 what 5.4 added. No file is exempt.
+syntax() {
+    sh "$project/tools/lua55.sh" || exit
+    for lua in "$project/build/lua-5.5/bin/lua" $(command -v lua5.3); do
+        find bench bin examples lua spec tools -name '*.lua' -o -path bin/sediment 2> /dev/null |
+            "$lua" -e 'for file in io.lines() do
+                  local compiled, message = loadfile(file)
+                  if not compiled then failed = true print(_VERSION .. ": " .. message) end
+                end
+                os.exit(not failed)' || return
+    done
+}
+
 case $1 in
+syntax) syntax ;;
 format) clang_format -i ;;
 clang-format) clang_format --dry-run --Werror && check_width ;;
 clang-tidy) clang_tidy ;;

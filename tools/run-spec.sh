@@ -9,6 +9,7 @@ case $group in
 luajit) lua=${LUAJIT:-luajit} build=luajit ;;
 lua5.[35]) lua=$group build=${group#lua} ;;
 esac
+export PATH="$PATH:$PWD/build/lua-5.5/path"    # See lua55.sh.
 export LUA_PATH="$PWD/lua/?.lua;$PWD/lua/?/init.lua;$PWD/spec/?.lua;$PWD/spec/support/?.lua;;"
 export LUA_CPATH="$PWD/build/$build/?.so;;" SEDIMENT_LUA="$lua"
 # The specs' servers are on loopback, and the user's AWS settings must not apply to them.

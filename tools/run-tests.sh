@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.." || exit 1
 only=${1:-} suite=${SUITE:-quick} logs=build/test-logs started=$(date +%s)
 cores=$(nproc 2> /dev/null || echo 2)
 jobs=${JOBS:-$((cores < 8 ? cores + 1 : 8))}    # One extra, because many parts mostly wait.
-unset MAKEFLAGS MFLAGS MAKELEVEL LUA_INIT LUA_INIT_5_4 SUITE
+unset MAKEFLAGS MFLAGS MAKELEVEL LUA_INIT LUA_INIT_5_3 LUA_INIT_5_4 LUA_INIT_5_5 SUITE
 export ASAN_OPTIONS="${ASAN_OPTIONS:-detect_leaks=1:abort_on_error=0}"
 export UBSAN_OPTIONS="${UBSAN_OPTIONS:-print_stacktrace=1}"
 export TSAN_OPTIONS="${TSAN_OPTIONS:-halt_on_error=0:exitcode=66}"
@@ -42,7 +42,7 @@ install_dependencies() {
     scope=test
     case $only in
     '') [ "$suite" = quick ] || scope=test-full ;;
-    *broker*) scope=test-full ;;
+    *broker* | *hosts* | *5.[35]*) scope=test-full ;;
     esac
     [ -n "$only" ] || echo 'checking dependencies'
     attend sh tools/install-deps.sh $scope && return
@@ -55,6 +55,16 @@ select_parts() {
     while IFS='|' read -r in_suite part rest; do
         if wanted "$in_suite" "$part"; then printf '%s\n' "$part|$rest"; fi
     done < "$state/all" > "$state/parts"
+}
+
+# With its interpreter on PATH, make finds Lua 5.5 and builds the modules for it.
+install_lua55() {
+    grep -qE '^[^|]*(lua5\.5|/portability_spec)' "$state/parts" || return 0
+    attend sh tools/lua55.sh libraries > "$logs/deps/lua5.5.log" 2>&1 &&
+        export PATH="$PWD/build/lua-5.5/path:$PATH" && return
+    grep -v '^[^|]*lua5\.5' "$state/parts" > "$state/rest"
+    mv "$state/rest" "$state/parts"
+    if [ "${CI:-}" = true ]; then record deps/lua5.5 0 1 0 0 0; else record deps/lua5.5 0 0 1 0 0; fi
 }
 
 # A successful build is not a test case, but a failed one is a failure.
@@ -109,6 +119,7 @@ run_parts() {
 main() {
     install_dependencies
     select_parts
+    install_lua55
     if [ -s "$state/parts" ] && build product '' all; then run_parts; fi
     echo "finished in $(($(date +%s) - started)) s"
     # CI services often keep only the end of a long log.

@@ -35,13 +35,23 @@ specs() {                                 # specs GROUP VARIANT FILE...
     for file; do
         case $file in spec/kafka/*) continue ;; esac    # See on_broker.
         case $group:$file in luajit:spec/operations/report_spec.lua) continue ;; esac    # Slow.
+        # These start their own interpreters.
+        case $group:$file in luajit:spec/hosts/*) continue ;; esac
         name=${file#spec/}
         (
-            case $file in spec/operations/*) suite=full ;; esac
+            case $file in spec/operations/* | spec/hosts/*) suite=full ;; esac
             part "$group/${name%.lua}" cases "$variant" "${variant:+hosted}" \
                 "sh tools/run-spec.sh $group $file"
         )
     done
+}
+
+# What exercises the interpreter. The rest tests the C core, nginx or the project's own files.
+portable_specs() {
+    for feature in api command consumer log store table; do ls spec/$feature/*_spec.lua; done |
+        grep -vE '/(model|oversize|many_segments|shared_build|handover|copy_source|memory)_spec'
+    ls spec/cleaner/policy*_spec.lua spec/cleaner/erase_spec.lua spec/cleaner/explain_spec.lua \
+        spec/interop/partition_spec.lua spec/tiering/reading_spec.lua spec/s3/credentials_spec.lua
 }
 
 # Runs the specs that a script in spec/kafka/ lists, against brokers of its own.
@@ -71,11 +81,14 @@ on_broker replicated "$luajit"
 on_broker copying "$lua54"
 on_broker nginx "$luajit"
 for lua in $lua54 $luajit; do on_broker contract "$lua"; done
+on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5
 check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
+check tidy/lint-syntax 'sh tools/lint.sh syntax'
 check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
 check install/rock_luajit "sh tools/check-install.sh rock $luajit"
 check install/git_lua5.4 "sh tools/check-install.sh git $lua54"
 check install/git_luajit "sh tools/check-install.sh git $luajit"
+for lua in lua5.3 lua5.5; do check install/make_$lua "sh tools/check-install.sh make $lua"; done
 on_s3 minio_lua5.4 minio '' "sh tools/run-spec.sh lua5.4"
 on_s3 minio_luajit minio '' "sh tools/run-spec.sh luajit"
 on_s3 seaweedfs_luajit seaweedfs '' "sh tools/run-spec.sh luajit"
@@ -126,6 +139,7 @@ faults sim/tables_flips '' tables '--flips --every 7'
 for target in manifest table checkpoint batch codecs files config control partition store import; do
     faults fuzz/$target asan replay-$target "spec/fuzz/corpus/$target spec/fuzz/findings/$target"
 done
+for lua in lua5.3 lua5.5; do specs $lua '' $(portable_specs); done
 interrupted torture '--seconds 600 --jobs 3'
 interrupted kills '--seconds 600'
 interrupted syscalls '--seeds 600'

@@ -10,7 +10,9 @@
 --- method is described in sediment/types.lua and sediment/types/policy.lua. The module has no state of its own and sets no globals; load
 --- it in any process, but open stores after the last fork: handles from before it answer `forked` in the child.
 
-if not _VERSION:find "^Lua 5%.[345]$" and not rawget(_G, "jit") then error("Sediment needs Lua 5.3, 5.4, 5.5 or LuaJIT; this is " .. _VERSION, 2) end
+if not _VERSION:find "^Lua 5%.[345]$" and not rawget(_G, "jit") then
+  error("Sediment needs Lua 5.3, 5.4, 5.5 or LuaJIT; this is " .. _VERSION, 2)
+end
 
 -- The two Lua ABIs differ: a C module for the other one is found and cannot be loaded.
 local found, core = pcall(require, "sediment.core")

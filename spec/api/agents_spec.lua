@@ -106,7 +106,7 @@ describe("an agent", function()
     before_each(function()
       local folder = support.foreign()
       disk.run(("mkdir -p '%s/sediment/kafka'"):format(folder))
-      disk.write(folder .. "/sediment/api/agent.lua", WORK)
+      disk.write(folder .. "/sediment/kafka/agent.lua", WORK)
       file = folder .. "/hold"
       disk.write(file, "")
       busy = assert(core.agent(folder .. "/?.lua", ""))

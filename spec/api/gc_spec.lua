@@ -248,14 +248,14 @@ describe("iterators", function()
       { open_topic, function(t) t:alter({ retention_ms = "1d" }, { "segment.ms" }) end },
       { iterator, function(iterate) for _ = 1, 60 do iterate() end end },
     }
-    collectgarbage "setpause"
+    tune("pause", 0)
     for _, case in ipairs(cases) do
       for shift = 1, 40, 3 do
         local handle, close = case[1]()
         close = close or function() handle:close() end
         collectgarbage()
         finalizer(close)
-        collectgarbage("setpause", 100)
+        tune("pause", 100)
         local garbage
         for i = 1, shift * 3 do garbage = { i, tostring(i) } end
         pcall(case[2], handle, garbage)
@@ -267,8 +267,8 @@ describe("iterators", function()
 
   it("survive a finalizer that closes what a call works on", function()
     local path = support.path()
-    for _, pace in ipairs { "collectgarbage('setstepmul', 10000)", "collectgarbage('setpause', 1)" } do
-      local command = disk.script(path .. ".lua", pace .. "\n" .. FINALIZED)
+    for _, pace in ipairs { "tune('stepmul', 10000)", "tune('pause', 1)" } do
+      local command = disk.script(path .. ".lua", "local tune = dofile 'spec/support/tune_collector.lua'\n" .. pace .. "\n" .. FINALIZED)
       assert.equal(0, disk.run(command .. " '" .. path .. "' > /dev/null"))
       disk.run("rm -rf '" .. path .. "'")
     end

@@ -19,7 +19,7 @@ local function environment(tree)
   local paths = { tree .. "/lua/?.lua", tree .. "/lua/?/init.lua", SPEC .. "/?.lua",
     SPEC .. "/support/?.lua", ";" }
   return ("LUA_PATH=%s LUA_CPATH=%s "):format(quote(table.concat(paths, ";")),
-    quote(("%s/build/%s/?.so;;"):format(tree, jit and "luajit" or "5.4")))
+    quote(("%s/build/%s/?.so;;"):format(tree, jit and "luajit" or _VERSION:match "5%.%d")))
 end
 
 function World.system_time() return math.floor(system.gettime() * 1000) end

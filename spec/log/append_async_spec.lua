@@ -2,6 +2,7 @@
 local sediment = require "sediment"
 local core = require "sediment.core"
 local support = require "support"
+local tune = require "tune_collector"
 
 -- A function for on_done, and what it heard.
 local function hearing()
@@ -139,12 +140,12 @@ describe("append_async", function()
   end
 
   it("may be begun by the clock and by finalizers, in the middle of others", function()
-    local jit, pause = package.loaded.jit, collectgarbage("setpause", 200)
-    finally(function() collectgarbage("setpause", pause) end)
+    local jit, pause = package.loaded.jit, tune("pause", 200)
+    finally(function() tune("pause", pause) end)
     -- Each round moves the trace exits at which LuaJIT runs the finalizers.
     for round = 1, jit and 40 or 1 do
       if jit then jit.flush() end
-      collectgarbage("setpause", 100 + round)
+      tune("pause", 100 + round)
       append_from_clock_and_finalizers()
     end
   end)
