@@ -1,6 +1,6 @@
 -- Checks the includes of csrc/: a file includes only its own layer and lower ones, the format layer does no I/O, Lua's headers stay in
 -- csrc/lua/ and csrc/lua_kafka/, librdkafka's in csrc/kafka/, headers of system calls in csrc/os/, and no headers include each other in a
--- circle. Prints each offence; exit 1 if any.
+-- circle, nor do source files include each other's headers in one. Prints each offence; exit 1 if any.
 --     lua tools/check-layers.lua [root]
 local root = arg[1] or "."
 
@@ -25,7 +25,8 @@ local BESIDE = {
   lua = {
     base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
-    ["config/config.h"] = true, ["store/roster.h"] = true, ["store/snapshot/snapshot.h"] = true, ["store/run_file.h"] = true,
+    ["config/config.h"] = true, ["config/config_amount.h"] = true, ["config/config_names.h"] = true,
+    ["store/roster.h"] = true, ["store/snapshot/snapshot.h"] = true, ["store/run_file.h"] = true,
     ["store/upkeep.h"] = true,
     ["store/topic.h"] = true, ["store/watch.h"] = true, ["tier/tier.h"] = true, ["log/read/reader.h"] = true,
   },
@@ -112,12 +113,23 @@ local function read(file)
   end
 end
 
+-- A source file that includes another one's header depends on that file. The linker does not see this for inline functions and macros.
+local function link_sources(file)
+  if not file:find "%.c$" or not includes[file] then return end
+  local sources = {}
+  for _, header in ipairs(includes[file]) do
+    local source = header:gsub("%.h$", ".c")
+    if source ~= file then sources[#sources + 1] = source end
+  end
+  includes[file] = sources
+end
+
 local state = {}                          -- file -> "open" while its includes are being followed, "done" after
 local function follow(file, trail)
   if state[file] == "done" or not includes[file] then return end
   trail[#trail + 1] = file
   if state[file] == "open" then
-    offence("csrc/%s: includes itself: %s", file, table.concat(trail, " -> "))
+    offence("csrc/%s: depends on itself through includes: %s", file, table.concat(trail, " -> "))
   else
     state[file] = "open"
     for _, target in ipairs(includes[file]) do follow(target, trail) end
@@ -129,6 +141,7 @@ end
 local files = {}
 for path in io.popen("cd '" .. root .. "/csrc' && find . -name '*.[ch]' | sort"):lines() do files[#files + 1] = path:gsub("^%./", "") end
 for _, file in ipairs(files) do read(file) end
+for _, file in ipairs(files) do link_sources(file) end
 for _, file in ipairs(files) do follow(file, {}) end
 local sources = {}
 for _, file in ipairs(files) do

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/remedy.h"
 #include "cleaner/age.h"
 #include "cleaner/cleanable.h"
 #include "sediment.h"
@@ -54,7 +55,7 @@ int sdm_policy_read(sdm_fs *fs, const char *root, const char *name, char **bytes
   char *path = sdm_policy_path(root, name);
   *bytes = NULL;
   int rc = path ? sdm_fs_read_all(fs, path, LIMIT, bytes, size) : sdm_no_memory();
-  if (rc == SDM_NOT_FOUND) rc = sdm_fail(rc, "there is no policy script '%s' in %s; add it with store:policy", name, root);
+  if (rc == SDM_NOT_FOUND) rc = sdm_fail(rc, "there is no policy script '%s' in %s%s", name, root, sdm_remedy(SDM_REMEDY_NO_POLICY));
   else if (rc == 0 && (rc = sdm_policy_decode(*bytes, *size, text, size)) < 0) rc = sdm_fail_within(rc, "%s: ", path);
   sdm_free(path);
   if (rc == 0) return 0;

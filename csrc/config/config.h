@@ -31,9 +31,6 @@ int sdm_config_apply(sdm_config_set *set, const sdm_settings *given, int32_t *pa
 
 bool sdm_config_has(const char *name);    /* there is one; dotted or with underscores */
 
-/* SDM_MISUSE with advice for a broker config or a cluster-only config, otherwise 0. `what` is "config" or "option". */
-int sdm_config_explain_name(const char *what, const char *name);
-
 /* SDM_MISUSE when the set has that config: nobody can want it set and reset at once. */
 int sdm_config_refuse_if_set(const sdm_config_set *set, const char *name);
 

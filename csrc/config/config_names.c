@@ -1,8 +1,7 @@
 #include "config/config_names.h"
 
+#include <stdio.h>
 #include <string.h>
-
-#include "config/config.h"
 
 /* Names and precedence follow Kafka's ServerTopicConfigSynonyms, except that
 ** log.flush.scheduler.interval.ms is a store option and no fallback for flush.ms. */
@@ -74,27 +73,36 @@ const char *sdm_synonym_nearest(const char *name) {
   return nearest;
 }
 
-static const char *advice_for(const char *name) {
+static bool is_removed_in_kafka_4(const char *name) {
+  return is_named(name, "message.timestamp.difference.max.ms") ||
+         is_named(name, "log.message.timestamp.difference.max.ms");
+}
+
+bool sdm_config_is_cluster_only(const char *name) {
   for (const char *const *known = CLUSTER_ONLY; *known; known++) {
-    if (is_named(name, *known)) return "it applies only to a Kafka cluster";
+    if (is_named(name, *known)) return true;
   }
-  if (is_named(name, "num.partitions")) return "set 'partitions' for each topic";
-  if (is_named(name, "message.timestamp.difference.max.ms") ||
-      is_named(name, "log.message.timestamp.difference.max.ms")) {
+  return is_removed_in_kafka_4(name);
+}
+
+const char *sdm_config_advice(const char *name, char buffer[SDM_CONFIG_ADVICE_MAX]) {
+  if (is_removed_in_kafka_4(name)) {
     return "it applies only to a Kafka cluster before 4.0; set both "
            "message.timestamp.before.max.ms and message.timestamp.after.max.ms";
   }
-  return NULL;
+  if (sdm_config_is_cluster_only(name)) return "it applies only to a Kafka cluster";
+  if (is_named(name, "num.partitions")) return "set 'partitions' for each topic";
+  const sdm_synonym *s = sdm_synonym_find(name);
+  if (!s) return NULL;
+  snprintf(buffer, SDM_CONFIG_ADVICE_MAX,
+           "it is a broker config: put it in defaults= of a local store, or set "
+           "the topic config '%s'%s",
+           s->config, s->rank > 1 ? " in milliseconds or with a unit, such as \"12 hours\"" : "");
+  return buffer;
 }
 
 int sdm_config_explain_name(const char *what, const char *name) {
-  const char *advice = advice_for(name);
-  if (advice) return sdm_fail(SDM_MISUSE, "%s '%s': %s", what, name, advice);
-  const sdm_synonym *s = sdm_synonym_find(name);
-  if (!s) return 0;
-  return sdm_fail(SDM_MISUSE,
-                  "%s '%s': it is a broker config: put it in defaults= of a local store, or set "
-                  "the topic config '%s'%s",
-                  what, name, s->config,
-                  s->rank > 1 ? " in milliseconds or with a unit, such as \"12 hours\"" : "");
+  char buffer[SDM_CONFIG_ADVICE_MAX];
+  const char *advice = sdm_config_advice(name, buffer);
+  return advice ? sdm_fail(SDM_MISUSE, "%s '%s': %s", what, name, advice) : 0;
 }

@@ -4,6 +4,7 @@
 
 #include "cleaner/offset_map.h"
 #include "config/config.h"
+#include "config/config_names.h"
 #include "config/config_parse.h"
 #include "log/control.h"
 

@@ -7,6 +7,10 @@
 
 #include "base/buf.h"
 
+#define SDM_LOG_START_CHECKPOINT "log-start-offset-checkpoint"
+#define SDM_RECOVERY_CHECKPOINT "recovery-point-offset-checkpoint"
+#define SDM_CLEANER_CHECKPOINT "cleaner-offset-checkpoint"
+
 #define SDM_TOPIC_NAME_MAX 249
 
 typedef struct sdm_checkpoint_entry {

@@ -51,31 +51,40 @@ static void note_error(rd_kafka_t *rk, int err, const char *reason, void *opaque
 
 /* ---- settings ---- */
 
-static int refuse_ours(const char *name) {
+static bool is_ours(const char *name) {
   for (const char *const *p = OURS; *p; p++) {
-    if (strcmp(*p, name) == 0) return sdm_fail(SDM_MISUSE, "option '%s': cannot be changed, because Sediment's guarantees depend on it; leave it out", name);
+    if (strcmp(*p, name) == 0) return true;
   }
-  return 0;
+  return false;
 }
 
-static int set(rd_kafka_conf_t *conf, const char *name, const char *value) {
-  char text[300];
-  switch (rd_kafka_conf_set(conf, name, value, text, sizeof text)) {
+static int rejected(sdk_rejection *why, const char *kind, const char *reason) {
+  why->kind = kind;
+  if (reason) snprintf(why->reason, sizeof why->reason, "%s", reason);
+  return SDM_MISUSE;
+}
+
+static int try_setting(rd_kafka_conf_t *conf, const char *name, const char *value, bool from_user, sdk_rejection *why) {
+  if (from_user && is_ours(name)) return rejected(why, "reserved", "cannot be changed, because Sediment's guarantees depend on it; leave it out");
+  switch (rd_kafka_conf_set(conf, name, value, why->reason, sizeof why->reason)) {
     case RD_KAFKA_CONF_OK: return 0;
-    case RD_KAFKA_CONF_UNKNOWN: return sdm_fail(SDM_MISUSE, "option '%.80s': unknown librdkafka setting; see librdkafka's CONFIGURATION.md", name);
-    default: return sdm_fail(SDM_MISUSE, "option '%.80s': %s", name, text);
+    case RD_KAFKA_CONF_UNKNOWN: return rejected(why, "unknown", "unknown librdkafka setting; see librdkafka's CONFIGURATION.md");
+    default: return rejected(why, "invalid", NULL);
   }
 }
 
-static int take(rd_kafka_conf_t *conf, const char *name, const char *value) {
-  int rc = refuse_ours(name);
-  return rc < 0 ? rc : set(conf, name, value);
+static int apply(rd_kafka_conf_t *conf, const char *name, const char *value, bool from_user) {
+  sdk_rejection why;
+  int rc = try_setting(conf, name, value, from_user, &why);
+  return rc < 0 ? sdm_fail(rc, "option '%.80s': %s", name, why.reason) : 0;
 }
 
-int sdk_check_setting(const char *name, const char *value) {
+static int set(rd_kafka_conf_t *conf, const char *name, const char *value) { return apply(conf, name, value, false); }
+
+int sdk_check_setting(const char *name, const char *value, sdk_rejection *why) {
   rd_kafka_conf_t *conf = rd_kafka_conf_new();
   if (!conf) return sdm_no_memory();
-  int rc = take(conf, name, value);
+  int rc = try_setting(conf, name, value, true, why);
   rd_kafka_conf_destroy(conf);
   return rc;
 }
@@ -111,7 +120,7 @@ int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *se
   rd_kafka_conf_t *conf = c->conf = rd_kafka_conf_new();
   if (!conf) return sdm_no_memory();
   int rc = set_defaults(conf, c->timeout_ms);
-  for (size_t i = 0; rc == 0 && i < count; i++) rc = take(conf, settings[i].name, settings[i].value);
+  for (size_t i = 0; rc == 0 && i < count; i++) rc = apply(conf, settings[i].name, settings[i].value, true);
   if (rc == 0) rc = set(conf, "bootstrap.servers", servers);
   if (rc == 0) rc = set(conf, "allow.auto.create.topics", "false");
   rd_kafka_conf_set_log_cb(conf, silent);

@@ -28,9 +28,14 @@ typedef struct sdk_setting {              /* of librdkafka, or a config of a top
 
 enum { SDK_TIMEOUT_MS = 30000, SDK_TIMEOUT_MS_MIN = 100, SDK_TIMEOUT_MS_MAX = 3600000 };
 
-/* 0: librdkafka knows the setting and takes the value, and it is the caller's to choose; else SDM_MISUSE, with what is to be done in the message. What
+typedef struct sdk_rejection {
+  const char *kind;                       /* "reserved", "unknown" or "invalid" */
+  char reason[300];
+} sdk_rejection;
+
+/* 0: librdkafka knows the setting and takes the value, and it is the caller's to choose; else SDM_MISUSE, and `why` is filled in. What
 ** fits only together with others is told by sdk_client_new. */
-int sdk_check_setting(const char *name, const char *value);
+int sdk_check_setting(const char *name, const char *value, sdk_rejection *why);
 
 /* SDM_MISUSE if the settings do not suit a consumer or, unless `readonly`, a producer.
 ** Connects to nothing and leaves no thread running, so the process may fork afterwards. */

@@ -5,10 +5,6 @@
 #include "format/checkpoint.h"
 #include "log/log.h"
 
-#define SDM_LOG_START_CHECKPOINT "log-start-offset-checkpoint"
-#define SDM_RECOVERY_CHECKPOINT "recovery-point-offset-checkpoint"
-#define SDM_CLEANER_CHECKPOINT "cleaner-offset-checkpoint"
-
 /* The offset that file `name` in folder `root` has for a partition, or -1: not listed, no file, or a file that cannot be understood (these
 ** files are hints that must not keep a store from opening). */
 int sdm_offsets_read(sdm_fs *fs, const char *root, const char *name, const char *topic, int32_t partition, int64_t *out);

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "log/offsets.h"
+#include "format/checkpoint.h"
 #include "os/disk.h"
 
 enum { BLOCK = 4096, STEP = SDM_RESERVE_STEP };

@@ -88,6 +88,7 @@ int sdml_push_compact_report(lua_State *L, const sdm_compact_report *report);
 void sdml_add_files(lua_State *L);
 void sdml_add_ingest(lua_State *L);
 void sdml_add_inspect(lua_State *L);
+void sdml_add_settings(lua_State *L);
 
 /* ---- partition.c ---- */
 void sdml_open_partition(lua_State *L);

@@ -22,6 +22,7 @@ enum { NESTED = 20 };                    /* matches within the functions of matc
 struct sdml_sandbox {
   lua_State *L;
   size_t used;                           /* bytes */
+  size_t denied;                         /* the size of an allocation over the limit, unless it succeeded after a collection */
   int64_t steps, until_ms;
   int nested;
   bool starved;                          /* memory was short, and not for its limit */
@@ -57,7 +58,11 @@ static void *resize(sdml_sandbox *s, void *old, size_t old_size, size_t size) {
 static void *allocate(void *context, void *old, size_t old_size, size_t size) {
   sdml_sandbox *s = context;
   size_t had = old ? old_size : 0;
-  if (size > had && s->used + (size - had) > SDML_SANDBOX_BYTES) return NULL;
+  if (size > had && s->used + (size - had) > SDML_SANDBOX_BYTES) {
+    s->denied = size;
+    return NULL;
+  }
+  if (size == s->denied) s->denied = 0;
   void *p = size > 0 ? resize(s, old, had, size) : NULL;
   if (size > 0 && !p) return NULL;
   if (size == 0 && old && !is_first(s, old)) sdm_free(old);
@@ -273,7 +278,7 @@ static void flatten(char *text) {
 /* The message is read where it lies: nothing is allocated. */
 static void take_message(sdml_sandbox *s, int rc) {
   const char *text = lua_type(s->L, -1) == LUA_TSTRING ? lua_tostring(s->L, -1) : "an error that is not a string";
-  if (rc != LUA_ERRMEM && strcmp(text, "not enough memory") != 0) snprintf(s->message, sizeof s->message, "%s", text);
+  if (rc != LUA_ERRMEM && !s->denied) snprintf(s->message, sizeof s->message, "%s", text);
   else snprintf(s->message, sizeof s->message, "it exceeded its limit of %d MiB of memory", SDML_SANDBOX_BYTES >> 20);
   flatten(s->message);
 }
@@ -281,6 +286,7 @@ static void take_message(sdml_sandbox *s, int rc) {
 int sdml_sandbox_run(sdml_sandbox *s, lua_CFunction f, void *argument, const char **message) {
   s->steps = SDML_SANDBOX_STEPS;
   s->nested = 0;
+  s->denied = 0;
   s->starved = false;
   s->until_ms = sdm_monotonic_ms() + SDML_SANDBOX_MS;
   lua_sethook(s->L, count_steps, LUA_MASKCOUNT, LOOK);

@@ -15,17 +15,19 @@ static int core_idle(lua_State *L) {
   return 0;
 }
 
-/* core.check_setting(name, text) -> true | nil, what is wrong with it */
+/* core.check_setting(name, text) -> true | nil, reason, kind */
 static int core_check_setting(lua_State *L) {
-  int rc = sdk_check_setting(luaL_checkstring(L, 1), luaL_checkstring(L, 2));
+  sdk_rejection why;
+  int rc = sdk_check_setting(luaL_checkstring(L, 1), luaL_checkstring(L, 2), &why);
   if (rc != 0 && rc != SDM_MISUSE) return sdml_fail(L, rc);
   if (rc == 0) {
     lua_pushboolean(L, 1);
     return 1;
   }
   lua_pushnil(L);
-  lua_pushstring(L, sdm_errmsg());
-  return 2;
+  lua_pushstring(L, why.reason);
+  lua_pushstring(L, why.kind);
+  return 3;
 }
 
 /* core.check_settings({setting = text}, timeout_ms, readonly): raises what core.open would raise about them */

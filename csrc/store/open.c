@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/remedy.h"
 #include "catalog/defaults.h"
 #include "catalog/membership.h"
 #include "catalog/restore.h"
@@ -140,7 +141,8 @@ static int check_store(sdm_fs *fs, const char *path) {
 static int find_root(sdm_fs *fs, const char *path, bool create, sdm_file_info *info) {
   int rc = fs->path_info(fs, path, info);
   if (rc == SDM_NOT_FOUND && !create)
-    return sdm_fail(SDM_NOT_FOUND, "store %s does not exist and creation is disabled", path);
+    return sdm_fail(SDM_NOT_FOUND, "store %s does not exist%s", path,
+                    sdm_remedy(SDM_REMEDY_NO_STORE));
   if (rc == SDM_NOT_FOUND) {
     rc = fs->make_dir(fs, path);
     if (rc == SDM_NOT_FOUND)

@@ -5,12 +5,12 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "base/remedy.h"
 #include "catalog/new_partitions.h"
 #include "cleaner/policy.h"
 #include "log/reserve.h"
 #include "log/write/write.h"
 #include "os/mapping.h"
-#include "store/flusher.h"
 #include "store/snapshot/snapshot_file.h"
 #include "catalog/defaults.h"
 #include "tier/tier.h"
@@ -307,7 +307,7 @@ static int find_entry(sdm_store *s, const char *name, sdm_topic_entry *out) {
   const sdm_topic_entry *e = sdm_topics_find(&s->topics, name);
   if (e) *out = *e;
   sdm_mutex_unlock(&s->lock);
-  return e ? 0 : sdm_fail(SDM_UNKNOWN_TOPIC, "there is no topic '%s'; give a config, even {}, to create it", name);
+  return e ? 0 : sdm_fail(SDM_UNKNOWN_TOPIC, "there is no topic '%s'%s", name, sdm_remedy(SDM_REMEDY_NO_TOPIC));
 }
 
 /* A topic's partitions are opened with it: so what they hold is put right before the first record. */
@@ -449,40 +449,4 @@ int sdm_topic_check_change(sdm_store *s, const char *name, const sdm_settings *s
   if (rc == 0) rc = sdm_mapping_check_room((size_t)(then.partitions - now.partitions));
   if (rc < 0 || has_unfinished(s)) return rc;
   return sdm_folder_check_free(s, name, now.partitions, then.partitions, false);
-}
-
-/* ---- flushing in another thread ---- */
-
-static int flusher_of(sdm_store *s, sdm_flusher **out) {
-  sdm_mutex_lock(&s->lock);
-  int rc = s->flusher ? 0 : sdm_flusher_start(s, &s->flusher);
-  *out = s->flusher;
-  sdm_mutex_unlock(&s->lock);
-  return rc;
-}
-
-int sdm_topic_flush_begin(sdm_topic *t, int32_t partition, int64_t now, uint64_t *ticket) { return sdm_topic_delete_begin(t, partition, 0, now, ticket); }
-
-int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int64_t now, uint64_t *ticket) {
-  sdm_flusher *f;
-  sdm_log *l;
-  int rc = sdm_topic_log(t, partition, now, &l);
-  if (rc == 0) rc = sdm_log_check_writable(l);
-  if (rc == 0) rc = flusher_of(t->store, &f);
-  return rc == 0 ? sdm_flusher_begin(f, l, before, now, ticket) : rc;
-}
-
-int sdm_topic_flush_poll(sdm_topic *t, int32_t partition, uint64_t ticket, int64_t *durable) {
-  return sdm_topic_flush_wait(t, partition, ticket, 0, durable);
-}
-
-int sdm_topic_flush_wait(sdm_topic *t, int32_t partition, uint64_t ticket, int64_t timeout_ms, int64_t *durable) {
-  sdm_flusher *f;
-  sdm_log *l;
-  int rc = sdm_topic_log(t, partition, atomic_load(&t->store->last_now), &l);
-  if (rc == 0) rc = sdm_log_check_writable(l);
-  if (rc == 0) rc = flusher_of(t->store, &f);
-  if (rc == 0) rc = sdm_flusher_wait(f, l, ticket, timeout_ms);
-  if (rc == 1) *durable = atomic_load(&l->control->durable_end);
-  return rc;
 }

@@ -15,6 +15,7 @@ local CR, LF = 13, 10
 ---@class sediment.csv_reader
 ---@field delimiter string
 ---@field line integer the line on which the last row began
+---@field problem? string why the last read failed, without the line
 ---@field raw string the text of the last row
 ---@field trimmed boolean whether `trim` removed spaces from the last row
 ---@field package quote string|false
@@ -152,6 +153,7 @@ function Reader:read()
       self.position, self.next_line, self.raw = stop + 1, self.line + lines, raw
       if #fields > 1 or raw:find "%S" then return fields end
     end
+    self.problem = problem
     if problem then return nil, ("line %d: %s"):format(self.line, problem) end
   end
   return nil

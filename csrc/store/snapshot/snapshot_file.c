@@ -3,18 +3,12 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/snapshot/snapshot.h"
+#include "format/snapshot.h"
 #include "table/shared_table.h"
 
 static const char PREFIX[] = SDM_SNAPSHOT_PREFIX;
 static const char UNFINISHED[] = ".tmp";
 enum { PREFIX_SIZE = sizeof PREFIX - 1 };
-
-int sdm_snapshot_name_check(const char *name) {
-  static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
-  if (strlen(name) <= SDM_SNAPSHOT_NAME_MAX && name[strspn(name, allowed)] == '\0') return 0;
-  return sdm_fail(SDM_MISUSE, "a snapshot name must be at most %d of the characters a-z A-Z 0-9 _ -, got '%.80s'", SDM_SNAPSHOT_NAME_MAX, name);
-}
 
 char *sdm_snapshot_path(const sdm_topic *t, const char *name, const char *suffix) {
   char id[SDM_UUID_TEXT + 1];

@@ -16,7 +16,10 @@ local TYPES = {
   ["unclean.leader.election.enable"] = "boolean",
 }
 local SYNONYMS = { ["replication.factor"] = "replication", replicas = "replication" }
-local PARSED_LIKE = { boolean = "preallocate", duration = "retention.ms" }
+
+---@param name string dotted
+---@return string
+function cluster_configs.canonical(name) return SYNONYMS[name] or name end
 
 ---@param name string dotted
 ---@return string? type nil unless only a cluster has the config
@@ -43,10 +46,7 @@ local function parse(name, value)
     if number and number % 1 == 0 then return number end
     error(("config '%s': %s is not an integer"):format(name, tostring(value)), 0)
   end
-  local like = PARSED_LIKE[kind]
-  local ok, parsed = pcall(core.configs, { [like] = value })
-  if ok then return parsed[like] end
-  error((tostring(parsed):gsub("'" .. like .. "'", "'" .. name .. "'")), 0)
+  return core.parse_config({ [name] = value }, kind)
 end
 
 --- Raises if a cluster-only config has an invalid value.
@@ -56,8 +56,7 @@ end
 function cluster_configs.split(given)
   local common, cluster_only = {}, {}
   for key, value in pairs(given) do
-    local name = tostring(key):gsub("_", ".")
-    name = SYNONYMS[name] or name
+    local name = cluster_configs.canonical((tostring(key):gsub("_", ".")))
     if cluster_only[name] ~= nil then error(("config '%s': it is given twice"):format(name), 0) end
     if cluster_configs.type(name) then cluster_only[name] = parse(name, value)
     else common[key] = value end

@@ -38,17 +38,17 @@ local function ago(word)
   local ms = number and UNITS[unit] and tonumber(number) * UNITS[unit]
   local duration = not ms and word:gsub(" [Aa][Gg][Oo]$", ""):match "^%-?(%d.*%a)$"
   if duration then
-    local ok, parsed = pcall(core.configs, { ["retention.ms"] = duration })
-    if not ok then return nil, parsed:match "'[^']*' is ambiguous.*" end
-    ms = parsed["retention.ms"]
+    local ambiguity
+    ms, ambiguity = core.duration(duration)
+    if ambiguity then return nil, ("'%.80s' is ambiguous: %s"):format(duration, ambiguity) end
   end
   return ms and ms < 2 ^ 52 and math.floor(os.time() * 1000 - ms) or nil
 end
 
 local WORDS = { earliest = "earliest", latest = "latest", committed = "committed" }
 
--- What consumer:seek takes, or "committed".
-local function parse_from(word)
+-- What consumer:seek takes, or "committed". `expected` begins the advice for any other word.
+local function parse_from(word, expected)
   word = word:match "^%s*(.-)%s*$"
   local place = WORDS[check.keyword(word)] or arguments.whole(word)
   if place then return place end
@@ -57,15 +57,15 @@ local function parse_from(word)
   if not ms and not message then ms, message = text.parse_time(word) end
   if ms then return { time = ms } end
   if message then return nil, message end
-  return nil, "'" .. word .. "' is not a start position; use earliest, latest, committed, an offset, " ..
-    "a time such as 2026-10-30T12:00 (UTC), @1793361600000 (milliseconds), or 2h (2 hours ago)"
+  return nil, "'" .. word .. "' is not " .. (expected or "a start position; use earliest, latest, committed") ..
+    ", an offset, a time such as 2026-10-30T12:00 (UTC), @1793361600000 (milliseconds), or 2h (2 hours ago)"
 end
 
 --- The same forms as an exclusive end, for convert.
 function arguments.end_position(word)
-  local position, message = parse_from(word)
+  local position, message = parse_from(word, "an end position; use latest")
   if position == "committed" then return nil, "'committed' is not an end position" end
-  return position, message and message:gsub("a start position; use earliest, latest, committed", "an end position; use latest")
+  return position, message
 end
 
 --- Defines an option that takes a time. The command then warns about doubtful values by itself.
@@ -99,9 +99,9 @@ end
 
 --- A position without "committed", for convert.
 function arguments.position(word)
-  local position, message = parse_from(word)
+  local position, message = parse_from(word, "a start position; use earliest, latest")
   if position == "committed" then position, message = nil, "'committed' is not a position here" end
-  return position, message and message:gsub(" committed,", "")
+  return position, message
 end
 
 --- TOPIC

@@ -24,13 +24,16 @@ local function take_timeout(config, value)
   return true
 end
 
+-- Linear in the length, unlike "^%s*(.-)%s*$".
+local function trim(s) return s:match("^.*%S", s:find "%S" or #s + 1) or "" end
+
 -- Without the module for clusters nothing can be known of a setting, and opening says what is missing.
 local function check(name, value)
   local there, core = pcall(require, "sediment.kafka.core")
   if not there then return true end
   local good, message = core.check_setting(name, value)
   if good then return true end
-  return nil, advice(name) or message:gsub("^option '[^']*': ", ""):gsub("%s+$", "")
+  return nil, advice(name) or trim(message)
 end
 
 local function take_setting(config, name, value)
@@ -41,9 +44,6 @@ local function take_setting(config, name, value)
 end
 
 local NAME = "^[%l%d._-]+$"
-
--- Linear in the length, unlike "^%s*(.-)%s*$".
-local function trim(s) return s:match("^.*%S", s:find "%S" or #s + 1) or "" end
 
 local function take_line(config, number, line)
   local name, value = line:match "^([^=]*)=%s*(.*)$"
@@ -137,14 +137,18 @@ local function without_value(config, message)
   return ("%s:%d: '%s': librdkafka cannot read its value"):format(config.path, config.lines[SHOWN], SHOWN)
 end
 
+-- librdkafka has no code for a broker that requires authentication; it only names the setting.
+local function without_file(store, message, code)
+  return store, message and (message:gsub("security%.protocol is correctly configured", "%0, in a file that --command-config names")), code
+end
+
 --- sediment.open of a cluster, with what client.read has told, or nil. nil, message, code; also of settings that do not fit together.
 function client.open(path, options, config)
-  if not config then return sediment.open(path, options) end
+  if not config then return without_file(sediment.open(path, options)) end
   local ok, store, message, code = pcall(sediment.open, path, combined(options, config))
   if ok then return store, without_value(config, message), code end
-  local wrong = tostring(store):match "^options: (.*)$"
-  if not wrong then error(store, 0) end
-  return nil, located(config, wrong)
+  -- The other arguments have been checked. The file's name takes the place of the label.
+  return nil, located(config, (tostring(store):gsub("^options: ", "")))
 end
 
 return client

@@ -61,30 +61,19 @@ local function define(argparse, modules, names)
   return parser
 end
 
--- What the library advises is for programs; here there are other ways.
-local ADVICE = {
-  ["; give a config, even {}, to create it"] = "; `sediment topics` lists the topics",
-  [" and creation is disabled"] = "; choose another with --store",
-  ["verify that security.protocol is correctly configured"] = "verify that security.protocol is correctly configured, in a file that " ..
-    "--command-config names",
-  ["; add it with store:policy"] = "; add it with `sediment policy NAME FILE`",
+-- The library's advice is meant for programs.
+local REMEDIES = {
+  no_store = "; choose another with --store",
+  no_topic = "; `sediment topics` lists the topics",
+  no_policy = "; add it with `sediment policy NAME FILE`",
 }
-
-local function advised(message)
-  for from, to in pairs(ADVICE) do
-    local first, last = message:find(from, 1, true)
-    if first then return message:sub(1, first - 1) .. to .. message:sub(last + 1) end
-  end
-  return message
-end
 
 local function perform(module, given, parser)
   if given.times then require "sediment.command.notices".times("sediment " .. given.command, given.times) end
   local status, message, code = require "sediment.base.check".catch(module.execute, given, parser)
   local flushed, why = output.flush()
   if status and flushed then return status end
-  message = message or why
-  text.complain("sediment " .. given.command, advised(message))
+  text.complain("sediment " .. given.command, message or why)
   return code == "usage" and 2 or 1
 end
 
@@ -92,8 +81,10 @@ end
 return function(arguments)
   output.install()
   require "sediment"
-  output.escape_terminals(require "sediment.core".is_terminal)
-  require "sediment.core".let_interrupt()                -- until a run asks for it
+  local core = require "sediment.core"
+  for name, remedy in pairs(REMEDIES) do core.remedy(name, remedy) end
+  output.escape_terminals(core.is_terminal)
+  core.let_interrupt()                                   -- until a run asks for it
   local first_two = table.concat(arguments, " ", 1, math.min(#arguments, 2))
   if first_two == "--version --json" or first_two == "--json --version" then show_version(true) end
   local found, argparse = pcall(require, "argparse")

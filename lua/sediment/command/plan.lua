@@ -80,12 +80,6 @@ local function new_topic(definition)
            lines = { ("+ %s: %s"):format(definition.name, table.concat(parts, ", ")) } }
 end
 
--- What the library refuses as a mistake, such as configs that contradict those that stay, does not name the topic.
-local function about(name, message)
-  if message:find(("topic '%s'"):format(name), 1, true) then return message end
-  return ("topic '%s': %s"):format(name, message)
-end
-
 -- Whether store:topic would do it, of a store here or on a cluster.
 local function would(store, ...)
   if getmetatable(store).__name == "sediment.store" then return core.check_topic(store, ...) end
@@ -98,7 +92,8 @@ local function checked(store, step, brings_policy)
   if brings_policy then configs = policies.without(configs) end
   local ok, done, message, code = pcall(would, store, step.name, configs, step.reset)
   if ok and done then return step end
-  if not ok then message = about(step.name, check.bare(done)) end
+  -- Usage errors, such as configs that contradict each other, do not name the topic.
+  if not ok then message = ("topic '%s': %s"):format(step.name, check.bare(done)) end
   return nil, message .. "; nothing was changed", code
 end
 
@@ -193,8 +188,8 @@ function plan.perform(store, step)
   local ok, done, message, code = pcall(PERFORM[step.kind], store, step)
   if ok and done then return true end
   if not ok then message = check.bare(tostring(done)) end
-  if step.text then return nil, message, code end
-  return nil, about(step.name, message), code
+  if step.text or code == "unknown_topic" then return nil, message, code end
+  return nil, ("topic '%s': %s"):format(step.name, message), code
 end
 
 return plan

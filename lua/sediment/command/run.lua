@@ -318,11 +318,12 @@ local function work_from_checkpoint(self, from, reason)
   if done then from = nil end
   if done then done, message, code = start_work(self) end
   if code ~= "resync" then return done, message, code end
-  return work_from_checkpoint(self, from, from and reason or "resync: " .. message:gsub("^resync: ", ""):match "^[^;]*")
+  return work_from_checkpoint(self, from, from and reason or message)
 end
 
 local function perform_with_checkpoint(self, given)
   local group = given.group or self.script.group
+  core.remedy("resync", " (resync)") -- The run rebuilds its state, or says what to do instead.
   self.checkpoint = Checkpoint.new(self.script, self.source, function(what) text.complain("sediment run", what) end, given.keep_state)
   local done, message, code = self.checkpoint:open(function()
     if not self.store then return location.of_directory(self.source, group, given) end

@@ -89,7 +89,7 @@ function stores.open(given, options)
   local all = { background = false, create = options.create or false, readonly = options.readonly, options = options.options }
   local store
   store, message, code = (address.is_cluster(path) and open_cluster or open_folder)(path, given, all)
-  if not store and options.on_readonly and (message:find "Permission denied" or message:find "Read%-only file system") then
+  if not store and options.on_readonly and (code == "io" or code == "readonly") then
     store = stores.open(given, { readonly = true })
     if store then options.on_readonly() end
   end

@@ -1,19 +1,11 @@
 -- How the command writes numbers, times, bytes and tables, and reads times.
+local numbers = require "sediment.base.numbers"
 local unicode = require "sediment.base.unicode"
 
-local text = {}
+local text = { grouped = numbers.grouped, count = numbers.count }
 
 --- Writes a message to stderr; `who` says it.
 function text.complain(who, message) io.stderr:write(who, ": ", text.printable(message), "\n") end
-
---- 221702 -> "221,702"
-function text.grouped(n)
-  local digits = ("%.0f"):format(n):reverse():gsub("%d%d%d", "%0,"):reverse()
-  return (digits:gsub("^(%-?),", "%1"))
-end
-
---- "1 topic", "2 topics"
-function text.count(n, noun) return text.grouped(n) .. " " .. noun .. (n == 1 and "" or "s") end
 
 --- A config's value: whole numbers without an exponent, and 2^63-1, "for ever", the same on both Luas; anything else as tostring has it.
 function text.value(value)

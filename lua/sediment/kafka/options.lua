@@ -2,7 +2,7 @@
 local address = require "sediment.base.address"
 local core = require "sediment.core"
 local check = require "sediment.base.check"
-local configs = require "sediment.kafka.configs"
+local cluster_configs = require "sediment.base.cluster_configs"
 local kafka_core = require "sediment.kafka.core"
 
 local options = {}
@@ -30,27 +30,27 @@ local function text_of(name, value)
   check.refuse("open", 2, ("options '%s': string, number or boolean expected, got %s"):format(name, type(value)), UP + 1)
 end
 
+local BELONGS = {
+  topic = "it is a topic config: put it in store:topic(name, {...})",
+  store = "it applies only to local stores; leave it out",
+  cluster = "it is a broker config: set it on the brokers",
+}
+
 -- What a name would be elsewhere, and where it belongs; nil: it is nothing.
 local function elsewhere(name)
   local dotted = tostring(name):gsub("_", ".")
-  local _, wrong = kafka_core.check_setting(dotted, "")
-  local ours = wrong and wrong:find("guarantees depend on it", 1, true)
-  if not ours and not (wrong and wrong:find("unknown librdkafka setting", 1, true)) then
+  local _, reason, rejection = kafka_core.check_setting(dotted, "")
+  if rejection ~= "reserved" and rejection ~= "unknown" then
     return ("it is a librdkafka setting: options = { [%q] = ... }"):format(dotted)
   end
-  local _, why = pcall(configs.read, { [dotted] = "" })
-  if tostring(why):find("it is a store option", 1, true) then return "it applies only to local stores; leave it out" end
-  local advice = tostring(why):match "it is a broker config.*" or tostring(why):match "set 'partitions'.*"
-  if advice then return advice end
-  if tostring(why):find("applies only to a Kafka cluster", 1, true) then return "it is a broker config: set it on the brokers" end
-  local is_config = name == "partitions" or name == "replication" or not tostring(why):find("there is no topic config", 1, true)
-  return is_config and "it is a topic config: put it in store:topic(name, {...})" or ours and wrong:gsub("^option '[^']*': ", "") or nil
+  local kind, advice = core.config_kind(dotted)
+  if cluster_configs.type(cluster_configs.canonical(dotted)) then kind = "topic" end
+  return BELONGS[kind] or advice or rejection == "reserved" and reason or nil
 end
 
 -- A name among librdkafka's settings that is none of theirs.
 local function check_setting(name)
-  local _, unknown = kafka_core.check_setting(name, "")
-  if not unknown or not unknown:find("unknown librdkafka setting", 1, true) then return end
+  if select(3, kafka_core.check_setting(name, "")) ~= "unknown" then return end
   local where = KNOWN[name] and "it belongs next to options, not inside it" or elsewhere(name)
   if where then check.refuse("open", 2, ("options '%s': %s"):format(name, where), UP + 1) end
 end

@@ -1,5 +1,6 @@
 -- Topics of a cluster: making, describing and changing them; waiting.
 local core = require "sediment.kafka.core"
+local remedy = require("sediment.core").remedy
 local check = require "sediment.base.check"
 local configs = require "sediment.kafka.configs"
 local Feed = require "sediment.kafka.consumer.feed"
@@ -174,7 +175,7 @@ function topics.open(store, name, config)
   local topic, message, code, made
   if config == nil then
     topic, message, code = core.topic_of(store, name)
-    if code == "unknown_topic" then message = message .. "; give a config, even {}, to create it" end
+    if code == "unknown_topic" then message = message .. remedy "no_topic" end
     return topic, message, code
   end
   local set, partitions, replication = configs.take("topic", config)

@@ -79,8 +79,6 @@ local function is_compacted(topic)
   return config and config["cleanup.policy"]:find("compact", 1, true) ~= nil
 end
 
-local RESYNC = "%s-%d: %s; discard the state built from this partition and seek to \"earliest\", or seek to another offset"
-
 -- What a state that was made of the records below the position may have missed, or have too much; nil: nothing.
 local function missed_at(position, start, log_end, floor)
   local cut = "the log ends at offset %.0f, before the offset %.0f that was read"
@@ -93,7 +91,7 @@ end
 
 local function want_resync(share, why)
   share.wants_resync = why
-  return nil, RESYNC:format(share.topic, share.partition, why), "resync"
+  return nil, ("%s-%d: %s%s"):format(share.topic, share.partition, why, core.remedy "resync"), "resync"
 end
 
 -- From a position that stands for what was read before. `accepted` is the purge floor at the time of `groups --seek`.

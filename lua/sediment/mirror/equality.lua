@@ -4,7 +4,7 @@ local core = require "sediment.core"
 local call = require "sediment.admin.call"
 local keys = require "sediment.mirror.keys"
 local open_reader = require "sediment.mirror.reader"
-local text = require "sediment.command.text"
+local numbers = require "sediment.base.numbers"
 
 local equality = {}
 
@@ -104,7 +104,7 @@ local function by_key(partition, source, target, deletions_pending)
   if not key and not source.trimmed and not deletions_pending then
     key, how = next(found.only_target), "is only in the target; if it was just deleted, copy again"
   end
-  if key then return nil, ("key '%s' %s"):format(text.printable(key:sub(1, 100)), how) end
+  if key then return nil, ("key '%s' %s"):format(key:sub(1, 100), how) end
   return {
     by_key = true,
     only_source = size(found.only_source),
@@ -129,7 +129,7 @@ function equality.judge(partition, source, target, deletions_pending)
   end
   local counts = "the source's %s up to offset %.0f differ from the target's %s"
   return nil,
-    counts:format(text.count(source.count, "record"), source.to, text.grouped(target.count))
+    counts:format(numbers.count(source.count, "record"), source.to, numbers.grouped(target.count))
 end
 
 return equality

@@ -1,6 +1,6 @@
 -- Consumer groups whose commits are carried over with a topic.
 local compare = require "sediment.mirror.compare"
-local text = require "sediment.command.text"
+local numbers = require "sediment.base.numbers"
 local group_status = require "sediment.admin.group_status"
 
 local groups = {}
@@ -11,7 +11,7 @@ local function without_members(store, name, where)
   if not known then return nil, message, code end
   if known.members == 0 then return known end
   return nil, ("group '%s' has %s in %s: stop them before copying its offsets"):format(
-    name, text.count(known.members, "member"), where), "busy"
+    name, numbers.count(known.members, "member"), where), "busy"
 end
 
 --- What each of these groups has committed of an end's topic: { name = { [p] = commit } }. nil, message, code; `busy`: one has members.

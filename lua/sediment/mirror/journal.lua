@@ -4,7 +4,7 @@
 -- by kill -9 as well, the end of the target's log tells how many of them have arrived, and the next run goes on behind the last one:
 -- nothing is left out, nothing is there twice, whatever is cleaned meanwhile on either side. And two copies to one topic meet in the group.
 local core = require "sediment.core"
-local text = require "sediment.command.text"
+local numbers = require "sediment.base.numbers"
 
 local Journal = {}
 Journal.__index = Journal
@@ -70,7 +70,7 @@ local SETTLE_MS = 4000                    -- in which a cluster has noticed and 
 local function only(expected, group, members, message, code)
   if not members then return nil, message, code end
   if members == expected then return true end
-  return nil, ("another process is copying to the topic now: group '%s' has %s"):format(group, text.count(members, "member")), "busy"
+  return nil, ("another process is copying to the topic now: group '%s' has %s"):format(group, numbers.count(members, "member")), "busy"
 end
 
 -- How many members the group has; on a cluster asked for until that satisfies `enough`, a signal comes or the time is over.

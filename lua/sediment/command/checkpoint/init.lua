@@ -202,7 +202,7 @@ end
 local function check_directory(self)
   local input = self.location.inputs()[1]
   if input.floor < inputs.checked(assert(position_of(self.positions, input))) then return end
-  must(nil, input.name .. " was compacted while it was being read", "resync")
+  must(nil, "resync: " .. input.name .. " was compacted while it was being read", "resync")
 end
 
 ---@param handled? table<string, table<integer, integer>> the offsets that moved since the last

@@ -24,20 +24,15 @@ function report.define(command)
 end
 
 --- A script's error message may quote a key, and the page must not contain any.
----@param message string
----@param name string the topic
----@return string
-local function redacted(message, name)
-  local summary = ("its policy script fails; `sediment explain %s` prints the error."):format(name)
-  return (message:gsub("policy script .*", summary))
-end
-
 ---@param t table a topic of the plan
 local function redact(t)
-  t.failure = t.failure and redacted(t.failure, t.topic)
+  if (t.config["policy.script"] or "") == "" then return end
+  local summary = ("Cleanup or its policy script fails; `sediment explain %s` prints the error.")
+    :format(t.topic)
+  t.failure = t.failure and summary
   for _, partition in ipairs(t.explanation and t.explanation.partitions or {}) do
     for _, run in ipairs(partition.runs) do
-      if run.rule:find "failed" then run.reason = redacted(run.reason, t.topic) end
+      if run.rule:find "failed" then run.reason = summary end
     end
   end
 end

@@ -15,7 +15,7 @@ end
 function header.read_row(reader)
   while true do
     local row, problem = reader:read()
-    if problem then return { line = reader.line, filled = 0, problem = problem:match ": (.*)" } end
+    if problem then return { line = reader.line, filled = 0, problem = reader.problem } end
     if not row then return nil end
     local filled = 0
     for _, field in ipairs(row) do
