@@ -1,7 +1,7 @@
 /* Reading: the iteration of records(), and the readers that state tables are rebuilt with.
 **
 ** An iterator is a C function whose upvalue is the reader. It makes no table for a record and calls no Lua function but on_corrupt, so that a loop
-** over it may yield. One that follows the log blocks at its end. On Lua 5.4 the reader is the loop's closing value, too: leaving the loop early lets go of the file.
+** over it may yield. One that follows the log blocks at its end. From Lua 5.4 on the reader is the loop's closing value, too: leaving the loop early lets go of the file.
 */
 #include <string.h>
 
@@ -193,12 +193,41 @@ sdml_reader *sdml_new_reader(lua_State *L, const sdml_range *range) {
   return r;
 }
 
+/* Lua 5.3 does not report a `break`, and its collector may come only after the descriptors have run
+** out. So at most OPEN_MAX iterators keep their files; the newest gives way, which spares outer loops. */
+static void limit_open_files(lua_State *L, int reader) {
+#if LUA_VERSION_NUM == 503
+  enum { OPEN_MAX = 32 };
+  if (!luaL_getsubtable(L, LUA_REGISTRYINDEX, "sediment.iterators")) {
+    lua_pushliteral(L, "v");
+    lua_setfield(L, -2, "__mode");
+    lua_pushvalue(L, -1);
+    lua_setmetatable(L, -2);
+  }
+  int slot = 0;
+  sdml_reader *other;
+  do {
+    lua_rawgeti(L, -1, ++slot);
+    other = lua_touserdata(L, -1);
+    lua_pop(L, 1);
+    if (other && (!other->reader || *other->closed)) other = NULL;
+  } while (other && slot < OPEN_MAX);
+  if (other && !other->busy) sdm_reader_release(other->reader);
+  lua_pushvalue(L, reader);
+  lua_rawseti(L, -2, slot);
+  lua_pop(L, 1);
+#else
+  (void)L, (void)reader;
+#endif
+}
+
 int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log *log, const bool *closed) {
   int reader = lua_gettop(L);
   r->closed = closed;
   int rc = open_range(range, log, &r->reader);
   if (rc == SDM_WOULD_BLOCK) return would_block(L);
   if (rc < 0) return sdml_throw(L, rc);
+  limit_open_files(L, reader);
   lua_pushvalue(L, reader);
   lua_pushcclosure(L, iterate, 1);
 #if LUA_VERSION_NUM >= 503

@@ -189,6 +189,30 @@ describe("iterators", function()
     end
   end)
 
+  it("do not run out of descriptors while the collector is idle", function()
+    if _VERSION == "Lua 5.1" then return end -- LuaJIT leaves them to the collector.
+    local path = support.path()
+    local command = disk.script(path .. ".lua", [[
+      collectgarbage "stop"
+      local topic = require("sediment").open(arg[1], { background = false }):topic("t", {})
+      for i = 1, 600 do
+        topic:append("k", tostring(i))
+        if i % 3 == 0 then topic:roll() end
+      end
+      local kept = {}
+      for from = 0, 596, 3 do
+        for _ in topic:records { from = from } do break end
+        if from < 120 then
+          kept[from] = topic:records { from = from }
+          assert(kept[from]() == from)
+        end
+      end
+      for from, iterate in pairs(kept) do
+        for offset = from + 1, 599 do assert(iterate() == offset) end
+      end]])
+    assert.equal(0, disk.run(("ulimit -n 128; %s '%s'"):format(command, path)))
+  end)
+
   it("let a coroutine yield between records", function()
     local co = coroutine.wrap(function()
       for offset in topic:records() do coroutine.yield(offset) end

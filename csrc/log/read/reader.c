@@ -93,6 +93,14 @@ static void leave_segment(sdm_reader *r) {
   r->segment = NULL;
 }
 
+void sdm_reader_release(sdm_reader *r) {
+  r->in_batch = r->streaming = r->stage_goes_on = false;
+  leave_segment(r);
+  sdm_scanner_free(&r->scan);
+  r->scan = (sdm_scanner){ 0 };
+  sdm_buf_free(&r->plain);
+}
+
 void sdm_reader_close(sdm_reader *r) {
   if (!r) return;
   leave_segment(r);

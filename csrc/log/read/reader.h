@@ -12,6 +12,9 @@ int sdm_log_find_time(sdm_log *l, int64_t ms, unsigned flags, int64_t *offset); 
 /* Returns 1 and the first timestamp of the offset's segment if that is only in the remote tier, otherwise 0 or an error. */
 int sdm_log_is_remote_at(sdm_log *l, int64_t offset, int64_t *timestamp);
 
+/* Releases the file and the buffers. The next call finds its position again by offset. */
+void sdm_reader_release(sdm_reader *r);
+
 /* Decides which records a reader gives; NULL filter: all. */
 typedef struct sdm_reader_filter {
   bool (*wants)(void *context, const sdm_record *r);
