@@ -6,8 +6,7 @@
 
 static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
 
-/* The page's version keeps writers of different formats apart. Format 1 began at version 2. */
-enum { VERSION = SDM_FORMAT_VERSION + 1, CONTROL_BYTES = 4096 };
+enum { VERSION = SDM_STORE_PAGE_VERSION, CONTROL_BYTES = 4096 };
 _Static_assert(sizeof(sdm_store_control) <= CONTROL_BYTES / 2, "the table locks follow");
 
 enum { LOCK_FILE = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS };

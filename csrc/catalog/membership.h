@@ -4,6 +4,9 @@
 
 #include "catalog/store.h"
 
+/* The page's version keeps writers of different formats apart. Format 1 began at version 2. */
+enum { SDM_STORE_PAGE_VERSION = SDM_FORMAT_VERSION + 1 };
+
 /* On success the caller holds SDM_BYTE_GATE. If *alone, it has begun a new incarnation. */
 int sdm_membership_join(sdm_store *s, bool *alone);
 

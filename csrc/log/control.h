@@ -102,7 +102,7 @@ typedef struct sdm_control {
   _Atomic int64_t dirty_since_ms;        /* clock at the first append after the last flush, -1 */
   _Atomic int64_t truncated_bytes, corrupt_batches, keyless_dropped;
   _Atomic int32_t failed;                /* a sdm_code: a flush failed, the partition is read-only until reopened */
-  _Atomic uint32_t news, awaited;        /* futex: moves at an append when somebody has set `awaited`, which it takes back */
+  _Atomic uint32_t news, awaited;        /* futex: moves at an append when somebody has set SDM_AWAITED_READER (changes.h) in `awaited` */
   _Atomic uint32_t synced, sync_awaited; /* the same at the end of a flush */
   _Atomic uint32_t deleted;              /* SDM_GONE_*: this folder is no longer the partition's */
   _Atomic uint32_t unfinished;           /* 1: a change of the files failed past its point of no return: the next to lock finishes it */
@@ -129,7 +129,7 @@ typedef struct sdm_control {
 #define SDM_STORE_PAGE_MAGIC "SDMSTORE"
 
 #define SDM_LOCK_NAME "sediment.lock"
-enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE };
+enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE, SDM_BYTE_OBSERVERS };
 
 /* Maps the control file of partition directory `dir` read-only, whatever it holds. */
 int sdm_control_map(sdm_fs *fs, const char *dir, sdm_file **file, sdm_control **out);

@@ -42,6 +42,7 @@ sdm_log *sdm_log_new(sdm_fs *fs, const char *dir, const char *topic, int32_t par
   l->partition = partition;
   l->fork_count = sdm_fork_count();
   snprintf(l->topic, sizeof l->topic, "%s", topic);
+  l->channel = sdm_channel_of(l->topic);
   sdm_mutex_init_ranked(&l->lock, SDM_RANK_LOG);
   sdm_mutex_init_ranked(&l->sync_lock, SDM_RANK_SYNC);
   return l;

@@ -41,6 +41,8 @@ typedef struct sdm_env {
   sdm_lock_owner *owner;                   /* for all shared mutexes; NULL when not writable */
   sdm_shared_mutex *checkpoint_lock;       /* guards the checkpoint files of the root; NULL when not writable */
   sdm_changes *changes;                    /* in the root page; NULL when not writable */
+  _Atomic uint64_t observers;              /* changes.c: the period of the last probe << 1 | its result */
+  atomic_bool assumes_observers;           /* instead of probing, for a clock that may stand still */
   struct sdm_offsets_memory *offsets;      /* what they hold, for a while in which nobody else can change them (offsets.h); else NULL */
   struct sdm_offsets_memory *_Atomic offsets_cache;      /* the same at other times, checked against the files */
   sdm_file *lock_file;                     /* in which each process that has a partition open holds a byte; NULL: nobody else can have it open */
@@ -108,6 +110,8 @@ struct sdm_log {
   int64_t files_checked_ms;                /* file_check.h; under control->lock */
   bool queued;                             /* in env->deferred */
   sdm_log *next_queued;
+  unsigned channel;                        /* changes.h */
+  _Atomic uint64_t probed_period;          /* of sdm_log_probe_observers */
   bool opened;                             /* by a writer: the page was made, or found, to be of the store's incarnation */
 };
 
@@ -197,9 +201,17 @@ bool sdm_log_starts_remote(sdm_log *l);                /* as the list stands, it
 
 /* ---- changes.c, wait.c ---- */
 
-/* Wakes any waiting readers and watchers after the log's end, start or purge floor has moved.
-** Appends call it after they release control->lock, so that the woken find it free. */
+/* Wakes any waiting readers and watchers. Appends call it after they release control->lock, so
+** that the woken find it free. */
 void sdm_log_tell_news(sdm_log *l);
+void sdm_log_announce_bounds(sdm_log *l);  /* after the log start or the purge floor has moved */
+
+/* Call it before an append, at least whenever `now` has changed. */
+void sdm_log_probe_observers_now(sdm_log *l, uint64_t period);
+static inline void sdm_log_probe_observers(sdm_log *l, int64_t now) {
+  uint64_t period = (uint64_t)now / SDM_PROBE_MS + 1;
+  if (atomic_load_explicit(&l->probed_period, memory_order_relaxed) != period) sdm_log_probe_observers_now(l, period);
+}
 
 /* Wakes those who wait on `word`, or are about to. */
 void sdm_log_wake(_Atomic uint32_t *word, _Atomic uint32_t *awaited);

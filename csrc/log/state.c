@@ -141,7 +141,7 @@ static int raise_durably(sdm_log *l, _Atomic int64_t *number, int64_t value) {
 int sdm_log_raise_floor(sdm_log *l, int64_t floor) {
   int64_t before = atomic_load(&l->control->purge_floor);
   int rc = raise_durably(l, &l->control->purge_floor, floor);
-  if (floor > before) sdm_log_tell_news(l);
+  if (floor > before) sdm_log_announce_bounds(l);
   return rc;
 }
 

@@ -7,6 +7,7 @@
 #include "lua/local.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
+#include "store/watch.h"
 
 /* ---- opening and closing ---- */
 
@@ -99,6 +100,7 @@ int sdml_store_open(lua_State *L) {
   take_settings(L, "options", &o.options.options);
   int rc = sdm_store_open_with_mode(path, &o.options, o.mode, now, &s->store);
   if (rc < 0) return sdml_fail(L, rc);
+  if (s->has_clock) sdm_watch_assume_observers(s->store);
   sdm_config_set *defaults = (sdm_config_set *)(s + 1);
   *defaults = (sdm_config_set){0};
   sdm_config_apply(defaults, &o.options.defaults, NULL);

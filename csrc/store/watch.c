@@ -4,10 +4,8 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "store/observer.h"
 #include "store/topic.h"
-
-/* The pause after a notification bounds what a steady stream costs its writers. */
-static const double PAUSE_SECONDS = 0.001;
 
 /* The thread keeps listening to a channel for this long, so that arming it again is cheap. */
 enum { LINGER_MS = 1000 };
@@ -27,18 +25,21 @@ typedef struct arm {
   uint64_t epoch, generation;
   sdm_uuid topic_id;
   uint32_t channel; /* as a bit */
+  bool has_bare_logs; /* without a control page, so `activity` stands in for their stamps */
+  uint64_t activity;
   int32_t count;
   armed_log logs[];
 } arm;
 
 struct sdm_watch {
   sdm_store *store;
-  sdm_changes *changes;
+  bool observes; /* the store is read-only */
   sdm_thread thread;
   _Atomic uint64_t sleeps; /* odd while the thread is in or near its futex wait */
   sdm_mutex lock;          /* guards what follows */
   sdm_cond wake;
   bool started, stop;
+  sdm_observer observer; /* only the thread refreshes it */
   arm *arms;
   uint32_t channels; /* that the thread listens to */
   uint32_t recent;   /* channels armed since recent_ms */
@@ -62,20 +63,26 @@ static void fire(arm **link) {
   remove_arm(link);
 }
 
-/* Asks writers for a wake-up, then returns a number that grows with each change. */
+/* Asks writers for a wake-up, then returns a number that changes with the log. */
 static uint64_t await_log(sdm_log *l) {
   sdm_control *c = l->control;
-  if (!(atomic_load(&c->awaited) & SDM_AWAITED_WATCHER)) {
+  if (l->writable && !(atomic_load(&c->awaited) & SDM_AWAITED_WATCHER)) {
     atomic_fetch_or(&c->awaited, SDM_AWAITED_WATCHER);
   }
-  return (uint64_t)c->log_end + (uint64_t)c->log_start + (uint64_t)c->purge_floor + c->deleted;
+  return c->incarnation + (uint64_t)c->log_end + (uint64_t)c->log_start + (uint64_t)c->purge_floor +
+         c->deleted + c->unlinked;
+}
+
+static uint64_t generation_of(const sdm_watch *w) {
+  return w->observes ? sdm_observer_generation(&w->observer) : sdm_store_generation(w->store);
 }
 
 static bool has_changed(const sdm_watch *w, const arm *a) {
   if (!a->channel) return false;
-  if (a->generation != sdm_store_generation(w->store)) return true;
-  for (int32_t p = 0; p < a->count; p++) {
-    if (a->logs[p].log && await_log(a->logs[p].log) != a->logs[p].stamp) return true;
+  if (a->has_bare_logs && a->activity != sdm_observer_activity(&w->observer)) return true;
+  if (a->generation != generation_of(w)) return true;
+  for (const armed_log *p = a->logs; p < a->logs + a->count; p++) {
+    if (p->log && await_log(p->log) != p->stamp) return true;
   }
   return false;
 }
@@ -133,17 +140,40 @@ static void forget_idle_channels(sdm_watch *w) {
   w->recent_ms = now;
 }
 
-/* Returns whether anything fired instead. */
+/* NULL if a read-only store has no root page. */
+static sdm_changes *changes_of(const sdm_watch *w) {
+  sdm_store_control *page = w->observes ? w->observer.page : w->store->control;
+  return page ? &page->changes : NULL;
+}
+
+/* Returns false if the thread has to pause instead. */
 static bool sleep_until_change(sdm_watch *w) {
-  uint32_t channels = w->channels, seen = atomic_load(&w->changes->count);
-  atomic_fetch_or(&w->changes->asleep, channels);
-  if (fire_changed(w)) return true;
+  if (w->observes) sdm_observer_refresh(&w->observer);
+  sdm_changes *changes = changes_of(w);
+  int64_t ms = w->observes ? sdm_observer_sleep_ms(&w->observer) : SLEEP_MS;
+  uint32_t channels = w->channels, seen = changes ? atomic_load(&changes->count) : 0;
+  if (w->observes && sdm_observer_must_pause(&w->observer, channels)) return false;
+  if (!w->observes) atomic_fetch_or(&w->store->control->changes.asleep, channels);
+  if (fire_changed(w)) return false;
+  if (!changes) {
+    sdm_cond_wait(&w->wake, &w->lock, ms);
+    return true;
+  }
   atomic_fetch_add(&w->sleeps, 1);
   sdm_mutex_unlock(&w->lock);
-  sdm_futex_wait_bits((uint32_t *)&w->changes->count, seen, channels, SLEEP_MS);
+  sdm_futex_wait_bits((uint32_t *)&changes->count, seen, channels, ms);
   atomic_fetch_add(&w->sleeps, 1);
   sdm_mutex_lock(&w->lock);
-  return false;
+  return true;
+}
+
+/* Bounds what a steady stream costs its writers and this process. */
+static void pause_briefly(sdm_watch *w) {
+  if (w->observes) sdm_observer_begin_pause(&w->observer, w->channels);
+  sdm_mutex_unlock(&w->lock);
+  sdm_sleep(SDM_QUIET_US * 1e-6);
+  sdm_mutex_lock(&w->lock);
+  if (w->observes) sdm_observer_end_pause(&w->observer);
 }
 
 static void *run(void *argument) {
@@ -153,13 +183,8 @@ static void *run(void *argument) {
   while (!w->stop) {
     bool fired = fire_changed(w);
     forget_idle_channels(w);
-    if (!w->channels) {
-      sdm_cond_wait(&w->wake, &w->lock, IDLE_MS);
-    } else if (fired || sleep_until_change(w)) {
-      sdm_mutex_unlock(&w->lock);
-      sdm_sleep(PAUSE_SECONDS);
-      sdm_mutex_lock(&w->lock);
-    }
+    if (!w->channels) sdm_cond_wait(&w->wake, &w->lock, IDLE_MS);
+    else if (fired || !sleep_until_change(w)) pause_briefly(w);
   }
   sdm_mutex_unlock(&w->lock);
   return NULL;
@@ -167,8 +192,16 @@ static void *run(void *argument) {
 
 /* Makes the thread read its instructions again. Needs the lock. */
 static void rouse(sdm_watch *w) {
+  enum { TRIES = 100 };
+  uint64_t sleeps = atomic_load(&w->sleeps);
   sdm_cond_broadcast(&w->wake);
-  if (atomic_load(&w->sleeps) & 1) sdm_changes_wake(w->changes, w->channels);
+  if (!(sleeps & 1)) return;
+  if (!w->observes) sdm_changes_wake(changes_of(w), w->channels);
+  /* An observer cannot change the futex, so a wake-up just before the sleep would be lost. */
+  for (int i = 0; w->observes && i < TRIES && atomic_load(&w->sleeps) == sleeps; i++) {
+    sdm_futex_wake_bits((uint32_t *)&changes_of(w)->count, w->channels);
+    sdm_sleep(20e-6);
+  }
 }
 
 static int listen_to(sdm_watch *w, uint32_t channel) {
@@ -179,7 +212,9 @@ static int listen_to(sdm_watch *w, uint32_t channel) {
   w->channels |= channel;
   w->recent |= channel;
   /* A writer may have crashed between clearing the bit and waking the thread. */
-  if (atomic_load(&w->sleeps) & 1) atomic_fetch_or(&w->changes->asleep, channel);
+  if (!w->observes && (atomic_load(&w->sleeps) & 1)) {
+ atomic_fetch_or(&w->store->control->changes.asleep, channel);
+}
   return 0;
 }
 
@@ -194,13 +229,14 @@ static int create(sdm_store *s) {
   }
   sdm_mutex_init(&w->lock);
   w->store = s;
-  w->changes = s->env.changes;
+  w->observes = !s->env.writable;
+  if (w->observes) sdm_observer_open(&w->observer, &s->env);
   atomic_store(&s->watch, w);
   return 0;
 }
 
 static int lock_watch(sdm_store *s, const sdm_event *e, sdm_watch **out) {
-  int rc = sdm_store_check_writable(s);
+  int rc = sdm_store_check(s);
   if (rc == 0) rc = sdm_event_check(e);
   if (rc == 0 && !atomic_load(&s->watch)) {
     sdm_mutex_lock(&s->lock);
@@ -213,8 +249,21 @@ static int lock_watch(sdm_store *s, const sdm_event *e, sdm_watch **out) {
   return 0;
 }
 
-static int arm_logs(sdm_watch *w, sdm_topic *t, int32_t from, int32_t to, sdm_event *e) {
-  uint32_t channel = (uint32_t)1 << sdm_channel_of(t->entry.name);
+/* Reading the end of a read-only log maps its page, if a writer has opened it by now. */
+static bool has_page(sdm_watch *w, arm *a, sdm_log *l, const sdm_log **previous) {
+  if (l->control) return true;
+  uint64_t activity = a->has_bare_logs ? a->activity : sdm_observer_activity(&w->observer);
+  *previous = sdm_log_latest_after(l, *previous, &(int64_t){0}) == 0 ? l : NULL;
+  if (l->control) return true;
+  a->has_bare_logs = true;
+  a->activity = activity;
+  return false;
+}
+
+static int arm_logs(sdm_watch *w, sdm_topic *t, int32_t from, int32_t to, uint64_t generation,
+                    sdm_event *e) {
+  const sdm_log *previous = NULL;
+  uint32_t channel = (uint32_t)1 << t->logs[from]->channel;
   int rc = listen_to(w, channel);
   if (rc < 0) return rc;
   arm **link = find_arm(w, e, &t->entry.id);
@@ -222,27 +271,42 @@ static int arm_logs(sdm_watch *w, sdm_topic *t, int32_t from, int32_t to, sdm_ev
     if ((rc = add_arm(link, e, t->entry.partitions)) < 0) return rc;
     (*link)->topic_id = t->entry.id;
     (*link)->channel = channel;
-    (*link)->generation = t->generation;
+    (*link)->generation = generation;
   }
   arm *a = *link;
-  /* The thread may have missed this change while the arm did not exist yet. */
-  bool changed = a->generation != sdm_store_generation(w->store) || to > a->count;
+  bool changed = to > a->count;
   for (int32_t p = from; p < to && !changed; p++) {
-    uint64_t stamp = await_log(t->logs[p]);
-    if (!a->logs[p].log) a->logs[p] = (armed_log){sdm_log_ref(t->logs[p]), stamp};
-    changed = a->logs[p].stamp != stamp || t->logs[p]->control->deleted != SDM_GONE_NOT;
+    sdm_log *l = t->logs[p];
+    if (a->logs[p].log || !has_page(w, a, l, &previous)) continue;
+    a->logs[p] = (armed_log){sdm_log_ref(l), await_log(l)};
+    changed = sdm_log_is_replaced(l);
   }
-  if (changed) fire(link);
+  /* The thread may have been woken for a change of the topic before the arm existed. */
+  if (changed || a->generation != generation_of(w)) fire(link);
   return 0;
+}
+
+/* Checking a read-only topic takes a system call, so only the first of a series of arms does. */
+static bool is_checked(sdm_watch *w, const sdm_topic *t, int32_t partition, const sdm_event *e) {
+  bool is_open = partition >= 0 && partition < t->entry.partitions && t->logs[partition];
+  return is_open && !sdm_log_is_replaced(t->logs[partition]) && *find_arm(w, e, &t->entry.id);
 }
 
 int sdm_watch_topic(sdm_topic *t, int32_t partition, int64_t now, sdm_event *e) {
   sdm_watch *w;
   bool all = partition == SDM_ANY_PARTITION;
-  int rc = all ? sdm_topic_logs(t, now, &(sdm_log *const *){0})
-               : sdm_topic_log(t, partition, now, &(sdm_log *){0});
-  if (rc < 0 || (rc = lock_watch(t->store, e, &w)) < 0) return rc;
-  rc = arm_logs(w, t, all ? 0 : partition, all ? t->entry.partitions : partition + 1, e);
+  int rc = lock_watch(t->store, e, &w);
+  if (rc < 0) return rc;
+  uint64_t generation = generation_of(w);
+  if (!is_checked(w, t, partition, e)) {
+    sdm_mutex_unlock(&w->lock);
+    rc = all ? sdm_topic_logs(t, now, &(sdm_log *const *){0})
+             : sdm_topic_log(t, partition, now, &(sdm_log *){0});
+    if (rc < 0) return rc;
+    sdm_mutex_lock(&w->lock);
+  }
+  int32_t from = all ? 0 : partition, to = all ? t->entry.partitions : partition + 1;
+  rc = arm_logs(w, t, from, to, generation, e);
   sdm_mutex_unlock(&w->lock);
   return rc;
 }
@@ -270,6 +334,7 @@ static void fire_all(sdm_store *s, bool only_flushes) {
   sdm_mutex_unlock(&w->lock);
 }
 
+void sdm_watch_assume_observers(sdm_store *s) { atomic_store(&s->env.assumes_observers, true); }
 void sdm_watch_flushed(sdm_store *s) { fire_all(s, true); }
 void sdm_watch_interrupt(sdm_store *s) { fire_all(s, false); }
 
@@ -282,6 +347,7 @@ void sdm_watch_stop(sdm_store *s) {
   rouse(w);
   sdm_mutex_unlock(&w->lock);
   if (w->started) sdm_thread_join(&w->thread);
+  if (w->observes) sdm_observer_close(&w->observer);
   sdm_cond_destroy(&w->wake);
   sdm_mutex_destroy(&w->lock);
   sdm_free(w);

@@ -19,6 +19,10 @@ int sdm_watch_topic(sdm_topic *t, int32_t partition, int64_t now, sdm_event *e);
 int sdm_watch_flushes(sdm_store *s, sdm_event *e);
 void sdm_watch_flushed(sdm_store *s);
 
+/* Appends use `now` to pace their probes for read-only watchers. With a clock that may stand still,
+** they have to assume that there are some. */
+void sdm_watch_assume_observers(sdm_store *s);
+
 /* Fires every arm, because one of the store's handles closes. */
 void sdm_watch_interrupt(sdm_store *s);
 

@@ -252,6 +252,7 @@ int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, i
   if (a->count == 0) return sdm_fail(SDM_INVALID_RECORD, "an empty batch; give at least one record");
   sdm_codec codec = sdm_log_codec_for(cfg, a->codec);
   if (codec != SDM_CODEC_NONE && (rc = sdm_codec_check(codec)) < 0) return rc;
+  sdm_log_probe_observers(l, now);
   int64_t most = a->own_batch ? 0 : most_bytes(a->records);
   if (a->own_batch || !stages(l, cfg, a->records, most)) rc = append_batch(l, cfg, a, now, first, last);
   else if ((rc = append_staged(l, cfg, a, most, now, first)) == 0) *last = *first;

@@ -140,7 +140,7 @@ static void raise_start(sdm_log *l, int64_t base) {
   sdm_mutex_unlock(&l->lock);
   if (first && atomic_load(&l->control->log_start) < base) {
     atomic_store(&l->control->log_start, base);
-    sdm_log_tell_news(l);
+    sdm_log_announce_bounds(l);
   }
 }
 

@@ -20,6 +20,7 @@ bool sdm_appender_prepare(sdm_appender *a, sdm_log *l, const sdm_log_config *cfg
     return false;
   }
   *a = (sdm_appender){.log = l, .cfg = cfg, .timestamp = timestamp, .now = now};
+  sdm_log_probe_observers(l, now);
   return true;
 }
 

@@ -7,7 +7,7 @@ static void raise(sdm_log *l, int64_t start) {
   sdm_control *c = l->control;
   int64_t seen = atomic_load(&c->log_start);
   while (seen < start && !atomic_compare_exchange_weak(&c->log_start, &seen, start)) {}
-  if (seen < start) sdm_log_tell_news(l);
+  if (seen < start) sdm_log_announce_bounds(l);
 }
 
 int sdm_log_set_start(sdm_log *l, int64_t start) {
