@@ -30,7 +30,9 @@ static void wake_channel(sdm_log *l, uint32_t awaited) {
     atomic_fetch_and(&l->control->awaited, ~(uint32_t)SDM_AWAITED_WATCHER);
     due = due || (atomic_load(&changes->asleep) & bit);
   }
-  if (due) sdm_changes_wake(changes, bit);
+  if (!due) return;
+  atomic_store_explicit(&changes->partition, (uint32_t)l->partition, memory_order_relaxed);
+  sdm_changes_wake(changes, bit);
 }
 
 /* The records must be visible before `awaited` is read. */

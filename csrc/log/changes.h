@@ -22,6 +22,7 @@ enum { SDM_CHANNELS = 32, SDM_PROBE_MS = 16, SDM_QUIET_US = 1000 };
 typedef struct sdm_changes {
   _Atomic uint32_t count;                  /* the futex */
   _Atomic uint32_t asleep;                 /* channels on which a watcher sleeps */
+  _Atomic uint32_t partition;              /* of the last append that woke it; only a hint */
   _Atomic uint64_t woken_us[SDM_CHANNELS]; /* monotonic time of the last wake-up for observers */
 } sdm_changes;
 

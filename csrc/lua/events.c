@@ -46,7 +46,8 @@ static bool arm_topic(lua_State *L, const sdml_topic *t, sdm_event *e) {
 static int events_arm(lua_State *L) {
   sdm_event *e = event_of(L);
   const sdml_store *s = sdml_object_at(L, 2, SDML_STORE);
-  const sdml_topic *t = s ? NULL : luaL_checkudata(L, 2, SDML_TOPIC);
+  const sdml_topic *t = sdml_object_at(L, 2, SDML_TOPIC);
+  if (!s && !t) return luaL_argerror(L, 2, "a local store or topic expected");
   bool armed = e && (s ? !s->closed && sdm_watch_flushes(s->store, e) == 0 : arm_topic(L, t, e));
   lua_pushboolean(L, armed);
   return 1;

@@ -9,10 +9,10 @@ typedef struct sdm_observer {
   sdm_store_control *page; /* mapped read-only; NULL if there is none */
   sdm_file *lock_file;     /* NULL unless it holds SDM_BYTE_OBSERVERS */
   uint64_t page_inode, lock_inode;
-  int64_t checked_ms; /* monotonic, as the next field */
+  int64_t checked_ms;         /* monotonic, as the next field */
   int64_t unnoticed_until_ms; /* writers may not have probed the lock before then */
   bool unannounced;           /* there is a writer that announces nothing */
-  uint64_t pausing, paused; /* digests of the wake-ups before the current and the last pause */
+  uint64_t pausing, paused;   /* digests of the wake-ups before the current and the last pause */
 } sdm_observer;
 
 void sdm_observer_open(sdm_observer *o, sdm_env *env);

@@ -24,9 +24,10 @@ typedef struct arm {
   sdm_event *event; /* a reference */
   uint64_t epoch, generation;
   sdm_uuid topic_id;
-  uint32_t channel; /* as a bit */
+  uint32_t channel;   /* as a bit */
   bool has_bare_logs; /* without a control page, so `activity` stands in for their stamps */
   uint64_t activity;
+  bool fired;
   int32_t count;
   armed_log logs[];
 } arm;
@@ -56,11 +57,12 @@ static void remove_arm(arm **link) {
   sdm_free(a);
 }
 
-static bool is_drained(const arm *a) { return a->epoch != sdm_event_epoch(a->event); }
+static bool is_spent(const arm *a) { return a->fired || a->epoch != sdm_event_epoch(a->event); }
 
-static void fire(arm **link) {
-  if (!is_drained(*link)) sdm_event_notify((*link)->event);
-  remove_arm(link);
+/* The arm is removed later, so that the notified thread gets the processor sooner. */
+static void fire(arm *a) {
+  if (!is_spent(a)) sdm_event_notify(a->event);
+  a->fired = true;
 }
 
 /* Asks writers for a wake-up, then returns a number that changes with the log. */
@@ -73,6 +75,14 @@ static uint64_t await_log(sdm_log *l) {
          c->deleted + c->unlinked;
 }
 
+/* NULL if a read-only store has no root page. */
+static sdm_changes *changes_of(const sdm_watch *w) {
+  sdm_store_control *page = w->observes ? w->observer.page : w->store->control;
+  return page ? &page->changes : NULL;
+}
+
+static bool log_has_changed(const armed_log *p) { return p->log && await_log(p->log) != p->stamp; }
+
 static uint64_t generation_of(const sdm_watch *w) {
   return w->observes ? sdm_observer_generation(&w->observer) : sdm_store_generation(w->store);
 }
@@ -81,8 +91,11 @@ static bool has_changed(const sdm_watch *w, const arm *a) {
   if (!a->channel) return false;
   if (a->has_bare_logs && a->activity != sdm_observer_activity(&w->observer)) return true;
   if (a->generation != generation_of(w)) return true;
-  for (const armed_log *p = a->logs; p < a->logs + a->count; p++) {
-    if (p->log && await_log(p->log) != p->stamp) return true;
+  /* After a sleep, reading the pages of hundreds of partitions takes longer than the wake-up. */
+  uint32_t hint = changes_of(w) ? atomic_load(&changes_of(w)->partition) : 0;
+  if (hint < (uint32_t)a->count && log_has_changed(&a->logs[hint])) return true;
+  for (int32_t p = 0; p < a->count; p++) {
+    if (log_has_changed(&a->logs[p])) return true;
   }
   return false;
 }
@@ -91,24 +104,25 @@ static bool has_changed(const sdm_watch *w, const arm *a) {
 static bool fire_changed(sdm_watch *w) {
   bool fired = false;
   for (arm **link = &w->arms; *link;) {
-    if (is_drained(*link)) {
+    if (is_spent(*link)) {
       remove_arm(link);
-    } else if (has_changed(w, *link)) {
-      fire(link);
-      fired = true;
-    } else {
-      link = &(*link)->next;
+      continue;
     }
+    if (has_changed(w, *link)) {
+      fire(*link);
+      fired = true;
+    }
+    link = &(*link)->next;
   }
   return fired;
 }
 
-/* Also removes drained arms, since a store that is armed only for flushes has no thread. */
+/* Also removes spent arms, since a store that is armed only for flushes has no thread. */
 static arm **find_arm(sdm_watch *w, const sdm_event *e, const sdm_uuid *topic_id) {
   arm **link = &w->arms;
   while (*link) {
     arm *a = *link;
-    if (is_drained(a))
+    if (is_spent(a))
       remove_arm(link);
     else if (a->event == e && memcmp(&a->topic_id, topic_id, sizeof *topic_id) == 0)
       break;
@@ -138,12 +152,6 @@ static void forget_idle_channels(sdm_watch *w) {
   for (const arm *a = w->arms; a; a = a->next) w->channels |= a->channel;
   w->recent = 0;
   w->recent_ms = now;
-}
-
-/* NULL if a read-only store has no root page. */
-static sdm_changes *changes_of(const sdm_watch *w) {
-  sdm_store_control *page = w->observes ? w->observer.page : w->store->control;
-  return page ? &page->changes : NULL;
 }
 
 /* Returns false if the thread has to pause instead. */
@@ -183,8 +191,10 @@ static void *run(void *argument) {
   while (!w->stop) {
     bool fired = fire_changed(w);
     forget_idle_channels(w);
-    if (!w->channels) sdm_cond_wait(&w->wake, &w->lock, IDLE_MS);
-    else if (fired || !sleep_until_change(w)) pause_briefly(w);
+    if (!w->channels)
+      sdm_cond_wait(&w->wake, &w->lock, IDLE_MS);
+    else if (fired || !sleep_until_change(w))
+      pause_briefly(w);
   }
   sdm_mutex_unlock(&w->lock);
   return NULL;
@@ -213,8 +223,8 @@ static int listen_to(sdm_watch *w, uint32_t channel) {
   w->recent |= channel;
   /* A writer may have crashed between clearing the bit and waking the thread. */
   if (!w->observes && (atomic_load(&w->sleeps) & 1)) {
- atomic_fetch_or(&w->store->control->changes.asleep, channel);
-}
+    atomic_fetch_or(&w->store->control->changes.asleep, channel);
+  }
   return 0;
 }
 
@@ -282,7 +292,7 @@ static int arm_logs(sdm_watch *w, sdm_topic *t, int32_t from, int32_t to, uint64
     changed = sdm_log_is_replaced(l);
   }
   /* The thread may have been woken for a change of the topic before the arm existed. */
-  if (changed || a->generation != generation_of(w)) fire(link);
+  if (changed || a->generation != generation_of(w)) fire(a);
   return 0;
 }
 
@@ -325,11 +335,8 @@ static void fire_all(sdm_store *s, bool only_flushes) {
   sdm_watch *w = atomic_load(&s->watch);
   if (!w || s->fork_count != sdm_fork_count()) return;
   sdm_mutex_lock(&w->lock);
-  for (arm **link = &w->arms; *link;) {
-    if (only_flushes && (*link)->channel)
-      link = &(*link)->next;
-    else
-      fire(link);
+  for (arm *a = w->arms; a; a = a->next) {
+    if (!only_flushes || !a->channel) fire(a);
   }
   sdm_mutex_unlock(&w->lock);
 }
@@ -347,6 +354,7 @@ void sdm_watch_stop(sdm_store *s) {
   rouse(w);
   sdm_mutex_unlock(&w->lock);
   if (w->started) sdm_thread_join(&w->thread);
+  while (w->arms) remove_arm(&w->arms);
   if (w->observes) sdm_observer_close(&w->observer);
   sdm_cond_destroy(&w->wake);
   sdm_mutex_destroy(&w->lock);

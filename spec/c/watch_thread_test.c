@@ -38,7 +38,9 @@ static void end(scene *s) {
   store_remove(&s->writer);
 }
 
-static bool is_readable(int fd, int ms) { return poll(&(struct pollfd){fd, POLLIN, 0}, 1, ms) == 1; }
+static bool is_readable(int fd, int ms) {
+  return poll(&(struct pollfd){fd, POLLIN, 0}, 1, ms) == 1;
+}
 static bool fires(sdm_event *e) { return is_readable(sdm_event_fd(e), PATIENCE_MS); }
 static bool stays_quiet(sdm_event *e) { return !is_readable(sdm_event_fd(e), 20); }
 
@@ -50,12 +52,12 @@ static void rearm(scene *s, int32_t partition) {
 static uint32_t wake_ups(scene *s) { return atomic_load(&s->writer.store->control->changes.count); }
 
 /* The thread's timeouts would hide a missing wake-up, so this also checks that one was sent. */
-#define CHECK_ANNOUNCED(s, change)  \
-  do {                              \
-    uint32_t before = settle(s);    \
-    change;                         \
-    CHECK(wake_ups(s) != before);   \
-    CHECK(fires((s)->event));       \
+#define CHECK_ANNOUNCED(s, change)                                                                 \
+  do {                                                                                             \
+    uint32_t settled = settle(s);                                                                  \
+    change;                                                                                        \
+    CHECK(wake_ups(s) != settled);                                                                 \
+    CHECK(fires((s)->event));                                                                      \
   } while (0)
 
 static uint32_t settle(scene *s) {
