@@ -114,7 +114,7 @@ end
 local visited = {}
 
 ---@param module string
----@param trail string[] the modules that led here; also maps each of them to its position
+---@param trail table the modules that led here; also maps each of them to its position
 local function check_cycles(module, trail)
   if trail[module] then
     return report("cycle: %s -> %s", table.concat(trail, " -> ", trail[module]), module)
