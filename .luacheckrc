@@ -8,9 +8,6 @@ files["spec/kafka/"] = { std = "max" }
 files["spec/kafka/*_spec.lua"] = { std = "max+busted" }
 files["bin/sediment"] = { globals = { "_" } }      -- to a shell the beginning of its part
 files["lua/resty/"] = { std = "ngx_lua" }
-for _, path in ipairs { "scheduler/", "kafka/threaded/", "table/scheduling.lua" } do
-  files["lua/sediment/" .. path] = { std = "ngx_lua" }
-end
 files["examples/nginx/"] = { std = "ngx_lua" }
 files["spec/nginx/"] = { std = "max+busted+ngx_lua" }
 files[".luacheckrc"] = { ignore = { "111", "131" } }

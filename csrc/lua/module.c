@@ -107,12 +107,28 @@ static int core_is_empty_directory(lua_State *L) {
   return 1;
 }
 
+/* core.isyieldable(): as coroutine.isyieldable, which nginx hides */
+static int core_isyieldable(lua_State *L) {
+  lua_pushboolean(L, lua_isyieldable(L));
+  return 1;
+}
+
+/* core.set_methods(class_name, methods): what the userdata of that class index from now on */
+static int core_set_methods(lua_State *L) {
+  luaL_checktype(L, 2, LUA_TTABLE);
+  luaL_getmetatable(L, luaL_checkstring(L, 1));
+  luaL_argcheck(L, lua_istable(L, -1), 1, "no such class");
+  lua_pushvalue(L, 2);
+  lua_setfield(L, -2, "__index");
+  return 0;
+}
+
 static void add_functions(lua_State *L) {
   static const luaL_Reg functions[] = {
     { "open", sdml_store_open }, { "open_partition", sdml_partition_open }, { "bounds", core_bounds },
     { "reader", sdml_reader_of_topic }, { "load", sdml_reader_load }, { "life", sdml_store_life },
     { "peek_topic", sdml_store_peek_topic }, { "general_defaults", sdml_store_general_defaults },
-    { "begin", sdml_begin }, { "store_of", sdml_store_of }, { "forks", core_forks },
+    { "begin", sdml_begin }, { "store_of", sdml_store_of }, { "forks", core_forks }, { "set_methods", core_set_methods }, { "isyieldable", core_isyieldable },
     { "wait_any", sdml_wait_any }, { "flush_begin", sdml_flush_begin }, { "flush_poll", sdml_flush_poll },
     { "snapshot_open", sdml_snapshot_open }, { "snapshot_begin", sdml_snapshot_begin },
     { "key", sdml_key }, { "now", core_now }, { "topic_id", core_topic_id }, { "roster", sdml_roster_open },
@@ -144,13 +160,13 @@ int luaopen_sediment_core(lua_State *L) {
   sdml_open_error(L);
   lua_newtable(L);
   sdml_open_store(L);
-  lua_setfield(L, -2, "store");           /* the methods of stores: Lua code adds to them */
+  lua_setfield(L, -2, "store");           /* the methods of stores that are written in C */
   sdml_open_topic(L);
   lua_setfield(L, -2, "topic");
   sdml_open_partition(L);
   lua_pop(L, 1);
   sdml_open_reader(L);
-  lua_setfield(L, -2, "reader_methods");
+  lua_pop(L, 1);
   sdml_open_held(L);
   sdml_open_roster(L);
   sdml_open_snapshot(L);

@@ -119,7 +119,7 @@ static int give(lua_State *L, sdml_reader *r, const sdm_record *record) {
   return pushed;
 }
 
-/* Only resty/sediment/remote.lua sees this result. */
+/* Only sediment/local/remote.lua sees this result. */
 static int would_block(lua_State *L) {
   lua_pushboolean(L, 0);
   return 1;

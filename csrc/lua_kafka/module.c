@@ -76,7 +76,7 @@ int luaopen_sediment_kafka_core(lua_State *L) {
   sdml_open_error(L);
   lua_newtable(L);
   sdkl_open_store(L);
-  lua_setfield(L, -2, "store");           /* the methods of stores: Lua code adds to them */
+  lua_setfield(L, -2, "store");           /* the methods of stores that are written in C */
   sdkl_open_topic(L);
   lua_setfield(L, -2, "topic");
   sdkl_open_append(L);

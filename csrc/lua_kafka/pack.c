@@ -52,7 +52,7 @@ static int put_value(lua_State *L, int index, int depth, sdm_buf *b) {
     case LUA_TNUMBER: return put_number(L, index, b);
     case LUA_TSTRING: return put_string(L, index, b);
     case LUA_TTABLE: return put_table(L, index, depth, b);
-    default: return sdm_fail(SDM_MISUSE, "a %s, where only nil, booleans, numbers, strings and tables of these are supported", luaL_typename(L, index));
+    default: return sdm_fail(SDM_MISUSE, "bad argument (a %s, where only nil, booleans, numbers, strings and tables of these are supported)", luaL_typename(L, index));
   }
 }
 

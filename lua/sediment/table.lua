@@ -1,63 +1,43 @@
 -- Opens state tables: a topic's last value of every key, in memory or in a shared file.
-local check = require "sediment.base.check"
-local core = require "sediment.core"
-local lazy = require "sediment.lazy"
+local codecs = require "sediment.table.codec"
 local offsets = require "sediment.table.offsets"
-local table_options = require "sediment.table.options"
-
-local new_codec = lazy.func("sediment.table.codec", "new")
-local open_in_memory = lazy.func "sediment.table.memory"
-local open_shared = lazy.func "sediment.table.shared"
+local open_in_memory = require "sediment.table.memory"
+local open_shared = require "sediment.table.shared"
+local scheduling = require "sediment.table.scheduling"
 
 local state_table = {}
 
----@class sediment.table.host what resty.sediment adds
----@field pace fun(bytes: integer) called before each record is applied in memory; may yield
----@field scheduler sediment.table.scheduler
-
----@param log table the functions that read the topic: sediment.core, or those for a cluster
----@param host sediment.table.host|false
+---@param log table the backend's functions that read the topic; see local/table.lua
+---@param scheduler sediment.scheduler
 ---@param store table
 ---@param name string
 ---@param options table already checked
 ---@return sediment.table?, string?, string?
-function state_table.open_over(log, host, store, name, options)
+function state_table.open(log, scheduler, store, name, options)
+  if options.snapshot_name then scheduler:mode("table{snapshot=}", "work") end
   local topic, message, code = (log.open_topic or store.topic)(store, name)
   if code == "unknown_topic" then
     message = "there is no topic '" .. name .. "'; create it with store:topic(name, {})"
   end
   if not topic then return nil, message, code end
   local codec = { decode = false, encode = false }
-  if options.decode or options.format then codec, message, code = new_codec(name, options) end
+  if options.decode or options.format then codec, message, code = codecs.new(name, options) end
   if not codec then return nil, message, code end
-  return (options.shared and open_shared or open_in_memory)({
+  local state
+  state, message, code = (options.shared and open_shared or open_in_memory)({
     log = log, store = store, life = log.life(store), topic = topic, name = name,
-    is_local = log == core, returned = offsets.new(),
-    writer = topic, -- what put and delete append to
+    is_local = log.is_local or false, returned = offsets.new(),
     decode = codec.decode, encode = codec.encode,
     positions = {}, -- partition -> the next offset to read
     ends = {}, -- partition -> the log end at the last update
     changes = 0, closed = false, was_deleted = false,
-    pace = host and host.pace, scheduler = host and host.scheduler,
+    scheduler = scheduler, pace = scheduler:pacer(options.follow or options.time) or false,
   }, options)
-end
-
---- store:table for a local store.
----@param host sediment.table.host|false
----@return sediment.table?, string?, string?
-function state_table.open_paced(host, store, name, options)
-  check.store(store, "table")
-  if type(name) ~= "string" then
-    check.refuse("table", 1, "name: string expected, got " .. type(name), 1)
-  elseif name:find("\0", 1, true) then
-    check.refuse("table", 1, "name: a string without NUL expected", 1)
-  end
-  return state_table.open_over(core, host, store, name, table_options.take(options, host))
-end
-
----@return sediment.table?, string?, string?
-function state_table.open(store, name, options)
-  return state_table.open_paced(false, store, name, options)
+  if not state then return nil, message, code end
+  if not options.follow or scheduling.follow(state) then return state end
+  state:close()
+  error("bad argument #2 to 'table' (follow: the scheduler cannot start it from here; "
+    .. "open the table inside a coroutine of the event loop)", 0)
 end
 
 return state_table

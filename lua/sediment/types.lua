@@ -57,6 +57,7 @@
 ---@field options? table<string, sediment.value> store options under Kafka's broker names, such as ["log.cleaner.dedupe.buffer.size"]
 ---@field clock? fun(): integer the time in milliseconds, instead of the machine's (os.time() is in seconds). What it raises comes out of
 ---the method that asked. Reading does not ask: earliest, latest, offset_for_time, records, segments, config, describe, topics, partitions
+---@field scheduler? "luv"|"cqueues"|"haproxy"|table the event loop that calls yield to while they wait; see docs/hosts.md
 ---@field timeout_ms? integer of a Kafka cluster ("kafka://host:port", docs/kafka-cluster.md) alone: how long a call may wait for it,
 ---default 30000; `options` are librdkafka's settings then. Nothing to a store in a folder
 ---@field state_dir? string of a Kafka cluster alone: a local folder for the snapshots of its state tables, made when missing. The same
@@ -127,6 +128,12 @@ function store:stats() end
 ---@return string? message
 ---@return sediment.code? code
 function store:metrics(options) end
+
+---A descriptor that becomes readable when a watched topic changes or a flush ends.
+---@return sediment.events? events
+---@return string? message
+---@return sediment.code? code
+function store:events() end
 
 ---Makes a folder into a store of its own: a copy of this one, durable on return, with every record that was acknowledged before the call.
 ---Others may append, delete and clean meanwhile, in any process; each partition is copied as of one moment of its own. Closed segments

@@ -52,7 +52,7 @@ describe("an agent", function()
     for _, value in ipairs { print, coroutine.create(print), io.stdout } do
       local ok, raised = pcall(core.ask, agent, IN_ANY_CASE, "begin", { value })
       assert.is_false(ok)
-      assert.matches("^a %a+, where only nil, booleans, numbers, strings and tables", raised)
+      assert.matches("^bad argument %(a %a+, where only nil, booleans, numbers, strings and tables", raised)
     end
     local round = {}
     round.round = round
@@ -184,11 +184,11 @@ describe("an agent", function()
       function consumer:commit() self.committed = { [0] = self.positions[0], self.positions[1] } return true end
       function consumer.close() return true end
       sediment.open = function() return { consumer = function() return consumer end } end
-      package.loaded["sediment.kafka.agent"] = nil
-      tasks = require "sediment.kafka.agent"
+      package.loaded["sediment.api.agent"] = nil
+      tasks = require "sediment.api.agent"
       assert(tasks("consumer", 1, {}))
     end)
-    after_each(function() sediment.open, package.loaded["sediment.kafka.agent"] = open, nil end)
+    after_each(function() sediment.open, package.loaded["sediment.api.agent"] = open, nil end)
 
     local function poll(call, had)
       local list = {}

@@ -2,7 +2,7 @@
 local sediment = require "sediment"
 local support = require "support"
 
-local available, kafka = pcall(require, "sediment.kafka")
+local available, kafka = pcall(require, "sediment.kafka.backend")
 
 describe("opening a cluster", function()
   if not available then return it("needs librdkafka", function() pending(tostring(kafka)) end) end
@@ -29,7 +29,8 @@ describe("opening a cluster", function()
   } do
     it(("rejects %s = %s"):format(case[1], case[2]), function()
       -- nginx uses `check` in init_by_lua* and `open_writer` in a worker.
-      for _, open in ipairs { sediment.open, kafka.check, kafka.open_writer } do
+      local function open_writer(path, options) return kafka.open(path, options, true) end
+      for _, open in ipairs { sediment.open, kafka.check, open_writer } do
         local raised = support.raised(open, PATH, { options = { [case[1]] = case[2] } })
         assert.matches(case[3] or case[1], raised, 1, true)
       end

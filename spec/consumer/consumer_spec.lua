@@ -39,8 +39,10 @@ describe("a consumer", function()
       assert(store:import("open", dir))
       local c = assert(store:consumer { topics = { "open" } })
       while #c:poll() > 0 do end
-      local waits, wait_any = 0, c.backend.wait_any
-      c.backend.wait_any = function(...)
+      local core = require "sediment.core"
+      local waits, wait_any = 0, core.wait_any
+      finally(function() core.wait_any = wait_any end)
+      core.wait_any = function(...)
         waits = waits + 1
         return wait_any(...)
       end

@@ -11,18 +11,20 @@ local function hearing()
 end
 
 -- As if the disk took so long: until the function that this gives is called, with what flush_poll is to answer, or nothing.
-local function slow_disk(store)
-  local reports = core.life(store).reports
-  local plain = reports.flush_poll
-  reports.flush_poll = function() return nil end
+local flush_poll = core.flush_poll
+local function slow_disk()
+  core.flush_poll = function() return nil end
   return function(...)
     local answer = { n = select("#", ...), ... }
-    reports.flush_poll = answer.n > 0 and function() return answer[1], answer[2], answer[3] end or plain
+    core.flush_poll = answer.n > 0 and function() return answer[1], answer[2], answer[3] end or flush_poll
   end
 end
 
 describe("append_async", function()
-  after_each(support.cleanup)
+  after_each(function()
+    core.flush_poll = flush_poll
+    support.cleanup()
+  end)
 
   it("appends at once, and what it gives is done", function()
     local topic, store = support.topic { partitions = 2 }
@@ -264,7 +266,7 @@ describe("append_async", function()
       local topic, store = support.topic()
       local heard, on_done = hearing()
       topic:append_async("k", "v")
-      local go_on = slow_disk(store)
+      local go_on = slow_disk()
       local p = topic:append_async("k", "v", { sync = true, on_done = on_done })
       assert.equal(2, topic:latest())
       assert.is_false(p:done())
@@ -310,7 +312,7 @@ describe("append_async", function()
       local topic, store = support.topic()
       local heard, on_done = hearing()
       topic:append_async("k", "v")
-      local go_on = slow_disk(store)
+      local go_on = slow_disk()
       local p = topic:append_async("k", "v", { sync = true, on_done = on_done })
       go_on(nil, "no disk", "io")
       local result, message, code = p:wait()

@@ -299,7 +299,7 @@ describe("resty.sediment", function()
       for _ in topic:records { from = 99, follow = true } do break end]]):gmatch "[^\n]+" do
       local load_text = rawget(_G, "loadstring") or load
       local f = assert(load_text("return function(sediment, store, topic) " .. line .. " end", "=here"))()
-      local message = tostring(support.raised(f, sediment, store, topic)):gsub("got no value", "got nil")
+      local message = tostring(support.raised(f, sediment, store, topic))
       assert.equal(message .. "\n", nginx:get("/run", "--data-binary '" .. line .. "'"))
     end
   end)
@@ -374,7 +374,7 @@ describe("resty.sediment", function()
         if message ~= "" then assert.matches(": not in ", message) end
         count = count + 1
       end
-      assert.equal(12 * 72, count)
+      assert.equal(12 * 73, count)
       for where in pairs(said) do
         assert(found[where] or where:find "^ssl", where .. " was not tried")
       end

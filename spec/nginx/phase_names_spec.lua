@@ -9,11 +9,15 @@ describe("resty.sediment", function()
     server_rewrite = "server_rewrite_by_lua*",
   } do
     it("yields, and never blocks, in " .. directive, function()
-      local env = { error = error, ngx = { get_phase = function() return name end } }
+      local env = {
+        rawget = rawget,
+        require = function() return { isyieldable = function() return true end } end,
+        ngx = { config = {}, get_phase = function() return name end },
+      }
       local phase = assert(loadfile(scripts.root .. "/lua/resty/sediment/phase.lua", "t", env))()
       assert.is_true(phase.can_yield())
-      assert.equal("yield", phase.to_wait("wait", 1))
-      assert.matches(directive, select(2, pcall(phase.to_work, "compact", 1)), 1, true)
+      assert.equal("yield", phase.mode("wait", "wait"))
+      assert.matches(directive, select(2, phase.mode("compact", "work")), 1, true)
     end)
   end
 end)

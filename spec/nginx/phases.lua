@@ -35,6 +35,7 @@ local CALLS = {
   { "config", function() return topic:config() end },
   { "describe", function() return topic:describe() end },
   { "stats", function() return store:stats() and topic:stats() end },
+  { "events", function() return unless_unsupported(store:events()) end },
   { "metrics", function() return store:metrics() end },
   { "topics", function() return store:topics() end },
   { "defaults", function() return unless_unsupported(store:defaults()) end },

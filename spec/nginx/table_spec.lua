@@ -94,6 +94,24 @@ describe("a table in nginx", function()
     assert.equal("", nginx:errors())
   end)
 
+  for _, shared in ipairs { "false", "true" } do
+    it("opens inside require, whatever its size, with shared = " .. shared, function()
+      for i = 1, 30000 do topic:append(i, "v") end
+      start ""
+      assert.equal("30001", run(([[package.preload.settings = function()
+          local state = assert(store:table("t", { shared = %s, follow = true }))
+          assert(state:put("a", "1", { sync = true }))
+          return state
+        end
+        return require("settings"):count()]]):format(shared)))
+    end)
+  end
+
+  it("can be maintained under the resty command", function()
+    start "ngx.config.is_console = true"
+    assert.equal("0", run [[return assert(store:maintain()).failed]])
+  end)
+
   it("is complete when the worker has started", function()
     for i = 1, 100000 do topic:append(i, "v") end
     start([[state = assert(store:table("t", { shared = true })) first = state:get(100000)]], 2)
@@ -169,6 +187,7 @@ describe("a table in nginx", function()
   it("leaves no waiter behind a request that was cut off", function()
     start 'collectgarbage "stop" state = store:table "t"'
     run [[ngx.thread.spawn(state.wait, state) ngx.sleep(0.01) ngx.exit(204)]]
-    assert.equal("true", run [[return eventually(function() return not next(store.pollers) end)]])
+    assert.equal("true", run [[
+      return eventually(function() return not next(store.scheduler.poller.entries) end)]])
   end)
 end)

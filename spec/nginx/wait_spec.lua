@@ -59,6 +59,7 @@ describe("resty.sediment waits", function()
     nginx = server.start {
       workers = workers or 1,
       init_worker = ([[
+        require "sediment.scheduler.poller".fallback_ms = 1e9      -- A lost wake-up must fail.
         store = assert(require "resty.sediment".open("%s"))
         topic = assert(store:topic "t")
       ]]):format(path) .. (more or ""),
@@ -98,8 +99,7 @@ describe("resty.sediment waits", function()
     for i = 1, 60 do waiters[i] = begin("/wait?from=" .. i % 3) end
     is_waiting(60)
     assert.equal("1", run "return ngx.timer.running_count()")
-    topic:append("k", "v")
-    topic:append("k", "v")
+    topic:append_batch { { key = "k" }, { key = "k" } }
     for i, p in ipairs(waiters) do
       if i % 3 ~= 2 then assert.equal("2\n", p:read "*a") end
     end
@@ -204,13 +204,12 @@ describe("resty.sediment waits", function()
   end)
 
   it("and forgets requests that are gone", function()
-    start()
+    start(1, [[require "sediment.scheduler.poller".fallback_ms = 100]])
     assert.matches("timed out", nginx:get("/wait?from=0", "--max-time 0.2"))
     assert.equal("nil\n", nginx:get "/wait?from=0&ms=5")
     assert.equal("0", run [[
-      for _ = 1, 50 do
-        collectgarbage()
-        ngx.sleep(0.001)
+      for _ = 1, 600 do
+        ngx.sleep(0.05)
         if ngx.timer.running_count() == 0 then break end
       end
       return ngx.timer.running_count()

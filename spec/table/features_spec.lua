@@ -111,7 +111,7 @@ for _, kind in ipairs { "snapshot", "shared" } do
 
     it("lists if_offset among the options of put", function()
       local state = open()
-      assert.matches("there are if_offset, ", raised(state.put, state, "a", "1", { ifoffset = 1 }))
+      assert.matches("headers, if_offset, ", raised(state.put, state, "a", "1", { ifoffset = 1 }))
     end)
 
     it("passes the key to decode, but not to tonumber or cjson", function()

@@ -1,48 +1,61 @@
--- Runs long-lived work as light threads of one timer, since nginx limits the running timers.
+-- Runs long-lived work as light threads of one timer, since nginx limits the running timers. The
+-- threads are reused, because nginx frees them only when their timer ends.
 local core = require "sediment.core"
 local semaphore = require "ngx.semaphore"
 
 local background = {}
 
-local RETRY_MS = 1000
+local RETRY_MS, IDLE_SECONDS = 1000, 3600
 
-local queue, finished = {}, {}
-local alarm -- Its presence means that the timer is running.
+local queue, watchers = {}, {}
+local threads, idle, busy = 0, 0, 0
+local alarm
 local requested_ms, watching = -RETRY_MS, false
 
-local function guarded(job)
-  local ok, failure = pcall(job.work, job.argument)
-  if not ok then ngx.log(ngx.ERR, "sediment: ", tostring(failure)) end
-  finished[#finished + 1] = job
-  alarm:post(1)
+local function work()
+  threads = threads + 1
+  while queue[1] or busy > 0 do
+    local job = table.remove(queue, 1)
+    if job then
+      busy = busy + 1
+      if idle == 0 then ngx.thread.spawn(work) end
+      local ok, failure = pcall(job)
+      if not ok then ngx.log(ngx.ERR, "sediment: ", tostring(failure)) end
+      busy = busy - 1
+    else
+      idle = idle + 1
+      alarm:wait(IDLE_SECONDS)
+      idle = idle - 1
+    end
+  end
+  threads, requested_ms = threads - 1, -RETRY_MS
+  if idle > 0 then alarm:post(1) end
 end
 
 local function run(premature)
-  if premature or alarm or not queue[1] then return end
+  if premature or threads > 0 or not queue[1] then return end
   alarm = assert(semaphore.new())
-  local running = 0
-  while queue[1] or running > 0 do
-    if queue[1] then
-      local job = table.remove(queue, 1)
-      job.thread, running = ngx.thread.spawn(guarded, job), running + 1
-    elseif finished[1] then
-      ngx.thread.wait(table.remove(finished).thread)
-      running = running - 1
-    else
-      alarm:wait(1)
-    end
-  end
-  alarm, requested_ms = nil, -RETRY_MS
+  work()
 end
 
---- Calls `work(argument)` soon, where it may yield. It must return when the worker is exiting.
----@param work function
----@param argument any
-function background.start(work, argument)
-  queue[#queue + 1] = { work = work, argument = argument }
-  if alarm then return alarm:post(1) end
-  -- nginx drops timers when too many are running, so a periodic one takes over in that case.
-  watching = watching or ngx.timer.every(RETRY_MS / 1000, run)
+-- nginx drops timers when too many are running, so a periodic one takes over in that case. nginx
+-- also runs it when the worker begins to exit.
+local function watch(premature)
+  for watcher in pairs(watchers) do watcher() end
+  run(premature)
+end
+
+--- Calls `watcher` every second, and when the worker begins to exit.
+---@param watcher function
+function background.watch(watcher) watchers[watcher] = true end
+
+--- Calls `job` soon, where it may yield. It must return when the worker is exiting.
+---@param job function
+function background.start(job)
+  queue[#queue + 1] = job
+  if threads > 0 then return alarm:post(1) end
+  if ngx.get_phase() == "exit_worker" then return end
+  watching = watching or ngx.timer.every(RETRY_MS / 1000, watch)
   if core.monotonic_ms() - requested_ms >= RETRY_MS then
     requested_ms = core.monotonic_ms()
     ngx.timer.at(0, run)

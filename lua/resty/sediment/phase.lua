@@ -1,6 +1,6 @@
 -- What the phases of nginx allow. A call that takes time may yield in some, may block in those where no request waits for the worker, and
 -- may do neither in the rest, where it is refused.
-local get_phase = ngx.get_phase
+local get_phase, isyieldable = ngx.get_phase, require("sediment.core").isyieldable
 
 local phase = {}
 
@@ -21,35 +21,26 @@ local NAMES = {
 
 local function name_of(now) return NAMES[now] or now .. "_by_lua*" end
 
--- In the master, before the workers are forked.
-function phase.is_init() return get_phase() == "init" end
-
 function phase.can_yield() return YIELDS[get_phase()] == true end
 
 function phase.can_block() return BLOCKS[get_phase()] == true end
 
--- For what waits: "yield" or "block". Raises at the caller of the method, `level` above, where neither is allowed; `instead`: what to do
--- there, if not that in a timer.
-function phase.to_wait(call, level, instead)
-  local now = get_phase()
-  if YIELDS[now] then return "yield" end
-  if BLOCKS[now] then return "block" end
-  error(call .. ": not in " .. name_of(now) .. ": it would block the worker, and this phase cannot yield; " ..
-        (instead or "do it in a timer (ngx.timer.at)"), level + 1)
-end
+local WAIT = "%s: not in %s: it would block the worker, and this phase cannot yield; %s"
+local WORK = "%s: not in %s: it would block the worker; do it in init_worker_by_lua* or exit_worker_by_lua*, or in " ..
+  "ngx.run_worker_thread with the plain module"
 
--- For what works as long as it takes.
-function phase.to_work(call, level)
-  local now = get_phase()
-  if BLOCKS[now] then return end
-  error(call .. ": not in " .. name_of(now) .. ": it would block the worker; do it in init_worker_by_lua* or exit_worker_by_lua*, or in " ..
-        "ngx.run_worker_thread with the plain module", level + 1)
+-- "yield" or "block", or nil and why neither is allowed; `instead`: what to do there, if not that in a timer. Below a C function, such as
+-- `require`, no phase can yield. The resty command runs its script in a timer, but has no requests.
+function phase.mode(call, cost, instead)
+  if cost == "wait" and phase.can_yield() then return isyieldable() and "yield" or "block" end
+  if phase.can_block() or cost == "work" and rawget(ngx.config, "is_console") then return "block" end
+  return nil, call and (cost == "wait" and WAIT or WORK):format(call, name_of(get_phase()), instead or "do it in a timer (ngx.timer.at)")
 end
 
 -- For what needs the store: in the master it is not opened.
-function phase.refuse_init(call, level)
-  if get_phase() ~= "init" then return end
-  error(call .. ": not in init_by_lua*: a store is opened in each worker, after the fork; do it in init_worker_by_lua* or later", level + 1)
+function phase.before_fork(call)
+  if get_phase() ~= "init" then return nil end
+  return call .. ": not in init_by_lua*: a store is opened in each worker, after the fork; do it in init_worker_by_lua* or later"
 end
 
 return phase

@@ -4,8 +4,8 @@ local phase = require "resty.sediment.phase"
 
 local request = {}
 
----@return table request
-function request.current() return ngx.ctx end
+---@return table|false request false where nothing can be aborted
+function request.current() return phase.can_yield() and ngx.ctx end
 
 ---@param other table
 ---@param thread thread one that has run in that request

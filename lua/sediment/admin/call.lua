@@ -18,16 +18,16 @@ function call.fail(code, format, ...) error(core.error(format:format(...), code)
 ---@return boolean
 function call.is_local(object) return not getmetatable(object).__name:find "kafka" end
 
---- A topic method whose module is loaded on first use.
+--- Turns a function that raises its failures into a topic method.
 ---@param name string
+---@param method function
 ---@return function
-function call.topic_method(name)
+function call.topic_method(name, method)
   return function(topic, ...)
     local class = type(topic) == "userdata" and getmetatable(topic)
     if not class or class.__name ~= "sediment.topic" then
       check.bad_receiver(topic, "sediment.topic", name, 2)
     end
-    local method = require("sediment.admin." .. name).topic
     local ok, result, message, code = pcall(check.catch, method, topic, ...)
     if not ok then check.raise_to(2, name, 1, result) end
     if result then return result end

@@ -2,6 +2,7 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local group_status = require "sediment.admin.group_status"
+local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
 local tiering = require "sediment.admin.tiering"
 
@@ -134,7 +135,7 @@ local function accept_purges(store, group, moves)
   end
   if not list[1] then return end
   local commits = offsets.of_group(store, group)
-  must(require("sediment.local.group").alone(store, group, function(members)
+  must(membership.alone(store, group, function(members)
     if members > 0 then return nil, HAS_MEMBERS:format(group), "busy" end
     return commits:put(list)
   end))

@@ -19,10 +19,9 @@ local function chain(records, topic, options)
   local function iterate()
     while true do
       if not read then read, state, _, reader = records(topic, range) end
-      if not read then return false end -- See resty/sediment/remote.lua.
       local offset, key, value, timestamp, headers = read(state)
       if offset then return offset, key, value, timestamp, headers, range.partition end
-      if offset == false or range.partition + 1 == count then return offset end
+      if range.partition + 1 == count then return nil end
       range.partition, read = range.partition + 1, nil
     end
   end

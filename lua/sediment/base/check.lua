@@ -4,9 +4,6 @@ local unicode = require "sediment.base.unicode"
 
 local check = {}
 
-local ngx = rawget(_G, "ngx")
-if type(ngx) == "table" and ngx.log then require("sediment.base.nginx_errors").install(ngx) end
-
 --- Raises the error for a method that was called on the wrong object.
 ---@param self any
 ---@param expected string the name of the class
@@ -99,10 +96,11 @@ function check.bare(message)
 end
 
 --- Raises what a method raised that was called by pcall, at the line `level` above. It was not called as a method: it counts its object,
---- the first argument, if `self` is 1, and may not know its name.
+--- the first argument, if `self` is 1, and may not know its name. Without `self`, the argument's number is left out.
 function check.raise_to(level, call, self, message)
   if type(message) ~= "string" then error(message, 0) end
   message = check.bare(message):gsub("^bad argument #(%d+) to '([^']*)'", function(n, name)
+    if not self then return ("bad argument to '%s'"):format(call) end
     return ("bad argument #%d to '%s'"):format(name == call and n or math.max(1, n - self), call)     -- 1 is the object, too
   end)
   error(message, level + 1)
@@ -112,6 +110,20 @@ end
 function check.relay_to(level, call, ok, ...)
   if ok then return ... end
   check.raise_to(level, call, 1, (...))
+end
+
+--- The same for a function that is no method, which makes a tail call to this.
+function check.relay_function(call, ok, ...)
+  if ok then return ... end
+  check.raise_to(2, call, 0, (...))
+end
+
+--- A table's fields, but for one.
+function check.copy_with(options, name, value)
+  local copy = {}
+  for key, given in pairs(options) do copy[key] = given end
+  copy[name] = value
+  return copy
 end
 
 --- What a method answered, which inside an iteration nobody looks at: a failure is raised, as the object that the core's iterators raise.

@@ -30,13 +30,13 @@ end
 
 local DECLINED = -0.5
 
-local function install_append()
+local function new_append()
   local plain, failure, Topic = core.topic.append, core.failure, core.topic_metatable
   local append = compiled.bind("append", "double",
     "void *, const char *, int, const char *, int, int *")
   local partition = compiled.ffi.new "int[1]"
 
-  function core.topic.append(self, key, value, options)
+  return function(self, key, value, options)
     if type(options) == "nil" and type(self) == "userdata" and getmetatable(self) == Topic then
       -- Compares types, because a NULL pointer equals nil.
       local key_size = type(key) == "string" and #key or type(key) == "nil" and -1
@@ -51,7 +51,7 @@ local function install_append()
   end
 end
 
-local function install_iterator()
+local function new_iterator_wrapper()
   local cast, string_at = compiled.ffi.cast, compiled.ffi.string
   local step = compiled.bind("step", "int", "void *")
   -- The start of sdml_reader.
@@ -78,12 +78,11 @@ local function install_iterator()
     end
   end
   jit.off(wrap) -- Creating a closure cannot be compiled; the closure itself can.
-  core.wrap_iterators(wrap)
+  return wrap
 end
 
-if compiled.ffi then
-  install_append()
-  install_iterator()
-end
+--- Without the FFI, these are nil.
+compiled.append = compiled.ffi and new_append()
+compiled.wrap_iterator = compiled.ffi and new_iterator_wrapper()
 
 return compiled

@@ -4,7 +4,7 @@ local core = require "sediment.core"
 
 local nginx_errors = {}
 
-local ROOT = debug.getinfo(1, "S").source:match "^(.*)sediment/[^/]*$" or "@"
+local ROOT = debug.getinfo(1, "S").source:match "^(.*)sediment/base/[^/]*$" or "@"
 
 ---@param source string
 ---@return boolean
@@ -25,8 +25,10 @@ local function is_caught()
   end
 end
 
----@param ngx table nginx's Lua API
-function nginx_errors.install(ngx)
+--- Does nothing outside nginx.
+function nginx_errors.install()
+  local ngx = rawget(_G, "ngx")
+  if type(ngx) ~= "table" or not ngx.log then return end
   getmetatable(core.error("", "")).on_raise = function(failure)
     ngx.log(is_caught() and ngx.INFO or ngx.ERR,
       "sediment: ", failure.message, " (", failure.code, ")")

@@ -4,7 +4,6 @@
 -- gives, so they go with the store. What fetches results is the store's own, the function `pull`:
 --     pull(reports, ms, hurry) -> true | nil, message, code      settles what has come, waiting so long at most if nothing has; with
 --                                                                hurry it does not wait for company
--- `to_wait`, if it is there, raises where nothing may wait.
 -- Nothing but deliver, wait, flush and close calls an on_done: so a program never meets its own code inside an append.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -33,9 +32,9 @@ Reports.__index = Reports
 
 -- A place holds the pending object that is not done, or, if it is free, the number of the next free one. Code of the program (the clock,
 -- a finalizer) may run in any call, and begin appends of its own: so a place is taken before an append begins.
-local function new_reports(store, pull)
+local function new_reports(store, pull, scheduler)
   return setmetatable({
-    store = store, pull = pull, forks = core.forks(),
+    store = store, pull = pull, scheduler = scheduler, forks = core.forks(),
     places = {}, free = 1,                -- the first free place
     open = 0,                             -- how many are not done
     fresh = 0,                            -- reports that no deliver has counted
@@ -46,10 +45,10 @@ local function new_reports(store, pull)
 end
 
 --- The reports of a store; nil: it has begun nothing yet, and `pull` is not given.
-function pending.reports_of(life, store, pull)
+function pending.reports_of(life, store, pull, scheduler)
   local reports = life.reports
   if not reports and pull then
-    reports = new_reports(store, pull)
+    reports = new_reports(store, pull, scheduler)
     life.reports = reports
   end
   return reports
@@ -185,7 +184,7 @@ function Pending:wait(timeout_ms)
   check.receiver(self, Pending, "wait", 2)
   check.timeout("wait", 1, timeout_ms, 2)
   local until_ms, more, message, code = until_of(timeout_ms), true, nil, nil
-  if not self.is_done and timeout_ms ~= 0 and self.reports.to_wait then self.reports.to_wait("wait", 2) end
+  if not self.is_done and timeout_ms ~= 0 then self.reports.scheduler:mode("wait", "wait", 2) end
   while not self.is_done and more do more, message, code = step(self.reports, until_ms) end
   call_due(self.reports)
   if self.is_done then
@@ -213,7 +212,7 @@ function pending.deliver(reports, timeout_ms)
   local until_ms = until_of(timeout_ms or 0)
   local more, message, code = step(reports, -FOREVER)
   local function waits() return more ~= nil and reports.fresh == 0 and reports.open > 0 and core.monotonic_ms() < until_ms end
-  if waits() and reports.to_wait then reports.to_wait("deliver", 2) end
+  if waits() then reports.scheduler:mode("deliver", "wait", 2) end
   while waits() do more, message, code = step(reports, until_ms) end
   if more == nil then return nil, message, code end
   local taken = reports.fresh

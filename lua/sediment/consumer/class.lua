@@ -14,6 +14,7 @@ local iterator = require "sediment.consumer.iterator"
 ---@class sediment.consumer.backend
 ---@field group? string
 ---@field life { closed: boolean } the state of the store
+---@field scheduler sediment.scheduler
 ---@field call fun(self, method: string, wait_ms: number, f: function, ...): ... runs f(self, ...)
 ---@field refresh fun(self): ... applies changes of the assignment
 ---@field assigned fun(self): sediment.consumer.place[]
@@ -62,6 +63,7 @@ function Consumer:poll(options)
   local backend = backend_of(self, "poll")
   local given = check.options("poll", 1, options, POLL)
   local timeout_ms = given.timeout_ms or 0
+  if timeout_ms > 0 then backend.scheduler:mode("poll{timeout_ms=}", "wait", 2) end
   return backend:call("poll", timeout_ms, backend.poll, given.max or MAX_RECORDS, timeout_ms)
 end
 
@@ -69,6 +71,7 @@ end
 function Consumer:records(options)
   local backend = backend_of(self, "records")
   local every, timeout_ms = consumer_options.iteration(options, backend.group)
+  if timeout_ms > 0 then backend.scheduler:mode("records{follow=true}", "wait", 2) end
   return iterator(every, timeout_ms, {
     life = backend.life,
     follows = options and options.follow,
@@ -88,6 +91,7 @@ function Consumer:commit(what, options)
     error("commit: this consumer has no group; give group= to store:consumer", 2)
   end
   local sync = check.options("commit", 2, options, COMMIT).sync
+  if sync then backend.scheduler:mode("commit{sync=true}", "wait", 2) end
   local list = what ~= nil and consumer_options.places(what, backend:metadata_limit()) or nil
   return backend:call("commit", 0, backend.commit, list, sync)
 end
@@ -217,4 +221,4 @@ end
 ---@return sediment.consumer.object
 local function new(backend) return setmetatable({ backend = backend, closed = false }, Consumer) end
 
-return { new = new }
+return { new = new, class = Consumer }

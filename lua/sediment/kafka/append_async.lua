@@ -1,5 +1,6 @@
 -- topic:append_async of a cluster: librdkafka collects the records and sends them; the reports of their delivery are fetched by whoever
 -- asks, on its thread.
+local Scheduler = require "sediment.scheduler"
 local core = require "sediment.kafka.core"
 local check = require "sediment.base.check"
 local pending = require "sediment.base.pending"
@@ -28,22 +29,30 @@ local function settle_all(reports, list)
   end
 end
 
-local function pull(reports, ms, hurry)
+local function fetch(reports, ms, hurry)
   local list = reports.list
   settle_all(reports, list)
   repeat
     local n, more, code = core.reports(reports.store, list, ms, hurry)
     if not n then return nil, more, code end
-    list.first, list.last = 1, n
+    list.first, list.last, list.total = 1, n, list.total + n
     settle_all(reports, list)
     ms = 0
   until not more
   return true
 end
 
+-- Under a scheduler, all who wait share one fetch per millisecond.
+local function pull(reports, ms, hurry)
+  if ms == 0 or not reports.scheduler:can_yield() then return fetch(reports, ms, hurry) end
+  local before = reports.list.total
+  reports.scheduler:await(function() return not fetch(reports, 0, hurry) or reports.list.total ~= before, 1 end, ms, reports)
+  return fetch(reports, 0)
+end
+
 -- With room for all that core.reports gives, so that it takes no memory then.
 local function new_list()
-  local list = { first = 1, last = 0 }
+  local list = { first = 1, last = 0, total = 0 }
   for i = 1, LIST_MAX do list[i] = false end
   return list
 end
@@ -53,7 +62,7 @@ function async.reports(store)
   local life = core.life(store)
   local reports = pending.reports_of(life)
   if reports then return reports end
-  reports = pending.reports_of(life, store, pull)
+  reports = pending.reports_of(life, store, pull, Scheduler.of(life))
   reports.list = new_list()
   return reports
 end

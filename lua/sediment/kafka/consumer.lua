@@ -1,12 +1,13 @@
 -- The cluster backend of sediment/consumer/class.lua, over Kafka's group protocol.
 local core = require "sediment.kafka.core"
+local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
 local objects = require "sediment.kafka.objects"
 local Feed = require "sediment.kafka.consumer.feed"
 
-local Backend = {}
+local Backend = { scheduler = Scheduler.blocking }
 Backend.__index = Backend
 
 local METADATA_MOST = 4096                -- Kafka's offset.metadata.max.bytes

@@ -22,9 +22,7 @@ end
 --- The same of a topic; its name.
 function objects.topic(topic, method)
   if not is(topic, "sediment.kafka.topic") then check.bad_receiver(topic, "sediment.topic", method, 3) end
-  local open, name = pcall(core.name, topic)
-  if not open then error((tostring(name):gsub("^.-(use after close)", "%1")), 3) end
-  return name
+  return (check.relay_to(4, method, pcall(core.name, topic)))
 end
 
 --- Raises unless a topic can have the name: brokers hang up on one that is too long for their protocol.

@@ -2,6 +2,7 @@
 --
 -- A cluster keeps no purge floor; when a tombstone may have gone unseen is known by the time (deletions.lua), and the table starts over
 -- then.
+local Scheduler = require "sediment.scheduler"
 local core = require "sediment.kafka.core"
 local deletions = require "sediment.kafka.table.deletions"
 local objects = require "sediment.kafka.objects"
@@ -123,7 +124,7 @@ end
 local function open(store, name, options)
   objects.store(store, "table")
   if type(name) ~= "string" then error("bad argument #1 to 'table' (name: string expected, got " .. type(name) .. ")", 2) end
-  return state_table.open_over(log, false, store, name, table_options.take(options))
+  return state_table.open(log, Scheduler.blocking, store, name, table_options.take(options, Scheduler.blocking))
 end
 
 return { open = open, log = log }

@@ -1,8 +1,10 @@
 -- topic:append_async of a store in a folder. The append happens at once; what may be under way is the disk: those with sync = true are done
 -- in the order in which they were begun, as the flushes that cover them are.
+local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local pending = require "sediment.base.pending"
+local waits = require "sediment.local.waits"
 
 local async = {}
 
@@ -12,18 +14,13 @@ if jit then jit.off(true, true) end
 
 local relay_to = check.relay_to
 
---- What an append answers that is in the log and could not be flushed.
-function async.undurable(offset, message, code)
-  return nil, ("offset %.0f was appended, but may not be on the disk: %s"):format(offset, message), code == "disk_full" and code or "io"
-end
-
 -- ------------------------------------------------------------------------------------------------------------------------------- flushes
 
 local function settle_flushed(reports, p, durable, message, code)
   local flushes = reports.flushes
   flushes[flushes.first], flushes.first = nil, flushes.first + 1
   if durable then reports:settle(p, p[1], p[2])
-  else reports:settle(p, async.undurable(p[1], message, code)) end
+  else reports:settle(p, waits.undurable(p[1], message, code)) end
 end
 
 -- While it waits another coroutine may settle what it waits for.
@@ -31,7 +28,7 @@ local function pull(reports, ms)
   local flushes = reports.flushes
   while flushes.first <= flushes.last do
     local p = flushes[flushes.first]
-    local durable, message, code = reports.flush_poll(p.topic, p[2], p.ticket, ms)
+    local durable, message, code = waits.flush_poll(p.topic, p[2], p.ticket, ms)
     if not p.is_done then
       if not durable and not message then break end
       settle_flushed(reports, p, durable, message, code)
@@ -43,7 +40,7 @@ end
 
 local function begin_flush(reports, p, topic, offset, partition)
   local ticket, message, code = core.flush_begin(topic, partition)
-  if not ticket then return reports:settle(p, async.undurable(offset, message, code)) end
+  if not ticket then return reports:settle(p, waits.undurable(offset, message, code)) end
   p.topic, p.ticket, p[1], p[2] = topic, ticket, offset, partition
   local flushes = reports.flushes
   flushes.last = flushes.last + 1
@@ -61,14 +58,14 @@ async.give_up = give_up
 
 -- --------------------------------------------------------------------------------------------------------------------------------- calls
 
---- The reports of a store, or of the one that a topic belongs to. `flush_poll` is core.flush_poll, or another way to wait for a flush.
+--- The reports of a store, or of the one that a topic belongs to.
 function async.reports(object)
   local life = core.life(object)
   local reports = pending.reports_of(life)
   if reports then return reports end
   local store = getmetatable(object).__name == "sediment.store" and object or core.store_of(object)
-  reports = pending.reports_of(life, store, pull)
-  reports.flushes, reports.flush_poll = { first = 1, last = 0 }, core.flush_poll
+  reports = pending.reports_of(life, store, pull, Scheduler.of(life))
+  reports.flushes = { first = 1, last = 0 }
   return reports
 end
 
@@ -97,8 +94,5 @@ function async.deliver(store, timeout_ms)
   check.timeout("deliver", 1, timeout_ms, 2)
   return pending.deliver(pending.reports_of(core.life(store)), timeout_ms)
 end
-
---- What topic:flush begins with.
-function async.flush(topic) return pending.flush(pending.reports_of(core.life(topic))) end
 
 return async

@@ -9,8 +9,12 @@ local consumer_options = require "sediment.consumer.options"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
 local offsets = require "sediment.local.offsets"
+local remote = require "sediment.local.remote"
+local Poller = require "sediment.scheduler.poller"
+local Scheduler = require "sediment.scheduler"
 local Schedule = require "sediment.local.schedule"
 local Share = require "sediment.local.share"
+local waits = require "sediment.local.waits"
 
 local Backend = {}
 Backend.__index = Backend
@@ -146,8 +150,9 @@ end
 
 -- Until a share may have more, the members have changed, or the time is over. Many shares make a look costly, and so less frequent.
 local function wait(self, left)
-  local list = awaited(self)
-  return self.wait_any(list, math.min(left, LONE_SLICE, self.member and math.max(SLICE, math.floor(#self.shares / 2)) or LONE_SLICE))
+  local slice = math.min(LONE_SLICE, self.member and math.max(SLICE, math.floor(#self.shares / 2)) or LONE_SLICE)
+  if self.scheduler:can_yield() then slice = Poller.until_tick(0.5) end
+  return waits.any(self.scheduler, awaited(self), math.min(left, slice), self)
 end
 
 -- A missing topic is told of, and the others go on.
@@ -160,6 +165,7 @@ end
 local function poll(self, max, timeout_ms, one_share)
   local until_ms = timeout_ms > 0 and core.monotonic_ms() + timeout_ms
   while true do
+    if self.closed then return nil, "the consumer was closed during the poll", "closed" end
     local done, message, code = self:refresh()
     if not done then return nil, message, code end
     local list
@@ -171,7 +177,7 @@ local function poll(self, max, timeout_ms, one_share)
     if left <= 0 then return list end
     done, message, code = wait(self, left)
     if done == nil then return nil, message, code end
-    if done == "over" then return list end
+    if done == "over" and not self.closed then return list end
   end
 end
 
@@ -190,13 +196,15 @@ local function finish(self, ok, ...)
   return ...
 end
 
-function Backend:poll(max, timeout_ms) return finish(self, pcall(poll, self, max, timeout_ms)) end
+local function read(self, ...) return finish(self, pcall(poll, self, ...)) end
+
+function Backend:poll(max, timeout_ms) return remote.call(self.store, read, self, max, timeout_ms) end
 
 function Backend:read_into(buffer) self.buffer = buffer end
 
 -- For consumer/iterator.lua: records of one share, whose position stays before them.
 function Backend:read_ahead(max, timeout_ms)
-  local list, message, code = finish(self, pcall(poll, self, max, timeout_ms, true))
+  local list, message, code = remote.call(self.store, read, self, max, timeout_ms, true)
   if not list or not list[2] then return list, message, code end
   local share = self.by_topic[list[1].topic][list[1].partition]
   share.position, share.ahead, share.ahead_end = list[1].offset, list, list[#list].offset + 1
@@ -318,6 +326,8 @@ end
 -- ------------------------------------------------------------------------------------------------------------------- opening and closing
 
 function Backend:close()
+  self.closed = true
+  self.scheduler:notify()
   for _, share in ipairs(self.shares) do Share.drop_reader(share) end
   if not self.member or self.life.closed then return true end
   local done, message, code = self.member:leave()
@@ -351,7 +361,7 @@ local function open(store, options)
     last_count = 0,                       -- of the previous poll
     taken = {}, opened = {},              -- share -> its position before the call that is under way; shares whose readers were opened
     fresh = true,                         -- the member's assignment is not taken over yet
-    wait_any = core.wait_any,
+    scheduler = Scheduler.of(core.life(store)),
   }, Backend)
   for _, name in ipairs(given.topics) do
     local topic, message, code = Share.topic_of(self, name)

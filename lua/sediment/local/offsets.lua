@@ -6,7 +6,8 @@
 -- (offsets.retention.minutes).
 local core = require "sediment.core"
 local bytes = require "sediment.base.bytes"
-local state_table = require "sediment.table"
+local open_table = require "sediment.local.table"
+local Scheduler = require "sediment.scheduler"
 
 local offsets = {}
 
@@ -215,7 +216,7 @@ local function kept(store)
     if message then return nil, message, code end
     return false
   end
-  life.commits, message, code = state_table.open(store, offsets.TOPIC, BY_GROUP)
+  life.commits, message, code = open_table(store, offsets.TOPIC, BY_GROUP, Scheduler.blocking)
   return life.commits, message, code
 end
 

@@ -1,13 +1,12 @@
 -- Iterators that follow a log: who waits for more lets other requests run, and who is far behind does as he catches up.
 local check = require "sediment.base.check"
-local pacer = require "sediment.scheduler.pace"
 local record_size = require "sediment.base.record_size"
 
 -- An iterator over what `next_record` gives, which may be called again when it has given nil. It waits where nothing came since the look
 -- before. log_end(p), wait(offset, timeout_ms, p): topic:latest and topic:wait, which yield. `options` are those of records.
-local function follow(options, next_record, log_end_of, wait)
+local function follow(scheduler, options, next_record, log_end_of, wait)
   local p, to, timeout_ms = check.position(options.partition) or 0, check.position(options.to) or math.huge, options.timeout_ms
-  local pace, seen = pacer.new()
+  local pace, seen = scheduler:pacer()
   return function()
     while true do
       local offset, key, value, timestamp, headers = next_record()

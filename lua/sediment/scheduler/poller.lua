@@ -1,132 +1,182 @@
--- Waiting without blocking: for each partition of which anybody in this worker waits for something, a poller looks every millisecond how
--- far it is, and wakes those who wait for no more. So a thousand waiting requests cost what one does. The same for what is done sooner or
--- later: each of those who wait has a function of his own then, which tells.
+-- Waiting without blocking. One coroutine, the ticker, waits for the descriptor that the C module
+-- makes readable. It then runs the waiters' checks, and wakes the waiters whose wait is over.
 --
--- Who waits does not depend on it: after a slice of time he looks by himself and sees that a poller runs. It may have found no timer
--- (lua_max_pending_timers), and nginx drops those that are too many (lua_max_running_timers): as long as none runs the slices are short.
-local semaphore = require "ngx.semaphore"
-local ticker = require "resty.sediment.ticker"
+-- A waiter does not depend on it: while no ticker runs, or nothing can notify it, the waiter polls.
+local core = require "sediment.core"
 
+---@class sediment.condition
+---@field wait fun(self: sediment.condition, timeout_ms: integer)
+---@field signal fun(self: sediment.condition) must not yield
+
+--- Returns whether the wait is over, and optionally the milliseconds until it must be called again.
+--- It first calls `arm` with each object that it is about to look at, and must not yield.
+---@alias sediment.poller.check fun(arm: fun(object?: any, partition?: integer)): any, number?
+
+---@class sediment.poller
+---@field host sediment.host
+---@field entries table<any, table> by key: a check, and the conditions that wait for it
+---@field ticker? { loop: any, has_started: boolean? }
+---@field events any
+---@field spare any[] descriptors of conditions that are not in use
+---@field arm fun(object?: any, partition?: integer)
 local Poller = {}
 Poller.__index = Poller
 
-local STEP, SLICE, ALONE = ticker.STEP, 1, 0.005     -- seconds; slices while no timer looks are ALONE
-local SWEEP_TICKS = 100
+--- A writer that is killed after its append wakes nobody, so all checks also run at this interval.
+--- Tests raise it, so that a lost wake-up fails.
+Poller.fallback_ms = 1000
 
-local function new(look, of_events, step)
-  return setmetatable({
-    look = look, of_events = of_events, step = step or STEP,
-    waiting = {}, ticks = 0,              -- semaphore -> what is waited for
-    lowest = math.huge,                   -- of numbers: no one waits for less
-    registry = nil, key = nil,            -- where it is shared while it has waiters
-  }, Poller)
+local POLL_MAX_MS, SLEEP_MAX_MS, SLICE_TICKS = 10, 3600 * 1000, 5
+local now = core.monotonic_ms
+
+--- The time until the next multiple of the fallback interval. Timers that use it fire together.
+---@param ticks number
+---@return integer
+function Poller.until_tick(ticks)
+  local period = math.floor(Poller.fallback_ms * ticks)
+  return period - now() % period
 end
 
---- `look`, given the least number that is waited for, tells what has been reached: who waits for less is woken. nil, false or an error: all
---- are, for they had better look themselves. `step`: seconds between two looks, unless `look` returns them as a second result.
---- `look` must not yield.
-local function for_numbers(look, step) return new(look, false, step) end
-
---- Who waits gives a function that tells whether it is over. `look` comes before those are asked.
-local function for_events(look) return new(look, true) end
-
-local function wake(self, sema)
-  self.waiting[sema] = nil
-  sema:post(1)
-end
-
-local function wake_all(self)
-  for sema in pairs(self.waiting) do wake(self, sema) end
-  self.lowest = math.huge
-end
-
-local function wake_below(self, reached)
-  local lowest = math.huge
-  for sema, number in pairs(self.waiting) do
-    if number < reached then wake(self, sema)
-    elseif number < lowest then lowest = number end
+---@param host sediment.host
+---@return sediment.poller
+function Poller.new(host)
+  local self = setmetatable({ host = host, entries = {}, spare = {}, swept_ms = 0 }, Poller)
+  function self.arm(object, partition)
+    local events = self.events
+    if not events or object and not events:arm(object, partition) then self.is_blind = true end
   end
-  self.lowest = lowest
+  return self
 end
 
-local function wake_done(self)
-  for sema, is_over in pairs(self.waiting) do
-    if is_over() then wake(self, sema) end
-  end
+---@return any events the object whose descriptor the ticker waits for; nil if waiters poll
+function Poller:open()
+  self.events = self.events or self.host.wait and core.events()
+  return self.events
 end
 
--- Whether to look again.
-local function beat(self)
-  local reached, pause = self.look(self.lowest)
-  if self.of_events then wake_done(self)
-  elseif reached and reached > self.lowest then wake_below(self, reached) end
-  return reached, pause
+function Poller:notify()
+  if self.ticker and self.events then self.events:notify() end
 end
 
--- The next waiter creates a new poller, so that none keeps using the handle of a deleted topic.
-local function retire(self)
-  ticker.remove(self)
-  if self.registry and self.registry[self.key] == self then self.registry[self.key] = nil end
-  wake_all(self)
+--- Releases the descriptors, at once or when the last waiter has left.
+function Poller:close()
+  self.is_closed = true
+  if self.ticker then return self:notify() end
+  self.spare[#self.spare + 1], self.events = self.events, nil
+  while self.spare[1] do table.remove(self.spare):close() end
 end
 
--- nginx removes an aborted request from its semaphore, but never resumes it.
+-- For a host without conditions, each waiter borrows a descriptor.
+local function new_condition(self)
+  if self.host.condition then return self.host.condition() end
+  local events
+  return {
+    signal = function() return events and events:notify() end,
+    wait = function(_, ms)
+      events = table.remove(self.spare) or core.events()
+      if not events then return (self.host.pause or core.sleep_ms)(1) end
+      self.host.wait(events:fd(), ms)
+      events:drain()
+      self.spare[#self.spare + 1], events = events, nil
+      if self.is_closed then self:close() end
+    end,
+  }
+end
+
+---@param ms integer
+function Poller:sleep(ms) new_condition(self):wait(ms) end
+
+local function poll_ms(since) return math.min(POLL_MAX_MS, 1 + math.floor((now() - since) / 16)) end
+
+local function run_check(self, entry)
+  self.is_blind = false
+  local is_over, due_ms = entry.check(self.arm)
+  entry.due_ms = self.is_blind and poll_ms(entry.since) or due_ms
+  return is_over
+end
+
+local function leave(self, key, entry, condition)
+  entry.waiters[condition] = nil
+  if self.entries[key] == entry and not next(entry.waiters) then self.entries[key] = nil end
+end
+
+-- A host may drop a waiting coroutine, as nginx does when a request is aborted.
 local function drop_aborted(self)
-  for sema in pairs(self.waiting) do
-    if sema:count() >= 0 then self.waiting[sema] = nil end
+  self.swept_ms = now()
+  for key, entry in pairs(self.entries) do
+    for condition, until_ms in pairs(entry.waiters) do
+      if until_ms < self.swept_ms then leave(self, key, entry, condition) end
+    end
   end
 end
 
---- Called by the worker's timer (ticker.lua).
-function Poller:tick()
-  self.ticks = self.ticks + 1
-  if self.ticks % SWEEP_TICKS == 0 then drop_aborted(self) end
-  if next(self.waiting) then
-    local ok, more, pause = pcall(beat, self)
-    if ok and more then return pause or self.step end
+-- Returns the time until the next tick. A check that raises wakes its waiters, which repeat it.
+local function tick(self)
+  local pause, finished = Poller.until_tick(1), {}
+  if now() - self.swept_ms >= Poller.fallback_ms / 2 then drop_aborted(self) end
+  for key, entry in pairs(self.entries) do
+    local ok, is_over = pcall(run_check, self, entry)
+    if is_over or not ok then finished[#finished + 1], self.entries[key] = entry, nil
+    else pause = math.min(pause, entry.due_ms or pause) end
   end
-  retire(self)
-end
-
---- Waits until the number is passed, or the event is over, for a slice of the `left` seconds at most; returns the seconds that are left
---- then.
-function Poller:wait(what, left)
-  local sema, began = assert(semaphore.new()), ngx.now()
-  self.waiting[sema] = what
-  if not self.of_events then self.lowest = math.min(self.lowest, what) end
-  ticker.add(self)
-  local slice = math.min(left, ticker.is_running() and SLICE or math.max(ALONE, self.step))
-  local woken = sema:wait(slice)
-  self.waiting[sema] = nil
-  if not ticker.is_running() and not next(self.waiting) then retire(self) end
-  return left - math.max(woken and 0 or slice, ngx.now() - began)       -- the clock may have stood still, but the slice is over
-end
-
---- The poller for numbers of a partition in `pollers`, made when it is missing.
-local function of(pollers, p, look, step)
-  local found = pollers[p]
-  if not found then
-    found = for_numbers(look, step)
-    pollers[p], found.registry, found.key = found, pollers, p
+  for _, entry in ipairs(finished) do
+    for condition in pairs(entry.waiters) do condition:signal() end
   end
-  return found
+  return math.max(1, math.ceil(math.min(pause, SLEEP_MAX_MS)))
 end
 
---- The poller that a store's handles share for the end of a partition; without `p`, for the sum over all partitions.
-local function of_log(store, name, p, look, step)
-  store.pollers = store.pollers or {}
-  return of(store.pollers, name .. "/" .. (p or "all"), look, step)
+local function run(self, ticker)
+  ticker.has_started = true
+  while self.ticker == ticker do
+    self.events:drain()
+    local pause = tick(self)
+    if not next(self.entries) then return end
+    self.host.wait(self.events:fd(), pause, self.events)
+  end
 end
 
---- Waits until a log has come past an offset, by the poller that poller_of() gives; look() tells what topic:wait does that waits for
---- nothing. An exiting worker does not wait: what is there is found, and else it is as if none came in time.
-local function await(offset, timeout_ms, look, poller_of)
-  local left = timeout_ms and timeout_ms / 1000 or math.huge
+local function start_ticker(self)
+  local ticker = { loop = self.host.loop and self.host.loop() }
+  if not self.events or self.ticker and self.ticker.loop == ticker.loop then return end
+  self.ticker = ticker
+  local started = self.host.spawn(function()
+    local ok, failure = pcall(run, self, ticker)
+    if self.ticker == ticker then self.ticker = nil end
+    if self.is_closed then self:close() end
+    if not ok then error(failure, 0) end
+  end)
+  if started == false then self.ticker = nil end
+end
+
+local function suspend(self, key, own, left)
+  local entry, condition = self.entries[key] or own, new_condition(self)
+  local has_ticker = self.ticker and self.ticker.has_started
+  local slice = has_ticker and Poller.until_tick(SLICE_TICKS) or poll_ms(own.since)
+  slice = math.ceil(math.min(left, slice, SLEEP_MAX_MS))
+  self.entries[key], entry.waiters[condition] = entry, now() + slice
+  if own.due_ms then self:notify() end
+  start_ticker(self)
+  -- A host may have run the ticker at once, and the wait may be over already.
+  if self.entries[key] == entry then condition:wait(slice) end
+  leave(self, key, entry, condition)
+  if not next(self.entries) then self:notify() end
+end
+
+--- Yields until `is_over` returns a true value. Waiters with the same key share one call of it.
+---@param is_over sediment.poller.check
+---@param timeout_ms number
+---@param key any
+---@return boolean is_over false after the timeout
+function Poller:await(is_over, timeout_ms, key)
+  local since = now()
   while true do
-    local log_end, message, code = look()
-    if log_end or message or left <= 0 or ngx.worker.exiting() then return log_end, message, code end
-    left = poller_of():wait(offset, left)
+    local own = { check = is_over, since = since, waiters = {} }
+    self:open()
+    if run_check(self, own) then return true end
+    local left = since + timeout_ms - now()
+    if left <= 0 then return false end
+    suspend(self, key, own, left)
   end
 end
 
-return { for_events = for_events, of = of, of_log = of_log, await = await }
+return Poller

@@ -7,6 +7,7 @@ local write = require "sediment.table.write"
 local class = {}
 
 local PAIRS_OPTIONS = { prefix = "string" }
+local PARTITIONS_MS = 500 -- A wait that blocks does not notice added partitions.
 
 --- Converts a number as append does.
 ---@param key any
@@ -19,16 +20,31 @@ function class.to_key(key, method)
   return text
 end
 
---- Lists topic, partition and offset of the next record that `wait` expects in each partition.
+--- Checks the argument of `wait`, and returns its deadline by the monotonic clock.
 ---@param self table
----@return table
-function class.awaited(self)
-  local list = {}
+---@param timeout_ms any
+---@return number
+function class.deadline(self, timeout_ms)
+  check.timeout("wait", 1, timeout_ms, 3)
+  if timeout_ms ~= 0 or not self.is_local then self.scheduler:mode("wait", "wait", 3) end
+  return core.monotonic_ms() + (timeout_ms or math.huge)
+end
+
+--- Waits for a record that the table has not read. It may return false before the deadline, and
+--- returns "over" if the scheduler is stopping.
+---@param self table
+---@param deadline number
+---@return boolean|"over"|nil came, string?, string?
+function class.await(self, deadline)
+  local list, left = {}, math.max(0, deadline - core.monotonic_ms())
   for p = 0, (self.topic:partitions() or 0) - 1 do
     list[3 * p + 1], list[3 * p + 2] = self.topic, p
     list[3 * p + 3] = self.ends[p] or self.positions[p] or 0
   end
-  return list
+  if not (self.scheduler:can_yield() and list[1]) then left = math.min(left, PARTITIONS_MS) end
+  local came, message, code = self.log.wait_any(list, left, self)
+  if self.closed then return nil, "the table was closed during the wait", "closed" end
+  return came, message, code
 end
 
 local function reject_field(self, key)

@@ -23,7 +23,7 @@ local update = require "sediment.table.memory.follower"
 
 ---@class sediment.table
 local Table, check_open = class.new()
-local to_key, awaited = class.to_key, class.awaited
+local to_key = class.to_key
 
 local PAST_STATE = "the table was opened with the option at, so it cannot change"
 
@@ -37,38 +37,38 @@ local function save(job) return table_snapshot.save(job.state) end
 ---@return string? code `busy`, `corrupt`, `io`, `unsupported`, `unknown_topic`, `forked`
 function Table:update()
   check_open(self, "update")
+  if not self.is_local then self.scheduler:mode("update", "wait", 2) end
   return turn.take(self, update)
 end
 
-local LOOK_MS = 500                       -- between looks for partitions that were added
-
-local function wait_for_news(self, timeout_ms)
-  local until_ms = timeout_ms and core.monotonic_ms() + timeout_ms or math.huge
+local function wait_for_news(self, deadline)
   while true do
-    local left = math.max(0, until_ms - core.monotonic_ms())
     local came, message, code = self.topic:partitions()
     if came and table_snapshot.is_of_other_topic(self, came) then return true end
-    if came then came, message, code = self.log.wait_any(awaited(self), math.min(left, LOOK_MS)) end
-    if came ~= false or left <= LOOK_MS then return came, message, code end
+    if came then came, message, code = class.await(self, deadline) end
+    if came ~= false or core.monotonic_ms() >= deadline then return came, message, code end
   end
 end
 
 --- Waits until something new is in any partition of the topic, whoever appended it, and reads it as `update` does. 0: nothing came in time,
---- or nothing that changes a key. Blocks the thread.
+--- or nothing that changes a key.
 ---@param timeout_ms? integer without, for ever, but for Ctrl-C
 ---@return integer? changes
 ---@return string? message
 ---@return string? code as update's
 function Table:wait(timeout_ms)
   check_open(self, "wait")
-  check.timeout("wait", 1, timeout_ms, 2)
+  local deadline = class.deadline(self, timeout_ms)
   if self.time then return nil, PAST_STATE, "unsupported" end
-  if turn.holder(self) then return nil, turn.TAKEN, "busy" end
-  local came, message, code = wait_for_news(self, timeout_ms)
-  self.was_deleted = self.was_deleted or code == "unknown_topic"
-  if came == nil then return nil, message, code end
-  if not came then return 0 end
-  return turn.take(self, update)
+  if turn.holder(self) and not turn.can_wait(self) then return nil, turn.TAKEN, "busy" end
+  while true do
+    local came, message, code = wait_for_news(self, deadline)
+    self.was_deleted = self.was_deleted or code == "unknown_topic"
+    if came == nil then return nil, message, code end
+    if came ~= true then return 0 end
+    came, message, code = turn.take(self, update)
+    if came ~= 0 or not self.scheduler:can_yield() or core.monotonic_ms() >= deadline then return came, message, code end
+  end
 end
 
 --- The value of a key, nil when it has none. Touches no file, but for a key whose value is still in the snapshot: damage that has come to
@@ -180,6 +180,8 @@ end
 ---was made anew: update first)
 function Table:snapshot()
   check_open(self, "snapshot")
+  if self.no_snapshots then return nil, self.no_snapshots, "unsupported" end
+  self.scheduler:mode("snapshot", "work", 2)
   if not self.snapshot_name then error("snapshot: the table was opened without the option snapshot", 2) end
   if not turn.holder(self) then lending.restore_all(self) end
   return turn.take(self, save)
@@ -203,9 +205,10 @@ function Table:stats()
   }
 end
 
--- Writes the snapshot if there is to be one, and it would have anything new.
+-- Writes the snapshot if there is to be one, and it would have anything new. One that cannot be written now is not: the next start reads a
+-- longer tail.
 local function save_at_close(self)
-  if self.closed or not (self.snapshot_name and self.unsaved) then return true end
+  if self.closed or not (self.snapshot_name and self.unsaved and self.scheduler:allows "work") then return true end
   if self.life.closed then return nil, "no snapshot was written: the store was closed before the table", "closed" end
   if not turn.holder(self) then pcall(lending.restore_all, self) end
   return turn.take(self, save)
@@ -221,6 +224,7 @@ function Table:close()
   local ok, saved, message, code = pcall(save_at_close, self)
   self.closed = true
   turn.revoke(self)
+  self.scheduler:notify()
   if self.saved then self.saved:close() end
   self.values, self.origins, self.indexes, self.saved, self.live = {}, origins.new(), false, false, 0
   self.versions, self.lent, self.texts = {}, {}, false
@@ -230,7 +234,6 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------ opening
 
-local function is_being_updated(self) return turn.holder(self) ~= nil end
 local function read_on(self) return turn.take(self, update) end
 
 local function switch_topic(self, topic)
@@ -257,10 +260,11 @@ local function new(self, options)
     checked = {},                         -- partition -> up to where no deletion was missed
     starts = {}, seen = {},               -- partition -> log start that the values go by, nil: start over; keys not to be swept
     read_at = {},                         -- partition -> when the last update began, by the monotonic clock
-    is_inside = is_being_updated, read_on = read_on, iterate = all_values,
+    is_inside = turn.is_inside, read_on = read_on, iterate = all_values,
     before_write = before_write, apply_own = apply_own, find = entry, locate = contents.locate, versions_of = contents.versions,
     switch_topic = switch_topic, forgotten_in = contents.forgotten_in,
-    origin = "log", note = false, note_code = false,
+    origin = "log", no_snapshots = options.no_snapshots or false,      -- why the backend cannot write the one that was asked for
+    note = options.no_snapshots or false, note_code = options.no_snapshots and "unsupported" or false,
     snapshot_name = options.snapshot_name or false, schema = options.schema, snapshot_every = options.snapshot_every,
     saved = false, stale = false,         -- the snapshot that it began with, if that has values left; one that it could not begin with
     unsaved = true, saved_at = 0,         -- whether the snapshot lacks anything; `changes` when one was written, or tried to

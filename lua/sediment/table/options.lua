@@ -73,7 +73,7 @@ local CHECKS = {
   prefix = function(name, value) return expect("string", name, value) end,
 }
 
-local function problem(given, in_nginx)
+local function problem(given, scheduler)
   if type(given) ~= "table" then return "table of options expected, got " .. type(given) end
   for name, value in pairs(given) do
     local check = CHECKS[name]
@@ -85,14 +85,16 @@ local function problem(given, in_nginx)
     if given[pair[1]] and given[pair[2]] then return ("%s cannot be combined with %s: %s"):format(pair[1], pair[2], pair[3]) end
   end
   if given.cache_bytes and not given.shared then return "cache_bytes requires the shared option" end
-  if given.follow and not in_nginx then return "follow requires resty.sediment in nginx; elsewhere call update or wait" end
+  if given.follow and not scheduler.host.spawn then
+    return "follow requires resty.sediment in nginx, or a scheduler; elsewhere call update or wait"
+  end
   if not given.snapshot and (given.schema or given.snapshot_every) then return "schema and snapshot_every require the snapshot option" end
 end
 
 --- The options, checked, and with what was left out. What is wrong is raised at the caller of the caller.
-function table_options.take(given, in_nginx)
+function table_options.take(given, scheduler)
   given = given == nil and {} or given
-  local wrong = problem(given, in_nginx)
+  local wrong = problem(given, scheduler)
   if wrong then error("bad argument #2 to 'table' (" .. wrong .. ")", 3) end
   return {
     decode = given.decode, on_change = given.on_change, index = given.index,

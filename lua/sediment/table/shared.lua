@@ -1,18 +1,17 @@
 -- State tables in a mapped file that all processes share (csrc/table).
+local cache = require "sediment.table.shared.cache"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 local iterator = require "sediment.table.shared.iterator"
-local lazy = require "sediment.lazy"
+local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
-
-local cache = lazy.func "sediment.table.shared.cache"
-local update_readonly = lazy.func "sediment.table.shared.readonly"
+local update_readonly = require "sediment.table.shared.readonly"
 
 local Table, check_open = class.new()
 
-local REPAIRS, POLL_MS, BUFFER_BYTES = 10, 500, 8192
+local REPAIRS, BUFFER_BYTES = 10, 8192
 local OVERFLOW_RECORDS = 100000
 
 local ffi = compiled.ffi
@@ -31,7 +30,7 @@ end
 -- On a full disk, or while a suspended process holds the lock, a writer keeps the records that it
 -- cannot apply in memory, as a read-only user does.
 local function catch_up(self, finish)
-  if not self.is_local and not self.scheduler.can_wait() then return steps.postpone(self) end
+  if not self.is_local and not self.scheduler:allows "wait" then return steps.postpone(self) end
   local done, message, code = self.driver(self, finish)
   if not self.writable then return done, message, code end
   if done and self.source ~= self.map then
@@ -39,8 +38,7 @@ local function catch_up(self, finish)
     self.buffer = ffi and not self.decode and ffi.new("char[?]", BUFFER_BYTES) or false
   elseif code == "disk_full" or code == "locked" then
     local fits = can_overflow(self)
-    if code == "locked" and not fits and self.scheduler ~= steps.blocking then
-      self.scheduler.defer(self)
+    if code == "locked" and not fits and scheduling.defer(self) then
       return nil, message, "busy"
     elseif fits or code == "locked" then
       self.note, self.note_code = message, code
@@ -130,7 +128,8 @@ end
 
 function Table:update()
   check_open(self, "update")
-  return update(self, self.scheduler == steps.blocking)
+  if not self.is_local then self.scheduler:mode("update", "wait", 2) end
+  return update(self, not self.scheduler.host.spawn)
 end
 
 -- The ends come before the update, so that a record between the two is not slept through.
@@ -148,14 +147,13 @@ end
 
 function Table:wait(timeout_ms)
   check_open(self, "wait")
-  check.timeout("wait", 1, timeout_ms, 2)
-  local deadline = core.monotonic_ms() + (timeout_ms or math.huge)
+  local deadline = class.deadline(self, timeout_ms)
   while true do
     local result, message, code = poll(self)
-    local left = deadline - core.monotonic_ms()
-    if result ~= 0 or left <= 0 then return result, message, code end
-    result, message, code = self.log.wait_any(class.awaited(self), math.min(left, POLL_MS))
+    if result ~= 0 or core.monotonic_ms() >= deadline then return result, message, code end
+    result, message, code = class.await(self, deadline)
     if result == nil then return nil, message, code end
+    if result == "over" then deadline = 0 end
   end
 end
 
@@ -185,6 +183,7 @@ function Table:close()
   self.closed, self.source, self.overlay = true, false, false
   self.cached_decode, self.evict = false, false
   if self.map then self.map:close() end
+  self.scheduler:notify()
   return true
 end
 
@@ -229,7 +228,7 @@ local function apply_own(self, _, _, _, _, partitions, status)
   self.partitions = partitions
   if self.source ~= self.map then return false end
   if status ~= steps.REWRITING then return status == steps.DONE end
-  if self.scheduler.defer(self) then self.scheduler.pause(self, status, 0) end
+  if scheduling.defer(self) then steps.yield(self, status, 0) end
   return true
 end
 
@@ -244,7 +243,7 @@ function open(self, options)
   if map == nil then return nil, message, code end
   self.map, self.writable = map, map and map:is_writable()
   self.driver = self.writable and (self.log.update_shared or steps.update) or update_readonly
-  self.scheduler = self.scheduler or steps.blocking
+  self.deferred, self.is_lagging = false, false -- scheduling.lua, steps.lua
   self.cached_decode, self.evict = false, false
   if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
   self.source, self.buffer, self.note, self.note_code = false, false, false, false
@@ -258,7 +257,7 @@ function open(self, options)
   setmetatable(self, Table)
   local changes
   changes, message, code = self:update()
-  if changes or (code == "busy" and self.scheduler.defer(self)) then return self end
+  if changes or (code == "busy" and scheduling.defer(self)) then return self end
   self:close()
   return nil, message, code
 end

@@ -245,6 +245,7 @@ end
 function table_snapshot.is_due(self)
   return self.snapshot_name and self.unsaved and not self.stale and not next(self.lent)
     and self.changes - self.saved_at >= math.max(self.snapshot_every, self.live)
+    and self.scheduler:allows "work"
 end
 
 return table_snapshot

@@ -14,55 +14,52 @@
 -- Those partitions come first, so that an interrupted write does not uncover an older value.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local lazy = require "sediment.lazy"
 local offsets = require "sediment.table.offsets"
 local partitioner = require "sediment.base.partitioner"
+local shown_key = require "sediment.table.shown_key"
 local versions = require "sediment.table.versions"
 
-local shown_key = lazy.func "sediment.table.shown_key"
-local table_append = core.table_append
+local copy_with, table_append = check.copy_with, core.table_append
 local TRIES = 100
 local BEHIND = "offset %.0f was appended, but the table could not catch up to it: %s"
 local PARTLY = "the record was appended to only some of the key's partitions: "
+local OPTIONS = {
+  headers = true, if_offset = true, if_partition = true, partition = true, sync = true,
+  timestamp = true,
+}
 
-local function copy_with(options, name, value)
-  local copy = {}
-  for key, given in pairs(options) do copy[key] = given end
-  copy[name] = value
-  return copy
-end
-
--- In nginx, `writer` is a handle that yields while it waits for the disk.
 local function append(self, key, value, options, since, preferred)
-  local writer, repeats = self.writer, since and since.repeats
-  local yields = writer ~= self.topic and type(options) == "table" and options.sync == true
-  if not self.is_local or (yields and not since) then
+  if not self.is_local then
     if preferred then options = copy_with(options or {}, "partition", preferred) end
-    local offset, p, code = writer:append(key, value, options)
+    local offset, p, code = self.topic:append(key, value, options)
     return offset, p, not offset and code or nil
   end
-  if not yields then
+  local repeats, syncs = since and since.repeats, options and options.sync == true
+  if not syncs or self.scheduler:mode("put{sync=true}", "wait") == "block" then
     return table_append(self.topic, key, value, options, since, self.map, preferred, repeats)
   end
-  self.scheduler.check_can_wait "put{sync=true}"
-  local offset, p, why =
+  local offset, p, code =
     table_append(self.topic, key, value, copy_with(options, "sync"), since, nil, preferred, repeats)
-  if not offset then return offset, p, why end
-  local durable, message, code = writer:flush(p)
+  if not offset then return offset, p, code end
   for _, other in ipairs(repeats or {}) do
-    if durable then durable, message, code = writer:flush(other) end
+    if offset then offset, p, code = self.log.synced(self.topic, other, offset, p) end
   end
-  if durable then return offset, p end
-  return self.scheduler.undurable(offset, message, code)
+  if not offset then return nil, p, code end
+  return self.log.synced(self.topic, p, offset, p)
 end
 
 -- Raises usage errors at the caller of the method, which has made a tail call to `write`.
 local function checked(method, ok, result, ...)
   if ok then return result, ... end
-  if type(result) ~= "string" then error(result, 0) end
-  error((result:gsub("^%S+%.lua:%d+: ", "")
-    :gsub("; there are partition,", "; there are if_offset, if_partition, partition,")
-    :gsub("^bad argument #%d+ to '[^']*'", "bad argument to '" .. method .. "'")), 3)
+  check.raise_to(3, method, nil, result)
+end
+
+local function check_options(method, options)
+  local problem = type(options) ~= "table" and "table of options expected, got " .. type(options)
+  for name in pairs(problem and {} or options) do
+    problem = problem or not OPTIONS[name] and check.unknown_option(name, OPTIONS)
+  end
+  if problem then error(("bad argument to '%s' (%s)"):format(method, problem), 3) end
 end
 
 -- Readers of committed records stop where an open transaction begins.
@@ -235,16 +232,17 @@ end
 return function(self, method, key, value, options)
   local message, code = self.before_write(self, key)
   if message then return nil, message, code end
-  if not self.is_local and self.scheduler then self.scheduler.check_can_wait(method, 3) end
+  if not self.is_local then self.scheduler:mode(method, "wait", 2) end
+  if options ~= nil then check_options(method, options) end
   if self.encode and method == "put" then
     local ok, text = pcall(self.encode, value)
     if not ok then error("bad argument #2 to 'put' (value: " .. check.bare(text) .. ")", 2) end
     value = text
   end
-  if type(options) == "table" and (options.if_offset ~= nil or options.if_partition ~= nil) then
+  if options and (options.if_offset ~= nil or options.if_partition ~= nil) then
     return write_if(self, method, key, value, options)
   end
-  local is_free = options == nil or type(options) == "table" and options.partition == nil
+  local is_free = options == nil or options.partition == nil
   local raised, holder, is_extended, written
   if is_free and (self.partitions > 1 or self.is_local and self.topic:partitions() ~= 1) then
     raised = self.is_local and read_before(self)

@@ -3,6 +3,7 @@
 --
 -- Functions return true, false if the table is being rebuilt, or nil, message, code.
 local core = require "sediment.core"
+local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.sync"
 
@@ -157,7 +158,7 @@ local function update(job, count, finish)
   repeat
     done, message, code = change(job, "publish")
   until not (done and finish and job.rewriting)
-  if done and job.rewriting then state.scheduler.defer(state) end
+  if done and job.rewriting then scheduling.defer(state) end
   return done, message, code
 end
 

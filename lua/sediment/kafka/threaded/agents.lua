@@ -6,10 +6,7 @@
 --
 -- Questions that are short go to whichever agent has least to do; there are as many as have been needed at the same time, up to a limit. A
 -- consumer waits for long, so each group has an agent of its own, and each consumer without a group.
-local check = require "sediment.base.check"
 local core = require "sediment.kafka.core"
-local phase = require "resty.sediment.phase"
-local poller = require "sediment.scheduler.poller"
 
 local Agents = {}
 Agents.__index = Agents
@@ -20,11 +17,10 @@ local SLACK_MS = 300                      -- an agent that is at it answers in t
 local LATE = "timed out; the request may have been applied, or may be applied later"
 
 -- `timeout_ms`: of a question that has no time of its own.
-local function new(path, options, timeout_ms)
+local function new(scheduler, path, options, timeout_ms)
   return setmetatable({
-    path = path, options = options, timeout_ms = timeout_ms,
+    scheduler = scheduler, path = path, options = options, timeout_ms = timeout_ms,
     common = {}, own = {},                -- agents for what is short; name -> { agent =, users = }
-    answers = poller.for_events(function() return true end),
     last_number = 0,                      -- of what agents keep for us
   }, Agents)
 end
@@ -32,7 +28,7 @@ end
 -- ------------------------------------------------------------------------------------------------------------------------------- asking
 
 local function start(self)
-  local agent, message, code = core.agent(package.path, package.cpath)
+  local agent, message, code = core.agent(package.path, package.cpath, self.scheduler.poller:open())
   local begun
   if agent then begun, message, code = core.ask(agent, nil, "begin", self.path, self.options) end
   return begun and agent, message, code
@@ -71,10 +67,15 @@ function Question:is_answered() return core.answered(self.ticket) end
 --- Waits until there is an answer, or its time is over; more than one may, and one of them take it. `ms`: another time, from now on.
 function Question:wait(ms)
   local until_ms = ms and core.monotonic_ms() + ms or self.until_ms
+  local scheduler = self.agents.scheduler
+  local function is_over(arm)
+    arm()
+    return self:is_answered()
+  end
   while not self:is_answered() do
     local left = until_ms - core.monotonic_ms()
     if left <= 0 then return end
-    if phase.can_yield() then self.agents.answers:wait(function() return self:is_answered() end, left / 1000)
+    if scheduler:can_yield() then scheduler:await(is_over, left)
     else core.answered(self.ticket, math.min(left, SLICE_MS)) end
   end
 end
@@ -192,13 +193,4 @@ function Agents:stop(ms)
   self.common, self.own = {}, {}
 end
 
---- The results of a pcall of what asks an agent, or what it raised, at the caller of the method that this ends.
-local function relay(call, ok, ...)
-  if ok then return ... end
-  local raised = ...
-  local kind = type(raised) == "string" and raised:match "^a %w+, where only nil.*"
-  if kind then raised = ("bad argument to '%s' (%s)"):format(call, kind) end
-  check.raise_to(2, call, 1, raised)
-end
-
-return { new = new, relay = relay, LATE = LATE }
+return { new = new, LATE = LATE }

@@ -1,45 +1,22 @@
--- Appends of a worker to a cluster. They go out by append_async, which never waits; who waits for the result lets other requests run. One
--- timer of the worker fetches the reports for all that wait; who waits fetches them himself now and then, for it may not run.
+-- Appends of a worker to a cluster. They go out by append_async, which never waits; who waits for the result lets other requests run.
 local append_async = require "sediment.kafka.append_async"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local pending = require "sediment.base.pending"
-local phase = require "resty.sediment.phase"
-local poller = require "sediment.scheduler.poller"
 
 local appends = {}
 
-local STEP = 0.001                        -- seconds
+local SLICE_MS = 200
 local SETTLE_MS = 1000                    -- how long a topic that the producer does not know is asked for
 
 appends.LATE = "append: timed out; the record may be in the log, or may reach it later"
 
---- Readies a store whose producer is its `writer`: waiting for its reports yields, where that is possible.
-function appends.begin(store)
-  local reports = append_async.reports(store.writer)
-  local pull = reports.pull
-  function reports:pull(ms, hurry)
-    if ms > 0 and phase.can_yield() then
-      ngx.sleep(STEP)
-      ms = 0
-    end
-    return pull(self, phase.can_block() and ms or 0, hurry)
-  end
-  reports.to_wait = phase.to_wait
-  store.delivered = poller.for_events(function() return pull(reports, 0) end)
-end
-
 -- librdkafka gives a record up within the store's time; a request that is on its way may keep it for longer.
-local function wait_for(store, p, until_ms)
-  local reports = append_async.reports(store.writer)
-  local function left() return math.max(0, until_ms - core.monotonic_ms()) end
-  if phase.can_yield() then
-    reports:pull(0)
-    while not p.is_done and left() > 0 do
-      store.delivered:wait(function() return p.is_done end, left() / 1000)
-      if not p.is_done then reports:pull(0) end
-    end
-  else p:wait(left()) end
+local function wait_for(p, until_ms)
+  while not p.is_done and core.monotonic_ms() < until_ms do
+    local pulled, message, code = p.reports:pull(math.min(until_ms - core.monotonic_ms(), SLICE_MS))
+    if not pulled then return nil, message, code end
+  end
   if p.is_done then return pending.result_of(p) end
   return nil, appends.LATE, "timeout"
 end
@@ -53,7 +30,7 @@ end
 local function no_room(message) return nil, message .. "; the record is not in the log", "timeout" end
 
 local function pause(store)
-  if phase.can_yield() then ngx.sleep(10 * STEP)
+  if store.scheduler:can_yield() then store.scheduler:sleep(10)
   else append_async.deliver(store.writer, 10) end
 end
 
@@ -65,11 +42,11 @@ function appends.append(store, topic, key, value, options, until_ms)
     local p, message, code = append_async.append(topic, key, value, options, true)
     if p then
       local offset
-      offset, message, code = wait_for(store, p, until_ms)
+      offset, message, code = wait_for(p, until_ms)
       if offset then return offset, message end
     end
     -- Sending a record again that may be in the log could duplicate it.
-    if not is_early(code, since) or message:find("may be in the log", 1, true) then return nil, message, code end
+    if not is_early(code, since) or p and p.maybe_written then return nil, message, code end
     if core.monotonic_ms() >= until_ms then
       if code == "busy" then return no_room(message) end
       return nil, message, code

@@ -4,21 +4,16 @@ local check = require "sediment.base.check"
 local consumer_options = require "sediment.consumer.options"
 local iterator = require "sediment.consumer.iterator"
 local Feed = require "sediment.kafka.consumer.feed"
-local phase = require "resty.sediment.phase"
-local agents = require "sediment.kafka.threaded.agents"
+local core = require "sediment.core"
 
-local relay = agents.relay
-
-local Consumer = { __name = "sediment.consumer" }
-Consumer.__index = Consumer
+local Consumer = {}
 
 local SLICE_MS = 200                      -- of a poll: after that an exiting worker is noticed, and others of the group have their turn
 local POLL = { max = "count", timeout_ms = "count" }
 
-local function check_self(self, method, level)
-  check.receiver(self, Consumer, method, level + 1)
-  if self.closed then error("use after close: the consumer is closed", level + 1) end
-  if self.store.closed then error("use after close: the store is closed", level + 1) end
+local function check_open(self)
+  if self.closed then error("use after close: the consumer is closed", 0) end
+  if self.store.closed then error("use after close: the store is closed", 0) end
 end
 
 -- ----------------------------------------------------------------------------------------------------------------------------- one by one
@@ -34,8 +29,8 @@ local TURNS = 5
 local function wait_for_turn(self)
   local now, turns = self.now, 0
   now:wait()
-  while self.now == now and turns < TURNS and phase.can_yield() do
-    ngx.sleep(0.001)
+  while self.now == now and turns < TURNS and self.scheduler:can_yield() do
+    self.scheduler:sleep(1)
     turns = turns + 1
   end
   if self.now == now then self.now = nil end
@@ -65,65 +60,57 @@ local function ask(self, method, ...) return ask_for(self, 0, method, ...) end
 
 -- --------------------------------------------------------------------------------------------------------------------------------- calls
 
-for name in ("committed position seek pause resume assignment lag commit"):gmatch "%S+" do
-  Consumer[name] = function(self, ...)
-    check_self(self, name, 2)
-    phase.to_wait(name, 2)
-    return relay(name, pcall(ask, self, name, ...))
+local function checked(name, f)
+  return function(self, ...)
+    check_open(self)
+    self.scheduler:mode(name, "wait")
+    return f(self, ...)
   end
 end
 
+local function forward(name) return checked(name, function(self, ...) return ask(self, name, ...) end) end
+
 -- In slices. An exiting worker does not wait: what is there comes.
 local function poll(self, max, timeout_ms)
-  local until_ms = ngx.now() * 1000 + timeout_ms
+  local until_ms = core.monotonic_ms() + timeout_ms
   while true do
-    local left = ngx.worker.exiting() and 0 or math.max(0, until_ms - ngx.now() * 1000)
+    local left = self.scheduler:stopping() and 0 or math.max(0, until_ms - core.monotonic_ms())
     local slice = math.floor(math.min(left, SLICE_MS))
     local list, message, code = ask_for(self, slice, "poll", { max = max, timeout_ms = slice })
     if not list or list[1] or left <= SLICE_MS then return list, message, code end
   end
 end
 
-function Consumer:poll(options)
-  check_self(self, "poll", 2)
-  phase.to_wait("poll", 2)
+Consumer.poll = checked("poll", function(self, options)
   options = check.options("poll", 1, options, POLL)
-  return relay("poll", pcall(poll, self, options.max, options.timeout_ms or 0))
-end
+  return poll(self, options.max, options.timeout_ms or 0)
+end)
 
 -- Positions move as the loop is given records: an iterator asks for one at a time.
 local function records(self, options)
   local every, timeout_ms = consumer_options.iteration(options, self.grouped)
   return iterator(every, timeout_ms, {
-    life = {}, check_open = function() check_self(self, "records", 3) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
+    life = {}, check_open = function() check_open(self) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
     commit = function() return ask(self, "commit") end, refresh = function() return ask(self, "assignment") end,
     follows = options and options.follow,
     await_rebalance = function() return ask(self, "await_rebalance") end,
   })
 end
 
-function Consumer:records(options)
-  check_self(self, "records", 2)
-  phase.to_wait("records", 2)
-  return relay("records", pcall(records, self, options))
-end
+Consumer.records = checked("records", records)
 
 -- It is gone for us in any case.
 function Consumer:close()
-  check.receiver(self, Consumer, "close", 2)
   if self.closed or self.store.closed then
     self.closed = true
     return true
   end
-  phase.to_wait("close", 2)
+  self.scheduler:mode("close", "wait")
   self.closed = true
   local ok, closed, message, code = pcall(ask, self, "close")
   self.kept:drop()
-  return relay("close", ok, closed, message, code)
-end
-
-function Consumer:__tostring()
-  return ("sediment.consumer (%s)"):format(self.closed and "closed" or self.grouped or "no group")
+  if not ok then error(closed, 0) end
+  return closed, message, code
 end
 
 local unnamed = 0
@@ -142,10 +129,11 @@ local function open(store, ms, options)
   local kept, message, code = store.agents:keep(ms + (grouped and Feed.JOIN_MS or 0), name_of(options), "consumer", options)
   if not kept then return nil, message, code end
   return setmetatable({
-    store = store, kept = kept, grouped = options.group or false, closed = false,
+    store = store, scheduler = store.scheduler, name = options.group or "no group",
+    kept = kept, grouped = options.group or false, closed = false,
     now = nil,                            -- the question that is under way
     asked = 0, had = 0,                   -- numbers of calls: the last one, and the last one whose answer was taken
-  }, Consumer)
+  }, store.classes.consumer)
 end
 
-return { open = open }
+return { open = open, forward = forward, methods = Consumer }

@@ -9,7 +9,7 @@ local deferred = require "sediment.base.deferred"
 
 local remembered = {}
 
-local PAUSE = 1                           -- seconds between two tries of the timer
+local PAUSE_MS = 1000                     -- between two tries of the timer
 local PASSES = { unavailable = true, timeout = true }
 
 --- Raises what is wrong with a name and a config as far as that can be seen without a cluster.
@@ -29,7 +29,7 @@ local function named(topic, what) return ("topic '%s', declared in init_by_lua*:
 -- It is not tried any more but for its own sake.
 local function leave(store, topic, what)
   deferred.remove(store, topic)
-  if not topic.is_told then ngx.log(ngx.ERR, named(topic, what)) end
+  if not topic.is_told then store.scheduler:log(named(topic, what)) end
   topic.is_told = true
 end
 
@@ -57,34 +57,34 @@ end
 --- Opens those that are still to be; nil, message, code: the cluster does not answer.
 function remembered.open(errand, store) return deferred.drain(store, open_or_skip, errand) end
 
---- Raises, `level` above, the mistake that a handle was made with.
-function remembered.raise_mistake(topic, level)
-  if topic.mistake then error(topic.mistake, level + 1) end
+--- Raises the mistake that a handle was made with.
+function remembered.raise_mistake(topic)
+  if topic.mistake then error(topic.mistake, 0) end
 end
 
---- The same of one, for its own sake: one that was refused may be taken now. Mistakes are raised, `level` above.
-function remembered.open_own(errand, topic, level)
-  remembered.raise_mistake(topic, level + 1)
+--- The same of one, for its own sake: one that was refused may be taken now. Mistakes are raised.
+function remembered.open_own(errand, topic)
+  remembered.raise_mistake(topic)
   if not topic.is_owed then return true end
   local done, message, code = open_one(errand, topic.store, topic)
-  remembered.raise_mistake(topic, level + 1)
+  remembered.raise_mistake(topic)
   return done, message, code
 end
 
-local function try(premature, store)
+local function try(store)
   local told = false
-  while not (premature or ngx.worker.exiting() or store.closed) do
+  while not (store.scheduler:stopping() or store.closed) do
     local done, message = remembered.open(store.agents:errand(), store)
     if done then return end
-    if not told then ngx.log(ngx.ERR, named(deferred.first(store), message), "; retrying") end
+    if not told then store.scheduler:log(named(deferred.first(store), message) .. "; retrying") end
     told = true
-    ngx.sleep(PAUSE)
+    store.scheduler:sleep(PAUSE_MS)
   end
 end
 
 --- Begins to. Where there is no timer left it is done by the first call that may wait.
 function remembered.begin(store)
-  if deferred.first(store) and ngx.get_phase() ~= "exit_worker" then ngx.timer.at(0, try, store) end
+  if deferred.first(store) then store.scheduler:spawn(try, store) end
 end
 
 return remembered

@@ -2,7 +2,7 @@
 local check = require "sediment.base.check"
 local table_options = require "sediment.table.options"
 local deletions = require "sediment.kafka.table.deletions"
-local paced_table = require "resty.sediment.table"
+local state_table = require "sediment.table"
 local reading = require "sediment.kafka.threaded.reading"
 local shared = require "sediment.kafka.table.shared"
 local snapshots = require "sediment.kafka.table.snapshots"
@@ -35,38 +35,29 @@ end
 
 function log.reader(topic, p, from, latest) return reading.of_log(topic.store, topic.name, p, from, latest) end
 
--- Blocks: where the phase can yield, waiting is paced_table's.
-function log.wait_any(list, timeout_ms)
-  local topic, first = list[1], nil
+function log.wait_any(list, timeout_ms, state)
+  local topic, first, sum = list[1], nil, 0
   if not topic then return false end
   for i = 1, #list, 3 do
     local log_end, message, code = topic:latest(list[i + 1])
     if not log_end then return nil, message, code end
-    first = first or log_end > list[i + 2]
+    first, sum = first or log_end > list[i + 2], sum + list[i + 2]
   end
   if first or timeout_ms == 0 then return first end
+  if state.scheduler:can_yield() then return watch(topic.store, topic.name, nil, sum, timeout_ms, state) end
   local came, message, code = topic:wait(list[3], math.min(timeout_ms, 100), list[2])
   if message then return nil, message, code end
   return came ~= nil
 end
 
-local NOT_SAVED = "snapshot: snapshots of cluster topics are not supported in nginx; use shared = true"
-
--- One that was to have a snapshot works without.
-local function without_snapshot(state)
-  state.note, state.note_code = NOT_SAVED, "unsupported"
-  rawset(state, "snapshot", function() return nil, NOT_SAVED, "unsupported" end)
-end
+local NOT_SAVED = "snapshot: snapshots of cluster topics are not supported in nginx, or with a scheduler; use shared = true"
 
 --- store:table(name, options)
 local function open(store, name, options)
   if type(name) ~= "string" then check.refuse("table", 1, "name: string expected, got " .. type(name), 1) end
-  local taken = table_options.take(options, true)
-  local wanted = taken.snapshot_name
-  taken.snapshot_name = nil
-  local state, message, code = paced_table.over(log, store, name, taken, function() return watch(store, name) end)
-  if state and wanted then without_snapshot(state) end
-  return state, message, code
+  local taken = table_options.take(options, store.scheduler)
+  taken.no_snapshots, taken.snapshot_name = taken.snapshot_name and NOT_SAVED, nil       -- It works without.
+  return state_table.open(log, store.scheduler, store, name, taken)
 end
 
 return { open = open }

@@ -5,19 +5,14 @@ local check = require "sediment.base.check"
 local kafka_configs = require "sediment.kafka.configs"
 local kafka_core = require "sediment.kafka.core"
 local follow = require "sediment.scheduler.follow"
-local handle = require "resty.sediment.handle"
-local phase = require "resty.sediment.phase"
 local agents = require "sediment.kafka.threaded.agents"
-local poller = require "sediment.scheduler.poller"
 local appends = require "sediment.kafka.threaded.appends"
+local connection = require "sediment.kafka.threaded.connection"
 local reading = require "sediment.kafka.threaded.reading"
 local remembered = require "sediment.kafka.threaded.remembered"
 local watch = require "sediment.kafka.threaded.watch"
 
-local relay = agents.relay
-
-local Topic = { __name = "resty.sediment.topic" }
-Topic.__index = Topic
+local Topic = {}
 
 local FOREVER_MS = 2 ^ 52
 local LARGE = 4 * 1024 * 1024             -- bytes; a broker rejects smaller records itself
@@ -27,10 +22,10 @@ local function new(store, name, given)
   local partitioner = given and kafka_configs.read(given).partitioner
   store.partitioners[name] = partitioner or store.partitioners[name]
   return setmetatable({
-    store = store, name = name, given = given, partitioner = partitioner,
+    store = store, scheduler = store.scheduler, name = name, given = given, partitioner = partitioner,
     is_owed = false, mistake = nil,       -- remembered.lua: it is to be opened yet; what is wrong with it
     writer = false,                       -- the topic that records are handed over to
-  }, Topic)
+  }, store.classes.topic)
 end
 
 --- store:topic(name [, config])
@@ -44,49 +39,43 @@ end
 
 -- For what waits: what it asks by. nil, message, code: the store, or the topic, cannot be opened.
 local function reachable(self, call, instead)
-  check.receiver(self, Topic, call, 3)
-  local errand, message, code = self.store:reachable(call, 4, instead)
+  local errand, message, code = connection.reachable(self.store, call, instead)
   if not errand then return nil, message, code end
   local opened
-  opened, message, code = remembered.open_own(errand, self, 3)
+  opened, message, code = remembered.open_own(errand, self)
   return opened and errand, message, code
 end
 
 -- What records are handed over to. That waits for nothing.
 local function writer_of(self, call)
-  check.receiver(self, Topic, call, 3)
-  local store, message, code = self.store:usable(call, 4)
+  local store, message, code = connection.usable(self.store, call)
   if not store then return nil, message, code end
-  remembered.raise_mistake(self, 3)
+  remembered.raise_mistake(self)
   if not self.writer then self.writer, message, code = kafka_core.topic_of(store.writer, self.name, "known") end
   if self.writer and self.partitioner then kafka_core.partitioner(self.writer, self.partitioner) end
   return self.writer, message, code
 end
 
-local ASKED = "earliest latest partitions offset_for_time config describe stats delete_records roll retain compact segments " ..
-  "explain erase"
-
-for name in ASKED:gmatch "%S+" do
-  Topic[name] = function(self, ...)
-    local errand, message, code = reachable(self, name)
+-- A method that is f(errand, self, ...).
+local function asking(name, f, instead)
+  return function(self, ...)
+    local errand, message, code = reachable(self, name, instead)
     if not errand then return nil, message, code end
-    return relay(name, pcall(errand.ask, errand, "handle", self.name, self.partitioner, name, ...))
+    return f(errand, self, ...)
   end
 end
 
-local function alter(self, errand, config, reset)
+local function forward(name)
+  return asking(name, function(errand, self, ...) return errand:ask("handle", self.name, self.partitioner, name, ...) end)
+end
+
+Topic.alter = asking("alter", function(errand, self, config, reset)
   local partitioner, message, code = errand:ask("alter", self.name, self.partitioner, config, reset)
   if not partitioner then return nil, message, code end
   if partitioner ~= (self.partitioner or "murmur2") then self.store.partitioners[self.name] = partitioner end
   self.partitioner = partitioner
   return true
-end
-
-function Topic:alter(config, reset)
-  local errand, message, code = reachable(self, "alter")
-  if not errand then return nil, message, code end
-  return relay("alter", pcall(alter, self, errand, config, reset))
-end
+end)
 
 -- ------------------------------------------------------------------------------------------------------------------------------ appends
 
@@ -105,22 +94,20 @@ local function is_oversize(errand, name, key, value, options)
   return size > LARGE and size > (errand:ask("size_limit", name) or size)
 end
 
-function Topic:append(key, value, options)
-  local errand, message, code = reachable(self, "append", "append_async works in every phase")
-  local writer
-  if errand then writer, message, code = writer_of(self, "append") end
+Topic.append = asking("append", function(errand, self, key, value, options)
+  local writer, message, code = writer_of(self, "append")
   if not writer then return nil, message, code end
   if is_oversize(errand, self.name, key, value, options) then
     return nil, ("append to %s: the record is larger than the topic's max.message.bytes"):format(self.name), "too_large"
   end
-  return relay("append", pcall(appends.append, self.store, writer, key, value, options, errand.until_ms))
-end
+  return appends.append(self.store, writer, key, value, options, errand.until_ms)
+end, "append_async works in every phase")
 
 --- In any phase: the one call that does not wait for the network.
 function Topic:append_async(key, value, options)
   local writer, message, code = writer_of(self, "append_async")
   if not writer then return nil, message, code end
-  return relay("append_async", pcall(append_async.append, writer, key, value, options))
+  return append_async.append(writer, key, value, options)
 end
 
 -- An agent has no clock but the machine's.
@@ -129,36 +116,24 @@ local function timed(records, clock)
   local copies, now = {}, clock()
   for i, record in pairs(records) do
     local untimed = type(record) == "table" and record.timestamp == nil
-    copies[i] = untimed and handle.copy_with(record, "timestamp", now) or record
+    copies[i] = untimed and check.copy_with(record, "timestamp", now) or record
   end
   return copies
 end
 
-local function append_batch(errand, self, records, options)
+Topic.append_batch = asking("append_batch", function(errand, self, records, options)
+  records = timed(records, self.store.options and self.store.options.clock)
   local first, last, code = errand:ask("handle", self.name, self.partitioner, "append_batch", records, options)
   if first then return first, last end
   return nil, last == agents.LATE and appends.LATE or last, code
-end
-
-function Topic:append_batch(records, options)
-  local errand, message, code = reachable(self, "append_batch")
-  if not errand then return nil, message, code end
-  local clock = self.store.options and self.store.options.clock
-  return relay("append_batch", pcall(append_batch, errand, self, timed(records, clock), options))
-end
+end)
 
 -- What was begun is delivered, and told; then the log end.
-local function flush(self, errand, p)
+Topic.flush = asking("flush", function(errand, self, p)
   local done, message, code = appends.flush(self.store, errand:left_ms())
   if not done then return nil, message, code end
   return errand:ask("topic", self.name, "flush", p)
-end
-
-function Topic:flush(p)
-  local errand, message, code = reachable(self, "flush")
-  if not errand then return nil, message, code end
-  return relay("flush", pcall(flush, self, errand, p))
-end
+end)
 
 -- ------------------------------------------------------------------------------------------------------------------------------ reading
 
@@ -167,39 +142,39 @@ local function ask(self, method, ...) return self.store.agents:ask("topic", self
 -- Where it may block, an agent waits for as long.
 local function wait(self, offset, timeout_ms, p)
   local all = self.store.agents
-  if not phase.can_yield() then
+  if self.scheduler:mode("wait", "wait") == "block" then
     return all:ask_within(all.timeout_ms + (timeout_ms or FOREVER_MS), "topic", self.name, "wait", offset, timeout_ms, p)
   end
-  return poller.await(offset, timeout_ms, function() return ask(self, "wait", offset, 0, p) end,
-    function() return watch(self.store, self.name, p or 0) end)
+  local until_ms = kafka_core.monotonic_ms() + (timeout_ms or math.huge)
+  while true do
+    local log_end, message, code = ask(self, "wait", offset, 0, p)
+    local left = until_ms - kafka_core.monotonic_ms()
+    if log_end or message or left <= 0 then return log_end, message, code end
+    if watch(self.store, self.name, p or 0, offset, left) == "over" then until_ms = 0 end
+  end
 end
 
-function Topic:wait(offset, timeout_ms, p)
-  local errand, message, code = reachable(self, "wait")
-  if not errand then return nil, message, code end
-  offset, p = check.position(offset), check.position(p)
+Topic.wait = asking("wait", function(_, self, offset, timeout_ms, p)
   check.timeout("wait", 2, timeout_ms, 2)
-  return relay("wait", pcall(wait, self, offset, timeout_ms, p))
-end
+  return wait(self, check.position(offset), timeout_ms, check.position(p))
+end)
 
 -- An agent waits for nothing at the end: we do.
 local function records(self, options)
   local follows = type(options) == "table" and options.follow == true
   if follows then check.timeout("records", 1, options.timeout_ms, 2) end
-  local asked = follows and handle.copy_with(options, "timeout_ms", 0) or options
+  local asked = follows and check.copy_with(options, "timeout_ms", 0) or options
   local reader = check.or_throw(reading.of_topic(self.store, self.name, asked))
   local iterator = reading.iterator(reader)
   if not follows or options.timeout_ms == 0 then return iterator end
-  return follow(options, iterator, function(p) return ask(self, "latest", p) end, function(...) return wait(self, ...) end)
+  return follow(self.scheduler, options, iterator, function(p) return ask(self, "latest", p) end, function(...) return wait(self, ...) end)
 end
 
 local any_records = all_partitions.records(records)
 
 function Topic:records(options)
   check.or_throw(reachable(self, "records"))
-  return relay("records", pcall(any_records, self, options))
+  return any_records(self, options)
 end
 
-function Topic:__tostring() return Topic.__name .. " (" .. self.name .. ")" end
-
-return { new = new, open = open }
+return { new = new, open = open, forward = forward, methods = Topic }

@@ -1,36 +1,42 @@
--- Polls log end offsets on a cluster without yielding, so that a slow broker does not block the
--- timer that all pollers of the worker share.
+-- Waits for records on a cluster. The waiters for one log end share a request, which does not
+-- yield, so that a slow broker does not hold up the scheduler's other checks.
 local core = require "sediment.core"
-local poller = require "sediment.scheduler.poller"
-local ticker = require "resty.sediment.ticker"
 
 local INTERVAL_MS = 100
-local UNKNOWN = -math.huge -- wakes no waiter
 
----@param store table
----@param name string
----@param partition? integer
----@return fun(): number?, number? check returns the offset and the seconds until the next check
-local function checker(store, name, partition)
-  local request, due_ms = nil, 0
-  return function()
-    if ngx.worker.exiting() or store.closed then return nil end
-    local now = core.monotonic_ms()
-    if now < due_ms then return UNKNOWN, (due_ms - now) / 1000 end
-    request = request or store.agents:begin("log_end", name, partition)
-    if not request then return nil end
-    if not request:is_answered() and now < request.until_ms then return UNKNOWN, ticker.STEP end
-    local finished = request
-    request, due_ms = nil, now + INTERVAL_MS
-    return finished:take(), INTERVAL_MS / 1000
-  end
+-- Returns the time until the next check. A failure counts as news, so that each waiter meets it.
+local function poll(watch, store, name, partition)
+  local now = core.monotonic_ms()
+  if now < watch.due_ms then return watch.due_ms - now end
+  local request = watch.request or store.agents:begin("log_end", name, partition)
+  watch.request = request
+  if request and not request:is_answered() and now < request.until_ms then return INTERVAL_MS end
+  watch.request, watch.due_ms = nil, now + INTERVAL_MS
+  watch.log_end = math.huge -- Taking the answer may raise.
+  watch.log_end = request and request:take() or math.huge
+  return INTERVAL_MS
 end
 
---- Returns the store's poller for a log end offset.
+--- Yields until the log may have passed `offset`. Returns "over" if the scheduler is stopping or
+--- something was closed, and false after the timeout.
 ---@param store table the store's handle
 ---@param name string the topic
 ---@param partition? integer nil for the sum over all partitions
----@return table poller
-return function(store, name, partition)
-  return poller.of_log(store, name, partition, checker(store, name, partition), INTERVAL_MS / 1000)
+---@param offset integer
+---@param timeout_ms? number
+---@param owner? { closed: boolean }
+---@return boolean|"over"
+return function(store, name, partition, offset, timeout_ms, owner)
+  local key, scheduler = name .. "/" .. (partition or "all"), store.scheduler
+  local watch = store.watches[key] or { due_ms = 0 }
+  store.watches[key] = watch
+  local before = watch.due_ms
+  local function is_over() return scheduler:stopping() or store.closed or owner and owner.closed end
+  local came = scheduler:await(function(arm)
+    arm()
+    if is_over() then return true end
+    local due_ms = poll(watch, store, name, partition)
+    return watch.due_ms ~= before and watch.log_end > offset, due_ms
+  end, timeout_ms)
+  return is_over() and "over" or came
 end

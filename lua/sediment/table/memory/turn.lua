@@ -3,7 +3,11 @@
 --
 -- A job is one such turn. It can be taken from a coroutine that will not resume. If that coroutine
 -- resumes after all, it finds `job.is_over` set, and must change nothing more.
+local core = require "sediment.core"
+
 local turn = {}
+
+local PAUSE_MAX_MS = 500
 
 turn.TAKEN = "the table is already being updated, by the caller of this callback or in another "
   .. "coroutine"
@@ -14,10 +18,16 @@ local status = rawget(coroutine, "_status") or coroutine.status
 -- Weak, since plain Lua cannot tell a dropped coroutine from one that is merely suspended.
 local jobs = setmetatable({}, { __mode = "kv" })
 
+-- A host may drop a coroutine without notice. It then never returns from its pause.
 local function is_abandoned(job)
-  local scheduler = job.state.scheduler
-  if scheduler then return scheduler.is_abandoned(job) end
-  return job.thread ~= nil and status(job.thread) == "dead"
+  if job.request then
+    if not job.state.scheduler.host.has_thread(job.request, job.thread) then return true end
+  elseif job.thread and status(job.thread) == "dead" then
+    return true
+  end
+  local now = core.monotonic_ms()
+  if job.pauses ~= job.seen_pauses then job.seen_pauses, job.seen_ms = job.pauses, now end
+  return job.pauses % 2 == 1 and now - job.seen_ms >= PAUSE_MAX_MS
 end
 
 --- Ends the current job, if there is one.
@@ -36,6 +46,18 @@ function turn.holder(state)
   if job.reader then job.reader:close() end
 end
 
+--- Whether the caller is a callback of the current job. Without a scheduler, any caller may be.
+---@param state table
+---@return boolean
+function turn.is_inside(state)
+  local job = turn.holder(state)
+  return job ~= nil and (not state.pace or job.thread == coroutine.running())
+end
+
+---@param state table
+---@return boolean
+function turn.can_wait(state) return state.scheduler:can_yield() and not turn.is_inside(state) end
+
 -- `job` lives until here: compiled code would let go of it once it is in the weak table.
 local function leave(job, ok, ...)
   if jobs[job.state] == job then jobs[job.state] = nil end
@@ -44,14 +66,18 @@ local function leave(job, ok, ...)
   return ...
 end
 
---- Returns the results of `work(job, ...)`, or `busy` if it is another job's turn.
+--- Returns the results of `work(job, ...)`, or `busy` if it cannot wait for its turn.
 ---@param state table
 ---@param work function
 ---@return ...
 function turn.take(state, work, ...)
-  if turn.holder(state) then return nil, turn.TAKEN, "busy" end
+  while turn.holder(state) do
+    if not turn.can_wait(state) then return nil, turn.TAKEN, "busy" end
+    state.scheduler:sleep(1)
+    if state.closed then return nil, "the table was closed during the update", "closed" end
+  end
   local job = { state = state, thread = coroutine.running(), pauses = 0 }
-  if state.scheduler then state.scheduler.begin(job) end
+  job.request = state.scheduler.host.request and state.scheduler.host.request()
   jobs[state] = job
   return leave(job, pcall(work, job, ...))
 end

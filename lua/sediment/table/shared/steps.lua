@@ -1,4 +1,7 @@
--- How the steps of a shared table's work are run. resty.sediment supplies a scheduler that yields.
+-- How the steps of a shared table's work are run.
+local core = require "sediment.core"
+local scheduling = require "sediment.table.scheduling"
+
 local steps = {
   -- sdm_table_status
   DONE = 0, REWRITING = 1, MORE = 2, LOCKED = 3,
@@ -7,34 +10,40 @@ local steps = {
 -- A step takes about a millisecond, so a lock that is held this long has a suspended holder.
 local STALLED_MS = 250
 
----@class sediment.table.scheduler
----@field may_block fun(): boolean whether to wait for the lock, rather than poll it
----@field can_wait fun(): boolean whether a call may wait for the network
----@field check_can_wait fun(call: string, level?: integer) raises if it may not
----@field pause fun(state: table, status: integer, count: integer): boolean false ends the update
----@field defer fun(state: table): boolean whether it will finish the work in the background
+local SLICE_MS, STEPS_WITHOUT_YIELD = 3, 16
+local slice_began = 0
 
----@type sediment.table.scheduler
-steps.blocking = {
-  may_block = function() return true end,
-  can_wait = function() return true end,
-  check_can_wait = function() end,
-  pause = function() return true end,
-  defer = function() return false end,
-}
+--- Lets other work run, if it is time to.
+---@param state table
+---@param status integer
+---@param count integer
+---@return boolean resumes false if the rest must be left to the background
+function steps.yield(state, status, count)
+  local scheduler = state.scheduler
+  if not scheduler:can_yield() then
+    if scheduler:allows "wait" then return true end
+    state.is_lagging = state.is_lagging or count >= STEPS_WITHOUT_YIELD
+    return not state.is_lagging
+  end
+  if status == steps.LOCKED or core.monotonic_ms() - slice_began >= SLICE_MS then
+    scheduler:sleep(1)
+    slice_began = core.monotonic_ms()
+  end
+  return not (scheduler:stopping() and state.deferred == coroutine.running())
+end
 
 --- Whether the next step waits for the lock. Waiting is pointless while its holder is suspended.
 ---@param state table
 ---@return boolean
 function steps.may_block(state)
-  return state.scheduler.may_block() and state.map:stalled_ms() < STALLED_MS
+  return not state.scheduler:can_yield() and state.map:stalled_ms() < STALLED_MS
 end
 
 --- Leaves an update to the background.
 ---@param state table
 ---@return nil, string, string
 function steps.postpone(state)
-  state.scheduler.defer(state)
+  scheduling.defer(state)
   return nil, "the table " .. state.name .. " is catching up in the background, and this phase "
     .. "cannot wait for it", "busy"
 end
@@ -48,8 +57,10 @@ function steps.pause(state, status, count)
   if status == steps.LOCKED and state.map:stalled_ms() >= STALLED_MS then
     return nil, "a suspended process has locked the table " .. state.name, "locked"
   end
-  local resumes = state.scheduler.pause(state, status, count)
-  if state.closed then return nil, "the table was closed during the update", "closed" end
+  local resumes = steps.yield(state, status, count)
+  if state.closed or state.life.closed then
+    return nil, "the table was closed during the update", "closed"
+  end
   if resumes then return true end
   return steps.postpone(state)
 end
@@ -59,7 +70,7 @@ end
 ---@param finish boolean whether to complete a rewrite too
 ---@return true?, string?, string?
 function steps.update(state, finish)
-  local scheduler, count = state.scheduler, 0
+  local count = 0
   state.partitions = state.topic:partitions() or state.partitions
   local status, build, p, target
   while true do
@@ -67,7 +78,7 @@ function steps.update(state, finish)
     if not status then return nil, build, p end
     if status == steps.DONE then return true end
     if status == steps.REWRITING and not finish then
-      scheduler.defer(state)
+      scheduling.defer(state)
       return true
     end
     count = count + 1

@@ -1,0 +1,67 @@
+-- Builds the classes of a backend from the method table.
+local check = require "sediment.base.check"
+local rows = require "sediment.api.methods"
+
+local classes = {}
+
+--- The methods of a backend's userdata, which block.
+---@param implementation fun(row: table): function?
+---@return { store: table, topic: table }
+function classes.plain(implementation)
+  local built = { store = {}, topic = {} }
+  for _, row in ipairs(rows) do
+    local class = built[row[1]]
+    if class then class[row[2]] = assert(implementation(row), row[2]) end
+  end
+  return built
+end
+
+local function describe(self)
+  local name = self.closed and self.store and "closed" or self.path or self.name
+  local prefix = not self.kept and self.scheduler.host.prefix or ""
+  return ("%s%s (%s)"):format(prefix, getmetatable(self).__name, name)
+end
+
+-- Waiters must notice the close, whatever its result.
+local function release(store, ...)
+  if store.owns_scheduler then store.scheduler.poller:close() else store.scheduler:notify() end
+  return ...
+end
+
+--- The classes of handles, which stand for a backend's objects under a scheduler.
+---@param backend table has `forward(row, plain)`, and by class the methods that are not forwarded
+---@param plain { store: table, topic: table }
+---@return table<string, table>
+function classes.handles(backend, plain)
+  local built = {}
+  for _, row in ipairs(rows) do
+    local kind, name = row[1], row[2]
+    if backend[kind] then
+      built[kind] = built[kind] or { __name = "sediment." .. kind, __tostring = describe }
+      local class = built[kind]
+      local f = backend[kind][name] or backend.forward(row, plain[kind] and plain[kind][name])
+      local is_close = kind == "store" and name == "close"
+      class[name] = function(self, ...)
+        check.receiver(self, class, name, 2)
+        if is_close then return check.relay_to(2, name, release(self, pcall(f, self, ...))) end
+        return check.relay_to(2, name, pcall(f, self, ...))
+      end
+      class.__index, class.__close = class, class.close
+    end
+  end
+  return built
+end
+
+--- Returns a store's handle, or nil, message, code.
+---@param backend table has `open(handle)`
+---@param built table<string, table> its classes
+---@param handle table with path, options and scheduler
+---@return table?, string?, string?
+function classes.open_handle(backend, built, handle)
+  handle.classes = built
+  local opened, message, code = backend.open(setmetatable(handle, built.store))
+  if not opened then return nil, message, code end
+  return handle
+end
+
+return classes

@@ -1,0 +1,37 @@
+-- Opens local stores, with or without a scheduler.
+local classes = require "sediment.api.classes"
+local compiled = require "sediment.base.compiled"
+local core = require "sediment.core"
+local handles = require "sediment.local.handles"
+local nginx_errors = require "sediment.base.nginx_errors"
+
+local plain = classes.plain(function(row) return row.call or core[row[1]][row[2]] end)
+local scheduled = classes.handles(handles, plain)
+
+-- The usual append cannot be a usage error, and so needs no protected call.
+local Topic, append, forward_append = scheduled.topic, plain.topic.append, scheduled.topic.append
+function Topic.append(self, key, value, options)
+  local is_usual = options == nil and type(value) == "string" and getmetatable(self) == Topic
+  if is_usual and self.plain and (type(key) == "string" or type(key) == "nil") then
+    return append(self.plain, key, value)
+  end
+  return forward_append(self, key, value, options)
+end
+
+local api = { plain = plain, scheduled = scheduled, open = core.open }
+local is_bound = false
+
+--- Gives the C module's objects their Lua methods. The first open calls this.
+function api.bind()
+  if is_bound then return end
+  is_bound = true
+  core.set_methods("sediment.store", plain.store)
+  core.set_methods("sediment.topic", plain.topic)
+  if compiled.wrap_iterator then core.wrap_iterators(compiled.wrap_iterator) end
+  nginx_errors.install()
+end
+
+---@param handle table
+function api.open_handle(handle) return classes.open_handle(handles, scheduled, handle) end
+
+return api

@@ -1,0 +1,119 @@
+-- Every method of stores, topics and consumers. classes.lua builds each variant from these rows.
+--
+--   cost          "short", "wait" (for records or the disk) or "work" (as long as it takes), on
+--                 a local store; on a cluster, every method may wait for the network.
+--   call          the local implementation; the default is the C module's function of that name
+--   scheduled     replaces it under a scheduler, when the call waits
+--   only_if       given the arguments, returns how to name the call if it waits with them
+--   opens_topics  it finds topics by name, so those that were declared before a fork come first
+--   is_iterator   it raises its failures
+--   cluster       why a cluster does not support it. Otherwise kafka/backend.lua or the cluster's
+--                 C module has a function of that name.
+local all_partitions = require "sediment.base.all_partitions"
+local async = require "sediment.local.append_async"
+local call = require "sediment.admin.call"
+local compiled = require "sediment.base.compiled"
+local consumer = require "sediment.local.backend"
+local core = require "sediment.core"
+local erase = require "sediment.admin.erase"
+local explain = require "sediment.admin.explain"
+local groups = require "sediment.local.groups"
+local metrics = require "sediment.admin.metrics"
+local new_events = require "sediment.local.events"
+local open_table = require "sediment.local.table"
+local partitioning = require "sediment.admin.partitioning"
+local pending = require "sediment.base.pending"
+local remote = require "sediment.local.remote"
+local waits = require "sediment.local.waits"
+
+local function syncs(name, position)
+  return function(...)
+    local options = select(position, ...)
+    return type(options) == "table" and options.sync == true and name .. "{sync=true}"
+  end
+end
+
+local function follows(options)
+  return type(options) == "table" and options.follow == true and options.timeout_ms ~= 0
+    and "records{follow=true}"
+end
+
+local FILES, TIER = "the brokers manage the files", "the brokers manage tiered storage"
+local POLICIES = "the brokers control retention and compaction"
+local DEFAULTS = "topic defaults are broker configs"
+
+return {
+  { "store", "topic", cost = "short" },
+  { "store", "topics", cost = "short" },
+  { "store", "delete_topic", cost = "short" },
+  { "store", "table", cost = "short", call = open_table, opens_topics = true },
+  { "store", "consumer", cost = "short", call = consumer.open, opens_topics = true },
+  { "store", "groups", cost = "short", call = groups.names },
+  { "store", "group", cost = "short", call = groups.describe },
+  { "store", "delete_group", cost = "short", call = groups.delete },
+  { "store", "pending", cost = "short", call = async.pending },
+  { "store", "deliver", cost = "short", call = async.deliver },
+  { "store", "stats", cost = "short" },
+  { "store", "events", cost = "short", call = new_events, cluster = "open it with a scheduler" },
+  { "store", "metrics", cost = "short", call = metrics.of, cluster =
+    "the brokers export their own metrics; store:stats() and consumer:lag() return the offsets" },
+  { "store", "policy", cost = "short", cluster = POLICIES },
+  { "store", "policies", cost = "short", cluster = POLICIES },
+  { "store", "defaults", cost = "short", cluster = DEFAULTS .. "; see topic:describe()" },
+  { "store", "set_defaults", cost = "short", cluster = DEFAULTS },
+  { "store", "unset_defaults", cost = "short", cluster = DEFAULTS },
+  { "store", "tier", cost = "short", cluster = TIER },
+  { "store", "claim_tier", cost = "work", cluster = TIER },
+  { "store", "maintain", cost = "work", call = groups.maintaining(core.store.maintain),
+    cluster = "the brokers run maintenance" },
+  { "store", "import", cost = "work", call = partitioning.importing(core.store.import),
+    cluster = FILES },
+  { "store", "backup", cost = "work", cluster = FILES },
+  { "store", "verify", cost = "work", cluster = FILES .. "; records are checked as they are read" },
+  { "store", "close", cost = "work",
+    call = pending.closing(core.life, core.store.close, nil, async.give_up) },
+
+  { "topic", "append", cost = "wait", call = compiled.append, only_if = syncs("append", 3),
+    scheduled = waits.append },
+  { "topic", "append_batch", cost = "wait", only_if = syncs("append_batch", 2),
+    scheduled = waits.append_batch },
+  { "topic", "append_async", cost = "short", call = async.append },
+  { "topic", "flush", cost = "wait", call = waits.flush_all },
+  { "topic", "records", cost = "wait", call = all_partitions.records(remote.records),
+    only_if = follows, scheduled = waits.follow, is_iterator = true },
+  { "topic", "wait", cost = "wait", scheduled = waits.wait,
+    only_if = function(_, timeout_ms) return timeout_ms ~= 0 and "wait" end },
+  { "topic", "delete_records", cost = "wait", scheduled = waits.delete_records },
+  { "topic", "earliest", cost = "short" },
+  { "topic", "latest", cost = "short" },
+  { "topic", "partitions", cost = "short" },
+  { "topic", "offset_for_time", cost = "short", call = remote.offset_for_time },
+  { "topic", "config", cost = "short" },
+  { "topic", "describe", cost = "short" },
+  { "topic", "alter", cost = "short" },
+  { "topic", "stats", cost = "short" },
+  { "topic", "segments", cost = "short", cluster = FILES },
+  { "topic", "roll", cost = "short", call = all_partitions.roll(core.topic.roll),
+    cluster = "the brokers roll segments (segment.ms, segment.bytes)" },
+  { "topic", "retain", cost = "work",
+    cluster = "the brokers apply retention every log.retention.check.interval.ms" },
+  { "topic", "compact", cost = "work", cluster =
+    "the brokers compact according to min.cleanable.dirty.ratio and max.compaction.lag.ms" },
+  { "topic", "explain", cost = "work", call = call.topic_method("explain", explain.topic),
+    cluster = "the brokers do not report their segments" },
+  { "topic", "erase", cost = "work", call = call.topic_method("erase", erase.topic),
+    cluster = FILES .. "; append a tombstone and set max.compaction.lag.ms" },
+
+  -- consumer/class.lua has these for both backends, and asks the scheduler when one waits.
+  { "consumer", "poll", cost = "wait" },
+  { "consumer", "records", cost = "wait" },
+  { "consumer", "commit", cost = "wait" },
+  { "consumer", "committed", cost = "short" },
+  { "consumer", "position", cost = "short" },
+  { "consumer", "seek", cost = "short" },
+  { "consumer", "pause", cost = "short" },
+  { "consumer", "resume", cost = "short" },
+  { "consumer", "assignment", cost = "short" },
+  { "consumer", "lag", cost = "short" },
+  { "consumer", "close", cost = "short" },
+}

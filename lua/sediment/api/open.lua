@@ -1,0 +1,44 @@
+-- sediment.open: chooses the backend by the path, and the classes by the scheduler.
+local Scheduler = require "sediment.scheduler"
+local address = require "sediment.base.address"
+local check = require "sediment.base.check"
+local local_api = require "sediment.api.local"
+
+local NO_CLUSTERS = "%s: stores on a Kafka cluster need the module sediment.kafka, which is "
+  .. "missing or does not load: install librdkafka (Debian: librdkafka1), and build with "
+  .. "librdkafka-dev, or install the rock sediment-kafka (%s)"
+
+-- The C module is tried first, because LuaJIT never retries a Lua module that has failed to load.
+local function load_cluster_api(path)
+  local found, why = pcall(require, "sediment.kafka.core")
+  if found then found, why = pcall(require, "sediment.kafka") end
+  if found then return why end
+  why = tostring(why):gsub("not found:.*", "not found"):gsub("%s+", " ")
+  return nil, NO_CLUSTERS:format(path, why), "unsupported"
+end
+
+local function open(host_scheduler, ...)
+  local path, options = ...
+  local wrong = address.wrong(path)
+  if wrong then check.refuse("open", 1, "path: " .. wrong, 0) end
+  local api, message, code = local_api, nil, nil
+  if address.is_cluster(path) then api, message, code = load_cluster_api(path) end
+  if not api then return nil, message, code end
+  local_api.bind()
+  local option = type(options) == "table" and options.scheduler or nil
+  if not (option or host_scheduler) or type(path) ~= "string" then return api.open(...) end
+  if option and host_scheduler then
+    check.refuse("open", 2, 'scheduler: this module has its own; use require "sediment"', 0)
+  end
+  return api.open_handle {
+    path = path, options = option and check.copy_with(options, "scheduler") or options,
+    scheduler = host_scheduler or Scheduler.from_option(option), owns_scheduler = option ~= nil,
+  }
+end
+
+--- Returns the function `open` of a module, whose stores all use `scheduler` if it is given.
+---@param scheduler? sediment.scheduler
+---@return function
+return function(scheduler)
+  return function(...) return check.relay_function("open", pcall(open, scheduler, ...)) end
+end

@@ -1,0 +1,87 @@
+--- A Kafka cluster as a store: what sediment.open "kafka://host:port" gives. The same methods as a store in a folder, over librdkafka.
+--- docs/kafka-cluster.md tells call by call what is the same and what is not.
+local core = require "sediment.kafka.core"
+local ours = require "sediment.core"
+local all_partitions = require "sediment.base.all_partitions"
+local append_async = require "sediment.kafka.append_async"
+local consumer = require "sediment.kafka.consumer"
+local Feed = require "sediment.kafka.consumer.feed"
+local groups = require "sediment.kafka.groups"
+local pending = require "sediment.base.pending"
+local objects = require "sediment.kafka.objects"
+local open_options = require "sediment.kafka.options"
+local snapshots = require "sediment.kafka.table.snapshots"
+local state_table = require "sediment.kafka.table"
+local topics = require "sediment.kafka.topics"
+
+if core._VERSION ~= ours._VERSION then
+  error("sediment.kafka: its C module is version " .. tostring(core._VERSION) .. ", sediment's is " .. tostring(ours._VERSION))
+end
+
+local TIMEOUT_MS = 30000
+
+local method, timed = objects.method, objects.timed
+
+-- With its members of groups, and what snapshots of its tables lie in.
+local plain_close = core.store.close
+local function close(store)
+  local closed = plain_close(store)
+  Feed.leave_all(store)
+  local state = core.life(store).state
+  if state then state:close() end
+  return closed
+end
+
+local function of_store(name, f)
+  return method(name, function(store, ...)
+    objects.store(store, name)
+    return f(store, ...)
+  end)
+end
+
+-- The methods that are not the C module's own.
+local Store = {
+  close = pending.closing(core.life, close, core.timeout_ms, append_async.give_up),
+  pending = of_store("pending", append_async.pending), deliver = of_store("deliver", append_async.deliver),
+  consumer = method("consumer", consumer.open), table = method("table", state_table.open),
+}
+for name, f in pairs { topic = topics.open, delete_topic = topics.delete, stats = topics.all_stats, groups = groups.names,
+                       group = groups.describe, delete_group = groups.delete } do
+  Store[name] = method(name, timed(f))
+end
+
+local Topic = {
+  wait = method("wait", topics.wait), records = all_partitions.records(core.topic.records),
+  append_async = function(topic, key, value, options) return append_async.append(topic, key, value, options) end,
+}
+for name, f in pairs { describe = topics.describe, config = topics.config, alter = topics.alter, stats = topics.stats,
+                       delete_records = core.topic.delete_records,
+                       flush = pending.flushing(core.life, core.topic.flush, core.timeout_ms) } do
+  Topic[name] = method(name, timed(f))
+end
+
+-- A store, and those of its options that the Lua side keeps. `writes`: it is for append_async alone, and opening it asks nobody.
+-- Mistakes are raised.
+local function open_core(path, given, writes)
+  local servers = open_options.servers(path)
+  local settings, timeout_ms, readonly, clock, defaults, state_dir, mode = open_options.take(given)
+  if defaults then return nil, "defaults: not supported on a Kafka cluster; pass the configs to store:topic", "unsupported" end
+  if state_dir then
+    local usable, message, code = snapshots.check_dir(state_dir, readonly, mode)
+    if not usable then return nil, message, code end
+  end
+  local store, message, code = core.open(path, servers, settings, timeout_ms or TIMEOUT_MS, readonly, clock, writes)
+  if not store then return nil, message, code end
+  local life = core.life(store)
+  life.state_dir, life.clock, life.readonly, life.mode = state_dir, clock, readonly, mode
+  return store
+end
+
+--- Raises what is wrong with a path and options as far as that can be seen without opening.
+local function check(path, options)
+  open_options.servers(path)
+  local settings, timeout_ms, readonly = open_options.take(options)
+  if next(settings) then core.check_settings(settings, timeout_ms or TIMEOUT_MS, readonly) end
+end
+
+return { store = Store, topic = Topic, open = open_core, check = check, TIMEOUT_MS = TIMEOUT_MS }

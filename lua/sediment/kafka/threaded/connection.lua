@@ -1,0 +1,67 @@
+-- Opens the producer and the agents behind a store's handle, once the host has forked.
+local agents = require "sediment.kafka.threaded.agents"
+local check = require "sediment.base.check"
+local deferred = require "sediment.base.deferred"
+local kafka = require "sediment.kafka.backend"
+local kafka_core = require "sediment.kafka.core"
+local remembered = require "sediment.kafka.threaded.remembered"
+
+local connection = {}
+
+local PATIENCE = "topic.metadata.propagation.max.ms"
+
+-- Records may be handed over for a topic that was declared before the fork and is not created yet.
+-- librdkafka then keeps them for nearly as long as it tries to send records, instead of finding
+-- after two seconds that there is no such topic.
+local function writers_options(self)
+  local options = type(self.options or {}) == "table" and self.options or {}
+  local settings = options.options or {}
+  if not deferred.first(self) or type(settings) ~= "table" or settings[PATIENCE] ~= nil then
+    return self.options
+  end
+  local timeout_ms = tonumber(options.timeout_ms) or kafka.TIMEOUT_MS
+  local patience_ms = math.floor(math.max(timeout_ms / 2, timeout_ms - 3000))
+  return check.copy_with(options, "options", check.copy_with(settings, PATIENCE, patience_ms))
+end
+
+-- Agents need no clock, since appends go to the producer.
+local function begin(self)
+  local options = self.options
+  local writer, message, code = kafka.open(self.path, writers_options(self), true)
+  if not writer then return nil, message, code end
+  self.writer, kafka_core.life(writer).scheduler = writer, self.scheduler
+  local agent_options = check.copy_with(options or {}, "clock", nil)
+  agent_options.state_dir, agent_options.mode = nil, nil
+  self.agents = agents.new(self.scheduler, self.path, agent_options, kafka_core.timeout_ms(writer))
+  remembered.begin(self)
+  return self
+end
+
+--- The store itself, if it can be used: open, or opened now.
+---@param self table
+---@param call string
+---@return table?, string?, string?
+function connection.usable(self, call)
+  self.scheduler:check_forked(call)
+  if self.closed then error("use after close: the store is closed", 0) end
+  if self.writer then return self end
+  return begin(self)
+end
+
+--- For a call that waits for the cluster: returns what sends its requests within one deadline
+--- (agents.lua). Topics that were declared before the fork are opened first.
+---@param self table
+---@param call string
+---@param instead? string
+---@return table?, string?, string?
+function connection.reachable(self, call, instead)
+  local usable, message, code = connection.usable(self, call)
+  if not usable then return nil, message, code end
+  self.scheduler:mode(call, "wait", nil, instead)
+  local errand = self.agents:errand()
+  local opened
+  opened, message, code = remembered.open(errand, self)
+  return opened and errand, message, code
+end
+
+return connection

@@ -1,0 +1,84 @@
+-- The handles that stand for a local store or topic under a scheduler, and forward calls to its
+-- userdata, `plain`. api/classes.lua builds their classes.
+--
+-- A handle that was created before the host forked only remembers its arguments. Each worker opens
+-- it on first use.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local deferred = require "sediment.base.deferred"
+
+local handles = { store = {}, topic = {} }
+
+local open_store, open_topic = core.open, core.store.topic
+
+local function plain_store(self, call)
+  if self.plain then return self.plain end
+  self.scheduler:check_forked(call)
+  if self.closed then error("use after close: the store is closed", 0) end
+  local store, message, code = open_store(self.path, self.options)
+  if not store then return nil, message, code end
+  core.never_wait_for_tier(store)
+  local life = core.life(store)
+  self.plain, life.scheduler, life.path = store, self.scheduler, self.path
+  return store
+end
+
+local function plain_topic(self, call)
+  if self.plain then return self.plain end
+  local store, message, code = plain_store(self.store, call)
+  if not store then return nil, message, code end
+  self.plain, message, code = open_topic(store, self.name, self.given)
+  return self.plain, message, code
+end
+
+--- The method for a row of api/methods.lua, whose plain method is `plain`.
+---@param row table
+---@param plain function
+---@return function
+function handles.forward(row, plain)
+  local name, resolve = row[2], row[1] == "store" and plain_store or plain_topic
+  return function(self, ...)
+    local object, message, code = resolve(self, name)
+    if object and row.opens_topics then
+      local done
+      done, message, code = deferred.drain(self, plain_topic, "topic")
+      object = done and object
+    end
+    if not object and row.is_iterator then check.or_throw(nil, message, code) end
+    if not object then return nil, message, code end
+    local call = row.cost ~= "short" and (not row.only_if and name or row.only_if(...))
+    if not call then return plain(object, ...) end
+    self.scheduler:mode(call, row.cost)
+    return (row.scheduled or plain)(object, ...)
+  end
+end
+
+function handles.store.topic(self, name, config)
+  local topic = { store = self, scheduler = self.scheduler, name = name, given = config }
+  setmetatable(topic, self.classes.topic)
+  if self.scheduler:before_fork "topic" then
+    deferred.add(self, topic, 1)
+    return topic
+  end
+  local plain, message, code = plain_topic(topic, "topic")
+  if not plain then return nil, message, code end
+  return topic
+end
+
+function handles.store.close(self)
+  self.scheduler:check_forked "close"
+  if not self.plain then self.closed = true end
+  if self.closed or core.life(self.plain).closed then return true end
+  self.scheduler:mode("close", "work")
+  return self.plain:close()
+end
+
+--- Opens the store behind a new handle, unless that must wait for the fork.
+---@param self table
+---@return any, string?, string?
+function handles.open(self)
+  if self.scheduler:before_fork "open" then return true end
+  return plain_store(self, "open")
+end
+
+return handles

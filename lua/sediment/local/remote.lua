@@ -1,0 +1,77 @@
+-- Reads of the remote tier under a scheduler. Threads fetch the bytes; meanwhile the C module
+-- reports would_block, and these wrappers repeat the call. Other stores never report it.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+
+local remote = {}
+
+local open_records, find_time = core.topic.records, core.topic.offset_for_time
+
+---@param object any a store or a topic
+---@return true?, string?, string?
+local function pause(object)
+  local scheduler = core.life(object).scheduler
+  if scheduler:can_yield() then scheduler:sleep(1)
+  elseif scheduler:allows "wait" then core.sleep_ms(1)
+  else
+    return nil, "the records are in the remote tier, and this phase cannot wait for them; "
+      .. "read them in a timer (ngx.timer.at)", "would_block"
+  end
+  return true
+end
+
+--- Returns the results of `f(a, b, c, d)`, which follow the arguments here.
+---@param object any a store or a topic
+local function settle(object, f, a, b, c, d, ...)
+  local result, _, code = ...
+  if result ~= nil or code ~= "would_block" then return ... end
+  local resumed, message = pause(object)
+  if not resumed then return nil, message, code end
+  return settle(object, f, a, b, c, d, f(a, b, c, d))
+end
+
+--- Calls a function that returns nil, message, code.
+---@param object any a store or a topic
+---@param f function
+function remote.call(object, f, a, b, c, d) return settle(object, f, a, b, c, d, f(a, b, c, d)) end
+
+function remote.offset_for_time(topic, time, p)
+  return check.relay_to(2, "offset_for_time", pcall(remote.call, topic, find_time, topic, time, p))
+end
+
+--- As core.reader.
+function remote.reader(topic, p, from, latest)
+  local reader, message, code = remote.call(topic, core.reader, topic, p, from, latest)
+  if not (reader and core.life(topic).scheduler) then return reader, message, code end
+  local next_record = reader.next
+  return {
+    next = function()
+      local offset, key, value, timestamp, headers = next_record(reader)
+      if offset == nil and value == "would_block" then
+        return remote.call(topic, next_record, reader) end
+      return offset, key, value, timestamp, headers
+    end,
+    position = function() return reader:position() end,
+    close = function() return reader:close() end,
+  }
+end
+
+-- The C method and its iterator return false for would_block.
+local function wrap_iterator(topic, options, read, ...)
+  if not core.life(topic).scheduler then return read, ... end
+  if not read and check.or_throw(pause(topic)) then return remote.records(topic, options) end
+  local function iterate()
+    local offset, key, value, timestamp, headers = read()
+    if offset then return offset, key, value, timestamp, headers end
+    if offset == nil then return nil end
+    check.or_throw(pause(topic))
+    return iterate()
+  end
+  return iterate, ...
+end
+
+function remote.records(topic, options)
+  return wrap_iterator(topic, options, open_records(topic, options))
+end
+
+return remote

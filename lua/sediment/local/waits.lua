@@ -1,0 +1,129 @@
+-- The calls of a local store that wait, for records or for the disk, under a scheduler.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local follow = require "sediment.scheduler.follow"
+local pending = require "sediment.base.pending"
+
+local waits = {}
+
+local copy_with = check.copy_with
+local c_wait, c_latest, c_append = core.topic.wait, core.topic.latest, core.topic.append
+local c_append_batch, c_flush = core.append_batch, core.topic.flush
+local c_delete = core.topic.delete_records
+
+local function scheduler_of(topic) return Scheduler.of(core.life(topic)) end
+
+--- core.wait_any, which yields where it can. Returns "over" if the scheduler is stopping or
+--- `owner` is closed, and true if `has_changed` does.
+---@param scheduler sediment.scheduler
+---@param list any[] a topic, a partition and an offset for each partition
+---@param timeout_ms number
+---@param owner { closed: boolean }
+---@param has_changed? fun(): boolean
+---@return boolean|"over"|nil, string?, string?
+function waits.any(scheduler, list, timeout_ms, owner, has_changed)
+  if timeout_ms == 0 or not scheduler:can_yield() then return core.wait_any(list, timeout_ms) end
+  local came, message, code
+  scheduler:await(function(arm)
+    for i = 1, #list, 3 do
+      if list[i] ~= list[i - 3] then arm(list[i], list[i + 3] ~= list[i] and list[i + 1] or nil) end
+    end
+    came, message, code = core.wait_any(list, 0)
+    if came ~= false then return true end
+    came = (owner.closed or scheduler:stopping()) and "over" or has_changed ~= nil and has_changed()
+    return came
+  end, timeout_ms, owner)
+  return came, message, code
+end
+
+--- topic:wait. While the scheduler is stopping, it returns as after a timeout.
+function waits.wait(topic, offset, timeout_ms, p)
+  local scheduler = scheduler_of(topic)
+  local log_end, message, code = c_wait(topic, offset, 0, p)
+  check.timeout("wait", 2, timeout_ms, 2)
+  if log_end or message then return log_end, message, code end
+  if scheduler:mode("wait", "wait") == "block" then return c_wait(topic, offset, timeout_ms, p) end
+  p = check.position(p) or 0
+  scheduler:await(function(arm)
+    arm(topic, p)
+    log_end, message, code = c_wait(topic, offset, 0, p)
+    return log_end or message or scheduler:stopping()
+  end, timeout_ms, core.life(topic).path .. core.topic_id(topic) .. p .. " " .. offset)
+  return log_end, message, code
+end
+
+--- topic:records{follow=true}
+function waits.follow(topic, options)
+  check.timeout("records", 1, options.timeout_ms, 2)
+  local open = topic.records
+  local next_record = open(topic, copy_with(options, "timeout_ms", 0))
+  return follow(scheduler_of(topic), options, next_record,
+    function(p) return c_latest(topic, p) end,
+    function(offset, timeout_ms, p) return waits.wait(topic, offset, timeout_ms, p) end)
+end
+
+--- core.flush_poll, which yields where it can. It waits even while the scheduler is stopping.
+function waits.flush_poll(topic, p, ticket, timeout_ms)
+  local scheduler = scheduler_of(topic)
+  if timeout_ms == 0 or not scheduler:can_yield() then
+    return core.flush_poll(topic, p, ticket, timeout_ms)
+  end
+  local store, durable, message, code = core.store_of(topic), nil, nil, nil
+  scheduler:await(function(arm)
+    arm(store)
+    durable, message, code = core.flush_poll(topic, p, ticket)
+    return durable or message
+  end, timeout_ms)
+  return durable, message, code
+end
+
+--- Flushes a partition. A thread of this process does it if the caller can yield.
+function waits.flush(topic, p, delete_before)
+  if not scheduler_of(topic):can_yield() then return c_flush(topic, p) end
+  local ticket, message, code = core.flush_begin(topic, p or 0, delete_before)
+  if not ticket then return nil, message, code end
+  return waits.flush_poll(topic, p or 0, ticket)
+end
+
+--- topic:flush: it first completes what append_async has begun.
+waits.flush_all = pending.flushing(core.life, waits.flush)
+
+-- The flushing thread deletes the records. The plain call then only returns the result.
+function waits.delete_records(topic, before, p)
+  local offset, partition = check.position(before), p == nil and 0 or check.position(p)
+  if scheduler_of(topic):can_yield() and check.whole(offset) and check.whole(partition) then
+    local latest = c_latest(topic, partition)
+    if latest and offset <= latest then waits.flush(topic, partition, offset) end
+  end
+  return c_delete(topic, before, p)
+end
+
+--- The result of an append that is in the log but could not be flushed.
+function waits.undurable(offset, message, code)
+  return nil, ("offset %.0f was appended, but may not be on the disk: %s"):format(offset, message),
+    code == "disk_full" and code or "io"
+end
+
+--- Results of an append to partition `p`, once it is durable there.
+function waits.synced(topic, p, offset, second)
+  local durable, message, code = waits.flush(topic, p)
+  if durable then return offset, second end
+  return waits.undurable(offset, message, code)
+end
+
+--- topic:append{sync=true}
+function waits.append(topic, key, value, options)
+  local offset, p, code = c_append(topic, key, value, copy_with(options, "sync", nil))
+  if not offset then return nil, p, code end
+  return waits.synced(topic, p, offset, p)
+end
+
+--- topic:append_batch{sync=true}
+function waits.append_batch(topic, records, options)
+  local first, last, p = c_append_batch(topic, records, copy_with(options, "sync", nil))
+  if not first then return nil, last, p end
+  return waits.synced(topic, p, first, last)
+end
+
+return waits
