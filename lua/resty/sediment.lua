@@ -23,6 +23,7 @@ local new_open = require "sediment.api.open"
 local phase = require "resty.sediment.phase"
 local request = require "resty.sediment.request"
 local semaphore = require "ngx.semaphore"
+local vm = require "resty.sediment.vm"
 local wakeups = require "resty.sediment.wakeups"
 
 local function condition()
@@ -36,11 +37,16 @@ end
 -- All stores of a worker share it, and so one timer and one socket.
 local scheduler = Scheduler.new {
   mode = phase.mode, before_fork = phase.before_fork, prefix = "resty.",
-  wait = wakeups.wait, condition = condition, spawn = background.start, stopping = ngx.worker.exiting,
+  wait = wakeups.wait, condition = condition, spawn = background.start, stopping = background.stopping,
   request = request.current, has_thread = request.has_thread,
   pause = function() ngx.sleep(0) end,
   log = function(message) ngx.log(ngx.ERR, message) end,
 }
+
+-- Waiters then see at once that the last request of a temporary VM has ended.
+background.watch(function()
+  if vm.is_temporary() and not vm.has_users() then scheduler:notify() end
+end)
 
 return {
   _VERSION = sediment._VERSION,

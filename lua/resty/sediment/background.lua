@@ -1,15 +1,17 @@
 -- Runs long-lived work as light threads of one timer, since nginx limits the running timers. The
 -- threads are reused, because nginx frees them only when their timer ends.
 local core = require "sediment.core"
+local get_request = require("resty.core.base").get_request
 local semaphore = require "ngx.semaphore"
+local vm = require "resty.sediment.vm"
 
 local background = {}
 
-local RETRY_MS, IDLE_SECONDS = 1000, 3600
+local RETRY_MS, IDLE_SECONDS, TEMPORARY_WATCH_SECONDS = 1000, 3600, 0.1
 
 local queue, watchers = {}, {}
 local threads, idle, busy = 0, 0, 0
-local alarm
+local alarm, own_request
 local requested_ms, watching = -RETRY_MS, false
 
 local function work()
@@ -29,19 +31,33 @@ local function work()
     end
   end
   threads, requested_ms = threads - 1, -RETRY_MS
+  if threads == 0 then own_request = nil end
   if idle > 0 then alarm:post(1) end
+end
+
+local function call_watchers()
+  for watcher in pairs(watchers) do watcher() end
+end
+
+-- Takes the place of the periodic timer, which cannot be cancelled and would keep the VM for ever.
+local function watch_temporary()
+  repeat
+    ngx.sleep(TEMPORARY_WATCH_SECONDS)
+    call_watchers()
+  until busy == 1 and not queue[1]
+  watching = false
 end
 
 local function run(premature)
   if premature or threads > 0 or not queue[1] then return end
-  alarm = assert(semaphore.new())
+  alarm, own_request = assert(semaphore.new()), get_request()
   work()
 end
 
 -- nginx drops timers when too many are running, so a periodic one takes over in that case. nginx
 -- also runs it when the worker begins to exit.
 local function watch(premature)
-  for watcher in pairs(watchers) do watcher() end
+  call_watchers()
   run(premature)
 end
 
@@ -49,10 +65,24 @@ end
 ---@param watcher function
 function background.watch(watcher) watchers[watcher] = true end
 
---- Calls `job` soon, where it may yield. It must return when the worker is exiting.
+--- Whether the worker is exiting, or the caller is background work that no request needs any more.
+---@return boolean
+function background.stopping()
+  if ngx.worker.exiting() then return true end
+  if not vm.is_temporary() then return false end
+  if get_request() == own_request then return not vm.has_users() end
+  vm.use()
+  return false
+end
+
+--- Calls `job` soon, where it may yield. It must return once `stopping` is true.
 ---@param job function
 function background.start(job)
   queue[#queue + 1] = job
+  if vm.is_temporary() then
+    if get_request() ~= own_request then vm.use() end
+    if not watching then queue[#queue + 1], watching = watch_temporary, true end
+  end
   if threads > 0 then return alarm:post(1) end
   if ngx.get_phase() == "exit_worker" then return end
   watching = watching or ngx.timer.every(RETRY_MS / 1000, watch)

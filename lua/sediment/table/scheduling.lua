@@ -1,5 +1,6 @@
 -- Background work of state tables under a scheduler: finishing long updates, and following.
 local Poller = require "sediment.scheduler.poller"
+local check = require "sediment.base.check"
 local offsets = require "sediment.table.offsets"
 
 local scheduling = {}
@@ -46,18 +47,33 @@ local function poll(state)
   return state:update()
 end
 
+local READS = { "get", "entry", "record", "pairs", "lookup", "count" }
+
+-- Other code may outlive the background work, such as a timer in nginx without the code cache.
+local function update_on_read(state)
+  for _, name in ipairs(READS) do
+    local read = state[name]
+    rawset(state, name, function(self, ...)
+      local is_callback = state.is_inside and state:is_inside()
+      if is_open(state) and not is_callback then check.or_throw(state:update()) end
+      return read(self, ...)
+    end)
+  end
+end
+
 local function follow(state)
   local logged
   while is_open(state) do
     local ok, result, message, code = pcall(poll, state)
     if not ok then message = tostring(result) end
-    if not is_open(state) then return end
+    if not is_open(state) then break end
     if message and message ~= logged then log_failure(state, message) end
     logged = message
     local is_missing = code == "unknown_topic" and state.is_local
     local pause_ms = is_missing and RECREATE_MS or message and RETRY_MS or 1
     if result ~= 0 then state.scheduler:sleep(pause_ms) end
   end
+  if not state.closed then update_on_read(state) end
 end
 
 --- Keeps a table current until it is closed.
