@@ -83,6 +83,8 @@ function waits.flush(topic, p, delete_before)
   if not scheduler_of(topic):can_yield() then return c_flush(topic, p) end
   local ticket, message, code = core.flush_begin(topic, p or 0, delete_before)
   if not ticket then return nil, message, code end
+  -- On a fast disk, a loop of durable appends would otherwise never yield.
+  if core.flush_poll(topic, p or 0, ticket) then scheduler_of(topic):yield() end
   return waits.flush_poll(topic, p or 0, ticket)
 end
 

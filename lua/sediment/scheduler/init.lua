@@ -139,6 +139,16 @@ end
 ---@param ms integer
 function Scheduler:sleep(ms) self.poller:sleep(ms) end
 
+--- Yields until the ticker next runs.
+function Scheduler:yield()
+  local has_yielded = false
+  self:await(function()
+    local is_over = has_yielded
+    has_yielded = true
+    return is_over, 0
+  end)
+end
+
 --- Makes every waiter check again, as it must after something was closed.
 function Scheduler:notify() self.poller:notify() end
 

@@ -1,0 +1,55 @@
+-- The event loops that the scenarios run on: each has the option `scheduler`, and spawn, sleep and
+-- run. `run` returns once nothing is left to do, so a leftover timer or watcher hangs the test.
+local loops = {}
+
+function loops.luv()
+  local uv = require "luv"
+  local function resume(thread) assert(coroutine.resume(thread)) end
+  local function later(ms, thread)
+    local timer = uv.new_timer()
+    uv.update_time()
+    timer:start(ms, 0, function()
+      timer:close()
+      resume(thread)
+    end)
+  end
+  return {
+    scheduler = "luv",
+    spawn = function(f) later(0, coroutine.create(f)) end,
+    sleep = function(ms) coroutine.yield(later(ms, (coroutine.running()))) end,
+    run = function() uv.run() end,
+  }
+end
+
+-- Only the required functions, and a spawn that starts its function at once.
+function loops.object()
+  local uv, loop = require "luv", loops.luv()
+  loop.scheduler = {
+    spawn = function(f) assert(coroutine.resume(coroutine.create(f))) end,
+    wait = function(fd, timeout_ms)
+      local thread, poll, timer = coroutine.running(), uv.new_poll(fd), uv.new_timer()
+      local function resume()
+        poll:close()
+        timer:close()
+        assert(coroutine.resume(thread))
+      end
+      poll:start("r", resume)
+      timer:start(timeout_ms, 0, resume)
+      coroutine.yield()
+    end,
+  }
+  return loop
+end
+
+function loops.cqueues()
+  local cqueues = require "cqueues"
+  local controller = cqueues.new()
+  return {
+    scheduler = "cqueues",
+    spawn = function(f) controller:wrap(f) end,
+    sleep = function(ms) cqueues.sleep(ms / 1000) end,
+    run = function() assert(controller:loop()) end,
+  }
+end
+
+return loops

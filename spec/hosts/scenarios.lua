@@ -1,0 +1,216 @@
+-- Runs calls that wait on an event loop. A call that blocks the loop or misses its wake-up hangs.
+--     LUA scenarios.lua LOOP PATH SCENARIO...
+package.path = arg[0]:gsub("[^/]*$", "?.lua;") .. package.path
+local sediment = require "sediment"
+local loop = require("loops")[arg[1]]()
+
+require("sediment.scheduler.poller").fallback_ms = 1e9
+
+local path, is_cluster = arg[2], arg[2]:find "^kafka://"
+local store, topic, name
+
+local function equal(expected, found)
+  if expected ~= found then error(("%s is not %s"):format(tostring(found), expected), 2) end
+end
+
+-- Returns a function that waits for the results of `f`, which runs in another coroutine.
+local function start(f)
+  local results
+  loop.spawn(function() results = { f() } end)
+  loop.sleep(10)
+  return function()
+    while not results do loop.sleep(1) end
+    return (rawget(table, "unpack") or unpack)(results, 1, 3)
+  end, function() return results ~= nil end
+end
+
+local function eventually(f)
+  while not f() do loop.sleep(1) end
+end
+
+local function elsewhere(code)
+  local program = ('local s = require("sediment").open(%q) local t = s:topic(%q) %s s:close()')
+    :format(path, name, code)
+  local pipe = assert(io.popen(arg[-1] .. " -", "w"))
+  assert(pipe:write(program) and pipe:close())
+end
+
+local function open(options)
+  options = options or {}
+  options.scheduler = loop.scheduler
+  return assert(sediment.open(path, options))
+end
+
+local scenarios = {}
+
+function scenarios.tail()
+  local ticks, keys = 0, {}
+  local tailed, is_done = start(function()
+    for _, key in topic:records { follow = true, to = 20 } do keys[#keys + 1] = key end
+  end)
+  loop.spawn(function()
+    while not is_done() do
+      loop.sleep(10)
+      ticks = ticks + 1
+    end
+  end)
+  for i = 1, 20 do
+    local before = ticks
+    equal(i - 1, topic:append(i, "v", { sync = true }))
+    eventually(function() return keys[i] == tostring(i) and ticks > before end)
+  end
+  tailed()
+end
+
+function scenarios.durable()
+  local yields = 0
+  for _ = 1, 50 do
+    local has_yielded
+    loop.spawn(function() has_yielded = true end)
+    local offset = assert(topic:append("k", "v", { sync = true }))
+    yields = yields + (has_yielded and 1 or 0)
+    assert(is_cluster or topic:stats().partitions[0].durable_offset > offset)
+  end
+  assert(yields > 0)
+  equal(51, select(2, topic:append_batch({ { key = "a" }, { key = "b" } }, { sync = true })))
+  equal(52, topic:append_async("k", "v", { sync = true }):wait())
+  equal(53, topic:flush())
+  equal(10, topic:delete_records(10))
+end
+
+function scenarios.other_process()
+  equal(nil, topic:wait(0, 20))
+  local waited, is_done = start(function() return topic:wait(0) end)
+  assert(not is_done())
+  elsewhere 't:append("k", "v")'
+  equal(1, waited())
+end
+
+function scenarios.crowd()
+  local waiters = {}
+  for i = 1, 200 do
+    loop.spawn(function() waiters[i] = topic:wait(i % 2) end)
+  end
+  loop.sleep(10)
+  for offset = 1, 2 do
+    topic:append("k", "v")
+    for i = offset + 1, 200, 2 do eventually(function() return waiters[i] == offset end) end
+  end
+end
+
+function scenarios.consumer()
+  local consumer = assert(store:consumer { group = name, topics = { name } })
+  local polled = start(function() return consumer:poll { timeout_ms = 600000 } end)
+  elsewhere 't:append("k", "v")'
+  equal("k", assert(polled())[1].key)
+  assert(consumer:commit(nil, { sync = true }))
+  equal(1, consumer:committed(name))
+  if is_cluster then return assert(consumer:close()) end
+  polled = start(function() return consumer:poll { timeout_ms = 600000 } end)
+  assert(consumer:close())
+  equal("closed", select(3, polled()))
+end
+
+function scenarios.follow()
+  for _, shared in ipairs { false, not is_cluster } do
+    local state = assert(store:table(name, { follow = true, shared = shared }))
+    local value = tostring(topic:latest())
+    loop.sleep(10)
+    elsewhere(("t:append('k', %q)"):format(value))
+    eventually(function() return state:get "k" == value end)
+    assert(state:put("own", value, { sync = true }))
+    assert(state:close())
+  end
+end
+
+function scenarios.changed_topic()
+  for _, shared in ipairs { false, true } do
+    local state = assert(store:table(name, { follow = true, shared = shared }))
+    loop.sleep(10)
+    elsewhere 't:alter { partitions = 256 } t:append("far", "1", { partition = 255 })'
+    eventually(function() return state:get "far" end)
+    elsewhere(("s:delete_topic(%q) s:topic(%q, {}):append('new', '1')"):format(name, name))
+    eventually(function() return state:get "new" and not state:get "far" end)
+    assert(state:close())
+  end
+end
+
+function scenarios.large_table()
+  for i = 1, 30000 do topic:append(i, "v") end
+  local state, has_yielded
+  loop.spawn(function() has_yielded = true end)
+  state = assert(store:table(name, { decode = function(value)
+    if value == "slow" then loop.sleep(30) end
+    return value
+  end }))
+  equal(true, has_yielded)
+  topic:append("a", "slow")
+  local updated = start(function() return state:update() end)
+  assert(state:put("b", "1"))
+  equal("slow", state:get "a")
+  assert(updated())
+end
+
+function scenarios.readonly()
+  local reader = open { readonly = true }
+  for offset = 0, 3 do
+    local waited = start(function() return reader:topic(name):wait(offset) end)
+    elsewhere 't:append("k", "v")'
+    equal(offset + 1, waited())
+  end
+  assert(reader:close())
+end
+
+function scenarios.ended()
+  local other = open()
+  local own, state = assert(other:topic(name)), assert(other:table(name))
+  assert(other:table(name, { follow = true, shared = true }))
+  local waited = start(function() return pcall(own.wait, own, 0) end)
+  local updated = start(function() return state:wait() end)
+  assert(state:close())
+  equal("closed", select(3, updated()))
+  assert(other:close())
+  assert(select(2, waited()):find "use after close")
+  waited = start(function() return topic:wait(0) end)
+  elsewhere(("s:delete_topic(%q)"):format(name))
+  equal("unknown_topic", select(3, waited()))
+end
+
+function scenarios.tier()
+  assert(store:close())
+  local options = { options = { remote_storage_url = "file://" .. path .. "-tier" } }
+  store = open(options)
+  topic = assert(store:topic(name, { remote_storage_enable = true, local_retention_bytes = 0 }))
+  for i = 1, 30 do topic:append(i, ("v"):rep(70000)) end
+  assert(topic:roll() and store:maintain().failed == 0 and store:close())
+  store = open(options)
+  local count, has_yielded = 0, false
+  loop.spawn(function() has_yielded = true end)
+  for _ in store:topic(name):records() do count = count + 1 end
+  equal("30 true", count .. " " .. tostring(has_yielded))
+  equal(30, store:table(name):count())
+end
+
+-- Below a C function nothing can yield, so the calls block.
+function scenarios.unyielding()
+  for i = 1, 5000 do topic:append(i, "v") end
+  string.gsub("x", "x", function()
+    equal(5000, topic:append("k", "v", { sync = true }))
+    equal(nil, topic:wait(5001, 1))
+    equal(5001, store:table(name):count())
+  end)
+end
+
+for i = 3, #arg do
+  local is_done
+  name = ("%s-%s-%.0f"):format(arg[1], arg[i], sediment.now())
+  store = open()
+  topic = assert(store:topic(name, { retention_ms = -1 }))
+  loop.spawn(function()
+    scenarios[arg[i]]()
+    assert(store:close())
+    is_done = true
+  end)
+  loop.run()
+  print(arg[i] .. (is_done and " ok" or " never finished"))
+end

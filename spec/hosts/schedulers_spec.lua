@@ -1,0 +1,126 @@
+-- Schedulers on real event loops. scenarios.lua has the programs.
+local scripts = require "scripts"
+local sediment = require "sediment"
+local support = require "support"
+
+local SCENARIOS = {
+  "tail", "durable", "other_process", "crowd", "consumer", "follow", "changed_topic",
+  "large_table", "readonly", "tier", "ended", "unyielding",
+}
+
+local function run(lua, words)
+  return (scripts.shell(('eval "$(sh tools/env.sh %s)"; timeout 100 %s %s 2>&1')
+    :format(lua, lua, words)))
+end
+
+for _, case in ipairs {
+  { "luv", "lua5.4" }, { "luv", "luajit" }, { "cqueues", "lua5.3" }, { "cqueues", "luajit" },
+  { "object", "lua5.4" },
+} do
+  local loop, lua = case[1], case[2]
+  describe(("the scheduler %s on %s"):format(loop, lua), function()
+    after_each(support.cleanup)
+    local library = loop == "object" and "luv" or loop
+    if run(lua, ("-l %s -l sediment -e ''"):format(library)) ~= "" then
+      return it("runs", function() pending("needs " .. library .. " for " .. lua) end)
+    end
+
+    for _, name in ipairs(SCENARIOS) do
+      it("passes the scenario " .. name, function()
+        local path = support.path()
+        support.damaged() -- Kafka cannot open a tiered directory.
+        assert.equal(name .. " ok\n",
+          run(lua, ("spec/hosts/scenarios.lua %s %s %s"):format(loop, path, name)))
+      end)
+    end
+  end)
+end
+
+describe("a store with a scheduler", function()
+  after_each(support.cleanup)
+  local has_cqueues, cqueues = pcall(require, "cqueues")
+
+  it("rejects one that it cannot use", function()
+    for pattern, scheduler in pairs {
+      ['"luv", "cqueues", "haproxy" or a table expected'] = "uv",
+      ["scheduler.wait: function expected"] = { spawn = print },
+      ["only in HAProxy"] = "haproxy",
+    } do
+      assert.matches(pattern,
+        support.raised(sediment.open, support.path(), { scheduler = scheduler }))
+    end
+  end)
+
+  it("raises what its mode raises, and lets other calls through", function()
+    local store = assert(sediment.open(support.path(), { scheduler = {
+      wait = error, spawn = error, mode = function(call) error("no " .. call, 0) end,
+    } }))
+    local topic = assert(store:topic("t", {}))
+    assert.equal(0, topic:append("k", "v"))
+    assert.equal(1, assert(store:table "t"):count())
+    assert.matches("no flush$", support.raised(topic.flush, topic))
+    assert.matches("no compact$", support.raised(topic.compact, topic))
+    assert(store.plain:close())
+  end)
+
+  it("goes on in another cqueues controller", function()
+    if not has_cqueues then return pending "needs cqueues" end
+    local store = assert(sediment.open(support.path(), { scheduler = "cqueues" }))
+    local topic = assert(store:topic("t", {}))
+    assert.matches("inside a coroutine", support.raised(store.table, store, "t", { follow = true }))
+    for offset = 0, 1 do
+      local controller, log_end = cqueues.new(), nil
+      controller:wrap(function() log_end = topic:wait(offset) end)
+      controller:wrap(function()
+        cqueues.sleep(0.01)
+        topic:append("k", "v")
+      end)
+      while not log_end do assert(controller:step()) end
+      assert.equal(offset + 1, log_end)
+    end
+    assert(store:close())
+  end)
+end)
+
+describe("store:events", function()
+  after_each(support.cleanup)
+  local has_cqueues, cqueues = pcall(require, "cqueues")
+  if not has_cqueues then return it("runs", function() pending "needs cqueues" end) end
+
+  local function is_readable(events, seconds)
+    local pollable = { pollfd = events:fd(), events = "r" }
+    local ready = cqueues.poll(pollable, seconds)
+    cqueues.cancel(events:fd())
+    return ready == pollable
+  end
+
+  for kind, open in pairs {
+    topic = function(store) return store:topic "t" end,
+    table = function(store) return store:table("t", { shared = true }) end,
+    consumer = function(store) return store:consumer { topics = { "t" } } end,
+  } do
+    it("becomes readable after each change of a " .. kind, function()
+      local topic, store = support.topic {}
+      local events = assert(store:events())
+      assert(events:watch(assert(open(store))))
+      for _, change in ipairs {
+        function() return topic:append("k", "v") end,
+        function() return topic:alter { partitions = 2 } end,
+        function() return topic:append("k", "v", { partition = 1 }) end,
+        function() return topic:delete_records(1, 1) end,
+        function() return store:delete_topic "t" end,
+      } do
+        repeat events:drain() until not is_readable(events, 0.01)
+        assert(change())
+        assert.is_true(is_readable(events, 60))
+      end
+      assert(events:close())
+      assert.matches("use after close", support.raised(events.fd, events))
+    end)
+  end
+
+  it("rejects what it cannot watch", function()
+    local events = assert(select(2, support.topic {}):events())
+    assert.matches("topic, table or consumer expected", support.raised(events.watch, events, "t"))
+  end)
+end)
