@@ -151,6 +151,7 @@ for linter in lua-language-server clang-format luacheck; do
 done
 check tidy/luacheck 'env -u LUA_PATH -u LUA_CPATH luacheck --quiet --no-color . bin/sediment'
 check tidy/layers "$lua54 tools/check-layers.lua"
+check tidy/requires "$lua54 tools/check-requires.lua"
 check tidy/cycles 'make -s cycles-check'
 check tidy/size "$lua54 tools/check-size.lua"
 check tidy/words 'sh tools/check-words.sh'
