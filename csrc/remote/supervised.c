@@ -122,7 +122,7 @@ int sdm_supervised_request(sdm_remote *remote, sdm_object_request *r, sdm_patien
   job *j = rc == 0 ? new_job(remote, r) : NULL;
   if (!j) return rc != 0 ? rc : sdm_no_memory();
   j->refs++;
-  if ((rc = sdm_thread_start(&thread, run, j)) == 0) {
+  if (sdm_thread_start(&thread, run, j) == 0) {
     rc = await(j, r, patience);
     sdm_thread_join_within(&thread, 0);
   } else {

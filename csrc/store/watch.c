@@ -132,15 +132,14 @@ static arm **find_arm(sdm_watch *w, const sdm_event *e, const sdm_uuid *topic_id
   return link;
 }
 
-static int add_arm(arm **link, sdm_event *e, int32_t partitions) {
+/* Leaves *link NULL if memory is short. */
+static void add_arm(arm **link, sdm_event *e, int32_t partitions) {
   arm *a = sdm_calloc(1, sizeof *a + (size_t)partitions * sizeof *a->logs);
-  if (!a) return sdm_no_memory();
+  if (!a) return;
   a->event = sdm_event_ref(e);
   a->epoch = sdm_event_epoch(e);
   a->count = partitions;
-  a->next = *link;
   *link = a;
-  return 0;
 }
 
 /* ---- the thread ---- */
@@ -232,7 +231,8 @@ static int listen_to(sdm_watch *w, uint32_t channel) {
 
 static int create(sdm_store *s) {
   sdm_watch *w = sdm_calloc(1, sizeof *w);
-  int rc = w ? sdm_cond_init(&w->wake) : sdm_no_memory();
+  if (!w) return sdm_no_memory();
+  int rc = sdm_cond_init(&w->wake);
   if (rc < 0) {
     sdm_free(w);
     return rc;
@@ -278,7 +278,8 @@ static int arm_logs(sdm_watch *w, sdm_topic *t, int32_t from, int32_t to, uint64
   if (rc < 0) return rc;
   arm **link = find_arm(w, e, &t->entry.id);
   if (!*link) {
-    if ((rc = add_arm(link, e, t->entry.partitions)) < 0) return rc;
+    add_arm(link, e, t->entry.partitions);
+    if (!*link) return sdm_no_memory();
     (*link)->topic_id = t->entry.id;
     (*link)->channel = channel;
     (*link)->generation = generation;
@@ -326,7 +327,8 @@ int sdm_watch_flushes(sdm_store *s, sdm_event *e) {
   int rc = lock_watch(s, e, &w);
   if (rc < 0) return rc;
   arm **link = find_arm(w, e, &(sdm_uuid){{0}});
-  if (!*link) rc = add_arm(link, e, 0);
+  if (!*link) add_arm(link, e, 0);
+  if (!*link) rc = sdm_no_memory();
   sdm_mutex_unlock(&w->lock);
   return rc;
 }
