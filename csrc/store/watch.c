@@ -45,6 +45,8 @@ struct sdm_watch {
   uint32_t channels; /* that the thread listens to */
   uint32_t recent;   /* channels armed since recent_ms */
   int64_t recent_ms;
+  uint32_t seen; /* the futex before the last sleep */
+  bool woken;    /* it moved during that sleep */
 };
 
 /* ---- arms; all of this needs the lock ---- */
@@ -166,11 +168,13 @@ static bool sleep_until_change(sdm_watch *w) {
     sdm_cond_wait(&w->wake, &w->lock, ms);
     return true;
   }
+  w->seen = seen;
   atomic_fetch_add(&w->sleeps, 1);
   sdm_mutex_unlock(&w->lock);
   sdm_futex_wait_bits((uint32_t *)&changes->count, seen, channels, ms);
   atomic_fetch_add(&w->sleeps, 1);
   sdm_mutex_lock(&w->lock);
+  w->woken = atomic_load(&changes->count) != seen;
   return true;
 }
 
@@ -188,11 +192,12 @@ static void *run(void *argument) {
   sdm_watch *w = argument;
   sdm_mutex_lock(&w->lock);
   while (!w->stop) {
-    bool fired = fire_changed(w);
+    bool busy = fire_changed(w) || w->woken;
+    w->woken = false;
     forget_idle_channels(w);
     if (!w->channels)
       sdm_cond_wait(&w->wake, &w->lock, IDLE_MS);
-    else if (fired || !sleep_until_change(w))
+    else if (busy || !sleep_until_change(w))
       pause_briefly(w);
   }
   sdm_mutex_unlock(&w->lock);
@@ -221,7 +226,7 @@ static int listen_to(sdm_watch *w, uint32_t channel) {
   w->channels |= channel;
   w->recent |= channel;
   /* A writer may have crashed between clearing the bit and waking the thread. */
-  if (!w->observes && (atomic_load(&w->sleeps) & 1)) {
+  if (!w->observes && (atomic_load(&w->sleeps) & 1) && changes_of(w)->count == w->seen) {
     atomic_fetch_or(&w->store->control->changes.asleep, channel);
   }
   return 0;
