@@ -16,6 +16,12 @@ void sdm_changes_wake(sdm_changes *changes, uint32_t channels) {
   sdm_futex_wake_bits((uint32_t *)&changes->count, channels);
 }
 
+void sdm_log_wake(_Atomic uint32_t *word, _Atomic uint32_t *awaited) {
+  atomic_fetch_and(awaited, ~(uint32_t)SDM_AWAITED_READER);
+  atomic_fetch_add(word, 1);
+  sdm_futex_wake_all((uint32_t *)word);
+}
+
 /* The difference is unsigned, because writers may be in different time namespaces. */
 static bool observers_are_due(_Atomic uint64_t *woken_us) {
   uint64_t last = atomic_load(woken_us), now = (uint64_t)(sdm_monotonic_seconds() * 1e6);

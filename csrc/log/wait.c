@@ -10,12 +10,6 @@
 enum { SLICE_MS = 50 };                    /* the longest sleep */
 enum { POLL_MS = 5, BARE_POLL_MS = 50 };   /* of those who cannot say that they wait: their page is mapped to be read, or there is none */
 
-void sdm_log_wake(_Atomic uint32_t *word, _Atomic uint32_t *awaited) {
-  atomic_fetch_and(awaited, ~(uint32_t)SDM_AWAITED_READER);
-  atomic_fetch_add(word, 1);
-  sdm_futex_wake_all((uint32_t *)word);
-}
-
 bool sdm_log_sleep(sdm_log *l, _Atomic uint32_t *word, _Atomic uint32_t *awaited, bool (*done)(sdm_log *l, int64_t offset), int64_t offset, int64_t timeout_ms) {
   uint32_t seen = atomic_load(word);
   atomic_store(awaited, SDM_AWAITED_READER);
