@@ -2,6 +2,7 @@
 --     luajit process.lua DIRECTORY KEYS lmdb|shared|snapshot [load]
 local ffi = require "ffi" ---@type any
 local open_lmdb = require "tables.lmdb"
+local sediment = require "sediment"
 
 local directory, count, system, loading = arg[1], assert(tonumber(arg[2])), arg[3], arg[4]
 local GETS, PUTS, FILLER = 1000000, 50000, ("v"):rep(84)
@@ -32,7 +33,7 @@ local open = timed(function()
   if system == "lmdb" then
     cache = open_lmdb(directory, loading and load)
   else
-    store = assert(require("sediment").open(directory .. "/" .. system))
+    store = assert(sediment.open(directory .. "/" .. system))
     local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
     if loading then load(function(k, v) assert(topic:append(k, v)) end) end
     cache = assert(store:table("t", { [system] = true }))

@@ -20,7 +20,7 @@ function state_table.open(log, scheduler, store, name, options)
     message = "there is no topic '" .. name .. "'; create it with store:topic(name, {})"
   end
   if not topic then return nil, message, code end
-  local codec = { decode = false, encode = false }
+  local codec = { decode = false, encode = false } ---@type table?
   if options.decode or options.format then codec, message, code = codecs.new(name, options) end
   if not codec then return nil, message, code end
   local state

@@ -490,7 +490,7 @@ describe("resty.sediment over a cluster", function()
         if message ~= "" then assert.matches(": not in ", message) end
         count = count + 1
       end
-      assert.equal(12 * 72, count)
+      assert.equal(12 * 73, count)
     end)
   end)
 

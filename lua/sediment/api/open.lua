@@ -21,7 +21,7 @@ local function open(host_scheduler, ...)
   local path, options = ...
   local wrong = address.wrong(path)
   if wrong then check.refuse("open", 1, "path: " .. wrong, 0) end
-  local api, message, code = local_api, nil, nil
+  local api, message, code = local_api --[[@as table?]], nil, nil
   if address.is_cluster(path) then api, message, code = load_cluster_api(path) end
   if not api then return nil, message, code end
   local_api.bind()

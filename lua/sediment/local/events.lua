@@ -15,6 +15,8 @@ local function signal_of(self, method)
 end
 
 -- A table or consumer may have moved on to a recreated topic, so this is asked each time.
+---@param object any
+---@return any topics a false value if it has none
 local function topics_of(object)
   local class = getmetatable(object)
   local name = type(class) == "table" and class.__name
@@ -83,10 +85,12 @@ Events.__close = Events.close
 
 ---@param store sediment.store
 ---@return sediment.events?, string?, string?
-return function(store)
+local function new(store)
   check.store(store, "events")
   local signal, message, code = core.events()
   if not signal then return nil, message, code end
   signal:arm(store)
-  return setmetatable({ signal = signal, store = store, watched = {} }, Events)
+  return (setmetatable({ signal = signal, store = store, watched = {} }, Events))
 end
+
+return new

@@ -151,9 +151,9 @@ function Table:wait(timeout_ms)
   while true do
     local result, message, code = poll(self)
     if result ~= 0 or core.monotonic_ms() >= deadline then return result, message, code end
-    result, message, code = class.await(self, deadline)
-    if result == nil then return nil, message, code end
-    if result == "over" then deadline = 0 end
+    local came, why, its_code = class.await(self, deadline)
+    if came == nil then return nil, why, its_code end
+    if came == "over" then deadline = 0 end
   end
 end
 

@@ -54,12 +54,17 @@ local function checked(method, ok, result, ...)
   check.raise_to(3, method, nil, result)
 end
 
+local function reject(method, problem)
+  error(("bad argument to '%s' (%s)"):format(method, problem), 4)
+end
+
 local function check_options(method, options)
-  local problem = type(options) ~= "table" and "table of options expected, got " .. type(options)
-  for name in pairs(problem and {} or options) do
-    problem = problem or not OPTIONS[name] and check.unknown_option(name, OPTIONS)
+  if type(options) ~= "table" then
+    reject(method, "table of options expected, got " .. type(options))
   end
-  if problem then error(("bad argument to '%s' (%s)"):format(method, problem), 3) end
+  for name in pairs(options) do
+    if not OPTIONS[name] then reject(method, check.unknown_option(name, OPTIONS)) end
+  end
 end
 
 -- Readers of committed records stop where an open transaction begins.
