@@ -464,6 +464,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-tables
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
 	@$(MAKE) bench-reads
+	@$(MAKE) bench-wakeups
 	@$(MAKE) bench-nginx
 
 .PHONY: bench-core bench-peers bench-stalls
@@ -508,6 +509,14 @@ bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=10000
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;spec/?.lua;spec/support/?.lua;;" '$(LUAJIT)' bench/tables/init.lua $(KEYS)
+
+.PHONY: bench-wakeups
+bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@release=$$(sh tools/build-commit.sh 829903c '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
+	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua "$$release"
+	@$(MAKE) bench-compare BASE=829903c ROUNDS=7
 
 .PHONY: bench-tiering
 bench-tiering:  ## move data through a failing S3 server, and compare scans with curl (MB=5120)

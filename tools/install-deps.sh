@@ -122,6 +122,8 @@ look_for_load() {
     header sqlite3.h || missing need libsqlite3-dev 'a baseline of make bench-peers'
     have javac || missing wish default-jdk-headless "runs Kafka's cleaner in make bench-core"
     have mvn || missing wish maven "fetches Kafka's jars"
+    has_module luv || missing wish lua-luv 'an event loop in make bench-wakeups'
+    has_module cqueues || missing wish lua-cqueues 'an event loop in make bench-wakeups'
     have wrk || missing wish wrk 'generates nginx load in make bench'
 }
 

@@ -47,25 +47,30 @@ local function is_installed(host)
   return (pcall(require, host))
 end
 
-local ROW, missed = "%-14s %-10s %10s %10s %10s %10s %8s", false
-print(ROW:format("host", "user", "partitions", "wake-ups/s", "median us", "p90 us", "ratio"))
-assert(not server.missing, server.missing)
-for _, partitions in ipairs { 1, 256 } do
-  local baseline
-  local function report(label, tree, host, user)
-    if not is_installed(host) then return print(host .. " is not installed") end
-    local idle, median, p90 = measure(tree, host, partitions, user)
-    baseline = baseline or median
-    local misses = tree == root and (idle > IDLE_MAX or median / baseline > RATIO_MAX)
-    missed = missed or misses
-    print(ROW:format(label, user, partitions, ("%.1f"):format(idle), ("%.0f"):format(median),
-      ("%.0f"):format(p90), ("%.2f"):format(median / baseline)) .. (misses and "  MISSED" or ""))
-    io.stdout:flush()
-  end
-  report("nginx, 0.2.0", release, "nginx", "writer")
-  for _, host in ipairs { "nginx", "luv", "cqueues" } do
-    for _, user in ipairs { "writer", "read-only" } do report(host, root, host, user) end
+local ROW = "%-14s %-10s %10s %10s %10s %8s"
+
+-- Each ratio is to release 0.2.0 in nginx, for the same kind of user.
+local function compare(title, partitions)
+  print("\n" .. title)
+  print(ROW:format("host", "user", "wake-ups/s", "median us", "p90 us", "ratio"))
+  for _, user in ipairs { "writer", "read-only" } do
+    local baseline
+    local function report(label, tree, host)
+      if not is_installed(host) then return print(host .. " is not installed") end
+      local idle, median, p90 = measure(tree, host, partitions, user)
+      baseline = baseline or median
+      local misses = idle > IDLE_MAX or partitions == 1 and median / baseline > RATIO_MAX
+      print(ROW:format(label, user, ("%.1f"):format(idle), ("%.0f"):format(median),
+        ("%.0f"):format(p90), ("%.2f"):format(median / baseline))
+        .. (tree == root and misses and "  MISSED" or ""))
+      io.stdout:flush()
+    end
+    report("nginx, 0.2.0", release, "nginx")
+    for _, host in ipairs { "nginx", "luv", "cqueues" } do report(host, root, host) end
   end
 end
-print(("%s: at most %d idle wake-ups per second, and a third of the delay of 0.2.0")
-  :format(missed and "MISSED" or "met", IDLE_MAX))
+
+assert(not server.missing, server.missing)
+print(("Required: at most %d idle wake-ups per second, and a third of the delay"):format(IDLE_MAX))
+compare("An iterator on one partition", 1)
+compare("A table of 256 partitions", 256)

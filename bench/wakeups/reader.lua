@@ -41,11 +41,11 @@ end
 
 local host, directory, partitions, user = ...
 if directory then
-  local sediment = require "sediment"
+  local sediment, loop = require "sediment", require(host)
   local function run() reader.run(sediment, host, directory, tonumber(partitions) or 1, user) end
-  if host == "cqueues" then assert(require("cqueues").new():wrap(run):loop()) end
+  if host == "cqueues" then assert(loop.new():wrap(run):loop()) end
   coroutine.wrap(run)()
-  require("luv").run()
+  loop.run()
 end
 
 return reader

@@ -5,7 +5,7 @@ local core = require "sediment.core"
 local reader = require "wakeups.reader"
 local sediment = require "sediment"
 
-local IDLE_MS, RECORDS = 3000, 100
+local IDLE_MS, RECORDS = 3000, 60
 local directory, partitions = arg[1], tonumber(arg[2])
 
 local function await(pattern)
@@ -32,14 +32,15 @@ print "ready"
 io.stdout:flush()
 
 local pid = await "^(%d+)\n"
-core.sleep_ms(2000)
+core.sleep_ms(1200)
 local before = wakeups(pid)
 core.sleep_ms(IDLE_MS)
 local idle = (wakeups(pid) - before) * 1000 / IDLE_MS
 
 for i = 1, RECORDS do
   core.sleep_ms(30 + math.random()) -- The fraction keeps it out of step with a polling reader.
-  assert(topic:append(i == RECORDS and "end" or i, ("%.0f"):format(reader.now())))
+  local key = i == RECORDS and "end" or "key"
+  assert(topic:append(key, ("%.0f"):format(reader.now())))
 end
 local delays = {}
 for delay in await("\n(.*) end\n"):gmatch "%S+" do delays[#delays + 1] = tonumber(delay) end

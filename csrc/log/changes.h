@@ -16,7 +16,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-enum { SDM_CHANNELS = 32, SDM_PROBE_MS = 16, SDM_QUIET_US = 1000 };
+enum { SDM_CHANNELS = 32, SDM_PROBE_MS = 250, SDM_QUIET_US = 1000 };
 #define SDM_ALL_CHANNELS UINT32_MAX
 
 typedef struct sdm_changes {

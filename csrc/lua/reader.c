@@ -193,12 +193,12 @@ sdml_reader *sdml_new_reader(lua_State *L, const sdml_range *range) {
   return r;
 }
 
-/* Lua 5.3 does not report a `break`, and its collector may come only after the descriptors have run
-** out. So at most OPEN_MAX iterators keep their files; the newest gives way, which spares outer loops. */
+/* Before Lua 5.4 a `break` is not reported, and the collector may come only after the descriptors have
+** run out. So at most OPEN_MAX iterators keep their files; the newest gives way, which spares outer loops. */
 static void limit_open_files(lua_State *L, int reader) {
-#if LUA_VERSION_NUM == 503
+#if LUA_VERSION_NUM < 504
   enum { OPEN_MAX = 32 };
-  if (!luaL_getsubtable(L, LUA_REGISTRYINDEX, "sediment.iterators")) {
+  if (luaL_newmetatable(L, "sediment.iterators")) {
     lua_pushliteral(L, "v");
     lua_setfield(L, -2, "__mode");
     lua_pushvalue(L, -1);

@@ -5,7 +5,7 @@
 #include "os/stamp.h"
 
 enum { PAGE_BYTES = 4096 };
-enum { REFRESH_MS = 1000, NO_PAGE_POLL_MS = 400, POLL_MS = 20 };
+enum { REFRESH_MS = 1000, NO_PAGE_POLL_MS = 400, POLL_MS = 20, UNNOTICED_POLL_MS = 2 };
 
 static uint64_t inode_of(const sdm_observer *o, const char *name) {
   sdm_file_info info;
@@ -126,6 +126,6 @@ void sdm_observer_end_pause(sdm_observer *o) { o->paused = o->pausing; }
 
 int64_t sdm_observer_sleep_ms(const sdm_observer *o) {
   if (o->unannounced) return POLL_MS;
-  if (sdm_monotonic_ms() < o->unnoticed_until_ms) return SDM_PROBE_MS / 2;
+  if (sdm_monotonic_ms() < o->unnoticed_until_ms) return UNNOTICED_POLL_MS;
   return polls(o) ? NO_PAGE_POLL_MS : REFRESH_MS;
 }

@@ -190,7 +190,6 @@ describe("iterators", function()
   end)
 
   it("do not run out of descriptors while the collector is idle", function()
-    if _VERSION == "Lua 5.1" then return end -- LuaJIT leaves them to the collector.
     local path = support.path()
     local command = disk.script(path .. ".lua", [[
       collectgarbage "stop"

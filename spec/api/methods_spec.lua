@@ -82,7 +82,9 @@ describe("loading", function()
           end
         end
       end
-      package.preload["ngx.semaphore"] = function() return {} end
+      for _, name in ipairs { "ngx.semaphore", "resty.core.base", "ffi" } do
+        package.preload[name] = package.preload[name] or function() return {} end
+      end
       ngx = { worker = {}, config = {}, log = print, get_phase = function() return "init" end }
       local plain_require = require
       function require(name)

@@ -26,6 +26,8 @@ function waits.any(scheduler, list, timeout_ms, owner, has_changed)
   if timeout_ms == 0 or not scheduler:can_yield() then return core.wait_any(list, timeout_ms) end
   local came, message, code
   scheduler:await(function(arm)
+    came, message, code = core.wait_any(list, 0) -- Arming many partitions takes longer than this.
+    if came ~= false then return true end
     for i = 1, #list, 3 do
       if list[i] ~= list[i - 3] then arm(list[i], list[i + 3] ~= list[i] and list[i + 1] or nil) end
     end
@@ -45,10 +47,12 @@ function waits.wait(topic, offset, timeout_ms, p)
   if log_end or message then return log_end, message, code end
   if scheduler:mode("wait", "wait") == "block" then return c_wait(topic, offset, timeout_ms, p) end
   p = check.position(p) or 0
-  scheduler:await(function(arm)
-    arm(topic, p)
+  local function look()
     log_end, message, code = c_wait(topic, offset, 0, p)
-    return log_end or message or scheduler:stopping()
+    return log_end or message
+  end
+  scheduler:await(function(arm)
+    return look() or arm(topic, p) or look() or scheduler:stopping()
   end, timeout_ms, core.life(topic).path .. core.topic_id(topic) .. p .. " " .. offset)
   return log_end, message, code
 end

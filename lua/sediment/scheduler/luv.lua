@@ -2,6 +2,10 @@
 
 ---@return sediment.host
 return function()
+  -- On LuaJIT, luv runs its callbacks on the thread that has loaded it.
+  if not package.loaded.luv and rawget(_G, "jit") and coroutine.isyieldable() then
+    error("bad argument #2 to 'open' (scheduler: require \"luv\" outside a coroutine first)", 0)
+  end
   local uv = require "luv"
 
   local function resume(thread)

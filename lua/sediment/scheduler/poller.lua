@@ -29,6 +29,10 @@ Poller.fallback_ms = 1000
 local POLL_MAX_MS, SLEEP_MAX_MS, SLICE_TICKS = 10, 3600 * 1000, 5
 local now = core.monotonic_ms
 
+-- LuaJIT cannot compile closures or yields, and each attempt would delay a wake-up.
+local jit = package.loaded.jit
+if jit then jit.off(true, true) end
+
 --- The time until the next multiple of the fallback interval. Timers that use it fire together.
 ---@param ticks number
 ---@return integer
@@ -91,7 +95,7 @@ local function poll_ms(since) return math.min(POLL_MAX_MS, 1 + math.floor((now()
 local function run_check(self, entry)
   self.is_blind = false
   local is_over, due_ms = entry.check(self.arm)
-  entry.due_ms = self.is_blind and poll_ms(entry.since) or due_ms
+  entry.is_over, entry.due_ms = is_over, self.is_blind and poll_ms(entry.since) or due_ms
   return is_over
 end
 
@@ -176,6 +180,7 @@ function Poller:await(is_over, timeout_ms, key)
     local left = since + timeout_ms - now()
     if left <= 0 then return false end
     suspend(self, key, own, left)
+    if own.is_over then return true end
   end
 end
 
