@@ -1,4 +1,4 @@
--- Idle wake-ups and the delay from a sparse append to its reader, in each host and in release 0.2.0.
+-- Idle wake-ups and the delay from a sparse append to its reader, in each host and in 0.2.0.
 --     luajit bench/wakeups/init.lua TREE_OF_THE_RELEASE
 local scripts = require "scripts"
 local server = require "nginx.server"

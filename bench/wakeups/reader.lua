@@ -32,7 +32,9 @@ function reader.run(sediment, scheduler, directory, partitions, user)
     { scheduler = scheduler, background = false, readonly = readonly }))
   local function note(key, value)
     delays[#delays + 1] = reader.now() - tonumber(value)
-    if key == "end" then assert(file:write(table.concat(delays, " "), " end\n") and file:flush()) end
+    if key == "end" then
+      assert(file:write(table.concat(delays, " "), " end\n") and file:flush())
+    end
   end
   assert(file:write(ffi.C.getpid(), "\n") and file:flush())
   if partitions > 1 then return assert(store:table("t", { follow = true, on_change = note })) end

@@ -21,12 +21,12 @@ local IDLE = {
 }
 
 --- The process's handle, which stays open between requests.
-function worker.store(readonly)
-  local mode = readonly and "readonly" or "writable"
+function worker.store(readonly, scheduler)
+  local mode = (readonly and "readonly" or "writable") .. (scheduler and " scheduled" or "")
   worker.stores[mode] = worker.stores[mode] or worker.must(sediment.open("store", {
     readonly = readonly, background = not worker.now and not readonly,
     clock = worker.now and function() return worker.now end,
-    options = not worker.now and IDLE or nil,
+    options = not worker.now and IDLE or nil, scheduler = scheduler,
   }))
   return worker.stores[mode]
 end

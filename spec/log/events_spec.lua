@@ -112,7 +112,7 @@ for _, readonly in ipairs { false, true } do
         return count
       end
       rearm()
-      os.execute "sleep 0.1"
+      os.execute "sleep 0.6" -- A read-only store polls until writers must have noticed it.
       local before, began = switches(), core.monotonic_ms()
       for _ = 1, 20 do
         e:drain()

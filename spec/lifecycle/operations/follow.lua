@@ -1,0 +1,76 @@
+-- Tables that follow under a scheduler. Its loop runs only during this step, so the other steps
+-- change the topic while the table's coroutine is suspended in a wait.
+local draw = require "lifecycle.draw"
+local model = require "lifecycle.model"
+
+local steps, remote = {}, {}
+
+local PATIENCE_MS = 3000
+local waiting = {}
+
+local function now() return require("sediment.core").monotonic_ms() end
+
+local scheduler = {
+  log = function() end, -- The topic may be deleted for a while.
+  spawn = function(f) waiting[#waiting + 1] = { thread = coroutine.create(f), due = 0 } end,
+  wait = function(fd, ms)
+    waiting[#waiting + 1] = { thread = coroutine.running(), fd = fd, due = now() + ms }
+    coroutine.yield()
+  end,
+}
+
+local function is_readable(fd)
+  local file = assert(io.open("/proc/self/fdinfo/" .. fd))
+  local count = file:read("*a"):match "eventfd%-count:%s*(%x+)"
+  file:close()
+  return count ~= "0"
+end
+
+local function run_once()
+  local round = waiting
+  waiting = {}
+  for _, waiter in ipairs(round) do
+    if now() >= waiter.due or is_readable(waiter.fd) then assert(coroutine.resume(waiter.thread))
+    else waiting[#waiting + 1] = waiter end
+  end
+  require("sediment.core").sleep_ms(1)
+end
+
+--- Returns the table's contents once they are as expected, or after a while.
+function remote.follow(worker, step)
+  if not require("sediment").now then return {} end -- An older release has no schedulers.
+  require("sediment.scheduler.poller").fallback_ms = 50
+  local name = ("%s %s %s"):format(step.topic, tostring(step.shared), tostring(step.readonly))
+  worker.tables[name] = worker.tables[name] or {
+    state = worker.must(worker.store(step.readonly, scheduler)
+      :table(step.topic, { follow = true, shared = step.shared })),
+  }
+  local deadline, values = now() + PATIENCE_MS
+  repeat
+    run_once()
+    values = {}
+    pcall(function() -- A shared table raises until it has moved on to a recreated topic.
+      for key, text in worker.tables[name].state:pairs() do values[key] = model.decode(text) end
+    end)
+  until model.describe(values) == step.expected or now() > deadline
+  return { values = values }
+end
+
+steps.follow = {
+  weight = 5,
+  draw = function(r)
+    return {
+      topic = draw.topic(r), process = draw.process(r),
+      shared = r:chance(0.5) or nil, readonly = r:chance(0.3) or nil,
+    }
+  end,
+  run = function(world, step, topic)
+    local request = model.copy(step)
+    request.expected = model.describe(model.values(topic))
+    local values = world:call(step.process, "follow", request).values
+    if not values then return "skipped" end
+    model.check(topic, "a following table", values)
+  end,
+}
+
+return { steps = steps, remote = remote }
