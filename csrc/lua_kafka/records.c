@@ -250,12 +250,17 @@ static int give(lua_State *L, sdkl_reader *r, const sdk_record *record) {
   return pushed;
 }
 
+/* Without a timeout, a reader at the end returns only what has been fetched. With the argument true, it first asks whether that is all. */
 static int iterate(lua_State *L) {
   sdk_record record;
   sdkl_reader *r = lua_touserdata(L, lua_upvalueindex(1));
   if (r->busy) return luaL_error(L, "this iterator was re-entered by a finalizer or ran out of memory; open another");
   sdkl_require_open(L, r->store);
   int rc = sdkl_usable(r->store);
+  if (rc == 0 && r->at_end && lua_toboolean(L, 1) && (rc = is_end(L, r)) >= 0) {
+    r->at_end = rc == 1;
+    rc = 0;
+  }
   if (rc == 0) rc = advance(L, r, &record);
   if (rc < 0) {
     int code = rc;

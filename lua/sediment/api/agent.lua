@@ -47,16 +47,16 @@ local function failure(raised)
   return nil, message, code
 end
 
-local function calmly(iterator)
+local function calmly(iterator, argument)
   local function results(ok, first, ...)
     if ok then return first, ... end
     return failure(first)
   end
-  return function() return results(pcall(iterator)) end
+  return function() return results(pcall(iterator, argument)) end
 end
 
 -- Both kinds of readers: what gives the next record, or nil, or nil, message, code.
-local function reader_of(iterator) return { next = calmly(iterator) } end
+local function reader_of(iterator, is_exact) return { next = calmly(iterator, is_exact) } end
 
 local function log_reader_of(reader)
   return { next = function() return reader:next() end, position = function() return reader:position() end }
@@ -161,12 +161,12 @@ function tasks.consumer(number, its_options)
   return keep(number, opened:consumer(its_options))
 end
 
-function tasks.records(number, name, its_options)
+function tasks.records(number, name, its_options, is_exact)
   local topic, message, code = topic_of(name)
   if not topic then return nil, message, code end
   local iterator
   iterator, message, code = calmly(function() return topic:records(its_options) end)()
-  return keep(number, iterator and reader_of(iterator), message, code)
+  return keep(number, iterator and reader_of(iterator, is_exact), message, code)
 end
 
 --- For a state table.

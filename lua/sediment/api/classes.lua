@@ -23,9 +23,10 @@ local function describe(self)
 end
 
 -- Waiters must notice the close, whatever its result.
-local function release(store, ...)
-  if store.owns_scheduler then store.scheduler.poller:close() else store.scheduler:notify() end
-  return ...
+local function release(store, ok, ...)
+  if ok and store.owns_scheduler then store.scheduler.poller:close() end
+  store.scheduler:notify()
+  return ok, ...
 end
 
 --- The classes of handles, which stand for a backend's objects under a scheduler.
@@ -46,7 +47,7 @@ function classes.handles(backend, plain)
         if is_close then return check.relay_to(2, name, release(self, pcall(f, self, ...))) end
         return check.relay_to(2, name, pcall(f, self, ...))
       end
-      class.__index, class.__close = class, class.close
+      class.__index, class.__close = class, class.close or function() end
     end
   end
   return built

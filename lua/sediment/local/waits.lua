@@ -61,10 +61,11 @@ end
 function waits.follow(topic, options)
   check.timeout("records", 1, options.timeout_ms, 2)
   local open = topic.records
-  local next_record = open(topic, copy_with(options, "timeout_ms", 0))
+  local next_record, _, _, reader = open(topic, copy_with(options, "timeout_ms", 0))
   return follow(scheduler_of(topic), options, next_record,
     function(p) return c_latest(topic, p) end,
-    function(offset, timeout_ms, p) return waits.wait(topic, offset, timeout_ms, p) end)
+    function(offset, timeout_ms, p) return waits.wait(topic, offset, timeout_ms, p) end),
+    nil, nil, reader
 end
 
 --- core.flush_poll, which yields where it can. It waits even while the scheduler is stopping.

@@ -66,8 +66,8 @@ local function open(store, task, ...)
   return setmetatable({ kept = kept, list = {}, at = 0, count = 0, ended = false }, Reader)
 end
 
---- For topic:records(options).
-function reading.of_topic(store, name, options) return open(store, "records", name, options) end
+--- For topic:records(options). With `is_exact`, it ends only when the cluster has nothing more: the caller will wait for a later record.
+function reading.of_topic(store, name, options, is_exact) return open(store, "records", name, options, is_exact) end
 
 --- For state tables: with `latest`, of each key only the last record comes.
 function reading.of_log(store, name, p, from, latest) return open(store, "log_reader", name, p, from, latest) end

@@ -56,9 +56,9 @@ function Store:close()
     self.closed = true
     return true
   end
-  local can_yield = self.scheduler:mode("close", "work") == "yield"
+  self.scheduler:mode("close", "work")
   self.closed = true
-  self.agents:stop(can_yield and 0 or STOP_MS)
+  self.agents:stop(STOP_MS)
   return self.writer:close()
 end
 

@@ -164,7 +164,7 @@ local function records(self, options)
   local follows = type(options) == "table" and options.follow == true
   if follows then check.timeout("records", 1, options.timeout_ms, 2) end
   local asked = follows and check.copy_with(options, "timeout_ms", 0) or options
-  local reader = check.or_throw(reading.of_topic(self.store, self.name, asked))
+  local reader = check.or_throw(reading.of_topic(self.store, self.name, asked, follows and options.timeout_ms ~= 0))
   local iterator = reading.iterator(reader)
   if not follows or options.timeout_ms == 0 then return iterator end
   return follow(self.scheduler, options, iterator, function(p) return ask(self, "latest", p) end, function(...) return wait(self, ...) end)
