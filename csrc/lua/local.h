@@ -113,6 +113,9 @@ int sdml_roster_scan(lua_State *L);     /* core.roster_scan */
 int sdml_roster_probe(lua_State *L);    /* core.roster_probe */
 void sdml_rosters_close(sdml_store *s); /* all that came from this handle */
 
+/* ---- haproxy.c ---- */
+void sdml_add_haproxy(lua_State *L); /* to the table on top */
+
 /* ---- events.c ---- */
 void sdml_add_events(lua_State *L); /* to the table on top */
 

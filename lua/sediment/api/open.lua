@@ -30,10 +30,13 @@ local function open(host_scheduler, ...)
   if option and host_scheduler then
     check.refuse("open", 2, 'scheduler: this module has its own; use require "sediment"', 0)
   end
-  return api.open_handle {
+  local handle = {
     path = path, options = option and check.copy_with(options, "scheduler") or options,
     scheduler = host_scheduler or Scheduler.from_option(option), owns_scheduler = option ~= nil,
   }
+  local guard = handle.scheduler.host.guard
+  if guard then return guard("open", api.open_handle, handle) end
+  return api.open_handle(handle)
 end
 
 --- Returns the function `open` of a module, whose stores all use `scheduler` if it is given.

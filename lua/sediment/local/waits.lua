@@ -23,7 +23,9 @@ local function scheduler_of(topic) return Scheduler.of(core.life(topic)) end
 ---@param has_changed? fun(): boolean
 ---@return boolean|"over"|nil, string?, string?
 function waits.any(scheduler, list, timeout_ms, owner, has_changed)
-  if timeout_ms == 0 or not scheduler:can_yield() then return core.wait_any(list, timeout_ms) end
+  if timeout_ms == 0 or scheduler:mode("wait", "wait") == "block" then
+    return core.wait_any(list, timeout_ms)
+  end
   local came, message, code
   scheduler:await(function(arm)
     came, message, code = core.wait_any(list, 0) -- Arming many partitions takes longer than this.

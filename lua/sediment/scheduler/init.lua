@@ -23,6 +23,7 @@ local HOSTS = {
 ---@field before_fork? fun(call: string): string? why no store may be opened yet
 ---@field request? fun(): any for a host that drops the coroutines of a request without notice
 ---@field has_thread? fun(request: any, thread: thread): boolean
+---@field guard? fun(call: string, f: function, ...): ... for a host that preempts; see guard.lua
 ---@field prefix? string of the names that handles print
 
 ---@class sediment.scheduler

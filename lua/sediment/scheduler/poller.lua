@@ -27,6 +27,7 @@ Poller.__index = Poller
 Poller.fallback_ms = 1000
 
 local POLL_MAX_MS, SLEEP_MAX_MS, SLICE_TICKS = 10, 3600 * 1000, 5
+local IDLE_POLL_MAX_MS = 100
 local now = core.monotonic_ms
 
 -- LuaJIT cannot compile closures or yields, and each attempt would delay a wake-up.
@@ -92,6 +93,9 @@ function Poller:sleep(ms) new_condition(self):wait(ms) end
 
 local function poll_ms(since) return math.min(POLL_MAX_MS, 1 + math.floor((now() - since) / 16)) end
 
+-- Where every waiter always polls, one that has waited for seconds does so less often.
+local function idle_poll_ms(since) return math.min(IDLE_POLL_MAX_MS, (now() - since) / 100) end
+
 local function run_check(self, entry)
   self.is_blind = false
   local is_over, due_ms = entry.check(self.arm)
@@ -156,7 +160,10 @@ local function suspend(self, key, own, left)
   local entry, condition = self.entries[key] or own, new_condition(self)
   local has_ticker = self.ticker and self.ticker.has_started
   local slice = has_ticker and Poller.until_tick(SLICE_TICKS) or poll_ms(own.since)
+  if not self.host.wait then slice = math.max(slice, idle_poll_ms(own.since)) end
   slice = math.ceil(math.min(left, slice, SLEEP_MAX_MS))
+  -- Only a ticker removes the entries of aborted waiters.
+  if not self.events then return condition:wait(slice) end
   self.entries[key], entry.waiters[condition] = entry, now() + slice
   if own.due_ms then self:notify() end
   start_ticker(self)

@@ -1,0 +1,80 @@
+/* What scheduler/haproxy.lua and scheduler/guard.lua cannot do in Lua. HAProxy has no LuaJIT. */
+#include <string.h>
+
+#include "lua/local.h"
+
+#if LUA_VERSION_NUM >= 503
+
+/* HAProxy kills a sample fetch that sleeps, and its Lua API does not report whether the caller is
+** one. Its threads point to a struct hlua (include/haproxy/hlua-t.h), which begins like this in
+** versions 2.5 to 3.4. */
+typedef struct context {
+  lua_State *thread;
+  int state_id, thread_ref, private_ref, nargs;
+  unsigned flags;
+} context;
+
+enum { RUNNING = 0x01, NO_YIELD = 0x20 };
+
+static int no_context(lua_State *L) {
+  lua_pushnil(L);
+  return 1;
+}
+
+/* core.haproxy_context() -> whether the caller may sleep, the registry index of its thread | nil
+** Returns nil if HAProxy did not resume this thread, or has another layout. Only for HAProxy. */
+static int haproxy_context(lua_State *L) {
+  const context *c;
+  memcpy(&c, lua_getextraspace(L), sizeof(void *));
+  if (!c || c->thread != L || !(c->flags & RUNNING)) return no_context(L);
+  lua_rawgeti(L, LUA_REGISTRYINDEX, c->thread_ref);
+  if (lua_tothread(L, -1) != L) return no_context(L);
+  lua_pushboolean(L, !(c->flags & NO_YIELD) && lua_isyieldable(L));
+  lua_pushinteger(L, c->thread_ref);
+  return 2;
+}
+
+/* core.unhook(): for code below pcall_unhooked, after the host has resumed it */
+static int unhook(lua_State *L) {
+  lua_sethook(L, NULL, 0, 0);
+  return 0;
+}
+
+enum { HOOK = 1, MASK, COUNT, STATUS };
+
+static int restore_hook(lua_State *L, int status, lua_KContext unused) {
+  (void)unused;
+  lua_sethook(L, (lua_Hook)(uintptr_t)lua_touserdata(L, HOOK), (int)lua_tointeger(L, MASK),
+              (int)lua_tointeger(L, COUNT));
+  luaL_checkstack(L, 1, NULL);
+  lua_pushboolean(L, status == LUA_OK || status == LUA_YIELD);
+  lua_replace(L, STATUS);
+  return lua_gettop(L) - COUNT;
+}
+
+/* core.pcall_unhooked(expire, f, ...): pcall with the thread's hook suspended. Restoring a count
+** hook restarts its count; with `expire`, it fires at the next instruction instead. */
+static int pcall_unhooked(lua_State *L) {
+  luaL_checktype(L, 2, LUA_TFUNCTION);
+  lua_pushlightuserdata(L, (void *)(uintptr_t)lua_gethook(L));
+  lua_pushinteger(L, lua_gethookmask(L));
+  lua_pushinteger(L, lua_toboolean(L, 1) ? 1 : lua_gethookcount(L));
+  lua_rotate(L, 1, COUNT);
+  unhook(L);
+  int status = lua_pcallk(L, lua_gettop(L) - STATUS - 1, LUA_MULTRET, 0, 0, restore_hook);
+  return restore_hook(L, status, 0);
+}
+
+void sdml_add_haproxy(lua_State *L) {
+  static const luaL_Reg functions[] = {{"haproxy_context", haproxy_context},
+                                       {"unhook", unhook},
+                                       {"pcall_unhooked", pcall_unhooked},
+                                       {NULL, NULL}};
+  sdml_functions(L, functions);
+}
+
+#else
+
+void sdml_add_haproxy(lua_State *L) { (void)L; }
+
+#endif
