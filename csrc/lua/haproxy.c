@@ -42,10 +42,16 @@ static int unhook(lua_State *L) {
 
 enum { HOOK = 1, MASK, COUNT, STATUS };
 
+/* The hook waits on the Lua stack, since a yield unwinds the C stack. */
+typedef union saved_hook {
+  lua_Hook function;
+  void *pointer;
+} saved_hook;
+
 static int restore_hook(lua_State *L, int status, lua_KContext unused) {
   (void)unused;
-  lua_sethook(L, (lua_Hook)(uintptr_t)lua_touserdata(L, HOOK), (int)lua_tointeger(L, MASK),
-              (int)lua_tointeger(L, COUNT));
+  saved_hook hook = {.pointer = lua_touserdata(L, HOOK)};
+  lua_sethook(L, hook.function, (int)lua_tointeger(L, MASK), (int)lua_tointeger(L, COUNT));
   luaL_checkstack(L, 1, NULL);
   lua_pushboolean(L, status == LUA_OK || status == LUA_YIELD);
   lua_replace(L, STATUS);
@@ -56,7 +62,8 @@ static int restore_hook(lua_State *L, int status, lua_KContext unused) {
 ** hook restarts its count; with `expire`, it fires at the next instruction instead. */
 static int pcall_unhooked(lua_State *L) {
   luaL_checktype(L, 2, LUA_TFUNCTION);
-  lua_pushlightuserdata(L, (void *)(uintptr_t)lua_gethook(L));
+  saved_hook hook = {.function = lua_gethook(L)};
+  lua_pushlightuserdata(L, hook.pointer);
   lua_pushinteger(L, lua_gethookmask(L));
   lua_pushinteger(L, lua_toboolean(L, 1) ? 1 : lua_gethookcount(L));
   lua_rotate(L, 1, COUNT);
