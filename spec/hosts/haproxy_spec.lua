@@ -113,7 +113,10 @@ describe("the scheduler haproxy", function()
       start { flags = flags }
       local waiter = haproxy:request "wait"
       expect("true", "is_waiting")
-      haproxy:signal(flags == "" and "USR1" or "USR2")
+      servers.eventually(function()
+        haproxy:signal(flags == "" and "USR1" or "USR2")
+        return flags == "" or haproxy:get "is_waiting" == "nil"
+      end)
       assert.equal("nil", waiter:read "*a")
       waiter:close()
       if flags == "" then return servers.eventually(function() return haproxy:has_ended() end) end

@@ -63,7 +63,8 @@ function Server:get(path, flags)
   return body
 end
 
-function Server:signal(name) os.execute(("kill -%s %d"):format(name, self.pid)) end
+--- HAProxy's master drops signals while it re-executes itself, so callers repeat them.
+function Server:signal(name) os.execute(("kill -%s %d 2> /dev/null"):format(name, self.pid)) end
 
 function Server:has_ended()
   local stat = scripts.shell(("cat /proc/%d/stat 2> /dev/null"):format(self.pid))
@@ -72,8 +73,7 @@ end
 
 function servers.stop()
   for _, server in ipairs(running) do
-    if not server:has_ended() then server:signal "TERM" end
-    servers.eventually(function() return server:has_ended() end)
+    servers.eventually(function() return server:has_ended() or server:signal "TERM" end)
   end
   running = {}
 end
