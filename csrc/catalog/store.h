@@ -34,7 +34,8 @@ typedef struct sdm_store_control {         /* sediment.control in the root */
   _Atomic uint64_t leader, heartbeat;      /* election.h: a ticket and a counter */
   _Atomic int64_t retained_ms, compacted_ms;       /* catch_up.h; 0: no schedule. They outlast the incarnation */
   uint64_t file_inode;                     /* distinguishes the page from a copy of it */
-  _Alignas(64) sdm_changes changes;        /* apart from topics_generation, which each append reads */
+  uint8_t unused[16];
+  sdm_changes changes;                     /* on its own cache line: each append reads topics_generation */
   uint64_t end_marker;                     /* repeats the incarnation, so that truncation is noticed; must stay last */
 } sdm_store_control;
 
