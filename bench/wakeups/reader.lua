@@ -17,7 +17,7 @@ function reader.now()
   return tonumber(time[0]) * 1e6 + tonumber(time[1]) / 1e3
 end
 
---- Tails the topic until its record "end", and prints the delay of each record to the file delays.
+--- Tails the topic until its record "end", and writes the arrival times to the file arrivals.
 --- One partition is read by an iterator, and more by a table.
 ---@param sediment any
 ---@param scheduler? string
@@ -25,20 +25,20 @@ end
 ---@param partitions integer
 ---@param user string
 function reader.run(sediment, scheduler, directory, partitions, user)
-  local file, delays = assert(io.open(directory .. "/delays", "w")), {}
+  local file, times = assert(io.open(directory .. "/arrivals", "w")), {}
   local readonly = user == "read-only"
   if readonly then ffi.C.setuid(NOBODY) end -- This needs root.
   local store = assert(sediment.open(directory .. "/store",
     { scheduler = scheduler, background = false, readonly = readonly }))
-  local function note(key, value)
-    delays[#delays + 1] = reader.now() - tonumber(value)
+  local function note(key)
+    times[#times + 1] = reader.now()
     if key == "end" then
-      assert(file:write(table.concat(delays, " "), " end\n") and file:flush())
+      assert(file:write(table.concat(times, " "), " end\n") and file:flush())
     end
   end
   assert(file:write(ffi.C.getpid(), "\n") and file:flush())
   if partitions > 1 then return assert(store:table("t", { follow = true, on_change = note })) end
-  for _, key, value in store:topic("t"):records { follow = true } do note(key, value) end
+  for _, key in store:topic("t"):records { follow = true } do note(key) end
 end
 
 local host, directory, partitions, user = ...

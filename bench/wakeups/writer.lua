@@ -5,12 +5,12 @@ local core = require "sediment.core"
 local reader = require "wakeups.reader"
 local sediment = require "sediment"
 
-local IDLE_MS, RECORDS = 3000, 60
+local IDLE_MS, RECORDS = 3000, 200
 local directory, partitions = arg[1], tonumber(arg[2])
 
 local function await(pattern)
   for _ = 1, 3000 do
-    local file = io.open(directory .. "/delays")
+    local file = io.open(directory .. "/arrivals")
     local found = file and file:read("*a"):match(pattern)
     if file then file:close() end
     if found then return found end
@@ -37,13 +37,16 @@ local before = wakeups(pid)
 core.sleep_ms(IDLE_MS)
 local idle = (wakeups(pid) - before) * 1000 / IDLE_MS
 
+local sent, delays = {}, {}
 for i = 1, RECORDS do
   core.sleep_ms(30 + math.random()) -- The fraction keeps it out of step with a polling reader.
   local key = i == RECORDS and "end" or "key"
-  assert(topic:append(key, ("%.0f"):format(reader.now())))
+  sent[i] = reader.now()
+  assert(topic:append(key, "value"))
 end
-local delays = {}
-for delay in await("\n(.*) end\n"):gmatch "%S+" do delays[#delays + 1] = tonumber(delay) end
+for arrival in await("\n(.*) end\n"):gmatch "%S+" do
+  delays[#delays + 1] = tonumber(arrival) - sent[#delays + 1]
+end
 table.sort(delays)
 assert(#delays == RECORDS and store:close())
 print(pid, idle, delays[RECORDS / 2], delays[RECORDS * 0.9])
