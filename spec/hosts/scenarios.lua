@@ -191,6 +191,62 @@ function scenarios.tier()
   equal(30, store:table(name):count())
 end
 
+function scenarios.backlog()
+  for i = 1, 6000 do topic:append(i, "v") end
+  for _, read in ipairs {
+    function(consumer)
+      for record in consumer:records { follow = true } do
+        if record.offset == 5999 then break end
+      end
+    end,
+    function(consumer)
+      while consumer:position(name) < 6000 do assert(consumer:poll { timeout_ms = 1000 }) end
+    end,
+  } do
+    local has_yielded
+    loop.spawn(function() has_yielded = true end)
+    read(assert(store:consumer { topics = { name } }))
+    equal(true, has_yielded)
+  end
+end
+
+-- Each would commit the record that the other is still handling.
+function scenarios.shared_commits()
+  for i = 1, 3 do topic:append(i, "v") end
+  local consumer, is_released = assert(store:consumer { group = name, topics = { name } }), false
+  local handled = start(function()
+    consumer:records { commit_every = 1 }()
+    eventually(function() return is_released end)
+  end)
+  eventually(function() return consumer:position(name) == 1 end)
+  assert(select(2, pcall(consumer:records { commit_every = 1 })):find "another coroutine")
+  equal(nil, consumer:committed(name))
+  is_released = true
+  handled()
+  equal(1, consumer:records { commit_every = 1 }().offset)
+end
+
+function scenarios.raising_callback()
+  local state = assert(store:table(name, { follow = true, on_change = function(key)
+    assert(key == "good")
+  end }))
+  state.scheduler.host.log = function() end
+  for i = 1, 200 do topic:append(i, "v") end
+  topic:append("good", "v")
+  eventually(function() return state:get "good" end)
+end
+
+function scenarios.closed_during_sync()
+  local other = open()
+  local own, results = assert(other:topic(name)), nil
+  loop.spawn(function()
+    loop.spawn(function() assert(other:close()) end)
+    repeat results = { own:append("k", "v", { sync = true }) } until not results[1]
+  end)
+  eventually(function() return results and not results[1] end)
+  assert(results[2]:find "was appended")
+end
+
 -- Below a C function nothing can yield, so the calls block.
 function scenarios.unyielding()
   for i = 1, 5000 do topic:append(i, "v") end

@@ -5,7 +5,8 @@ local support = require "support"
 
 local SCENARIOS = {
   "tail", "durable", "other_process", "crowd", "consumer", "follow", "changed_topic",
-  "large_table", "readonly", "tier", "ended", "unyielding",
+  "large_table", "readonly", "tier", "ended", "unyielding", "backlog", "shared_commits",
+  "raising_callback", "closed_during_sync",
 }
 
 local function run(lua, words)
@@ -61,6 +62,17 @@ describe("a store with a scheduler", function()
     assert.matches("no flush$", support.raised(topic.flush, topic))
     assert.matches("no compact$", support.raised(topic.compact, topic))
     assert(store.plain:close())
+  end)
+
+  it("does not yield to a generator on cqueues", function()
+    if not has_cqueues then return pending "needs cqueues" end
+    local store = assert(sediment.open(support.path(), { scheduler = "cqueues" }))
+    local topic = assert(store:topic("t", {}))
+    assert(cqueues.new():wrap(coroutine.wrap(function()
+      assert.equal(0, topic:append("k", "v", { sync = true }))
+      assert.matches("nested coroutine", support.raised(topic.wait, topic, 1))
+    end)):loop())
+    assert(store:close())
   end)
 
   it("goes on in another cqueues controller", function()

@@ -15,6 +15,7 @@ local iterator = require "sediment.consumer.iterator"
 ---@field group? string
 ---@field life { closed: boolean } the state of the store
 ---@field scheduler sediment.scheduler
+---@field last_count? integer the records of the previous poll, if polls can yield
 ---@field call fun(self, method: string, wait_ms: number, f: function, ...): ... runs f(self, ...)
 ---@field refresh fun(self): ... applies changes of the assignment
 ---@field assigned fun(self): sediment.consumer.place[]
@@ -58,12 +59,35 @@ local function backend_of(self, method, level)
   return backend
 end
 
+-- A call that may wait also yields while it works through a backlog.
+local function pace(backend)
+  backend.unpaced = (backend.unpaced or 0) + backend.last_count
+  if backend.unpaced < MAX_RECORDS then return end
+  backend.unpaced = 0
+  if backend.scheduler:can_yield() then backend.scheduler:yield() end
+end
+
+-- A commit covers all that was delivered, including what another coroutine is still handling.
+local function for_one_coroutine(backend, iterate)
+  return function()
+    local other, thread = backend.committer, coroutine.running()
+    if other and other ~= thread and coroutine.status(other) ~= "dead" then
+      error("commit_every: another coroutine is iterating this consumer; open one for each", 2)
+    end
+    backend.committer = thread
+    local record = iterate()
+    backend.committer = record and thread
+    return record
+  end
+end
+
 ---@param options? { max?: integer, timeout_ms?: integer }
 function Consumer:poll(options)
   local backend = backend_of(self, "poll")
   local given = check.options("poll", 1, options, POLL)
   local timeout_ms = given.timeout_ms or 0
   if timeout_ms > 0 then backend.scheduler:mode("poll{timeout_ms=}", "wait", 2) end
+  if timeout_ms > 0 and backend.last_count then pace(backend) end
   return backend:call("poll", timeout_ms, backend.poll, given.max or MAX_RECORDS, timeout_ms)
 end
 
@@ -72,15 +96,22 @@ function Consumer:records(options)
   local backend = backend_of(self, "records")
   local every, timeout_ms = consumer_options.iteration(options, backend.group)
   if timeout_ms > 0 then backend.scheduler:mode("records{follow=true}", "wait", 2) end
-  return iterator(every, timeout_ms, {
+  local iterate = iterator(every, timeout_ms, {
     life = backend.life,
     follows = options and options.follow,
     check_open = function() backend_of(self, "records", 4) end,
-    read = function(wait_ms, max) return backend:read_ahead(max, wait_ms) end,
+    read = function(wait_ms, max)
+      if timeout_ms > 0 and backend.last_count then pace(backend) end
+      return backend:read_ahead(max, wait_ms)
+    end,
     commit = function() return backend:commit(backend:moved()) end,
     refresh = function() return backend:refresh() end,
     await_rebalance = backend.await_rebalance and function() return backend:await_rebalance() end,
   })
+  -- Where the host drops coroutines, their status does not show it.
+  local host = backend.scheduler.host
+  if not every or not host.spawn or host.request then return iterate end
+  return for_one_coroutine(backend, iterate)
 end
 
 ---@param what? table a record, or offsets by topic and partition

@@ -165,7 +165,7 @@ end
 local function poll(self, max, timeout_ms, one_share)
   local until_ms = timeout_ms > 0 and core.monotonic_ms() + timeout_ms
   while true do
-    if self.closed then return nil, "the consumer was closed during the poll", "closed" end
+    if self.closed or self.life.closed then return nil, "the consumer was closed during the poll", "closed" end
     local done, message, code = self:refresh()
     if not done then return nil, message, code end
     local list
@@ -177,7 +177,7 @@ local function poll(self, max, timeout_ms, one_share)
     if left <= 0 then return list end
     done, message, code = wait(self, left)
     if done == nil then return nil, message, code end
-    if done == "over" and not self.closed then return list end
+    if done == "over" and not (self.closed or self.life.closed) then return list end
   end
 end
 

@@ -19,7 +19,7 @@ local function scheduler_of(topic) return Scheduler.of(core.life(topic)) end
 ---@param scheduler sediment.scheduler
 ---@param list any[] a topic, a partition and an offset for each partition
 ---@param timeout_ms number
----@param owner { closed: boolean }
+---@param owner { closed: boolean, life: table }
 ---@param has_changed? fun(): boolean
 ---@return boolean|"over"|nil, string?, string?
 function waits.any(scheduler, list, timeout_ms, owner, has_changed)
@@ -28,6 +28,8 @@ function waits.any(scheduler, list, timeout_ms, owner, has_changed)
   end
   local came, message, code
   scheduler:await(function(arm)
+    came = (owner.closed or owner.life.closed) and "over"
+    if came then return true end
     came, message, code = core.wait_any(list, 0) -- Arming many partitions takes longer than this.
     if came ~= false then return true end
     for i = 1, #list, 3 do
@@ -35,7 +37,7 @@ function waits.any(scheduler, list, timeout_ms, owner, has_changed)
     end
     came, message, code = core.wait_any(list, 0)
     if came ~= false then return true end
-    came = (owner.closed or scheduler:stopping()) and "over" or has_changed ~= nil and has_changed()
+    came = scheduler:stopping() and "over" or has_changed ~= nil and has_changed()
     return came
   end, timeout_ms, owner)
   return came, message, code
@@ -79,6 +81,10 @@ function waits.flush_poll(topic, p, ticket, timeout_ms)
   local store, durable, message, code = core.store_of(topic), nil, nil, nil
   scheduler:await(function(arm)
     arm(store)
+    if core.life(store).closed then
+      durable, message, code = nil, "the store was closed", "closed"
+      return true
+    end
     durable, message, code = core.flush_poll(topic, p, ticket)
     return durable or message
   end, timeout_ms)
@@ -90,9 +96,10 @@ function waits.flush(topic, p, delete_before)
   if not scheduler_of(topic):can_yield() then return c_flush(topic, p) end
   local ticket, message, code = core.flush_begin(topic, p or 0, delete_before)
   if not ticket then return nil, message, code end
-  -- On a fast disk, a loop of durable appends would otherwise never yield.
-  if core.flush_poll(topic, p or 0, ticket) then scheduler_of(topic):yield() end
-  return waits.flush_poll(topic, p or 0, ticket)
+  local durable = core.flush_poll(topic, p or 0, ticket)
+  if not durable then return waits.flush_poll(topic, p or 0, ticket) end
+  scheduler_of(topic):yield() -- Otherwise a loop of durable appends could starve the others.
+  return durable
 end
 
 --- topic:flush: it first completes what append_async has begun.

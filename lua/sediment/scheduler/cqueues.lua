@@ -1,11 +1,16 @@
 -- The host for cqueues. Background work joins the controller of the coroutine that starts it.
+local unyielding = require "sediment.scheduler.unyielding"
+
+local NESTED = "it would block cqueues, which a nested coroutine cannot yield to"
 
 ---@return sediment.host
 return function()
   local cqueues, conditions = require "cqueues", require "cqueues.condition"
   return {
-    mode = function()
-      return cqueues.running() and coroutine.isyieldable() and "yield" or "block"
+    mode = function(call)
+      local controller, is_its_own = cqueues.running()
+      if controller and not is_its_own then return unyielding(call, NESTED) end
+      return controller and coroutine.isyieldable() and "yield" or "block"
     end,
     loop = cqueues.running,
     spawn = function(f) return cqueues.running() ~= nil and cqueues.running():wrap(f) end,

@@ -1,13 +1,11 @@
 -- The host for HAProxy. Its Lua API cannot watch a descriptor or wake a task, so waiters poll.
 local core = require "sediment.core"
 local guard = require "sediment.scheduler.guard"
+local unyielding = require "sediment.scheduler.unyielding"
 
 local STOPPING_MS = 200 -- HAProxy reports a soft stop only with all its other statistics.
 
--- These last until a record comes, which a blocked HAProxy might never append.
-local UNBOUNDED = { wait = true, ["records{follow=true}"] = true, ["poll{timeout_ms=}"] = true }
-
-local CANNOT_YIELD = "%s: it would block HAProxy, which cannot yield in a sample fetch, a "
+local CANNOT_YIELD = "it would block HAProxy, which cannot yield in a sample fetch, a "
   .. "converter or a coroutine of your own; do it in a task, a service or an action"
 local LOADING = "%s: not while HAProxy starts: a store is opened in the worker, after the fork; "
   .. "do it in a task (core.register_task)"
@@ -18,8 +16,7 @@ local jobs = {}
 
 local function mode(call)
   if core.haproxy_context() then return "yield" end
-  if UNBOUNDED[call] then return nil, CANNOT_YIELD:format(call) end
-  return "block"
+  return unyielding(call, CANNOT_YIELD)
 end
 
 -- Only scripts that are being loaded, and core.register_init, run on the main thread.

@@ -140,13 +140,13 @@ end
 ---@param ms integer
 function Scheduler:sleep(ms) self.poller:sleep(ms) end
 
---- Yields until the ticker next runs.
+--- Yields until the loop has polled for I/O. The first two checks may come before that.
 function Scheduler:yield()
-  local has_yielded = false
+  local checks = 0
   self:await(function()
-    local is_over = has_yielded
-    has_yielded = true
-    return is_over, 0
+    checks = checks + 1
+    if checks < 3 then self:notify() end
+    return checks >= 3, 0
   end)
 end
 

@@ -43,7 +43,9 @@ function class.await(self, deadline)
   end
   if not (self.scheduler:can_yield() and list[1]) then left = math.min(left, PARTITIONS_MS) end
   local came, message, code = self.log.wait_any(list, left, self)
-  if self.closed then return nil, "the table was closed during the wait", "closed" end
+  if self.closed or self.life.closed then
+    return nil, "the table was closed during the wait", "closed"
+  end
   return came, message, code
 end
 

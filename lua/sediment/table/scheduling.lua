@@ -64,13 +64,15 @@ end
 local function follow(state)
   local logged
   while is_open(state) do
+    local changes = state.changes
     local ok, result, message, code = pcall(poll, state)
     if not ok then message = tostring(result) end
     if not is_open(state) then break end
     if message and message ~= logged then log_failure(state, message) end
     logged = message
     local is_missing = code == "unknown_topic" and state.is_local
-    local pause_ms = is_missing and RECREATE_MS or message and RETRY_MS or 1
+    local is_stuck = message and state.changes == changes
+    local pause_ms = is_missing and RECREATE_MS or is_stuck and RETRY_MS or 1
     if result ~= 0 then state.scheduler:sleep(pause_ms) end
   end
   if not state.closed then update_on_read(state) end
