@@ -11,6 +11,7 @@ local open_records, find_time = core.topic.records, core.topic.offset_for_time
 ---@return true?, string?, string?
 local function pause(object)
   local scheduler = core.life(object).scheduler
+  if not scheduler then return nil, "the records must be fetched from the remote tier" end
   if scheduler:can_yield() then scheduler:sleep(1)
   elseif scheduler:allows "wait" then core.sleep_ms(1)
   else
