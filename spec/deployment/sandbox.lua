@@ -24,7 +24,8 @@ end
 function sandbox.new()
   local path = support.path()
   local self = setmetatable({ path = path, directory = path:gsub("/store$", "") }, sandbox)
-  local root, build = scripts.quote(scripts.root), rawget(_G, "jit") and "luajit" or "5.4"
+  local root = scripts.quote(scripts.root)
+  local build = rawget(_G, "jit") and "luajit" or _VERSION:match "%d%.%d"
   self:sh(("cp -r %s/lua . && cp %s/build/%s/sediment/core.so lua/sediment && chmod -R a+rX .")
     :format(root, root, build))
   support.damaged()
