@@ -40,7 +40,7 @@ missing_tools() {
         tail -n 1 "$log"
     else
         awk '/^Pending -> / { getline name; getline reason; print name ": " reason }' "$log"
-    fi | grep -avE "LuaJIT's ffi|needs root|right to mount|/proc/|a disk|git history|to trace"
+    fi | grep -avE "LuaJIT's ffi|needs root|right to mount|/proc/|a disk|git history|to trace|stream Lua"
 }
 
 run_part() {                              # run_part PART KIND VARIANT COMMAND

@@ -42,7 +42,7 @@ for i = 1, RECORDS do
   core.sleep_ms(30 + math.random()) -- The fraction keeps it out of step with a polling reader.
   local key = i == RECORDS and "end" or "key"
   sent[i] = reader.now()
-  assert(topic:append(key, "value"))
+  assert(topic:append(key, i))
 end
 for arrival in await("\n(.*) end\n"):gmatch "%S+" do
   delays[#delays + 1] = tonumber(arrival) - sent[#delays + 1]
