@@ -60,7 +60,8 @@ local function backend_of(self, method, level)
 end
 
 -- A call that may wait also yields while it works through a backlog.
-local function pace(backend)
+local function pace(backend, timeout_ms)
+  if timeout_ms == 0 or not backend.last_count then return end
   backend.unpaced = (backend.unpaced or 0) + backend.last_count
   if backend.unpaced < MAX_RECORDS then return end
   backend.unpaced = 0
@@ -87,7 +88,7 @@ function Consumer:poll(options)
   local given = check.options("poll", 1, options, POLL)
   local timeout_ms = given.timeout_ms or 0
   if timeout_ms > 0 then backend.scheduler:mode("poll{timeout_ms=}", "wait", 2) end
-  if timeout_ms > 0 and backend.last_count then pace(backend) end
+  pace(backend, timeout_ms)
   return backend:call("poll", timeout_ms, backend.poll, given.max or MAX_RECORDS, timeout_ms)
 end
 
@@ -101,7 +102,7 @@ function Consumer:records(options)
     follows = options and options.follow,
     check_open = function() backend_of(self, "records", 4) end,
     read = function(wait_ms, max)
-      if timeout_ms > 0 and backend.last_count then pace(backend) end
+      pace(backend, timeout_ms)
       return backend:read_ahead(max, wait_ms)
     end,
     commit = function() return backend:commit(backend:moved()) end,

@@ -227,7 +227,7 @@ Commits.__index = Commits
 
 --- What a group has committed, kept current; of a store that may be read-only.
 function offsets.of_group(store, group)
-  return setmetatable({ store = store, group = group, topic_name = offsets.TOPIC, own = offsets.group_key(group) }, Commits)
+  return setmetatable({ store = store, group = group, own = offsets.group_key(group) }, Commits)
 end
 
 --- Exempts from expiry what is committed for the group through this handle. A cluster's brokers apply their own rule.
