@@ -236,15 +236,19 @@ function scenarios.raising_callback()
   eventually(function() return state:get "good" end)
 end
 
+-- The flush may finish before the close, and then the append succeeds.
 function scenarios.closed_during_sync()
-  local other = open()
-  local own, results = assert(other:topic(name)), nil
-  loop.spawn(function()
-    loop.spawn(function() assert(other:close()) end)
-    repeat results = { own:append("k", "v", { sync = true }) } until not results[1]
-  end)
-  eventually(function() return results and not results[1] end)
-  assert(results[2]:find "was appended")
+  local offset, message
+  repeat
+    local other, is_closed = open(), false
+    local own = assert(other:topic(name))
+    loop.spawn(function()
+      loop.sleep(0)
+      is_closed = assert(other:close())
+    end)
+    repeat offset, message = own:append("k", "v", { sync = true }) until is_closed
+  until not offset
+  assert(message:find "was appended")
 end
 
 -- Below a C function nothing can yield, so the calls block.
