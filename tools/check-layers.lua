@@ -25,9 +25,9 @@ local BESIDE = {
   lua = {
     base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
-    ["config/config.h"] = true, ["config/config_amount.h"] = true, ["config/config_names.h"] = true,
+    ["config/config.h"] = true, ["config/config_names.h"] = true,
     ["store/roster.h"] = true, ["store/snapshot/snapshot.h"] = true, ["store/run_file.h"] = true,
-    ["store/upkeep.h"] = true,
+    ["store/upkeep.h"] = true, ["store/table/sweep.h"] = true,
     ["store/topic.h"] = true, ["store/watch.h"] = true, ["tier/tier.h"] = true, ["log/read/reader.h"] = true,
   },
 }

@@ -10,7 +10,6 @@
 
 #include "base/decimal.h"
 #include "base/mem.h"
-#include "config/config_amount.h"
 #include "config/config_names.h"
 #include "config/config_parse.h"
 
@@ -20,6 +19,7 @@
 #define MS SDM_UNIT_MS
 #define BYTES SDM_UNIT_BYTES
 #define FOREVER INT64_MAX
+#define HOUR INT64_C(3600000)
 #define DAY INT64_C(86400000)
 
 static const sdm_word COMPRESSION_TYPES[] = {
@@ -31,7 +31,7 @@ static const sdm_word PARTITIONERS[] = { { "murmur2", SDM_MURMUR2 }, { "crc32", 
 
 enum row {
   CLEANUP_POLICY, COMPRESSION_GZIP_LEVEL, COMPRESSION_LZ4_LEVEL, COMPRESSION_TYPE, COMPRESSION_ZSTD_LEVEL, DELETE_RETENTION_MS,
-  FILE_DELETE_DELAY_MS, FLUSH_MESSAGES, FLUSH_MS, INDEX_INTERVAL_BYTES, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES,
+  FILE_DELETE_DELAY_MS, FLUSH_MESSAGES, FLUSH_MS, INDEX_INTERVAL_BYTES, KEY_EXPIRY, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES,
   MESSAGE_TIMESTAMP_AFTER_MAX_MS, MESSAGE_TIMESTAMP_BEFORE_MAX_MS, MESSAGE_TIMESTAMP_TYPE, MIN_CLEANABLE_DIRTY_RATIO,
   MIN_COMPACTION_LAG_MS, PARTITIONER, POLICY_INTERVAL_MS, POLICY_SCRIPT, PREALLOCATE, REMOTE_LOG_COPY_DISABLE, REMOTE_LOG_DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE,
   RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_INDEX_BYTES, SEGMENT_JITTER_MS, SEGMENT_MS,
@@ -50,6 +50,7 @@ static const sdm_rule RULES[] = {
   INT("flush.messages", SDM_UNIT_NONE, FOREVER, 1, FOREVER),
   INT("flush.ms", MS, FOREVER, 0, FOREVER),
   INT("index.interval.bytes", BYTES, 4096, 0, INT32_MAX),
+  { "key.expiry", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
   INT("local.retention.bytes", BYTES, SDM_LOCAL_AS_TOTAL, -2, FOREVER),
   INT("local.retention.ms", MS, SDM_LOCAL_AS_TOTAL, -2, FOREVER),
   INT("max.compaction.lag.ms", MS, FOREVER, 1, FOREVER),
@@ -138,7 +139,7 @@ static int apply_one(sdm_config_set *set, unsigned *seen, const sdm_setting *s, 
   const sdm_synonym *synonym = is_default ? sdm_synonym_find(s->name) : NULL;
   ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : s->name);
   if (i < 0) return refuse_unknown(s->name);
-  if (is_default && (i == REMOTE_STORAGE_ENABLE || i == PARTITIONER)) return sdm_fail(SDM_MISUSE, "config '%s': it has no default; set it for each topic", RULES[i].name);
+  if (is_default && (i == REMOTE_STORAGE_ENABLE || i == PARTITIONER || i == KEY_EXPIRY)) return sdm_fail(SDM_MISUSE, "config '%s': it has no default; set it for each topic", RULES[i].name);
   sdm_rule rule = RULES[i];
   if (synonym) rule.name = synonym->name;
   if (synonym && i == RETENTION_MS) rule.min = INT64_MIN;        /* A broker takes any negative time as unlimited. */
@@ -195,6 +196,10 @@ sdm_partitioner sdm_config_partitioner(const sdm_config_set *topic) { return (sd
 
 bool sdm_config_is_tiered(const sdm_config_set *topic) { return topic->integer[REMOTE_STORAGE_ENABLE] != 0; }
 
+bool sdm_config_sets_expiry(const sdm_config_set *topic) { return topic->has[KEY_EXPIRY]; }
+
+bool sdm_config_has_expiry(const sdm_config_set *topic) { return topic->integer[KEY_EXPIRY] != 0; }
+
 bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b) {
   for (size_t i = 0; i < SDM_CONFIGS; i++) {
     if (a->has[i] != b->has[i] || a->inherited[i] != b->inherited[i] || a->integer[i] != b->integer[i] || a->number[i] != b->number[i]) return false;
@@ -229,8 +234,14 @@ static sdm_setting_value value_of(const sdm_config_set *topic, const sdm_config_
   switch (source_of(topic, store, i)) {
     case SDM_SOURCE_TOPIC: return (sdm_setting_value){ topic->integer[i], topic->number[i], topic->policy_script };
     case SDM_SOURCE_STORE: return (sdm_setting_value){ store->integer[i], store->number[i], store->policy_script };
-    default: return (sdm_setting_value){ RULES[i].initial, RULES[i].initial_number, "" };
+    default: break;
   }
+  /* Without a limit, compaction might never remove an expired value. */
+  if (i == MAX_COMPACTION_LAG_MS && topic && sdm_config_has_expiry(topic)) {
+    int64_t least = value_of(topic, store, MIN_COMPACTION_LAG_MS).integer;
+    return (sdm_setting_value){ least > HOUR ? least : HOUR, 0, "" };
+  }
+  return (sdm_setting_value){ RULES[i].initial, RULES[i].initial_number, "" };
 }
 
 static void fill(sdm_log_config *c, const int64_t *v) {
@@ -261,6 +272,7 @@ static void fill(sdm_log_config *c, const int64_t *v) {
   c->remote_delete_on_disable = v[REMOTE_LOG_DELETE_ON_DISABLE] != 0;
   c->local_retention_ms = v[LOCAL_RETENTION_MS];
   c->local_retention_bytes = v[LOCAL_RETENTION_BYTES];
+  c->key_expiry = v[KEY_EXPIRY] != 0;
   c->preallocate = v[PREALLOCATE] != 0;
   c->policy_interval_ms = v[POLICY_INTERVAL_MS];
 }

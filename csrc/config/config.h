@@ -12,7 +12,7 @@
 #include "remote/remote.h"
 #include "sediment.h"
 
-#define SDM_CONFIGS 32        /* rows of the table in config.c (checked there) */
+#define SDM_CONFIGS 33        /* rows of the table in config.c (checked there) */
 
 enum { SDM_PARTITIONS_MAX = 100000 };     /* of a topic */
 
@@ -49,6 +49,8 @@ int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *stor
 
 sdm_partitioner sdm_config_partitioner(const sdm_config_set *topic);
 bool sdm_config_is_tiered(const sdm_config_set *topic);
+bool sdm_config_sets_expiry(const sdm_config_set *topic);       /* to true or to false */
+bool sdm_config_has_expiry(const sdm_config_set *topic);
 int sdm_config_check_tiering(const sdm_log_config *c, bool was_enabled, bool has_url);       /* before a change of configs; SDM_MISUSE */
 
 /* That of file.delete.delay.ms, which has no part in those rules: a topic can be deleted under defaults that contradict it. */

@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "base/text.h"
-#include "config/config_amount.h"
 #include "log/log_config.h"
 
 static const double TWO_63 = 9223372036854775808.0;

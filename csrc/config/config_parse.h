@@ -5,10 +5,10 @@
 #ifndef SDM_CONFIG_CONFIG_PARSE_H
 #define SDM_CONFIG_CONFIG_PARSE_H
 
+#include "base/amount.h"
 #include "sediment.h"
 
 typedef enum sdm_rule_kind { SDM_RULE_INT, SDM_RULE_DOUBLE, SDM_RULE_BOOL, SDM_RULE_WORD, SDM_RULE_POLICY, SDM_RULE_SCRIPT } sdm_rule_kind;
-typedef enum sdm_rule_unit { SDM_UNIT_NONE, SDM_UNIT_MS, SDM_UNIT_BYTES } sdm_rule_unit;
 
 typedef struct sdm_word {
   const char *text;                       /* NULL ends a list of words */

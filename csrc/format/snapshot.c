@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 
-enum { MAGIC_SIZE = 8, VERSION = 2, ORIGIN = 0x80, FIXED = SDM_SNAPSHOT_FIXED, PLACE = 24 };
+enum { MAGIC_SIZE = 8, VERSION = 2, ORIGIN = 0x80, WITH_DEADLINE = 0x81, FIXED = SDM_SNAPSHOT_FIXED, PLACE = 24 };
 static const char MAGIC[MAGIC_SIZE] = "SDMTABLE";
 static const int64_t EXACT = (int64_t)1 << 53;                     /* up to here a double has every whole number */
 
@@ -149,10 +149,11 @@ int sdm_snapshot_entry_begin(sdm_buf *out, int32_t partition, const void *key, i
   return rc == 0 ? sdm_buf_append(out, key, (size_t)key_size) : rc;
 }
 
-int sdm_snapshot_put_origin(sdm_buf *out, int64_t offset, int64_t timestamp) {
-  int rc = sdm_buf_append(out, &(uint8_t){ORIGIN}, 1);
+int sdm_snapshot_put_origin(sdm_buf *out, int64_t offset, int64_t timestamp, int64_t deadline) {
+  int rc = sdm_buf_append(out, &(uint8_t){deadline != 0 ? WITH_DEADLINE : ORIGIN}, 1);
   if (rc == 0) rc = put_varlong(out, offset);
-  return rc == 0 ? put_varlong(out, timestamp) : rc;
+  if (rc == 0) rc = put_varlong(out, timestamp);
+  return rc == 0 && deadline != 0 ? put_varlong(out, deadline) : rc;
 }
 
 bool sdm_snapshot_entry_decode(const uint8_t *p, const uint8_t *end, sdm_snapshot_entry *out) {
@@ -163,9 +164,12 @@ bool sdm_snapshot_entry_decode(const uint8_t *p, const uint8_t *end, sdm_snapsho
   if (!out->value) return false;
   out->key = out->value - out->key_size;
   out->offset = out->timestamp = -1;
-  if (out->value < end && *out->value == ORIGIN) {
+  out->deadline = 0;
+  if (out->value < end && (*out->value == ORIGIN || *out->value == WITH_DEADLINE)) {
     p = sdm_get_varlong(out->value + 1, end, &out->offset);
-    if (!p || !(out->value = sdm_get_varlong(p, end, &out->timestamp))) return false;
+    if (p) p = sdm_get_varlong(p, end, &out->timestamp);
+    if (p && *out->value == WITH_DEADLINE) p = sdm_get_varlong(p, end, &out->deadline);
+    if (!(out->value = p)) return false;
   }
   p = skip_value(out->value, end, SDM_SAVED_DEPTH, &out->wide);
   out->size = p ? (size_t)(p - out->at) : 0;

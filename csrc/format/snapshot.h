@@ -42,6 +42,7 @@ typedef struct sdm_snapshot_entry {
   const uint8_t *key, *value;
   int32_t key_size;
   int64_t offset, timestamp;               /* of its record; -1 if it was written by version 1 */
+  int64_t deadline;                        /* 0 if it has none */
   bool wide;                               /* a whole number in the value is beyond 2^53 */
 } sdm_snapshot_entry;
 
@@ -54,7 +55,7 @@ sdm_snapshot_place sdm_snapshot_place_at(const sdm_snapshot_head *h, uint32_t pa
 int sdm_snapshot_entry_begin(sdm_buf *out, int32_t partition, const void *key, int32_t key_size);
 
 /* May come between the key and the value. */
-int sdm_snapshot_put_origin(sdm_buf *out, int64_t offset, int64_t timestamp);
+int sdm_snapshot_put_origin(sdm_buf *out, int64_t offset, int64_t timestamp, int64_t deadline);
 
 /* False: there is no whole entry at p. */
 bool sdm_snapshot_entry_decode(const uint8_t *p, const uint8_t *end, sdm_snapshot_entry *out);

@@ -21,7 +21,7 @@ typedef struct sdm_log_config {
   int64_t timestamp_before_max_ms, timestamp_after_max_ms;
   int compression_type, gzip_level, lz4_level, zstd_level;
   int64_t flush_messages, flush_ms;
-  bool preallocate;
+  bool preallocate, key_expiry;
   char policy_script[SDM_POLICY_NAME_MAX + 1];                /* its name; "": none */
   int64_t policy_interval_ms;
   bool remote_enable, remote_copy_disable, remote_delete_on_disable;

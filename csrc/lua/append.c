@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "format/batch_records.h"
 #include "lua/local.h"
+#include "store/table/sweep.h"
 #include "store/topic.h"
 
 /* max.message.bytes applies after compression, so with a codec the bound is what a batch of that size may decompress to. */
@@ -26,6 +27,7 @@ __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = async, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (async) o.flags &= ~(unsigned)SDM_SYNC;
+  if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append(t->topic, &r, o.partition, o.flags, now, &offset, &where);
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, offset);
@@ -75,6 +77,7 @@ static int append_batch(lua_State *L) {
   sdml_topic *t = sdml_topic_self(L, &now);
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_batch(L, &t->gathered, now, &count, &o);
+  if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append_batch(t->topic, t->gathered.records, count, o.partition, o.codec, o.flags, now, &first, &last, &where);
   sdml_gathered_trim(&t->gathered);
   if (rc < 0) return sdml_fail(L, rc);

@@ -166,6 +166,14 @@ static inline void sdml_add_origin(lua_State *L, int rows, int *size, int64_t of
   lua_rawseti(L, rows, ++*size);
 }
 
+/* Notes the deadline, if there is one, of the key on top of the stack in the table at `into`. */
+static inline void sdml_add_deadline(lua_State *L, int into, int64_t deadline) {
+  if (deadline == 0) return;
+  lua_pushvalue(L, -1);
+  sdml_pushint(L, deadline);
+  lua_rawset(L, into);
+}
+
 /* ---- verify.c ---- */
 int sdml_digest(lua_State *L); /* digest.c: core.digest */
 typedef int sdml_verifier(void *of, const char *topic, sdm_verify_report **out);

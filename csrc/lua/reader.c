@@ -5,6 +5,7 @@
 */
 #include <string.h>
 
+#include "format/deadline.h"
 #include "lua/local.h"
 #include "log/read/reader.h"
 
@@ -296,13 +297,14 @@ static int reader_position(lua_State *L) {
   return 1;
 }
 
-/* core.load(reader, values, rows) -> number of keys | nil, message, code. Puts every record's value under its key into an empty table: for a
+/* core.load(reader, values, rows, deadlines) -> number of keys | nil, message, code. Puts every record's value under its key into an empty table: for a
 ** reader that brings each key once. Tombstones are left out. */
 int sdml_reader_load(lua_State *L) {
   sdml_reader *r = luaL_checkudata(L, 1, SDML_READER);
   luaL_checktype(L, 2, LUA_TTABLE);
   luaL_checktype(L, 3, LUA_TTABLE);
-  lua_settop(L, 3);
+  luaL_checktype(L, 4, LUA_TTABLE);
+  lua_settop(L, 4);
   int size = 0;
   if (*r->closed) return sdml_use_after_close(L, "store");
   int64_t count = 0;
@@ -312,6 +314,7 @@ int sdml_reader_load(lua_State *L) {
     if (record.value_size < 0 || record.key_size < 0) continue;
     push_bytes(L, record.key, record.key_size);
     sdml_add_origin(L, 3, &size, record.offset, record.timestamp);
+    sdml_add_deadline(L, 4, sdm_record_deadline(&record));
     push_bytes(L, record.value, record.value_size);
     lua_rawset(L, 2);
     count++;

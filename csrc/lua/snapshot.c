@@ -86,7 +86,7 @@ static int snapshot_place(lua_State *L) {
   return 3;
 }
 
-/* Pushes value, partition, slot, offset, timestamp. */
+/* Pushes value, partition, slot, offset, timestamp, deadline. */
 static int give(lua_State *L, sdml_snapshot *s, const sdm_snapshot_entry *e, uint64_t slot) {
   s->busy = true;
   sdml_push_value(L, e);
@@ -95,7 +95,8 @@ static int give(lua_State *L, sdml_snapshot *s, const sdm_snapshot_entry *e, uin
   sdml_pushint(L, slot);
   sdml_pushint(L, e->offset);
   sdml_pushint(L, e->timestamp);
-  return 5;
+  sdml_push_deadline(L, e->deadline);
+  return 6;
 }
 
 /* Pushes nil, or raises. */
@@ -105,7 +106,7 @@ static int nothing(lua_State *L, int rc) {
   return 1;
 }
 
-/* snapshot:get(key) -> value, partition, slot, offset, timestamp | nil. Raises as iterators do. */
+/* snapshot:get(key) -> value, partition, slot, offset, timestamp, deadline | nil. Raises as iterators do. */
 static int snapshot_get(lua_State *L) {
   sdm_snapshot_entry e;
   uint64_t slot;
@@ -116,7 +117,7 @@ static int snapshot_get(lua_State *L) {
   return rc == 1 ? give(L, s, &e, slot) : nothing(L, rc);
 }
 
-/* snapshot:next([key]) -> key, value, partition, slot, offset, timestamp | nil: what is left, one after the other, from the beginning when key is nil. For a generic `for`. */
+/* snapshot:next([key]) -> key, value, partition, slot, offset, timestamp, deadline | nil: what is left, one after the other, from the beginning when key is nil. For a generic `for`. */
 static int snapshot_next(lua_State *L) {
   sdm_snapshot_entry e;
   uint64_t slot;
@@ -137,6 +138,7 @@ static int load_next(lua_State *L, sdml_snapshot *s, int values, int *size) {
   if (rc != 1) return rc;
   lua_pushlstring(L, (const char *)e.key, (size_t)e.key_size);
   sdml_add_origin(L, values + 1, size, e.offset, e.timestamp);
+  sdml_add_deadline(L, values + 3, e.deadline);
   sdml_pushint(L, *size);
   lua_setfield(L, values + 1, "size");
   sdml_push_value(L, &e);
@@ -145,12 +147,13 @@ static int load_next(lua_State *L, sdml_snapshot *s, int values, int *size) {
   return 1;
 }
 
-/* snapshot:load(values, rows, size): all that is left at once, into a table. Raises as get does. */
+/* snapshot:load(values, rows, size, deadlines): all that is left at once, into a table. Raises as get does. */
 static int snapshot_load(lua_State *L) {
   int rc;
   sdml_snapshot *s = idle_self(L);
   luaL_checktype(L, 2, LUA_TTABLE);
   luaL_checktype(L, 3, LUA_TTABLE);
+  luaL_checktype(L, 5, LUA_TTABLE);
   int size = (int)luaL_checkinteger(L, 4);
   s->cursor = 0;
   s->busy = true;
@@ -216,7 +219,7 @@ static int push_done(lua_State *L, int rc) {
   return 1;
 }
 
-/* writer:add(key, value, partition, offset, timestamp) -> true | nil, message, code */
+/* writer:add(key, value, partition, offset, timestamp, deadline) -> true | nil, message, code */
 static int writer_add(lua_State *L) {
   size_t size;
   sdml_snapshot_writer *w = writer_self(L);
@@ -224,7 +227,7 @@ static int writer_add(lua_State *L) {
   luaL_checkany(L, 3);
   sdm_buf_clear(&w->entry);
   int rc = sdm_snapshot_entry_begin(&w->entry, (int32_t)sdml_int(L, 4, 4, "partition"), key, (int32_t)size);
-  if (rc == 0) rc = sdm_snapshot_put_origin(&w->entry, luaL_optinteger(L, 5, -1), luaL_optinteger(L, 6, -1));
+  if (rc == 0) rc = sdm_snapshot_put_origin(&w->entry, luaL_optinteger(L, 5, -1), luaL_optinteger(L, 6, -1), luaL_optinteger(L, 7, 0));
   if (rc == 0) rc = sdml_encode_value(L, 3, &w->entry);
   if (rc == SDM_UNSUPPORTED) rc = sdm_fail_within(rc, "key '%.80s': ", key);
   if (rc == 0) rc = sdm_snapshot_add(w->writer, w->entry.data, w->entry.size);

@@ -116,6 +116,8 @@ typedef struct sdml_append_options {
   bool async;                             /* given: on_done is an option, too, which is looked at here and no more */
   size_t (*size_limit)(void *target, sdm_codec codec);   /* given, or NULL: the most uncompressed bytes that one append to `target` can have */
   void *target;
+  int64_t deadline;                       /* by the option ttl, or 0 */
+  bool has_ttl;                           /* any record has one */
 } sdml_append_options;
 
 /* The record of append(key, value, options), or those of append_batch(records, options), a method's arguments: 0, or a failure's code. Their
@@ -124,6 +126,14 @@ int sdml_gather_one(lua_State *L, sdml_gathered *t, int64_t now, sdm_record *r, 
 int sdml_gather_batch(lua_State *L, sdml_gathered *t, int64_t now, size_t *count, sdml_append_options *o);
 void sdml_push_batch_function(lua_State *L, lua_CFunction f, bool with_partition);
 bool sdml_wants_partition(lua_State *L);                                   /* in f: what with_partition was */
+
+/* ---- ttl.c ---- */
+
+/* The deadline by the ttl at `index`, or 0 for none. Raises for a bad one in argument `arg`. */
+int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now);
+void sdml_push_deadline(lua_State *L, int64_t deadline);                   /* nil for 0 */
+int sdml_ttl_ms(lua_State *L);                                             /* core.ttl_ms(ttl) -> milliseconds or nil, what is wrong or nil */
+int sdml_deadline_in(lua_State *L);                                        /* core.deadline(headers) -> milliseconds or nil */
 void sdml_gathered_trim(sdml_gathered *t);                                 /* after a batch: much memory is not kept */
 void sdml_gathered_free(sdml_gathered *t);
 

@@ -17,6 +17,7 @@
 #include "store/background.h"
 #include "store/cleaners.h"
 #include "store/election.h"
+#include "store/table/sweep.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"
 
@@ -30,6 +31,8 @@ struct sdm_background {
   bool stop;                               /* guarded by lock */
   sdm_election election;
   sdm_tier_thread *tier;
+  sdm_sweeper sweeper;
+  bool is_sweeping;                        /* more keys have expired than the last tick could delete */
   int64_t started_ms;                      /* delays count from here, so that a change of leader does not restart them */
   sdm_cleaners *cleaners;                  /* the round that is going on */
   int64_t next_retention, next_cleaning, next_checkpoint, next_flush, next_release, next_space, next_upload;   /* by the monotonic clock */
@@ -153,7 +156,12 @@ static void work(sdm_background *b) {
   int64_t uptime = sdm_monotonic_ms() - b->started_ms;
   if (due(&b->next_release, RELEASE_MS)) release_rolled(s);
   b->election.offers_scripts = sdm_policy_can_run() && (uptime >= o.initial_task_delay_ms || uptime >= o.cleaner_backoff_ms);
-  if (sdm_store_refresh(s) < 0 || !sdm_election_poll(s, &b->election)) return;       /* in every process, which so lets go of what others have deleted */
+  bool leads = sdm_store_refresh(s) >= 0 && sdm_election_poll(s, &b->election);       /* in every process, which so lets go of what others have deleted */
+  b->is_sweeping = leads && sdm_sweeper_step(&b->sweeper, s, sdm_store_now(s));
+  if (!leads) {
+    sdm_sweeper_clear(&b->sweeper);
+    return;
+  }
   sdm_store_restore_metadata(&s->env, NULL);
   sdm_store_update_logs(s, sdm_store_now(s));
   int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;
@@ -189,7 +197,7 @@ static void *run(void *argument) {
   sdm_background *b = argument;
   for (;;) {
     sdm_mutex_lock(&b->lock);
-    if (!b->stop) sdm_cond_wait(&b->wake, &b->lock, tick_of(b->store));
+    if (!b->stop) sdm_cond_wait(&b->wake, &b->lock, b->is_sweeping ? 1 : tick_of(b->store));
     bool stop = b->stop;
     sdm_mutex_unlock(&b->lock);
     if (stop) return NULL;
@@ -231,6 +239,7 @@ void sdm_background_stop(sdm_store *s) {
   sdm_cond_broadcast(&b->wake);
   sdm_mutex_unlock(&b->lock);
   sdm_thread_join(&b->thread);
+  sdm_sweeper_clear(&b->sweeper);
   sdm_tier_thread_stop(b->tier);
   if (b->cleaners) sdm_cleaners_end(b->cleaners);
   sdm_deferred_stop(&s->env);

@@ -4,6 +4,7 @@
 #include "cleaner/erase.h"
 #include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
+#include "store/table/sweep.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"
 
@@ -43,6 +44,7 @@ void sdm_catch_up(sdm_store *s, int64_t now) {
   sdm_log **logs;
   size_t count;
   if (sdm_store_update_logs(s, now) < 0 || sdm_store_log_refs(s, &logs, &count) < 0) return;
+  sdm_sweep_store(s, now);
   for (size_t i = 0; i < count && sdm_store_update_logs(s, now) == 0; i++) {
     if (sdm_log_check(logs[i]) == 0) catch_up_log(s, logs[i], &o, now);
   }

@@ -9,6 +9,7 @@
 /* A slot has 40 bits for the entry's position plus one, 8 bits of the key's hash and 16 check
 ** bits. An empty slot has check bits too, so that a zeroed page does not read as absent keys. */
 enum { TAG_SHIFT = 40, CHECK_SHIFT = 48, CHECKSUM_BYTES = 4 };
+enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, FLAG_BITS = 2 }; /* below an entry's partition */
 
 static uint64_t slot_parity(uint64_t index, uint64_t slot) {
   slot ^= slot >> 32;
@@ -53,10 +54,11 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
   uint64_t key_size = sdm_table_get_varint(&p, end), value_field = sdm_table_get_varint(&p, end);
   uint64_t value_size = value_field > 0 ? value_field - 1 : 0;
   uint64_t partition_field = sdm_table_get_varint(&p, end);
-  out->partition = (uint32_t)(partition_field >> 1);
-  out->is_extended = partition_field & 1;
+  out->partition = (uint32_t)(partition_field >> FLAG_BITS);
+  out->is_extended = partition_field & IS_EXTENDED;
   out->offset = (int64_t)sdm_table_get_varint(&p, end);
   out->timestamp = (int64_t)sdm_table_get_varint(&p, end);
+  out->deadline = partition_field & HAS_DEADLINE ? (int64_t)sdm_table_get_varint(&p, end) : 0;
   out->others_size = out->is_extended ? sdm_table_get_varint(&p, end) : 0;
   uint64_t body_size = key_size + value_size + out->others_size;
   if ((key_size | value_size | out->others_size) > INT32_MAX || body_size > (uint64_t)(end - p)) {
@@ -166,9 +168,11 @@ static uint64_t write_entry(sdm_table_file *f, uint64_t position, const sdm_tabl
   uint8_t *start = f->heap + position, *p = start + CHECKSUM_BYTES;
   p = sdm_table_put_varint(p, (uint64_t)e->key_size);
   p = sdm_table_put_varint(p, (uint64_t)e->value_size + 1);
-  p = sdm_table_put_varint(p, (uint64_t)e->partition << 1 | e->is_extended);
+  uint64_t flags = (e->is_extended ? IS_EXTENDED : 0) | (e->deadline != 0 ? HAS_DEADLINE : 0);
+  p = sdm_table_put_varint(p, (uint64_t)e->partition << FLAG_BITS | flags);
   p = sdm_table_put_varint(p, (uint64_t)e->offset);
   p = sdm_table_put_varint(p, (uint64_t)e->timestamp);
+  if (e->deadline != 0) p = sdm_table_put_varint(p, (uint64_t)e->deadline);
   if (e->is_extended) p = sdm_table_put_varint(p, e->others_size);
   if (e->key_size > 0) p = sdm_mapping_copy(p, e->key, (size_t)e->key_size);
   if (e->value_size > 0) p = sdm_mapping_copy(p, e->value, (size_t)e->value_size);

@@ -13,7 +13,7 @@ enum {
   SDM_TABLE_STEP = 256 << 10,   /* the work done under the lock at a time, in bytes */
   SDM_TABLE_GROUP = 32,         /* the entries whose slots are prefetched together */
   SDM_TABLE_ENTRY_COST = 128,   /* the work per entry, in addition to its size */
-  SDM_TABLE_ENTRY_OVERHEAD = 48 /* the most that an entry adds to its key and versions */
+  SDM_TABLE_ENTRY_OVERHEAD = 56 /* the most that an entry adds to its key and versions */
 };
 
 typedef struct sdm_table_entry {
@@ -22,6 +22,7 @@ typedef struct sdm_table_entry {
   int32_t value_size; /* -1 for a deleted key */
   uint32_t partition;
   int64_t offset, timestamp;
+  int64_t deadline;        /* 0 if it has none */
   uint64_t position, size; /* in the heap */
   bool is_extended;        /* it has other versions, or is a tombstone to remember (versions.h) */
   const uint8_t *others;
@@ -31,6 +32,11 @@ typedef struct sdm_table_entry {
 /* Whether the entry survives a rewrite. */
 static inline bool sdm_table_entry_is_kept(const sdm_table_entry *e) {
   return e->value_size >= 0 || e->is_extended;
+}
+
+/* An expired entry stays in the file until its tombstone arrives, so readers must ask. */
+static inline bool sdm_table_entry_has_expired(const sdm_table_entry *e, int64_t now) {
+  return e->deadline != 0 && e->deadline <= now;
 }
 
 /* Keys are ordered by 32 bits of their hash. An iteration that remembers only its place in that

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/xxh.h"
 #include "catalog/membership.h"
+#include "format/deadline.h"
 #include "format/snapshot.h"
 #include "log/attach.h"
 #include "table/expiry.h"
@@ -311,7 +312,8 @@ int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const 
                        .value_size = r->value_size,
                        .partition = index,
                        .offset = r->offset,
-                       .timestamp = r->timestamp};
+                       .timestamp = r->timestamp,
+                       .deadline = r->value_size < 0 ? 0 : sdm_record_deadline(r)};
   int rc = r->key_size < 0 ? 0 : sdm_table_add_version(t->file, &e);
   if (rc == SDM_TABLE_FORGOT) {
     t->keeps_tombstones = true;

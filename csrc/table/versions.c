@@ -14,6 +14,7 @@ bool sdm_table_next_version(const sdm_table_entry *e, uint64_t *cursor, sdm_tabl
   out->partition = (uint32_t)sdm_table_get_varint(&p, end);
   out->offset = (int64_t)sdm_table_get_varint(&p, end);
   out->timestamp = (int64_t)sdm_table_get_varint(&p, end);
+  out->deadline = (int64_t)sdm_table_get_varint(&p, end);
   if (value_field > (uint64_t)(end - p) + 1) return false;
   out->value = p;
   out->value_size = (int32_t)value_field - 1;
@@ -22,11 +23,12 @@ bool sdm_table_next_version(const sdm_table_entry *e, uint64_t *cursor, sdm_tabl
 }
 
 static int encode(const sdm_table_entry *version, sdm_buf *out) {
-  uint8_t head[4 * SDM_TABLE_VARINT_MAX];
+  uint8_t head[5 * SDM_TABLE_VARINT_MAX];
   uint8_t *p = sdm_table_put_varint(head, (uint64_t)version->value_size + 1);
   p = sdm_table_put_varint(p, version->partition);
   p = sdm_table_put_varint(p, (uint64_t)version->offset);
   p = sdm_table_put_varint(p, (uint64_t)version->timestamp);
+  p = sdm_table_put_varint(p, (uint64_t)version->deadline);
   int rc = sdm_buf_append(out, head, (size_t)(p - head));
   if (rc != 0 || version->value_size <= 0) return rc;
   return sdm_buf_append(out, version->value, (size_t)version->value_size);
@@ -74,7 +76,7 @@ static int rebuild_entry(sdm_table_file *f, const sdm_table_entry *old,
   for (uint64_t cursor = 0; rc == 0 && old && sdm_table_next_version(old, &cursor, &version);) {
     if (!added || version.partition != added->partition) rc = offer(f, &m, &version);
   }
-  if (m.count == 0) m.winner.value_size = -1;
+  if (m.count == 0) m.winner.value_size = -1, m.winner.deadline = 0;
   m.winner.others = m.others.data;
   m.winner.others_size = m.others.size;
   m.winner.is_extended = m.count > 1 || (m.count == 1 && m.winner.value_size < 0);

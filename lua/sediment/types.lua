@@ -364,7 +364,10 @@ function store:close() end
 ---@class sediment.topic
 local topic = {}
 
+---@alias sediment.ttl string|number|false a duration such as "30m", or milliseconds; false: no deadline
+
 ---@class sediment.append_options
+---@field ttl? sediment.ttl tables hide the key after this time
 ---@field timestamp? integer milliseconds since the epoch; default: the store's clock; -1: none
 ---@field headers? { [1]: string, [2]: string? }[]|table<string, string|number|(string|number)[]> pairs, or values by name
 ---@field partition? integer default: by the topic's partitioner; in turn for records without key
@@ -399,8 +402,8 @@ function topic:append_async(key, value, options) end
 
 ---Appends records as a batch of their own: all or nothing, one partition.
 ---@param records sediment.record[]
----@param options? { partition?: integer, sync?: boolean, compression?: "none"|"gzip"|"snappy"|"lz4"|"zstd" } without partition, all keys
----must belong to the same one
+---@param options? { partition?: integer, sync?: boolean, ttl?: sediment.ttl, compression?: "none"|"gzip"|"snappy"|"lz4"|"zstd" } without
+---partition, all keys must belong to the same one
 ---@return integer? first_offset
 ---@return integer|string last_offset or the message
 ---@return sediment.code? code as append's, and `unsupported`

@@ -1,9 +1,9 @@
 /* What Lua code needs to explain a usage error, so that it does not have to read messages. */
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/remedy.h"
 #include "config/config.h"
-#include "config/config_amount.h"
 #include "config/config_names.h"
 #include "lua/local.h"
 

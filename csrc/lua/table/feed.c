@@ -3,6 +3,7 @@
 ** Each method takes (wait, build, ...) and returns a status and the current build. It changes
 ** nothing if that is not the given build, because the caller's positions are then obsolete.
 */
+#include "format/deadline.h"
 #include "lua/table/map.h"
 #include "table/expiry.h"
 
@@ -67,10 +68,16 @@ static int apply(sdm_table *t, const request *r) {
   return sdm_table_apply(t, r->partition, &p, &r->record);
 }
 
-/* map:apply(wait, build, partition, offset, key, value, timestamp) */
+/* map:apply(wait, build, partition, offset, key, value, timestamp, deadline) */
 static int map_apply(lua_State *L) {
   request r = {apply, .partition = (uint32_t)integer(L, 4), .record = take_record(L, 6)};
+  uint8_t header[SDM_DEADLINE_HEADER_MAX];
   r.record.offset = integer(L, 5);
+  if (lua_toboolean(L, 9)) {
+    r.record.headers = header;
+    r.record.headers_size = sdm_deadline_encode(header, integer(L, 9));
+    r.record.header_count = 1;
+  }
   return run(L, &r);
 }
 

@@ -92,6 +92,7 @@ static int map_versions(lua_State *L) {
     set_number(L, "partition", version.partition);
     set_number(L, "offset", version.offset);
     set_number(L, "timestamp", version.timestamp);
+    if (version.deadline != 0) set_number(L, "deadline", version.deadline);
     lua_rawseti(L, -2, ++count);
   }
   sdml_map_unpin(m, outer);

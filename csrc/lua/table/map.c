@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "base/clock.h"
+
 const char SDML_MAP[] = "sediment.map";
 
 sdm_table_file *sdml_map_pin(sdml_map *m, sdm_table_file *f) {
@@ -53,7 +55,8 @@ static int map_gc(lua_State *L) {
   return map_close(L);
 }
 
-/* map:entry(key) -> value, offset, timestamp, partition | nil | false */
+/* map:entry(key) -> value, offset, timestamp, partition, deadline | nil | false
+** The entry may have expired. */
 static int map_entry(lua_State *L) {
   size_t size;
   const char *key = luaL_checklstring(L, 2, &size);
@@ -68,7 +71,8 @@ static int map_entry(lua_State *L) {
   sdml_pushint(L, e.offset);
   sdml_pushint(L, e.timestamp);
   sdml_pushint(L, e.partition);
-  return 4;
+  sdml_push_deadline(L, e.deadline);
+  return 5;
 }
 
 int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, int capacity) {
@@ -76,6 +80,10 @@ int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, in
   sdm_table_entry e;
   int rc = f ? sdm_table_find(f, key, (size_t)key_size, &e) : SDM_NOT_FOUND;
   if (rc != 1 || e.value_size > capacity) return rc == 0 ? -1 : -2;
+  if (e.deadline != 0) {
+    if (m->topic->store->has_clock) return -2;
+    if (sdm_table_entry_has_expired(&e, sdm_wall_ms())) return -1;
+  }
   memcpy(value, e.value, (size_t)e.value_size);
   return e.value_size;
 }

@@ -1,8 +1,10 @@
 /* The module's functions for both kinds of state table. */
 #include "base/clock.h"
+#include "format/deadline.h"
 #include "lua/table/map.h"
 #include "os/thread.h"
 #include "store/table/append.h"
+#include "store/table/sweep.h"
 #include "store/topic.h"
 
 /* Replaces the list with a userdata that holds the result. */
@@ -20,9 +22,9 @@ static int64_t *take_numbers(lua_State *L, int arg, int32_t *count) {
 }
 
 /* core.table_append(topic, key, value, options, since, map, partition, repeat in)
-**   -> offset, partition, partitions, timestamp, log start    without a map
-**   -> offset, partition, partitions, status                  with one; negative after an error
-**   -> false, if the key may have changed since               | nil, message, code
+**   -> offset, partition, partitions, timestamp, log start, deadline   without a map
+**   -> offset, partition, partitions, status        with one; negative after an error
+**   -> false, if the key may have changed since     | nil, message, code
 ** `since` is a list with an offset for each partition.
 ** `partition` applies if the options have none. */
 static int table_append(lua_State *L) {
@@ -37,6 +39,8 @@ static int table_append(lua_State *L) {
   sdml_append_options o = {
       .partition = SDM_ANY_PARTITION, .size_limit = sdml_size_limit, .target = t->topic};
   int rc = sdml_gather_one(L, &t->gathered, now, &w.record, &o);
+  int64_t deadline = rc == 0 && w.record.value_size >= 0 ? sdm_record_deadline(&w.record) : 0;
+  if (deadline != 0) rc = sdm_sweep_enable(t->topic, now);
   if (rc != 0) return sdml_fail(L, rc);
   if (m && m->table->file && w.record.key) {
     __builtin_prefetch(sdm_table_home(m->table->file, w.record.key, (size_t)w.record.key_size));
@@ -59,7 +63,8 @@ static int table_append(lua_State *L) {
   if (!m) {
     sdml_pushint(L, w.record.timestamp);
     sdml_pushint(L, w.log_start);
-    return 5;
+    sdml_push_deadline(L, deadline);
+    return 6;
   }
   sdml_pushint(L, sdm_table_appended(m->table, t->topic, (uint32_t)w.partition, &w.record, now));
   sdml_map_count_changes(m);
@@ -126,6 +131,8 @@ void sdml_open_tables(lua_State *L) {
                                        {"same_c_function", same_c_function},
                                        {"sleep_ms", sleep_ms},
                                        {"wall_ms", wall_ms},
+                                       {"ttl_ms", sdml_ttl_ms},
+                                       {"deadline", sdml_deadline_in},
                                        {NULL, NULL}};
   sdml_functions(L, functions);
   sdml_open_rules(L);

@@ -66,6 +66,13 @@ static int append_everywhere(sdm_topic *topic, sdm_table_write *w, int64_t now) 
   return rc;
 }
 
+static int take_turn(sdm_shared_mutex *turn, sdm_lock_owner *owner, bool is_optional) {
+  enum { PATIENCE_MS = 1000 };
+  if (!is_optional) return sdm_ranked_lock(turn, SDM_RANK_TABLE, owner, &(bool){0});
+  int rc = sdm_ranked_wait(turn, SDM_RANK_TABLE, owner, PATIENCE_MS, &(bool){0});
+  return rc != 0 ? rc : sdm_fail(SDM_BUSY, "a process is suspended in a conditional write");
+}
+
 /* Two writers of one key may choose different partitions, as when some were just added. So the
 ** conditional appends of a topic exclude each other. */
 static int append_in_turn(sdm_topic *topic, sdm_table_write *w, int64_t now) {
@@ -74,9 +81,7 @@ static int append_in_turn(sdm_topic *topic, sdm_table_write *w, int64_t now) {
   if (rc == 0) rc = sdm_topic_log(topic, 0, now, &first);
   if (rc != 0) return rc;
   sdm_shared_mutex *turn = sdm_control_condition_lock(first->control);
-  if ((rc = sdm_ranked_lock(turn, SDM_RANK_TABLE, topic->store->env.owner, &(bool){0})) < 0) {
-    return rc;
-  }
+  if ((rc = take_turn(turn, topic->store->env.owner, w->is_optional)) < 0) return rc;
   sdm_log_ref(first);
   rc = append_everywhere(topic, w, now);
   sdm_shared_mutex_unlock(turn);

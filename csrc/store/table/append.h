@@ -15,6 +15,7 @@ typedef struct sdm_table_write {
   /* With `since`: partitions that get the record too, before another conditional append runs. */
   int64_t *repeat_in;
   int32_t repeats;
+  bool is_optional;  /* with `since`: SDM_BUSY instead of waiting for a suspended writer */
   int64_t log_start; /* receives it */
 } sdm_table_write;
 

@@ -128,11 +128,11 @@ static const void *keep(group *g, const void *bytes, int32_t size) {
 static bool add_to_group(group *g, const sdm_record *r) {
   sdm_record *copy = &g->records[g->count++];
   *copy = *r;
-  if (g->count == SDM_TABLE_GROUP || g->used + r->key_size + r->value_size >= GROUP_BYTES) {
-    return false;
-  }
+  int64_t size = (int64_t)r->key_size + r->value_size + r->headers_size + 2; /* Two may be -1. */
+  if (g->count == SDM_TABLE_GROUP || g->used + size >= GROUP_BYTES) return false;
   copy->key = keep(g, r->key, r->key_size);
   copy->value = keep(g, r->value, r->value_size);
+  copy->headers = keep(g, r->headers, r->headers_size);
   return true;
 }
 

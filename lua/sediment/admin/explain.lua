@@ -4,6 +4,7 @@ local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local key_fates = require "sediment.admin.key_fates"
+local keys = require "sediment.admin.keys"
 local loss = require "sediment.admin.loss"
 local reasons = require "sediment.admin.reasons"
 local tiering = require "sediment.admin.tiering"
@@ -19,6 +20,7 @@ local must, NEVER = call.must, math.huge
 ---@field set table
 ---@field now integer
 ---@field key? string
+---@field deadline? integer of the key
 
 ---@class sediment.fate
 ---@field rule string
@@ -173,8 +175,13 @@ function explain.topic(topic, given)
   local options = check.options("explain", 1, given, OPTIONS)
   local context, store = context_of(topic, options), core.store_of(topic)
   local status, count = must(core.store_status(store)), must(topic:partitions())
+  if context.key and context.config["key.expiry"] then
+    local latest = check.catch(keys.latest, topic, context.key, { on_progress = function() end })
+    context.deadline = latest and latest.value and latest.headers and core.deadline(latest.headers)
+  end
   local result = {
     topic = context.name,
+    expires = context.deadline,
     now = context.now,
     partitions = {},
     maintenance = {

@@ -188,6 +188,13 @@ local function by_compaction(context, forecast, record, older_kept)
   end
   if record.tombstone then return "purge", fate("policy_script", forecast.now) end
   local by_script = not record.is_latest or forecast.key_deleted_at < NEVER
+  if context.deadline and not scripted then
+    local lags = math.min(context.config["max.compaction.lag.ms"], FAR_MS)
+      + math.min(context.config["min.compaction.lag.ms"], FAR_MS)
+    local swept = math.max(forecast.now, context.deadline)
+    local last = forecast.cleaner_failure and NEVER or swept + lags + 1
+    return "compact", fate("key_expiry", swept, last)
+  end
   return "compact", fate(by_script and "policy_script" or "latest_value", forecast.key_deleted_at)
 end
 

@@ -79,6 +79,12 @@ local RULES = {
     "cleanup.policy",
     "Append a tombstone, run `sediment erase`, or set cleanup.policy to compact,delete.",
   },
+  key_expiry = {
+    "Maintenance appends a tombstone once the key has expired. Compaction then removes the value "
+      .. "within max.compaction.lag.ms (<max.compaction.lag.ms>).",
+    "max.compaction.lag.ms",
+    "Lower max.compaction.lag.ms, or run `sediment erase`.",
+  },
   policy_script = {
     "The policy script '<policy.script>' decides how long these records are retained.",
     "policy.script",

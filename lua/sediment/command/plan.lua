@@ -57,7 +57,7 @@ local function compare(topic, definition, options)
     if new ~= nil and new ~= old.value then
       set[config] = new
       lines[#lines + 1] = ("~ %s: %s %s (%s) -> %s"):format(name, config, text.value(old.value), old.source, text.value(new))
-    elseif new == nil and old.source == "topic" then
+    elseif new == nil and old.source == "topic" and not (config == "key.expiry" and old.value) then       -- The first ttl sets it.
       if reset then back[#back + 1] = config end
       lines[#lines + 1] = ("%s %s: %s %s %s"):format(reset and "~" or " ", name, config, text.value(old.value),
         reset and "-> the store's default" or "is not in the file")

@@ -52,6 +52,7 @@ function configs.texts(values)
   local texts = {}
   for name, value in pairs(values) do texts[name] = text_of(value) end
   texts.partitioner = nil                 -- It belongs to the handle.
+  texts["key.expiry"] = nil               -- A cluster's expired keys are only hidden.
   return texts
 end
 

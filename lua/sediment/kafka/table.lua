@@ -4,6 +4,7 @@
 -- then.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.kafka.core"
+local deadline_in = require("sediment.core").deadline
 local deletions = require "sediment.kafka.table.deletions"
 local objects = require "sediment.kafka.objects"
 local origins = require "sediment.table.origins"
@@ -38,14 +39,14 @@ Latest.__index = Latest
 local function gather(self)
   local offsets, values, timestamps, keys, inner = {}, {}, {}, {}, self.inner
   while true do
-    local offset, key, value, timestamp = inner:next()
+    local offset, key, value, timestamp, headers = inner:next()
     if offset == nil then
       if key ~= nil then return nil, key, value end
       break
     end
     if key ~= nil then
       if offsets[key] == nil then keys[#keys + 1] = key end
-      offsets[key], values[key], timestamps[key] = offset, value, timestamp
+      offsets[key], values[key], timestamps[key], self.headers[key] = offset, value, timestamp, headers
     end
   end
   table.sort(keys, function(a, b) return offsets[a] < offsets[b] end)
@@ -60,7 +61,7 @@ function Latest:next()
   end
   self.i = self.i + 1
   local key = self.keys[self.i]
-  if key ~= nil then return self.offsets[key], key, self.values[key], self.timestamps[key] end
+  if key ~= nil then return self.offsets[key], key, self.values[key], self.timestamps[key], self.headers[key] end
 end
 
 function Latest:position() return self.inner:position() end
@@ -71,14 +72,14 @@ function log.reader(topic, p, from, latest)
   local inner, message, code = core.reader(topic, p, from)
   if not inner then return nil, message, code end
   if not latest then return inner end
-  return setmetatable({ inner = inner, i = 0 }, Latest)
+  return setmetatable({ inner = inner, i = 0, headers = {} }, Latest)
 end
 
 --- Puts the last value of each key into an empty table: how many have one, and the last record.
-function log.load(reader, values, _, loaded)
+function log.load(reader, values, _, _, loaded)
   local inner, count, last = reader.inner, 0, {}
   while true do
-    local offset, key, value, timestamp = inner:next()
+    local offset, key, value, timestamp, headers = inner:next()
     if offset == nil then
       if key ~= nil then return nil, key, value end
       return count, last.offset and last
@@ -87,7 +88,7 @@ function log.load(reader, values, _, loaded)
     if key ~= nil then
       local had = values[key] ~= nil
       values[key] = value
-      if value then origins.set(loaded, key, 0, offset, timestamp) else origins.remove(loaded, key) end
+      if value then origins.set(loaded, key, 0, offset, timestamp, headers and deadline_in(headers)) else origins.remove(loaded, key) end
       count = count + (value ~= nil and 1 or 0) - (had and 1 or 0)
     end
   end

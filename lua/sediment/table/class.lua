@@ -1,8 +1,9 @@
 -- The methods and argument checks that in-memory and shared tables have in common.
+local atomic = require "sediment.table.atomic"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local offsets = require "sediment.table.offsets"
-local write = require "sediment.table.write"
+local write = require("sediment.table.write").record
 
 local class = {}
 
@@ -58,6 +59,8 @@ local function to_string(self)
   return "sediment.table (" .. (self.closed and "closed" or self.name) .. ")"
 end
 
+local function close(self) return self:close() end
+
 local function find(self, key)
   local value, offset, timestamp, p = self.find(self, key)
   if value ~= nil then offsets.remember(self.returned, key, offset, p) end
@@ -76,6 +79,52 @@ local function record_of(self, key)
   return { key = key, value = value, partition = p, offset = offset, timestamp = timestamp }
 end
 
+local function add_expiry_methods(Table, check_open)
+  --- Like `put`, but returns `conflict` if the key is live.
+  ---@param key string|number
+  ---@param value any
+  ---@param options? sediment.put_options
+  ---@return integer? offset, integer|string|nil partition_or_message, string? code
+  function Table:add(key, value, options)
+    check_open(self, "add")
+    key = class.to_key(key, "add")
+    if value == nil then
+      error("bad argument #2 to 'add' (value: string or finite number expected, got nil)", 2)
+    end
+    return write(self, "add", key, value, options)
+  end
+
+  --- Adds to a number, and returns the sum. `init` and `ttl` apply if the key is absent.
+  ---@param key string|number
+  ---@param step? number
+  ---@param options? { init?: number, ttl?: sediment.ttl, sync?: boolean }
+  ---@return number? sum, string? message, string? code
+  function Table:incr(key, step, options)
+    check_open(self, "incr")
+    return atomic.incr(self, class.to_key(key, "incr"), step, options)
+  end
+
+  --- Gives a live key a new deadline, or none.
+  ---@param key string|number
+  ---@param ttl sediment.ttl
+  ---@param options? { sync?: boolean }
+  ---@return true? done, string? message, string? code
+  function Table:expire(key, ttl, options)
+    check_open(self, "expire")
+    return atomic.expire(self, class.to_key(key, "expire"), ttl, options)
+  end
+
+  --- The milliseconds that a key has left: math.huge without a deadline, and nil if it is absent.
+  ---@param key string|number
+  ---@return number?
+  function Table:ttl(key)
+    check_open(self, "ttl")
+    local value, _, _, _, deadline = self.find(self, class.to_key(key, "ttl"))
+    local left = deadline and deadline - (self.time or self.log.now(self.store)) or math.huge
+    return value ~= nil and left > 0 and left or nil
+  end
+end
+
 --- Instances provide `iterate(self, prefix)`, and what write.lua lists.
 ---@return table class
 ---@return fun(self: any, method: string, level?: integer) check_open raises at the method's caller
@@ -86,7 +135,7 @@ function class.new()
   ---@field package find function
   ---@field package returned sediment.table.offsets
   local Table = { __name = "sediment.table", __newindex = reject_field, __tostring = to_string }
-  Table.__index = Table
+  Table.__index, Table.__close = Table, close
 
   local function check_open(self, method, level)
     level = level or 3
@@ -145,8 +194,7 @@ function class.new()
     return self.iterate(self, "")
   end
 
-  function Table:__close() return Table.close(self) end
-
+  add_expiry_methods(Table, check_open)
   return Table, check_open
 end
 

@@ -1,4 +1,5 @@
 -- Reads the state of a topic at a past time: each key's last record up to that timestamp.
+local core = require "sediment.core"
 local record_size = require "sediment.base.record_size"
 local versions = require "sediment.table.versions"
 
@@ -27,8 +28,10 @@ local function scan(self, p, start, time, rivals, only_tombstones)
         local is_kept = value and not only_tombstones or not value and rivals[key]
         found.has_dropped = found.has_dropped or not is_kept
         if is_kept or found.records[key] then
-          found.records[key] = is_kept
-            and { partition = p, offset = offset, timestamp = timestamp, value = value } or nil
+          found.records[key] = is_kept and {
+            partition = p, offset = offset, timestamp = timestamp, value = value,
+            deadline = headers and core.deadline(headers),
+          } or nil
         end
       end
     elseif offset < found.later then
@@ -111,7 +114,7 @@ function history.read(self, count, time, now)
     if not done then return nil, message, code end
   end
   for key, version in pairs(winners) do
-    if not version.value then winners[key] = nil end
+    if not version.value or (version.deadline or math.huge) <= time then winners[key] = nil end
   end
   return winners, positions
 end

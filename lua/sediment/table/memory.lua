@@ -15,6 +15,7 @@ local contents = require "sediment.table.memory.contents"
 local history = require "sediment.table.history"
 local iterator = require "sediment.table.memory.iterator"
 local lending = require "sediment.table.memory.lending"
+local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local table_index = require "sediment.table.index"
 local table_snapshot = require "sediment.table.snapshot"
@@ -71,6 +72,12 @@ function Table:wait(timeout_ms)
   end
 end
 
+local function saved_value(self, key)
+  if not self.saving then return table_snapshot.recall(self, key), self.origins.deadlines[key] end
+  local value, _, _, _, _, deadline = self.saved:get(key)
+  return table_snapshot.thaw(self, key, value, 0, 0), deadline
+end
+
 --- The value of a key, nil when it has none. Touches no file, but for a key whose value is still in the snapshot: damage that has come to
 --- that since is raised, as iterators raise.
 ---@param key string|number a number as append converts it: 24 and 24.0 are "24"
@@ -79,17 +86,17 @@ function Table:get(key)
   check_open(self, "get")
   if type(key) ~= "string" then key = to_key(key, "get") end
   if self.lent[key] then lending.restore(self, key) end
-  local value = self.values[key]
-  if value ~= nil or not self.saved then return value end
-  if self.saving then return table_snapshot.thaw(self, key, (self.saved:get(key)), 0, 0) end
-  return table_snapshot.recall(self, key)
+  local value, deadline = self.values[key], self.origins.deadlines[key]
+  if value == nil and self.saved then value, deadline = saved_value(self, key) end
+  if deadline and deadline <= (self.time or self.log.now(self.store)) then return nil end
+  return value
 end
 
 local function entry(self, key)
   local value = Table.get(self, key)
   if value == nil then return nil end
   local offset, timestamp, p = origins.get(self.origins, self.values, key)
-  if offset ~= origins.UNKNOWN then return value, offset, timestamp, p end
+  if offset ~= origins.UNKNOWN then return value, offset, timestamp, p, self.origins.deadlines[key] end
   if self.is_inside(self) then check.or_throw(nil, turn.TAKEN, "busy") end
   self.starts[p], self.summary = nil, false
   check.or_throw(self.read_on(self))
@@ -150,19 +157,30 @@ local function before_write(self, key)
   if self.is_inside(self) then return turn.TAKEN, "busy" end
 end
 
-local function apply_next(job, p, key, value, offset, timestamp)
+-- A small JSON number is the only decoded value that need not be read from the log again.
+local function stored(self, key)
+  local value, offset, _, p, deadline = entry(self, key)
+  local is_exact = self.encode and check.whole(value) and math.abs(value) < 2 ^ 53
+  if is_exact then return ("%.0f"):format(value), offset, p, deadline end
+  if value == nil or not self.decode then return value, offset, p, deadline end
+  local text, message, code = lookahead.fetch(self, key, p, offset)
+  if text == nil then check.or_throw(nil, message, code) end
+  return text, offset, p, deadline
+end
+
+local function apply_next(job, p, key, value, offset, timestamp, deadline)
   local self = job.state
-  if not contents.apply(job, p, key, value, offset, timestamp) or job.is_over then return false end
+  if not contents.apply(job, p, key, value, offset, timestamp, deadline) or job.is_over then return false end
   self.checked[p], self.ends[p] = offset + 1, offset + 1
   return true
 end
 
-local function apply_own(self, key, value, offset, p, partitions, timestamp, log_start)
+local function apply_own(self, key, value, offset, p, partitions, timestamp, log_start, deadline)
   local is_next = self.positions[p] == offset and self.checked[p] == offset and self.starts[p] == log_start
   if not is_next or self.seen[p] or partitions ~= self.partitions or type(value) == "number" or turn.holder(self) then return false end
   local applied
-  if self.decode or self.on_change or self.indexes then applied = turn.take(self, apply_next, p, key, value, offset, timestamp)
-  else applied = apply_next(self.unyielding_job, p, key, value, offset, timestamp) end
+  if self.decode or self.on_change or self.indexes then applied = turn.take(self, apply_next, p, key, value, offset, timestamp, deadline)
+  else applied = apply_next(self.unyielding_job, p, key, value, offset, timestamp, deadline) end
   if self.closed then return true end
   if table_snapshot.is_due(self) then turn.take(self, save) end
   applied = applied and not next(self.unsettled)
@@ -262,7 +280,7 @@ local function new(self, options)
     read_at = {},                         -- partition -> when the last update began, by the monotonic clock
     is_inside = turn.is_inside, read_on = read_on, iterate = all_values,
     before_write = before_write, apply_own = apply_own, find = entry, locate = contents.locate, versions_of = contents.versions,
-    switch_topic = switch_topic, forgotten_in = contents.forgotten_in,
+    stored = stored, switch_topic = switch_topic, forgotten_in = contents.forgotten_in,
     origin = "log", no_snapshots = options.no_snapshots or false,      -- why the backend cannot write the one that was asked for
     note = options.no_snapshots or false, note_code = options.no_snapshots and "unsupported" or false,
     snapshot_name = options.snapshot_name or false, schema = options.schema, snapshot_every = options.snapshot_every,
@@ -282,7 +300,7 @@ local function begin_in_past(job, n)
   for key, r in pairs(records) do
     if self.pace then turn.pace(job, #r.value) end
     self.positions[r.partition] = nil
-    contents.apply(job, r.partition, key, r.value, r.offset, r.timestamp)
+    contents.apply(job, r.partition, key, r.value, r.offset, r.timestamp, r.deadline)
   end
   self.positions = positions
   return true

@@ -1,4 +1,4 @@
--- The partition, offset and timestamp of each key of an in-memory table.
+-- The partition, offset, timestamp and deadline of each key of an in-memory table.
 --
 -- A partition has one array with three fields per key, so that its keys can be scanned cheaply.
 -- Bulk loads fill only the array. Their keys get into `slots` on the first lookup, and until then
@@ -12,10 +12,11 @@ origins.UNKNOWN = -1
 
 ---@class sediment.table.origins
 ---@field slots table<string, integer>
+---@field deadlines table<string, integer>
 ---@field rows table<integer, table> key, offset, timestamp, ...; `size` fields; `free` rows
 
 ---@return sediment.table.origins
-function origins.new() return { slots = {}, rows = {} } end
+function origins.new() return { slots = {}, rows = {}, deadlines = {} } end
 
 ---@param self sediment.table.origins
 ---@param p integer
@@ -28,6 +29,7 @@ end
 ---@param self sediment.table.origins
 ---@param key string
 function origins.remove(self, key)
+  if self.deadlines[key] then self.deadlines[key] = nil end
   local slot = self.slots[key]
   if not slot then return end
   local rows, row = self.rows[slot % PARTITIONS], math.floor(slot / PARTITIONS)
@@ -39,14 +41,17 @@ end
 ---@param p integer
 ---@param offset integer
 ---@param timestamp integer
-function origins.set(self, key, p, offset, timestamp)
+---@param deadline? integer
+function origins.set(self, key, p, offset, timestamp, deadline)
   local slot, rows = self.slots[key], self.rows[p] or origins.rows(self, p)
-  if slot and slot % PARTITIONS == p then
+  local stays = slot and slot % PARTITIONS == p
+  if slot and not stays then origins.remove(self, key) end
+  if self.deadlines[key] ~= deadline then self.deadlines[key] = deadline end
+  if stays then
     local row = (slot - p) / PARTITIONS
     rows[row + 1], rows[row + 2] = offset, timestamp
     return
   end
-  if slot then origins.remove(self, key) end
   local row = rows.free or rows.size + 1
   if rows.free then rows.free = rows[row + 1] end
   rows[row] = key

@@ -62,24 +62,38 @@ local function read(self, method, argument)
   for _ = 1, REPAIRS do
     local source = self.source
     if source then
-      local a, b, c, d = source[method](source, argument)
-      if a ~= false then return a, b, c, d end
+      local a, b, c, d, e = source[method](source, argument)
+      if a ~= false then return a, b, c, d, e end
     end
     check.or_throw(catch_up(self))
   end
   check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
 end
 
-local function entry(self, key, uncached)
+local function live_entry(self, key)
   local source = self.source
-  local value, offset, timestamp, p
-  if source then value, offset, timestamp, p = source:entry(key) end
-  if value == false or not source then value, offset, timestamp, p = read(self, "entry", key) end
+  local value, offset, timestamp, p, deadline
+  if source then value, offset, timestamp, p, deadline = source:entry(key) end
+  if value == false or not source then
+    value, offset, timestamp, p, deadline = read(self, "entry", key)
+  end
+  if deadline and deadline <= self.log.now(self.store) then return nil end
+  return value, offset, timestamp, p, deadline
+end
+
+local function entry(self, key, uncached)
+  local value, offset, timestamp, p, deadline = live_entry(self, key)
   if value and self.decode then
     value = (uncached and self.decode or self.cached_decode)(value, key, p, offset)
   end
   if value == nil then return nil end
-  return value, offset, timestamp, p
+  return value, offset, timestamp, p, deadline
+end
+
+local function stored(self, key)
+  local text, offset, _, p, deadline = live_entry(self, key)
+  if text and self.decode and not self.encode and entry(self, key) == nil then return nil end
+  return text, offset, p, deadline
 end
 
 function Table:get(key)
@@ -251,7 +265,7 @@ function open(self, options)
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
   self.verified, self.verified_ms, self.kept = {}, core.monotonic_ms(), false -- on a cluster
   self.iterate, self.catch_up, self.find = iterate, catch_up, entry
-  self.forgotten_in = forgotten_in
+  self.forgotten_in, self.stored = forgotten_in, stored
   self.locate, self.versions_of, self.switch_topic = locate, versions_of, switch_topic
   self.before_write, self.read_on, self.apply_own = before_write, read_on, apply_own
   setmetatable(self, Table)

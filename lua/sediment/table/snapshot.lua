@@ -43,18 +43,18 @@ local function freeze(self, key, p, offset)
   return text, message, code
 end
 
-local function take(self, key, value, p, offset, timestamp)
-  origins.set(self.origins, key, p, offset, timestamp)
+local function take(self, key, value, p, offset, timestamp, deadline)
+  origins.set(self.origins, key, p, offset, timestamp, deadline)
   self.values[key] = value
 end
 
 --- The value that the snapshot has for a key, which the table takes over; nil: none.
 function table_snapshot.recall(self, key)
   local saved = self.saved
-  local value, p, slot, offset, timestamp = saved:get(key)
+  local value, p, slot, offset, timestamp, deadline = saved:get(key)
   if value == nil then return nil end
   value = thaw(self, key, value, p, offset)
-  take(self, key, value, p, offset, timestamp)
+  take(self, key, value, p, offset, timestamp, deadline)
   if saved:drop(slot) == 0 and self.saved then let_go(self) end
   return value
 end
@@ -63,9 +63,9 @@ end
 function table_snapshot.recall_all(self)
   local saved, pace = self.saved, self.pace
   local rows = origins.rows(self.origins, 0)
-  if select(2, saved:head()) == 1 and not (pace or self.encode) then saved:load(self.values, rows, rows.size) end
-  for key, value, p, slot, offset, timestamp in saved.next, saved do
-    take(self, key, thaw(self, key, value, p, offset), p, offset, timestamp)
+  if select(2, saved:head()) == 1 and not (pace or self.encode) then saved:load(self.values, rows, rows.size, self.origins.deadlines) end
+  for key, value, p, slot, offset, timestamp, deadline in saved.next, saved do
+    take(self, key, thaw(self, key, value, p, offset), p, offset, timestamp, deadline)
     saved:drop(slot)
     if pace then pace(0) end
     if self.saved ~= saved then return end
@@ -76,13 +76,13 @@ end
 -- The same as the table opens, when callbacks are to hear of each key.
 local function tell_all(self)
   local saved, indexes, on_change = self.saved, self.indexes, self.on_change
-  for key, stored, p, slot, offset, timestamp in saved.next, saved do
+  for key, stored, p, slot, offset, timestamp, deadline in saved.next, saved do
     local value = thaw(self, key, stored, p, offset)
     if indexes then
       table_index.look(indexes, key, value)
       table_index.move(indexes, key)
     end
-    take(self, key, value, p, offset, timestamp)
+    take(self, key, value, p, offset, timestamp, deadline)
     saved:drop(slot)
     if on_change then on_change(key, value, nil) end
   end
@@ -192,7 +192,7 @@ local function write_all(self, writer)
   for p in pairs(self.origins.rows) do
     for _, key, offset, timestamp in origins.each(self.origins, values, p) do
       local done, message, code = freeze(self, key, p, offset)
-      if done ~= nil then done, message, code = writer:add(key, done, p, offset, timestamp) end
+      if done ~= nil then done, message, code = writer:add(key, done, p, offset, timestamp, self.origins.deadlines[key]) end
       if not done then return nil, message, code end
     end
   end

@@ -7,6 +7,7 @@ local versions = {}
 ---@field partition integer
 ---@field offset integer
 ---@field timestamp integer
+---@field deadline? integer only where the value is kept too
 ---@field value? string|boolean false or nil for a tombstone; true if it is not kept in memory
 
 ---@param a sediment.table.version

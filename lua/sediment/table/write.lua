@@ -1,10 +1,10 @@
--- put and delete, for both kinds of table. A table provides:
+-- put, add and delete, for both kinds of table. A table provides:
 --
 --   before_write(self, key)        returns a message and code if it cannot be written now
 --   read_on(self)                  applies the new records of all partitions
 --   apply_own(self, key, value, offset, p, ...)
 --                                  applies the result of core.table_append; false if others remain
---   find(self, key)                returns value, offset, timestamp and partition
+--   find(self, key)                returns value, offset, timestamp, partition and deadline
 --   locate(self, key)              returns the winning partition, and whether there may be others
 --   versions_of(self, key)
 --   forgotten_in(self, key, p, timestamp)
@@ -19,14 +19,20 @@ local partitioner = require "sediment.base.partitioner"
 local shown_key = require "sediment.table.shown_key"
 local versions = require "sediment.table.versions"
 
+local write = {
+  TRIES = 10000, -- Each failed try means that another writer has succeeded.
+  RETRY = {}, -- a result: the key may have changed
+}
+
 local copy_with, table_append = check.copy_with, core.table_append
-local TRIES = 100
 local BEHIND = "offset %.0f was appended, but the table could not catch up to it: %s"
 local PARTLY = "the record was appended to only some of the key's partitions: "
 local OPTIONS = {
   headers = true, if_offset = true, if_partition = true, partition = true, sync = true,
-  timestamp = true,
+  timestamp = true, ttl = true,
 }
+local OPTIONS_OF = { put = OPTIONS, delete = copy_with(OPTIONS, "ttl") }
+OPTIONS_OF.add = copy_with(copy_with(OPTIONS, "if_offset"), "if_partition")
 
 local function append(self, key, value, options, since, preferred)
   if not self.is_local then
@@ -48,10 +54,10 @@ local function append(self, key, value, options, since, preferred)
   return self.log.synced(self.topic, p, offset, p)
 end
 
--- Raises usage errors at the caller of the method, which has made a tail call to `write`.
-local function checked(method, ok, result, ...)
+-- Raises usage errors at the caller of the method, which has made a tail call to this module.
+local function checked(level, method, ok, result, ...)
   if ok then return result, ... end
-  check.raise_to(3, method, nil, result)
+  check.raise_to(level, method, nil, result)
 end
 
 local function reject(method, problem)
@@ -59,12 +65,15 @@ local function reject(method, problem)
 end
 
 local function check_options(method, options)
+  local known = OPTIONS_OF[method]
   if type(options) ~= "table" then
     reject(method, "table of options expected, got " .. type(options))
   end
   for name in pairs(options) do
-    if not OPTIONS[name] then reject(method, check.unknown_option(name, OPTIONS)) end
+    if not known[name] then reject(method, check.unknown_option(name, known)) end
   end
+  local _, problem = core.ttl_ms(options.ttl)
+  if problem then reject(method, "ttl: " .. problem) end
 end
 
 -- Readers of committed records stop where an open transaction begins.
@@ -79,11 +88,11 @@ local function read_past(self, p, offset)
   return nil, ("an open transaction begins at offset %.0f"):format(self:offset(p)), "busy"
 end
 
-local function catch_up(self, key, value, offset, p, partitions, result, log_start)
+local function catch_up(self, key, value, offset, p, partitions, result, start, deadline)
   if not offset then return nil, p, partitions end
-  if result and self.apply_own(self, key, value, offset, p, partitions, result, log_start) then
-    return offset, p
-  end
+  local is_applied = result
+    and self.apply_own(self, key, value, offset, p, partitions, result, start, deadline)
+  if is_applied then return offset, p end
   local done, message, code = read_past(self, p, offset)
   if done then return offset, p end
   return nil, BEHIND:format(offset, message), code
@@ -129,33 +138,38 @@ end
 
 local function describe(offset) return offset and ("at offset %.0f"):format(offset) or "absent" end
 
---- Returns the offsets from which the log must have no record of the key, and the partition to
---- write to, or nil, message, code.
-local function check_condition(self, key, expected, expected_partition, p)
+--- Updates the table, and returns how far it has read each partition. Read the key after this,
+--- because a shared table can advance at any time.
+---@param self table
+---@return table? since
+---@return string? message
+---@return string? code
+function write.read_positions(self)
   local ends, since = {}, {}
   for each = 0, self.partitions - 1 do ends[each + 1] = self.topic:latest(each) or 0 end
   local changes, message, code = self.read_on(self)
   if not changes then return nil, message, code end
-  -- These come first, because a shared table can advance at any time.
   for each = 1, self.partitions do
     since[each] = self:offset(each - 1) or 0
     if since[each] < (ends[each] or 0) then
       return nil, ("an open transaction begins at offset %.0f"):format(since[each]), "busy"
     end
   end
+  return since
+end
+
+-- Returns why the key is not as expected, or nil.
+local function conflict(self, key, expected, expected_partition)
   local _, found, _, holder = self.find(self, key)
   if (found or false) ~= expected then
-    return nil, ("key %s is %s, not %s"):format(shown_key(key), describe(found),
-      describe(expected)), "conflict"
+    return ("key %s is %s, not %s"):format(shown_key(key), describe(found), describe(expected))
   elseif found and holder ~= (expected_partition or holder) then
     local text = "key %s is in partition %d, not %.0f"
-    return nil, text:format(shown_key(key), holder, expected_partition), "conflict"
+    return text:format(shown_key(key), holder, expected_partition)
   elseif found and offsets.is_ambiguous(self, key, found, holder, expected_partition ~= nil) then
     local text = "key %s may have had this offset in another partition; read its entry again"
-    return nil, text:format(shown_key(key)), "conflict"
+    return text:format(shown_key(key))
   end
-  return since, p or self.locate(self, key)
-    or partitioner.partition(core.partitioner(self.topic), key, #since)
 end
 
 -- The partitions besides `p` that need the record. A conditional write must win as soon as it is
@@ -175,6 +189,36 @@ local function rivals_of(self, key, value, timestamp, p)
   return rivals
 end
 
+---@param name string
+---@return nil, string, string
+function write.unsupported(name)
+  return nil, name .. ": a Kafka cluster has no conditional append", "unsupported"
+end
+
+--- Writes unless the log may have a record of the key from `since` on. Returns as put, or RETRY.
+---@param self table
+---@param method string
+---@param key string
+---@param value? string|number
+---@param options? table
+---@param since table from read_positions
+---@return any, any, string?
+function write.if_unchanged(self, method, key, value, options, since)
+  local p = options and check.position(options.partition) or self.locate(self, key)
+    or partitioner.partition(core.partitioner(self.topic), key, #since)
+  since.repeats = since[2] and rivals_of(self, key, value, options and options.timestamp, p)
+  local offset, where, partitions, result, start, deadline =
+    checked(4, method, pcall(append, self, key, value, options, since, p))
+  if offset == false then return write.RETRY end
+  local done, message, code = supersede(self, key, value, options, since, nil,
+    catch_up(self, key, value, offset, where, partitions, result, start, deadline))
+  -- A caller would retry after `busy`, and these calls must not take effect twice.
+  if offset and code == "busy" and method ~= "put" and method ~= "delete" then
+    return offset, where
+  end
+  return done, message, code
+end
+
 local function write_if(self, method, key, value, options)
   local expected = check.position(options.if_offset)
   if expected ~= false and not (check.whole(expected) and expected >= 0) then
@@ -186,24 +230,21 @@ local function write_if(self, method, key, value, options)
     error(("bad argument to '%s' (if_partition: a partition expected, got %s)"):format(
       method, check.shown(partition)), 2)
   end
-  if not self.is_local then
-    return nil, "if_offset: a Kafka cluster has no conditional append", "unsupported"
-  end
+  if not self.is_local then return write.unsupported(method == "add" and method or "if_offset") end
   local given = check.position(options.partition)
-  local exists, message, code = checked(method, pcall(self.topic.latest, self.topic, given))
+  local exists, message, code = checked(3, method, pcall(self.topic.latest, self.topic, given))
   if not exists then return nil, message, code end
   options = copy_with(options, "if_offset")
   options.if_partition = nil
-  for _ = 1, TRIES do
-    local since, p, why = check_condition(self, key, expected, partition, given)
-    if not since then return nil, p, why end
-    since.repeats = since[2] and rivals_of(self, key, value, options.timestamp, p)
-    local offset, where, partitions, result, start =
-      checked(method, pcall(append, self, key, value, options, since, p))
-    if offset ~= false then
-      return supersede(self, key, value, options, since, nil,
-        catch_up(self, key, value, offset, where, partitions, result, start))
-    end
+  for _ = 1, write.TRIES do
+    local since, failure, why = write.read_positions(self)
+    if not since then return nil, failure, why end
+    failure = conflict(self, key, expected, partition)
+    if failure and method == "add" then failure = "key " .. shown_key(key) .. " exists" end
+    if failure then return nil, failure, "conflict" end
+    local offset, p
+    offset, p, why = write.if_unchanged(self, method, key, value, options, since)
+    if offset ~= write.RETRY then return offset, p, why end
   end
   return nil, "key " .. shown_key(key) .. " keeps being changed by other writers", "conflict"
 end
@@ -227,23 +268,26 @@ local function write_rivals(self, key, value, options, holder)
 end
 
 ---@param self table
----@param method "put"|"delete"
+---@param method "put"|"add"|"delete"
 ---@param key string
 ---@param value any nil to delete
 ---@param options? sediment.put_options
 ---@return integer? offset
 ---@return integer|string|nil partition or the message
 ---@return string? code
-return function(self, method, key, value, options)
+function write.record(self, method, key, value, options)
   local message, code = self.before_write(self, key)
   if message then return nil, message, code end
   if not self.is_local then self.scheduler:mode(method, "wait", 2) end
   if options ~= nil then check_options(method, options) end
-  if self.encode and method == "put" then
+  if self.encode and value ~= nil then
     local ok, text = pcall(self.encode, value)
-    if not ok then error("bad argument #2 to 'put' (value: " .. check.bare(text) .. ")", 2) end
+    if not ok then
+      error(("bad argument #2 to '%s' (value: %s)"):format(method, check.bare(text)), 2)
+    end
     value = text
   end
+  if method == "add" then options = copy_with(options or {}, "if_offset", false) end
   if options and (options.if_offset ~= nil or options.if_partition ~= nil) then
     return write_if(self, method, key, value, options)
   end
@@ -255,19 +299,22 @@ return function(self, method, key, value, options)
     holder = holder or nil
   end
   if holder and is_extended then
-    written, message, code = checked(method, pcall(write_rivals, self, key, value, options, holder))
+    written, message, code =
+      checked(3, method, pcall(write_rivals, self, key, value, options, holder))
     if not written then return nil, message, code end
   end
-  local offset, p, partitions, result, start
+  local offset, p, partitions, result, start, deadline
   if options == nil and type(value) == "string" and self.is_local then
-    offset, p, partitions, result, start =
+    offset, p, partitions, result, start, deadline =
       table_append(self.topic, key, value, nil, nil, self.map, holder)
   else
-    offset, p, partitions, result, start =
-      checked(method, pcall(append, self, key, value, options, nil, holder))
+    offset, p, partitions, result, start, deadline =
+      checked(3, method, pcall(append, self, key, value, options, nil, holder))
   end
   if not offset and written and next(written) then p = PARTLY .. p end
   if raised then error(raised[1], 0) end
   return supersede(self, key, value, options, nil, written,
-    catch_up(self, key, value, offset, p, partitions, result, start))
+    catch_up(self, key, value, offset, p, partitions, result, start, deadline))
 end
+
+return write

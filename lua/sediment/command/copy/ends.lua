@@ -199,6 +199,7 @@ local function make_topic(store, name, source, path, wants)
   if configs then count, message, code = source:count() end
   if not count then return nil, message, code end
   if address.is_cluster(path) then configs.partitioner = nil end          -- init.lua warns.
+  configs["key.expiry"] = nil             -- The source's tombstones are copied; others would end the copy.
   local given = fitting(configs, source, path, wants.tell)
   given.partitions, given.replication = count, wants.replication
   return store:topic(name, given)

@@ -1,6 +1,7 @@
 -- sediment dump
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local core = require "sediment.core"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
@@ -42,12 +43,14 @@ end
 ---@param store sediment.store
 ---@param given table
 ---@return string[] keys
----@return fun(key: string): string, integer, integer entry the value, offset and timestamp
+---@return fun(key: string): string?, integer?, integer?, integer?, integer? entry as a table's find
 local function load(store, given)
   local keys, found = {}, survivors.read(store, given)
   if found then
     return call.sorted_keys(found), function(key)
-      return found[key].value --[[@as string]], found[key].offset, found[key].timestamp
+      local v = found[key]
+      if v.deadline and v.deadline <= (given.at and given.at.time or core.wall_ms()) then return end
+      return v.value --[[@as string]], v.offset, v.timestamp, v.partition, v.deadline
     end
   end
   local state = call.must(store:table(given.topic, { at = given.at, prefix = given.prefix }))
@@ -55,7 +58,7 @@ local function load(store, given)
     keys[#keys + 1] = key
   end
   table.sort(keys)
-  local read = given.json and state.entry or state.get
+  local read = given.json and state.find or state.get
   return keys, function(key) return read(state, key) end
 end
 
@@ -64,10 +67,13 @@ function dump.execute(given)
   return stores.with(given, { readonly = true }, function(store)
     local keys, entry = meter.run(given, function() return load(store, given) end)
     for _, key in ipairs(keys) do
-      local value, offset, timestamp = entry(key)
-      if given.json then
-        json.print { key = key, value = value, offset = offset, timestamp = timestamp }
-      else
+      local value, offset, timestamp, _, deadline = entry(key) -- It may have just expired.
+      if value and given.json then
+        local record = { key = key, value = value, offset = offset, timestamp = timestamp }
+        -- Without the header, `produce` would keep the key forever.
+        record.headers = deadline and { { name = "sediment.expires", value = core.key(deadline) } }
+        json.print(record)
+      elseif value then
         io.stdout:write(text.escaped(key), "\t", text.escaped(value), "\n")
       end
     end

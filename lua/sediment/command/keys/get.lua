@@ -12,7 +12,7 @@ local get = { summary = "Print the value of a key." }
 
 get.description = [[
 Prints the latest value of KEY and a newline. On a terminal, control characters are escaped. Exits
-with status 1 if the key is absent or deleted. Reads the whole topic, in constant memory.]]
+with status 1 if the key is absent, deleted or expired. Reads the whole topic, in constant memory.]]
 
 ---@param command table
 function get.define(command)
@@ -69,6 +69,10 @@ local function look_up(topic, given)
     text.complain("sediment get", warning:format(list))
   end
   if not record.value then return nil, ("key '%s' was deleted"):format(given.key) end
+  local deadline = record.headers and core.deadline(record.headers)
+  if deadline and deadline <= core.wall_ms() then
+    return nil, ("key '%s' expired at %s"):format(given.key, text.time(deadline))
+  end
   show(given, record)
   return 0
 end

@@ -23,9 +23,9 @@ local BUDGET_BYTES, BYTES_PER_KEY = 2 * 1024 * 1024, 256
 ---@param visit sediment.record_visitor
 local function scan(topic, query, visit)
   local prefix, time = query.prefix, query.at and query.at.time or math.huge
-  keys.scan(topic, { on_progress = function() end }, function(p, offset, key, value, timestamp)
-    if key and timestamp <= time and (not prefix or key:sub(1, #prefix) == prefix) then
-      return visit(p, offset, key, value, timestamp)
+  keys.scan(topic, { on_progress = function() end }, function(p, offset, key, value, at, headers)
+    if key and at <= time and (not prefix or key:sub(1, #prefix) == prefix) then
+      return visit(p, offset, key, value, at, headers)
     end
   end)
 end
@@ -63,10 +63,11 @@ local function read(topic, query)
     local winner = keys.winner(list, floors)
     if winner and winner.value then winners[key], missing = winner, missing + 1 end
   end)
-  scan(topic, query, function(p, offset, key, value, timestamp)
+  scan(topic, query, function(p, offset, key, value, timestamp, headers)
     local winner = winners[key]
     if winner and winner.offset == offset and winner.partition == p then
       winner.value, winner.timestamp, missing = value, timestamp, missing - 1
+      winner.deadline = headers and core.deadline(headers)
     end
     return missing == 0
   end)

@@ -38,6 +38,13 @@ local function delimiter(word)
   return arguments.name((word == "\\t" or word == "tab") and "\t" or word)
 end
 
+---@param word string
+local function ttl_ms(word)
+  local ms, problem = core.ttl_ms(word)
+  if ms then return ms end
+  return nil, ("--ttl '%s': %s"):format(text.escaped(word), problem:gsub("; false.*", ""))
+end
+
 ---@param command table
 function produce.define(command)
   local function option(names, argname, description)
@@ -69,6 +76,8 @@ function produce.define(command)
   local header_line = "For CSV and TSV: the line with the field names."
   option("--header-line", "N", header_line):convert(arguments.whole)
   option("-H --header", "NAME=VALUE", "Add a record header."):count("*"):convert(arguments.pair)
+  local ttl = "Let each key expire this long after it is appended, such as 30m."
+  option("--ttl", "DURATION", ttl):convert(ttl_ms)
   command:flag("-Z --tombstones", "Append empty values as tombstones.")
   arguments.partition_number(command, "The target partition. Default: by key.")
   arguments.quiet(command)

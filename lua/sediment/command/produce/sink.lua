@@ -110,11 +110,12 @@ function Sink:append(key, value, timestamp, headers)
   if not key and self.config["cleanup.policy"]:find "compact" then
     self.reject "a compacted topic needs a key in every record; see --key and --key-delimiter"
   end
+  if given.ttl and not key then self.reject "--ttl needs a key in every record; see --key" end
   for _, header in ipairs(given.header) do
     headers = headers or {}
     headers[#headers + 1] = header
   end
-  options.timestamp, options.headers = timestamp, headers
+  options.timestamp, options.headers, options.ttl = timestamp, headers, value and given.ttl
   if timestamp and timestamp >= 0 then
     self.oldest = math.min(self.oldest or timestamp, timestamp)
   end

@@ -50,13 +50,14 @@ end
 local function apply_all(job, p, reader, last, hash)
   local count, renewed = 0, core.monotonic_ms()
   while true do
-    local offset, key, value, timestamp = reader:next()
+    local offset, key, value, timestamp, headers = reader:next()
     if not offset and key then return nil, key, value end
     if not offset then return reader:position() end
     if offset == last and job.state.map:hash(key, value, timestamp) ~= hash then
       return change(job, "discard", RECREATED)
     end
-    local done, message, code = change(job, "apply", p, offset, key, value, timestamp)
+    local deadline = headers and core.deadline(headers)
+    local done, message, code = change(job, "apply", p, offset, key, value, timestamp, deadline)
     count = count + 1 + #(value or "") / 256
     if done and count >= RECORDS_PER_STEP then
       count, done, message, code = 0, pause(job, steps.MORE)

@@ -14,8 +14,8 @@ local NAME_MAX = 249
 
 -- ------------------------------------------------------------------------------------------------------------------------------- places
 
-local function open_dir(dir, readonly, mode)
-  local store, message, code = core.open(dir, { background = false, readonly = readonly, mode = mode })
+local function open_dir(dir, readonly, mode, clock)
+  local store, message, code = core.open(dir, { background = false, readonly = readonly, mode = mode, clock = clock })
   return store, message and "state_dir: " .. message, code
 end
 
@@ -36,7 +36,7 @@ local function state_store(store)
   if not life.state and not dir then dir, message, code = usual_dir(life.readonly) end
   -- The cache is private: snapshots hold data that the cluster may show only to this user.
   local mode = not life.state_dir and "0700" or life.mode
-  if not life.state and dir then life.state, message, code = open_dir(dir, life.readonly, mode) end
+  if not life.state and dir then life.state, message, code = open_dir(dir, life.readonly, mode, life.clock) end
   return life.state, message, code
 end
 

@@ -72,12 +72,12 @@ local function prepare(self, key, text, p, offset)
 end
 
 -- Returns the old value. Call `prepare` first.
-local function show(self, key, value, text, p, offset, timestamp)
+local function show(self, key, value, text, p, offset, timestamp, deadline)
   local values = self.values
   local old = values[key]
   if old == nil and self.saved then old = table_snapshot.recall(self, key) end
   if self.indexes then table_index.move(self.indexes, key) end
-  if value ~= nil then origins.set(self.origins, key, p, offset, timestamp) end
+  if value ~= nil then origins.set(self.origins, key, p, offset, timestamp, deadline) end
   -- On LuaJIT, even assigning nil can rehash a table that a loop is iterating over.
   if value ~= nil or old ~= nil then values[key] = value end
   if value == nil then origins.remove(self.origins, key) end
@@ -98,14 +98,14 @@ local function set_versions(self, key, list, version)
 end
 
 -- Shows a version that is already known, or removes the key.
-local function change(job, key, text, version)
+local function change(job, key, text, version, deadline)
   local self = job.state
   if self.pace then turn.pace(job, 0) end
   if job.is_over then return end
   local p, offset = version.partition, version.offset
   local value = prepare(self, key, text, p, offset)
   if job.is_over then return end
-  local old = show(self, key, value, text, p, offset, version.timestamp)
+  local old = show(self, key, value, text, p, offset, version.timestamp, deadline)
   self.unsettled[key] = nil
   if value == old then return end
   self.changes = self.changes + 1
@@ -168,8 +168,9 @@ end
 ---@param text? string
 ---@param offset integer
 ---@param timestamp integer
+---@param deadline? integer
 ---@return boolean
-function contents.apply(job, p, key, text, offset, timestamp)
+function contents.apply(job, p, key, text, offset, timestamp, deadline)
   local self = job.state
   local is_spread = self.partitions > 1
   if is_spread and text and contents.forgotten_in(self, key, p, timestamp) then return false end
@@ -191,7 +192,7 @@ function contents.apply(job, p, key, text, offset, timestamp)
       self.forgotten_ms = math.max(self.forgotten_ms, text and timestamp + 1 or timestamp)
     end
   end
-  local old = show(self, key, value, text, p, offset, timestamp)
+  local old = show(self, key, value, text, p, offset, timestamp, deadline)
   if list then
     set_versions(self, key, (list[2] or list[1] and value == nil) and list or nil, version)
     self.unsettled[key] = nil
@@ -208,12 +209,13 @@ end
 ---@param text? string
 ---@param offset integer
 ---@param timestamp integer
+---@param deadline? integer
 ---@return boolean
-function contents.recover(job, p, key, text, offset, timestamp)
+function contents.recover(job, p, key, text, offset, timestamp, deadline)
   local self = job.state
   local known = versions.find(contents.versions(self, key), p)
   if known and known.offset == origins.UNKNOWN and text and not self.versions[key] then
-    origins.set(self.origins, key, p, offset, timestamp)
+    origins.set(self.origins, key, p, offset, timestamp, deadline)
     return true
   end
   if known and known.offset == offset then
@@ -223,24 +225,25 @@ function contents.recover(job, p, key, text, offset, timestamp)
     if not known.value then set_versions(self, key, self.versions[key], known) end
     return true
   end
-  return contents.apply(job, p, key, text, offset, timestamp)
+  return contents.apply(job, p, key, text, offset, timestamp, deadline)
 end
 
 local function settle(job, key)
   local self = job.state
   local list = self.versions[key] or NONE
   local winner = versions.winner(list) or NONE
-  local is_shown, text = visible(self, key) ~= nil, nil
+  local is_shown, text, deadline = visible(self, key) ~= nil, nil, nil
   if is_shown and winner.value then
     local offset, _, p = origins.get(self.origins, self.values, key)
     if offset == winner.offset and p == winner.partition then self.unsettled[key] = nil end
   end
   if self.unsettled[key] and winner.value then
-    local message, code
-    text, message, code = lookahead.fetch(self, key, winner.partition, winner.offset)
-    if not text then return text, message, code end
+    local headers, code
+    text, headers, code = lookahead.fetch(self, key, winner.partition, winner.offset)
+    if not text then return text, code and headers, code end
+    deadline = headers and core.deadline(headers)
   end
-  if self.unsettled[key] then change(job, key, text, winner) end
+  if self.unsettled[key] then change(job, key, text, winner, deadline) end
   local is_plain = not list[1] or (not list[2] and self.values[key] ~= nil)
   if is_plain and not job.is_over then self.versions[key] = nil end
   return true

@@ -51,7 +51,8 @@ local function apply_all(job, p, reader, is_mark)
     if is_wanted and (offset >= position or is_mark) then
       if seen then seen[key] = true end
       local apply = offset >= position and contents.apply or contents.recover
-      local is_applied = apply(job, p, key, value, offset, timestamp)
+      local deadline = headers and core.deadline(headers)
+      local is_applied = apply(job, p, key, value, offset, timestamp, deadline)
       if job.is_over then return interrupted() end
       if not is_applied then return remember_tombstones(job, p) end
     end
@@ -65,7 +66,8 @@ end
 -- Without callbacks, into a table that has nothing yet.
 local function load(job, _, reader)
   local self, values, loaded = job.state, {}, origins.new()
-  local count, last, code = self.log.load(reader, values, origins.rows(loaded, 0), loaded)
+  local rows = origins.rows(loaded, 0)
+  local count, last, code = self.log.load(reader, values, rows, loaded.deadlines, loaded)
   if not count then return nil, last, code end
   self.values, self.origins, self.live, self.changes = values, loaded, count, self.changes + count
   self.last[0], self.forgotten_ms = last, math.huge

@@ -30,7 +30,9 @@ return function(self, set, prefix, counter)
       is_done = key == nil
       if key ~= nil and (length == 0 or key:sub(1, length) == prefix) then
         if self.lent[key] then lending.restore(self, key) end
-        if set[key] ~= nil then return key, self.values[key] end
+        local deadline = self.origins.deadlines[key]
+        local is_live = not deadline or deadline > (self.time or self.log.now(self.store))
+        if is_live and set[key] ~= nil then return key, self.values[key] end
       end
     end
     return nil

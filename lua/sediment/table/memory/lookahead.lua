@@ -5,20 +5,20 @@ local versions = require "sediment.table.versions"
 
 local lookahead = {}
 
---- Returns the value of one record, false if the log no longer has it, or nil, message, code.
+--- Returns the value and headers of one record, false if it has left the log, or a failure.
 ---@param state table
 ---@param key string
 ---@param p integer
 ---@param offset integer
----@return string|false|nil, string?, string?
+---@return string|false|nil, any, string?
 function lookahead.fetch(state, key, p, offset)
   local reader, message, code = state.log.reader(state.topic, p, offset, false)
   if code == "offset_out_of_range" then return false end
   if not reader then return nil, message, code end
-  local found, its_key, value = reader:next()
+  local found, its_key, value, _, headers = reader:next()
   reader:close()
   if not found and its_key then return nil, its_key, value end
-  return found == offset and its_key == key and value or false
+  return found == offset and its_key == key and value or false, headers
 end
 
 -- A read that fails only leaves a replacement unnoticed.

@@ -103,19 +103,22 @@ end
 
 ---@param key string
 ---@return string|false|nil value
----@return integer? offset, integer? timestamp, integer? partition
+---@return integer? offset, integer? timestamp, integer? partition, integer? deadline
 function Overlay:entry(key)
   if self.base and not self.records[key] then
-    local value, offset, timestamp, p = self.base:entry(key)
+    local value, offset, timestamp, p, deadline = self.base:entry(key)
     local own = self.partitions[p]
-    if value and not (own and offset < own.start) then return value, offset, timestamp, p end
+    if value and not (own and offset < own.start) then
+      return value, offset, timestamp, p, deadline
+    end
     if value == nil and not self.base:locate(key) then return nil end
   end
   local list = self:versions(key)
   if not list then return false end
   local winner = versions.winner(list)
   if not (winner and winner.value) then return nil end
-  return winner.value --[[@as string]], winner.offset, winner.timestamp, winner.partition
+  return winner.value --[[@as string]], winner.offset, winner.timestamp, winner.partition,
+    winner.deadline
 end
 
 local function count_by_scan(self)

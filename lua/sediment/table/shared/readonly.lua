@@ -24,6 +24,7 @@ function follower.read(job, p)
     end
     if offset >= own.position then -- Another coroutine may have overtaken this one.
       local version = { partition = p, offset = offset, timestamp = timestamp, value = value }
+      version.deadline = headers and core.deadline(headers)
       if key then job.overlay:set(key, p, version) end
       if not value and state.partitions > 1 then
         own.kept_since = own.kept_since or core.monotonic_ms()

@@ -1,8 +1,11 @@
 /* Parses counts, durations and sizes as people type them: "604,800,000", "1h 30min", "1.5 GiB". */
-#ifndef SDM_CONFIG_CONFIG_AMOUNT_H
-#define SDM_CONFIG_CONFIG_AMOUNT_H
+#ifndef SDM_BASE_AMOUNT_H
+#define SDM_BASE_AMOUNT_H
 
-#include "config/config_parse.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+typedef enum sdm_rule_unit { SDM_UNIT_NONE, SDM_UNIT_MS, SDM_UNIT_BYTES } sdm_rule_unit;
 
 typedef struct sdm_amount {
   int64_t value;         /* in milliseconds or bytes; saturates at 2^63-1 */

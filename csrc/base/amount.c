@@ -1,4 +1,4 @@
-#include "config/config_amount.h"
+#include "base/amount.h"
 
 #include "base/text.h"
 

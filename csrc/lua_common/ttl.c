@@ -1,0 +1,76 @@
+/* The option ttl, and deadlines in the headers that Lua has read. */
+#include <math.h>
+#include <string.h>
+
+#include "base/amount.h"
+#include "format/deadline.h"
+#include "lua_common/sdml.h"
+
+/* The sum with any plausible time stays below SDM_DEADLINE_MAX. */
+#define TTL_MAX_MS (SDM_DEADLINE_MAX / 2)
+enum { DURATION_BYTES_MAX = 100 };
+
+/* Returns NULL, or what is wrong. */
+static const char *parse_ttl(lua_State *L, int index, int64_t *ms) {
+  static const char EXPECTED[] = "a duration such as \"30m\", or milliseconds, expected";
+  sdm_amount amount = {0};
+  *ms = 0;
+  if (!lua_toboolean(L, index)) return NULL;
+  if (lua_type(L, index) == LUA_TNUMBER) {
+    double n = lua_tonumber(L, index);
+    if (n == HUGE_VAL) return NULL;
+    if (n > (double)TTL_MAX_MS) amount.value = INT64_MAX;
+    if (n > 0 && n <= (double)TTL_MAX_MS) amount.value = (int64_t)n + (n > (double)(int64_t)n);
+  } else {
+    size_t size = 0;
+    const char *text = lua_type(L, index) == LUA_TSTRING ? lua_tolstring(L, index, &size) : NULL;
+    if (!text || size > DURATION_BYTES_MAX || strlen(text) != size) return EXPECTED;
+    if (!sdm_amount_parse(text, SDM_UNIT_MS, 1, &amount)) {
+      return amount.ambiguity ? amount.ambiguity : EXPECTED;
+    }
+  }
+  if (amount.value <= 0) return "more than 0 expected; false means no deadline";
+  if (amount.value > TTL_MAX_MS) return "too long; false means no deadline";
+  *ms = amount.value;
+  return NULL;
+}
+
+int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now) {
+  int64_t ms;
+  const char *problem = parse_ttl(L, index, &ms);
+  if (problem) sdml_refuse(L, arg, "ttl: %s", problem);
+  if (ms == 0) return 0;
+  return now > SDM_DEADLINE_MAX - ms ? SDM_DEADLINE_MAX : now + ms > 0 ? now + ms : 1;
+}
+
+int sdml_ttl_ms(lua_State *L) {
+  int64_t ms;
+  const char *problem = parse_ttl(L, 1, &ms);
+  if (ms > 0) sdml_pushint(L, ms);
+  if (ms == 0) lua_pushnil(L);
+  lua_pushstring(L, problem);
+  return 2;
+}
+
+int sdml_deadline_in(lua_State *L) {
+  luaL_checktype(L, 1, LUA_TTABLE);
+  for (int i = (int)lua_rawlen(L, 1); i > 0; i--) {
+    size_t name_size = 0, size = 0;
+    lua_settop(L, 1);
+    lua_rawgeti(L, 1, i);
+    luaL_checktype(L, 2, LUA_TTABLE);
+    lua_rawgeti(L, 2, 1);
+    lua_rawgeti(L, 2, 2);
+    const char *name = lua_tolstring(L, 3, &name_size), *text = lua_tolstring(L, 4, &size);
+    if (!name || !sdm_is_deadline_name(name, name_size)) continue;
+    sdml_push_deadline(L, sdm_deadline_parse(text, text ? size : 0));
+    return 1;
+  }
+  lua_pushnil(L);
+  return 1;
+}
+
+void sdml_push_deadline(lua_State *L, int64_t deadline) {
+  if (deadline != 0) sdml_pushint(L, deadline);
+  if (deadline == 0) lua_pushnil(L);
+}

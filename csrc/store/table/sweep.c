@@ -1,0 +1,252 @@
+#include "store/table/sweep.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "store/table/append.h"
+#include "store/table/update.h"
+#include "store/topic.h"
+#include "table/versions.h"
+
+enum { SLICE_MS = 20, RETRY_MS = 5000, STALLED_MS = 250 };
+
+typedef struct sdm_sweep {
+  struct sdm_sweep *next;
+  sdm_topic *topic;
+  sdm_table *table;
+  sdm_table_progress progress;
+  sdm_table_file *file;    /* the one that is being scanned, which may have been replaced */
+  uint64_t seed, position; /* how far that file has been scanned */
+  uint64_t end;            /* of this scan */
+  int64_t earliest;        /* no live entry before `position` has an earlier deadline */
+  int64_t steps;           /* of this scan */
+  int64_t rescan_ms;       /* monotonic: no scan starts from the beginning before this */
+  int64_t retry_ms;        /* monotonic, after a failure */
+} sweep;
+
+int sdm_sweep_enable(sdm_topic *topic, int64_t now) {
+  static const sdm_setting ON = {"key.expiry", {.type = SDM_VALUE_BOOL, .integer = 1}};
+  int rc = sdm_topic_check(topic);
+  if (rc < 0 || sdm_config_sets_expiry(&topic->entry.config)) return rc;
+  return sdm_topic_alter(topic, &(sdm_settings){&ON, 1}, NULL, 0, now);
+}
+
+/* The deadline is when the key ended. As the tombstone's timestamp, it also loses against a value
+** that a writer is just appending to another partition. */
+static int64_t tombstone_time(const sdm_topic *topic, int64_t deadline, int64_t now) {
+  int64_t oldest = sdm_sub_sat(now, topic->config.timestamp_before_max_ms);
+  return deadline > oldest ? deadline : oldest;
+}
+
+/* Returns 1 if the key has expired. The positions come first, so the entry is at least as new. */
+static int prepare(sweep *w, sdm_table_write *write, int64_t now) {
+  sdm_table_file *f = sdm_table_view(w->table);
+  sdm_table_entry e, version;
+  for (int32_t p = 0; p < write->partitions; p++) {
+    sdm_table_partition partition;
+    int rc = sdm_table_read_partition(f, (uint32_t)p, &partition);
+    if (rc != 0) return rc;
+    write->since[p] = partition.position;
+  }
+  int rc = sdm_table_find(f, write->record.key, (size_t)write->record.key_size, &e);
+  if (rc != 1 || !sdm_table_entry_has_expired(&e, now)) return rc < 0 ? rc : 0;
+  for (uint64_t cursor = 0; sdm_table_next_version(&e, &cursor, &version);) {
+    if (version.partition >= (uint32_t)write->partitions) return 0;
+    if (version.value_size < 0 || version.partition == e.partition) continue;
+    write->repeat_in[write->repeats++] = version.partition;
+  }
+  write->partition = (int32_t)e.partition;
+  write->record.timestamp = tombstone_time(w->topic, e.deadline, now);
+  return 1;
+}
+
+/* Returns a sdm_table_status or an error. Unless it appends, the next scan looks again. */
+static int expire(sweep *w, const sdm_table_entry *e, int64_t now) {
+  sdm_table_write write = {.record = {.key = e->key, .key_size = e->key_size, .value_size = -1},
+                           .partitions = w->topic->entry.partitions,
+                           .is_optional = true};
+  if (!(write.since = sdm_calloc(2 * (size_t)write.partitions, sizeof *write.since))) {
+    return sdm_no_memory();
+  }
+  write.repeat_in = write.since + write.partitions;
+  int rc = prepare(w, &write, now);
+  bool has_expired = rc == 1;
+  if (has_expired) rc = sdm_table_append(w->topic, &write, now);
+  sdm_free(write.since);
+  if (rc == 1) {
+    rc = sdm_table_appended(w->table, w->topic, (uint32_t)write.partition, &write.record, now);
+    return rc == SDM_TABLE_REWRITING ? SDM_TABLE_DONE : rc;
+  }
+  if (e->deadline < w->earliest) w->earliest = e->deadline;
+  return rc == 0 && has_expired ? SDM_TABLE_MORE : rc;
+}
+
+static int visit(sweep *w, const sdm_table_entry *e, int64_t now) {
+  if (e->deadline == 0 || e->value_size < 0) return 0;
+  if (!sdm_table_entry_has_expired(e, now)) {
+    if (e->deadline < w->earliest) w->earliest = e->deadline;
+    return 0;
+  }
+  int rc = sdm_table_is_newest(w->file, e);
+  return rc == 1 ? expire(w, e, now) : rc;
+}
+
+/* Only new entries are scanned until the earliest deadline has passed. */
+static int begin_scan(sweep *w, int64_t now) {
+  sdm_table_file *f = sdm_table_view(w->table);
+  sdm_table_state state;
+  int rc = sdm_table_read_state(f, &state);
+  if (rc != 0) return rc;
+  bool is_due = sdm_monotonic_ms() >= w->rescan_ms;
+  if (is_due && (w->seed != f->header.seed || w->earliest <= now)) {
+    w->seed = f->header.seed;
+    w->position = 0;
+    w->earliest = INT64_MAX;
+  }
+  if (w->seed != f->header.seed || w->position >= state.heap_used) return 0;
+  w->file = sdm_table_file_ref(f);
+  w->end = state.heap_used;
+  w->steps = 0;
+  return 0;
+}
+
+/* Pausing for 1 ms per step keeps repeated scans to a few percent of a core. */
+static void end_scan(sweep *w) {
+  int64_t after = sdm_monotonic_ms() + w->steps;
+  if (w->rescan_ms < after) w->rescan_ms = after;
+  sdm_table_file_unref(w->file);
+  w->file = NULL;
+}
+
+static int scan(sweep *w, int64_t now) {
+  uint64_t work = 0;
+  int rc = 0;
+  while (rc == 0 && w->position < w->end && work < SDM_TABLE_STEP) {
+    sdm_table_entry e;
+    if ((rc = sdm_table_entry_at(w->file, w->position, &e)) != 0) break;
+    rc = visit(w, &e, now);
+    w->position += e.size;
+    work += SDM_TABLE_ENTRY_COST + e.size;
+  }
+  w->steps += work >= SDM_TABLE_STEP;
+  if (rc < 0) w->seed = 0;
+  if (rc < 0 || w->position >= w->end) end_scan(w);
+  return rc < 0 ? rc : w->file ? SDM_TABLE_MORE : SDM_TABLE_DONE;
+}
+
+/* Returns SDM_TABLE_DONE after a complete scan, another status or an error. */
+static int step(sweep *w, int64_t now) {
+  int rc = sdm_table_update_step(w->table, w->topic, &w->progress, SDM_TABLE_WAIT_MS, now);
+  if (rc == SDM_TABLE_LOCKED && sdm_table_stalled_ms(w->table) >= STALLED_MS) {
+    return sdm_fail(SDM_BUSY, "a suspended process has locked its shared table");
+  }
+  if (rc == SDM_TABLE_MORE || rc == SDM_TABLE_LOCKED) return rc;
+  w->progress = (sdm_table_progress){0};
+  if (rc < 0 || (rc == SDM_TABLE_REWRITING && !w->file)) return rc;
+  rc = w->file ? 0 : begin_scan(w, now);
+  if (rc == 0 && w->file) rc = scan(w, now);
+  /* The next update replaces a corrupt file. */
+  return rc == SDM_CORRUPT && w->table->file && w->table->file->corrupt ? SDM_TABLE_MORE : rc;
+}
+
+static void free_sweep(sweep *w) {
+  sdm_table_file_unref(w->file);
+  sdm_table_free(w->table);
+  sdm_topic_release(w->topic);
+  sdm_free(w);
+}
+
+void sdm_sweeper_clear(sdm_sweeper *sweeper) {
+  for (sweep *w = sweeper->topics, *next; w; w = next) {
+    next = w->next;
+    free_sweep(w);
+  }
+  *sweeper = (sdm_sweeper){0};
+}
+
+static int add_topic(sdm_sweeper *sweeper, sdm_store *s, const char *name, int64_t now) {
+  for (const sweep *w = sweeper->topics; w; w = w->next) {
+    if (strcmp(w->topic->entry.name, name) == 0) return 0;
+  }
+  sweep *w = sdm_calloc(1, sizeof *w);
+  int rc = w ? sdm_topic_open_with(s, name, NULL, NULL, now, &w->topic) : sdm_no_memory();
+  if (rc == 0) rc = sdm_table_open(w->topic, &w->table);
+  if (rc != 0) {
+    if (w) free_sweep(w);
+    return rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
+  }
+  w->topic->catch_up_enabled = true; /* Its appends do not make this process the application. */
+  w->next = sweeper->topics;
+  sweeper->topics = w;
+  return 0;
+}
+
+static void drop_topics(sdm_sweeper *sweeper) {
+  for (sweep **link = &sweeper->topics, *w; (w = *link) != NULL;) {
+    if (sdm_topic_check(w->topic) == 0 && w->topic->config.key_expiry) {
+      link = &w->next;
+    } else {
+      *link = w->next;
+      free_sweep(w);
+    }
+  }
+}
+
+static int list_topics(sdm_sweeper *sweeper, sdm_store *s, int64_t now) {
+  sdm_names names = {0};
+  sdm_failure first = {0};
+  uint64_t generation = sdm_store_generation(s) + 1;
+  if (generation == sweeper->generation) return 0;
+  sdm_failure_note(&first, sdm_store_refresh(s));
+  drop_topics(sweeper);
+  sdm_mutex_lock(&s->lock);
+  for (size_t i = 0; i < s->topics.count; i++) {
+    const sdm_topic_entry *e = s->topics.entries[i];
+    if (e->state != SDM_TOPIC_LIVE || !sdm_config_has_expiry(&e->config)) continue;
+    sdm_failure_note(&first, sdm_names_add(&names, e->name));
+  }
+  sdm_mutex_unlock(&s->lock);
+  for (size_t i = 0; i < names.count; i++) {
+    sdm_failure_note(&first, add_topic(sweeper, s, names.items[i], now));
+  }
+  sdm_names_clear(&names);
+  if (first.code == 0) sweeper->generation = generation;
+  return sdm_failure_tell(&first);
+}
+
+bool sdm_sweeper_step(sdm_sweeper *sweeper, sdm_store *s, int64_t now) {
+  bool has_more = false;
+  list_topics(sweeper, s, now);
+  for (sweep *w = sweeper->topics; w && !atomic_load(&s->env.stopping); w = w->next) {
+    int64_t began = sdm_monotonic_ms();
+    if (began < w->retry_ms) continue;
+    int rc = step(w, now);
+    while (rc > 0 && sdm_monotonic_ms() - began < SLICE_MS) rc = step(w, now);
+    if (rc < 0) w->retry_ms = began + RETRY_MS;
+    has_more |= rc > 0;
+  }
+  return has_more;
+}
+
+static int sweep_topic(sweep *w, int64_t now) {
+  int rc;
+  while ((rc = step(w, now)) > 0) continue;
+  /* The tombstones may have started a rewrite. Nothing is scanned again. */
+  w->rescan_ms = INT64_MAX;
+  w->seed = 0;
+  if (rc == 0) {
+    while ((rc = step(w, now)) > 0) continue;
+  }
+  if (rc == 0 || rc == SDM_UNKNOWN_TOPIC) return 0;
+  return sdm_fail_within(rc, "cannot delete the expired keys of topic '%s': ", w->table->topic);
+}
+
+int sdm_sweep_store(sdm_store *s, int64_t now) {
+  sdm_sweeper sweeper = {0};
+  sdm_failure first = {0};
+  sdm_failure_note(&first, list_topics(&sweeper, s, now));
+  for (sweep *w = sweeper.topics; w; w = w->next) sdm_failure_note(&first, sweep_topic(w, now));
+  sdm_sweeper_clear(&sweeper);
+  return sdm_failure_tell(&first);
+}
