@@ -395,6 +395,7 @@ function topic:append(key, value, options) end
 function topic:append_async(key, value, options) end
 
 ---@class sediment.record
+---@field ttl? sediment.ttl
 ---@field key? string|number
 ---@field value? string|number
 ---@field timestamp? integer

@@ -167,3 +167,17 @@ for _, shared in ipairs { false, true } do
     end
   end)
 end
+
+it("hide expired keys, and keep the deadline in a header", function()
+  local topic, store, name = compacted()
+  assert(topic:append("gone", "1", { headers = { ["sediment.expires"] = 1 } }))
+  assert(topic:append("later", "2", { ttl = "1d" }))
+  for _, options in ipairs { {}, { shared = true }, { decode = tostring } } do
+    local state = assert(store:table(name, options))
+    assert(state:put("short", "3", { ttl = "1h" }))
+    assert.equal("later=2 short=3", contents(state))
+    assert.is_nil(state:get "gone")
+    assert.is_true(state:ttl "short" <= 3600000 and state:ttl "later" > 3600000)
+    assert(state:close())
+  end
+end)

@@ -34,6 +34,7 @@
 ---@field groups { group: string, records: integer }[]
 
 ---@class sediment.explanation
+---@field expires? integer the deadline of `key`
 ---@field topic string
 ---@field now integer
 ---@field maintenance { running: boolean, last_ms: integer?, warning: string? }

@@ -82,7 +82,7 @@ local function show(result, key)
   local any = false
   if result.expires then
     local verb = result.expires <= result.now and "expired" or "expires"
-    print(("The key %s at %s."):format(verb, units.time(result.expires)))
+    print(("The key %s at %s."):format(verb, text.time(result.expires)))
   end
   for _, partition in ipairs(result.partitions or {}) do
     for _, run in ipairs(partition.runs) do
