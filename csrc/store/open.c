@@ -17,6 +17,7 @@
 #include "store/catch_up.h"
 #include "store/flusher.h"
 #include "store/snapshot/snapshot_file.h"
+#include "store/table/reuse.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
 #include "store/watch.h"
@@ -81,6 +82,7 @@ static int put_right(sdm_store *s, int64_t now) {
   int rc = sdm_store_open_all(s, now, &(sdm_failure){0}, &failed);
   if (rc < 0 || failed > 0) atomic_store(&s->control->recovered, 0);
   sdm_offsets_forget(&s->env);
+  if (s->rebooted) sdm_tables_drop_unclean(s, now);
   return rc;
 }
 
@@ -342,11 +344,12 @@ static int close_logs(sdm_store *s, int64_t now) {
 /* The last process to leave, everything being in its file, leaves Kafka's mark, so that a broker
 ** need not recover. Not beside partitions that are none of ours: nobody knows how their broker
 ** ended. */
-static void leave_clean_mark(sdm_store *s) {
+static void leave_clean_mark(sdm_store *s, int64_t now) {
   static const char text[] = "{\"version\":0,\"brokerEpoch\":-1}";
   sdm_fs *fs = s->env.fs;
-  if (fs->lock(s->lock_file, SDM_BYTE_GATE, SDM_LOCK_EXCLUSIVE, false) < 0) return;
+  if (sdm_tables_lock_gate(s) < 0) return;
   if (fs->lock(s->lock_file, SDM_BYTE_ALIVE, SDM_LOCK_EXCLUSIVE, false) < 0) return;
+  sdm_tables_mark_clean(s, now);
   /* the pages say nothing more: all is in the files, which others may change from now on */
   s->control->incarnation = 0;
   if (sdm_folders_check_all_listed(s) < 0) return;
@@ -383,7 +386,7 @@ static int close_last(sdm_store *s, int64_t now) {
   sdm_watch_stop(s);
   if (s->env.writable) {
     rc = close_logs(s, now);
-    if (rc == 0) leave_clean_mark(s);
+    if (rc == 0) leave_clean_mark(s, now);
   }
   atomic_store(&s->closed, true);
   sdm_mutex_lock(&s->lock);

@@ -9,6 +9,7 @@
 #include "format/deadline.h"
 #include "format/snapshot.h"
 #include "log/attach.h"
+#include "table/clean_mark.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
 #include "table/versions.h"
@@ -217,6 +218,7 @@ static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
   int rc = map_current(t);
   if (rc == SDM_CORRUPT) return sdm_table_discard(t, rc);
   if (rc == SDM_NOT_FOUND) rc = create_empty(t);
+  if (rc == 0) rc = sdm_table_mark_in_use(t->file, t->identity.boot_id);
   if (rc == 0) rc = sdm_table_load(t->file);
   if (rc != 0) return rc;
   /* It still has the name, so the process that was replacing it has failed. */

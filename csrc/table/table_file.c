@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/xxh.h"
 #include "os/thread.h"
+#include "table/stamp.h"
 
 static const char MAGIC[8] = "SDMSHARE";
 static const sdm_table_partition UNREAD = {.start = -1, .purge_floor = -1, .last_offset = -1};
@@ -12,6 +13,8 @@ enum { VERSION = 2 };
 
 /* Each structure ends with the checksum of its other fields. */
 #define CHECKSUM(seed, of) sdm_hash64_on(seed, of, sizeof *(of) - sizeof(uint64_t))
+
+uint64_t sdm_table_header_checksum(const sdm_table_header *h) { return CHECKSUM(0, h); }
 
 static uint64_t slots_start(const sdm_table_header *h) {
   uint64_t end = offsetof(sdm_table_page, partitions) + h->partitions * sizeof(sdm_table_partition);
@@ -213,9 +216,9 @@ static int validate(sdm_table_file *f, const sdm_table_header *expected, bool wr
       h->partitions == 0 || (uint64_t)info.size < heap_start(h)) {
     return sdm_table_file_corrupt(f);
   }
-  if (memcmp(h->boot_id, expected->boot_id, sizeof h->boot_id) != 0 || h->inode != info.inode ||
-      memcmp(h->topic_id, expected->topic_id, sizeof h->topic_id) != 0) {
-    return sdm_fail(SDM_CORRUPT, "%s is a copy, or older than the last reboot", f->file->path);
+  if (sdm_table_stamp_of(h->boot_id, expected->boot_id) == SDM_STAMP_OTHER_BOOT ||
+      h->inode != info.inode || memcmp(h->topic_id, expected->topic_id, sizeof h->topic_id) != 0) {
+    return sdm_fail(SDM_CORRUPT, "%s is a copy, or was in use at the last reboot", f->file->path);
   }
   rc = map(f, writable);
   if (rc == 0) rc = sdm_table_read_state(f, &f->state);

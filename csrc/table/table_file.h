@@ -4,7 +4,7 @@
 ** partition to overwrite, and only then overwrites them. The next writer repeats that last part,
 ** so a crash at any instruction leaves the change either complete or invisible.
 **
-** The file is never synced. It is valid only during the boot that created it.
+** Changes are not synced. Without a clean mark, the file is valid only during one boot (stamp.h).
 */
 #ifndef SDM_TABLE_TABLE_FILE_H
 #define SDM_TABLE_TABLE_FILE_H
@@ -15,7 +15,7 @@
 #define SDM_TABLE_SIZE_MAX ((uint64_t)1 << 40)
 #define SDM_TABLE_NONE UINT64_MAX
 
-typedef struct sdm_table_header { /* never changes */
+typedef struct sdm_table_header { /* only the boot id changes (stamp.h) */
   char magic[8];
   uint32_t version, partitions;
   uint8_t boot_id[SDM_BOOT_ID], topic_id[16];
@@ -88,9 +88,11 @@ typedef struct sdm_table_file { /* reference counted; for one thread at a time *
 int sdm_table_file_create(sdm_fs *fs, const char *path, const sdm_table_header *header,
                           sdm_table_file **out);
 
-/* Returns SDM_CORRUPT unless the file has the boot id and topic id of `expected`. */
+/* Returns SDM_CORRUPT unless the file is valid for the boot id and topic id of `expected`. */
 int sdm_table_file_open(sdm_fs *fs, const char *path, const sdm_table_header *expected,
                         bool writable, sdm_table_file **out);
+
+uint64_t sdm_table_header_checksum(const sdm_table_header *h);
 
 sdm_table_file *sdm_table_file_ref(sdm_table_file *f);
 void sdm_table_file_unref(sdm_table_file *f);  /* accepts NULL */

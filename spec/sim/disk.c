@@ -277,6 +277,7 @@ static void make_safe(sim_disk *d, sim_node *n) {
   if (n->size) memcpy(n->safe, n->bytes, n->size);
   n->safe_size = n->size;
   n->safe_modified = n->modified;
+  n->synced_mapping = n->mapped;
 }
 
 /* What the medium never had reads as zeros. */

@@ -112,12 +112,14 @@ static void copy_file(crash *c, const sim_node *from, sim_node *to) {
   c->moment = moment;
 }
 
-/* A page of a mapping may have been written at any time; only its last content is known here, and that it was nothing at first. */
+/* A page of a mapping may have been written at any time; only its last content is known here, and that it was nothing at first,
+** or what it was at the last sync. */
 static void copy_mapping(crash *c, const sim_node *from, sim_node *to) {
   sim_node_resize(to, from->size);
   for (size_t at = 0; at < from->size; at += PAGE) {
     size_t size = from->size - at < PAGE ? from->size - at : PAGE;
     if (lucky(c)) memcpy(to->bytes + at, from->bytes + at, size);
+    else if (from->synced_mapping && at < from->safe_size) memcpy(to->bytes + at, from->safe + at, from->safe_size - at < size ? from->safe_size - at : size);
     else fill_unwritten(c, to, at, at + (size < 256 ? size : 256));
   }
 }

@@ -30,6 +30,7 @@ typedef struct sim_change {
 struct sim_node {
   int refs;                               /* entries, changes and open files that lead here */
   bool folder, mapped;
+  bool synced_mapping;                    /* `safe` holds what the mapping had at a sync */
   uint64_t inode;
   uint8_t *bytes, *safe;                  /* as seen; as surely on the medium */
   size_t size, capacity, safe_size;

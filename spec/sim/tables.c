@@ -3,6 +3,7 @@
 #include "sim/disk.h"
 #include "sim/table_fixture.h"
 #include "store/table/erase.h"
+#include "store/table/reuse.h"
 
 static const char USAGE[] =
     "tables [--seed N] [--histories N]   crash at each call, and fail some of them\n"
@@ -18,19 +19,25 @@ typedef struct history {
   bool injected;
 } history;
 
-static void check_crash(sim_disk *disk, int64_t now, bool same_boot) {
+/* No file that survives a crash is ever found corrupt: a torn one has no clean mark. */
+static void check_crash(sim_disk *disk, int64_t now, bool must_reuse) {
   fixture f = fixture_open(sim_fs(disk), SIM_ROOT, now);
   fixture_check(&f);
-  REQUIRE(same_boot ? f.table->note.code != SDM_CORRUPT : f.table->built);
+  REQUIRE(f.table->note.code != SDM_CORRUPT);
+  REQUIRE(!must_reuse || !f.table->built);
   fixture_drop(&f);
   sim_free(disk);
   checks++;
 }
 
-static void crash(history *h) {
+static sim_disk *lose_power(const sim_disk *disk) {
   sim_profile profile = (sim_profile)(lrand48() % SIM_HONEST);
-  check_crash(sim_death(h->disk), h->f.now, true);
-  check_crash(sim_power_loss(h->disk, profile, (uint64_t)lrand48()), h->f.now, false);
+  return sim_power_loss(disk, profile, (uint64_t)lrand48());
+}
+
+static void crash(history *h) {
+  check_crash(sim_death(h->disk), h->f.now, false);
+  check_crash(lose_power(h->disk), h->f.now, false);
 }
 
 static int before_call(void *context, sim_call call, const char *path, size_t *partial) {
@@ -65,6 +72,47 @@ static int operate(fixture *f) {
   return rc;
 }
 
+static void close_store(fixture *f) {
+  sdm_table_free(f->table);
+  sdm_topic_release(f->topic);
+  REQUIRE(sdm_store_close_on(f->store, f->now) == 0);
+}
+
+/* The operations that follow change a file that has had the clean mark. */
+static void restart(history *h) {
+  sdm_table_detach(h->f.table); /* After an injected failure, its file may have lost its name. */
+  fixture_check(&h->f);
+  h->injected = false;
+  sim_set_hook(h->disk, before_call, h);
+  close_store(&h->f);
+  sim_set_hook(h->disk, NULL, NULL);
+  check_crash(lose_power(h->disk), h->f.now, !h->injected);
+  h->f = fixture_open(sim_fs(h->disk), SIM_ROOT, h->f.now);
+  check_crash(lose_power(h->disk), h->f.now, !h->injected);
+}
+
+/* A crashed writer has left records in the table that no process flushes. After the power failure,
+** compaction passes their offsets before the table is opened. */
+static void run_lost_tail(void) {
+  sim_disk *first = sim_new();
+  fixture f = fixture_open(sim_fs(first), SIM_ROOT, NOW);
+  for (uint8_t key = 100; key < 110; key++) fixture_write(&f, key, key, true);
+  sdm_tables_mark_clean(f.store, NOW);
+  sim_disk *second = lose_power(first);
+  fixture_drop(&f);
+  f = fixture_open(sim_fs(second), SIM_ROOT, NOW);
+  for (uint8_t i = 0; i < 40; i++) fixture_write(&f, i % 4, 1 + i, false);
+  for (int p = 0; p < PARTITIONS; p++) {
+    REQUIRE(sdm_log_roll(fixture_log(&f, p), NOW, &(int64_t){0}) == 0);
+  }
+  REQUIRE(sdm_topic_compact(f.topic, true, NOW, &(sdm_compact_report){0}) == 0);
+  fixture_check(&f);
+  fixture_drop(&f);
+  sim_free(first);
+  sim_free(second);
+  checks++;
+}
+
 static void run_history(uint64_t seed) {
   history h = {.disk = sim_new()};
   srand48((long)seed);
@@ -76,9 +124,11 @@ static void run_history(uint64_t seed) {
     sim_set_hook(h.disk, NULL, NULL);
     crash(&h);
     if (i % 10 == 9) fixture_check(&h.f);
+    if (i % 10 == 4) restart(&h);
   }
   fixture_drop(&h.f);
   sim_free(h.disk);
+  run_lost_tail();
 }
 
 enum { ZERO_THE_REST = 8, TRUNCATE, FAULTS };

@@ -157,20 +157,6 @@ static int visit(sdm_store *s, const char *topic, const char *rest, int64_t now,
   return rc == SDM_BUSY || rc == SDM_NOT_FOUND || rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
 }
 
-static bool find_topic(sdm_store *s, const char *id_text, char *name) {
-  sdm_uuid id;
-  bool found = false;
-  if (sdm_uuid_decode(&id, id_text, SDM_UUID_TEXT) < 0) return false;
-  sdm_mutex_lock(&s->lock);
-  for (size_t i = 0; !found && i < s->topics.count; i++) {
-    const sdm_topic_entry *e = s->topics.entries[i];
-    found = memcmp(&e->id, &id, sizeof id) == 0;
-    if (found) memcpy(name, e->name, sizeof e->name);
-  }
-  sdm_mutex_unlock(&s->lock);
-  return found;
-}
-
 /* With `only`, erases all snapshots of that topic instead of the stale ones of every topic. */
 static int visit_all(sdm_store *s, const char *only, int64_t now) {
   sdm_names names = {0};
@@ -179,7 +165,7 @@ static int visit_all(sdm_store *s, const char *only, int64_t now) {
   sdm_failure_note(&first, s->env.fs->list(s->env.fs, s->env.root, &names));
   for (size_t i = 0; i < names.count; i++) {
     const char *id = sdm_snapshot_topic_id(names.items[i]);
-    if (id && find_topic(s, id, topic) && (!only || strcmp(topic, only) == 0)) {
+    if (id && sdm_snapshot_find_topic(s, id, topic) && (!only || strcmp(topic, only) == 0)) {
       sdm_failure_note(&first, visit(s, topic, id + SDM_UUID_TEXT, now, only != NULL));
     }
   }

@@ -21,6 +21,20 @@ const char *sdm_snapshot_topic_id(const char *name) {
   return strncmp(name, PREFIX, PREFIX_SIZE) == 0 && strlen(name) >= PREFIX_SIZE + SDM_UUID_TEXT ? name + PREFIX_SIZE : NULL;
 }
 
+bool sdm_snapshot_find_topic(sdm_store *s, const char *id_text, char *name) {
+  sdm_uuid id;
+  bool found = false;
+  if (sdm_uuid_decode(&id, id_text, SDM_UUID_TEXT) < 0) return false;
+  sdm_mutex_lock(&s->lock);
+  for (size_t i = 0; !found && i < s->topics.count; i++) {
+    const sdm_topic_entry *e = s->topics.entries[i];
+    found = memcmp(&e->id, &id, sizeof id) == 0;
+    if (found) memcpy(name, e->name, sizeof e->name);
+  }
+  sdm_mutex_unlock(&s->lock);
+  return found;
+}
+
 static int remove_file(sdm_store *s, const char *name) {
   char *path = sdm_format("%s/%s", s->env.root, name);
   int rc = path ? s->env.fs->unlink(s->env.fs, path) : sdm_no_memory();
@@ -57,7 +71,7 @@ static bool is_left_over(const sdm_store *s, const char *name, const void *conte
   size_t size = strlen(name), suffix = sizeof UNFINISHED - 1;
   (void)context;
   if (size > suffix && strcmp(name + size - suffix, UNFINISHED) == 0) return true;
-  if (s->rebooted && strstr(name, SDM_TABLE_SUFFIX)) return true;
+  if (s->rebooted && strstr(name, SDM_TABLE_SUFFIX ".next")) return true;
   for (size_t i = 0; i < s->topics.count; i++) {
     char id[SDM_UUID_TEXT + 1];
     sdm_uuid_encode(&s->topics.entries[i]->id, id);

@@ -10,6 +10,9 @@ char *sdm_snapshot_path(const sdm_topic *t, const char *name, const char *suffix
 /* Points to the topic id in a snapshot's file name; NULL for any other file. */
 const char *sdm_snapshot_topic_id(const char *name);
 
+/* Copies the name of the topic with that id into `name`, which has SDM_TOPIC_NAME_MAX + 1 bytes. */
+bool sdm_snapshot_find_topic(sdm_store *s, const char *id_text, char *name);
+
 /* Removes what there is of a topic's; under the topics lock. */
 int sdm_snapshots_remove(sdm_store *s, const sdm_uuid *topic_id, bool shared_table_too);
 

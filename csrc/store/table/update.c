@@ -52,7 +52,8 @@ static bool is_current(sdm_table *t, const update *u) {
 }
 
 /* While the store was closed, the log may have lost its tail or been restored from a copy. */
-static bool has_last_record(sdm_log *log, const sdm_log_bounds *b, const sdm_table_partition *p) {
+bool sdm_table_has_last_record(sdm_log *log, const sdm_log_bounds *b,
+                               const sdm_table_partition *p) {
   sdm_reader *reader;
   sdm_record r;
   if (p->last_offset < b->log_start_offset) return true;
@@ -77,7 +78,7 @@ static int check_bounds(sdm_table *t, update *u, sdm_log *log, sdm_table_partiti
   sdm_sync_action action = sdm_sync_next(&bounds, &place);
   bool verified = p->verified == log->incarnation;
   if (!verified) u->budget -= READER_COST;
-  if (action == SDM_SYNC_AHEAD || (!verified && !has_last_record(log, b, p))) {
+  if (action == SDM_SYNC_AHEAD || (!verified && !sdm_table_has_last_record(log, b, p))) {
     return sdm_table_discard(t, sdm_fail(SDM_CORRUPT, "the table is ahead of %s", log->dir));
   }
   if (action == SDM_SYNC_MISSED) {

@@ -24,4 +24,7 @@ int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *pr
 int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
                        int64_t now);
 
+/* Whether the log still has the last record that the table has applied from it. */
+bool sdm_table_has_last_record(sdm_log *log, const sdm_log_bounds *b, const sdm_table_partition *p);
+
 #endif
