@@ -1,5 +1,5 @@
 /* What lua/sediment/base/compiled.lua needs to call the module through LuaJIT's FFI. */
-#include "lua/table/map.h"
+#include "lua/table/range.h"
 #include "os/signals.h"
 
 typedef void any_function(void);
@@ -10,6 +10,7 @@ static const struct {
 } FUNCTIONS[] = {
     {"append", (any_function *)sdml_ffi_append},
     {"map_get", (any_function *)sdml_ffi_map_get},
+    {"map_next", (any_function *)sdml_ffi_map_next},
     {"step", (any_function *)sdml_ffi_step},
     {"caught_signal", (any_function *)sdm_caught_signal},
 };

@@ -11,6 +11,8 @@
 enum { TAG_SHIFT = 40, CHECK_SHIFT = 48, CHECKSUM_BYTES = 4 };
 enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, FLAG_BITS = 2 }; /* below an entry's partition */
 
+#define GAP UINT32_MAX /* as a partition: a gap in the heap, whose whole size is the offset */
+
 static uint64_t slot_parity(uint64_t index, uint64_t slot) {
   slot ^= slot >> 32;
   return (slot ^ slot >> 16 ^ (index << 1 | 1)) & 0xffff;
@@ -72,7 +74,9 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
   out->position = position;
   out->size = (uint64_t)(p - start) + body_size;
   uint32_t checksum = entry_checksum(f, position, out->size);
-  return memcmp(start, &checksum, CHECKSUM_BYTES) == 0 ? 0 : sdm_table_file_corrupt(f);
+  if (memcmp(start, &checksum, CHECKSUM_BYTES) != 0) return sdm_table_file_corrupt(f);
+  if (out->partition == GAP) out->size = (uint64_t)out->offset;
+  return 0;
 }
 
 /* Returns 1 with the key's slot and entry, or 0 with the empty slot that it would take. */
@@ -108,6 +112,26 @@ static void prefetch_entry(const sdm_table_file *f, uint64_t index) {
   uint64_t position = slot_position(atomic_load_explicit(&f->slots[index], memory_order_relaxed));
   if (position >= f->header.heap_limit) return;
   for (int line = 0; line < 3; line++) __builtin_prefetch(f->heap + position + 64 * line);
+}
+
+void sdm_table_prefetch_slots(const sdm_table_file *f, const uint32_t *slots, int count) {
+  for (int i = 0; i < count; i++) {
+    if (slots[i] < f->header.slot_count) __builtin_prefetch((const void *)&f->slots[slots[i]]);
+  }
+}
+
+void sdm_table_prefetch_entries(const sdm_table_file *f, const uint32_t *slots, int count) {
+  for (int i = 0; i < count; i++) prefetch_entry(f, slots[i]);
+}
+
+int sdm_table_entry_in(sdm_table_file *f, const sdm_table_state *s, uint32_t slot,
+                       sdm_table_entry *out) {
+  if (slot >= f->header.slot_count) return sdm_table_file_corrupt(f);
+  uint64_t bits = atomic_load_explicit(&f->slots[slot], memory_order_acquire);
+  if (slot_parity(slot, bits) != 0) return sdm_table_file_corrupt(f);
+  if (slot_position(bits) == SDM_TABLE_NONE && s && s->slot_index == slot) bits = s->slot;
+  if (slot_position(bits) == SDM_TABLE_NONE) return 0;
+  return sdm_table_entry_at(f, slot_position(bits), out) == 0 ? 1 : SDM_CORRUPT;
 }
 
 sdm_table_range sdm_table_range_at(const sdm_table_file *f, uint64_t from) {
@@ -182,7 +206,30 @@ static uint64_t write_entry(sdm_table_file *f, uint64_t position, const sdm_tabl
   return (uint64_t)(p - start);
 }
 
-int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e) {
+static int make_room(sdm_table_file *f, uint64_t bytes, bool needs_slot) {
+  const sdm_table_state *s = &f->state;
+  bool crowded = needs_slot && s->slots_used >= f->header.slot_count / 8 * 7;
+  if (crowded || s->heap_used + bytes > f->header.heap_limit) {
+    f->rejected_bytes = bytes;
+    return SDM_TABLE_NO_ROOM;
+  }
+  return sdm_table_allocate(f, s->heap_used + bytes);
+}
+
+int sdm_table_add_gap(sdm_table_file *f, uint64_t size, uint64_t alignment, uint64_t *position) {
+  sdm_table_state *s = &f->state;
+  *position = (s->heap_used + SDM_TABLE_ENTRY_OVERHEAD + alignment - 1) / alignment * alignment;
+  uint64_t bytes = *position + size - s->heap_used;
+  int rc = make_room(f, bytes, false);
+  if (rc != 0) return rc;
+  sdm_table_entry gap = {.value_size = -1, .partition = GAP, .offset = (int64_t)bytes};
+  write_entry(f, s->heap_used, &gap);
+  s->heap_used += bytes;
+  s->live_bytes += bytes;
+  return 0;
+}
+
+int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_listed) {
   sdm_table_state *s = &f->state;
   sdm_table_entry old = {0};
   uint64_t index, hash = hash_key(f, e->key, (size_t)e->key_size);
@@ -190,6 +237,7 @@ int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e) {
   if (found < 0) return found;
   bool was_kept = found && sdm_table_entry_is_kept(&old), is_kept = sdm_table_entry_is_kept(e);
   bool was_live = found && old.value_size >= 0, is_live = e->value_size >= 0;
+  *was_listed = found && sdm_table_entry_is_listed(&old);
   if (!was_kept && !is_kept) return 0;
   if (e->others_size > INT32_MAX) {
     return sdm_fail(SDM_TOO_LARGE, "%s: the values of one key are too large", f->file->path);
@@ -197,13 +245,8 @@ int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e) {
 
   uint64_t bytes = SDM_TABLE_ENTRY_OVERHEAD + (uint64_t)e->key_size + e->others_size +
                    (is_live ? (uint64_t)e->value_size : 0);
-  bool crowded = !found && s->slots_used >= f->header.slot_count / 8 * 7;
-  if (crowded || s->heap_used + bytes > f->header.heap_limit) {
-    f->rejected_bytes = bytes;
-    return SDM_TABLE_NO_ROOM;
-  }
-  int rc = sdm_table_allocate(f, s->heap_used + bytes);
-  if (rc < 0) return rc;
+  int rc = make_room(f, bytes, !found);
+  if (rc != 0) return rc;
 
   uint64_t size = write_entry(f, s->heap_used, e);
   s->slot_index = index;

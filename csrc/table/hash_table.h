@@ -39,6 +39,11 @@ static inline bool sdm_table_entry_has_expired(const sdm_table_entry *e, int64_t
   return e->deadline != 0 && e->deadline <= now;
 }
 
+/* Whether the key is in the tree. For a reader with an overlay, another version may win. */
+static inline bool sdm_table_entry_is_listed(const sdm_table_entry *e) {
+  return e->value_size >= 0 || e->others_size > 0;
+}
+
 /* Keys are ordered by 32 bits of their hash. An iteration that remembers only its place in that
 ** order can continue in any later file of the topic. */
 #define SDM_TABLE_ORDER_END ((uint64_t)1 << 32)
@@ -56,6 +61,15 @@ sdm_table_range sdm_table_range_at(const sdm_table_file *f, uint64_t from);
 int sdm_table_find(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
 int sdm_table_lookup(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
 int sdm_table_next(sdm_table_file *f, sdm_table_range *range, sdm_table_entry *out);
+
+/* Returns 1 and the entry of a slot, even a deleted one, 0 if the slot is empty, or SDM_CORRUPT.
+** With `s`, an empty slot that this state is about to fill counts as filled. */
+int sdm_table_entry_in(sdm_table_file *f, const sdm_table_state *s, uint32_t slot,
+                       sdm_table_entry *out);
+
+/* Prefetching for that function, in two stages. */
+void sdm_table_prefetch_slots(const sdm_table_file *f, const uint32_t *slots, int count);
+void sdm_table_prefetch_entries(const sdm_table_file *f, const uint32_t *slots, int count);
 
 /* The rest is for the writer. */
 
@@ -76,7 +90,12 @@ static inline void sdm_table_prefetch_all(const void *const *slots, int count) {
 /* Clears some slots of a new file. Returns 1 when all are done, 0 if not, or an error. */
 int sdm_table_clear_slots(sdm_table_file *f);
 
-/* Prepares a change for the next commit. Returns 0, SDM_TABLE_NO_ROOM or an error. */
-int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e);
+/* These prepare a change for the next commit, and return 0, SDM_TABLE_NO_ROOM or an error. */
+
+/* Does not maintain the tree; sdm_table_insert does. */
+int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_listed);
+
+/* Takes aligned bytes of the heap for another use. A scan sees them as a deleted entry. */
+int sdm_table_add_gap(sdm_table_file *f, uint64_t size, uint64_t alignment, uint64_t *position);
 
 #endif

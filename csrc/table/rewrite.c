@@ -1,5 +1,7 @@
 #include "table/rewrite.h"
 
+#include "table/tree.h"
+
 enum { SLOTS_MIN = 128, HEAP_MIN = 1 << 20, WASTE_MIN = 256 << 10 };
 enum { GROWTH_STEP = 8, GROWTH_MAX = 10 }; /* The margin absorbs changes in the estimate. */
 
@@ -36,8 +38,9 @@ bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s
   bool presized = !s->ready && h->slot_count > slots_for(s); /* Its spare slots are not waste. */
   uint64_t slots = presized ? slots_for(s) : h->slot_count;
   uint64_t size = slots * 8 + s->heap_used, needed = slots_for(s) * 8 + s->live_bytes;
-  return s->next_seed != 0 || s->slots_used > h->slot_count / 10 * 7 ||
-         s->heap_used > h->heap_limit / 4 * 3 || size > needed / 20 * 29 + WASTE_MIN;
+  return s->next_seed != 0 || s->tree.order == SDM_TABLE_CONVERTING ||
+         s->slots_used > h->slot_count / 10 * 7 || s->heap_used > h->heap_limit / 4 * 3 ||
+         size > needed / 20 * 29 + WASTE_MIN;
 }
 
 /* Deletions are copied too, because the key's earlier value may have been. */

@@ -99,8 +99,10 @@ int sdm_table_attach(sdm_table *t) {
   int rc = map_current(t);
   if (rc != 0 || t->file == t->view) return rc;
   rc = sdm_table_read_state(t->file, &state);
-  if (rc == 0 && state.ready) assign(&t->view, t->file);
-  return rc;
+  if (rc != 0) return rc;
+  t->is_ordered |= state.tree.order != SDM_TABLE_UNORDERED;
+  if (state.ready) assign(&t->view, t->file);
+  return 0;
 }
 
 static int remove_files(sdm_table *t) {
@@ -146,13 +148,20 @@ static int install_next(sdm_table *t) {
   return check_topic_exists(t);
 }
 
+static int create_next(sdm_table *t, const sdm_table_header *h) {
+  int rc = sdm_table_file_create(t->store->env.fs, t->next_path, h, &t->next);
+  if (rc != 0 || !t->is_ordered) return rc;
+  t->next->state.tree.order = SDM_TABLE_ORDERED;
+  return sdm_table_commit(t->next);
+}
+
 static int create_empty(sdm_table *t) {
   sdm_table_header h = t->identity;
   if (t->keeps_tombstones) h.home.partitions = 0;
   sdm_table_choose_size(&(sdm_table_state){0}, 0, &h);
   int rc = sdm_random(&h.build, sizeof h.build);
   h.build = h.build >> 12 | 1; /* It passes through Lua as a number. */
-  if (rc == 0) rc = sdm_table_file_create(t->store->env.fs, t->next_path, &h, &t->next);
+  if (rc == 0) rc = create_next(t, &h);
   while (rc == 0) rc = sdm_table_clear_slots(t->next);
   return rc < 0 ? rc : install_next(t);
 }
@@ -176,7 +185,7 @@ static int start_rewrite(sdm_table *t) {
   sdm_table_choose_size(&t->file->state, t->file->rejected_bytes, &h);
   bool presized = !t->short_of_space && sdm_table_presize(&t->file->state, t->fraction_read, &h);
   assign(&t->next, NULL);
-  int rc = sdm_table_file_create(t->store->env.fs, t->next_path, &h, &t->next);
+  int rc = create_next(t, &h);
   if (rc < 0 && presized) {
     t->short_of_space = true;
     return SDM_TABLE_NO_ROOM;
@@ -214,12 +223,22 @@ static int rewrite(sdm_table *t) {
   return t->full ? rc : 0;
 }
 
+/* The request is noted in the file, so that every handle's rewrites and rebuilds follow it. */
+static int agree_on_order(sdm_table *t) {
+  sdm_table_state *s = &t->file->state;
+  t->is_ordered |= s->tree.order != SDM_TABLE_UNORDERED;
+  if (!sdm_table_must_convert(t, s)) return 0;
+  s->tree.order = SDM_TABLE_CONVERTING;
+  return cancel_rewrite(t);
+}
+
 static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
   int rc = map_current(t);
   if (rc == SDM_CORRUPT) return sdm_table_discard(t, rc);
   if (rc == SDM_NOT_FOUND) rc = create_empty(t);
   if (rc == 0) rc = sdm_table_mark_in_use(t->file, t->identity.boot_id);
   if (rc == 0) rc = sdm_table_load(t->file);
+  if (rc == 0) rc = agree_on_order(t);
   if (rc != 0) return rc;
   /* It still has the name, so the process that was replacing it has failed. */
   if (sdm_table_file_is_retired(t->file)) atomic_store(&t->file->page->retired, 0);

@@ -27,6 +27,7 @@ typedef struct sdm_table { /* for one thread at a time */
   sdm_table_file *next;      /* the file at `next_path`, during a rewrite */
   bool full;                 /* nothing can be applied before `file` is rewritten */
   bool keeps_tombstones;     /* its builds give no key a home (versions.h) */
+  bool is_ordered;           /* its files get a tree; also set once it has seen one that has */
   int64_t retry_ms;          /* no optional rewrite starts before this monotonic time */
   double fraction_read;      /* of the log, by the build; an estimate, or 0 if unknown */
   bool short_of_space;       /* this handle no longer presizes files */
@@ -48,6 +49,10 @@ bool sdm_table_is_writable(const sdm_table *t);
 /* Without the lock: maps the current file, and makes it the view if it is complete. */
 int sdm_table_attach(sdm_table *t);
 void sdm_table_detach(sdm_table *t);
+
+static inline bool sdm_table_must_convert(const sdm_table *t, const sdm_table_state *s) {
+  return t->is_ordered && s->tree.order == SDM_TABLE_UNORDERED;
+}
 
 /* The file to read from, or NULL if there is none yet. */
 static inline sdm_table_file *sdm_table_view(sdm_table *t) {

@@ -16,6 +16,13 @@ enum { VERSION = 2 };
 
 uint64_t sdm_table_header_checksum(const sdm_table_header *h) { return CHECKSUM(0, h); }
 
+/* In two parts, because XXH3 with a seed is much slower beyond 240 bytes. */
+uint64_t sdm_table_state_checksum(const sdm_table_file *f, const sdm_table_state *s) {
+  enum { SPLIT = offsetof(sdm_table_state, partition), END = offsetof(sdm_table_state, checksum) };
+  return sdm_hash64_on(sdm_hash64_on(f->header.seed, s, SPLIT), (const char *)s + SPLIT,
+                       END - SPLIT);
+}
+
 static uint64_t slots_start(const sdm_table_header *h) {
   uint64_t end = offsetof(sdm_table_page, partitions) + h->partitions * sizeof(sdm_table_partition);
   return (end + 63) / 64 * 64;
@@ -40,6 +47,7 @@ static bool is_plausible(const sdm_table_header *h, const sdm_table_state *s) {
   return s->live_bytes <= s->heap_used && s->heap_used <= s->heap_allocated &&
          s->heap_allocated <= h->heap_limit && s->keys <= s->slots_used &&
          s->slots_used <= s->slots_cleared && s->slots_cleared <= h->slot_count &&
+         s->tree.height < SDM_TABLE_HEIGHT_MAX &&
          (s->slot_index == SDM_TABLE_NONE || s->slot_index < h->slot_count) &&
          (s->partition_index == SDM_TABLE_NONE || s->partition_index < h->partitions);
 }
@@ -49,11 +57,15 @@ int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out) {
     uint64_t commit = atomic_load_explicit(&f->page->commit, memory_order_acquire);
     *out = f->page->states[commit & 1];
     atomic_thread_fence(memory_order_acquire);
-    if (commit == commit_word(out->sequence) && out->checksum == CHECKSUM(f->header.seed, out)) {
+    if (commit == commit_word(out->sequence) && out->checksum == sdm_table_state_checksum(f, out)) {
       return is_plausible(&f->header, out) ? 0 : sdm_table_file_corrupt(f);
     }
     if (commit == atomic_load(&f->page->commit)) return sdm_table_file_corrupt(f);
   }
+}
+
+bool sdm_table_is_latest(const sdm_table_file *f, const sdm_table_state *s) {
+  return commit_word(s->sequence) == atomic_load(&f->page->commit);
 }
 
 static bool copy_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
@@ -73,9 +85,7 @@ int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partit
       *out = state.partition;
       return 0;
     }
-    if (commit_word(state.sequence) == atomic_load(&f->page->commit)) {
-      return sdm_table_file_corrupt(f);
-    }
+    if (sdm_table_is_latest(f, &state)) return sdm_table_file_corrupt(f);
   }
 }
 
@@ -102,7 +112,7 @@ int sdm_table_load(sdm_table_file *f) {
 int sdm_table_commit(sdm_table_file *f) {
   sdm_table_state *s = &f->state;
   s->sequence++;
-  s->checksum = CHECKSUM(f->header.seed, s);
+  s->checksum = sdm_table_state_checksum(f, s);
   f->page->states[s->sequence & 1] = *s;
   atomic_store_explicit(&f->page->commit, commit_word(s->sequence), memory_order_release);
   return finish_change(f);

@@ -39,6 +39,15 @@ typedef struct sdm_table_partition {
   uint64_t checksum;
 } sdm_table_partition;
 
+enum { SDM_TABLE_UNORDERED, SDM_TABLE_CONVERTING, SDM_TABLE_ORDERED };
+enum { SDM_TABLE_HEIGHT_MAX = 12 };
+
+typedef struct sdm_table_tree { /* tree.h */
+  uint32_t order;               /* a converting file has no tree, but its rewrite will */
+  uint32_t root, height;        /* an empty tree has the height 0 */
+  uint32_t first_free, last_free, free_count;
+} sdm_table_tree;
+
 typedef struct sdm_table_state {
   uint64_t sequence;
   uint64_t heap_used, heap_allocated, slots_cleared, slots_used;
@@ -53,6 +62,7 @@ typedef struct sdm_table_state {
   uint64_t erased;              /* the log's cleaning progress at the last erasure */
   uint64_t slot_index, slot, partition_index; /* the change; an index may be SDM_TABLE_NONE */
   sdm_table_partition partition;
+  sdm_table_tree tree;
   uint64_t checksum;
 } sdm_table_state;
 
@@ -102,8 +112,11 @@ static inline bool sdm_table_file_is_retired(const sdm_table_file *f) {
   return atomic_load_explicit(&f->page->retired, memory_order_acquire) != 0;
 }
 
+uint64_t sdm_table_state_checksum(const sdm_table_file *f, const sdm_table_state *s);
+
 /* These need no lock. A partition that the file has no room for is returned as never read. */
 int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out);
+bool sdm_table_is_latest(const sdm_table_file *f, const sdm_table_state *s);
 int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out);
 
 /* For the writer: load f->state after locking, change it, and commit. */

@@ -1,6 +1,7 @@
 #include "table/versions.h"
 
 #include "base/buf.h"
+#include "table/tree.h"
 #include "table/varint.h"
 
 bool sdm_table_next_version(const sdm_table_entry *e, uint64_t *cursor, sdm_table_entry *out) {

@@ -181,6 +181,7 @@ function store:verify(options) end
 ---@field snapshot_every? number records that an update must have applied since the last snapshot, and as many as there are keys, to write
 ---one by itself; default 100000; math.huge: never
 ---@field shared? boolean keep the table in a mapped file that all processes share
+---@field ordered? boolean keep a shared table's keys in byte order, for `range`
 ---@field cache_bytes? integer limits a shared table's cache of decoded values; default 1 MiB
 ---@field format? "json" decode values with lua-cjson, and encode them in `put`
 ---@field at? { time: integer } open the state as of that timestamp

@@ -14,7 +14,7 @@ static void repair(sdm_table_file *f) {
   for (uint32_t i = 0; i < 2; i++) {
     sdm_table_state *s = &f->page->states[i];
     sdm_table_partition *p = &f->page->partitions[i];
-    s->checksum = sdm_hash64_on(f->header.seed, s, sizeof *s - 8);
+    s->checksum = sdm_table_state_checksum(f, s);
     p->checksum = sdm_hash64_on(f->header.seed + i, p, sizeof *p - 8);
   }
 }

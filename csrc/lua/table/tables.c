@@ -1,7 +1,7 @@
 /* The module's functions for both kinds of state table. */
 #include "base/clock.h"
 #include "format/deadline.h"
-#include "lua/table/map.h"
+#include "lua/table/range.h"
 #include "os/thread.h"
 #include "store/table/append.h"
 #include "store/table/sweep.h"
@@ -138,6 +138,7 @@ void sdml_open_tables(lua_State *L) {
   sdml_open_rules(L);
   sdml_open_map(L);
   sdml_open_keys(L);
+  sdml_open_range(L);
   sdml_open_feed(L);
   lua_pop(L, 1);
 }

@@ -48,7 +48,7 @@ static bool is_current(sdm_table *t, const update *u) {
     if (sdm_table_read_partition(f, i, &p) != 0 || !is_caught_up(log, &p)) return false;
   }
   return sdm_table_read_state(f, &state) == 0 && !state.expiring &&
-         !sdm_table_needs_rewrite(&f->header, &state);
+         !sdm_table_must_convert(t, &state) && !sdm_table_needs_rewrite(&f->header, &state);
 }
 
 /* While the store was closed, the log may have lost its tail or been restored from a copy. */

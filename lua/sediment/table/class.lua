@@ -3,6 +3,7 @@ local atomic = require "sediment.table.atomic"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local offsets = require "sediment.table.offsets"
+local ordered = require "sediment.table.ordered"
 local write = require("sediment.table.write").record
 
 local class = {}
@@ -195,6 +196,7 @@ function class.new()
   end
 
   add_expiry_methods(Table, check_open)
+  ordered.add_methods(Table, check_open, class.to_key)
   return Table, check_open
 end
 

@@ -47,7 +47,9 @@ local function poll(state)
   return state:update()
 end
 
-local READS = { "get", "entry", "record", "ttl", "pairs", "lookup", "count" }
+local READS = {
+  "get", "entry", "record", "ttl", "pairs", "lookup", "count", "range", "floor", "ceiling",
+}
 
 -- Other code may outlive the background work, such as a timer in nginx without the code cache.
 local function update_on_read(state)

@@ -226,7 +226,7 @@ local function switch_topic(self, topic)
   local fresh, message, code = open({
     log = self.log, store = self.store, life = self.life, topic = topic, name = self.name,
     is_local = true, changes = 0, closed = false, decode = false, scheduler = self.scheduler,
-  }, {})
+  }, { ordered = self.ordered })
   if not fresh then return nil, message, code end
   local old = self.closed and fresh.map or self.map
   if not self.closed then
@@ -256,6 +256,8 @@ function open(self, options)
   local map, message, code = self.log.map_open(self.topic)
   if map == nil then return nil, message, code end
   self.map, self.writable = map, map and map:is_writable()
+  self.ordered = options.ordered or false
+  if self.ordered and self.writable then map:require_order() end
   self.driver = self.writable and (self.log.update_shared or steps.update) or update_readonly
   self.deferred, self.is_lagging = false, false -- scheduling.lua, steps.lua
   self.cached_decode, self.evict = false, false
@@ -271,6 +273,8 @@ function open(self, options)
   setmetatable(self, Table)
   local changes
   changes, message, code = self:update()
+  local is_converting = changes and self.ordered and self.writable and not map:is_ordered()
+  if is_converting then catch_up(self, true) end
   if changes or (code == "busy" and scheduling.defer(self)) then return self end
   self:close()
   return nil, message, code

@@ -4,6 +4,8 @@
 -- continues in whichever is current. It lists a few keys at a time, and looks each one up when its
 -- turn comes.
 local check = require "sediment.base.check"
+local ordered = require "sediment.table.ordered"
+local range = require "sediment.table.shared.range"
 
 local REPAIRS = 10
 
@@ -43,6 +45,9 @@ end
 ---@return fun(): string?, any
 return function(self, prefix, get)
   if not self.source then check.or_throw(self.catch_up(self)) end
+  if prefix ~= "" and range.is_indexed(self) then
+    return ordered.iterator(self, { prefix = prefix })
+  end
   local keys, visited = private_keys(self, 0, prefix, {}), {}
   local i, count, is_private = 0, #keys, true
   ---@type integer?

@@ -3,6 +3,7 @@
 --
 -- It has the read methods of a map (csrc/lua/table), and like them returns false if it must be
 -- rebuilt.
+local SortedKeys = require "sediment.table.shared.sorted_keys"
 local versions = require "sediment.table.versions"
 
 local Overlay = {}
@@ -12,13 +13,16 @@ local NONE = {}
 
 ---@param base table|false the map
 ---@param count integer the topic's partitions
+---@param ordered boolean
 ---@return table
-function Overlay.new(base, count)
+function Overlay.new(base, count, ordered)
   return setmetatable({
     base = base,
     keeps_tombstones = base ~= false or count > 1,
     records = {}, -- key -> its versions
     live = 0, -- the keys whose winner among those is a value
+    sorted = ordered and SortedKeys.new(), -- the keys that have a value among those
+    removals = 0, -- from `sorted`
     partitions = {}, -- partition -> sediment.table.place, with `purge_floor`
   }, Overlay)
 end
@@ -34,6 +38,13 @@ end
 
 local function count_of(list) return list[1] and versions.winner(list).value and 1 or 0 end
 
+local function has_value(list)
+  for _, version in ipairs(list) do
+    if version.value then return true end
+  end
+  return false
+end
+
 ---@param key string
 ---@param p integer
 ---@param version? sediment.table.version
@@ -42,6 +53,10 @@ function Overlay:set(key, p, version)
   local old = self.records[key] or NONE
   local new = versions.replace(old, p, version)
   self.records[key], self.live = new[1] and new, self.live + count_of(new) - count_of(old)
+  if not self.sorted or has_value(old) == has_value(new) then return end
+  if has_value(new) then return self.sorted:add(key) end
+  self.sorted:remove(key)
+  self.removals = self.removals + 1
 end
 
 --- Drops the records that have expired or reached the file. An expired tombstone is needed until

@@ -115,8 +115,12 @@ return function(state)
     if state.map then state.map:attach() end
     local build = state.map and select(3, state.map:count()) or false
     if build == state.rejected_build then build = false end
+    -- Only a writer can give the file its tree, and none may ever be asked to.
+    if state.ordered and not state.writable then
+      build = build and state.map:is_ordered() and build
+    end
     if not state.overlay or state.overlay.build ~= build then
-      state.overlay = Overlay.new(build and state.map, count)
+      state.overlay = Overlay.new(build and state.map, count, state.ordered)
       state.overlay.build, state.unreported = build, state.unreported + (state.source and 1 or 0)
     end
     local overlay = state.overlay

@@ -1,0 +1,109 @@
+/* Reading a shared table in the order of its keys (lua/sediment/table/shared/range.lua). */
+#include "lua/table/range.h"
+
+#include "base/clock.h"
+
+static const char SDML_CURSOR[] = "sediment.cursor";
+
+struct sdml_cursor {
+  sdml_object object;
+  sdm_table_cursor cursor;
+};
+
+static sdm_table_key optional_key(lua_State *L, int arg) {
+  sdm_table_key key = {0};
+  if (lua_toboolean(L, arg)) key.bytes = (const uint8_t *)luaL_checklstring(L, arg, &key.size);
+  return key;
+}
+
+static int next_entry(sdm_table_file *f, sdml_cursor *c, const sdm_table_seek *seek,
+                      sdm_table_entry *out) {
+  if (!f) return SDM_NOT_FOUND;
+  return sdm_table_cursor_next(f, c ? &c->cursor : &(sdm_table_cursor){0}, seek, out);
+}
+
+/* map:next(cursor, start, stop, flags, wanted)
+**   -> key, value or nil, offset, partition, deadline | nil at the end
+**   -> false, whether that is because the file has no tree */
+static int map_next(lua_State *L) {
+  sdm_table_seek seek = {optional_key(L, 3), optional_key(L, 4), (int)lua_tointeger(L, 5),
+                         (int)lua_tointeger(L, 6)};
+  sdml_map *m = sdml_map_check(L, 1);
+  sdm_table_file *f = sdm_table_view(m->table);
+  sdm_table_entry e;
+  int rc = next_entry(f, sdml_object_at(L, 2, SDML_CURSOR), &seek, &e);
+  if (rc == 0) return 0;
+  if (rc != 1) {
+    lua_pushboolean(L, 0);
+    lua_pushboolean(L, rc == SDM_UNSUPPORTED);
+    return 2;
+  }
+  sdm_table_file *outer = sdml_map_pin(m, f);
+  lua_pushlstring(L, (const char *)e.key, (size_t)e.key_size);
+  if (e.value_size >= 0) lua_pushlstring(L, (const char *)e.value, (size_t)e.value_size);
+  sdml_map_unpin(m, outer);
+  if (e.value_size < 0) return 1;
+  sdml_pushint(L, e.offset);
+  sdml_pushint(L, e.partition);
+  sdml_push_deadline(L, e.deadline);
+  return 5;
+}
+
+int sdml_ffi_map_next(sdml_map *m, sdml_cursor *c, const uint8_t *start, int start_size,
+                      const uint8_t *stop, int stop_size, int flags, int wanted, sdml_found *out) {
+  sdm_table_seek seek = {{start, (size_t)start_size}, {stop, (size_t)stop_size}, flags, wanted};
+  sdm_table_entry e;
+  int rc = next_entry(m->table ? sdm_table_view(m->table) : NULL, c, &seek, &e);
+  if (rc != 1) return rc;
+  bool fits = e.key_size <= (int)sizeof out->key && e.value_size <= (int)sizeof out->value;
+  if (!fits || (e.deadline != 0 && m->topic->store->has_clock)) {
+    if (c) c->cursor.at--;
+    return -1;
+  }
+  if (e.deadline != 0 && sdm_table_entry_has_expired(&e, sdm_wall_ms())) e.value_size = -1;
+  out->offset = (double)e.offset;
+  out->partition = (int)e.partition;
+  out->key_size = e.key_size;
+  out->value_size = e.value_size;
+  memcpy(out->key, e.key, (size_t)e.key_size);
+  if (e.value_size > 0) memcpy(out->value, e.value, (size_t)e.value_size);
+  return 1;
+}
+
+/* map:cursor() -> what map:next takes to read consecutive keys faster */
+static int map_cursor(lua_State *L) {
+  sdml_cursor *c = lua_newuserdata(L, sizeof *c);
+  *c = (sdml_cursor){.object.class = SDML_CURSOR};
+  return 1;
+}
+
+/* map:require_order(): the next steps give the file a tree */
+static int map_require_order(lua_State *L) {
+  sdml_map_check(L, 1)->table->is_ordered = true;
+  return 0;
+}
+
+/* map:is_ordered() -> whether the file that is being read has a tree */
+static int map_is_ordered(lua_State *L) {
+  sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
+  sdm_table_state s;
+  lua_pushboolean(L, f && sdm_table_read_state(f, &s) == 0 && s.tree.order == SDM_TABLE_ORDERED);
+  return 1;
+}
+
+/* core.key_less(a, b) -> a < b by bytes; Lua's operator follows the locale */
+static int key_less(lua_State *L) {
+  lua_pushboolean(L, sdm_table_compare(optional_key(L, 1), optional_key(L, 2)) < 0);
+  return 1;
+}
+
+void sdml_open_range(lua_State *L) {
+  static const luaL_Reg methods[] = {{"next", map_next},
+                                     {"cursor", map_cursor},
+                                     {"require_order", map_require_order},
+                                     {"is_ordered", map_is_ordered},
+                                     {NULL, NULL}};
+  sdml_functions(L, methods);
+  lua_pushcfunction(L, key_less);
+  lua_setfield(L, -3, "key_less");
+}

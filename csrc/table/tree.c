@@ -1,0 +1,107 @@
+#include "table/tree.h"
+
+#include "table/tree_node.h"
+
+typedef struct change {
+  sdm_table_file *file;
+  sdm_table_key key;
+  bool adds;
+  uint32_t replaced[SDM_TABLE_HEIGHT_MAX]; /* by level */
+} change;
+
+/* What takes the place of a node: none, one, or two with the first key of the second. */
+typedef struct subtrees {
+  int count;
+  uint32_t ids[2], separator;
+} subtrees;
+
+/* Keys that arrive in ascending order fill their nodes, since only the new item is split off. */
+static int store(sdm_table_file *f, sdm_node *n, bool was_appended, subtrees *out) {
+  *out = (subtrees){.count = n->count > 0};
+  if (n->count * sdm_node_width(n) > SDM_NODE_WORDS) {
+    sdm_node right;
+    int rc = sdm_node_split(f, n, was_appended ? n->count - 1 : n->count / 2, &right);
+    if (rc == 0) rc = sdm_node_store(f, &right, &out->ids[1]);
+    if (rc != 0) return rc;
+    out->separator = right.words[SDM_ITEM_SLOT];
+    out->count = 2;
+  }
+  return n->count > 0 ? sdm_node_store(f, n, &out->ids[0]) : 0;
+}
+
+static int change_leaf(const change *c, sdm_node *n, int at) {
+  uint32_t slot = (uint32_t)c->file->state.slot_index;
+  if (c->adds) return sdm_node_insert(c->file, n, at, slot, 0);
+  if (at == n->count || sdm_node_item(n, at)[SDM_ITEM_SLOT] != slot) {
+    return sdm_table_file_corrupt(c->file);
+  }
+  sdm_node_remove(n, at);
+  return 0;
+}
+
+static int replace_child(sdm_table_file *f, sdm_node *n, int at, const subtrees *with) {
+  sdm_node_item(n, at)[SDM_ITEM_CHILD] = with->ids[0];
+  if (with->count == 0) sdm_node_remove(n, at);
+  return with->count == 2 ? sdm_node_insert(f, n, at + 1, with->separator, with->ids[1]) : 0;
+}
+
+/* Leaves the changed copy of the node in `n`. `is_last` is cleared unless the key is the last. */
+static int change_node(change *c, uint32_t id, uint32_t level, bool *is_last, sdm_node *n) {
+  sdm_table_file *f = c->file;
+  if (sdm_node_load(f, &f->state, id, level, n) != 0) return sdm_table_file_corrupt(f);
+  c->replaced[level] = id;
+  int rank = sdm_node_rank(f, &f->state, n, c->key, level > 0);
+  if (rank < 0) return rank;
+  *is_last = *is_last && rank == n->count;
+  if (level == 0) return change_leaf(c, n, rank);
+
+  sdm_node child;
+  subtrees with;
+  int rc = change_node(c, sdm_node_item(n, rank - 1)[SDM_ITEM_CHILD], level - 1, is_last, &child);
+  if (rc == 0) rc = store(f, &child, *is_last, &with);
+  return rc == 0 ? replace_child(f, n, rank - 1, &with) : rc;
+}
+
+static int set_root(sdm_table_file *f, sdm_node *root, bool was_appended) {
+  sdm_table_tree *tree = &f->state.tree;
+  if (root->level > 0 && root->count == 1) {
+    tree->root = root->words[SDM_ITEM_CHILD];
+    tree->height = root->level;
+    return 0;
+  }
+  subtrees top;
+  int rc = store(f, root, was_appended, &top);
+  if (rc == 0 && top.count == 2) {
+    *root = (sdm_node){.count = 1, .level = (uint8_t)(root->level + 1)};
+    rc = replace_child(f, root, 0, &top);
+    if (rc == 0) rc = store(f, root, false, &top);
+  }
+  tree->root = top.ids[0];
+  tree->height = top.count > 0 ? root->level + 1u : 0;
+  return rc;
+}
+
+static int change_tree(change *c) {
+  sdm_table_file *f = c->file;
+  uint32_t height = f->state.tree.height;
+  bool is_last = true;
+  sdm_node root = {0};
+  int rc = height > 0 ? change_node(c, f->state.tree.root, height - 1, &is_last, &root)
+                      : change_leaf(c, &root, 0);
+  if (rc == 0) rc = set_root(f, &root, is_last);
+  for (uint32_t level = 0; rc == 0 && level < height; level++) {
+    rc = sdm_node_free(f, c->replaced[level]);
+  }
+  return rc;
+}
+
+/* Nodes are reserved first, so that only corruption can interrupt a change. */
+int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e) {
+  const sdm_table_tree *tree = &f->state.tree;
+  bool was_listed = false;
+  if (tree->order != SDM_TABLE_ORDERED) return sdm_table_set_entry(f, e, &was_listed);
+  int rc = sdm_node_reserve(f, 2 * tree->height + 1);
+  if (rc == 0) rc = sdm_table_set_entry(f, e, &was_listed);
+  if (rc != 0 || was_listed == sdm_table_entry_is_listed(e)) return rc;
+  return change_tree(&(change){f, sdm_table_key_of(e), .adds = !was_listed});
+}

@@ -1,0 +1,15 @@
+/* Changes to the keys of a table file, which maintain its B+tree if it has one.
+**
+** Adding or deleting a key copies the path to its leaf. The root is part of the file's state, so
+** one commit publishes the tree and the slot together. Empty nodes are removed, but nodes are not
+** merged: deletions leave garbage in the heap too, and the rewrite that follows builds a new tree.
+*/
+#ifndef SDM_TABLE_TREE_H
+#define SDM_TABLE_TREE_H
+
+#include "table/hash_table.h"
+
+/* Prepares a change for the next commit. Returns 0, SDM_TABLE_NO_ROOM or an error. */
+int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e);
+
+#endif

@@ -1,0 +1,185 @@
+-- Reads a shared table in the order of its keys. The position is the last key, so a walk continues
+-- in whichever file or overlay is current, and each value is read when its turn comes.
+local check = require "sediment.base.check"
+local compiled = require "sediment.base.compiled"
+local less = require("sediment.table.shared.sorted_keys").less
+
+local range = {}
+
+local REVERSE, INCLUSIVE, SCAN = 1, 2, 4 -- csrc/table/cursor.h
+local REPAIRS, FIRST_BATCH, BATCH_MAX = 10, 16, 128
+
+---@class sediment.table.walk
+---@field start string|false the last key, or where to begin
+---@field stop string|false exclusive, but inclusive in reverse
+---@field flags integer
+---@field left number how many more keys to return
+---@field cursor userdata|false
+---@field source any the map or overlay that the cursor was made for
+---@field removals integer the overlay's, at that time
+---@field ahead? string|false with an overlay: the file's next key, or false if it has none
+
+local function has(flags, flag) return flags % (2 * flag) >= flag end
+
+-- These functions return the next key, with its value unless the key must be skipped, and its
+-- offset and partition. They return nil at the end. They return false if the table must be updated
+-- first, and then whether that is because the file has no tree.
+
+local function next_plain(self, ...)
+  local key, value, offset, p, deadline = self.map:next(...)
+  if deadline and deadline <= self.log.now(self.store) then return key, nil end
+  return key, value, offset, p
+end
+
+local function new_next_compiled(ffi)
+  local copy_next = compiled.bind("map_next", "int",
+    "void *, void *, const char *, int, const char *, int, int, int, void *")
+  local Found = ffi.typeof [[struct {
+    double offset;
+    int partition, key_size, value_size;
+    char key[1024], value[8192];
+  }]]
+  local spare -- It is taken while in use, because a finalizer may read a table too.
+
+  return function(self, cursor, start, stop, flags, wanted)
+    local found = spare or Found()
+    spare = false
+    local rc = copy_next(self.map, cursor or nil, start or nil, start and #start or 0,
+      stop or nil, stop and #stop or 0, flags, wanted, found)
+    local key, value
+    if rc == 1 then
+      key = ffi.string(found.key, found.key_size)
+      if found.value_size >= 0 then value = ffi.string(found.value, found.value_size) end
+    end
+    spare = found
+    if rc < 0 then return next_plain(self, cursor, start, stop, flags, wanted) end
+    return key, value, found.offset, found.partition
+  end
+end
+
+local next_in_file = compiled.ffi and new_next_compiled(compiled.ffi) or next_plain
+
+-- It returns no value.
+local function next_in_overlay(self, walk, wanted)
+  local overlay, flags = self.source, walk.flags
+  local reverse = has(flags, REVERSE)
+  if walk.ahead == nil and overlay.base then
+    local key, lacks_tree = next_in_file(self, walk.cursor, walk.start, walk.stop, flags, wanted)
+    if key == false then return false, lacks_tree end
+    walk.ahead = key or false
+  end
+  local key, ahead = overlay.sorted:next(walk.start, reverse, has(flags, INCLUSIVE)), walk.ahead
+  if key and walk.stop and less(key, walk.stop) == reverse then key = nil end
+  if not ahead or (key and key ~= ahead and less(key, ahead) ~= reverse) then return key end
+  walk.ahead = nil
+  return ahead
+end
+
+local function new_cursor(self) return self.map and self.map:cursor() end
+
+-- A key that has left an overlay may have entered the file after the cursor was filled.
+local function candidate(self, walk)
+  local source, wanted = self.source, walk.left <= BATCH_MAX and walk.left or FIRST_BATCH
+  if not source then return false end
+  local removals = source ~= self.map and source.removals or 0
+  if walk.source ~= source or walk.removals ~= removals then
+    walk.source, walk.removals, walk.ahead = source, removals, nil
+    walk.cursor = walk.left > 1 and new_cursor(self)
+  end
+  if source ~= self.map then return next_in_overlay(self, walk, wanted) end
+  return next_in_file(self, walk.cursor, walk.start, walk.stop, walk.flags, wanted)
+end
+
+local function check_open(self)
+  if self.closed then error("use after close: the table is closed", 3) end
+  if self.life.closed then error("use after close: the store is closed", 3) end
+end
+
+-- If the file cannot get its tree now, as on a full disk, the walk does without.
+local function repair(self, walk, lacks_tree)
+  for _ = 1, REPAIRS do
+    local done, message, code = self.catch_up(self, lacks_tree)
+    if not lacks_tree then check.or_throw(done, message, code) end
+    if lacks_tree and not has(walk.flags, SCAN) then walk.flags = walk.flags + SCAN end
+    check_open(self)
+    local key, value, offset, p = candidate(self, walk)
+    if key ~= false then return key, value, offset, p end
+    lacks_tree = value
+  end
+  check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
+end
+
+-- It has no loop, which would abort LuaJIT's traces.
+local function step(self, walk)
+  if walk.left == 0 then return nil end
+  check_open(self)
+  local key, value, offset, p = candidate(self, walk)
+  if key == false then key, value, offset, p = repair(self, walk, value) end
+  if not key then
+    walk.left = 0
+    return nil
+  end
+  walk.start = key
+  if has(walk.flags, INCLUSIVE) then walk.flags = walk.flags - INCLUSIVE end
+  if walk.source ~= self.map then
+    value = self.find(self, key, true)
+  elseif value and self.decode then
+    value = self.decode(value, key, p, offset)
+  end
+  if value == nil then
+    walk.cursor = walk.cursor or new_cursor(self)
+    return step(self, walk)
+  end
+  walk.left = walk.left - 1
+  return key, value
+end
+
+---@return sediment.table.walk
+local function new_walk(start, stop, flags, limit)
+  return {
+    start = start, stop = stop, flags = flags, left = limit, cursor = false, source = false,
+    removals = 0, ahead = false,
+  }
+end
+
+---@param self table
+---@param start string|false
+---@param stop string|false
+---@param reverse boolean?
+---@param inclusive boolean whether `start` itself may be returned
+---@param limit number
+---@return fun(): string?, any
+function range.iterator(self, start, stop, reverse, inclusive, limit)
+  local flags = (reverse and REVERSE or 0) + (inclusive and INCLUSIVE or 0)
+  local walk = new_walk(start, stop, flags, limit)
+  return function() return step(self, walk) end
+end
+
+--- Returns the first key from `start` on. The usual case allocates only its results.
+---@param self table
+---@param start string
+---@param reverse boolean
+---@return string? key
+---@return any value
+function range.nearest(self, start, reverse)
+  local direction = reverse and REVERSE or 0
+  if self.source and self.source == self.map then
+    local key, value, offset, p = next_in_file(self, false, start, false, direction + INCLUSIVE, 1)
+    if key == nil then return nil end
+    if key and value and self.decode then value = self.decode(value, key, p, offset) end
+    if key and value ~= nil then return key, value end
+    if key then return step(self, new_walk(key, false, direction, 1)) end
+  end
+  return step(self, new_walk(start, false, direction + INCLUSIVE, 1))
+end
+
+--- Whether reading in order is cheaper than scanning.
+---@param self table
+---@return boolean
+function range.is_indexed(self)
+  local source = self.source
+  if not (self.ordered and source) then return false end
+  return (source ~= self.map and not source.base) or self.map:is_ordered()
+end
+
+return range
