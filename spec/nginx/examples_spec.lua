@@ -165,15 +165,40 @@ describe("an example for nginx", function()
       end
       return count["200"] or 0, count["429"] or 0
     end
-    local served, refused = statuses(60, "ann")
-    assert.equal(60, served + refused)
-    assert.truthy(served >= 20 and served <= 22, served)      -- one more every six seconds
+    assert.same({ 20, 40 }, { statuses(60, "ann") })
     assert.same({ 5, 0 }, { statuses(5, "bob") })
-    assert.matches("Retry%-After: %d", ask("-i", "/?client=ann&[1-3]"))
+    local seconds = tonumber(ask("-i", "/?client=ann"):match "Retry%-After: (%d+)")
+    assert.truthy(seconds >= 1 and seconds <= 60, seconds)
     stop()
     start "rate_limiter"
-    assert.matches("ann may send [012] more\nbob may send 1[567] more", ask("", "/clients"))
-    assert.truthy(statuses(10, "ann") <= 3)
+    assert.same({ 15, 5 }, { statuses(20, "bob") })
+    support.now = (os.time() - 1) * 1000
+    assert(support.open(folder .. "/store"):table("counters", { shared = true }):expire("ann", 1))
+    assert.same({ 20, 5 }, { statuses(25, "ann") })
+    no_errors()
+  end)
+
+  it("login keeps a user over a restart, renews the login, and ends it", function()
+    start "login"
+    local jar = "-b '" .. folder .. "/cookies' -c '" .. folder .. "/cookies' "
+    local function log_in() return ask(jar .. "-d 'user=ann&password=secret'", "/login") end
+    assert.matches("401", ask("", "/"))
+    assert.matches("401", ask("-d 'user=ann&password=wrong'", "/login"))
+    assert.equal("welcome, ann", log_in())
+    stop()
+    start "login"
+    support.now = (os.time() - 1) * 1000
+    local logins = support.open(folder .. "/store"):table("logins", { shared = true })
+    assert(logins:expire((logins:pairs()()), "10m"))
+    assert.equal("hello, ann", ask(jar, "/"))
+    assert.is_true(logins:ttl((logins:pairs()())) >= 30 * 60000)
+    assert(logins:expire((logins:pairs()()), 1))
+    assert.matches("401", ask(jar, "/"))
+    log_in()
+    local old_cookie = "-b session=" .. disk.read(folder .. "/cookies"):match "session%s+(%S+)"
+    assert.equal("hello, ann", ask(old_cookie, "/"))
+    assert.equal("goodbye", ask(jar .. "-X POST", "/logout"))
+    assert.matches("401", ask(old_cookie, "/"))
     no_errors()
   end)
 
