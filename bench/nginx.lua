@@ -171,3 +171,4 @@ if not (done and report.ok) then
   io.stderr:write(done and "a record is damaged" or why, "\n")
   os.exit(1)
 end
+require "nginx_dict"

@@ -1,6 +1,7 @@
 ---@meta
 -- Annotations (LuaCATS) and reference of what the C module offers; types/report.lua has what maintenance and verification report,
 -- types/pending.lua appends that are not waited for. Nothing requires this file.
+-- resty/sediment/dict.lua annotates the shared dict.
 --
 -- Common to all methods
 --   * A runtime failure is returned as nil, message, code. `code` is one of sediment.code and part of the contract; the text is not.

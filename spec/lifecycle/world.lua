@@ -224,6 +224,7 @@ function World:perform(step)
   local arguments, outer = model.copy(step), self.op
   for name, default in pairs(draw.DEFAULTS) do arguments[name] = step[name] or default end
   self.op, self.now, self.logs = step.op, self.now + 1, nil
+  self.latest = math.max(self.latest or 0, self.now) -- The clock can step back.
   self.inner = outer and script.format { step }:sub(1, -2)
   local topic = self.stored.topics[arguments.topic]
   if not (topic or operation.creates) or operation.run(self, arguments, topic) == "skipped" then

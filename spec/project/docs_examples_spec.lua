@@ -138,6 +138,15 @@ describe("the manual's examples", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("openresty.md: the shared dict", function()
+    for count = 1, 2 do
+      start "A persistent shared dict"
+      nginx.socket = nginx.folder .. "/8080"
+      assert.equal("request " .. count .. " of the day\n", nginx:get "/")
+      nginx:stop()
+    end
+  end)
+
   it("openresty.md: the consumer", function()
     local store = start "Consumers"
     assert(store:topic("orders"):append("o-1", "apples", { partition = 0 }))

@@ -1,0 +1,111 @@
+-- Gives each call of a dict a current handle of its shared table, and turns failures into results.
+--
+-- The handles use the blocking scheduler. They never yield or call nginx, so they also work in a
+-- finalizer, where there may be no request.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+
+local storage = {}
+
+local TOPIC_CONFIG = {
+  cleanup_policy = "compact", segment_bytes = "64MiB", max_message_bytes = "16MiB",
+  max_compaction_lag_ms = "1h", delete_retention_ms = "1h", flush_ms = "1s",
+}
+local TABLE_OPTIONS = { shared = true }
+
+---@class resty.sediment.dict.settings
+---@field store any
+---@field name string
+---@field max_keys integer
+---@field default_ms number 0 for none
+---@field stale_ms number
+---@field depth integer the number of calls in progress
+---@field handles resty.sediment.dict.handle[] by depth
+
+---@class resty.sediment.dict.handle
+---@field dict resty.sediment.dict.settings
+---@field state any the shared table
+---@field seen? integer core.bounds_sum before the last update
+---@field search? resty.sediment.dict.search
+
+--- Raises the failure of a table's call, for `storage.call` to return.
+---@generic T
+---@param result T?
+---@param message any
+---@param code any
+---@return T
+function storage.must(result, message, code)
+  if result then return result end
+  error { message = code == "too_large" and "no memory" or message, code = code }
+end
+
+local function open_table(store, name)
+  local state, message, code = store:table(name, TABLE_OPTIONS, Scheduler.blocking)
+  if code ~= "unknown_topic" then return state, message, code end
+  local topic
+  topic, message, code = store:topic(name, TOPIC_CONFIG)
+  if not topic then return nil, message, code end
+  return store:table(name, TABLE_OPTIONS, Scheduler.blocking)
+end
+
+---@param dict resty.sediment.dict.settings
+---@return resty.sediment.dict.handle?, string?, string?
+function storage.open(dict)
+  local state, message, code = open_table(dict.store, dict.name)
+  if not state then return nil, message, code end
+  local config
+  config, message, code = state.topic:config()
+  if config and config["cleanup.policy"]:find "compact" then
+    return { dict = dict, state = state }
+  end
+  state:close()
+  if not config then return nil, message, code end
+  return nil, ("topic %s cannot hold a dict: its cleanup.policy is not compact"):format(dict.name),
+    "policy"
+end
+
+-- A writer normally applies its own record. It cannot if it is killed, if the disk is full, or if
+-- a suspended process holds the table's lock.
+local function update(handle)
+  local state = handle.state
+  local sum, message, code = core.bounds_sum(state.topic)
+  if not sum or sum == handle.seen then return sum, message, code end
+  local changes
+  changes, message, code = state.read_on(state)
+  if changes then handle.seen = sum end
+  return changes, message, code
+end
+
+local function run(dict, depth, f, key, a, b, c, d)
+  local handle = dict.handles[depth]
+  if handle then
+    local updated, message, code = update(handle)
+    if updated then return f(handle, key, a, b, c, d) end
+    if code ~= "unknown_topic" then storage.must(nil, message, code) end
+    dict.handles[depth] = nil
+    handle.state:close()
+  end
+  handle = storage.must(storage.open(dict))
+  dict.handles[depth] = handle
+  return f(handle, key, a, b, c, d)
+end
+
+--- Returns three results of `f(handle, ...)`, or nil and a message. A call that interrupts another
+--- one, as a finalizer does, gets a handle of its own.
+---@param dict resty.sediment.dict.settings
+---@param f function
+---@return any, any, any
+function storage.call(dict, f, key, a, b, c, d)
+  if not dict.handles[1] and type(dict.store) == "table" then
+    dict.store.scheduler:check_forked "dict"
+  end
+  local depth = dict.depth + 1
+  dict.depth = depth
+  local ok, first, second, third = pcall(run, dict, depth, f, key, a, b, c, d)
+  dict.depth = depth - 1
+  if ok then return first, second, third end
+  return nil, type(first) == "table" and first.message or check.bare(tostring(first)), nil
+end
+
+return storage
