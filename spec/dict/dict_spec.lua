@@ -1,5 +1,6 @@
 -- What resty.sediment.dict does beyond a real dict. spec/nginx/dict_spec.lua compares the two.
 local Dict = require "resty.sediment.dict"
+local disk = require "disk"
 local sediment = require "sediment"
 local support = require "support"
 local suspended = require "suspended"
@@ -213,6 +214,29 @@ describe("a dict", function()
       assert.falsy(result, method)
       assert.matches("closed", message)
     end
+  end)
+
+  it("reports a full disk, and every handle still reads what was acknowledged", function()
+    local folder = support.path() .. "-disk"
+    local mount = "mkdir '%s' && mount -t tmpfs -o size=4m tmpfs '%s' 2> /dev/null"
+    local is_mounted = disk.run(mount:format(folder, folder)) == 0
+    if not is_mounted then return pending "needs the right to mount" end
+    finally(function() disk.run("umount -l '" .. folder .. "'") end)
+    local small = support.open(folder .. "/s")
+    local d, other, value = open(nil, small), open(nil, small), ("v"):rep(1000)
+    disk.run("head -c 1500000 /dev/zero > '" .. folder .. "/filler'")
+    local count, problem = -1, nil
+    while not problem do
+      count = count + 1
+      problem = select(2, d:add(count + 1, value, 1000))
+    end
+    assert.matches("No space left", problem)
+    assert.is_true(count > 100)
+    for i = 1, count do assert(other:get(i) == value) end
+    assert.same({ count, nil }, { #other:get_keys(0), other:get(count + 1) })
+    os.remove(folder .. "/filler")
+    assert(other:add(count + 1, "after"))
+    assert.equal("after", d:get(count + 1))
   end)
 
   it("can be interrupted by another call at any point", function()
