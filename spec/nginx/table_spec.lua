@@ -44,6 +44,23 @@ describe("a table in nginx", function()
       assert.equal("", nginx:errors())
     end)
 
+    it("increments in the log phase of four workers with shared = " .. shared, function()
+      nginx = server.start {
+        workers = 4,
+        init_worker = ([[state = require("resty.sediment").open(%q):table("t", { shared = %s })]])
+          :format(path, shared),
+        server = [[location / { return 200; log_by_lua_block {
+          local n = assert(state:incr("n", 1, { init = 0, ttl = "1d" }))
+          assert(state:add("seen" .. n, "1", { ttl = "1d" }) and state:expire("seen" .. n, 1))
+        } }]],
+      }
+      nginx:get("/[1-200]", "-Z --parallel-immediate")
+      nginx:stop()
+      assert.equal("", nginx:errors())
+      support.now = require("sediment").now() + 1
+      assert.equal("n=200", require("state").contents(assert(support.open(path):table "t")))
+    end)
+
     it("counts in four workers with shared = " .. shared, function()
       start(([[state = store:table("t", { format = "json", shared = %s })]]):format(shared), 4)
       run([[repeat
