@@ -8,6 +8,7 @@
 #include "format/batch.h"
 #include "format/batch_records.h"
 #include "format/codec.h"
+#include "format/deadline.h"
 #include "fuzz/fuzz.h"
 
 enum { AS_IS, MENDED, COMPRESSED, WAYS };
@@ -29,6 +30,7 @@ static void walk_headers(const sdm_record *r) {
   sdm_header h;
   for (int32_t i = 0; i < r->header_count; i++) MUST((p = sdm_header_decode(p, end, &h)) != NULL);
   MUST(p == end);
+  MUST(sdm_record_deadline(r) >= 0 && sdm_record_deadline(r) <= SDM_DEADLINE_MAX);
 }
 
 /* What was read can be written again, and reads as the same. */
