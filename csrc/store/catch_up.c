@@ -44,7 +44,7 @@ void sdm_catch_up(sdm_store *s, int64_t now) {
   sdm_log **logs;
   size_t count;
   if (sdm_store_update_logs(s, now) < 0 || sdm_store_log_refs(s, &logs, &count) < 0) return;
-  sdm_sweep_store(s, now);
+  sdm_sweep_store(s, false, now);
   for (size_t i = 0; i < count && sdm_store_update_logs(s, now) == 0; i++) {
     if (sdm_log_check(logs[i]) == 0) catch_up_log(s, logs[i], &o, now);
   }

@@ -9,7 +9,8 @@
 /* A slot has 40 bits for the entry's position plus one, 8 bits of the key's hash and 16 check
 ** bits. An empty slot has check bits too, so that a zeroed page does not read as absent keys. */
 enum { TAG_SHIFT = 40, CHECK_SHIFT = 48, CHECKSUM_BYTES = 4 };
-enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, FLAG_BITS = 2 }; /* below an entry's partition */
+/* These lie below an entry's partition. */
+enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, HAS_HEADERS = 4, FLAG_BITS = 3 };
 
 #define GAP UINT32_MAX /* as a partition: a gap in the heap, whose whole size is the offset */
 
@@ -58,6 +59,7 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
   uint64_t partition_field = sdm_table_get_varint(&p, end);
   out->partition = (uint32_t)(partition_field >> FLAG_BITS);
   out->is_extended = partition_field & IS_EXTENDED;
+  out->has_headers = partition_field & HAS_HEADERS;
   out->offset = (int64_t)sdm_table_get_varint(&p, end);
   out->timestamp = (int64_t)sdm_table_get_varint(&p, end);
   out->deadline = partition_field & HAS_DEADLINE ? (int64_t)sdm_table_get_varint(&p, end) : 0;
@@ -192,7 +194,8 @@ static uint64_t write_entry(sdm_table_file *f, uint64_t position, const sdm_tabl
   uint8_t *start = f->heap + position, *p = start + CHECKSUM_BYTES;
   p = sdm_table_put_varint(p, (uint64_t)e->key_size);
   p = sdm_table_put_varint(p, (uint64_t)e->value_size + 1);
-  uint64_t flags = (e->is_extended ? IS_EXTENDED : 0) | (e->deadline != 0 ? HAS_DEADLINE : 0);
+  uint64_t flags = (e->is_extended ? IS_EXTENDED : 0) | (e->deadline != 0 ? HAS_DEADLINE : 0) |
+                   (e->has_headers ? HAS_HEADERS : 0);
   p = sdm_table_put_varint(p, (uint64_t)e->partition << FLAG_BITS | flags);
   p = sdm_table_put_varint(p, (uint64_t)e->offset);
   p = sdm_table_put_varint(p, (uint64_t)e->timestamp);

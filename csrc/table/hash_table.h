@@ -25,6 +25,7 @@ typedef struct sdm_table_entry {
   int64_t deadline;        /* 0 if it has none */
   uint64_t position, size; /* in the heap */
   bool is_extended;        /* it has other versions, or is a tombstone to remember (versions.h) */
+  bool has_headers;        /* its record may have some besides the deadline */
   const uint8_t *others;
   uint64_t others_size;
 } sdm_table_entry;

@@ -17,6 +17,7 @@ bool sdm_table_next_version(const sdm_table_entry *e, uint64_t *cursor, sdm_tabl
   out->timestamp = (int64_t)sdm_table_get_varint(&p, end);
   out->deadline = (int64_t)sdm_table_get_varint(&p, end);
   if (value_field > (uint64_t)(end - p) + 1) return false;
+  out->has_headers = true;
   out->value = p;
   out->value_size = (int32_t)value_field - 1;
   *cursor = (uint64_t)(p - e->others) + (value_field > 0 ? value_field : 1);

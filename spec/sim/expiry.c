@@ -47,7 +47,7 @@ static int check_log(fixture *f) {
 /* A disk that reorders writes can leave a torn batch before intact ones, which is reported. */
 static void check_crash(sim_disk *disk, int64_t now, bool may_have_hole) {
   fixture f = fixture_open(sim_fs(disk), SIM_ROOT, now);
-  int rc = sdm_sweep_store(f.store, now);
+  int rc = sdm_sweep_store(f.store, true, now);
   bool has_hole = may_have_hole && rc == SDM_CORRUPT && strstr(sdm_errmsg(), ".log");
   REQUIRE(has_hole || (rc == 0 && check_log(&f) == 0));
   fixture_drop(&f);
@@ -97,7 +97,7 @@ static void run_history(uint64_t seed) {
     h.f.now += 10;
     h.injected = false;
     sim_set_hook(h.disk, before_call, &h);
-    int rc = sdm_sweep_store(h.f.store, h.f.now);
+    int rc = sdm_sweep_store(h.f.store, true, h.f.now);
     sim_set_hook(h.disk, NULL, NULL);
     int unswept = check_log(&h.f);
     REQUIRE(rc == 0 ? unswept == 0 : h.injected);

@@ -73,7 +73,8 @@ for kind, options in pairs {
       assert.equal(math.huge, state:ttl "a")
       local last = support.collect(topic:records())[3]
       assert.same({ "[1.0, 2]", { { "h", "v" } } }, { last.value, last.headers })
-      assert(state:expire("a", 1))
+      assert(topic:append("a", "[3.0]", { ttl = 10 }) and state:expire("a", 1))
+      assert.equal("a=[3.0]", support.words(topic:records { from = 4 }))
       support.now = support.now + 1
       assert.equal("not_found", code_of(state:expire("a", "1h")))
     end)

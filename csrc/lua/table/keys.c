@@ -66,6 +66,17 @@ static int map_locate(lua_State *L) {
   return 2;
 }
 
+/* map:lacks_headers(key, offset, partition) -> true if that record has none but its deadline */
+static int map_lacks_headers(lua_State *L) {
+  sdml_map *m;
+  sdm_table_file *f;
+  sdm_table_entry e;
+  bool is_plain = look_up(L, &m, &f, &e) == 1 && !e.has_headers;
+  lua_pushboolean(L, is_plain && e.offset == lua_tointeger(L, 3) &&
+                         e.partition == lua_tointeger(L, 4));
+  return 1;
+}
+
 static void set_number(lua_State *L, const char *name, int64_t n) {
   sdml_pushint(L, n);
   lua_setfield(L, -2, name);
@@ -121,6 +132,7 @@ void sdml_open_keys(lua_State *L) {
                                      {"order", map_order},
                                      {"locate", map_locate},
                                      {"versions", map_versions},
+                                     {"lacks_headers", map_lacks_headers},
                                      {"may_have_forgotten", map_may_have_forgotten},
                                      {NULL, NULL}};
   sdml_functions(L, methods);

@@ -242,11 +242,14 @@ static int sweep_topic(sweep *w, int64_t now) {
   return sdm_fail_within(rc, "cannot delete the expired keys of topic '%s': ", w->table->topic);
 }
 
-int sdm_sweep_store(sdm_store *s, int64_t now) {
+int sdm_sweep_store(sdm_store *s, bool tiered_too, int64_t now) {
   sdm_sweeper sweeper = {0};
   sdm_failure first = {0};
   sdm_failure_note(&first, list_topics(&sweeper, s, now));
-  for (sweep *w = sweeper.topics; w; w = w->next) sdm_failure_note(&first, sweep_topic(w, now));
+  for (sweep *w = sweeper.topics; w; w = w->next) {
+    if (tiered_too || !w->topic->config.remote_enable)
+      sdm_failure_note(&first, sweep_topic(w, now));
+  }
   sdm_sweeper_clear(&sweeper);
   return sdm_failure_tell(&first);
 }

@@ -19,8 +19,8 @@ bool sdm_sweeper_step(sdm_sweeper *sweeper, sdm_store *s, int64_t now);
 /* Releases its references to the store. */
 void sdm_sweeper_clear(sdm_sweeper *sweeper);
 
-/* Sweeps every topic, and returns the first failure. */
-int sdm_sweep_store(sdm_store *s, int64_t now);
+/* Sweeps every topic, and returns the first failure. Tiered ones may have to wait for the tier. */
+int sdm_sweep_store(sdm_store *s, bool tiered_too, int64_t now);
 
 /* Call before appending a record with a deadline. Sets key.expiry unless it is set. */
 int sdm_sweep_enable(sdm_topic *topic, int64_t now);

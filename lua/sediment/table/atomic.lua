@@ -31,7 +31,8 @@ local function attempt(self, method, key, decide, sync)
   if not since then return nil, message, code end
   local text, offset, p, deadline = self.stored(self, key)
   local headers
-  if text and method == "expire" then -- Only the log has the other headers.
+  -- Only the log has the record's other headers.
+  if text and method == "expire" and not (self.map and self.map:lacks_headers(key, offset, p)) then
     text, headers, code = lookahead.fetch(self, key, p, offset)
     if text == nil then return nil, headers, code end
   end
