@@ -123,6 +123,39 @@ function scenarios.follow()
   end
 end
 
+function scenarios.watch()
+  local seen, polls = {}, {}
+  local state = assert(store:table(name, {
+    shared = true, follow = true,
+    on_change = function(key, value)
+      loop.sleep(1)
+      seen[key] = value
+    end,
+  }))
+  for i = 1, 10 do
+    local watcher = state:watch { prefix = i .. "/" }
+    polls[i] = { start(function() return watcher:poll() end) }
+  end
+  elsewhere "for i = 1, 9 do t:append(i .. '/k', i) end"
+  for i = 1, 9 do
+    local key, value, offset = polls[i][1]()
+    equal(("%d/k %d %d"):format(i, i, i - 1), ("%s %s %d"):format(key, value, offset))
+  end
+  eventually(function() return seen["9/k"] end)
+  local watcher = state:watch()
+  local polled = start(function() return watcher:poll() end)
+  if is_cluster then assert(state:delete "1/k") else elsewhere "t:delete_records(1)" end
+  equal("1/k", (polled()))
+  eventually(function() return not seen["1/k"] end)
+  polled = start(function() return watcher:poll() end)
+  watcher:close()
+  if is_cluster then assert(state:put("k", "v")) end
+  equal("closed", select(3, polled()))
+  equal(false, polls[10][2]())
+  state:close()
+  equal("closed", select(3, polls[10][1]()))
+end
+
 function scenarios.changed_topic()
   for _, shared in ipairs { false, true } do
     local state = assert(store:table(name, { follow = true, shared = shared }))

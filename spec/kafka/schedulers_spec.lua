@@ -2,7 +2,7 @@
 local real = require "kafka.real"
 local scripts = require "scripts"
 
-local SCENARIOS = "tail tail tail durable other_process consumer follow"
+local SCENARIOS = "tail tail tail durable other_process consumer follow watch"
 
 describe("a cluster", function()
   for _, loop in ipairs { "luv", "cqueues" } do

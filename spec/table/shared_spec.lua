@@ -109,7 +109,7 @@ describe("a shared table", function()
   end)
 
   it("rejects options that it cannot honor", function()
-    local options = { on_change = print, index = {}, snapshot = true, at = { time = 1 } }
+    local options = { index = {}, snapshot = true, at = { time = 1 } }
     for name, value in pairs(options) do
       assert.matches("shared_spec.lua:%d+: .*cannot be combined",
         raised(function() store:table("t", { shared = true, [name] = value }) end))

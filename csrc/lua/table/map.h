@@ -36,6 +36,7 @@ int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, in
 /* These add their methods to the table on top. */
 void sdml_open_feed(lua_State *L);
 void sdml_open_keys(lua_State *L);
+void sdml_open_pin(lua_State *L);
 
 /* rules.c: adds its functions to the module */
 void sdml_open_rules(lua_State *L);

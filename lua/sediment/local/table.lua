@@ -12,7 +12,7 @@ local log = setmetatable({ is_local = true, reader = remote.reader, synced = wai
 
 function log.wait_any(list, timeout_ms, state)
   return waits.any(state.scheduler, list, timeout_ms, state,
-    function() return state.topic:partitions() ~= #list / 3 end)
+    list.has_changed or function() return state.topic:partitions() ~= #list / 3 end)
 end
 
 --- store:table. The library's own tables pass a scheduler, since they must not yield.

@@ -8,6 +8,7 @@
 --      record after the record's value was set and before `on_change` hears of it; what was cut short is done again from there.
 --   2. A key's value may still lie in the snapshot that the table began with (sediment/table/snapshot.lua). Who looks at `values` for more
 --      than one key, or starts over, takes over all of it first.
+local Queue = require "sediment.table.memory.queue"
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
@@ -21,9 +22,11 @@ local table_index = require "sediment.table.index"
 local table_snapshot = require "sediment.table.snapshot"
 local turn = require "sediment.table.memory.turn"
 local update = require "sediment.table.memory.follower"
+local watcher = require "sediment.table.watcher"
 
 ---@class sediment.table
 local Table, check_open = class.new()
+watcher.add_to(Table, check_open)
 local to_key = class.to_key
 
 local PAST_STATE = "the table was opened with the option at, so it cannot change"
@@ -281,6 +284,7 @@ local function new(self, options)
     is_inside = turn.is_inside, read_on = read_on, iterate = all_values,
     before_write = before_write, apply_own = apply_own, find = entry, locate = contents.locate, versions_of = contents.versions,
     stored = stored, switch_topic = switch_topic, forgotten_in = contents.forgotten_in,
+    refresh = read_on, new_cursor = Queue.new,           -- watcher.lua
     origin = "log", no_snapshots = options.no_snapshots or false,      -- why the backend cannot write the one that was asked for
     note = options.no_snapshots or false, note_code = options.no_snapshots and "unsupported" or false,
     snapshot_name = options.snapshot_name or false, schema = options.schema, snapshot_every = options.snapshot_every,

@@ -55,7 +55,6 @@ local function check_at(name, value)
 end
 
 local EXCLUSIVE = {
-  { "shared", "on_change", "another process may apply a change; use a consumer or a table that is not shared" },
   { "shared", "index", "indexes need every value in this process; use a table that is not shared" },
   { "shared", "snapshot", "the shared file already outlives the process" },
   { "prefix", "shared", "the shared file has every key" },

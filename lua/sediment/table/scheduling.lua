@@ -18,7 +18,7 @@ end
 local function finish(state)
   state.deferred = coroutine.running()
   local ok, result, message = true, true, nil
-  if is_open(state) then ok, result, message = pcall(state.catch_up, state, true) end
+  if is_open(state) then ok, result, message = pcall(state.refresh, state, true) end
   state.deferred, state.is_lagging = false, false
   if not (ok and result) and is_open(state) then log_failure(state, message or tostring(result)) end
 end
@@ -63,17 +63,19 @@ local function update_on_read(state)
   end
 end
 
+local function progress(state) return state.changes + (state.feed and state.feed.count or 0) end
+
 local function follow(state)
   local logged
   while is_open(state) do
-    local changes = state.changes
+    local before = progress(state)
     local ok, result, message, code = pcall(poll, state)
     if not ok then message = tostring(result) end
     if not is_open(state) then break end
     if message and message ~= logged then log_failure(state, message) end
     logged = message
     local is_missing = code == "unknown_topic" and state.is_local
-    local is_stuck = message and state.changes == changes
+    local is_stuck = message and progress(state) == before
     local pause_ms = is_missing and RECREATE_MS or is_stuck and RETRY_MS or 1
     if result ~= 0 then state.scheduler:sleep(pause_ms) end
   end

@@ -1,15 +1,19 @@
 -- State tables in a mapped file that all processes share (csrc/table).
+local Cursor = require "sediment.table.shared.cursor"
 local cache = require "sediment.table.shared.cache"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 local iterator = require "sediment.table.shared.iterator"
+local on_change = require "sediment.table.shared.on_change"
 local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
 local update_readonly = require "sediment.table.shared.readonly"
+local watcher = require "sediment.table.watcher"
 
 local Table, check_open = class.new()
+watcher.add_to(Table, check_open)
 
 local REPAIRS, BUFFER_BYTES = 10, 8192
 local OVERFLOW_RECORDS = 100000
@@ -49,12 +53,21 @@ local function catch_up(self, finish)
   return done, message, code
 end
 
-local function update(self, finish)
+-- Other processes may have changed the table even if this one cannot, so on_change runs regardless.
+local function refresh(self, finish)
   local done, message, code = catch_up(self, finish)
+  local can_report = self.feed and self.source and code ~= "busy" and code ~= "closed"
+  local calls = can_report and on_change.report(self) or 0
   if not done then return nil, message, code end
+  return calls
+end
+
+local function update(self, finish)
+  local calls, message, code = refresh(self, finish)
+  if not calls or self.closed or self.life.closed then return calls, message, code end
   local changes = self.unreported
   self.unreported, self.changes = 0, self.changes + changes
-  return changes + (self.writable and self.map:changes() or 0)
+  return math.max(calls, changes + (self.writable and self.map:changes() or 0))
 end
 
 -- Reads raise their failures, because nil would mean that the key is absent.
@@ -196,6 +209,8 @@ function Table:close()
   check.receiver(self, Table, "close", 2)
   self.closed, self.source, self.overlay = true, false, false
   self.cached_decode, self.evict = false, false
+  if self.feed then self.feed.cursor:close() end
+  watcher.release_all(self)
   if self.map then self.map:close() end
   self.scheduler:notify()
   return true
@@ -241,10 +256,13 @@ end
 local function apply_own(self, _, _, _, _, partitions, status)
   self.partitions = partitions
   if self.source ~= self.map then return false end
-  if status ~= steps.REWRITING then return status == steps.DONE end
-  if scheduling.defer(self) then steps.yield(self, status, 0) end
+  if status ~= steps.DONE and status ~= steps.REWRITING then return false end
+  if status == steps.REWRITING and scheduling.defer(self) then steps.yield(self, status, 0) end
+  if self.feed then on_change.report(self) end
   return true
 end
+
+local function new_cursor(self, prefix) return Cursor.new(self, prefix, true) end
 
 --- Adds its fields to those that all tables have, and reads the topic.
 ---@param self table
@@ -270,9 +288,15 @@ function open(self, options)
   self.forgotten_in, self.stored = forgotten_in, stored
   self.locate, self.versions_of, self.switch_topic = locate, versions_of, switch_topic
   self.before_write, self.read_on, self.apply_own = before_write, read_on, apply_own
+  self.refresh, self.new_cursor = refresh, new_cursor
+  self.feed = options.on_change and on_change.new(self, options.on_change) or false
   setmetatable(self, Table)
-  local changes
-  changes, message, code = self:update()
+  local ok, changes
+  ok, changes, message, code = pcall(self.update, self)
+  if not ok then
+    self:close()
+    error(changes, 0)
+  end
   local is_converting = changes and self.ordered and self.writable and not map:is_ordered()
   if is_converting then catch_up(self, true) end
   if changes or (code == "busy" and scheduling.defer(self)) then return self end

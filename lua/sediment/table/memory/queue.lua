@@ -1,0 +1,63 @@
+-- The changes of an in-memory table that a watcher has not polled yet. It has the methods of a
+-- shared table's cursor.
+local origins = require "sediment.table.origins"
+
+local Queue = {}
+Queue.__index = Queue
+
+-- Beyond this many changes only their keys are noted, and reported with their latest values.
+local CHANGES_MAX = 10000
+
+local function change_of(state, key, value)
+  if value == nil then return { key } end
+  local offset, _, p = origins.get(state.origins, state.values, key)
+  return { key, value, offset, p }
+end
+
+local function push(self, key, value)
+  if self.noted[key] or key:sub(1, #self.prefix) ~= self.prefix then return end
+  self.last = self.last + 1
+  if self.last - self.first < CHANGES_MAX then
+    self.changes[self.last] = change_of(self.state, key, value)
+  else
+    self.changes[self.last], self.noted[key] = key, true
+  end
+end
+
+local function queues_of(state)
+  if state.queues then return state.queues end
+  local queues, callback = setmetatable({}, { __mode = "k" }), state.on_change
+  rawset(state, "queues", queues)
+  function state.on_change(key, new, old)
+    for queue in pairs(queues) do push(queue, key, new) end
+    if callback then return callback(key, new, old) end
+  end
+  return queues
+end
+
+---@param state table
+---@param prefix string
+---@return table
+function Queue.new(state, prefix)
+  local self = { state = state, prefix = prefix, changes = {}, noted = {}, first = 1, last = 0 }
+  queues_of(state)[self] = true
+  return setmetatable(self, Queue)
+end
+
+---@return true?, string?, any, integer?, integer?
+function Queue:next()
+  local change = self.changes[self.first]
+  if not change then return nil end
+  self.changes[self.first], self.first = nil, self.first + 1
+  if type(change) == "string" then
+    self.noted[change] = nil
+    change = change_of(self.state, change, self.state.values[change])
+  end
+  return true, change[1], change[2], change[3], change[4]
+end
+
+function Queue:close()
+  self.state.queues[self], self.changes, self.noted = nil, {}, {}
+end
+
+return Queue

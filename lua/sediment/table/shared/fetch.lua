@@ -1,0 +1,49 @@
+-- Reads one batch of the records that a change feed has yet to report (cursor.lua).
+local BATCH_BYTES, RECORD_BYTES = 256 * 1024, 128
+
+local function read(state, p, from, to, prefix)
+  local reader = state.log.reader(state.topic, p, from, false)
+  if not reader then return nil end
+  local batch, bytes = { position = from }, 0 ---@type table?, integer
+  while batch and batch.position < to and bytes < BATCH_BYTES do
+    local offset, key, value = reader:next()
+    if not offset and key then
+      batch = nil
+    elseif not offset or offset >= to then
+      batch.position = to
+    else
+      batch.position, bytes = offset + 1, bytes + RECORD_BYTES + #(key or "") + #(value or "")
+      if key and key:sub(1, #prefix) == prefix then
+        local n = #batch
+        batch[n + 1], batch[n + 2], batch[n + 3] = key, value or false, offset
+      end
+    end
+  end
+  reader:close()
+  return batch
+end
+
+--- Returns a key, a value or false and an offset for each record, and the `position` reached. It
+--- returns nil if the log cannot be read, or may have lost a tombstone that `base` had not seen.
+---@param state table
+---@param base sediment.table.moment
+---@param p integer
+---@param from integer
+---@param to integer
+---@param prefix string
+---@return table?
+return function(state, base, p, from, to, prefix)
+  local position, checked = base:partition(p)
+  if from == position and checked < position and state.is_local then
+    checked = math.min(checked, from) -- The table itself may have read past a purged tombstone.
+  elseif from >= to then
+    return { position = to }
+  else
+    checked = from
+  end
+  local read_at = base:read_at(state, p)
+  local batch = read(state, p, from, to, prefix)
+  if not batch or state.closed or state.life.closed then return nil end
+  local start, _, floor = state.log.bounds(state.topic, p, read_at)
+  return start and start <= from and floor < checked and batch or nil
+end

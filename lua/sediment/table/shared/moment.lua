@@ -1,0 +1,137 @@
+-- A shared table as of one moment: its file, pinned (csrc/lua/table/pin.c), and how far it had read
+-- each partition.
+local Moment = {}
+Moment.__index = Moment
+
+---@class sediment.table.moment
+---@field pin any false if the table had no file
+---@field heap_end integer
+---@field partitions integer
+---@field is_expiring boolean some keys below a log start were not dropped yet
+---@field overlay table|false if there was one, the file alone does not describe the table
+---@field own table<integer, table> copies of the overlay's partitions
+---@field build integer?
+---@field topic any
+
+local NONE = {}
+
+local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring)
+  local self = setmetatable({
+    topic = topic, overlay = overlay, own = NONE, pin = pin or false, heap_end = heap_end or 0,
+    partitions = partitions or 0, build = build, is_expiring = is_expiring or false,
+  }, Moment)
+  if not overlay then return self end
+  self.own = {}
+  for p, own in pairs(overlay.partitions) do
+    self.own[p] = { own.position, own.checked, own.start, own.purge_floor, own.read_at }
+    self.partitions = math.max(self.partitions, p + 1)
+  end
+  return self
+end
+
+local function pinned(topic, overlay, pin, ...) return pin and new(topic, overlay, pin, ...) end
+
+--- Before the table had any key.
+---@return sediment.table.moment
+function Moment.empty() return new(false, false) end
+
+---@param state table
+---@return sediment.table.moment|false false if the table must be updated first
+function Moment.of(state)
+  local source = state.source
+  if not source then return false end
+  if source == state.map then return pinned(state.topic, false, source:pin()) end
+  if not source.base then return new(state.topic, source) end
+  return pinned(state.topic, source, source.base:pin())
+end
+
+--- The present state of the same file.
+---@return sediment.table.moment|false
+function Moment:again() return pinned(self.topic, false, self.pin:again()) end
+
+--- An overlay shows the file wherever that is ahead of it.
+---@param p integer
+---@return integer position, integer checked, integer start, integer purge_floor
+function Moment:partition(p)
+  local position, checked, start, floor
+  if self.pin then position, checked, start, floor = self.pin:partition(p) end
+  local own = self.own[p] or NONE
+  return math.max(position or 0, own[1] or 0), math.max(checked or 0, own[2] or 0),
+    math.max(start or 0, own[3] or 0), math.max(floor or -1, own[4] or -1)
+end
+
+--- When a cluster's partition had been read to its position, by the monotonic clock.
+---@param state table
+---@param p integer
+---@return number?
+function Moment:read_at(state, p)
+  if self.own[p] then return self.own[p][5] end
+  local read_ms = state.log.read_at and self.pin and select(5, self.pin:partition(p))
+  return read_ms and state.log.read_at(state, read_ms) or nil
+end
+
+--- A key's entry at this moment or later. Without an overlay it comes from the pinned file, whose
+--- heap then lists any change since. The value is false if the file or overlay is unusable.
+---@param key string
+---@return string|false|nil value, integer? offset, integer? partition
+function Moment:entry(key)
+  if not self.overlay then
+    local value, offset, p = self.pin:find(key)
+    return value, offset, p
+  end
+  local value, offset, _, p = self.overlay:entry(key)
+  return value, offset, p
+end
+
+--- Whether the key may have records in other partitions than `p`.
+---@param key string
+---@param p integer
+---@return boolean
+function Moment:is_spread(key, p)
+  local value, holder, is_extended, _
+  if self.overlay then
+    holder, is_extended = self.overlay:locate(key)
+  else
+    value, _, holder, _, is_extended = self.pin:find(key)
+  end
+  return value == false or holder == false or is_extended or (holder or p) ~= p
+end
+
+--- Whether only the records between the two moments have changed the table, and whether there are
+--- any. Both are of one topic.
+---@param later sediment.table.moment
+---@return boolean is_continuous, boolean? has_records
+function Moment:leads_to(later)
+  local has_records = false
+  for p = 0, math.max(self.partitions, later.partitions) - 1 do
+    local from, _, old_start, old_floor = self:partition(p)
+    local to, _, start, floor = later:partition(p)
+    if to < from or start ~= old_start then return false end
+    if floor ~= old_floor and later.partitions > 1 then return false end
+    has_records = has_records or to > from
+  end
+  return not self.is_expiring, has_records
+end
+
+--- Whether the file had applied that offset.
+---@param p integer
+---@param offset integer
+---@return boolean
+function Moment:has_applied(p, offset)
+  return self.pin and (self.pin:partition(p) or 0) > offset
+end
+
+--- Whether the file has that record of the key or a later one, and so will show its deletion.
+---@param key string
+---@param p integer
+---@param offset integer
+---@return boolean
+function Moment:covers(key, p, offset)
+  return self:has_applied(p, offset) and self.pin:find(key) and true or false
+end
+
+function Moment:close()
+  if self.pin then self.pin:close() end
+end
+
+return Moment

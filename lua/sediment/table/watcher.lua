@@ -1,0 +1,158 @@
+-- table:watch, for both kinds of table. A table provides:
+--
+--   new_cursor(self, prefix)   its changes from now on (shared/cursor.lua)
+--   refresh(self)              applies new records
+local Poller = require "sediment.scheduler.poller"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+
+---@class sediment.watcher
+---@field package state table
+---@field package cursor table
+---@field package closed boolean
+local Watcher = { __name = "sediment.watcher" }
+Watcher.__index = Watcher
+
+local watcher = {}
+
+local OPTIONS = { prefix = "string" }
+local ROUNDS, REPAIRS, STEPS_WITHOUT_YIELD = 2, 10, 1024
+local WAKE_UP_BYTES = 4096 -- what a wake-up counts as for the pace
+local BLOCK_MS = 500 -- A wait that blocks notices neither added partitions nor retention.
+
+local RESYNC = "the file of the table %s was corrupt, so deletions may have been missed; "
+  .. "discard what was derived from it: every live key follows"
+
+local function is_closed(self) return self.closed or self.state.closed or self.state.life.closed end
+
+local function closed() return nil, "the watcher or its table was closed meanwhile", "closed" end
+
+-- Returns a change that the table already has, nothing, or nil, message, code.
+local function next_change(self)
+  local state, rounds, repairs, steps = self.state, ROUNDS, 0, 0
+  while rounds > 0 do
+    if is_closed(self) then return closed() end
+    local status, key, value, offset, p = self.cursor:next()
+    if key then
+      if value and state.map and state.decode then value = state.decode(value, key, p, offset) end
+      return key, value, offset, p
+    end
+    if status == "resync" then return nil, RESYNC:format(state.name), "resync" end
+    steps, rounds = steps + 1, status == nil and rounds - 1 or rounds
+    if status == false then
+      local done, message, code = state.catch_up(state)
+      repairs = repairs + 1
+      if not done or repairs > REPAIRS then return nil, message, code end
+    elseif status and steps % STEPS_WITHOUT_YIELD == 0 and not state.scheduler:allows "wait" then
+      return nil, "the watcher is far behind, and this phase cannot wait; poll again", "busy"
+    elseif status and state.pace then
+      state.pace(0)
+    end
+  end
+end
+
+-- The ends come before the update, so that a record between the two is not slept through.
+local function log_ends(state)
+  local topic, list = state.topic, {}
+  list.sum = state.is_local and core.bounds_sum(topic)
+  local count, message, code = topic:partitions()
+  if not count then return nil, message, code end
+  for p = 0, count - 1 do
+    local start, log_end, why = state.log.bounds(topic, p)
+    if not start then return nil, log_end, why end
+    list[3 * p + 1], list[3 * p + 2], list[3 * p + 3] = topic, p, log_end
+  end
+  return list
+end
+
+-- All watchers of a table wait under one key, so the scheduler runs one check for them.
+local function await(self, list, deadline)
+  local state = self.state
+  local group, left = state.watchers, math.max(0, deadline - core.monotonic_ms())
+  local closes = group.closes
+  function list.has_changed()
+    return group.closes ~= closes or core.bounds_sum(state.topic) ~= list.sum
+  end
+  if not state.scheduler:can_yield() then
+    left = math.min(left, BLOCK_MS)
+  elseif not state.is_local then
+    left = math.min(left, Poller.until_tick(1))
+  end
+  return state.log.wait_any(list, left, group)
+end
+
+--- Returns the next change: its key, the new value or nil for a deletion, and the offset and
+--- partition of its record. Returns nil if there is none in time.
+---@param timeout_ms? integer without it, there is no limit
+---@return string? key, any value_or_message, integer|string|nil offset_or_code, integer? partition
+function Watcher:poll(timeout_ms)
+  check.receiver(self, Watcher, "poll", 2)
+  local state = self.state
+  if self.closed then error("use after close: the watcher is closed", 2) end
+  if is_closed(self) then error("use after close: the table or its store is closed", 2) end
+  check.timeout("poll", 1, timeout_ms, 2)
+  if timeout_ms ~= 0 or not state.is_local then state.scheduler:mode("poll", "wait", 2) end
+  local deadline = core.monotonic_ms() + (timeout_ms or math.huge)
+  local key, value, offset, p = next_change(self)
+  while not (key or value) do
+    local list, message, code = log_ends(state)
+    if is_closed(self) then return closed() end
+    local done, why, its_code = state.refresh(state)
+    key, value, offset, p = next_change(self)
+    if key or value then break end
+    if not done then return nil, why, its_code end
+    if not list then return nil, message, code end
+    if core.monotonic_ms() >= deadline then return nil end
+    local came = await(self, list, deadline)
+    if came == "over" then deadline = 0 end
+    if came == true and state.pace then state.pace(WAKE_UP_BYTES) end
+    if is_closed(self) then return closed() end
+  end
+  return key, value, offset, p
+end
+
+--- May be called again. A `poll` in another coroutine returns `closed`.
+---@return true
+function Watcher:close()
+  check.receiver(self, Watcher, "close", 2)
+  if self.closed then return true end
+  local group = self.state.watchers
+  self.closed, group.open[self], group.closes = true, nil, group.closes + 1
+  self.cursor:close()
+  self.state.scheduler:notify()
+  return true
+end
+
+Watcher.__close = Watcher.close
+
+function Watcher:__tostring()
+  return "sediment.watcher (" .. (is_closed(self) and "closed" or self.state.name) .. ")"
+end
+
+local function new(state, prefix)
+  if not state.watchers then
+    local group = { closes = 0, open = setmetatable({}, { __mode = "k" }) }
+    rawset(state, "watchers", setmetatable(group, { __index = state }))
+  end
+  local self = { state = state, cursor = state.new_cursor(state, prefix), closed = false }
+  state.watchers.open[self] = true
+  return setmetatable(self, Watcher)
+end
+
+--- Gives a class of tables the method `watch`.
+---@param Table table
+---@param check_open function
+function watcher.add_to(Table, check_open)
+  function Table.watch(state, options)
+    check_open(state, "watch")
+    return new(state, check.options("watch", 1, options, OPTIONS).prefix or "")
+  end
+end
+
+--- Releases the files that the table's watchers keep mapped.
+---@param state table
+function watcher.release_all(state)
+  for each in pairs(state.watchers and state.watchers.open or {}) do each.cursor:close() end
+end
+
+return watcher
