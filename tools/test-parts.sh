@@ -48,7 +48,7 @@ specs() {                                 # specs GROUP VARIANT FILE...
 
 # What exercises the interpreter. The rest tests the C core, nginx or the project's own files.
 portable_specs() {
-    for feature in api command consumer log store table; do ls spec/$feature/*_spec.lua; done |
+    for feature in api command consumer dict log store table; do ls spec/$feature/*_spec.lua; done |
         grep -vE '/(model|oversize|many_segments|shared_build|handover|copy_source|memory)_spec'
     ls spec/cleaner/policy*_spec.lua spec/cleaner/erase_spec.lua spec/cleaner/explain_spec.lua \
         spec/interop/partition_spec.lua spec/tiering/reading_spec.lua spec/s3/credentials_spec.lua
