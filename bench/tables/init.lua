@@ -1,5 +1,5 @@
 -- State tables beside LMDB, and in nginx beside ngx.shared.DICT: medians of alternating rounds.
---     luajit bench/tables/init.lua [KEYS [ordered]]
+--     luajit bench/tables/init.lua [KEYS]
 local scripts = require "scripts"
 local server = require "nginx.server"
 local support = require "support"
@@ -52,21 +52,6 @@ local function beside_lmdb()
   }, run_process)
 end
 
-local function ordered_beside_lmdb()
-  local own = support.foreign()
-  local function run(system, step)
-    return scripts.shell(("%s bench/tables/ordered.lua %s %d %s %s"):format(
-      arg[-1], scripts.quote(own), KEYS, system, step or ""))
-  end
-  local systems = { "lmdb", "ordered", "shared" }
-  print(("Ordered tables: %d random keys, 100-byte values, LuaJIT, CPU time"):format(KEYS))
-  for _, system in ipairs(systems) do run(system, "load") end
-  compare(systems, {
-    "file, bytes per key", "get, us", "ceiling, us", "page of 1, us", "page of 100, us",
-    "reverse page of 100, us",
-  }, run)
-end
-
 -- A request does 100 operations, so that they outweigh the cost of HTTP.
 local LOCATION = [[
 listen 127.0.0.1:%d reuseport;
@@ -117,9 +102,7 @@ local function beside_dict()
   assert(ok, failure)
 end
 
-ordered_beside_lmdb()
-if arg[2] ~= "ordered" then
-  beside_lmdb()
-  beside_dict()
-end
+beside_lmdb()
+print(scripts.shell(("%s bench/tables/ordered.lua %d"):format(arg[-1], KEYS)))
+beside_dict()
 support.cleanup()

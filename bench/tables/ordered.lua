@@ -1,63 +1,97 @@
--- One round of the ordered table's comparison in bench/tables/init.lua, in a process of its own.
---     luajit ordered.lua DIRECTORY KEYS lmdb|ordered|shared [load]
+-- An ordered table beside LMDB and an unordered one, in one process. Short rounds alternate, so
+-- that all three meet the same load on the machine.
+--     luajit bench/tables/ordered.lua [KEYS]
 local bit = require "bit"
 local lfs = require "lfs"
 local open_lmdb = require "tables.lmdb"
 local sediment = require "sediment"
+local support = require "support"
 
-local directory, count, system, loading = arg[1], assert(tonumber(arg[2])), arg[3], arg[4]
-local SEEKS, PAGES, VALUE = 200000, 10000, ("v"):rep(100)
+local KEYS, ROUNDS, VALUE = tonumber(arg[1] or 1000000), 41, ("v"):rep(100)
 
--- Distinct keys of 16 bytes that arrive in a random order.
+-- Distinct keys of 16 bytes, in a random order.
 local function key(i)
-  local mixed = bit.tobit(i * 40503 % 2 ^ 32 * 40503 % 2 ^ 32)
-  mixed = bit.bxor(mixed, bit.rshift(mixed, 15)) % 2 ^ 32 * 1103515 % 2 ^ 32
-  return ("user:%011d"):format(mixed)
+  local mixed = i * 40503 % 2 ^ 32 * 40503 % 2 ^ 32
+  return ("user:%011d"):format(bit.bxor(mixed, bit.rshift(mixed, 15)) % 2 ^ 32 * 1103515 % 2 ^ 32)
 end
 
 local function load(put)
-  for i = 1, count do put(key(i), VALUE) end
+  for i = 1, KEYS do put(key(i), VALUE) end
 end
 
--- Microseconds of CPU time per call, without making the keys.
-local function timed(f, times)
-  local keys, seconds = {}, 0
-  for _ = 1, times / 1000 do
-    for i = 1, 1000 do keys[i] = key(math.random(count)) end
-    local began = os.clock()
-    for i = 1, 1000 do f(keys[i]) end
-    seconds = seconds + os.clock() - began
-  end
-  return seconds / times * 1e6
-end
-
-local store, cache, bytes ---@type any, any, number
-if system == "lmdb" then
-  cache = open_lmdb(directory, loading and load)
-  bytes = lfs.attributes(directory .. "/data.mdb", "size")
-else
-  store = assert(sediment.open(directory .. "/" .. system))
-  local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
-  if loading then load(function(k, v) assert(topic:append(k, v)) end) end
-  cache = assert(store:table("t", { shared = true, ordered = system == "ordered" }))
-  bytes = cache:stats().file_bytes
-end
-
+-- Each system gets its own copy of this code, and thus its own traces.
+local OPERATIONS = [[
+local cache = ...
 local function page(options)
   local size = 0
   for k, value in cache:range(options) do size = size + #k + #value end
   assert(size % 116 == 0)
 end
-
-if not loading then
-  local function get(k) assert(#cache:get(k) == 100) end
-  local function if_ordered(f, times) return system == "shared" and 0 or timed(f, times) end
-  local function first(k) assert(cache:range { after = k, limit = 1 }() ~= k) end
-  timed(get, count) -- This maps the pages.
-  print(bytes / count, timed(get, SEEKS),
-    if_ordered(function(k) assert(cache:ceiling(k) == k) end, SEEKS),
-    if_ordered(first, SEEKS),
-    if_ordered(function(k) page { after = k, limit = 100 } end, PAGES),
-    if_ordered(function(k) page { after = k, limit = 100, reverse = true } end, PAGES))
+local function timed(f, keys)
+  local began = os.clock()
+  for i = 1, #keys do f(keys[i]) end
+  return (os.clock() - began) / #keys * 1e6
 end
-if store then assert(cache:close() and store:close()) end
+return timed, {
+  function(k) assert(#cache:get(k) == 100) end,
+  function(k) assert(cache:ceiling(k) == k) end,
+  function(k) page { after = k, limit = 1 } end,
+  function(k) page { after = k, limit = 100 } end,
+  function(k) page { after = k, limit = 100, reverse = true } end,
+}]]
+local ROWS = { "get", "ceiling", "page of 1", "page of 100", "reverse page of 100" }
+local CALLS = { 10000, 10000, 5000, 500, 500 }
+
+local function system(cache, bytes, rows)
+  local timed, operations = assert(loadstring(OPERATIONS))(cache)
+  for i = 1, KEYS do assert(cache:get(key(i))) end -- This maps the pages.
+  return { timed = timed, operations = operations, bytes = bytes, rows = rows }
+end
+
+local directory = support.foreign()
+local store = assert(sediment.open(directory .. "/store", { background = false }))
+
+local function shared(name, ordered)
+  local topic = assert(store:topic(name, { cleanup_policy = "compact" }))
+  load(function(k, value) assert(topic:append(k, value)) end)
+  local began = os.clock()
+  local state = assert(store:table(name, { shared = true, ordered = ordered }))
+  print(("Building the %s table from the log took %.2f s"):format(name, os.clock() - began))
+  return system(state, state:stats().file_bytes, ordered and #ROWS or 1)
+end
+
+local lmdb = open_lmdb(directory, load)
+local systems = {
+  system(lmdb, lfs.attributes(directory .. "/data.mdb", "size"), #ROWS),
+  shared("ordered", true), shared("unordered", false),
+}
+
+local function medians(row)
+  local samples, results = {}, {}
+  for round = 1, ROUNDS do
+    for s, each in ipairs(systems) do
+      local keys = {}
+      for i = 1, CALLS[row] do keys[i] = key(math.random(KEYS)) end
+      samples[s] = samples[s] or {}
+      samples[s][round] = row <= each.rows and each.timed(each.operations[row], keys) or nil
+    end
+  end
+  for s, list in ipairs(samples) do
+    table.sort(list)
+    results[s] = list[math.ceil(ROUNDS / 2)]
+  end
+  return results
+end
+
+print(("%d random keys, 100-byte values, LuaJIT, CPU time; the ratios are rates"):format(KEYS))
+print(("%-26s%10s%18s%18s"):format("", "lmdb", "ordered", "unordered"))
+print(("%-26s%10.1f%18.1f%18.1f"):format("file, bytes per key", systems[1].bytes / KEYS,
+  systems[2].bytes / KEYS, systems[3].bytes / KEYS))
+for row, name in ipairs(ROWS) do
+  local us = medians(row)
+  io.write(("%-26s%10.2f"):format(name .. ", us", us[1]))
+  for s = 2, #us do io.write(("%10.2f%7.2fx"):format(us[s], us[1] / us[s])) end
+  print()
+end
+assert(store:close())
+support.cleanup()
