@@ -7,7 +7,7 @@ local open_lmdb = require "tables.lmdb"
 local sediment = require "sediment"
 local support = require "support"
 
-local KEYS, ROUNDS, VALUE = tonumber(arg[1] or 1000000), 41, ("v"):rep(100)
+local KEYS, ROUNDS, FILLER = tonumber(arg[1] or 1000000), 20, ("v"):rep(84)
 
 -- Distinct keys of 16 bytes, in a random order.
 local function key(i)
@@ -16,12 +16,12 @@ local function key(i)
 end
 
 local function load(put)
-  for i = 1, KEYS do put(key(i), VALUE) end
+  for i = 1, KEYS do put(key(i), key(i) .. FILLER) end
 end
 
--- Each system gets its own copy of this code, and thus its own traces.
+-- Each measurement gets its own copy of this code, and thus its own traces.
 local OPERATIONS = [[
-local cache = ...
+local cache, row = ...
 local function page(options)
   local size = 0
   for k, value in cache:range(options) do size = size + #k + #value end
@@ -32,20 +32,22 @@ local function timed(f, keys)
   for i = 1, #keys do f(keys[i]) end
   return (os.clock() - began) / #keys * 1e6
 end
-return timed, {
+local operations = {
   function(k) assert(#cache:get(k) == 100) end,
   function(k) assert(cache:ceiling(k) == k) end,
   function(k) page { after = k, limit = 1 } end,
   function(k) page { after = k, limit = 100 } end,
   function(k) page { after = k, limit = 100, reverse = true } end,
-}]]
+}
+return function(keys) return timed(operations[row], keys) end]]
 local ROWS = { "get", "ceiling", "page of 1", "page of 100", "reverse page of 100" }
-local CALLS = { 10000, 10000, 5000, 500, 500 }
+local CALLS = { 20000, 20000, 10000, 1000, 1000 }
 
 local function system(cache, bytes, rows)
-  local timed, operations = assert(loadstring(OPERATIONS))(cache)
+  local timers = {}
+  for row = 1, rows do timers[row] = assert(loadstring(OPERATIONS))(cache, row) end
   for i = 1, KEYS do assert(cache:get(key(i))) end -- This maps the pages.
-  return { timed = timed, operations = operations, bytes = bytes, rows = rows }
+  return { timers = timers, bytes = bytes }
 end
 
 local directory = support.foreign()
@@ -66,19 +68,17 @@ local systems = {
   shared("ordered", true), shared("unordered", false),
 }
 
-local function medians(row)
-  local samples, results = {}, {}
-  for round = 1, ROUNDS do
+-- A median would depend on which rounds the garbage collector runs in.
+local function means(row)
+  local results = {}
+  for _ = 1, ROUNDS do
     for s, each in ipairs(systems) do
+      if not each.timers[row] then break end
       local keys = {}
       for i = 1, CALLS[row] do keys[i] = key(math.random(KEYS)) end
-      samples[s] = samples[s] or {}
-      samples[s][round] = row <= each.rows and each.timed(each.operations[row], keys) or nil
+      collectgarbage()
+      results[s] = (results[s] or 0) + each.timers[row](keys) / ROUNDS
     end
-  end
-  for s, list in ipairs(samples) do
-    table.sort(list)
-    results[s] = list[math.ceil(ROUNDS / 2)]
   end
   return results
 end
@@ -88,7 +88,7 @@ print(("%-26s%10s%18s%18s"):format("", "lmdb", "ordered", "unordered"))
 print(("%-26s%10.1f%18.1f%18.1f"):format("file, bytes per key", systems[1].bytes / KEYS,
   systems[2].bytes / KEYS, systems[3].bytes / KEYS))
 for row, name in ipairs(ROWS) do
-  local us = medians(row)
+  local us = means(row)
   io.write(("%-26s%10.2f"):format(name .. ", us", us[1]))
   for s = 2, #us do io.write(("%10.2f%7.2fx"):format(us[s], us[1] / us[s])) end
   print()

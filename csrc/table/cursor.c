@@ -100,10 +100,15 @@ static void prefetch_from(const sdm_table_file *f, const sdm_table_cursor *c, in
     sdm_table_prefetch_entries(f, c->slots + at, count < PREFETCHED ? count : PREFETCHED);
 }
 
-/* A caller that reads more than it expected gets twice as many keys each time. */
+/* Without a small limit the stop may be near, so a cursor starts with few keys and doubles them. */
+static int batch_size(const sdm_table_cursor *c, int wanted) {
+  int size = wanted < 1 || wanted > SDM_CURSOR_SLOTS ? PREFETCHED : wanted;
+  if (size < 2 * c->count) size = 2 * c->count;
+  return size < SDM_CURSOR_SLOTS ? size : SDM_CURSOR_SLOTS;
+}
+
 static int fill(sdm_table_file *f, sdm_table_cursor *c, const sdm_table_seek *seek) {
-  walk w = {f, c, seek, .wanted = seek->wanted > 2 * c->count ? seek->wanted : 2 * c->count};
-  if (w.wanted < 1 || w.wanted > SDM_CURSOR_SLOTS) w.wanted = SDM_CURSOR_SLOTS;
+  walk w = {f, c, seek, .wanted = batch_size(c, seek->wanted)};
   int rc = SDM_TREE_STALE;
   while (rc == SDM_TREE_STALE) {
     c->at = c->count = 0;
@@ -126,7 +131,7 @@ int sdm_table_cursor_next(sdm_table_file *f, sdm_table_cursor *c, const sdm_tabl
   }
   if (c->at % PREFETCHED == 0) prefetch_from(f, c, c->at + PREFETCHED);
   if (sdm_table_entry_in(f, NULL, c->slots[c->at], out) != 1) return sdm_table_file_corrupt(f);
-  if (!has_started(seek, sdm_table_key_of(out))) return sdm_table_file_corrupt(f);
+  if (c->at == 0 && !has_started(seek, sdm_table_key_of(out))) return sdm_table_file_corrupt(f);
   if (has_ended(seek, sdm_table_key_of(out))) return 0;
   c->at++;
   return 1;

@@ -12,8 +12,8 @@
 enum { SDM_CURSOR_SLOTS = 128 };
 
 enum {
-  SDM_SEEK_REVERSE = 1,
-  SDM_SEEK_INCLUSIVE = 2, /* The start itself may be returned. */
+  SDM_SEEK_INCLUSIVE = 1, /* The start itself may be returned. */
+  SDM_SEEK_REVERSE = 2,
   SDM_SEEK_SCAN = 4       /* A file without a tree is searched whole. */
 };
 
@@ -21,7 +21,7 @@ typedef struct sdm_table_seek {
   /* `bytes` is NULL if there is no limit. The stop is inclusive only in reverse. */
   sdm_table_key start, stop;
   int flags;
-  int wanted; /* how many keys the caller expects to read */
+  int wanted; /* the most keys that the caller expects to read */
 } sdm_table_seek;
 
 typedef struct sdm_table_cursor { /* starts zeroed */

@@ -6,8 +6,8 @@ local less = require("sediment.table.shared.sorted_keys").less
 
 local range = {}
 
-local REVERSE, INCLUSIVE, SCAN = 1, 2, 4 -- csrc/table/cursor.h
-local REPAIRS, FIRST_BATCH, BATCH_MAX = 10, 16, 128
+local INCLUSIVE, REVERSE, SCAN = 1, 2, 4 -- csrc/table/cursor.h
+local REPAIRS, UNLIMITED = 10, 1000000
 
 ---@class sediment.table.walk
 ---@field start string|false the last key, or where to begin
@@ -16,7 +16,7 @@ local REPAIRS, FIRST_BATCH, BATCH_MAX = 10, 16, 128
 ---@field left number how many more keys to return
 ---@field cursor userdata|false
 ---@field source any the map or overlay that the cursor was made for
----@field removals integer the overlay's, at that time
+---@field removals integer|false the overlay's, at that time
 ---@field ahead? string|false with an overlay: the file's next key, or false if it has none
 
 local function has(flags, flag) return flags % (2 * flag) >= flag end
@@ -77,22 +77,28 @@ end
 
 local function new_cursor(self) return self.map and self.map:cursor() end
 
+local function restart(self, walk)
+  local source = self.source
+  walk.source, walk.removals = source, source and source ~= self.map and source.removals
+  walk.cursor, walk.ahead = walk.left > 1 and new_cursor(self), nil
+end
+
 -- A key that has left an overlay may have entered the file after the cursor was filled.
 local function candidate(self, walk)
-  local source, wanted = self.source, walk.left <= BATCH_MAX and walk.left or FIRST_BATCH
+  local source, wanted = self.source, math.min(walk.left, UNLIMITED)
   if not source then return false end
-  local removals = source ~= self.map and source.removals or 0
-  if walk.source ~= source or walk.removals ~= removals then
-    walk.source, walk.removals, walk.ahead = source, removals, nil
-    walk.cursor = walk.left > 1 and new_cursor(self)
+  if walk.source ~= source or (walk.removals and walk.removals ~= source.removals) then
+    restart(self, walk)
   end
   if source ~= self.map then return next_in_overlay(self, walk, wanted) end
-  return next_in_file(self, walk.cursor, walk.start, walk.stop, walk.flags, wanted)
+  local key, value, offset, p =
+    next_in_file(self, walk.cursor, walk.start, walk.stop, walk.flags, wanted)
+  return key, value, offset, p
 end
 
 local function check_open(self)
-  if self.closed then error("use after close: the table is closed", 3) end
-  if self.life.closed then error("use after close: the store is closed", 3) end
+  if self.closed then error("use after close: the table is closed", 4) end
+  if self.life.closed then error("use after close: the store is closed", 4) end
 end
 
 -- If the file cannot get its tree now, as on a full disk, the walk does without.
@@ -109,7 +115,7 @@ local function repair(self, walk, lacks_tree)
   check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
 end
 
--- It has no loop, which would abort LuaJIT's traces.
+-- The usual path has no loop and no tail call, either of which can abort LuaJIT's traces.
 local function step(self, walk)
   if walk.left == 0 then return nil end
   check_open(self)
@@ -119,8 +125,7 @@ local function step(self, walk)
     walk.left = 0
     return nil
   end
-  walk.start = key
-  if has(walk.flags, INCLUSIVE) then walk.flags = walk.flags - INCLUSIVE end
+  walk.start, walk.flags = key, walk.flags - walk.flags % 2 -- No longer INCLUSIVE.
   if walk.source ~= self.map then
     value = self.find(self, key, true)
   elseif value and self.decode then
@@ -135,11 +140,13 @@ local function step(self, walk)
 end
 
 ---@return sediment.table.walk
-local function new_walk(start, stop, flags, limit)
-  return {
+local function new_walk(self, start, stop, flags, limit)
+  local walk = {
     start = start, stop = stop, flags = flags, left = limit, cursor = false, source = false,
-    removals = 0, ahead = false,
+    removals = false, ahead = false,
   }
+  restart(self, walk)
+  return walk
 end
 
 ---@param self table
@@ -151,8 +158,11 @@ end
 ---@return fun(): string?, any
 function range.iterator(self, start, stop, reverse, inclusive, limit)
   local flags = (reverse and REVERSE or 0) + (inclusive and INCLUSIVE or 0)
-  local walk = new_walk(start, stop, flags, limit)
-  return function() return step(self, walk) end
+  local walk = new_walk(self, start, stop, flags, limit)
+  return function()
+    local key, value = step(self, walk)
+    return key, value
+  end
 end
 
 --- Returns the first key from `start` on. The usual case allocates only its results.
@@ -168,9 +178,9 @@ function range.nearest(self, start, reverse)
     if key == nil then return nil end
     if key and value and self.decode then value = self.decode(value, key, p, offset) end
     if key and value ~= nil then return key, value end
-    if key then return step(self, new_walk(key, false, direction, 1)) end
+    if key then return step(self, new_walk(self, key, false, direction, 1)) end
   end
-  return step(self, new_walk(start, false, direction + INCLUSIVE, 1))
+  return step(self, new_walk(self, start, false, direction + INCLUSIVE, 1))
 end
 
 --- Whether reading in order is cheaper than scanning.
