@@ -1,6 +1,6 @@
 #include "table/cursor.h"
 
-enum { PREFETCHED = 16 };
+enum { FIRST_BATCH = 16, PREFETCHED = 8 };
 
 typedef struct walk {
   sdm_table_file *file;
@@ -51,7 +51,7 @@ static int gather(walk *w, uint32_t id, uint32_t level, bool has_start) {
       if (!is_pending(w, item[SDM_ITEM_SLOT])) c->slots[c->count++] = item[SDM_ITEM_SLOT];
       continue;
     }
-    if (level == 1 && w->wanted > PREFETCHED && at + step >= 0 && at + step < n.count) {
+    if (level == 1 && w->wanted > FIRST_BATCH && at + step >= 0 && at + step < n.count) {
       sdm_node_prefetch(w->file, sdm_node_item(&n, at + step)[SDM_ITEM_CHILD]);
     }
     rc = gather(w, item[SDM_ITEM_CHILD], level - 1, has_start);
@@ -67,7 +67,7 @@ static int scan(const walk *w) {
   sdm_table_key keys[SDM_CURSOR_SLOTS];
   for (uint32_t slot = 0; slot < w->file->header.slot_count; slot++) {
     sdm_table_entry e;
-    sdm_table_prefetch_entries(w->file, &(uint32_t){slot + PREFETCHED}, 1);
+    sdm_table_prefetch_entries(w->file, &(uint32_t){slot + 2 * PREFETCHED}, 1);
     int rc = sdm_table_entry_in(w->file, NULL, slot, &e);
     if (rc < 0) return rc;
     if (rc == 0 || !sdm_table_entry_is_listed(&e)) continue;
@@ -102,7 +102,7 @@ static void prefetch_from(const sdm_table_file *f, const sdm_table_cursor *c, in
 
 /* Without a small limit the stop may be near, so a cursor starts with few keys and doubles them. */
 static int batch_size(const sdm_table_cursor *c, int wanted) {
-  int size = wanted < 1 || wanted > SDM_CURSOR_SLOTS ? PREFETCHED : wanted;
+  int size = wanted < 1 || wanted > SDM_CURSOR_SLOTS ? FIRST_BATCH : wanted;
   if (size < 2 * c->count) size = 2 * c->count;
   return size < SDM_CURSOR_SLOTS ? size : SDM_CURSOR_SLOTS;
 }

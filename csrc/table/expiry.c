@@ -3,6 +3,7 @@
 ** that has had any is scanned whole. */
 #include "table/expiry.h"
 
+#include "table/tree.h"
 #include "table/versions.h"
 
 int sdm_table_set_bounds(sdm_table_file *f, uint32_t index, sdm_table_partition *p, int64_t start,
@@ -53,7 +54,7 @@ static int visit(sdm_table_file *f, const sdm_table_entry *e) {
 
 int sdm_table_expire(sdm_table_file *f) {
   sdm_table_state *s = &f->state;
-  for (uint64_t work = 0; s->expiring > 0 && work < SDM_TABLE_STEP;) {
+  for (uint64_t work = 0; s->expiring > 0 && work < sdm_table_step_size(f);) {
     sdm_table_entry e;
     if (s->expire_at >= s->heap_used) return finish_all(f);
     int rc = sdm_table_entry_at(f, s->expire_at, &e);

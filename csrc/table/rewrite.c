@@ -56,8 +56,9 @@ static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t *work) 
   sdm_table_entry group[SDM_TABLE_GROUP];
   const void *old_slots[SDM_TABLE_GROUP], *new_slots[SDM_TABLE_GROUP];
   uint64_t position = to->state.copied;
+  uint64_t step = sdm_table_step_size(to);
   int count = 0, rc = 0;
-  while (count < SDM_TABLE_GROUP && position < from->state.heap_used && *work < SDM_TABLE_STEP) {
+  while (count < SDM_TABLE_GROUP && position < from->state.heap_used && *work < step) {
     sdm_table_entry *e = &group[count];
     if ((rc = sdm_table_entry_at(from, position, e)) != 0) return rc;
     old_slots[count] = sdm_table_home(from, e->key, (size_t)e->key_size);
@@ -94,7 +95,7 @@ int sdm_table_rewrite_step(sdm_table_file *from, sdm_table_file *to) {
   int rc = sdm_table_clear_slots(to);
   if (rc != 1) return rc;
   for (uint64_t work = 0; to->state.copied < from->state.heap_used;) {
-    if (work >= SDM_TABLE_STEP) return sdm_table_commit(to);
+    if (work >= sdm_table_step_size(to)) return sdm_table_commit(to);
     if ((rc = copy_group(from, to, &work)) != 0) return rc;
   }
   return copy_progress(from, to);

@@ -9,6 +9,11 @@
 
 #include "table/hash_table.h"
 
+/* The work to do in one step that adds or deletes keys, which takes longer with a tree. */
+static inline uint64_t sdm_table_step_size(const sdm_table_file *f) {
+  return f->state.tree.order == SDM_TABLE_UNORDERED ? SDM_TABLE_STEP : SDM_TABLE_STEP / 3;
+}
+
 /* Prepares a change for the next commit. Returns 0, SDM_TABLE_NO_ROOM or an error. */
 int sdm_table_insert(sdm_table_file *f, const sdm_table_entry *e);
 

@@ -7,6 +7,7 @@
 #include "table/expiry.h"
 #include "table/rewrite.h"
 #include "table/sync.h"
+#include "table/tree.h"
 
 enum { READER_COST = SDM_TABLE_STEP / 16, GROUP_BYTES = 4096 };
 
@@ -205,7 +206,7 @@ static int update_locked(sdm_table *t, void *context) {
     close_reader(t);
   }
   /* A rewrite must advance faster than the heap grows. */
-  u->budget = t->file->state.next_seed ? SDM_TABLE_STEP / 12 : SDM_TABLE_STEP;
+  u->budget = (int64_t)sdm_table_step_size(t->file) / (t->file->state.next_seed ? 12 : 1);
   int rc = u->appended ? apply_appended(t, u) : 0;
   while (rc == 0 && progress->partition < t->identity.partitions) {
     if ((rc = update_partition(t, u)) != 0) break;
