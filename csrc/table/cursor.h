@@ -14,7 +14,7 @@ enum { SDM_CURSOR_SLOTS = 128 };
 enum {
   SDM_SEEK_INCLUSIVE = 1, /* The start itself may be returned. */
   SDM_SEEK_REVERSE = 2,
-  SDM_SEEK_SCAN = 4       /* A file without a tree is searched whole. */
+  SDM_SEEK_SCAN = 4 /* A file without a tree is searched whole. */
 };
 
 typedef struct sdm_table_seek {

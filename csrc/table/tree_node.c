@@ -15,7 +15,7 @@ static uint8_t *node_at(const sdm_table_file *f, const sdm_table_state *s, uint3
 }
 
 /* The seed is added afterwards, because XXH3 is much slower on long input with one. */
-static uint32_t node_checksum(const sdm_table_file *f, uint32_t id, const sdm_node *n) {
+uint32_t sdm_node_checksum(const sdm_table_file *f, uint32_t id, const sdm_node *n) {
   uint64_t hash = sdm_hash64((const uint8_t *)n + SUMMED_FROM, SDM_NODE_BYTES - SUMMED_FROM);
   return (uint32_t)(hash + f->header.seed + id);
 }
@@ -26,7 +26,7 @@ int sdm_node_load(sdm_table_file *f, const sdm_table_state *s, uint32_t id, uint
   if (!bytes) return sdm_table_file_corrupt(f);
   memcpy(out, bytes, SDM_NODE_BYTES);
   atomic_thread_fence(memory_order_acquire);
-  if (out->checksum != node_checksum(f, id, out) || out->sequence > s->sequence) {
+  if (out->checksum != sdm_node_checksum(f, id, out) || out->sequence > s->sequence) {
     return sdm_table_is_latest(f, s) ? sdm_table_file_corrupt(f) : SDM_TREE_STALE;
   }
   bool fits = out->count > 0 && out->count * sdm_node_width(out) <= SDM_NODE_WORDS;
@@ -186,7 +186,7 @@ int sdm_node_store(sdm_table_file *f, sdm_node *n, uint32_t *id) {
   tree->first_free = n->next_free;
   tree->free_count--;
   n->sequence = f->state.sequence + 1;
-  n->checksum = node_checksum(f, *id, n);
+  n->checksum = sdm_node_checksum(f, *id, n);
   sdm_mapping_copy(bytes + LINK_BYTES, (uint8_t *)n + LINK_BYTES, SDM_NODE_BYTES - LINK_BYTES);
   return 0;
 }

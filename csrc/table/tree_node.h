@@ -46,6 +46,8 @@ static inline uint32_t *sdm_node_item(sdm_node *n, int at) {
   return n->words + at * sdm_node_width(n);
 }
 
+uint32_t sdm_node_checksum(const sdm_table_file *f, uint32_t id, const sdm_node *n);
+
 /* Copies and verifies a node of the tree of state `s`. Returns 0, SDM_TREE_STALE or SDM_CORRUPT. */
 int sdm_node_load(sdm_table_file *f, const sdm_table_state *s, uint32_t id, uint32_t level,
                   sdm_node *out);

@@ -67,6 +67,25 @@ describe("a deployed shared table", function()
       box:lua(program, disk_of "4m"))
   end)
 
+  it("is read in order on a full disk, before and after its conversion", function()
+    local program = CREATE .. FILL:format(5000) .. "assert(state:update()) " .. EXHAUST .. [[
+      local ordered = assert(store:table("t", { shared = true, ordered = true }))
+      local function show()
+        local count, last = 0, ""
+        for key in ordered:range() do count, last = count + 1, key > last and key end
+        print(count, last, ordered:floor "50", ordered.map:is_ordered(), ordered:stats().note_code)
+      end
+      show()
+      os.remove "store/filler"
+      assert(store:table("t", { shared = true }):update())
+      show()
+      for i = 1, 5000 do assert(topic:append("z" .. i, ("v"):rep(100))) end ]] .. EXHAUST .. [[
+      assert(ordered:update())
+      show()]]
+    assert.equal("5001\ta\t50\tfalse\tnil\n5001\ta\t50\ttrue\tnil\n"
+      .. "10001\tz999\t50\ttrue\tdisk_full", box:lua(program, disk_of "6m"))
+  end)
+
   it("reports a full disk if too many records do not fit, and stays readable", function()
     assert.equal("disk_full 1 110001", box:lua(CREATE .. FILL:format(110000) .. EXHAUST .. [[
       io.write(select(3, state:update()), " ", state:get "a", " ")

@@ -8,9 +8,21 @@
 
 #define NOW 1700000000000
 
-enum { REPAIR = 1, REOPEN = 2, STEPS = 20 };
+enum { REPAIR = 1, REOPEN = 2, ORDERED = 4, STEPS = 20 };
+
+static void repair_nodes(sdm_table_file *f) {
+  for (uint32_t id = 1; (id + 1) * (uint64_t)SDM_NODE_BYTES <= f->state.heap_used; id++) {
+    uint8_t *bytes = f->heap + id * SDM_NODE_BYTES;
+    sdm_node n;
+    memcpy(&n, bytes, SDM_NODE_BYTES);
+    if (n.sequence == 0 || n.sequence > f->state.sequence) continue; /* It holds entries. */
+    n.checksum = sdm_node_checksum(f, id, &n);
+    memcpy(bytes, &n, SDM_NODE_BYTES);
+  }
+}
 
 static void repair(sdm_table_file *f) {
+  repair_nodes(f);
   for (uint32_t i = 0; i < 2; i++) {
     sdm_table_state *s = &f->page->states[i];
     sdm_table_partition *p = &f->page->partitions[i];
@@ -19,9 +31,21 @@ static void repair(sdm_table_file *f) {
   }
 }
 
+static void walk(sdm_table_file *view, int flags) {
+  sdm_table_seek seek = {.flags = flags | SDM_SEEK_SCAN};
+  sdm_table_cursor cursor = {0};
+  sdm_table_entry e;
+  for (int i = 0; view && i < KEYS && sdm_table_cursor_next(view, &cursor, &seek, &e) == 1; i++) {
+    MUST(e.others + e.others_size <= view->heap + view->header.heap_limit);
+    seek.start = sdm_table_key_of(&e);
+  }
+}
+
 static void use(fixture *f) {
   sdm_table_progress progress = {0};
   sdm_table_entry e;
+  walk(sdm_table_view(f->table), 0);
+  walk(sdm_table_view(f->table), SDM_SEEK_REVERSE);
   for (int key = 0; key < 110; key++) fixture_write(f, (uint8_t)(key + 8), 1, key < 4);
   REQUIRE(sdm_log_delete_records(fixture_log(f, 0), 3, NOW, &(int64_t){0}) == 0);
   for (int i = 0; i < STEPS; i++) sdm_table_update_step(f->table, f->topic, &progress, true, NOW);
@@ -37,6 +61,7 @@ static void use(fixture *f) {
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   if (size == 0) return 0;
   sim_disk *disk = sim_new();
+  fixture_is_ordered = data[0] & ORDERED;
   fixture f = fixture_open(sim_fs(disk), SIM_ROOT, NOW);
   fixture_fill(&f);
   sdm_table_file *file = f.table->file;

@@ -50,6 +50,20 @@ describe("a cluster's shared table", function()
     assert.same({ "b=1", "resync" }, { contents(state), state:stats().note_code })
   end)
 
+  it("is converted to an ordered one, which skips expired keys and outlives its topic", function()
+    local keys, plain = require("ordered").keys, open()
+    local state = assert(store:table(name, { shared = true, ordered = true }))
+    assert(plain:put("ab", "1", { ttl = 1000 }))
+    assert.equal("b ab a", keys(state:range { reverse = true }))
+    now = now + 1000
+    assert.same({ "a b", "b" }, { keys(state:range { limit = 2 }), (state:ceiling "aa") })
+    assert(store:delete_topic(name))
+    topic = assert(store:topic(name, CONFIG))
+    for _, key in ipairs { "z", "x", "y", "w" } do assert(topic:append(key, "2")) end
+    assert(open())
+    assert.equal("w x y z", keys(state:range()))
+  end)
+
   it("follows the log start", function()
     local state = open()
     assert(topic:delete_records(1))

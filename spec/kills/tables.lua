@@ -35,6 +35,35 @@ local readers = {
 }
 local counters = { {}, {} }
 
+-- These keys never change, and lie between those that do.
+local fixed = {}
+for i = 1, 300 do
+  fixed[i] = ("k%df"):format(i * 10)
+  assert(readers[1]:put(fixed[i], "fixed"))
+end
+table.sort(fixed)
+
+local function check_page(state)
+  local at, step = math.random(#fixed), math.random(2) == 1 and 1 or -1
+  local last, count = fixed[at], 0
+  for key, value in state:range { prefix = "k", after = last, reverse = step < 0, limit = 150 } do
+    assert(key ~= last and (key > last) == (step > 0), "a range is out of order")
+    if value == "fixed" then at = at + step end
+    assert(value ~= "fixed" or key == fixed[at], "a range has missed a key")
+    last, count = key, count + 1
+  end
+  assert(count == 150 or not fixed[at + step], "a range has ended early")
+end
+
+-- The writers never ask for the order, but maintain the tree.
+local function order_readers()
+  for r, from in ipairs { store, support.open(path, { readonly = true }) } do
+    assert(readers[r]:close())
+    readers[r] = assert(from:table("t", { shared = true, ordered = true }))
+  end
+end
+local is_ordered = false
+
 local function read_for(ms)
   local deadline = core.monotonic_ms() + ms
   while core.monotonic_ms() < deadline do
@@ -44,6 +73,7 @@ local function read_for(ms)
     assert(value:gsub(word, "") == "", "a torn value")
     assert(tonumber(word) >= (counters[r][key] or 0), "a counter went back")
     counters[r][key] = tonumber(word)
+    if is_ordered and math.random(10) == 1 then check_page(readers[r]) end
     if math.random(1000) == 1 then
       local changes, message, code = readers[r]:update()
       assert(changes or r == 2 and code == "io", message) -- It cannot finish a crashed swap.
@@ -67,11 +97,20 @@ while kills < wanted do
     kills = kills + 1
   end
   assert(store:topic("t"):roll "all")
+  if not is_ordered and kills >= wanted / 3 then
+    order_readers()
+    is_ordered = true
+  end
   local expected = contents(assert(store:table "t"))
   for _, state in ipairs(readers) do
     assert(state:update())
     assert(contents(state) == expected, "the table differs from the log")
     assert(state:count() == select(2, expected:gsub("=", "")), "the count is wrong")
+    if is_ordered then
+      local count = 0
+      for key, value in state:range() do count = count + (state:get(key) == value and 1 or 0) end
+      assert(count == state:count(), "the tree differs from the slots")
+    end
     assert(state:stats().note_code ~= "corrupt", state:stats().note)
   end
 end

@@ -17,12 +17,16 @@ end
 local KINDS = {
   memory = {},
   shared = { options = { shared = true } },
+  ordered = { options = { shared = true, ordered = true }, ordered = true },
   snapshot = { options = { snapshot = true, snapshot_every = 3 } },
   indexed = { options = indexed },
   json = { options = { format = "json", snapshot = "json" }, json = true },
   json_shared = { options = { format = "json", shared = true }, json = true },
   readonly = { options = { snapshot = true }, writable = "snapshot" },
   readonly_shared = { options = { shared = true }, writable = "shared" },
+  readonly_ordered = {
+    options = { shared = true, ordered = true }, ordered = true, writable = "ordered",
+  },
 }
 
 local NAMES = script.sorted_keys(KINDS)
@@ -44,7 +48,7 @@ function handles.open(worker, step)
   local handle = worker.tables[name_of(step)]
   if not handle then
     local kind = KINDS[step.table]
-    handle = { json = kind.json }
+    handle = { json = kind.json, ordered = kind.ordered }
     local options = type(kind.options) == "function" and kind.options(handle) or kind.options
     handle.state = worker.must(worker.store(kind.writable ~= nil):table(step.topic, options))
     worker.tables[name_of(step)] = handle

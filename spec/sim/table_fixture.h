@@ -6,12 +6,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "format/deadline.h"
 #include "sim/require.h"
 #include "store/open.h"
 #include "store/table/append.h"
 #include "store/table/update.h"
+#include "table/cursor.h"
 
 enum { PARTITIONS = 2, KEYS = 256 };
+
+static bool fixture_is_ordered; /* for the tables that are opened from now on */
 
 typedef struct fixture {
   sdm_store *store;
@@ -30,6 +34,7 @@ static inline fixture fixture_open(sdm_fs *fs, const char *root, int64_t now) {
   REQUIRE(sdm_store_open_on(fs, root, &(sdm_store_options){.create = true}, now, &f.store) == 0);
   REQUIRE(sdm_topic_open(f.store, "t", &(sdm_settings){settings, 4}, now, &f.topic) == 0);
   REQUIRE(sdm_table_open(f.topic, &f.table) == 0);
+  f.table->is_ordered = fixture_is_ordered;
   return f;
 }
 
@@ -55,6 +60,11 @@ static inline int fixture_update(fixture *f) {
   return rc;
 }
 
+/* Every other value has a deadline, which no test reaches. */
+static inline int64_t fixture_deadline(uint32_t value) {
+  return value % 2 ? SDM_DEADLINE_MAX - value : 0;
+}
+
 /* The value 0 deletes the key. With `apply`, returns the result of the table's first step. */
 static inline int fixture_write(fixture *f, uint8_t key, uint32_t value, bool apply) {
   sdm_table_write w = {.record = {.key = &key,
@@ -63,20 +73,47 @@ static inline int fixture_write(fixture *f, uint8_t key, uint32_t value, bool ap
                                   .value_size = value ? 4 : -1,
                                   .timestamp = f->now},
                        .partition = key % PARTITIONS};
+  uint8_t header[SDM_DEADLINE_HEADER_MAX];
+  if (fixture_deadline(value) != 0) {
+    w.record.headers = header;
+    w.record.headers_size = sdm_deadline_encode(header, fixture_deadline(value));
+    w.record.header_count = 1;
+  }
   REQUIRE(sdm_table_append(f->topic, &w, f->now) == 1);
   return apply ? sdm_table_appended(f->table, f->topic, key % PARTITIONS, &w.record, f->now) : 0;
+}
+
+static inline uint32_t fixture_value(const sdm_table_entry *e) {
+  uint32_t value;
+  REQUIRE(e->value_size == sizeof value);
+  memcpy(&value, e->value, sizeof value);
+  REQUIRE(e->deadline == fixture_deadline(value));
+  return value;
 }
 
 /* Returns the value, 0 if the key is absent, or a negative number if the table cannot say. */
 static inline int64_t fixture_get(fixture *f, int key) {
   sdm_table_file *view = sdm_table_view(f->table);
   sdm_table_entry e;
-  uint32_t value;
   int rc = view ? sdm_table_find(view, &(uint8_t){(uint8_t)key}, 1, &e) : -1;
-  if (rc != 1) return rc;
-  REQUIRE(e.value_size == sizeof value);
-  memcpy(&value, e.value, sizeof value);
-  return value;
+  return rc == 1 ? (int64_t)fixture_value(&e) : rc;
+}
+
+/* Reads all keys through the tree, and checks their order. Returns 0 or an error. */
+static inline int fixture_walk(fixture *f, bool reverse, uint32_t values[KEYS]) {
+  sdm_table_seek seek = {.flags = reverse ? SDM_SEEK_REVERSE : 0};
+  sdm_table_cursor cursor = {0};
+  sdm_table_entry e;
+  uint8_t last = 0;
+  int rc;
+  memset(values, 0, KEYS * sizeof *values);
+  while ((rc = sdm_table_cursor_next(sdm_table_view(f->table), &cursor, &seek, &e)) == 1) {
+    REQUIRE(e.key_size == 1 && (!seek.start.bytes || (reverse ? *e.key < last : *e.key > last)));
+    last = *e.key;
+    seek.start = (sdm_table_key){&last, 1};
+    if (e.value_size >= 0) values[last] = fixture_value(&e);
+  }
+  return rc;
 }
 
 static inline void fixture_replay(fixture *f, uint32_t values[KEYS]) {
@@ -107,11 +144,19 @@ static inline void fixture_check(fixture *f) {
     REQUIRE(fixture_get(f, key) == values[key]);
     keys += values[key] != 0;
   }
+  for (int reverse = 0; f->table->is_ordered && reverse < 2; reverse++) {
+    uint32_t walked[KEYS];
+    if (fixture_walk(f, reverse, walked) != 0) {
+      REQUIRE(fixture_update(f) == 0 && fixture_walk(f, reverse, walked) == 0);
+    }
+    REQUIRE(memcmp(walked, values, sizeof values) == 0);
+  }
   REQUIRE(sdm_table_read_state(f->table->view, &state) == 0 && state.keys == keys);
 }
 
-/* A small table with overwritten and deleted keys. */
+/* A small table with overwritten and deleted keys. Its tree, if any, has two levels. */
 static inline void fixture_fill(fixture *f) {
+  for (uint8_t key = 200; f->table->is_ordered && key < 252; key++) fixture_write(f, key, 2, false);
   for (uint32_t i = 0; i < 20; i++) fixture_write(f, (uint8_t)(i % 12), i % 7 ? i : 0, false);
   fixture_check(f);
 }

@@ -113,11 +113,35 @@ static void run_lost_tail(void) {
   checks++;
 }
 
+/* A reader is suspended after it has read the state. Its root is intact until it is reused. */
+static void run_suspended_reader(void) {
+  sim_disk *disk = sim_new();
+  sdm_table_state state;
+  sdm_node before, after;
+  fixture_is_ordered = true;
+  fixture f = fixture_open(sim_fs(disk), SIM_ROOT, NOW);
+  fixture_fill(&f);
+  sdm_table_file *file = f.table->view;
+  REQUIRE(sdm_table_read_state(file, &state) == 0 && state.tree.height == 2);
+  int rc = sdm_node_load(file, &state, state.tree.root, 1, &before);
+  for (uint32_t i = 0; rc == 0; i++) {
+    REQUIRE(i < 50 && fixture_write(&f, 100, i % 2, true) == 0);
+    rc = sdm_node_load(file, &state, state.tree.root, 1, &after);
+    REQUIRE(rc == SDM_TREE_STALE || (rc == 0 && after.checksum == before.checksum));
+  }
+  fixture_drop(&f);
+  sim_free(disk);
+  checks++;
+}
+
+/* A third of the histories have an ordered table, and a third convert theirs. */
 static void run_history(uint64_t seed) {
   history h = {.disk = sim_new()};
   srand48((long)seed);
+  fixture_is_ordered = seed % 3 == 1;
   h.f = fixture_open(sim_fs(h.disk), SIM_ROOT, NOW);
   for (int i = 0; i < 50; i++) {
+    if (i == 22 && seed % 3 == 2) h.f.table->is_ordered = fixture_is_ordered = true;
     h.injected = false;
     sim_set_hook(h.disk, before_call, &h);
     REQUIRE(operate(&h.f) >= 0 || h.injected);
@@ -158,7 +182,8 @@ static bool check_fault(const sim_disk *intact, size_t at, unsigned fault, bool 
   return at < size;
 }
 
-static void run_flips(uint64_t every) {
+static void run_flips(uint64_t every, bool ordered) {
+  fixture_is_ordered = ordered;
   sim_disk *intact = sim_new();
   fixture f = fixture_open(sim_fs(intact), SIM_ROOT, NOW);
   fixture_fill(&f);
@@ -177,7 +202,9 @@ int main(int argc, char **argv) {
                                     {"--flips", .given = &flips},
                                     {0}};
   command_line(argc, argv, options, USAGE);
-  if (flips) run_flips(every);
+  if (flips) run_flips(every, false);
+  if (flips) run_flips(every * 10 - 9, true); /* Its file is larger. */
+  if (!flips) run_suspended_reader();
   for (uint64_t i = 0; !flips && i < histories; i++) run_history(seed + i);
   printf("tables: %llu passed, 0 failed\n", (unsigned long long)checks);
   return 0;

@@ -17,6 +17,28 @@ local function collect(...)
   return values
 end
 
+-- Pages of two keys in both directions, and the floor and ceiling of every key.
+local function add_ordered_views(state, views)
+  for name, reverse in pairs { range = false, reverse_range = true } do
+    local values, last, count = {}, nil, 2
+    while count == 2 do
+      count = 0
+      for key, value in state:range { after = last, reverse = reverse, limit = 2 } do
+        assert(not last or (key ~= last and (key < last) == reverse), "a range is out of order")
+        values[key], last, count = handles.decode(value), key, count + 1
+      end
+    end
+    views[name] = values
+  end
+  for _, method in ipairs { "floor", "ceiling" } do
+    views[method] = {}
+    for _, key in ipairs(draw.KEYS) do
+      local found, value = state[method](state, key)
+      if found then views[method][found] = handles.decode(value) end
+    end
+  end
+end
+
 --- Returns the table's contents as each of its methods shows them.
 function remote.read(worker, step)
   local state, handle = handles.open(worker, step)
@@ -27,6 +49,7 @@ function remote.read(worker, step)
     views.get[key] = handles.decode(state:get(key))
     views.entry[key] = handles.decode(state:entry(key))
   end
+  if handle.ordered then add_ordered_views(state, views) end
   return { views = views, count = state:count() }
 end
 
@@ -109,7 +132,7 @@ function remote.delete_in_loop(worker, step)
   local state, handle = handles.open(worker, step)
   worker.must(state:update())
   local visited = {}
-  for key in state:pairs() do
+  for key in handle.ordered and state:range() or state:pairs() do
     visited[#visited + 1] = key
     if #visited == 1 then
       -- Large values make a shared table move to a new file under the iterator.
