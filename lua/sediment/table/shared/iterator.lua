@@ -45,9 +45,7 @@ end
 ---@return fun(): string?, any
 return function(self, prefix, get)
   if not self.source then check.or_throw(self.catch_up(self)) end
-  if prefix ~= "" and range.is_indexed(self) then
-    return ordered.iterator(self, { prefix = prefix })
-  end
+  if range.is_indexed(self) then return ordered.iterator(self, { prefix = prefix }) end
   local keys, visited = private_keys(self, 0, prefix, {}), {}
   local i, count, is_private = 0, #keys, true
   ---@type integer?
