@@ -22,9 +22,10 @@ end
 -- Each measurement gets its own copy of this code, and thus its own traces.
 local OPERATIONS = [[
 local cache, row = ...
+local value = ("v"):rep(100)
 local function page(options)
   local size = 0
-  for k, value in cache:range(options) do size = size + #k + #value end
+  for k, v in cache:range(options) do size = size + #k + #v end
   assert(size % 116 == 0)
 end
 local function timed(f, keys)
@@ -38,14 +39,18 @@ local operations = {
   function(k) page { after = k, limit = 1 } end,
   function(k) page { after = k, limit = 100 } end,
   function(k) page { after = k, limit = 100, reverse = true } end,
+  function(k) assert(cache:put(k .. "+", value)) end,
 }
 return function(keys) return timed(operations[row], keys) end]]
-local ROWS = { "get", "ceiling", "page of 1", "page of 100", "reverse page of 100" }
-local CALLS = { 20000, 20000, 10000, 1000, 1000 }
+local ROWS = { "get", "ceiling", "page of 1", "page of 100", "reverse page of 100", "new key" }
+local CALLS = { 20000, 20000, 10000, 1000, 1000, 2000 }
 
-local function system(cache, bytes, rows)
+local function system(cache, bytes, ordered)
   local timers = {}
-  for row = 1, rows do timers[row] = assert(loadstring(OPERATIONS))(cache, row) end
+  for row = 1, #ROWS do
+    local applies = ordered or row == 1 or row == #ROWS
+    timers[row] = applies and assert(loadstring(OPERATIONS))(cache, row)
+  end
   for i = 1, KEYS do assert(cache:get(key(i))) end -- This maps the pages.
   return { timers = timers, bytes = bytes }
 end
@@ -59,12 +64,12 @@ local function shared(name, ordered)
   local began = os.clock()
   local state = assert(store:table(name, { shared = true, ordered = ordered }))
   print(("Building the %s table from the log took %.2f s"):format(name, os.clock() - began))
-  return system(state, state:stats().file_bytes, ordered and #ROWS or 1)
+  return system(state, state:stats().file_bytes, ordered)
 end
 
 local lmdb = open_lmdb(directory, load)
 local systems = {
-  system(lmdb, lfs.attributes(directory .. "/data.mdb", "size"), #ROWS),
+  system(lmdb, lfs.attributes(directory .. "/data.mdb", "size"), true),
   shared("ordered", true), shared("unordered", false),
 }
 

@@ -47,7 +47,7 @@ static bool is_plausible(const sdm_table_header *h, const sdm_table_state *s) {
   return s->live_bytes <= s->heap_used && s->heap_used <= s->heap_allocated &&
          s->heap_allocated <= h->heap_limit && s->keys <= s->slots_used &&
          s->slots_used <= s->slots_cleared && s->slots_cleared <= h->slot_count &&
-         s->tree.height < SDM_TABLE_HEIGHT_MAX &&
+         s->extended <= s->slots_used && s->tree.height < SDM_TABLE_HEIGHT_MAX &&
          (s->slot_index == SDM_TABLE_NONE || s->slot_index < h->slot_count) &&
          (s->partition_index == SDM_TABLE_NONE || s->partition_index < h->partitions);
 }

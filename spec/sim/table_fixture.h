@@ -102,6 +102,7 @@ static inline int64_t fixture_get(fixture *f, int key) {
 /* Reads all keys through the tree, and checks their order. Returns 0 or an error. */
 static inline int fixture_walk(fixture *f, bool reverse, uint32_t values[KEYS]) {
   sdm_table_seek seek = {.flags = reverse ? SDM_SEEK_REVERSE : 0};
+  if (f->table->retry_ms != 0) seek.flags |= SDM_SEEK_SCAN; /* A failure delays the conversion. */
   sdm_table_cursor cursor = {0};
   sdm_table_entry e;
   uint8_t last = 0;
