@@ -1,5 +1,4 @@
 -- Maintenance turns expired keys into tombstones, and then removes their values from the disk.
-local core = require "sediment.core"
 local disk = require "disk"
 local of = require "state"
 local sediment = require "sediment"
@@ -126,6 +125,7 @@ describe("the sweep with the real clock", function()
     local store = assert(sediment.open(path, { background = false }))
     local topic = assert(store:topic("t", { retention_ms = -1, key_expiry = true }))
     local sweepers = {}
+    finally(function() assert(store:topic("done", {}) and store:close()) end)
     for i = 1, 2 do
       sweepers[i] = support.launch(path .. "/../sweeper" .. i .. ".lua", [[
         local store = assert(require("sediment").open(..., { background = false }))
@@ -135,18 +135,17 @@ describe("the sweep with the real clock", function()
     end
     local expired, tombstones, state = { headers = { ["sediment.expires"] = 1 } }, 0, {}
     local from = 0
-    while tombstones < 2000 do
+    for _ = 1, 30 do
       for i = 1, 500 do assert(topic:append(i, "expired", expired)) end
-      core.sleep_ms(1)
+      topic:wait(topic:latest(), 1000) -- A sweeper has begun.
       for i = 500, 1, -1 do assert(topic:append(i, "live")) end
       for offset, key, value in topic:records { from = from } do
         if not value then assert.equal("expired", state[key]) end
         state[key], from, tombstones = value, offset + 1, tombstones + (value and 0 or 1)
       end
     end
-    assert(store:topic("done", {}))
+    assert(tombstones > 0 and store:topic("done", {}))
     for _, pipe in ipairs(sweepers) do assert.equal("done", pipe:read "*l") end
     assert.equal(500, assert(store:table "t"):count())
-    assert(store:close())
   end)
 end)

@@ -1,5 +1,6 @@
 #include "store/table/append.h"
 
+#include "base/clock.h"
 #include "log/read/reader.h"
 #include "log/stage.h"
 #include "store/topic.h"
@@ -67,9 +68,12 @@ static int append_everywhere(sdm_topic *topic, sdm_table_write *w, int64_t now) 
 }
 
 static int take_turn(sdm_shared_mutex *turn, sdm_lock_owner *owner, bool is_optional) {
-  enum { PATIENCE_MS = 1000 };
+  enum { PATIENCE_MS = 1000, POLL_MS = 10 };
   if (!is_optional) return sdm_ranked_lock(turn, SDM_RANK_TABLE, owner, &(bool){0});
-  int rc = sdm_ranked_wait(turn, SDM_RANK_TABLE, owner, PATIENCE_MS, &(bool){0});
+  int rc = sdm_ranked_try(turn, SDM_RANK_TABLE, owner, &(bool){0});
+  for (int64_t began = sdm_monotonic_ms(); rc == 0 && sdm_monotonic_ms() - began < PATIENCE_MS;) {
+    rc = sdm_ranked_wait(turn, SDM_RANK_TABLE, owner, POLL_MS, &(bool){0});
+  }
   return rc != 0 ? rc : sdm_fail(SDM_BUSY, "a process is suspended in a conditional write");
 }
 

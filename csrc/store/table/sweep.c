@@ -170,10 +170,11 @@ static int add_topic(sdm_sweeper *sweeper, sdm_store *s, const char *name, int64
     if (strcmp(w->topic->entry.name, name) == 0) return 0;
   }
   sweep *w = sdm_calloc(1, sizeof *w);
-  int rc = w ? sdm_topic_open_with(s, name, NULL, NULL, now, &w->topic) : sdm_no_memory();
+  if (!w) return sdm_no_memory();
+  int rc = sdm_topic_open_with(s, name, NULL, NULL, now, &w->topic);
   if (rc == 0) rc = sdm_table_open(w->topic, &w->table);
   if (rc != 0) {
-    if (w) free_sweep(w);
+    free_sweep(w);
     return rc == SDM_UNKNOWN_TOPIC ? 0 : rc;
   }
   w->topic->catch_up_enabled = true; /* Its appends do not make this process the application. */

@@ -60,7 +60,7 @@ function atomic.modify(self, key, decide, sync, method)
   if message then return nil, message, code end
   for _ = 1, write.TRIES do
     local offset, p, why = attempt(self, method, key, decide, sync)
-    if offset ~= write.RETRY then return offset, p, why end
+    if offset ~= write.RETRY then return offset --[[@as integer?]], p, why end
   end
   return nil, "key " .. shown_key(key) .. " keeps being changed by other writers", "busy"
 end
