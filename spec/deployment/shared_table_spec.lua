@@ -37,6 +37,25 @@ describe("a deployed shared table", function()
     assert.equal("12 log", box:lua(READ:format "false", OTHER_BOOT))
   end)
 
+  it("is rebuilt after a reboot if the log has lost its tail since the store was closed", function()
+    assert.equal("", box:lua(CREATE))
+    assert.equal("", box:lua [[os.execute "cp -a store/t-0 early"
+      store = open {}
+      assert(store:table("t", { shared = true }):put("b", "2") and store:close())
+      os.execute "rm -r store/t-0 && mv early store/t-0"]])
+    local read = [[state = assert(open({ readonly = %s }):table("t", { shared = true }))
+      io.write(tostring(state:get "b"), " ", state:stats().origin)]]
+    assert.equal("nil log", box:lua(read:format "true", OTHER_BOOT))
+    assert.equal("nil log", box:lua(read:format "false", OTHER_BOOT))
+  end)
+
+  it("is reused after a reboot if only an earlier process was killed", function()
+    local store = support.open(box.path)
+    assert.equal("", box:lua(CREATE .. 'state:put("b", "2", { sync = true }) os.exit(0)'))
+    assert(store:close())
+    assert.equal("12 shared", box:lua(READ:format "false", OTHER_BOOT))
+  end)
+
   it("is read in a container with another boot id while a writer is running", function()
     local store = support.open(box.path)
     local state = store:topic("t", {}) and store:table("t", { shared = true })

@@ -156,6 +156,18 @@ function scenarios.watch()
   equal("closed", select(3, polls[10][1]()))
 end
 
+function scenarios.recreated_feed()
+  local seen = {}
+  assert(topic:append("old", "1") and topic:append("both", "1"))
+  assert(store:table(name, {
+    shared = true, follow = true, on_change = function(key, value) seen[key] = value end,
+  }))
+  assert(store:delete_topic(name))
+  topic = assert(store:topic(name, {}))
+  assert(topic:append("new", "1") and topic:append("both", "2"))
+  eventually(function() return seen.new and seen.both == "2" and not seen.old end)
+end
+
 function scenarios.changed_topic()
   for _, shared in ipairs { false, true } do
     local state = assert(store:table(name, { follow = true, shared = shared }))

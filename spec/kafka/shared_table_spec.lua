@@ -64,6 +64,36 @@ describe("a cluster's shared table", function()
     assert.equal("w x y z", keys(state:range()))
   end)
 
+  it("reports its changes, across rewrites, rebuilds and a recreated topic", function()
+    local copy, calls = {}, 0
+    local state = assert(store:table(name, {
+      shared = true, on_change = function(key, value) copy[key], calls = value, calls + 1 end,
+    }))
+    local watcher = state:watch { prefix = "a" }
+    for i = 1, 500 do assert(topic:append_async(i, "v")) end
+    for i = 1, 500 do assert(topic:append_async(i, nil)) end
+    assert(topic:flush() and state:update())
+    assert.same({ { a = "1", b = "1" }, 1002 }, { copy, calls })
+    now = now + 120000
+    assert(topic:append("a", nil) and state:update())
+    assert.same({ { b = "1" }, "a" }, { copy, (watcher:poll(0)) })
+    assert(store:delete_topic(name))
+    topic = assert(store:topic(name, CONFIG))
+    assert(topic:append("c", "1"))
+    repeat until state:update() and state:get "c"
+    assert.same({ c = "1" }, copy)
+  end)
+
+  it("is reused after a reboot", function()
+    open():close()
+    assert(store:close())
+    local page = assert(io.open(dir .. "/sediment.control", "r+b"))
+    assert(page:seek("set", 16) and page:write "an earlier boot." and page:close())
+    store = assert(sediment.open(real.PATH, { state_dir = dir, clock = function() return now end }))
+    local state = open()
+    assert.same({ "a=1 b=1", "shared" }, { contents(state), state:stats().origin })
+  end)
+
   it("follows the log start", function()
     local state = open()
     assert(topic:delete_records(1))

@@ -1,4 +1,5 @@
--- Kills processes that write, rewrite and compact one shared table, while this one reads it.
+-- Kills processes that write, rewrite and compact one shared table, while this one reads it
+-- and follows its changes.
 --     lua spec/kills/tables.lua KILLS [SEED]
 package.path = "spec/support/?.lua;" .. package.path
 local core = require "sediment.core"
@@ -29,11 +30,37 @@ local path, store = support.begin {
   cleanup_policy = "compact", partitions = 3, segment_bytes = 100000, delete_retention_ms = 0,
   file_delete_delay_ms = 0,
 }
-local readers = {
-  assert(store:table("t", { shared = true })),
-  assert(support.open(path, { readonly = true }):table("t", { shared = true })),
-}
-local counters = { {}, {} }
+local readers, counters, copies, watchers, watched = {}, { {}, {} }, { {}, {} }, {}, { {}, {} }
+
+local function apply(copy, key, value)
+  local old = key:find "^c" and copy[key]
+  assert(not old or value:match "%d+" + 0 >= old:match "%d+" + 0, "a reported counter went back")
+  copy[key] = value
+end
+
+for r, from in ipairs { store, support.open(path, { readonly = true }) } do
+  readers[r] = assert(from:table("t", {
+    shared = true, on_change = function(key, value) apply(copies[r], key, value) end,
+  }))
+  watchers[r] = readers[r]:watch()
+end
+
+local function poll(r, count)
+  for _ = 1, count do
+    local key, value, code = watchers[r]:poll(0)
+    if not key then return assert(not value or r == 2 and code == "io", value) end
+    apply(watched[r], key, value)
+  end
+end
+
+local function is_copy(copy, state)
+  local count = 0
+  for key, value in pairs(copy) do
+    if state:get(key) ~= value then return false end
+    count = count + 1
+  end
+  return count == state:count()
+end
 
 -- These keys never change, and lie between those that do.
 local fixed = {}
@@ -74,6 +101,7 @@ local function read_for(ms)
     assert(tonumber(word) >= (counters[r][key] or 0), "a counter went back")
     counters[r][key] = tonumber(word)
     if is_ordered and math.random(10) == 1 then check_page(readers[r]) end
+    if math.random(1000) == 1 then poll(r, math.random(300)) end
     if math.random(1000) == 1 then
       local changes, message, code = readers[r]:update()
       assert(changes or r == 2 and code == "io", message) -- It cannot finish a crashed swap.
@@ -102,8 +130,11 @@ while kills < wanted do
     is_ordered = true
   end
   local expected = contents(assert(store:table "t"))
-  for _, state in ipairs(readers) do
+  for r, state in ipairs(readers) do
     assert(state:update())
+    poll(r, math.huge)
+    assert(is_copy(copies[r], state), "on_change has missed a change")
+    assert(is_copy(watched[r], state), "a watcher has missed a change")
     assert(contents(state) == expected, "the table differs from the log")
     assert(state:count() == select(2, expected:gsub("=", "")), "the count is wrong")
     if is_ordered then

@@ -56,6 +56,8 @@ local CALLS = {
   { "put{sync=true}", function() return state and state:put("k", "v", { sync = true }) end },
   { "table:wait", function() return state and state:wait(1) end },
   { "table:wait(0)", function() return state and state:wait(0) end },
+  { "watcher:poll", function() return state and state:watch():poll(1) end },
+  { "watcher:poll(0)", function() return state and state:watch():poll(0) end },
   { "snapshot", function() return saved and saved:snapshot() end },
   { "get", function() return state and state:get "k" end },
   { "consumer", function()

@@ -1,3 +1,4 @@
+local disk = require "disk"
 local scripts = require "scripts"
 local server = require "nginx.server"
 local support = require "support"
@@ -5,9 +6,9 @@ local suspended = require "suspended"
 
 describe("a table in nginx", function()
   if server.missing then return it("runs", function() pending(server.missing) end) end
-  local nginx, path, topic, _
+  local nginx, path, store, topic
 
-  before_each(function() path, _, topic = support.begin { retention_ms = -1 } end)
+  before_each(function() path, store, topic = support.begin { retention_ms = -1 } end)
   after_each(function()
     nginx:stop()
     support.cleanup()
@@ -72,6 +73,45 @@ describe("a table in nginx", function()
       assert.equal("", nginx:errors())
     end)
   end
+
+  it("reports changes in each of four workers, and is clean once they have exited", function()
+    start([[state = store:table("t", { shared = true, follow = true, on_change = function(key, new)
+      ngx.log(ngx.WARN, "changed ", key, " to ", new)
+    end })]], 4)
+    assert.equal("b 2 1", run [[local watcher = state:watch { prefix = "b" }
+      ngx.timer.at(0.01, function() assert(state:put("a", 1) and state:put("b", 2)) end)
+      local key, value, offset = watcher:poll()
+      return key .. " " .. value .. " " .. offset]])
+    assert(topic:append("a", nil))
+    while select(2, nginx:log():gsub("changed a to nil", "")) < 4 do run "ngx.sleep(0.01)" end
+    assert(store:close())
+    nginx:stop()
+    assert.equal("", nginx:errors())
+    local file = disk.read(path .. "/" .. require("state").snapshots(path)[1])
+    assert.equal(("\0"):rep(16), file:sub(17, 32))
+  end)
+
+  it("repeats the call of on_change in which a request was aborted", function()
+    start [[calls = {}
+      state = store:table("t", { shared = true, on_change = function(key)
+        calls[#calls + 1] = key
+        if #calls == 1 then ngx.sleep(1000) end
+      end })]]
+    assert(topic:append("a", "1") and topic:append("b", "1"))
+    run [[ngx.thread.spawn(state.update, state) ngx.exit(200)]]
+    assert.equal("a a b", run [[assert(state:update()) return table.concat(calls, " ")]])
+  end)
+
+  it("leaves a long backlog of on_change to the background where it cannot yield", function()
+    for i = 1, 5000 do topic:append(i, "v") end
+    assert(store:table("t", { shared = true }))
+    start [[package.loaded["resty.sediment.phase"].can_block = function() return false end
+      calls = 0
+      state = store:table("t", { shared = true, on_change = function() calls = calls + 1 end })
+      at_open = calls]]
+    assert.equal("true", run [[return at_open < 2000
+      and eventually(function() return calls == 5000 end)]])
+  end)
 
   it("serves other requests while it reads the log", function()
     start "applied = 0"

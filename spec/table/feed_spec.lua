@@ -42,8 +42,9 @@ describe("the changes of a shared table", function()
     local watcher, at_open = state:watch(), table.concat(words, " ")
     words = {}
     return function()
-      assert(state:update())
+      local changes, _, code = state:update()
       local text = table.concat(words, " ")
+      assert.equal(text:find "nil%-" and "resync" or "ok", changes and "ok" or code)
       words = {}
       assert.equal(text:gsub("nil%-", "resync"), drain(watcher))
       return text
@@ -124,6 +125,22 @@ describe("the changes of a shared table", function()
       end)
     end)
   end
+
+  it("include a deletion that compaction removes in favor of a later value", function()
+    local state = open()
+    local function rewrite(prefix)
+      for i = 1, 1000 do assert(state:put(prefix .. i, "v")) end
+    end
+    assert(state:put("a", "1"))
+    local watcher = state:watch { prefix = "a" }
+    rewrite "b"
+    assert(state:put("ab", "1") and topic:append("b", ("v"):rep(300000)) and state:delete "a")
+    assert.equal("ab", (watcher:poll(0)))
+    rewrite "c"
+    assert(state:put("ac", "1") and state:put("a", "2") and topic:roll())
+    assert(topic:compact { force = true })
+    assert.equal("a- ac=1 a=2", (drain(watcher):gsub("ab=1 ", "")))
+  end)
 
   it("continue from the log if the file is corrupt", function()
     put(topic, "a=intact b=1")

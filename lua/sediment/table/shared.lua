@@ -156,7 +156,10 @@ end
 function Table:update()
   check_open(self, "update")
   if not self.is_local then self.scheduler:mode("update", "wait", 2) end
-  return update(self, not self.scheduler.host.spawn)
+  local changes, message, code = update(self, not self.scheduler.host.spawn)
+  if not (changes and self.feed and self.feed.has_missed) then return changes, message, code end
+  self.feed.has_missed = false
+  return watcher.resync(self)
 end
 
 -- The ends come before the update, so that a record between the two is not slept through.
@@ -297,6 +300,7 @@ function open(self, options)
     self:close()
     error(changes, 0)
   end
+  if code == "resync" then changes = 0 end -- The callback has had every live key since.
   local is_converting = changes and self.ordered and self.writable and not map:is_ordered()
   if is_converting then catch_up(self, true) end
   if changes or (code == "busy" and scheduling.defer(self)) then return self end

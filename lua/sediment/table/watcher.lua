@@ -21,7 +21,11 @@ local WAKE_UP_BYTES = 4096 -- what a wake-up counts as for the pace
 local BLOCK_MS = 500 -- A wait that blocks notices neither added partitions nor retention.
 
 local RESYNC = "the file of the table %s was corrupt, so deletions may have been missed; "
-  .. "discard what was derived from it: every live key follows"
+  .. "discard what was derived from it: every live key is reported again"
+
+---@param state table
+---@return nil, string, string
+function watcher.resync(state) return nil, RESYNC:format(state.name), "resync" end
 
 local function is_closed(self) return self.closed or self.state.closed or self.state.life.closed end
 
@@ -37,7 +41,7 @@ local function next_change(self)
       if value and state.map and state.decode then value = state.decode(value, key, p, offset) end
       return key, value, offset, p
     end
-    if status == "resync" then return nil, RESYNC:format(state.name), "resync" end
+    if status == "resync" then return watcher.resync(state) end
     steps, rounds = steps + 1, status == nil and rounds - 1 or rounds
     if status == false then
       local done, message, code = state.catch_up(state)
@@ -103,7 +107,9 @@ function Watcher:poll(timeout_ms)
     if not done then return nil, why, its_code end
     if not list then return nil, message, code end
     if core.monotonic_ms() >= deadline then return nil end
-    local came = await(self, list, deadline)
+    local came
+    came, message, code = await(self, list, deadline)
+    if came == nil and not is_closed(self) then return nil, message, code end
     if came == "over" then deadline = 0 end
     if came == true and state.pace then state.pace(WAKE_UP_BYTES) end
     if is_closed(self) then return closed() end
@@ -140,9 +146,13 @@ local function new(state, prefix)
 end
 
 --- Gives a class of tables the method `watch`.
----@param Table table
+---@param Table sediment.table
 ---@param check_open function
 function watcher.add_to(Table, check_open)
+  --- Returns a watcher of the changes from now on.
+  ---@param state sediment.table
+  ---@param options? { prefix?: string }
+  ---@return sediment.watcher
   function Table.watch(state, options)
     check_open(state, "watch")
     return new(state, check.options("watch", 1, options, OPTIONS).prefix or "")

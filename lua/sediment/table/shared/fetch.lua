@@ -4,7 +4,7 @@ local BATCH_BYTES, RECORD_BYTES = 256 * 1024, 128
 local function read(state, p, from, to, prefix)
   local reader = state.log.reader(state.topic, p, from, false)
   if not reader then return nil end
-  local batch, bytes = { position = from }, 0 ---@type table?, integer
+  local batch, bytes = { position = from, count = 0 }, 0 ---@type table?, integer
   while batch and batch.position < to and bytes < BATCH_BYTES do
     local offset, key, value = reader:next()
     if not offset and key then
@@ -13,6 +13,7 @@ local function read(state, p, from, to, prefix)
       batch.position = to
     else
       batch.position, bytes = offset + 1, bytes + RECORD_BYTES + #(key or "") + #(value or "")
+      batch.count = batch.count + 1
       if key and key:sub(1, #prefix) == prefix then
         local n = #batch
         batch[n + 1], batch[n + 2], batch[n + 3] = key, value or false, offset
@@ -24,7 +25,7 @@ local function read(state, p, from, to, prefix)
 end
 
 --- Returns a key, a value or false and an offset for each record, and the `position` reached. It
---- returns nil if the log cannot be read, or may have lost a tombstone that `base` had not seen.
+--- returns nil if the log cannot be read, or may have lost a change that `base` had not seen.
 ---@param state table
 ---@param base sediment.table.moment
 ---@param p integer
@@ -44,6 +45,9 @@ return function(state, base, p, from, to, prefix)
   local read_at = base:read_at(state, p)
   local batch = read(state, p, from, to, prefix)
   if not batch or state.closed or state.life.closed then return nil end
-  local start, _, floor = state.log.bounds(state.topic, p, read_at)
-  return start and start <= from and floor < checked and batch or nil
+  local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p, read_at)
+  if not start or start > from or floor >= checked then return nil end
+  -- Compaction may have removed a record in favor of one past `to`.
+  local has_gaps = batch.count < batch.position - from
+  return not (has_gaps and (cleaned_end or log_end) > to) and batch or nil
 end

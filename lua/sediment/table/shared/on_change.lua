@@ -39,6 +39,7 @@ local function report_all(job, feed)
     if not feed.pending then status, key, text, offset, p = feed.cursor:next() end
     if job.is_over then return end
     if key or status == "resync" then feed.pending = { key, text, offset, p } end
+    feed.has_missed = feed.has_missed or status == "resync"
     if feed.pending then call_pending(job, feed) end
     if status == nil then feed.rounds, feed.is_opening = feed.rounds - 1, false end
     if status == false then
@@ -70,7 +71,7 @@ end
 function on_change.new(state, callback)
   return {
     callback = callback, cursor = Cursor.new(state, "", false),
-    pending = false, count = 0, rounds = 0, is_opening = true,
+    pending = false, count = 0, rounds = 0, is_opening = true, has_missed = false,
   }
 end
 
