@@ -12,8 +12,6 @@ enum { TAG_SHIFT = 40, CHECK_SHIFT = 48, CHECKSUM_BYTES = 4 };
 /* These lie below an entry's partition. */
 enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, HAS_HEADERS = 4, FLAG_BITS = 3 };
 
-#define GAP UINT32_MAX /* as a partition: a gap in the heap, whose whole size is the offset */
-
 static uint64_t slot_parity(uint64_t index, uint64_t slot) {
   slot ^= slot >> 32;
   return (slot ^ slot >> 16 ^ (index << 1 | 1)) & 0xffff;
@@ -77,7 +75,7 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
   out->size = (uint64_t)(p - start) + body_size;
   uint32_t checksum = entry_checksum(f, position, out->size);
   if (memcmp(start, &checksum, CHECKSUM_BYTES) != 0) return sdm_table_file_corrupt(f);
-  if (out->partition == GAP) out->size = (uint64_t)out->offset;
+  if (out->partition == SDM_TABLE_GAP) out->size = (uint64_t)out->offset;
   return 0;
 }
 
@@ -225,7 +223,7 @@ int sdm_table_add_gap(sdm_table_file *f, uint64_t size, uint64_t alignment, uint
   uint64_t bytes = *position + size - s->heap_used;
   int rc = make_room(f, bytes, false);
   if (rc != 0) return rc;
-  sdm_table_entry gap = {.value_size = -1, .partition = GAP, .offset = (int64_t)bytes};
+  sdm_table_entry gap = {.value_size = -1, .partition = SDM_TABLE_GAP, .offset = (int64_t)bytes};
   write_entry(f, s->heap_used, &gap);
   s->heap_used += bytes;
   s->live_bytes += bytes;

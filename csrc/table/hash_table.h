@@ -16,6 +16,9 @@ enum {
   SDM_TABLE_ENTRY_OVERHEAD = 56 /* the most that an entry adds to its key and versions */
 };
 
+/* As an entry's partition: a gap in the heap, whose whole size is the offset. */
+#define SDM_TABLE_GAP UINT32_MAX
+
 typedef struct sdm_table_entry {
   const uint8_t *key, *value; /* valid while the file is referenced */
   int32_t key_size;

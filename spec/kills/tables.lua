@@ -30,7 +30,7 @@ local path, store = support.begin {
   cleanup_policy = "compact", partitions = 3, segment_bytes = 100000, delete_retention_ms = 0,
   file_delete_delay_ms = 0,
 }
-local readers, counters, copies, watchers, watched = {}, { {}, {} }, { {}, {} }, {}, { {}, {} }
+local readers, counters, copies, watchers, watched = {}, { {}, {} }, {}, {}, {}
 
 local function apply(copy, key, value)
   local old = key:find "^c" and copy[key]
@@ -38,12 +38,19 @@ local function apply(copy, key, value)
   copy[key] = value
 end
 
-for r, from in ipairs { store, support.open(path, { readonly = true }) } do
-  readers[r] = assert(from:table("t", {
-    shared = true, on_change = function(key, value) apply(copies[r], key, value) end,
-  }))
-  watchers[r] = readers[r]:watch()
+local function open_readers(ordered)
+  for r, from in ipairs { store, support.open(path, { readonly = true }) } do
+    if readers[r] then assert(readers[r]:close()) end
+    copies[r], watched[r] = {}, {}
+    readers[r] = assert(from:table("t", {
+      shared = true, ordered = ordered,
+      on_change = function(key, value) apply(copies[r], key, value) end,
+    }))
+    watchers[r] = readers[r]:watch()
+    for key, value in readers[r]:pairs() do watched[r][key] = value end
+  end
 end
+open_readers(false)
 
 local function poll(r, count)
   for _ = 1, count do
@@ -82,14 +89,7 @@ local function check_page(state)
   assert(count == 150 or not fixed[at + step], "a range has ended early")
 end
 
--- The writers never ask for the order, but maintain the tree.
-local function order_readers()
-  for r, from in ipairs { store, support.open(path, { readonly = true }) } do
-    assert(readers[r]:close())
-    readers[r] = assert(from:table("t", { shared = true, ordered = true }))
-  end
-end
-local is_ordered = false
+local is_ordered = false -- The writers never ask for the order, but maintain the tree.
 
 local function read_for(ms)
   local deadline = core.monotonic_ms() + ms
@@ -126,7 +126,7 @@ while kills < wanted do
   end
   assert(store:topic("t"):roll "all")
   if not is_ordered and kills >= wanted / 3 then
-    order_readers()
+    open_readers(true)
     is_ordered = true
   end
   local expected = contents(assert(store:table "t"))

@@ -103,7 +103,7 @@ describe("a copy of a shared table", function()
       local world = { store = store, topic = topic, straying = seed % 2 * 0.2, followers = {} }
       world.stores = { store, support.open(path, { readonly = true }) }
       for i = 4, 1, -1 do world.followers[i] = new_follower(world.stores[i > 2 and 2 or 1]) end
-      world.writer = assert(store:table("t", { shared = true }))
+      world.writer = assert(store:table("t", { shared = true, ordered = seed % 3 == 0 }))
       for _ = 1, STEPS do ACTIONS[r:pick(NAMES)](world, r) end
       for _, follower in ipairs(world.followers) do check(follower, store) end
     end)

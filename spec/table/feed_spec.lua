@@ -142,6 +142,19 @@ describe("the changes of a shared table", function()
     assert.equal("a- ac=1 a=2", (drain(watcher):gsub("ab=1 ", "")))
   end)
 
+  it("are only those of the keys in an ordered table", function()
+    local changes, expected = follow(), {}
+    local ordered = open(store, { ordered = true })
+    for i = 1, 2000 do
+      assert(ordered:put(i, i))
+      expected[#expected + 1] = word(i, i)
+      if i % 20 == 0 then
+        assert.equal(table.concat(expected, " "), changes())
+        expected = {}
+      end
+    end
+  end)
+
   it("continue from the log if the file is corrupt", function()
     put(topic, "a=intact b=1")
     local changes, _, state = follow()

@@ -169,6 +169,7 @@ static int pin_next(lua_State *L) {
     sdm_table_entry e;
     if (sdm_table_entry_at(p->file, at, &e) != 0) return unusable(L);
     at += e.size;
+    if (e.partition == SDM_TABLE_GAP) continue;
     if ((size_t)e.key_size < size || memcmp(e.key, prefix, size) != 0) continue;
     int rc = newest ? sdm_table_is_newest(p->file, &e) : 1;
     if (rc < 0) return unusable(L);
