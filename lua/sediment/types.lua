@@ -172,9 +172,8 @@ function store:verify(options) end
 ---@field decode? fun(value: string, key: string): any makes the value that the table keeps; nil: the key has no value. When it raises, the
 ---table stays in front of that record, and `update` (or the opening) raises again until it succeeds; a table that is opened anew decodes
 ---only the last value of each key
----@field on_change? fun(key: string?, new: any, old: any) hears of each live key at opening, and then of every change; `new` is nil when the
----key is gone. When it raises, the change is made all the same, and it is not called again for it.
----A shared table omits `old`, and passes a nil key if everything derived from it must be discarded
+---@field on_change? fun(key: string?, new: any, old: any) is called with each live key at open, then with each change; `new` is nil for a
+---deletion. After an error it is not called again for that change. A shared table omits `old`, and passes a nil key to report a resync
 ---@field index? table<string, fun(value: any, key: string): any> by name, functions that give the key under which `lookup` finds a key;
 ---nil: under none. They raise as decode does
 ---@field snapshot? boolean|string true, or a name of up to 64 of a-z A-Z 0-9 _ -: it begins with what was saved of it, if the log has
