@@ -7,7 +7,8 @@ local open_lmdb = require "tables.lmdb"
 local sediment = require "sediment"
 local support = require "support"
 
-local KEYS, ROUNDS, FILLER = tonumber(arg[1] or 1000000), 20, ("v"):rep(84)
+local KEYS = math.floor(tonumber(arg[1]) or 1000000)
+local ROUNDS, FILLER = 20, ("v"):rep(84)
 
 -- Distinct keys of 16 bytes, in a random order.
 local function key(i)
@@ -15,7 +16,7 @@ local function key(i)
   return ("user:%011d"):format(bit.bxor(mixed, bit.rshift(mixed, 15)) % 2 ^ 32 * 1103515 % 2 ^ 32)
 end
 
-local function load(put)
+local function fill(put)
   for i = 1, KEYS do put(key(i), key(i) .. FILLER) end
 end
 
@@ -49,7 +50,7 @@ local function system(cache, bytes, ordered)
   local timers = {}
   for row = 1, #ROWS do
     local applies = ordered or row == 1 or row == #ROWS
-    timers[row] = applies and assert(loadstring(OPERATIONS))(cache, row)
+    timers[row] = applies and assert(load(OPERATIONS))(cache, row)
   end
   for i = 1, KEYS do assert(cache:get(key(i))) end -- This maps the pages.
   return { timers = timers, bytes = bytes }
@@ -60,14 +61,14 @@ local store = assert(sediment.open(directory .. "/store", { background = false }
 
 local function shared(name, ordered)
   local topic = assert(store:topic(name, { cleanup_policy = "compact" }))
-  load(function(k, value) assert(topic:append(k, value)) end)
+  fill(function(k, value) assert(topic:append(k, value)) end)
   local began = os.clock()
   local state = assert(store:table(name, { shared = true, ordered = ordered }))
   print(("Building the %s table from the log took %.2f s"):format(name, os.clock() - began))
   return system(state, state:stats().file_bytes, ordered)
 end
 
-local lmdb = open_lmdb(directory, load)
+local lmdb = open_lmdb(directory, fill)
 local systems = {
   system(lmdb, lfs.attributes(directory .. "/data.mdb", "size"), true),
   shared("ordered", true), shared("unordered", false),
