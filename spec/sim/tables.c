@@ -1,4 +1,5 @@
 /* Shared tables on the simulated disk. */
+#include "base/xxh.h"
 #include "command.h"
 #include "sim/disk.h"
 #include "sim/table_fixture.h"
@@ -17,11 +18,22 @@ typedef struct history {
   sim_disk *disk;
   fixture f;
   bool injected;
+  uint64_t closed_digest; /* of the file, when the store was last closed */
 } history;
 
-/* No file that survives a crash is ever found corrupt: a torn one has no clean mark. */
-static void check_crash(sim_disk *disk, int64_t now, bool must_reuse) {
-  fixture f = fixture_open(sim_fs(disk), SIM_ROOT, now);
+static uint64_t digest_of(sdm_table_file *file) {
+  sdm_table_state state;
+  REQUIRE(sdm_table_read_state(file, &state) == 0);
+  const uint8_t *slots = (const uint8_t *)file->slots;
+  return sdm_hash64(slots, (size_t)(file->heap - slots) + state.heap_allocated);
+}
+
+/* A file that survives a power failure is exactly the one that was closed. */
+static void check_crash(const history *h, sim_disk *disk, bool must_reuse) {
+  fixture f = fixture_open(sim_fs(disk), SIM_ROOT, h->f.now);
+  if (f.store->rebooted && sdm_table_attach(f.table) == 0) {
+    REQUIRE(digest_of(f.table->file) == h->closed_digest);
+  }
   fixture_check(&f);
   REQUIRE(f.table->note.code != SDM_CORRUPT);
   REQUIRE(!must_reuse || !f.table->built);
@@ -36,8 +48,8 @@ static sim_disk *lose_power(const sim_disk *disk) {
 }
 
 static void crash(history *h) {
-  check_crash(sim_death(h->disk), h->f.now, false);
-  check_crash(lose_power(h->disk), h->f.now, false);
+  check_crash(h, sim_death(h->disk), false);
+  check_crash(h, lose_power(h->disk), false);
 }
 
 static int before_call(void *context, sim_call call, const char *path, size_t *partial) {
@@ -82,13 +94,14 @@ static void close_store(fixture *f) {
 static void restart(history *h) {
   sdm_table_detach(h->f.table); /* After an injected failure, its file may have lost its name. */
   fixture_check(&h->f);
+  h->closed_digest = digest_of(h->f.table->file);
   h->injected = false;
   sim_set_hook(h->disk, before_call, h);
   close_store(&h->f);
   sim_set_hook(h->disk, NULL, NULL);
-  check_crash(lose_power(h->disk), h->f.now, !h->injected);
+  check_crash(h, lose_power(h->disk), !h->injected);
   h->f = fixture_open(sim_fs(h->disk), SIM_ROOT, h->f.now);
-  check_crash(lose_power(h->disk), h->f.now, !h->injected);
+  check_crash(h, lose_power(h->disk), !h->injected);
 }
 
 /* A crashed writer has left records in the table that no process flushes. After the power failure,
@@ -96,6 +109,10 @@ static void restart(history *h) {
 static void run_lost_tail(void) {
   sim_disk *first = sim_new();
   fixture f = fixture_open(sim_fs(first), SIM_ROOT, NOW);
+  for (uint8_t key = 90; key < 100; key++) fixture_write(&f, key, key, true);
+  for (int p = 0; p < PARTITIONS; p++) {
+    REQUIRE(sdm_log_flush(fixture_log(&f, p), NOW, &(int64_t){0}) == 0);
+  }
   for (uint8_t key = 100; key < 110; key++) fixture_write(&f, key, key, true);
   sdm_tables_mark_clean(f.store, NOW);
   sim_disk *second = lose_power(first);
