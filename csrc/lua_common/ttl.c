@@ -7,7 +7,7 @@
 #include "lua_common/sdml.h"
 
 /* The sum with any plausible time stays below SDM_DEADLINE_MAX. */
-#define TTL_MAX_MS (SDM_DEADLINE_MAX / 2)
+#define TTL_MAX_MS (SDM_DEADLINE_MAX >> 1)
 enum { DURATION_BYTES_MAX = 100 };
 
 /* Returns NULL, or what is wrong. */
