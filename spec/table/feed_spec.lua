@@ -142,6 +142,23 @@ describe("the changes of a shared table", function()
     assert.equal("a- ac=1 a=2", (drain(watcher):gsub("ab=1 ", "")))
   end)
 
+  it("come exactly once while another process applies them in bursts", function()
+    local count, watcher = 0, open():watch()
+    local other = support.start(path, [[
+      local store = require("sediment").open(arg[1])
+      local topic, state = store:topic "t", store:table("t", { shared = true })
+      for i = 1, 50000 do
+        assert(topic:append(i % 500, i))
+        if i % 1000 == 0 then assert(state:update()) end
+      end]])
+    while count < 50000 do
+      count = count + 1
+      local value = select(2, watcher:poll())
+      if value ~= tostring(count) then assert.equal(tostring(count), value) end
+    end
+    assert.equal("status 0\n", other:read "*a")
+  end)
+
   it("are only those of the keys in an ordered table", function()
     local changes, expected = follow(), {}
     local ordered = open(store, { ordered = true })

@@ -42,7 +42,7 @@ static uint64_t visible_end(const sdm_table_file *f, const sdm_table_state *s) {
   return is_stored ? s->heap_used : s->slot % SDM_TABLE_SIZE_MAX - 1;
 }
 
-/* If writers never pause, the positions are later than the end, which only repeats some changes. */
+/* Returns 1 if writers never paused, so that the positions may be later than the end. */
 static int capture(pin *p) {
   enum { TRIES = 8 };
   sdm_table_file *f = p->file;
@@ -58,9 +58,9 @@ static int capture(pin *p) {
     if (rc == 0) rc = sdm_table_read_state(f, &after);
     if (rc != 0) return rc;
     p->is_expiring = before.expiring || after.expiring;
-    if (after.sequence == before.sequence && p->end == visible_end(f, &after)) break;
+    if (after.sequence == before.sequence && p->end == visible_end(f, &after)) return 0;
   }
-  return 0;
+  return 1;
 }
 
 static int pin_close(lua_State *L) {
@@ -82,19 +82,21 @@ static pin *new_pin(lua_State *L, const sdm_table_file *f) {
   return sdml_new(L, sizeof(pin) + f->header.partitions * sizeof(sdm_table_partition), PIN, 0);
 }
 
-/* Returns the pin on top of the stack, its partition count, build and whether keys are expiring. */
+/* Completes the pin on top of the stack, and returns as map:pin does. */
 static int fill(lua_State *L, pin *p, sdm_store *store, sdm_table_file *f) {
   p->store = sdm_store_ref(store);
   p->file = sdm_table_file_ref(f);
-  if (capture(p) != 0) return unusable(L);
+  int rc = capture(p);
+  if (rc < 0) return unusable(L);
   sdml_pushint(L, p->end);
   sdml_pushint(L, f->header.partitions);
   sdml_pushint(L, f->header.build);
   lua_pushboolean(L, p->is_expiring);
-  return 5;
+  lua_pushboolean(L, rc == 1);
+  return 6;
 }
 
-/* map:pin() -> pin, heap end, partitions, build, whether keys are expiring | false */
+/* map:pin() -> pin, heap end, partitions, build, whether keys are expiring, is_skewed | false */
 static int map_pin(lua_State *L) {
   sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
   if (!f || f->corrupt) return unusable(L);

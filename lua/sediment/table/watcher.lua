@@ -146,16 +146,18 @@ local function new(state, prefix)
 end
 
 --- Gives a class of tables the method `watch`.
----@param Table sediment.table
+---@param class table
 ---@param check_open function
-function watcher.add_to(Table, check_open)
+function watcher.add_to(class, check_open)
+  ---@class sediment.table
+  local Table = class
+
   --- Returns a watcher of the changes from now on.
-  ---@param state sediment.table
   ---@param options? { prefix?: string }
   ---@return sediment.watcher
-  function Table.watch(state, options)
-    check_open(state, "watch")
-    return new(state, check.options("watch", 1, options, OPTIONS).prefix or "")
+  function Table:watch(options)
+    check_open(self, "watch")
+    return new(self, check.options("watch", 1, options, OPTIONS).prefix or "")
   end
 end
 

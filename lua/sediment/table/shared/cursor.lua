@@ -15,6 +15,10 @@
 local Moment = require "sediment.table.shared.moment"
 local fetch = require "sediment.table.shared.fetch"
 
+---@class sediment.table.cursor
+---@field base sediment.table.moment
+---@field goal any a moment during a round, otherwise false
+---@field [string] any
 local Cursor = {}
 Cursor.__index = Cursor
 
@@ -22,7 +26,7 @@ Cursor.__index = Cursor
 local UNFILED_MAX = 10000
 
 local NONE = {}
-local aim
+local aim, begin
 
 local function has_prefix(self, key) return key:sub(1, #self.prefix) == self.prefix end
 
@@ -63,7 +67,8 @@ local function close_older(self)
   while self.older[1] do table.remove(self.older):close() end
 end
 
-local function arrive(self)
+---@param self sediment.table.cursor
+local function arrive(self, by_heap)
   local base, goal = self.base, self.goal
   if goal.heap_end ~= base.heap_end or goal.build ~= base.build then
     for key, version in pairs(self.unfiled) do
@@ -75,6 +80,7 @@ local function arrive(self)
   close_older(self)
   self.base, self.goal, self.batch, self.keys, self.listed = goal, false, NONE, NONE, NONE
   self.is_exact, self.has_strayed = not goal.overlay, false
+  self.is_ahead = goal.is_skewed and not by_heap
   return enter(self, false)
 end
 
@@ -84,6 +90,7 @@ local function change_goal(self)
   return enter(self, aim)
 end
 
+---@param self sediment.table.cursor
 local function resync(self)
   self.base:close()
   self.goal:close()
@@ -249,7 +256,9 @@ function aim(self)
   if not self.goal then return false end
   local is_continuous = is_same_topic(self, self.base) and self.base:leads_to(self.goal)
   local loses_file = self.base.pin and not self.goal.pin -- Its keys must move to `unfiled`.
-  if not is_continuous or loses_file or self.older[1] then return compare(self) end
+  if not is_continuous or loses_file or self.older[1] or self.base.is_skewed then
+    return compare(self)
+  end
   self.partition, self.batch = 0, NONE
   return enter(self, read_log)
 end
@@ -262,25 +271,30 @@ local function is_in_view(self)
   return self.base.pin:compare(state.map)
 end
 
+local function is_repeated(self, offset, p)
+  return self.is_ahead and offset < self.base:partition(p) and self.base:leads_to(self.goal)
+end
+
+---@param self sediment.table.cursor
 local function read_heap(self)
-  local at, key, value, offset, p = self.goal.pin:next(self.at, self.prefix)
+  local at, key, value, offset, p, _, is_extended = self.goal.pin:next(self.at, self.prefix)
   if at then
     self.at = at
-    if not key then return true end
+    if not key or (not is_extended and is_repeated(self, offset, p)) then return true end
     forget(self, key)
     if not value and offset < select(3, self.goal:partition(p)) then return true, key end
     return true, key, value, offset, p
   end
   if at == nil then
-    arrive(self)
-    return is_in_view(self) or enter(self, aim)
+    arrive(self, true)
+    return is_in_view(self) or enter(self, self.base.is_skewed and begin or aim)
   end
   self.goal:close()
   self.goal, self.is_exact, self.has_strayed = false, false, true
   return enter(self, aim)
 end
 
-local function begin(self)
+function begin(self)
   if not self.is_exact then return enter(self, aim) end
   local is_current, is_same = is_in_view(self)
   if is_current and is_same then return nil end
@@ -325,6 +339,7 @@ function Cursor.new(state, prefix, from_now)
     base = Moment.empty(), goal = from_now and Moment.of(state), older = {},
     unfiled = {}, unfiled_count = 0, -- key -> the partition and offset of its reported value
     is_exact = false, -- the reported keys are those of the base's file
+    is_ahead = false, -- it has reported up to the positions of a skewed base
     has_strayed = false, -- a key may have been reported with another record than the base's
   }, Cursor)
   if not self.goal then return self end

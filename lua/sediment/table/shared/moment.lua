@@ -1,24 +1,26 @@
 -- A shared table as of one moment: its file, pinned (csrc/lua/table/pin.c), and how far it had read
 -- each partition.
-local Moment = {}
-Moment.__index = Moment
 
 ---@class sediment.table.moment
 ---@field pin any false if the table had no file
 ---@field heap_end integer
 ---@field partitions integer
 ---@field is_expiring boolean some keys below a log start were not dropped yet
+---@field is_skewed boolean a writer was so busy that the positions may be later than `heap_end`
 ---@field overlay table|false if there was one, the file alone does not describe the table
 ---@field own table<integer, table> copies of the overlay's partitions
 ---@field build integer?
 ---@field topic any
+local Moment = {}
+Moment.__index = Moment
 
 local NONE = {}
 
-local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring)
+local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring, is_skewed)
   local self = setmetatable({
     topic = topic, overlay = overlay, own = NONE, pin = pin or false, heap_end = heap_end or 0,
     partitions = partitions or 0, build = build, is_expiring = is_expiring or false,
+    is_skewed = not overlay and is_skewed or false,
   }, Moment)
   if not overlay then return self end
   self.own = {}

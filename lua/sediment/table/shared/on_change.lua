@@ -18,7 +18,7 @@ end
 
 -- A change stays pending while the callback runs, since the host may drop the coroutine there.
 local function call_pending(job, feed)
-  local change = feed.pending
+  local change = feed.pending --[[@as table]]
   local ok, raised = pcall(call, job.state, feed, change[1], change[2], change[3], change[4])
   if not job.is_over then feed.pending, feed.count = false, feed.count + 1 end
   if not ok then error(raised, 0) end
