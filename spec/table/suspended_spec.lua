@@ -31,6 +31,16 @@ describe("while a suspended process holds", function()
       assert.is_nil(old:stats().note_code)
     end)
 
+    it("on_change reports each change once", function()
+      local options, heard = state_spec.listener { shared = true }
+      local state = assert(store:table("t", options))
+      holder = suspended.in_table(path)
+      assert(state:put("a", "1") and state:put("b", "1") and state:delete "a")
+      holder.kill()
+      assert(state:put("c", "1"))
+      assert.equal("a:nil>1 b:nil>1 a:nil>nil c:nil>1", (heard():gsub("hot:%S+ ", "")))
+    end)
+
     it("maintenance compacts, and leaves the table's file for later", function()
       put(topic, "a=secret a-")
       holder = suspended.in_table(path)
