@@ -62,6 +62,7 @@ describe("the command, with deadlines", function()
     commands.write(command("dump", "t", "--json"), "dump.json")
     support.succeeded(command("produce", "other", "dump.json", "-q"))
     assert.same(support.contents(topic)[2].headers, support.contents(other)[1].headers)
+    assert.is_true(other:config()["key.expiry"])
   end)
 
   it("explains when a value leaves the disk, and maintenance keeps to that", function()

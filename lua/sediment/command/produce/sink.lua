@@ -1,5 +1,6 @@
 -- Appends the records of `produce` and counts them. On a cluster they are sent asynchronously.
 local call = require "sediment.admin.call"
+local core = require "sediment.core"
 local Order = require "sediment.command.produce.order"
 local text = require "sediment.command.text"
 
@@ -15,6 +16,7 @@ local text = require "sediment.command.text"
 ---@field oldest? integer timestamp
 ---@field order sediment.row_order
 ---@field has_milliseconds? boolean a timestamp was read as such
+---@field has_deadlines? integer a record had one in its headers
 ---@field other_table? string one whose change events were skipped
 ---@field failure? table the first failed asynchronous append
 ---@field warned table<string, true>
@@ -100,6 +102,16 @@ local function send(self, key, value)
   until pending
 end
 
+--- A restored dump has its deadlines in headers, which do not set key.expiry as a ttl does.
+---@param self table
+---@param headers table[]
+local function enable_expiry(self, headers)
+  self.has_deadlines = core.deadline(headers)
+  if self.has_deadlines and must(self.topic:describe())["key.expiry"].source ~= "topic" then
+    must(self.topic:alter { key_expiry = true })
+  end
+end
+
 ---@param key? string
 ---@param value? string
 ---@param timestamp? integer
@@ -115,6 +127,7 @@ function Sink:append(key, value, timestamp, headers)
     headers = headers or {}
     headers[#headers + 1] = header
   end
+  if headers and self.is_local and not self.has_deadlines then enable_expiry(self, headers) end
   options.timestamp, options.headers, options.ttl = timestamp, headers, value and given.ttl
   if timestamp and timestamp >= 0 then
     self.oldest = math.min(self.oldest or timestamp, timestamp)

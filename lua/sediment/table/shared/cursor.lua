@@ -46,6 +46,16 @@ local function report(self, key, value, offset, p)
   return true, key, value, offset, p
 end
 
+-- A comparison can report a deletion that came after its goal. The next round therefore omits
+-- superseded values, which would seem to bring that key back.
+local function is_superseded(self, key, value, offset, p)
+  if not (value and self.follows_comparison) then return false end
+  local current, its_offset, holder = self.goal:entry(key)
+  local is_stale = current ~= false and (its_offset ~= offset or holder ~= p)
+  self.has_strayed = self.has_strayed or is_stale
+  return is_stale
+end
+
 local function enter(self, phase, at)
   self.phase, self.at = phase, at or 0
   return true
@@ -81,6 +91,7 @@ local function arrive(self, by_heap)
   self.base, self.goal, self.batch, self.keys, self.listed = goal, false, NONE, NONE, NONE
   self.is_exact, self.has_strayed = not goal.overlay, false
   self.is_ahead = goal.is_skewed and not by_heap
+  self.follows_comparison, self.has_compared = self.has_compared, false
   return enter(self, false)
 end
 
@@ -131,6 +142,7 @@ end
 
 local function compare_absence(self, key)
   local value, offset, p = self.goal:entry(key)
+  self.has_compared = self.has_compared or value == nil
   if value == nil then return report(self, key) end
   if value and not self.unfiled[key] then -- Its value may be left to the next round.
     track(self, key, value, offset, p)
@@ -225,6 +237,7 @@ local function report_record(self, key, value, offset, p)
     self.has_strayed = true
     if self.goal:is_spread(key, p) then return report_winner(self, key, offset, p) end
   end
+  if is_superseded(self, key, value, offset, p) then return true end
   local is_full = value and self.unfiled_count >= UNFILED_MAX and not self.unfiled[key]
   if is_full and self.goal:has_applied(p, offset) and not self.goal:covers(key, p, offset) then
     return true
@@ -281,6 +294,7 @@ local function read_heap(self)
   if at then
     self.at = at
     if not key or (not is_extended and is_repeated(self, offset, p)) then return true end
+    if is_superseded(self, key, value, offset, p) then return true end
     forget(self, key)
     if not value and offset < select(3, self.goal:partition(p)) then return true, key end
     return true, key, value, offset, p
@@ -339,6 +353,7 @@ function Cursor.new(state, prefix, from_now)
     base = Moment.empty(), goal = from_now and Moment.of(state), older = {},
     unfiled = {}, unfiled_count = 0, -- key -> the partition and offset of its reported value
     is_exact = false, -- the reported keys are those of the base's file
+    has_compared = false, follows_comparison = false, -- see is_superseded
     is_ahead = false, -- it has reported up to the positions of a skewed base
     has_strayed = false, -- a key may have been reported with another record than the base's
   }, Cursor)
