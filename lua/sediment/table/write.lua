@@ -244,7 +244,8 @@ local function write_if(self, method, key, value, options)
     if failure then return nil, failure, "conflict" end
     local offset, p
     offset, p, why = write.if_unchanged(self, method, key, value, options, since)
-    if offset ~= write.RETRY then return offset, p, why end
+    if not offset then return nil, p, why end
+    if offset ~= write.RETRY then return offset, p end
   end
   return nil, "key " .. shown_key(key) .. " keeps being changed by other writers", "conflict"
 end
