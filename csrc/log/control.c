@@ -147,13 +147,18 @@ static void carry(_Atomic uint64_t counter[2], uint64_t commit, int64_t added) {
 
 void sdm_control_publish(sdm_control *c, const sdm_end *next) { sdm_control_publish_batch(c, next, 0, 0); }
 
-/* The fence: who reads the slot of an older commit must see that it is over before he sees its slot or its stage change. */
-void sdm_control_publish_batch(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes) {
+void sdm_control_fill_slot(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes) {
   SDM_ASSERT(next->position >= 0 && next->sealed_end >= next->active_base);
   uint64_t commit = atomic_load_explicit(&c->commit, memory_order_relaxed);
   carry(c->counters.records_appended, commit, records);
   carry(c->counters.bytes_appended, commit, bytes);
   memcpy(&c->slots[(commit + 1) & 1], next, sizeof *next);
+}
+
+/* The fence: who reads the slot of an older commit must see that it is over before he sees its slot or its stage change. */
+void sdm_control_publish_batch(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes) {
+  uint64_t commit = atomic_load_explicit(&c->commit, memory_order_relaxed);
+  sdm_control_fill_slot(c, next, records, bytes);
   atomic_store_explicit(&c->commit, commit + 1, memory_order_release);
   atomic_thread_fence(memory_order_release);   /* who reads the old slot or the stage while they are written anew must see that it moved */
   atomic_thread_fence(memory_order_seq_cst);
@@ -178,6 +183,8 @@ __attribute__((no_sanitize("thread"))) static void copy_racy(void *to, const voi
   }
   while (size--) *q++ = *p++;
 }
+
+void sdm_control_read_slot(sdm_control *c, uint64_t commit, sdm_end *out) { copy_racy(out, &c->slots[commit & 1], sizeof *out); }
 
 uint64_t sdm_control_read(sdm_control *c, sdm_end *out) {
   for (;;) {

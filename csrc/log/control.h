@@ -183,11 +183,16 @@ void sdm_control_prepare(sdm_control *c, sdm_end *next);
 void sdm_control_publish(sdm_control *c, const sdm_end *next);
 void sdm_control_publish_batch(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes);     /* and counts them as appended */
 
+/* The first half of that: the other slot has it, and raising `commit` publishes it. */
+void sdm_control_fill_slot(sdm_control *c, const sdm_end *next, int64_t records, int64_t bytes);
+
 /* Raises the generation and returns it. Without an edit, every process lists the directory again. Holds the lock. */
 uint64_t sdm_control_note_edit(sdm_control *c, const sdm_edit *edit);
 
 /* For readers without the lock: a consistent copy of the end, and the number of the commit it belongs to. */
 uint64_t sdm_control_read(sdm_control *c, sdm_end *out);
+
+void sdm_control_read_slot(sdm_control *c, uint64_t commit, sdm_end *out);     /* the caller checks that it has not changed meanwhile */
 
 /* Copies the staged records of that commit (count of them or more, into room for SDM_STAGE_BYTES), of which `have` bytes are there already; false when the stage was
 ** sealed since. */

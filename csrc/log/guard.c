@@ -1,4 +1,5 @@
 /* Before an operation: may it be done, and the lock under which it is done. */
+#include "log/journal/parts.h"
 #include "log/log.h"
 #include "log/stage.h"
 #include "segment/recover_files.h"
@@ -85,7 +86,8 @@ int sdm_log_check_going(sdm_log *l) {
 */
 static int put_right(sdm_log *l) {
   int64_t active_base = sdm_control_end(l->control)->active_base;
-  int rc = sdm_stage_repair(l->control);
+  int rc = sdm_parts_settle(l);
+  if (rc == 0) rc = sdm_stage_repair(l->control);
   if (rc == 0) rc = sdm_log_check_page(l);
   if (rc == 0) rc = sdm_recover_set(l->fs, l->dir, active_base);
   if (rc == 0) atomic_store(&l->control->unfinished, 0);

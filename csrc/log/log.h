@@ -50,6 +50,8 @@ typedef struct sdm_env {
   atomic_bool stopping;                    /* the store is about to close: long work ends early */
   _Atomic int64_t linger_ms, batch_size;   /* read at each append, changed by a later opening in the same process */
   int (*restore_metadata)(struct sdm_env *env, const sdm_log *l);      /* lets sdm_log_flush check the files of the store; may be NULL */
+  struct sdm_journal_page *_Atomic journal_page;       /* NULL until this process has used the journal */
+  int (*flush_enlisted)(struct sdm_env *env, sdm_log *l, int64_t target);      /* journal/journal.h */
   sdm_deferred deferred;
   sdm_remote *remote;
 } sdm_env;

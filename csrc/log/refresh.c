@@ -1,5 +1,6 @@
 /* Look-ups that first bring the segment list, or the end of the log, up to date. */
 #include "log/bare.h"
+#include "log/journal/parts.h"
 #include "log/segment_list.h"
 
 enum { PATIENCE_MS = 20 };
@@ -124,12 +125,11 @@ int sdm_log_find(sdm_log *l, int64_t offset, sdm_segment **out, int64_t *next_ba
 /* Who only reads may find the page just being made anew: it says nothing until that is over. */
 static int read_page(sdm_log *l, sdm_end *out, uint64_t *number) {
   for (;;) {
-    *number = sdm_control_read(l->control, out);
-    if (l->writable) return sdm_log_check_page(l);
+    int rc = sdm_parts_read_end(l, out, number);
+    if (rc < 0 || l->writable) return rc < 0 ? rc : sdm_log_check_page(l);
     if (atomic_load_explicit(&l->control->incarnation, memory_order_acquire) == l->incarnation)
       return 0;
-    int rc = sdm_log_check(l);
-    if (rc < 0) return rc;
+    if ((rc = sdm_log_check(l)) < 0) return rc;
   }
 }
 
@@ -157,7 +157,7 @@ int sdm_log_latest(sdm_log *l, int64_t *offset) {
   int rc = sdm_log_check(l);
   if (rc < 0) return rc;
   if (l->writable) {
-    *offset = atomic_load_explicit(&l->control->log_end, memory_order_acquire);
+    *offset = sdm_log_visible_end(l);
     return 0;
   }
   if ((rc = sdm_log_read_end(l, &e, NULL)) == 0) *offset = sdm_end_offset(&e);

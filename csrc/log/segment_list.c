@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "log/journal/parts.h"
 #include "log/bare.h"
 #include "log/log.h"
 #include "log/remote_segments.h"
@@ -330,7 +331,7 @@ int sdm_log_edit_segments(sdm_log *l, int64_t from, int64_t to, sdm_segment *fre
 /* ---- where the log begins and ends ---- */
 
 void sdm_log_last_end(sdm_log *l, sdm_end *out) {
-  if (l->control) sdm_control_read(l->control, out);
+  if (l->control) sdm_parts_read_end(l, out, &(uint64_t){0});
   else sdm_bare_end(l, out);
 }
 

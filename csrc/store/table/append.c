@@ -1,6 +1,7 @@
 #include "store/table/append.h"
 
 #include "base/clock.h"
+#include "log/journal/parts.h"
 #include "log/read/reader.h"
 #include "log/stage.h"
 #include "store/topic.h"
@@ -27,7 +28,7 @@ static int is_unchanged_elsewhere(sdm_topic *topic, sdm_table_write *w, int64_t 
     sdm_log *log;
     if (p == w->partition) continue;
     if ((rc = sdm_topic_log(topic, p, now, &log)) != 0) return rc;
-    if (atomic_load(&log->control->log_end) == w->since[p]) continue;
+    if (sdm_log_visible_end(log) == w->since[p]) continue;
     if ((rc = skip_other_keys(log, &w->record, &w->since[p])) != 1) return rc;
   }
   return 1;

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "log/journal/parts.h"
 #include "log/read/reader.h"
 #include "store/topic.h"
 #include "table/expiry.h"
@@ -33,7 +34,7 @@ int sdm_table_open(sdm_topic *topic, sdm_table **out) {
 }
 
 static bool is_caught_up(sdm_log *log, const sdm_table_partition *p) {
-  return p->position == atomic_load(&log->control->log_end) && p->start == sdm_log_start(log) &&
+  return p->position == sdm_log_visible_end(log) && p->start == sdm_log_start(log) &&
          p->purge_floor == atomic_load(&log->control->purge_floor) && p->checked >= p->position &&
          p->verified == log->incarnation && sdm_log_check_page(log) == 0;
 }

@@ -1,0 +1,55 @@
+/* What the processes of a store share about its journal (docs/format.md). journal/journal.h has
+** the protocol; a partition needs only `decided`. */
+#ifndef SDM_LOG_JOURNAL_PAGE_H
+#define SDM_LOG_JOURNAL_PAGE_H
+
+#include "format/checkpoint.h"
+#include "log/control.h"
+#include "log/log_config.h"
+
+#define SDM_JOURNAL_NAME "sediment.journal"
+#define SDM_JOURNAL_PAGE_NAME "sediment.journal.control"
+
+enum { SDM_JOURNAL_BUFFER = 65536, SDM_JOURNAL_SLOTS = 4096 };
+
+/* A partition that transactions use. After a power failure it is cut back to its last mark. */
+typedef struct sdm_journal_slot {
+  _Atomic uint32_t is_used;
+  int32_t partition;
+  sdm_uuid topic_id;
+  int64_t enlisted_at; /* the journal position after its first mark; INT64_MAX: it has none yet */
+  int64_t marked;      /* the offset of its last mark */
+  int64_t covered;     /* the journal can restore it up to here, once the gaps are marked */
+  int64_t gap_end;     /* a commit depends on plain records below this offset */
+  int64_t used_ms;
+  char topic[256]; /* These two open it without the store's locks. */
+  sdm_log_config config;
+} sdm_journal_slot;
+
+/* Positions count bytes across all generations of the file. */
+typedef struct sdm_journal_page {
+  char magic[8];
+  uint32_t version, size;
+  uint8_t boot_id[SDM_BOOT_ID];
+  _Atomic uint64_t decided; /* the last commit; storing its number here commits it */
+  sdm_shared_mutex lock;    /* guards all but the atomic fields */
+  sdm_shared_mutex syncing; /* lets concurrent flushes share one fsync */
+  uint64_t issued;          /* the last number given to a commit */
+  _Atomic uint64_t open;    /* the commit that may have prepared parts, or 0 */
+  uint64_t seed;            /* of the file's checksums; identifies its generation */
+  _Atomic uint32_t must_checkpoint; /* the file is missing, was being replaced, or failed a sync */
+  uint32_t has_gaps;                /* any slot may need a mark before a commit is durable */
+  _Atomic uint32_t flushes, awaited; /* a futex, and whether anybody sleeps on it */
+  _Atomic int64_t base;              /* of the file's first byte */
+  _Atomic int64_t buffered, end;     /* the records in `buffer` */
+  int64_t next_end;                  /* of the open commit */
+  int64_t zeroed;                    /* the file has blocks up to here */
+  _Atomic int64_t synced;            /* the records before this are on the disk */
+  _Atomic int64_t durable;           /* and so is all that the commits before this depend on */
+  _Atomic int64_t checkpoint_end, checkpoint_ms;
+  uint32_t slot_count, slots_allocated;
+  _Alignas(64) uint8_t buffer[SDM_JOURNAL_BUFFER];
+  sdm_journal_slot slots[SDM_JOURNAL_SLOTS];
+} sdm_journal_page;
+
+#endif

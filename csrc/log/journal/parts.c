@@ -1,0 +1,123 @@
+#include "log/journal/parts.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "log/journal/page.h"
+
+/* A process that has not mapped the journal's page gets here rarely. */
+static int read_decided(sdm_log *l, uint64_t *out) {
+  const sdm_journal_page *page = l->env ? atomic_load(&l->env->journal_page) : NULL;
+  *out = page ? atomic_load(&page->decided) : 0;
+  if (page) return 0;
+  sdm_fs *fs = l->env ? l->env->fs : l->fs;
+  sdm_file *f;
+  char *root = sdm_strdup(l->dir);
+  if (!root) return sdm_no_memory();
+  *strrchr(root, '/') = 0; /* The path is absolute. */
+  int rc = sdm_fs_open_in(fs, root, SDM_JOURNAL_PAGE_NAME, SDM_OPEN_READ, &f);
+  sdm_free(root);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  /* The kernel does not promise to copy a word in one piece. */
+  uint64_t again = 0;
+  do {
+    rc = fs->read(f, out, sizeof *out, offsetof(sdm_journal_page, decided), &(size_t){0});
+    if (rc == 0) rc = fs->read(f, &again, 8, offsetof(sdm_journal_page, decided), &(size_t){0});
+  } while (rc == 0 && again != *out);
+  fs->close(f);
+  return rc;
+}
+
+/* Numbers are never reused, and an aborted part loses its number before a later commit is decided.
+** So the answer holds if the part is still pending afterward. */
+static int is_decided(sdm_log *l, uint64_t number) {
+  uint64_t decided;
+  if (number == 0 || number == SDM_PART_ABORTED) return 0;
+  int rc = read_decided(l, &decided);
+  return rc < 0 ? rc : decided >= number;
+}
+
+int sdm_parts_read_end(sdm_log *l, sdm_end *out, uint64_t *commit) {
+  sdm_control *c = l->control;
+  sdm_parts *parts = sdm_parts_of(c);
+  for (;;) {
+    uint64_t number = atomic_load(&parts->pending);
+    int rc = is_decided(l, number);
+    *commit = sdm_control_read(c, out);
+    if (rc <= 0) return rc;
+    uint32_t staged_count = atomic_load(&parts->staged_count);
+    bool is_published = *commit != atomic_load(&parts->commit);
+    if (!is_published && staged_count == 0) sdm_control_read_slot(c, ++*commit, out);
+    if (!is_published && staged_count > 0) atomic_store(&out->staged_count, staged_count);
+    atomic_thread_fence(memory_order_acquire);
+    if (atomic_load(&parts->pending) == number) return 0;
+  }
+}
+
+void sdm_parts_prepare(sdm_control *c, uint64_t number, uint32_t staged_count) {
+  sdm_parts *parts = sdm_parts_of(c);
+  uint64_t count = atomic_load_explicit(&parts->count, memory_order_relaxed);
+  atomic_store_explicit(&parts->commit, atomic_load(&c->commit), memory_order_relaxed);
+  atomic_store_explicit(&parts->staged_count, staged_count, memory_order_relaxed);
+  atomic_store_explicit(&parts->pending, number, memory_order_release);
+  atomic_store_explicit(&parts->recent[count % SDM_RECENT_PARTS].first, atomic_load(&c->log_end),
+                        memory_order_release);
+  atomic_store_explicit(&parts->recent[count % SDM_RECENT_PARTS].number, number,
+                        memory_order_release);
+  atomic_store_explicit(&parts->count, count + 1, memory_order_release);
+}
+
+/* It can be repeated after a crash. */
+void sdm_parts_publish(sdm_control *c) {
+  sdm_parts *parts = sdm_parts_of(c);
+  uint32_t staged_count = atomic_load_explicit(&parts->staged_count, memory_order_relaxed);
+  if (staged_count > 0) {
+    atomic_store_explicit(&sdm_control_end(c)->staged_count, staged_count, memory_order_release);
+  } else {
+    atomic_store(&c->commit, atomic_load(&parts->commit) + 1);
+    atomic_thread_fence(memory_order_seq_cst); /* as in sdm_control_publish_batch */
+  }
+  atomic_store_explicit(&c->log_end, sdm_end_offset(sdm_control_end(c)), memory_order_release);
+  atomic_store_explicit(&parts->pending, 0, memory_order_release);
+}
+
+void sdm_parts_abort(sdm_control *c, uint64_t number) {
+  atomic_compare_exchange_strong(&sdm_parts_of(c)->pending, &number, SDM_PART_ABORTED);
+}
+
+/* A recovery without the page would take intact batches beyond the end for records. */
+static int remove_batches(sdm_log *l) {
+  const sdm_end *e = sdm_control_end(l->control);
+  sdm_file *f;
+  char *path = sdm_segment_path(l->dir, e->active_base, SDM_FILE_LOG, "");
+  int rc = path ? l->fs->open(l->fs, path, SDM_OPEN_WRITE, &f) : sdm_no_memory();
+  sdm_free(path);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  sdm_file_info info;
+  rc = l->fs->info(f, &info);
+  if (rc == 0 && info.size > e->position) rc = l->fs->truncate(f, e->position);
+  if (rc == 0 && (rc = l->fs->sync(f)) < 0) atomic_store(&l->control->failed, SDM_IO);
+  l->fs->close(f);
+  return rc;
+}
+
+int sdm_parts_settle(sdm_log *l) {
+  sdm_parts *parts = sdm_parts_of(l->control);
+  uint64_t number = atomic_load(&parts->pending), count = atomic_load(&parts->count);
+  int rc = is_decided(l, number);
+  if (rc < 0 || number == 0) return rc;
+  if (rc == 1 && atomic_load(&parts->pending) == number) {
+    sdm_parts_publish(l->control);
+    return 0;
+  }
+  sdm_parts_abort(l->control, number);
+  _Atomic uint64_t *last = &parts->recent[(count - 1) % SDM_RECENT_PARTS].number;
+  int64_t first = atomic_load(&parts->recent[(count - 1) % SDM_RECENT_PARTS].first);
+  if (count > 0 && first >= sdm_end_offset(sdm_control_end(l->control))) {
+    atomic_store(last, 0);
+    atomic_store(&parts->count, count - 1);
+  }
+  rc = atomic_load(&parts->staged_count) == 0 ? remove_batches(l) : 0;
+  if (rc == 0) atomic_store(&parts->pending, 0);
+  return rc;
+}

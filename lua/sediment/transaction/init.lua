@@ -1,0 +1,210 @@
+-- store:transaction for both backends: the object `tx`, and running its function until it commits.
+local check = require "sediment.base.check"
+local class = require "sediment.table.class"
+local consumer_options = require "sediment.consumer.options"
+
+local transaction = {}
+
+--- One run of the function. It buffers the writes. Methods return true, or nil, message, code.
+---@class sediment.transaction.attempt
+---@field life table of the store
+---@field get fun(self, state: table, key: string): any, any, string? true and the value
+---@field write fun(self, state: table, key: string, text: any, options: table?): any, any, string?
+---@field append fun(self, topic: any, key: any, value: any, options: table?): any, any, string?
+---@field commit_offsets fun(self, backend: table, list: table[]?): any, any, string?
+---@field commit fun(self, sync: boolean?): boolean?, string?, string? false after a conflict
+---@field is_stale fun(self): boolean whether a key that it has read has changed
+---@field close fun(self) discards what was not committed
+
+---@class sediment.transaction
+---@field package attempt sediment.transaction.attempt|false
+---@field package failure table|false
+local Tx = { __name = "sediment.transaction" }
+Tx.__index = Tx
+
+local RETRIES = 1000
+local OPTIONS = { retries = "count", sync = "boolean" }
+local APPEND = { headers = true, partition = true, timestamp = true, ttl = true }
+local DELETE = { headers = true, if_offset = true, if_partition = true, timestamp = true }
+local PUT = check.copy_with(DELETE, "ttl", true)
+
+local Failure = { __tostring = function(self) return self.message end }
+
+local function attempt_of(self, method)
+  if getmetatable(self) ~= Tx then check.bad_receiver(self, Tx.__name, method, 3) end
+  if not self.attempt then error("use after close: the transaction has ended", 3) end
+  if self.failure then error(self.failure, 0) end
+  return self.attempt --[[@as sediment.transaction.attempt]]
+end
+
+-- A failure unwinds the function, which has no use for a transaction that cannot commit.
+local function must(self, done, result, code)
+  if done then return result end
+  self.failure = setmetatable({ message = result, code = code }, Failure)
+  error(self.failure, 0)
+end
+
+local function reject(method, argument, problem)
+  error(("bad argument #%d to '%s' (%s)"):format(argument, method, problem), 4)
+end
+
+local function check_table(method, state)
+  local kind = getmetatable(state)
+  if type(kind) ~= "table" or kind.__name ~= "sediment.table" then
+    reject(method, 1, "sediment.table expected, got " .. check.shown(state))
+  end
+  if state.closed then error("use after close: the table is closed", 3) end
+end
+
+local function check_options(method, argument, options, known)
+  if type(options) ~= "table" then
+    reject(method, argument, "table of options expected, got " .. type(options))
+  end
+  for name in pairs(options) do
+    if not known[name] then reject(method, argument, check.unknown_option(name, known)) end
+  end
+end
+
+---@param state sediment.table
+---@param key string|number
+---@return any value
+function Tx:get(state, key)
+  local attempt = attempt_of(self, "get")
+  check_table("get", state)
+  if type(key) ~= "string" then key = class.to_key(key, "get") end
+  return (must(self, attempt:get(state, key)))
+end
+
+---@param state sediment.table
+---@param key string|number
+---@param value any
+---@param options? sediment.put_options
+---@return true
+function Tx:put(state, key, value, options)
+  local attempt = attempt_of(self, "put")
+  check_table("put", state)
+  if type(key) ~= "string" then key = class.to_key(key, "put") end
+  if options ~= nil then check_options("put", 4, options, PUT) end
+  local encode, ok = (state --[[@as table]]).encode, value ~= nil
+  if ok and encode then ok, value = pcall(encode, value) end
+  if not ok then
+    local problem = value and check.bare(value) or "got nil; use delete to remove a key"
+    error("bad argument #3 to 'put' (value: " .. problem .. ")", 2)
+  end
+  must(self, attempt:write(state, key, value, options))
+  return true
+end
+
+---@param state sediment.table
+---@param key string|number
+---@param options? sediment.put_options
+---@return true
+function Tx:delete(state, key, options)
+  local attempt = attempt_of(self, "delete")
+  check_table("delete", state)
+  if options ~= nil then check_options("delete", 3, options, DELETE) end
+  must(self, attempt:write(state, class.to_key(key, "delete"), nil, options))
+  return true
+end
+
+---@param topic sediment.topic
+---@param key? string|number
+---@param value? string|number
+---@param options? sediment.append_options
+---@return true
+function Tx:append(topic, key, value, options)
+  local attempt = attempt_of(self, "append")
+  if options ~= nil then check_options("append", 4, options, APPEND) end
+  must(self, attempt:append(topic, key, value, options))
+  return true
+end
+
+---@param consumer sediment.consumer
+---@param what? table as for consumer:commit
+---@return true
+function Tx:commit_offsets(consumer, what)
+  local attempt, kind = attempt_of(self, "commit_offsets"), getmetatable(consumer)
+  if type(kind) ~= "table" or kind.__name ~= "sediment.consumer" then
+    error("bad argument #1 to 'commit_offsets' (sediment.consumer expected, got "
+      .. check.shown(consumer) .. ")", 2)
+  end
+  local object = consumer --[[@as table]]
+  if object.closed then error("use after close: the consumer is closed", 2) end
+  if not object.backend.group then
+    error("commit_offsets: this consumer has no group; give group= to store:consumer", 2)
+  end
+  local list = what ~= nil and consumer_options.places(what, object.backend:metadata_limit()) or nil
+  must(self, attempt:commit_offsets(object.backend, list))
+  return true
+end
+
+--- For a caller that ends the transaction itself, with `finish` or `abort`.
+---@param attempt sediment.transaction.attempt
+---@return sediment.transaction
+function transaction.open(attempt) return setmetatable({ attempt = attempt, failure = false }, Tx) end
+
+---@param tx sediment.transaction
+function transaction.abort(tx)
+  local attempt = tx.attempt
+  tx.attempt = false
+  if attempt then attempt:close() end
+end
+
+--- Returns true, false after a conflict, or nil, message, code.
+---@param tx sediment.transaction
+---@param sync? boolean
+---@return boolean?, string?, string?
+function transaction.finish(tx, sync)
+  local attempt, failure = tx.attempt --[[@as sediment.transaction.attempt]], tx.failure
+  tx.attempt = false
+  local done, message, code
+  if not failure then
+    done, message, code = attempt:commit(sync)
+  elseif failure.code == "conflict" and attempt:is_stale() then
+    done = false
+  else
+    message, code = failure.message, failure.code
+  end
+  attempt:close()
+  return done, message, code
+end
+
+local run
+
+-- An error may come from values that never existed together, so it counts only if they did.
+local function conclude(begin, store, f, options, left, tx, ok, ...)
+  local done, message, code = false, nil, nil ---@type boolean?, string?, string?
+  if ok or tx.failure and tx.failure == ... then
+    done, message, code = transaction.finish(tx, options.sync)
+  else
+    local is_stale = tx.attempt:is_stale()
+    transaction.abort(tx)
+    if not is_stale then error(..., 0) end
+  end
+  if done then return true, ... end
+  if done == nil then return nil, message, code end
+  if left == 0 then return nil, "other writers keep changing the transaction's keys", "conflict" end
+  return run(begin, store, f, options, left - 1)
+end
+
+function run(begin, store, f, options, left)
+  local attempt, message, code = begin(store, (options.retries or RETRIES) - left)
+  if not attempt then return nil, message, code end
+  local tx = setmetatable({ attempt = attempt, failure = false }, Tx)
+  return conclude(begin, store, f, options, left, tx, pcall(f, tx))
+end
+
+--- The method store:transaction of a backend.
+---@param begin fun(store: any, conflicts: integer): sediment.transaction.attempt?, string?, string?
+---@return fun(store: any, f: fun(tx: sediment.transaction): ..., options: table?): ...
+function transaction.method(begin)
+  return function(store, f, options)
+    if type(f) ~= "function" then
+      check.refuse("transaction", 1, "function expected, got " .. type(f), 1)
+    end
+    options = check.options("transaction", 2, options, OPTIONS)
+    return run(begin, store, f, options, options.retries or RETRIES)
+  end
+end
+
+return transaction
