@@ -241,3 +241,9 @@ int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const
   update u = {topic, &progress, now, .appended = r, .appended_to = partition};
   return step(t, &u, 0);
 }
+
+int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *records,
+                        const int32_t *partitions, size_t count, int64_t now) {
+  (void)records, (void)partitions, (void)count;
+  return sdm_table_update_step(t, topic, &(sdm_table_progress){0}, 0, now);
+}

@@ -24,6 +24,11 @@ int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *pr
 int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
                        int64_t now);
 
+/* The same after a commit, for its records of this topic. They have their offsets, and are grouped
+** by partition in offset order. */
+int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *records,
+                        const int32_t *partitions, size_t count, int64_t now);
+
 /* Whether the log still has the last record that the table has applied from it. */
 bool sdm_table_has_last_record(sdm_log *log, const sdm_log_bounds *b, const sdm_table_partition *p);
 
