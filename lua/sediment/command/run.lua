@@ -10,6 +10,7 @@ local dead_letters = require "sediment.command.dead_letters"
 local Expiry = require "sediment.command.expiry"
 local impact = require "sediment.command.impact"
 local keyed = require "sediment.command.keyed"
+local merge = require "sediment.command.job.merge"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
 local offsets = require "sediment.local.offsets"
@@ -34,6 +35,7 @@ script's state is saved with each commit. See docs/cli.md for the script format.
 local MOST, FAST_MOST = 500, 1000         -- records that are read at once; for a fast script, which gains from fewer reads
 local SLICE_MS = 200                      -- how long a wait goes on before signals are looked at
 local STRIDE_MS = 20                      -- a slow script gets fewer records at once, so that progress stays current
+local COMMIT_MS = 100                     -- how long a following run keeps output that only a commit makes visible
 local KEY_SHOWN, MESSAGE_SHOWN = 256, 4096  -- bytes of each in the report of a failed record
 
 function run.define(command)
@@ -74,6 +76,22 @@ end
 
 -- ---------------------------------------------------------------------------------------------------------------------------- all of them
 
+-- Calls one of the script's optional functions. What a failed call has left half done must not be committed.
+local function call_hook(self, name, argument)
+  if not self.script[name] then return true end
+  local done, message, code = self.script:call(self.script[name], self.states, argument)
+  if done then return true end
+  self.hook_failed = true
+  return nil, message .. "\n  in " .. name, code
+end
+
+-- The script may have changed its state or produced output since the last commit.
+local function note_change(self)
+  if self.checkpoint then self.checkpoint.unsaved = true end
+  self.changed = true
+  if self.is_prompt and not self.commit_at then self.commit_at = core.monotonic_ms() + COMMIT_MS end
+end
+
 -- Appends come first because their callbacks may print.
 local function write_out(self, is_last)
   local done, message, code = true, nil, nil
@@ -85,7 +103,12 @@ end
 
 -- What is handled is committed; in the middle of what was read, that much of it. Its results must be written out first.
 local function commit(self, is_last)
-  local written, why, what = write_out(self, is_last)
+  local written, why, what = true, nil, nil
+  if self.script.on_commit and (self.changed or is_last) then
+    written, why, what = call_hook(self, "on_commit", self.store)
+    note_change(self)
+  end
+  if written then written, why, what = write_out(self, is_last) end
   if not written then return nil, why, what end
   local handled = self.in_hand and self.handled or nil
   if not handled and (self.group or self.checkpoint or is_last) then self.expiry:check_positions() end
@@ -93,8 +116,24 @@ local function commit(self, is_last)
   if self.checkpoint then done, message, code = self.checkpoint:save(handled)
   else done, message, code = self.source:commit(handled) end
   if not done then return nil, (self.checkpoint and "" or "the commit failed: ") .. message, code end
-  self.handled, self.since = {}, 0
+  self.handled, self.since, self.changed, self.commit_at = {}, 0, false, nil
   return true
+end
+
+-- What is due by the clock. A late tick is not made up for.
+local function keep_time(self)
+  local now = core.monotonic_ms()
+  if self.tick_at and now >= self.tick_at then
+    local every = self.script.tick_ms
+    self.tick_at = self.tick_at + every > now and self.tick_at + every or now + every
+    local done, message, code = call_hook(self, "on_tick", core.wall_ms())
+    if not done then return nil, message, code end
+    note_change(self)
+  end
+  if not self.commit_at or now < self.commit_at then return true end
+  if not self.checkpoint or self.checkpoint:may_save() then return commit(self) end
+  self.commit_at = now + STRIDE_MS
+  return output.flush()
 end
 
 -- Handles some records of a span from `first` on, and returns the index after them. nil, message, code.
@@ -109,6 +148,7 @@ local function handle(self, span, first)
   if at > first then
     self.handled[topic] = self.handled[topic] or {}
     self.handled[topic][p], self.since = buffer:offset(at - 1) + 1, self.since + at - first
+    note_change(self)
     self.progress:add_many(at - first, (buffer:measure(first, at - 1)))
   end
   self.stride = core.monotonic_ms() - began < STRIDE_MS and math.min(FAST_MOST, 2 * self.stride) or 1
@@ -124,7 +164,9 @@ local function work_through(self, spans)
       if core.caught_signal() then return false end
       local message, code
       at, message, code = handle(self, span, at)
-      if not at then return nil, message, code end
+      local done = at
+      if done and (self.tick_at or self.commit_at) then done, message, code = keep_time(self) end
+      if not done then return nil, message, code end
     end
   end
   self.in_hand = false
@@ -142,7 +184,9 @@ local function read(self)
   local most = math.max(MOST, self.stride)
   if every then most = math.min(most, every - self.since % every) end
   local from = self.checkpoint or self.source
-  local ok, list, message, code = pcall(from.read, from, most, self.follow and SLICE_MS or 0)
+  local now = core.monotonic_ms()
+  local wait_ms = math.min(now + SLICE_MS, self.tick_at or math.huge, self.commit_at or math.huge) - now
+  local ok, list, message, code = pcall(from.read, from, most, self.follow and math.max(1, wait_ms) or 0)
   if not ok then return nil, tostring(list), "script" end
   return list, message, code
 end
@@ -170,6 +214,8 @@ local function step(self)
     else committed, message, code = commit(self) end
     if not committed then return nil, message, code end
   end
+  if done then done, message, code = keep_time(self) end
+  if done == nil then return nil, message, code end
   self.progress:tick()
   if core.caught_signal() then return "signal" end
   if self.follow then return "more" end
@@ -222,7 +268,7 @@ local function end_badly(self, message, code)
   if AGAIN[code] then message = message .. "\n  (--from earliest starts over)" end
   if not self.source.group or not self.script.commit_every then return nil, message, code end
   -- The script may have failed on the report of an append that belongs to an earlier record.
-  if pending.has_unconfirmed_failure() then return nil, message .. "\n  " .. REDELIVERED, code end
+  if self.hook_failed or pending.has_unconfirmed_failure() then return nil, message .. "\n  " .. REDELIVERED, code end
   local done, why = commit(self)
   if why == message then why = REDELIVERED end
   return nil, message .. (done and "\n  earlier records are committed; the next run resumes there" or "\n  " .. why), code
@@ -279,7 +325,7 @@ local function begin_at(self, from)
 end
 
 local function init(self)
-  self.states, self.handled, self.since = {}, {}, 0
+  self.states, self.handled, self.since, self.in_hand = {}, {}, 0, false
   if not self.script.init or self.script.key then return true end
   local done, message, code = self.script:call(self.script.init, self.states, self.store)
   if not done then return nil, message .. "\n  in init", code end
@@ -298,6 +344,15 @@ local function prepare(self)
   return true
 end
 
+-- The checkpoint already says that the state has started again, so a run that is killed in here calls on_reset once more.
+local function reset(self)
+  local done, message, code = call_hook(self, "on_reset", self.store)
+  if not done then return nil, message, code end
+  if self.checkpoint then self.checkpoint.resetting = nil end
+  note_change(self)
+  return commit(self)
+end
+
 local function start_work(self)
   local done, message, code = prepare(self)
   if not done then return nil, message, code end
@@ -309,6 +364,10 @@ local function start_work(self)
     self.progress:erase()
     text.complain("sediment run", what)
   end)
+  self.is_prompt = self.follow and self.script.commit_every and (self.script.on_tick or self.script.on_commit)
+  self.tick_at = self.follow and self.script.on_tick and core.monotonic_ms() + self.script.tick_ms or nil
+  if self.checkpoint and self.checkpoint.resetting then done, message, code = reset(self) end
+  if not done then return nil, message, code end
   return work(self)
 end
 
@@ -372,6 +431,7 @@ local function over_store(self, store, given)
   }, function(what) text.complain("sediment run", what) end)
   if not self.source and core.caught_signal() then return 128 + core.caught_signal() end
   if not self.source then return nil, message, code end
+  if self.script.order then self.source = merge(self.source, self.script, self.follow) end
   return close(self, pcall(perform, self, given))
 end
 

@@ -135,10 +135,11 @@ local FIELDS = {                          -- the type of a field, or what else i
   topics = "table", from = "table", group = "string", key = "function", init = "function", on_record = "function", on_done = "function",
   commit_every = "number", dead_letter = "string", on_corrupt = "function", isolation = "word",
   checkpoint = "boolean", schema = "string", rebuild = "boolean",
+  order = "word", idle_ms = "number", on_tick = "function", tick_ms = "number", on_commit = "function", on_reset = "function",
 }
 local WORDS = {
   commit_every = { [false] = "false" }, on_corrupt = { fail = '"fail"', skip = '"skip"' },
-  isolation = { committed = '"committed"', uncommitted = '"uncommitted"' },
+  isolation = { committed = '"committed"', uncommitted = '"uncommitted"' }, order = { timestamp = '"timestamp"' },
 }
 
 local function field_names()
@@ -166,8 +167,15 @@ local function check_fields(given)
   if not given.on_record then return nil, "on_record: function expected, got nil" end
   if given.schema and given.checkpoint == nil then return nil, "schema: requires checkpoint = true" end
   if given.rebuild ~= nil and given.checkpoint == nil then return nil, "rebuild: requires checkpoint = true" end
+  if given.on_reset and given.checkpoint == nil then return nil, "on_reset: requires checkpoint = true" end
   local every = given.commit_every
   if every and (every < 1 or every % 1 ~= 0) then return nil, "commit_every: an integer of 1 or more, or false, expected" end
+  if given.idle_ms and not given.order then return nil, 'idle_ms: requires order = "timestamp"' end
+  if given.tick_ms and not given.on_tick then return nil, "tick_ms: requires on_tick" end
+  for name, least in pairs { idle_ms = 0, tick_ms = 1 } do
+    local ms = given[name]
+    if ms and not (check.whole(ms) and ms >= least) then return nil, ("%s: an integer of %d or more expected"):format(name, least) end
+  end
   return true
 end
 
@@ -224,6 +232,7 @@ local function fill(self, given, read_configs)
     if name ~= "topics" and name ~= "from" then self[name] = given[name] end
   end
   if self.commit_every == nil then self.commit_every = 1000 end
+  self.idle_ms, self.tick_ms = math.floor(self.idle_ms or 500), math.floor(self.tick_ms or 1000)
   self.group = self.group or self.path:match "[^/]*$":gsub("%.lua$", "")
   return self
 end

@@ -36,6 +36,7 @@ local NEVER = 2 ^ 53 - 1 -- A purge floor that no log reaches: maintenance leave
 ---@field incomplete_log? boolean the state was kept although the log could not rebuild it
 ---@field edited boolean the script differs from the one that saved the checkpoint
 ---@field unsaved boolean
+---@field resetting? boolean the state has started again, and `on_reset` has yet to be committed
 ---@field urgent boolean the file must be replaced before any record is read
 local Checkpoint = {}
 Checkpoint.__index = Checkpoint
@@ -96,11 +97,13 @@ function Checkpoint:begin(state, from, reason)
   self.budget = Budget.new(core.monotonic_ms())
   self.caught_up, self.incomplete_log = before.caught_up or self.began, before.incomplete_log
   self.edited = before.digest ~= nil and before.digest ~= script.digest
+  self.resetting = script.on_reset and (before.resetting or reason ~= nil and not saved) or nil
   self.urgent = reason ~= nil or saved ~= nil and saved.rebuild ~= script.rebuild
   -- Another job that finds nothing to read does not claim the checkpoint; a moved script does.
   self.unsaved = self.urgent or not before.file or self.edited ~= (before.file ~= script.file)
   seek(self, before.positions or {})
   if from ~= nil then must(self.source:seek(from)) end
+  if self.source.is_merged then must(self.source:note_end()) end
   local outcome = saved and "; keeping the state" or "; starting again from an empty state"
   if reason then self.notify(reason .. outcome) end
   return true
@@ -149,12 +152,23 @@ local function read_new(self, max, timeout_ms)
   return list
 end
 
+---@param self sediment.checkpoint
+---@param max integer
+---@param timeout_ms integer
+local function read_merged(self, max, timeout_ms)
+  local now = timeout_ms > 0 and os.time() or self.began
+  local list = must(self.source:read(max, timeout_ms))
+  if not list[1] and self.source.is_caught_up then self.caught_up = now end
+  return list
+end
+
 --- Like the source's `read`. Without a timeout, it ends where the logs ended at `begin`.
 ---@param max integer
 ---@param timeout_ms integer
 function Checkpoint:read(max, timeout_ms)
-  local list = read_backlog(self, max)
-  if not list[1] then
+  local is_merged = self.source.is_merged
+  local list = is_merged and read_merged(self, max, timeout_ms) or read_backlog(self, max)
+  if not list[1] and not is_merged then
     self.caught_up = math.max(self.caught_up, self.began)
     if timeout_ms > 0 then list = read_new(self, max, timeout_ms) end
   end
@@ -184,6 +198,7 @@ local function write(self)
   saved.positions, saved.caught_up, saved.anchors = self.positions, self.caught_up, self.paths
   saved.group, saved.file, saved.digest = self.location.group, script.file, script.digest
   saved.rebuild, saved.incomplete_log = script.rebuild, self.incomplete_log
+  saved.resetting = self.resetting
   saved.fields, saved.key_fields = self.fields.common ~= false and (self.fields.common or {}),
     self.fields.by_key
   for topic, partitions in pairs(self.location.kind == "store" and self.positions or {}) do

@@ -1,0 +1,253 @@
+-- `order = "timestamp"`: a source (command/source.lua) that merges the partitions of another one.
+--
+-- Each partition has a bounded queue of records that were read ahead, and the oldest head is
+-- delivered next. That choice depends only on the positions, so a resumed run makes it again.
+-- An empty queue may hide an older record: the merge reads until the partition is drained and, when
+-- following, holds the other records until `idle_ms` after it saw them in their logs.
+local core = require "sediment.core"
+local must = require("sediment.base.check").or_throw
+local catch = require("sediment.base.check").catch
+local record_size = require "sediment.base.record_size"
+
+local TOTAL_BYTES, QUEUE_MIN, QUEUE_MAX = 32 * 1024 * 1024, 16 * 1024, 4 * 1024 * 1024
+local POLL_MAX = 500
+
+---@class sediment.merge.queue
+---@field topic string
+---@field partition integer
+---@field rank integer breaks ties
+---@field records table[]
+---@field first integer
+---@field last integer
+---@field bytes integer
+---@field released number the records before this offset need not wait for idle partitions
+---@field seen? integer the log end when the present wait began
+---@field drained boolean the partition had no unread record when it was last polled
+---@field paused boolean
+
+local Merge = {}
+
+local function clear(queue) queue.records, queue.first, queue.last, queue.bytes = {}, 1, 0, 0 end
+
+local function queue_of(self, topic, p)
+  local queue = self.by_topic[topic][p]
+  if queue then return queue end
+  queue = {
+    topic = topic, partition = p, rank = self.ranks[topic] * 2 ^ 31 + p, released = 0,
+    drained = false, paused = false,
+  }
+  clear(queue)
+  self.by_topic[topic][p] = queue
+  return queue
+end
+
+-- The queues of partitions that went to another member are dropped.
+local function refresh(self)
+  local held, queues = must(self.consumer:assignment()), {}
+  for topic in pairs(self.ranks) do
+    local kept = {}
+    for _, p in ipairs(held[topic] or {}) do
+      kept[p] = queue_of(self, topic, p)
+      queues[#queues + 1] = kept[p]
+    end
+    self.by_topic[topic] = kept
+  end
+  self.queues = queues
+  self.capacity = math.max(QUEUE_MIN, math.min(QUEUE_MAX, TOTAL_BYTES / math.max(1, #queues)))
+end
+
+local function set_paused(self, queue, paused)
+  local consumer = self.consumer
+  local done, message, code =
+    consumer[paused and "pause" or "resume"](consumer, queue.topic, queue.partition)
+  if code ~= "fenced" then must(done, message, code) end
+  queue.paused = paused
+end
+
+local function poll(self, timeout_ms)
+  local list = must(self.consumer:poll { max = self.poll_max, timeout_ms = timeout_ms })
+  local largest, full = 1, {}
+  for _, record in ipairs(list) do
+    local queue = queue_of(self, record.topic, record.partition)
+    local size, tail = record_size(record.key, record.value, record.headers), queue.last
+    -- A partition that was revoked and assigned again is reread from its commit.
+    if queue.records[tail] and record.offset <= queue.records[tail].offset then clear(queue) end
+    queue.last, queue.bytes, queue.drained = queue.last + 1, queue.bytes + size, false
+    queue.records[queue.last], largest = record, math.max(largest, size)
+    if queue.bytes >= self.capacity then full[queue] = true end
+  end
+  for queue in pairs(full) do set_paused(self, queue, true) end
+  if list[1] then
+    self.poll_max = math.min(POLL_MAX, 2 * self.poll_max, math.ceil(self.capacity / largest))
+    return
+  end
+  for _, queue in ipairs(self.queues) do queue.drained = not queue.paused end
+end
+
+local function is_before(a, b)
+  local x, y = a.records[a.first].timestamp, b.records[b.first].timestamp
+  return x < y or x == y and a.rank < b.rank
+end
+
+local function sift_down(heap, at)
+  local queue = heap[at]
+  while true do
+    local child = 2 * at
+    if heap[child + 1] and is_before(heap[child + 1], heap[child]) then child = child + 1 end
+    if not heap[child] or not is_before(heap[child], queue) then break end
+    heap[at], at = heap[child], child
+  end
+  heap[at] = queue
+end
+
+-- A run that does not follow ignores the records that came after its start.
+local function has_head(self, queue)
+  local head = queue.records[queue.first]
+  return head and (self.follow or head.offset < (self.ends[queue.topic][queue.partition] or 0))
+end
+
+-- Returns a heap of the queues that have a record, or nil if a partition must be polled first.
+local function candidates(self)
+  local heap, is_complete = {}, true
+  for _, queue in ipairs(self.queues) do
+    if queue.paused and queue.bytes < self.capacity / 2 then set_paused(self, queue, false) end
+    if has_head(self, queue) then heap[#heap + 1] = queue end
+    if queue.first > queue.last and not queue.drained then is_complete = false end
+  end
+  if not is_complete then return nil end
+  for at = math.floor(#heap / 2), 1, -1 do sift_down(heap, at) end
+  return heap
+end
+
+local function deliver(self, heap, max)
+  local spans, buffer, span = {}, self.buffer, nil
+  for index = 1, max do
+    local queue = heap[1]
+    local record = queue and queue.records[queue.first]
+    local may_wait = self.follow and #heap < #self.queues
+    if not record or may_wait and record.offset >= queue.released then break end
+    local key, value, headers = record.key, record.value, record.headers
+    must(nil, select(2, buffer:add(record.offset, key, value, record.timestamp, headers)))
+    queue.records[queue.first], queue.first = nil, queue.first + 1
+    queue.bytes = queue.bytes - record_size(key, value, headers)
+    if not span or span.topic ~= queue.topic or span.partition ~= queue.partition then
+      span = { topic = queue.topic, partition = queue.partition, first = index }
+      spans[#spans + 1] = span
+    end
+    span.last = index
+    if not has_head(self, queue) then
+      if queue.first > queue.last and not queue.drained then break end
+      heap[1] = heap[#heap]
+      heap[#heap] = nil
+    end
+    if heap[1] then sift_down(heap, 1) end
+  end
+  return spans
+end
+
+-- One wait covers all that the logs hold, so an idle partition does not slow down a backlog.
+local function begin_wait(self)
+  for _, queue in ipairs(self.queues) do
+    local tail = queue.records[queue.last]
+    local log_end = tail and must(self.topics[queue.topic]:latest(queue.partition))
+    queue.seen = tail and math.max(log_end, tail.offset + 1)
+  end
+  self.wait_until = core.monotonic_ms() + self.idle_ms
+end
+
+local function end_wait(self)
+  for _, queue in ipairs(self.queues) do
+    queue.released, queue.drained = queue.seen or queue.released, false
+  end
+  self.wait_until = nil
+end
+
+local function read(self, max, timeout_ms)
+  local deadline, has_waited = core.monotonic_ms() + timeout_ms, false
+  self.buffer:clear()
+  while not core.caught_signal() do
+    refresh(self)
+    if self.wait_until and core.monotonic_ms() >= self.wait_until then end_wait(self) end
+    local heap = candidates(self)
+    local spans = heap and deliver(self, heap, max)
+    self.is_caught_up = heap ~= nil and not heap[1]
+    if not spans then
+      poll(self, 0)
+    elseif spans[1] or not self.follow then
+      return spans
+    else
+      if not self.is_caught_up and not self.wait_until then begin_wait(self) end
+      local now = core.monotonic_ms()
+      if has_waited and now >= deadline then return spans end
+      poll(self, math.max(0, math.min(deadline, self.wait_until or deadline) - now))
+      has_waited = true
+    end
+  end
+  return {}
+end
+
+function Merge:read(max, timeout_ms) return catch(read, self, max, timeout_ms) end
+
+-- Records that are still queued do not count as read.
+function Merge:positions()
+  local positions, message, code = self.inner:positions()
+  for topic, partitions in pairs(positions or {}) do
+    for p, offset in pairs(partitions) do
+      local queue = self.by_topic[topic][p]
+      local head = queue and queue.records[queue.first]
+      if head then partitions[p] = math.min(offset, head.offset) end
+    end
+  end
+  return positions, message, code
+end
+
+function Merge:moved()
+  local list = {}
+  for topic, partitions in pairs(self:positions() or {}) do
+    for p, offset in pairs(partitions) do
+      list[#list + 1] = { topic = topic, partition = p, offset = offset }
+    end
+  end
+  return list
+end
+
+function Merge:commit(handled)
+  local message, code
+  if self.group and not handled then handled, message, code = self:positions() end
+  if message then return nil, message, code end
+  return self.inner:commit(handled)
+end
+
+local function forget(self, queue)
+  clear(queue)
+  queue.released, queue.seen, queue.drained = 0, nil, false
+  self.is_caught_up = false
+end
+
+function Merge:seek(from)
+  for _, queue in ipairs(self.queues) do forget(self, queue) end
+  return self.inner:seek(from)
+end
+
+function Merge:seek_partition(topic, p, offset)
+  forget(self, queue_of(self, topic, p))
+  return self.inner:seek_partition(topic, p, offset)
+end
+
+-- The merge decides which partitions are read, and an empty read is its only end.
+function Merge.pause() return true end
+function Merge.is_done() return false end
+
+---@param inner table a source of a store
+---@param script table
+---@param follow? boolean
+---@return table source
+return function(inner, script, follow)
+  local self = {
+    inner = inner, follow = follow, idle_ms = script.idle_ms, ranks = {}, by_topic = {},
+    queues = {}, poll_max = 1, is_merged = true, is_caught_up = false,
+  }
+  for rank, topic in ipairs(script.reads) do self.ranks[topic], self.by_topic[topic] = rank, {} end
+  inner.consumer.backend:read_into(nil)
+  return setmetatable(self, { __index = function(_, name) return Merge[name] or inner[name] end })
+end
