@@ -140,7 +140,7 @@ int sdk_append_add(sdk_append *a, const sdk_record *record) {
   int rc = sdk_check_timestamp(record->timestamp);
   if (rc == 0) rc = refresh_producer(a);
   if (rc < 0) {
-    sdk_headers_free((sdk_headers *)(uintptr_t)record->headers);
+    sdk_headers_free(record->headers);
     return rc;
   }
   rd_kafka_resp_err_t err = produce_known(a, record);
@@ -152,7 +152,7 @@ int sdk_append_add(sdk_append *a, const sdk_record *record) {
     a->under_way++;
     return 0;
   }
-  sdk_headers_free((sdk_headers *)(uintptr_t)record->headers);
+  sdk_headers_free(record->headers);
   if (err == RD_KAFKA_RESP_ERR__QUEUE_FULL) err = RD_KAFKA_RESP_ERR__TIMED_OUT_QUEUE;
   return sdk_fail_at(a->client, err, "append to ", a->topic, record->partition, LOOK_MS);
 }

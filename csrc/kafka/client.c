@@ -18,7 +18,7 @@
 static const char *const OURS[] = {
   "bootstrap.servers", "metadata.broker.list", "enable.idempotence", "acks", "request.required.acks", "enable.auto.commit", "auto.commit.enable",
   "enable.auto.offset.store", "enable.partition.eof", "auto.offset.reset", "isolation.level", "group.id", "partitioner", "message.timeout.ms",
-  "delivery.timeout.ms", "allow.auto.create.topics", "transactional.id", "enabled_events",
+  "delivery.timeout.ms", "allow.auto.create.topics", "enabled_events",
   "produce.offset.report", "message.max.bytes", "delivery.report.only.error", NULL,
 };
 
@@ -65,6 +65,7 @@ static int rejected(sdk_rejection *why, const char *kind, const char *reason) {
 }
 
 static int try_setting(rd_kafka_conf_t *conf, const char *name, const char *value, bool from_user, sdk_rejection *why) {
+  if (from_user && strcmp(name, "transactional.id") == 0) return rejected(why, "reserved", "cannot be changed, because only transactions use it; pass transactional_id to sediment.open");
   if (from_user && is_ours(name)) return rejected(why, "reserved", "cannot be changed, because Sediment's guarantees depend on it; leave it out");
   switch (rd_kafka_conf_set(conf, name, value, why->reason, sizeof why->reason)) {
     case RD_KAFKA_CONF_OK: return 0;
@@ -276,8 +277,7 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
   char patience[24];
   int64_t spare = c->timeout_ms / 3 < 2000 ? c->timeout_ms / 3 : 2000;
   snprintf(patience, sizeof patience, "%" PRId64, c->timeout_ms - spare);
-  const sdk_setting extra[] = { { "acks", "all" }, { "enable.idempotence", "true" }, { "message.timeout.ms", patience },
-                                { "message.max.bytes", "1000000000" }, { NULL, NULL } };
+  const sdk_setting extra[] = { { "acks", "all" }, { "enable.idempotence", "true" }, { "message.max.bytes", "1000000000" }, { NULL, NULL } };
   rd_kafka_conf_t *conf = producer_conf(c);
   if (!conf) return sdm_no_memory();
   rd_kafka_conf_set_dr_msg_cb(conf, on_report);
@@ -285,6 +285,7 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
     rd_kafka_conf_destroy(conf);
     return sdm_fail(SDM_UNSUPPORTED, "compression: librdkafka was built without %s", codecs[codec]);
   }
+  set(conf, "message.timeout.ms", patience);
   for (; more && more->name; more++) set(conf, more->name, more->value);
   fit_linger(conf, c->timeout_ms - spare);
   return sdk_watched_handle_new(c, RD_KAFKA_PRODUCER, conf, extra, out);
@@ -326,4 +327,5 @@ void sdk_refresh_topic(sdk_client *c, const char *topic) {
   int64_t until = sdm_monotonic_ms() + (c->never_waits ? 0 : within(0, c->timeout_ms / 3, 2000));
   for (int i = 0; i < SDK_CODECS; i++) sdk_refresh(c->producers[i], topic, left_until(until));
   sdk_refresh(c->pipeline_producer, topic, left_until(until));
+  sdk_refresh(c->transactional_producer, topic, left_until(until));
 }

@@ -18,6 +18,7 @@ typedef struct sdk_note {
 enum { SDK_CODECS = 5, SDK_IDLE_MAX = 4, SDK_READERS = 4 };
 
 typedef struct sdk_pipeline sdk_pipeline;
+typedef struct sdk_transactor sdk_transactor;
 
 struct sdk_client {
   int references;                         /* the caller's, and of all that came from it */
@@ -35,6 +36,8 @@ struct sdk_client {
   rd_kafka_t *idle[SDK_READERS][SDK_IDLE_MAX];      /* handles that readers have left, by their flags */
   sdk_pipeline *pipeline;                 /* made when it is first needed */
   rd_kafka_t *pipeline_producer;
+  sdk_transactor *transactor;             /* created by the first transaction */
+  rd_kafka_t *transactional_producer;
   unsigned next_partition;                /* of records without key; atomic */
   sdk_note note;
   struct sdk_request *requests;           /* that are not freed: they go with `asking` */
@@ -42,6 +45,8 @@ struct sdk_client {
 
 void sdk_requests_end(sdk_client *c);     /* admin.c */
 void sdk_pipeline_end(sdk_client *c);     /* pipeline.c */
+void sdk_transactor_end(sdk_client *c);   /* transaction.c */
+int sdk_add_place(rd_kafka_topic_partition_list_t *list, const sdk_place *place);   /* member.c: an offset to commit */
 int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *settings, size_t count, int64_t timeout_ms);
 void sdk_client_hold(sdk_client *c);
 void sdk_client_release(sdk_client *c);

@@ -285,7 +285,7 @@ int sdk_member_committed(sdk_member *m, sdk_place *place, int timeout_ms) {
 }
 
 /* librdkafka frees the metadata with free(). */
-static int add_place(rd_kafka_topic_partition_list_t *list, const sdk_place *place) {
+int sdk_add_place(rd_kafka_topic_partition_list_t *list, const sdk_place *place) {
   if (place->metadata && memchr(place->metadata, '\0', place->metadata_size)) {
     return sdm_fail(SDM_UNSUPPORTED, "commit of %s-%d: librdkafka does not support metadata with a zero byte", place->topic, (int)place->partition);
   }
@@ -310,7 +310,7 @@ int sdk_member_commit(sdk_member *m, const sdk_place *places, size_t count) {
     if (!is_own(m, places[i].topic, places[i].partition)) return not_own(places[i].topic, places[i].partition);
   }
   rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new((int)count);
-  for (size_t i = 0; rc == 0 && i < count; i++) rc = add_place(list, &places[i]);
+  for (size_t i = 0; rc == 0 && i < count; i++) rc = sdk_add_place(list, &places[i]);
   end_commit(m);
   m->committing = rc == 0 ? rd_kafka_queue_new(m->rk) : NULL;
   rd_kafka_resp_err_t err = rc == 0 ? rd_kafka_commit_queue(m->rk, list, m->committing, NULL, NULL) : RD_KAFKA_RESP_ERR_NO_ERROR;
@@ -334,6 +334,19 @@ int sdk_member_commit_poll(sdk_member *m, int slice_ms) {
   rd_kafka_event_destroy(event);
   end_commit(m);
   return err ? sdk_fail(m->client, err, NULL, "commit") : 1;
+}
+
+/* An evicted member forgets its id and generation, and brokers accept transactional commits without them. So the loss is checked afterwards. */
+int sdk_member_identity(sdk_member *m, void **out, size_t *size) {
+  void *bytes = NULL;
+  rd_kafka_consumer_group_metadata_t *metadata = rd_kafka_consumer_group_metadata(m->rk);
+  int rc = 0;
+  if (!metadata || !m->joined || rd_kafka_assignment_lost(m->rk)) rc = sdm_fail(SDM_FENCED, "the consumer has lost its partitions; call poll() to refresh the assignment");
+  else if (sdk_taken(rd_kafka_consumer_group_metadata_write(metadata, &bytes, size)) || !(*out = sdm_malloc(*size))) rc = sdm_no_memory();
+  else memcpy(*out, bytes, *size);
+  if (bytes) rd_kafka_mem_free(NULL, bytes);
+  if (metadata) rd_kafka_consumer_group_metadata_destroy(metadata);
+  return rc;
 }
 
 /* ---- leaving ---- */

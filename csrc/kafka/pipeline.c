@@ -195,7 +195,7 @@ int sdk_pipeline_add(sdk_client *c, const char *topic, const sdk_record *record,
   if (rc == 0) rc = make_room(c->pipeline);
   if (rc == 0) rc = hand_over(c, t, record, number);
   if (rc < 0) {
-    sdk_headers_free((sdk_headers *)(uintptr_t)record->headers);
+    sdk_headers_free(record->headers);
     return rc;
   }
   c->pipeline->under_way++;

@@ -24,8 +24,8 @@ sdk_headers *sdk_headers_new(size_t count) {
   return (sdk_headers *)rd_kafka_headers_new(count < INT_MAX ? count : INT_MAX);
 }
 
-void sdk_headers_free(sdk_headers *headers) {
-  if (headers) rd_kafka_headers_destroy((rd_kafka_headers_t *)headers);
+void sdk_headers_free(const sdk_headers *headers) {
+  if (headers) rd_kafka_headers_destroy((rd_kafka_headers_t *)(uintptr_t)headers);
 }
 
 /* Whoever reads them by librdkafka is given no sizes of names. */

@@ -133,6 +133,11 @@ int sdkl_delete_group(lua_State *L);
 /* ---- source.c ---- */
 void sdkl_open_source(lua_State *L);
 int sdkl_source_open(lua_State *L);
+sdk_place *sdkl_places(lua_State *L, int index, size_t *count);                /* pushes their memory */
+
+/* ---- transaction.c ---- */
+int sdkl_pack_record(lua_State *L);
+int sdkl_transact(lua_State *L);
 
 /* ---- pack.c, agent.c ---- */
 int sdkl_pack(lua_State *L, int first, int last, sdm_buf *out);                /* the values at these indexes; or SDM_MISUSE: one of them cannot be */

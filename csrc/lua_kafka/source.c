@@ -373,14 +373,14 @@ static int source_committed(lua_State *L) {
   return 2;
 }
 
-/* Places out of the table at 2: topic, partition, offset and metadata or false, in turn. The strings stay in it. */
-static sdk_place *places_of(lua_State *L, size_t *count) {
-  luaL_checktype(L, 2, LUA_TTABLE);
-  *count = lua_rawlen(L, 2) / 4;
+/* Places out of the table at `index`: topic, partition, offset and metadata or false, in turn. The strings stay in it. */
+sdk_place *sdkl_places(lua_State *L, int index, size_t *count) {
+  luaL_checktype(L, index, LUA_TTABLE);
+  *count = lua_rawlen(L, index) / 4;
   sdk_place *places = lua_newuserdata(L, (*count + 1) * sizeof *places);
   for (size_t i = 0; i < *count; i++) {
     sdk_place *p = &places[i];
-    for (int k = 1; k <= 4; k++) lua_rawgeti(L, 2, (int)(4 * i) + k);
+    for (int k = 1; k <= 4; k++) lua_rawgeti(L, index, (int)(4 * i) + k);
     *p = (sdk_place){ .topic = sdml_text(L, 2, -4, "topic"), .partition = (int32_t)sdml_int(L, 2, -3, "partition"), .offset = sdml_int(L, 2, -2, "offset") };
     if (lua_isstring(L, -1)) p->metadata = lua_tolstring(L, -1, &p->metadata_size);
     lua_pop(L, 4);
@@ -392,7 +392,7 @@ static sdk_place *places_of(lua_State *L, size_t *count) {
 static int source_commit(lua_State *L) {
   size_t count;
   lua_settop(L, 2);
-  sdk_place *places = places_of(L, &count);
+  sdk_place *places = sdkl_places(L, 2, &count);
   sdkl_source *o = self(L);
   int64_t until = sdkl_patience(o->store);
   int rc = sdkl_writable(o->store);
@@ -403,10 +403,23 @@ static int source_commit(lua_State *L) {
   return push_true(L, rc);
 }
 
+/* source:identity() -> as sdk_member_identity | nil, message, code */
+static int source_identity(lua_State *L) {
+  size_t size = 0;
+  sdkl_held *held = sdkl_hold(L);
+  sdkl_source *o = self(L);
+  int rc = sdkl_usable(o->store);
+  if (rc == 0) rc = sdk_member_identity(o->member, &held->memory, &size);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushlstring(L, held->memory, size);
+  return 1;
+}
+
 void sdkl_open_source(lua_State *L) {
   static const luaL_Reg methods[] = {
     { "next", source_next }, { "fill", source_fill }, { "start", source_start }, { "stop", source_stop }, { "assignment", source_assignment }, { "seek", source_seek }, { "ends", source_ends }, { "look", source_look },
-    { "is_unstable", source_is_unstable }, { "pause", source_pause }, { "committed", source_committed }, { "commit", source_commit }, { "close", source_close }, { NULL, NULL },
+    { "is_unstable", source_is_unstable }, { "pause", source_pause }, { "committed", source_committed }, { "commit", source_commit }, { "close", source_close },
+    { "identity", source_identity }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = { { "__gc", source_gc }, { "__close", source_close }, { NULL, NULL } };
   sdml_class(L, SDKL_SOURCE, methods, meta);

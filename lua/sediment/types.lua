@@ -59,8 +59,8 @@
 ---@field clock? fun(): integer the time in milliseconds, instead of the machine's (os.time() is in seconds). What it raises comes out of
 ---the method that asked. Reading does not ask: earliest, latest, offset_for_time, records, segments, config, describe, topics, partitions
 ---@field scheduler? "luv"|"cqueues"|"haproxy"|table the event loop that calls yield to while they wait; see docs/hosts.md
----@field timeout_ms? integer of a Kafka cluster ("kafka://host:port", docs/kafka-cluster.md) alone: how long a call may wait for it,
----default 30000; `options` are librdkafka's settings then. Nothing to a store in a folder
+---@field timeout_ms? integer how long a call may wait for a Kafka cluster, default 30000; there, `options` are librdkafka's settings
+---@field transactional_id? string enables transactions on a Kafka cluster
 ---@field state_dir? string of a Kafka cluster alone: a local folder for the snapshots of its state tables, made when missing. The same
 
 -- ---- stores ----

@@ -136,6 +136,12 @@ function tasks.cluster_id()
   return core.cluster_id(opened)
 end
 
+function tasks.transact(...)
+  local opened, message, code = the_store()
+  if not opened then return nil, "the transaction was not committed: " .. message, code end
+  return core.transact(opened, ...)
+end
+
 function tasks.size_limit(name)
   local topic = topic_of(name)
   return topic and core.size_limit(topic)
@@ -216,13 +222,15 @@ local function take_back(consumer, had)
   return true
 end
 
+local OF_BACKEND = { await_rebalance = true, note_commit = true, prepare_offsets = true }
+
 --- A method of a consumer. `call`: the number of this one; `had`: of the last one whose answer the program has had.
 function tasks.call(number, call, had, method, ...)
   local consumer = objects[number]
   local done, message, code = take_back(consumer, had)
   if not done and method ~= "close" then return nil, message, code end
   local first
-  local receiver = method == "await_rebalance" and consumer.backend or consumer
+  local receiver = OF_BACKEND[method] and consumer.backend or consumer
   first, message, code = receiver[method](receiver, ...)
   if method == "poll" and first then given_by[consumer] = { call = call, firsts = firsts_of(first), is_lost = false } end
   return first, message, code

@@ -13,6 +13,8 @@ local open_options = require "sediment.kafka.options"
 local snapshots = require "sediment.kafka.table.snapshots"
 local state_table = require "sediment.kafka.table"
 local topics = require "sediment.kafka.topics"
+local new_attempt = require "sediment.kafka.transaction"
+local transaction = require "sediment.transaction"
 
 if core._VERSION ~= ours._VERSION then
   error("sediment.kafka: its C module is version " .. tostring(core._VERSION) .. ", sediment's is " .. tostring(ours._VERSION))
@@ -39,11 +41,24 @@ local function of_store(name, f)
   end)
 end
 
+-- How the transactions of a blocking store reach the cluster.
+local variant = { send = core.transact, sleep = core.idle }
+
+function variant.writer(store, topic) return objects.is_topic(topic) and core.store_of(topic) == store and topic or nil end
+function variant.prepare(backend, ...) return backend:call("commit_offsets", 0, backend.prepare_offsets, ...) end
+function variant.committed(backend, places) backend:note_commit(places) end
+
+local function begin(store)
+  objects.store(store, "transaction")
+  return new_attempt(variant, store, store)
+end
+
 -- The methods that are not the C module's own.
 local Store = {
   close = pending.closing(core.life, close, core.timeout_ms, append_async.give_up),
   pending = of_store("pending", append_async.pending), deliver = of_store("deliver", append_async.deliver),
   consumer = method("consumer", consumer.open), table = method("table", state_table.open),
+  transaction = transaction.method(begin),
 }
 for name, f in pairs { topic = topics.open, delete_topic = topics.delete, stats = topics.all_stats, groups = groups.names,
                        group = groups.describe, delete_group = groups.delete } do
@@ -74,6 +89,7 @@ local function open_core(path, given, writes)
   if not store then return nil, message, code end
   local life = core.life(store)
   life.state_dir, life.clock, life.readonly, life.mode = state_dir, clock, readonly, mode
+  life.transactional_id = given and given.transactional_id
   return store
 end
 
@@ -84,4 +100,4 @@ local function check(path, options)
   if next(settings) then core.check_settings(settings, timeout_ms or TIMEOUT_MS, readonly) end
 end
 
-return { store = Store, topic = Topic, open = open_core, check = check, TIMEOUT_MS = TIMEOUT_MS }
+return { store = Store, topic = Topic, open = open_core, check = check, begin = begin, TIMEOUT_MS = TIMEOUT_MS }

@@ -6,6 +6,7 @@ local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
 local objects = require "sediment.kafka.objects"
 local Feed = require "sediment.kafka.consumer.feed"
+local Places = require "sediment.kafka.consumer.places"
 
 local Backend = { scheduler = Scheduler.blocking }
 Backend.__index = Backend
@@ -50,24 +51,48 @@ local function own(self, list)
   return flat
 end
 
+--- `flat` is as `own` returns it.
+function Backend:note_commit(flat)
+  for i = 1, #flat, 4 do
+    local place = Places.at(self.feed, flat[i], flat[i + 1])
+    if place then place.committed = flat[i + 2] end
+  end
+  return true
+end
+
 local function commit(self, list)
   if #list == 0 then return true end
   local flat, message, code = own(self, list)
   local done
   if flat then done, message, code = self.feed.source:commit(flat) end
   if not done then return nil, message, code end
-  for _, c in ipairs(list) do
-    local place = self.feed:place(c.topic, c.partition)
-    if place then place.committed = c.offset end
-  end
-  return true
+  return self:note_commit(flat)
 end
 
 local DIVIDED = "group '%s' has rebalanced: uncommitted records will be redelivered; call poll() to refresh the assignment"
+local REPEATED = "group '%s' rebalanced between the polls of this transaction; seek to the committed offsets and try again"
 
 function Backend:commit(list)
   if not list and self.feed:take_loss() then return nil, DIVIDED:format(self.group), "fenced" end
   return commit(self, list or self:moved())
+end
+
+--- What a transaction sends. After a rebalance its records will be redelivered, so every attempt is fenced until the next poll.
+--- A transaction that has polled since `began_ms`, both before and after one, would have those records twice.
+function Backend:prepare_offsets(list, began_ms)
+  self.feed:take_back()
+  if self.feed.lost_in == self.feed.polls then return nil, DIVIDED:format(self.group), "fenced" end
+  if self.feed.lost_ms and self.feed.lost_ms >= began_ms then return nil, REPEATED:format(self.group), "fenced" end
+  local places, message, code = own(self, list or self:moved())
+  if not places then return nil, message, code end
+  for i = 4, #places, 4 do
+    if places[i] and places[i]:find("\0", 1, true) then
+      return nil, "commit_offsets: librdkafka does not support metadata with a zero byte", "unsupported"
+    end
+  end
+  local identity
+  identity, message, code = self.feed.source:identity()
+  return identity and { identity = identity, places = places }, message, code
 end
 
 function Backend:committed(topic, p) return self.feed.source:committed(topic, p) end
@@ -104,4 +129,4 @@ local function open(store, options)
   return consumer.new(setmetatable({ store = store, life = core.life(store), feed = feed, group = given.group }, Backend))
 end
 
-return { open = open }
+return { open = open, metadata_limit = Backend.metadata_limit }

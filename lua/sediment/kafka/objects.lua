@@ -13,6 +13,8 @@ local function is(object, class)
   return meta and meta.__name == class
 end
 
+function objects.is_topic(object) return is(object, "sediment.kafka.topic") end
+
 --- Raises unless `store` is a cluster's store that is open.
 function objects.store(store, method)
   if not is(store, "sediment.kafka.store") then check.bad_receiver(store, "sediment.store", method, 3) end

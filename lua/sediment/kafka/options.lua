@@ -8,9 +8,10 @@ local kafka_core = require "sediment.kafka.core"
 local options = {}
 
 local MS_MIN, MS_MAX = 100, 3600000
+local ID_MAX = 32767                      -- of a string in Kafka's protocol
 local KNOWN = {
   readonly = "boolean", create = "boolean", background = "boolean", defaults = "table", options = "table", clock = "function",
-  timeout_ms = "count", state_dir = "string", mode = "string",
+  timeout_ms = "count", state_dir = "string", mode = "string", transactional_id = "string",
 }
 
 local UP = 3                              -- check.refuse raises at the caller of sediment.open
@@ -93,6 +94,10 @@ function options.take(given)
   if given == nil then given = {} end
   if type(given) ~= "table" then check.refuse("open", 2, "table of options expected, got " .. type(given), UP - 1) end
   check_values(given)
+  local id = given.transactional_id
+  if id and (id == "" or #id > ID_MAX or id:find("\0", 1, true)) then
+    check.refuse("open", 2, ("transactional_id: 1 to %d bytes without NUL expected"):format(ID_MAX), UP - 1)
+  end
   if given.state_dir then check_dir(given.state_dir) end
   return settings_of(given.options or {}), given.timeout_ms, given.readonly or false, given.clock, given.defaults, given.state_dir,
     given.mode

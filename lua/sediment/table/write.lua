@@ -189,6 +189,8 @@ local function rivals_of(self, key, value, timestamp, p)
   return rivals
 end
 
+write.rivals = rivals_of
+
 ---@param name string
 ---@return nil, string, string
 function write.unsupported(name)

@@ -103,7 +103,7 @@ end
 local function deliver(self, record)
   local place = place_at(self, record.topic, record.partition)
   place.position, place.failure = place.waiting == 0 and place.at_end or record.offset + 1, nil
-  place.given_in = self.polls
+  place.given_in, place.given_ms = self.polls, self.poll_ms
   return record
 end
 
@@ -296,7 +296,7 @@ end
 --- Records, up to `max`; an empty list when none came in time. Any question on the way may be the one that finds a topic deleted.
 function Feed:poll(max, timeout_ms, one_place)
   self:take_back()
-  self.one_place = one_place
+  self.one_place, self.poll_ms = one_place, core.monotonic_ms()
   local list, message, code = poll(self, max, timeout_ms)
   if not Places.MISSING[code] then return list, message, code end
   for topic in pairs(self.wanted) do self:drop_if_deleted(topic) end

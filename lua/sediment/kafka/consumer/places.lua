@@ -72,6 +72,7 @@ end
 local function note_loss(self)
   for _, place in ipairs(self.places) do
     if place.given_in == self.polls and place.position ~= place.committed then self.lost_in = self.polls end
+    if place.given_ms and place.position ~= place.committed then self.lost_ms = math.max(self.lost_ms or 0, place.given_ms) end
   end
 end
 

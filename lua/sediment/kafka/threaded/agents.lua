@@ -140,6 +140,13 @@ local function own_agent(self, name)
   return self.own[name]
 end
 
+--- Asks the agent of that name, which lasts as long as the store.
+function Agents:ask_own(name, task, ...)
+  local own, message, code = own_agent(self, name)
+  if not own then return nil, message, code end
+  return ask_of(self, own.agent, self.timeout_ms, task, ...)
+end
+
 -- Something that an agent keeps for us, until it is dropped. An agent of its own that keeps nothing any more ends.
 local Kept = {}
 Kept.__index = Kept

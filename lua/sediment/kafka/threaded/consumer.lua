@@ -5,6 +5,7 @@ local consumer_options = require "sediment.consumer.options"
 local iterator = require "sediment.consumer.iterator"
 local Feed = require "sediment.kafka.consumer.feed"
 local core = require "sediment.core"
+local metadata_limit = require("sediment.kafka.consumer").metadata_limit
 
 local Consumer = {}
 
@@ -128,12 +129,14 @@ local function open(store, ms, options)
   local grouped = type(options) == "table" and options.group
   local kept, message, code = store.agents:keep(ms + (grouped and Feed.JOIN_MS or 0), name_of(options), "consumer", options)
   if not kept then return nil, message, code end
-  return setmetatable({
+  local self = setmetatable({
     store = store, scheduler = store.scheduler, name = options.group or "no group",
     kept = kept, grouped = options.group or false, closed = false,
     now = nil,                            -- the question that is under way
     asked = 0, had = 0,                   -- numbers of calls: the last one, and the last one whose answer was taken
   }, store.classes.consumer)
+  self.backend = { consumer = self, store = store, group = options.group, metadata_limit = metadata_limit }      -- for tx:commit_offsets
+  return self
 end
 
-return { open = open, forward = forward, methods = Consumer }
+return { open = open, forward = forward, ask = ask, methods = Consumer }

@@ -11,6 +11,8 @@ local consumer = require "sediment.kafka.threaded.consumer"
 local remembered = require "sediment.kafka.threaded.remembered"
 local state_table = require "sediment.kafka.threaded.table"
 local topic = require "sediment.kafka.threaded.topic"
+local begin_transaction = require "sediment.kafka.threaded.transaction"
+local transaction = require "sediment.transaction"
 
 local Store = {}
 
@@ -46,6 +48,7 @@ Store.consumer = after(connection.reachable, "consumer", function(errand, self, 
   return consumer.open(self, errand:left_ms(), options)
 end)
 Store.table = after(connection.reachable, "table", function(_, ...) return state_table.open(...) end)
+Store.transaction = transaction.method(begin_transaction)
 Store.pending = after(connection.usable, "pending", function(self) return append_async.pending(self.writer) end)
 Store.deliver = after(connection.usable, "deliver", function(self, _, ms) return append_async.deliver(self.writer, ms) end)
 

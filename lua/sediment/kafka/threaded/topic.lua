@@ -177,4 +177,4 @@ function Topic:records(options)
   return any_records(self, options)
 end
 
-return { new = new, open = open, forward = forward, methods = Topic }
+return { new = new, open = open, forward = forward, writer_of = writer_of, methods = Topic }

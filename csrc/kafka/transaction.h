@@ -1,0 +1,35 @@
+/* Sends buffered records and offsets as one Kafka transaction. */
+#ifndef SDM_KAFKA_TRANSACTION_H
+#define SDM_KAFKA_TRANSACTION_H
+
+#include "kafka/client.h"
+#include "kafka/record.h"
+
+typedef struct sdk_offsets {
+  const void *member; /* from sdk_member_identity */
+  size_t member_size;
+  const sdk_place *places;
+  size_t count;
+} sdk_offsets;
+
+typedef struct sdk_transaction {
+  const char *id;
+  int64_t until; /* by the monotonic clock */
+  size_t record_count, offsets_count;
+  const sdk_offsets *offsets;
+  void *context;
+  /* The record's headers pass to the caller of this function. */
+  int (*record_at)(void *context, size_t i, sdk_record *out);
+  /* Called between waits. It may jump out, and must if it has closed the client. */
+  void (*between)(void *context);
+} sdk_transaction;
+
+/* Returns 0 once the transaction is committed. After a failure nothing was or will be committed,
+** unless the message says that it may have been. SDM_FENCED: by the group, or permanently by
+** another producer with the id. Even an empty transaction first settles all earlier ones. */
+int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t);
+
+/* Partition `i` of those that the last transaction wrote to, with the offset of its last record. */
+bool sdk_transaction_written(const sdk_client *c, size_t i, sdk_place *out);
+
+#endif

@@ -1,0 +1,44 @@
+-- Transactions under a scheduler. One worker thread has the transactional producer. Each commit is
+-- a single request to it, so commits never interleave, and an abandoned one is whole or absent.
+local agents = require "sediment.kafka.threaded.agents"
+local connection = require "sediment.kafka.threaded.connection"
+local consumer = require "sediment.kafka.threaded.consumer"
+local core = require "sediment.kafka.core"
+local new_attempt = require "sediment.kafka.transaction"
+local topics = require "sediment.kafka.threaded.topic"
+
+local LATE = "the transaction may have been committed: timed out waiting for the cluster"
+
+local variant = {}
+
+function variant.writer(store, topic)
+  if getmetatable(topic) ~= store.classes.topic or topic.store ~= store then return nil end
+  return topics.writer_of(topic, "append")
+end
+
+function variant.prepare(backend, ...)
+  return consumer.ask(backend.consumer, "prepare_offsets", ...)
+end
+
+function variant.committed(backend, places)
+  consumer.ask(backend.consumer, "note_commit", places)
+end
+
+function variant.send(store, id, records, offsets)
+  local written, message, code =
+    store.agents:ask_own("transactions", "transact", id, records, offsets)
+  return written, message == agents.LATE and LATE or message, code
+end
+
+function variant.sleep(store, ms)
+  if store.scheduler:can_yield() then return store.scheduler:sleep(ms) end
+  core.idle(store.writer, ms)
+end
+
+---@param store table
+---@return sediment.transaction.attempt?, string?, string?
+return function(store)
+  local errand, message, code = connection.reachable(store, "transaction")
+  if not errand then return nil, message, code end
+  return new_attempt(variant, store, store.writer)
+end
