@@ -155,9 +155,10 @@ return function(variant, store, client)
   local life = core.life(client)
   if life.readonly then return nil, "the store was opened with readonly = true", "readonly" end
   if not life.transactional_id then return nil, NO_ID, "unsupported" end
-  return setmetatable({
+  local attempt = setmetatable({
     variant = variant, store = store, life = life, id = life.transactional_id,
     timeout_ms = core.timeout_ms(client, true), began_ms = core.monotonic_ms(),
     records = {}, size = 0, offsets = {}, consumers = {}, tables = {},
   }, Attempt)
+  return attempt --[[@as sediment.transaction.attempt]]
 end
