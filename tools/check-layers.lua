@@ -27,7 +27,7 @@ local BESIDE = {
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
     ["config/config.h"] = true, ["config/config_names.h"] = true,
     ["store/roster.h"] = true, ["store/snapshot/snapshot.h"] = true, ["store/run_file.h"] = true,
-    ["store/upkeep.h"] = true, ["store/table/sweep.h"] = true,
+    ["store/upkeep.h"] = true, ["store/transaction/transaction.h"] = true, ["store/table/sweep.h"] = true,
     ["store/topic.h"] = true, ["store/watch.h"] = true, ["tier/tier.h"] = true, ["log/read/reader.h"] = true,
   },
 }
@@ -47,7 +47,9 @@ local function offence(...)
   io.write(string.format(...), "\n")
 end
 
-local function layer_of(path) return path:match "^(lua)/" or path:match "^(store)/" or path:match "^(.+)/" end
+local function layer_of(path)
+  return path:match "^(lua)/" or path:match "^(store)/" or path:match "^(log)/journal/" or path:match "^(.+)/"
+end
 
 local function is_system(header)
   for _, pattern in ipairs(SYSTEM) do

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "log/journal/page.h"
 #include "os/disk.h"
 
 static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
@@ -158,6 +159,10 @@ void sdm_membership_leave(sdm_store *s) {
   sdm_lock_owner_revoke(owner);
   sdm_shared_mutex_drain(&s->control->topics_lock, owner);
   sdm_shared_mutex_drain(&s->control->checkpoint_lock, owner);
+  sdm_journal_page *journal = s->env.journal_page;
+  if (journal) sdm_shared_mutex_drain(&journal->syncing, owner);
+  if (journal) sdm_shared_mutex_drain(&journal->lock, owner);
+  sdm_journal_close_files(&s->env);
   for (sdm_log *l; (l = log_before(s, &index)) != NULL; sdm_log_unref(l)) {
     sdm_shared_mutex_drain(sdm_control_condition_lock(l->control), owner);
     sdm_shared_mutex_drain(&l->control->maintenance, owner);

@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "catalog/membership.h"
+#include "log/journal/page.h"
 #include "log/offsets.h"
 
 /* ---- may we? ---- */
@@ -42,6 +43,7 @@ void sdm_store_unref(sdm_store *s) {
   if (!s || atomic_fetch_sub_explicit(&s->refs, 1, memory_order_acq_rel) != 1) return;
   for (size_t i = 0; i < s->log_count; i++) sdm_log_unref(s->logs[i].log);
   sdm_free(s->logs);
+  sdm_journal_unmap(&s->env);
   sdm_offsets_forget(&s->env);
   sdm_topics_free(&s->topics);
   sdm_membership_free(s);

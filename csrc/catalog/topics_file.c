@@ -161,6 +161,7 @@ static int take_any(parser *p) {
   if (p->line == 1) return p->has_defaults || strcmp(p->copy, HEAD) == 0 ? 0 : bad(p, "it is not \"" HEAD "\"");
   if (p->has_defaults && strncmp(p->copy, "default ", 8) == 0) return take_default(p, p->copy + 8);
   if (p->has_inheritance && strncmp(p->copy, "limited ", 8) == 0) return take_limited(p, p->copy + 8);
+  if (p->has_inheritance && strcmp(p->copy, "journal") == 0) return p->file.has_journal = true, 0;
   if (strncmp(p->copy, "topic ", 6) == 0) return take_topic(p, p->copy + 6);
   if (strncmp(p->copy, SDM_EARLIER_LINE, strlen(SDM_EARLIER_LINE)) == 0) return take_earlier(p, p->copy + strlen(SDM_EARLIER_LINE));
   if (strncmp(p->copy, "  ", 2) == 0) return take_config(p, p->copy + 2);
@@ -208,7 +209,8 @@ static bool has_inheritance(const sdm_topics_file *f) {
 static int encode_head(const sdm_topics_file *f, sdm_buf *out) {
   const sdm_saved_defaults *d = &f->defaults;
   bool none = !*d->remote_url && d->offsets_retention_minutes == 0 && sdm_config_equal(&d->configs, &(sdm_config_set){0});
-  int rc = sdm_buf_printf(out, "%s\n", has_inheritance(f) ? HEAD_WITH_INHERITANCE : none ? HEAD : HEAD_WITH_DEFAULTS);
+  int rc = sdm_buf_printf(out, "%s\n", has_inheritance(f) || f->has_journal ? HEAD_WITH_INHERITANCE : none ? HEAD : HEAD_WITH_DEFAULTS);
+  if (rc == 0 && f->has_journal) rc = sdm_buf_printf(out, "journal\n");
   if (rc == 0) rc = sdm_config_encode(&d->configs, out, "default ");
   if (rc == 0) rc = sdm_config_encode(&d->limited, out, "limited ");
   if (rc == 0 && *d->remote_url) rc = sdm_buf_printf(out, "default " SDM_REMOTE_URL " %s\n", d->remote_url);

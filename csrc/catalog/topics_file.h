@@ -37,6 +37,7 @@ typedef struct sdm_topics_file {
   sdm_topic_entry **slots;                /* a hash table that has each entry twice, by name and by id */
   size_t slot_count;
   sdm_saved_defaults defaults;
+  bool has_journal;                       /* journal/journal.h */
 } sdm_topics_file;                        /* zero-initialised is empty */
 
 int sdm_topics_decode(sdm_topics_file *f, const char *text, size_t size);      /* SDM_CORRUPT with line number */

@@ -17,6 +17,7 @@
 #include "cleaner/schedule.h"
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
+#include "log/journal/parts.h"
 #include "log/reserve.h"
 #include "log/retired.h"
 #include "log/write/write.h"
@@ -158,6 +159,15 @@ static int rename_oldest(retention *r, size_t n, sdm_retain_report *report) {
   return 0;
 }
 
+/* Recovery redoes transactions from the partition's mark on, so the log start must not pass that. */
+static int keep_unmarked(retention *r, size_t *n) {
+  if (*n == 0 || !sdm_log_is_enlisted(r->log)) return 0;
+  int rc = sdm_log_flush_closed(r->log, *n < r->count ? r->segments[*n]->base_offset : sdm_end_offset(&r->end));
+  if (rc != SDM_DISK_FULL) return rc;
+  while (*n > 0 && (*n == r->count || r->segments[*n]->base_offset > atomic_load(&r->log->control->durable_end))) --*n;
+  return 0;
+}
+
 static int delete_oldest(retention *r, size_t n, sdm_retain_report *report) {
   int rc = 0;
   if (n == r->count) rc = roll_unless_changed(r, &n);
@@ -165,6 +175,7 @@ static int delete_oldest(retention *r, size_t n, sdm_retain_report *report) {
     n--;
     rc = 0;
   }
+  if (rc == 0) rc = keep_unmarked(r, &n);
   if (rc < 0 || n == 0) return rc;
   int64_t start = n < r->count ? r->segments[n]->base_offset : sdm_end_offset(&r->end);
   rc = sdm_tombstones_leave_with(r->log, r->segments, n);

@@ -153,7 +153,7 @@ int sdm_log_lock_within(sdm_log *l, int ms) {
   bool died;
   sdm_shared_mutex *lock = &l->control->lock;
   int rc = sdm_ranked_try(lock, SDM_RANK_CONTROL, l->owner, &died);
-  if (rc == 0) rc = sdm_ranked_wait(lock, SDM_RANK_CONTROL, l->owner, ms, &died);
+  if (rc == 0 && ms > 0) rc = sdm_ranked_wait(lock, SDM_RANK_CONTROL, l->owner, ms, &died);
   return rc != 1 ? rc : (rc = enter(l, died)) < 0 ? rc : 1;
 }
 

@@ -51,6 +51,9 @@ typedef struct sdm_env {
   _Atomic int64_t linger_ms, batch_size;   /* read at each append, changed by a later opening in the same process */
   int (*restore_metadata)(struct sdm_env *env, const sdm_log *l);      /* lets sdm_log_flush check the files of the store; may be NULL */
   struct sdm_journal_page *_Atomic journal_page;       /* NULL until this process has used the journal */
+  sdm_file *journal_file;                  /* these three are under the journal's lock */
+  uint64_t journal_seed;                   /* of that file */
+  sdm_log **journal_logs;                  /* references or NULL, by slot */
   int (*flush_enlisted)(struct sdm_env *env, sdm_log *l, int64_t target);      /* journal/journal.h */
   sdm_deferred deferred;
   sdm_remote *remote;
@@ -147,7 +150,7 @@ static inline int sdm_log_check_page(const sdm_log *l) {
 }
 
 int sdm_log_lock(sdm_log *l);              /* control->lock, with the state put right when its last owner died */
-int sdm_log_lock_within(sdm_log *l, int ms);           /* 1 if it did, 0 if the lock is still taken, or an error */
+int sdm_log_lock_within(sdm_log *l, int ms);           /* 1 if it did, 0 if the lock is still taken, or an error. With 0 it never sleeps */
 void sdm_log_unlock(sdm_log *l);
 void sdm_log_unlock_fairly(sdm_log *l);    /* for loops: gives a waiting writer the time to take the lock */
 int sdm_log_lock_metadata(sdm_log *l);     /* control->metadata, unless the partition was deleted */

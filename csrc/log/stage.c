@@ -60,6 +60,20 @@ void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_
   sdm_stage_publish(c, e, r, r->offset, start, size);
 }
 
+void sdm_stage_add_unpublished(sdm_control *c, const sdm_record *records, int32_t count, bool append_time, int64_t now) {
+  SDM_ASSERT(sdm_lock_is_held(&c->lock));
+  sdm_end *e = sdm_control_end(c);
+  if (count_of(e) == 0) begin(e, records, append_time, now);
+  uint8_t *first = sdm_control_stage(c) + SDM_BATCH_HEADER, *start = first + bytes_of(e);
+  for (const sdm_record *r = records; r < records + count; r++) {
+    uint8_t *end = encode(start, r, e);
+    sdm_stage_account(e, r, r->offset, start, (size_t)(end - start));
+    start = end;
+  }
+  SDM_ASSERT(start - sdm_control_stage(c) <= SDM_STAGE_CAPACITY);
+  atomic_store_explicit(&e->staged_bytes, (uint32_t)(start - first), memory_order_release);
+}
+
 void sdm_stage_header(const sdm_end *e, sdm_batch *out) {
   uint32_t count = count_of(e);
   *out = (sdm_batch){
@@ -70,7 +84,7 @@ void sdm_stage_header(const sdm_end *e, sdm_batch *out) {
   };
 }
 
-bool sdm_stage_lacks_key(sdm_control *c, const sdm_record *r, int64_t since) {
+bool sdm_stage_lacks(sdm_control *c, sdm_record_test *matches, const void *context, int64_t since) {
   const sdm_end *e = sdm_control_end(c);
   sdm_batch b;
   sdm_record_iter it;
@@ -79,9 +93,13 @@ bool sdm_stage_lacks_key(sdm_control *c, const sdm_record *r, int64_t since) {
   if (since < e->sealed_end || since > sdm_end_offset(e) || sdm_stage_size(e) > SDM_STAGE_CAPACITY) return false;
   sdm_stage_header(e, &b);
   sdm_record_iter_init(&it, &b, sdm_control_stage(c) + SDM_BATCH_HEADER, bytes_of(e));
-  while ((rc = sdm_record_next(&it, &other)) == 1 && !(other.offset >= since && sdm_same_key(&other, r))) continue;
+  while ((rc = sdm_record_next(&it, &other)) == 1 && !(other.offset >= since && matches(&other, context))) continue;
   return rc == 0;
 }
+
+bool sdm_record_has_key_of(const sdm_record *r, const void *other) { return sdm_same_key(r, other); }
+
+bool sdm_stage_lacks_key(sdm_control *c, const sdm_record *r, int64_t since) { return sdm_stage_lacks(c, sdm_record_has_key_of, r, since); }
 
 /* Computes the stage's fields from its first `count` records, without changing the page. */
 static int summarize(sdm_control *c, uint32_t count, sdm_end *e) {

@@ -33,6 +33,9 @@ static inline void sdm_stage_publish(sdm_control *c, sdm_end *e, const sdm_recor
 /* Adds a record that fits; its offset is the end of the log. Other processes read it from then on. */
 void sdm_stage_add(sdm_control *c, const sdm_record *r, bool append_time, int64_t now);
 
+/* The same for records that count only once `staged_count` is raised. sdm_stage_repair takes them back. */
+void sdm_stage_add_unpublished(sdm_control *c, const sdm_record *records, int32_t count, bool append_time, int64_t now);
+
 void sdm_stage_header(const sdm_end *e, sdm_batch *out);   /* of the batch as it stands; without CRC */
 
 static inline bool sdm_same_key(const sdm_record *a, const sdm_record *b) {
@@ -41,6 +44,11 @@ static inline bool sdm_same_key(const sdm_record *a, const sdm_record *b) {
 
 /* Whether all records from offset `since` on are in the stage, and none has the key of `r`. */
 bool sdm_stage_lacks_key(sdm_control *c, const sdm_record *r, int64_t since);
+
+/* The same for any test of the records. */
+typedef bool sdm_record_test(const sdm_record *r, const void *context);
+bool sdm_record_has_key_of(const sdm_record *r, const void *other);
+bool sdm_stage_lacks(sdm_control *c, sdm_record_test *matches, const void *context, int64_t since);
 
 /* After the death of a lock owner: what follows from the published records. SDM_CORRUPT when they cannot be read. */
 int sdm_stage_repair(sdm_control *c);

@@ -119,6 +119,9 @@ void sdml_add_haproxy(lua_State *L); /* to the table on top */
 /* ---- events.c ---- */
 void sdml_add_events(lua_State *L); /* to the table on top */
 
+/* ---- transaction/ ---- */
+void sdml_add_transactions(lua_State *L); /* to the table on top */
+
 /* ---- wait.c ---- */
 int sdml_wait_any(lua_State *L);    /* core.wait_any */
 int sdml_flush_begin(lua_State *L); /* core.flush_begin, core.flush_poll */

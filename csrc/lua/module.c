@@ -142,6 +142,7 @@ static void add_functions(lua_State *L) {
   sdml_add_checkpoints(L);
   sdml_add_events(L);
   sdml_add_haproxy(L);
+  sdml_add_transactions(L);
   sdml_add_json(L);
   sdml_add_buffer(L);
   sdml_add_polling(L);

@@ -10,6 +10,7 @@
 #include "cleaner/erase.h"
 #include "cleaner/policy.h"
 #include "cleaner/retention.h"
+#include "journal/journal.h"
 #include "log/counters.h"
 #include "log/idle.h"
 #include "log/reserve.h"
@@ -167,6 +168,7 @@ static void work(sdm_background *b) {
   int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;
   schedule t = {o, due(&b->next_flush, flush_interval)};
   each_log(b, &t, needs_timers, timers_job);
+  sdm_journal_maintain(s, SDM_TRIM_IF_DUE);
   bool full = due(&b->next_space, FULL_DISK_MS) && sdm_reserve_disk_is_full(&s->env);
   if (full || (uptime >= o.initial_task_delay_ms && due(&b->next_retention, o.retention_check_interval_ms))) {
     each_log(b, &t, NULL, retain_job);

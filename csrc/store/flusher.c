@@ -4,11 +4,12 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "journal/journal.h"
 #include "store/watch.h"
 
 /* One log's flushes are numbered. A ticket is the number of the first one that begins after it was asked for, and so covers what was appended before. */
 typedef struct job {
-  sdm_log *log;                            /* a reference */
+  sdm_log *log;                            /* a reference; NULL: the journal */
   int64_t now, delete_before;
   uint64_t asked, begun, done;
   sdm_failure failure;                     /* of the flush that was done last; code 0: it went */
@@ -49,7 +50,7 @@ static void run_job(sdm_flusher *f, job *j) {
   j->begun++;
   j->delete_before = 0;
   sdm_mutex_unlock(&f->lock);
-  sdm_failure_note(&failure, sdm_log_flush(j->log, now, &durable));
+  sdm_failure_note(&failure, j->log ? sdm_log_flush(j->log, now, &durable) : sdm_journal_flush(f->store));
   if (delete_before > 0) sdm_log_delete_records(j->log, delete_before, now, &(int64_t){0});
   sdm_mutex_lock(&f->lock);
   f->running = false;
@@ -114,7 +115,7 @@ void sdm_flusher_stop(sdm_flusher *f) {
 static void sweep(sdm_flusher *f, const sdm_log *but) {
   for (size_t i = f->count; i-- > 0;) {
     job *j = f->jobs[i];
-    if (j->log != but && j->done == j->asked && sdm_log_check(j->log) < 0) remove_job(f, i);
+    if (j->log && j->log != but && j->done == j->asked && sdm_log_check(j->log) < 0) remove_job(f, i);
   }
 }
 
@@ -123,7 +124,7 @@ static int add_job(sdm_flusher *f, sdm_log *l, job **out) {
   if (!jobs) return sdm_no_memory();
   f->jobs = jobs;
   if (!(*out = sdm_calloc(1, sizeof **out))) return sdm_no_memory();
-  (*out)->log = sdm_log_ref(l);
+  (*out)->log = l ? sdm_log_ref(l) : NULL;
   f->jobs[f->count++] = *out;
   return 0;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "journal/journal.h"
 #include "catalog/new_partitions.h"
 #include "log/admin/adopt.h"
 #include "log/offsets.h"
@@ -178,7 +179,7 @@ int sdm_store_import(sdm_store *s, const char *topic, const char *dir, const sdm
   }
   if (rc < 0) return rc;
   sdm_store_saw(s, now);
-  if ((rc = run(&m, dir)) < 0) return rc;
+  if ((rc = sdm_journal_maintain(s, SDM_TRIM_RELEASE)) < 0 || (rc = run(&m, dir)) < 0) return rc;
   tell(&m);
   *out = (sdm_import_report){m.adopted.log_end, m.adopted.left_out};
   return 0;

@@ -9,6 +9,7 @@
 #include "catalog/defaults.h"
 #include "catalog/membership.h"
 #include "catalog/restore.h"
+#include "journal/journal.h"
 #include "log/offsets.h"
 #include "log/reserve.h"
 #include "log/write/write.h"
@@ -82,6 +83,7 @@ static int put_right(sdm_store *s, int64_t now) {
   int rc = sdm_store_open_all(s, now, &(sdm_failure){0}, &failed);
   if (rc < 0 || failed > 0) atomic_store(&s->control->recovered, 0);
   sdm_offsets_forget(&s->env);
+  sdm_journal_retire(s);
   if (s->rebooted) sdm_tables_drop_unclean(s, now);
   return rc;
 }
@@ -102,9 +104,10 @@ static int join(sdm_store *s, const sdm_store_options *o, int64_t now) {
   bool alone = false;
   int rc = sdm_membership_join(s, &alone);
   if (rc < 0) return rc;
-  if (alone) rc = remove_clean_mark(s);
+  rc = sdm_store_refresh(s);
+  if (rc == 0) rc = sdm_journal_open(s, alone);
+  if (rc == 0 && alone) rc = remove_clean_mark(s);
   if (rc == 0) rc = save_name(s);
-  if (rc == 0) rc = sdm_store_refresh(s);
   if (rc == 0 && (rc = sdm_defaults_merge(s, o)) == SDM_MISUSE)
     sdm_fail_within(rc, "conflict with the saved defaults of %s: ", s->env.root);
   if (rc == 0 && (s->topics.count == 0 || o->defaults.count > 0)) sdm_catch_up_enable(s, now);
@@ -186,6 +189,7 @@ static int open_fresh(sdm_fs *fs, const char *path, const sdm_store_options *o, 
   if (rc == 0 && mode && !o->readonly) rc = set_mode_if_new(s, mode);
   if (rc == 0) rc = o->readonly ? fs->boot_id(fs, s->env.boot_id) : join(s, o, now);
   if (rc == 0 && o->readonly) rc = sdm_store_refresh(s);
+  if (rc == 0 && o->readonly) rc = sdm_journal_check_recovered(s);
   if (rc == 0 && o->readonly) rc = sdm_defaults_merge(s, o);
   if (rc == 0) rc = sdm_tier_configure(s, &o->options);
   if (rc == 0 && o->background && !o->readonly) rc = sdm_background_start(s);
@@ -349,6 +353,7 @@ static void leave_clean_mark(sdm_store *s, int64_t now) {
   sdm_fs *fs = s->env.fs;
   if (sdm_tables_lock_gate(s) < 0) return;
   if (fs->lock(s->lock_file, SDM_BYTE_ALIVE, SDM_LOCK_EXCLUSIVE, false) < 0) return;
+  if (sdm_journal_retire(s) < 0) return;
   sdm_tables_mark_clean(s, now);
   /* the pages say nothing more: all is in the files, which others may change from now on */
   s->control->incarnation = 0;

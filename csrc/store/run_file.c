@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "log/journal/parts.h"
 #include "base/xxh.h"
 #include "store/topic.h"
 
@@ -115,8 +116,8 @@ static int flush_logs(sdm_store *s, int64_t now) {
   int rc = sdm_store_log_refs(s, &logs, &count);
   if (rc < 0) return rc;
   for (size_t i = 0; rc >= 0 && i < count; i++) {
-    const sdm_control *c = logs[i]->control;
-    if (atomic_load(&c->durable_end) >= atomic_load(&c->log_end)) continue;
+    sdm_control *c = logs[i]->control;
+    if (atomic_load(&c->durable_end) >= atomic_load(&c->log_end) && sdm_parts_of(c)->pending == 0) continue;
     rc = sdm_log_flush(logs[i], now, &(int64_t){0});
     if (rc == SDM_UNKNOWN_TOPIC) rc = 0;
   }

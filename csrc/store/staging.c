@@ -1,6 +1,7 @@
 #include "store/staging.h"
 
 #include "base/mem.h"
+#include "log/journal/parts.h"
 #include "catalog/folders.h"
 #include "os/host.h"
 
@@ -85,6 +86,7 @@ static int replace_held(sdm_store *s, sdm_control *c, sdm_staging *g, const char
   if (rc < 0) return rc;
   if (died) atomic_store(&c->unfinished, 1);           /* for the next, should it not be replaced */
   if (atomic_load(&c->log_end) > 0) rc = sdm_fail(SDM_EXISTS, "%s has already been written to; import into a new partition", dir);
+  if (rc == 0 && atomic_load(&sdm_parts_of(c)->is_enlisted)) rc = sdm_fail(SDM_BUSY, "a transaction is using %s; try again", dir);
   if (rc == 0) {
     atomic_store(&c->deleted, SDM_GONE_REPLACING);
     rc = exchange(s, g, dir, gone, now);

@@ -78,7 +78,7 @@ static void forget_logs(sdm_topic *t) {
 }
 
 void sdm_topic_release(sdm_topic *t) {
-  if (!t) return;
+  if (!t || t->borrowers-- > 0) return;
   forget_logs(t);
   sdm_free(t->logs);
   sdm_buf_free(&t->scratch);

@@ -19,6 +19,7 @@ struct sdm_topic {
   sdm_appender appender;
   int64_t metadata_checked_ms;
   bool catch_up_enabled;
+  int borrowers;                           /* transactions, each of which releases it too */
 };
 
 /* As sdm_topic_open, through a handle that was opened with these defaults. NULL: the library looks at the topic, which inherits nothing from that. */
@@ -44,6 +45,12 @@ int sdm_topic_logs(sdm_topic *t, int64_t now, sdm_log *const **out);
 ** failed. */
 int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int64_t now,
                            uint64_t *ticket);
+
+/* sdm_journal_flush on the flusher thread. The second returns 1 once it is done, or its error. */
+int sdm_store_flush_journal_begin(sdm_store *s, uint64_t *ticket);
+int sdm_store_flush_journal_poll(sdm_store *s, uint64_t ticket);
+
+int32_t sdm_topic_choose_partition(sdm_topic *t, const sdm_record *r);      /* after sdm_topic_check */
 
 /* As sdm_topic_append without partition or flags, for a record whose timestamp is the current time.
 ** Returns the offset or an error. Passing fewer arguments is measurably faster. */

@@ -39,3 +39,17 @@ int sdm_topic_flush_wait(sdm_topic *t, int32_t partition, uint64_t ticket, int64
   if (rc == 1) *durable = atomic_load(&l->control->durable_end);
   return rc;
 }
+
+int sdm_store_flush_journal_begin(sdm_store *s, uint64_t *ticket) {
+  sdm_flusher *f;
+  int rc = sdm_store_check_writable(s);
+  if (rc == 0) rc = flusher_of(s, &f);
+  return rc == 0 ? sdm_flusher_begin(f, NULL, 0, 0, ticket) : rc;
+}
+
+int sdm_store_flush_journal_poll(sdm_store *s, uint64_t ticket) {
+  sdm_flusher *f;
+  int rc = sdm_store_check_writable(s);
+  if (rc == 0) rc = flusher_of(s, &f);
+  return rc == 0 ? sdm_flusher_wait(f, NULL, ticket, 0) : rc;
+}

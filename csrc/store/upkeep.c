@@ -9,6 +9,7 @@
 #include "cleaner/retention.h"
 #include "cleaner/schedule.h"
 #include "cleaner/uncleanable.h"
+#include "journal/journal.h"
 #include "log/counters.h"
 #include "log/offsets.h"
 #include "log/reserve.h"
@@ -232,6 +233,7 @@ int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int 
   sdm_store_saw(s, now);
   sdm_failure first = {0};
   if ((rc = sdm_store_open_all(s, now, &first, &report.failed)) < 0 || (rc = sdm_store_log_refs(s, &logs, &count)) < 0) return rc;
+  note(&first, sdm_journal_maintain(s, SDM_TRIM_NOW), &report);
   note(&first, sdm_sweep_store(s, true, now), &report);
   rc = maintain_logs(s, logs, count, now, &first, &report);
   sdm_logs_unref(logs, count);

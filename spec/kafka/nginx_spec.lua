@@ -478,7 +478,8 @@ describe("resty.sediment over a cluster", function()
     local OF_NONE = {}                    -- in a phase that cannot open a consumer there is none, and no table is saved in any
     for call in ([[poll poll{timeout_ms=} commit committed position seek pause resume assignment lag consumer:records{follow=true}
                    commit(nil,{sync=true}) consumer:close snapshot]]):gmatch "%S+" do OF_NONE[call] = true end
-    local OF_TABLES = { update = true, put = true, ["put{sync=true}"] = true, ["table:wait"] = true, ["table:wait(0)"] = true, get = true }
+    local OF_TABLES = { update = true, put = true, ["put{sync=true}"] = true, ["table:wait"] = true, ["table:wait(0)"] = true, get = true,
+                        ["watcher:poll"] = true, ["watcher:poll(0)"] = true }
 
     local function is_refused(phase, call)
       if phase == "init" then return call ~= "open" and call ~= "topic" and not (OF_NONE[call] or OF_TABLES[call]) end
@@ -496,7 +497,7 @@ describe("resty.sediment over a cluster", function()
         if message ~= "" then assert.matches(": not in ", message) end
         count = count + 1
       end
-      assert.equal(12 * 73, count)
+      assert.equal(12 * 77, count)
     end)
   end)
 

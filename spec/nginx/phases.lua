@@ -11,6 +11,8 @@ local consumers = {}                      -- phase -> its consumer: some phases 
 
 local function consumer() return consumers[ngx.get_phase()] end
 
+local function appends(tx) tx:append(topic, "k", "v") end
+
 local CALLS = {
   { "open", function() return sediment.open(phases.path) end },
   { "topic", function() return store:topic("t", {}) end },
@@ -54,6 +56,8 @@ local CALLS = {
   { "update", function() return state and state:update() end },
   { "put", function() return state and state:put("k", "v") end },
   { "put{sync=true}", function() return state and state:put("k", "v", { sync = true }) end },
+  { "transaction", function() return unless_unsupported(store:transaction(appends)) end },
+  { "transaction{sync=true}", function() return unless_unsupported(store:transaction(appends, { sync = true })) end },
   { "table:wait", function() return state and state:wait(1) end },
   { "table:wait(0)", function() return state and state:wait(0) end },
   { "watcher:poll", function() return state and state:watch():poll(1) end },

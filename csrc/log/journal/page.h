@@ -4,8 +4,7 @@
 #define SDM_LOG_JOURNAL_PAGE_H
 
 #include "format/checkpoint.h"
-#include "log/control.h"
-#include "log/log_config.h"
+#include "log/log.h"
 
 #define SDM_JOURNAL_NAME "sediment.journal"
 #define SDM_JOURNAL_PAGE_NAME "sediment.journal.control"
@@ -21,8 +20,9 @@ typedef struct sdm_journal_slot {
   int64_t marked;      /* the offset of its last mark */
   int64_t covered;     /* the journal can restore it up to here, once the gaps are marked */
   int64_t gap_end;     /* a commit depends on plain records below this offset */
-  int64_t used_ms;
-  char topic[256]; /* These two open it without the store's locks. */
+  int64_t used_ms;     /* monotonic */
+  int64_t now;         /* The rest is for opening it without the store's locks. */
+  char topic[256];
   sdm_log_config config;
 } sdm_journal_slot;
 
@@ -31,14 +31,14 @@ typedef struct sdm_journal_page {
   char magic[8];
   uint32_t version, size;
   uint8_t boot_id[SDM_BOOT_ID];
-  _Atomic uint64_t decided; /* the last commit; storing its number here commits it */
-  sdm_shared_mutex lock;    /* guards all but the atomic fields */
-  sdm_shared_mutex syncing; /* lets concurrent flushes share one fsync */
-  uint64_t issued;          /* the last number given to a commit */
-  _Atomic uint64_t open;    /* the commit that may have prepared parts, or 0 */
-  uint64_t seed;            /* of the file's checksums; identifies its generation */
-  _Atomic uint32_t must_checkpoint; /* the file is missing, was being replaced, or failed a sync */
-  uint32_t has_gaps;                /* any slot may need a mark before a commit is durable */
+  _Atomic uint64_t decided;          /* the last commit; storing its number here commits it */
+  sdm_shared_mutex lock;             /* guards all but the atomic fields */
+  sdm_shared_mutex syncing;          /* lets concurrent flushes share one fsync */
+  uint64_t issued;                   /* the last number given to a commit */
+  _Atomic uint64_t open;             /* the commit that may have prepared parts, or 0 */
+  uint64_t seed;                     /* of the file's checksums; identifies its generation */
+  _Atomic uint32_t must_checkpoint;  /* the file is missing, was being replaced, or failed a sync */
+  uint32_t has_gaps;                 /* any slot may need a mark before a commit is durable */
   _Atomic uint32_t flushes, awaited; /* a futex, and whether anybody sleeps on it */
   _Atomic int64_t base;              /* of the file's first byte */
   _Atomic int64_t buffered, end;     /* the records in `buffer` */
@@ -47,9 +47,23 @@ typedef struct sdm_journal_page {
   _Atomic int64_t synced;            /* the records before this are on the disk */
   _Atomic int64_t durable;           /* and so is all that the commits before this depend on */
   _Atomic int64_t checkpoint_end, checkpoint_ms;
+  _Atomic uint32_t has_slots; /* the last checkpoint has left some in use */
   uint32_t slot_count, slots_allocated;
   _Alignas(64) uint8_t buffer[SDM_JOURNAL_BUFFER];
   sdm_journal_slot slots[SDM_JOURNAL_SLOTS];
 } sdm_journal_page;
+
+bool sdm_journal_page_is_valid(const sdm_env *env, const sdm_journal_page *page);
+
+/* Sets env->journal_page. Returns SDM_NOT_FOUND unless there is a page of this boot. One process at
+** a time may `create` it. */
+int sdm_journal_map(sdm_env *env, bool create);
+
+/* Returns the index of a new, free slot, or an error. It needs the journal's lock. */
+int sdm_journal_add_slot(sdm_env *env);
+
+/* These need the journal's lock too, or a store that no other thread uses. */
+void sdm_journal_close_files(sdm_env *env);
+void sdm_journal_unmap(sdm_env *env);
 
 #endif

@@ -121,3 +121,20 @@ int sdm_parts_settle(sdm_log *l) {
   if (rc == 0) atomic_store(&parts->pending, 0);
   return rc;
 }
+
+/* Without its page, any partition with records may be enlisted. Its first flush finds out. */
+int sdm_parts_recover(sdm_log *l) {
+  sdm_control *c = l->control;
+  sdm_parts *parts = sdm_parts_of(c);
+  bool is_known = sdm_control_valid(c, l->env->boot_id) && sdm_control_plausible(c);
+  int rc = is_known ? sdm_parts_settle(l) : 0;
+  if (rc < 0) return rc;
+  bool may_be_enlisted =
+      atomic_load(&l->env->journal_page) &&
+      (is_known ? sdm_log_is_enlisted(l)
+                : sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == 0);
+  atomic_store(&parts->pending, 0);
+  atomic_store(&parts->count, 0);
+  atomic_store(&parts->is_enlisted, may_be_enlisted);
+  return 0;
+}

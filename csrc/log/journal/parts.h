@@ -12,9 +12,9 @@
 
 enum { SDM_PARTS_AT = 3584, SDM_RECENT_PARTS = 16 };
 
-typedef struct sdm_parts { /* in the partition's control page; changed under its lock */
-  _Atomic uint64_t pending; /* the commit whose part is prepared, SDM_PART_ABORTED, or 0 */
-  _Atomic uint64_t commit;  /* the page's, at that time */
+typedef struct sdm_parts {       /* in the partition's control page; changed under its lock */
+  _Atomic uint64_t pending;      /* the commit whose part is prepared, SDM_PART_ABORTED, or 0 */
+  _Atomic uint64_t commit;       /* the page's, at that time */
   _Atomic uint32_t staged_count; /* with the part; 0 if the other slot has the end after it */
   _Atomic uint32_t is_enlisted;  /* only the journal can make the partition durable */
   uint32_t slot;                 /* in the journal's page; a hint */
@@ -56,6 +56,9 @@ void sdm_parts_publish(sdm_control *c);
 /* Publishes a prepared part if it was decided, and otherwise removes it. The caller then repairs
 ** the append buffer. */
 int sdm_parts_settle(sdm_log *l);
+
+/* The same before a partition is recovered. It also forgets the parts of earlier journals. */
+int sdm_parts_recover(sdm_log *l);
 
 /* Only needs the journal's lock: keeps a dead committer's part from counting with later commits. */
 void sdm_parts_abort(sdm_control *c, uint64_t number);

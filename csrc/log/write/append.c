@@ -68,14 +68,14 @@ static void note_append(sdm_control *c, int64_t now) {
   if (atomic_load_explicit(&c->dirty_since_ms, memory_order_relaxed) < 0) atomic_store_explicit(&c->dirty_since_ms, now, memory_order_relaxed);
 }
 
-static int64_t stage_capacity(const sdm_log *l, const sdm_log_config *cfg) {
+int64_t sdm_log_stage_capacity(const sdm_log *l, const sdm_log_config *cfg) {
   int64_t capacity = l->env->batch_size < SDM_STAGE_CAPACITY ? l->env->batch_size : SDM_STAGE_CAPACITY;
   if (capacity > cfg->max_message_bytes) capacity = cfg->max_message_bytes;
   return capacity < cfg->segment_bytes ? capacity : cfg->segment_bytes;
 }
 
 /* More than any encoding of the record takes, so that the exact size is asked for only near a limit. */
-static int64_t most_bytes(const sdm_record *r) {
+int64_t sdm_record_most_bytes(const sdm_record *r) {
   enum { LENGTHS_AND_DELTAS = 5 * SDM_VARINT_MAX + SDM_VARLONG_MAX + 1 };
   return LENGTHS_AND_DELTAS + (r->key_size > 0 ? (int64_t)r->key_size : 0) + (r->value_size > 0 ? (int64_t)r->value_size : 0) + r->headers_size;
 }
@@ -104,7 +104,7 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
   int rc = 0;
   r->offset = sdm_end_offset(e);
   if (r->offset == INT64_MAX) return no_offset_left(l, r->offset);
-  bool joins = sdm_stage_size(e) > 0 && sdm_stage_fits(e, r, most, cfg->log_append_time, stage_capacity(l, cfg), now, l->env->linger_ms);
+  bool joins = sdm_stage_size(e) > 0 && sdm_stage_fits(e, r, most, cfg->log_append_time, sdm_log_stage_capacity(l, cfg), now, l->env->linger_ms);
   if (!joins && (rc = sdm_reserve_protect(l->env)) == 0) rc = sdm_log_seal_locked(l, cfg);
   if (rc == 0 && must_roll(sdm_control_end(c), cfg, r, joins, most, now)) rc = sdm_log_roll_locked(l, cfg, r->offset, now);
   if (rc == 0 && r->offset >= atomic_load_explicit(&c->reserved_end, memory_order_relaxed)) rc = sdm_log_reserve_locked(l, r->offset + 1);
@@ -190,15 +190,19 @@ static int check_payload_size(const sdm_log_config *cfg, const sdm_append *a) {
   return sdm_fail(SDM_TOO_LARGE, "the batch would have at least %lld bytes, more than max.message.bytes (%lld)", (long long)size, (long long)cfg->max_message_bytes);
 }
 
-static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now, int64_t *first, int64_t *last) {
-  sdm_batch b;
-  int64_t tombstone = -1;
+int sdm_log_encode_batch(const sdm_log_config *cfg, const sdm_append *a, int64_t now, sdm_batch *b, int64_t *tombstone) {
   if (a->count > INT32_MAX) return sdm_fail(SDM_TOO_LARGE, "a batch of %zu records; the limit is 2147483647", a->count);
   int rc = check_payload_size(cfg, a);
-  if (rc == 0) rc = encode(a, cfg, now, &b, &tombstone);
-  if (rc == 0) rc = check_batch_size(cfg, b.size);
+  if (rc == 0) rc = encode(a, cfg, now, b, tombstone);
+  if (rc == 0) rc = check_batch_size(cfg, b->size);
   if (rc == 0) rc = check_records(cfg, a->records, a->count, now);
-  if (rc == 0) rc = check_segment_size(cfg, b.size);
+  return rc == 0 ? check_segment_size(cfg, b->size) : rc;
+}
+
+static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now, int64_t *first, int64_t *last) {
+  sdm_batch b = {0};
+  int64_t tombstone = -1;
+  int rc = sdm_log_encode_batch(cfg, a, now, &b, &tombstone);
   if (rc == 0) rc = sdm_reserve_protect(l->env);
   if (rc == 0) rc = sdm_log_lock(l);
   if (rc < 0) return rc;
@@ -229,12 +233,11 @@ static int append_staged(sdm_log *l, const sdm_log_config *cfg, const sdm_append
 /* Whether a batch of this record alone fits the stage. */
 static bool stages(const sdm_log *l, const sdm_log_config *cfg, const sdm_record *r, int64_t most) {
   if (atomic_load_explicit(&l->control->unlinked, memory_order_relaxed)) return false;
-  int64_t left = stage_capacity(l, cfg) - SDM_BATCH_HEADER;
+  int64_t left = sdm_log_stage_capacity(l, cfg) - SDM_BATCH_HEADER;
   return most <= left || (int64_t)sdm_record_size(r, r->offset, r->timestamp) <= left;
 }
 
-static bool flush_due(const sdm_log *l, const sdm_log_config *cfg, unsigned flags) {
-  if (flags & SDM_SYNC) return true;
+bool sdm_log_is_flush_due(const sdm_log *l, const sdm_log_config *cfg) {
   if (cfg->flush_messages == INT64_MAX) return false;
   int64_t durable = atomic_load_explicit(&l->control->durable_end, memory_order_relaxed);
   return atomic_load_explicit(&l->control->log_end, memory_order_relaxed) - durable >= cfg->flush_messages;
@@ -253,10 +256,10 @@ int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, i
   sdm_codec codec = sdm_log_codec_for(cfg, a->codec);
   if (codec != SDM_CODEC_NONE && (rc = sdm_codec_check(codec)) < 0) return rc;
   sdm_log_probe_observers(l, now);
-  int64_t most = a->own_batch ? 0 : most_bytes(a->records);
+  int64_t most = a->own_batch ? 0 : sdm_record_most_bytes(a->records);
   if (a->own_batch || !stages(l, cfg, a->records, most)) rc = append_batch(l, cfg, a, now, first, last);
   else if ((rc = append_staged(l, cfg, a, most, now, first)) == 0) *last = *first;
   if (rc == 0 && sdm_log_reservation_is_low(l)) sdm_log_defer(l);
-  if (rc == 0 && flush_due(l, cfg, a->flags)) rc = not_durable(sdm_log_flush_to_disk(l, cfg, now, &(int64_t){0}), *first);
+  if (rc == 0 && (a->flags & SDM_SYNC || sdm_log_is_flush_due(l, cfg))) rc = not_durable(sdm_log_flush_to_disk(l, cfg, now, &(int64_t){0}), *first);
   return rc == 0 ? 0 : sdm_log_explain(l, sdm_reserve_note(l->env, rc));
 }

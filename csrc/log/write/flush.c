@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "log/counters.h"
+#include "log/journal/parts.h"
 #include "log/log.h"
 #include "log/offsets.h"
 #include "log/state.h"
@@ -64,7 +65,8 @@ static int sync_all(sdm_log *l, const sync_job *job) {
   return rc;
 }
 
-static void raise_durable(sdm_control *c, int64_t target) {
+void sdm_log_raise_durable(sdm_log *l, int64_t target) {
+  sdm_control *c = l->control;
   int64_t seen = atomic_load(&c->durable_end);
   while (seen < target && !atomic_compare_exchange_weak(&c->durable_end, &seen, target)) {}
   if (atomic_load(&c->log_end) <= target) atomic_store(&c->dirty_since_ms, -1);
@@ -89,7 +91,7 @@ static int end_sync(sdm_log *l, sync_job *job, int rc) {
   if (rc == 0) rc = sync_all(l, job);
   if (rc == 0) sdm_count_flush(l, sdm_monotonic_seconds() - began);
   if (rc == 0) rc = sdm_log_check_writable(l);         /* another process may have been told meanwhile */
-  if (rc == 0) raise_durable(l->control, job->target);
+  if (rc == 0 && !sdm_log_is_enlisted(l)) sdm_log_raise_durable(l, job->target);      /* Recovery would cut it back to its mark. */
   sdm_mutex_unlock(&l->sync_lock);
   sdm_segments_unref(job->segments, job->count);
   return rc;
@@ -99,6 +101,12 @@ static int sync_everything(sdm_log *l, const sdm_log_config *cfg, int64_t target
   sync_job job = {0};
   int rc = begin_sync(l, target);
   return rc <= 0 ? rc : end_sync(l, &job, collect(l, cfg, &job));
+}
+
+int sdm_log_sync_files(sdm_log *l, int64_t target) {
+  sdm_log_config cfg;
+  sdm_log_get_config(l, &cfg);
+  return sdm_log_explain(l, sync_everything(l, &cfg, target));
 }
 
 /* With `syncing` held. What the others have appended by now becomes durable as well. */
@@ -133,16 +141,27 @@ static int flush_up_to(sdm_log *l, const sdm_log_config *cfg, int64_t target) {
 int sdm_log_flush_to_disk(sdm_log *l, const sdm_log_config *cfg, int64_t now, int64_t *durable) {
   (void)now;
   int rc = sdm_log_check_writable(l);
-  if (rc == 0) rc = flush_up_to(l, cfg, atomic_load(&l->control->log_end));
+  int64_t target = rc == 0 ? sdm_log_visible_end(l) : 0;
+  while (rc == 0 && !is_durable(l, target)) {          /* It can be enlisted or released during a flush. */
+    rc = sdm_log_is_enlisted(l) ? l->env->flush_enlisted(l->env, l, target) : flush_up_to(l, cfg, target);
+  }
   if (rc == 0) *durable = atomic_load(&l->control->durable_end);
   return sdm_log_explain(l, rc);
 }
 
-int sdm_log_flush_closed(sdm_log *l, int64_t below) {
+static int sync_closed(sdm_log *l, int64_t below) {
   sync_job job = {.target = below, .directory = true};
   if (is_durable(l, below)) return 0;
   int rc = begin_sync(l, below);
   return rc <= 0 ? rc : end_sync(l, &job, sdm_log_segment_range(l, atomic_load(&l->control->durable_end), below, &job.segments, &job.count));
+}
+
+int sdm_log_flush_closed(sdm_log *l, int64_t below) {
+  int rc = sync_closed(l, below);
+  while (rc == 0 && l->opened && !is_durable(l, below)) {
+    rc = sdm_log_is_enlisted(l) ? l->env->flush_enlisted(l->env, l, below) : sync_closed(l, below);
+  }
+  return rc;
 }
 
 int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now) {

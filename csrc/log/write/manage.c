@@ -1,4 +1,5 @@
 /* What the owner of a partition may ask of its log: roll, flush, delete a prefix. */
+#include "log/journal/parts.h"
 #include "log/log.h"
 #include "log/reserve.h"
 #include "log/write/file_check.h"
@@ -48,7 +49,7 @@ static int make_durable(sdm_log *l, const sdm_log_config *cfg, int64_t before, i
   int64_t durable = atomic_load(&l->control->durable_end);
   if (before <= durable || before > atomic_load(&l->control->log_end)) return 0;
   int rc = sdm_log_flush_to_disk(l, cfg, now, &durable);
-  return rc == SDM_DISK_FULL ? 0 : rc;
+  return rc == SDM_DISK_FULL && !sdm_log_is_enlisted(l) ? 0 : rc;
 }
 
 int sdm_log_delete_records(sdm_log *l, int64_t before, int64_t now, int64_t *start) {

@@ -41,28 +41,34 @@ static void account(sdm_end *next, const sdm_batch *b, bool staged, int64_t tomb
   if (now > next->modified_ms) next->modified_ms = now;
 }
 
-int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b, int64_t tombstone, int64_t now) {
-  sdm_end next;
+int sdm_log_write_next(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b, int64_t tombstone, int64_t now, sdm_end *next) {
   sdm_file *f;
   int rc = sdm_log_sync_locked(l);
   if (rc == 0) rc = sdm_segment_file(l->active, SDM_FILE_LOG, &f);
   if (rc < 0) return rc;
   bool staged = sdm_stage_size(sdm_control_end(l->control)) > 0;
-  sdm_control_prepare(l->control, &next);
-  int64_t position = next.position;
+  int64_t position = next->position;
   if ((rc = sdm_log_check_before_write(l, f, position, now)) < 0) return rc;
-  SDM_ASSERT(l->active->base_offset == next.active_base);
-  SDM_ASSERT(b->base_offset == next.sealed_end);
+  SDM_ASSERT(l->active->base_offset == next->active_base);
+  SDM_ASSERT(b->base_offset == next->sealed_end);
   SDM_ASSERT(staged || sdm_batch_last_offset(b) < atomic_load(&l->control->reserved_end));
   sdm_batch_set_leader_epoch(batch, atomic_load_explicit(&l->control->leader_epoch, memory_order_relaxed));
   if ((rc = l->fs->write(f, batch, (size_t)b->size, position)) < 0) return rc;
-  account(&next, b, staged, tombstone, now);
-  if (next.max_timestamp < 0 && l->fs->set_modified(f, now) < 0) return SDM_IO;   /* the file's time is the segment's age then */
-  next.position += b->size;
-  if (next.bytes_since_index > cfg->index_interval_bytes) add_index_entries(l->active, &next, b, position);
-  next.bytes_since_index += b->size;
-  sdm_control_publish_batch(l->control, &next, b->count, staged ? sdm_stage_size(sdm_control_end(l->control)) : b->size);
+  account(next, b, staged, tombstone, now);
+  if (next->max_timestamp < 0 && l->fs->set_modified(f, now) < 0) return SDM_IO;   /* the file's time is the segment's age then */
+  next->position += b->size;
+  if (next->bytes_since_index > cfg->index_interval_bytes) add_index_entries(l->active, next, b, position);
+  next->bytes_since_index += b->size;
   return 0;
+}
+
+int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b, int64_t tombstone, int64_t now) {
+  sdm_end next;
+  int64_t staged = sdm_stage_size(sdm_control_end(l->control));
+  sdm_control_prepare(l->control, &next);
+  int rc = sdm_log_write_next(l, cfg, batch, b, tombstone, now, &next);
+  if (rc == 0) sdm_control_publish_batch(l->control, &next, b->count, staged > 0 ? staged : b->size);
+  return rc;
 }
 
 sdm_codec sdm_log_codec_for(const sdm_log_config *cfg, sdm_codec asked) {

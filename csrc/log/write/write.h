@@ -19,6 +19,11 @@ void sdm_log_finish_indexes_locked(sdm_log *l);
 
 int sdm_log_write_locked(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b,
                          int64_t tombstone, int64_t now);
+
+/* The same beyond the published end: it writes where `next` says, and moves only that. */
+int sdm_log_write_next(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b,
+                       int64_t tombstone, int64_t now, sdm_end *next);
+
 bool sdm_log_should_roll(const sdm_end *e, const sdm_log_config *cfg, int64_t bytes,
                          int64_t max_timestamp, int64_t last_offset, int64_t now);
 
@@ -44,6 +49,14 @@ typedef struct sdm_append {
 
 int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now,
                    int64_t *first, int64_t *last);
+
+/* Checks the records, and encodes them into a->scratch as a batch with base offset 0. */
+int sdm_log_encode_batch(const sdm_log_config *cfg, const sdm_append *a, int64_t now, sdm_batch *b,
+                         int64_t *tombstone);
+
+bool sdm_log_is_flush_due(const sdm_log *l, const sdm_log_config *cfg); /* by flush.messages */
+int64_t sdm_log_stage_capacity(const sdm_log *l, const sdm_log_config *cfg);
+int64_t sdm_record_most_bytes(const sdm_record *r); /* more than any encoding of it takes */
 
 /* ---- short_append.c ---- */
 
@@ -71,6 +84,10 @@ int sdm_log_flush_to_disk(sdm_log *l, const sdm_log_config *cfg, int64_t now, in
 
 /* all segments before the one that begins at `below`; no seal */
 int sdm_log_flush_closed(sdm_log *l, int64_t below);
+
+/* For the journal, which raises the durable end of an enlisted partition once it has its mark. */
+int sdm_log_sync_files(sdm_log *l, int64_t target);
+void sdm_log_raise_durable(sdm_log *l, int64_t target);
 
 /* seal, flush, mark as closed */
 int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now);

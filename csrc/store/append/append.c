@@ -13,6 +13,8 @@ static int32_t choose(sdm_topic *t, const sdm_record *r) {
   return home_of(t, r);
 }
 
+int32_t sdm_topic_choose_partition(sdm_topic *t, const sdm_record *r) { return choose(t, r); }
+
 static int choose_for_batch(sdm_topic *t, const sdm_record *records, size_t count, int32_t *out) {
   int32_t n = t->entry.partitions, found = -1;
   *out = 0;

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "journal/journal.h"
 #include "store/snapshot/snapshot.h"
 #include "store/snapshot/snapshot_file.h"
 #include "store/table/erase.h"
@@ -176,5 +177,6 @@ static int visit_all(sdm_store *s, const char *only, int64_t now) {
 int sdm_snapshots_erase_stale(sdm_store *s, int64_t now) { return visit_all(s, NULL, now); }
 
 int sdm_snapshots_erase(sdm_topic *t, int64_t now) {
-  return visit_all(t->store, t->entry.name, now);
+  int rc = sdm_journal_maintain(t->store, SDM_TRIM_NOW);
+  return rc < 0 ? rc : visit_all(t->store, t->entry.name, now);
 }

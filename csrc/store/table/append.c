@@ -2,23 +2,14 @@
 
 #include "base/clock.h"
 #include "log/journal/parts.h"
-#include "log/read/reader.h"
-#include "log/stage.h"
+#include "log/read/search.h"
 #include "store/topic.h"
 
 /* Returns 1 and moves `since` to the end of the log, or 0 if the key may have changed. */
 static int skip_other_keys(sdm_log *log, const sdm_record *written, int64_t *since) {
-  sdm_reader *reader;
-  sdm_record r;
-  int rc = sdm_reader_open(log, *since, SDM_TO_END, SDM_READ_NO_WAIT, &reader);
-  if (rc != 0) return rc == SDM_OFFSET_OUT_OF_RANGE ? 0 : rc;
-  while ((rc = sdm_reader_next(reader, &r)) == 1 && !sdm_same_key(&r, written)) continue;
-  int64_t end = sdm_reader_position(reader);
-  sdm_reader_close(reader);
-  if (rc != 0) return rc == 1 || rc == SDM_WOULD_BLOCK || rc == SDM_OFFSET_OUT_OF_RANGE ? 0 : rc;
-  if (end == *since || atomic_load(&log->control->purge_floor) >= *since) return 0;
-  *since = end;
-  return 1;
+  int64_t before = *since;
+  int rc = sdm_log_lacks(log, sdm_record_has_key_of, written, since);
+  return rc == 1 ? *since > before : rc;
 }
 
 static int is_unchanged_elsewhere(sdm_topic *topic, sdm_table_write *w, int64_t now) {

@@ -44,6 +44,7 @@ function classes.handles(backend, plain)
       local is_close = kind == "store" and name == "close"
       class[name] = function(self, ...)
         check.receiver(self, class, name, 2)
+        if row.runs_function then return f(self, ...) end
         if is_close then return check.relay_to(2, name, release(self, pcall(f, self, ...))) end
         return check.relay_to(2, name, pcall(f, self, ...))
       end

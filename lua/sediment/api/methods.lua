@@ -6,6 +6,7 @@
 --   scheduled     replaces it under a scheduler, when the call waits
 --   only_if       given the arguments, returns how to name the call if it waits with them
 --   opens_topics  it finds topics by name, so those that were declared before a fork come first
+--   runs_function it calls the program's function, whose errors must pass through unchanged
 --   is_iterator   it raises its failures
 --   cluster       why a cluster does not support it. Otherwise kafka/backend.lua or the cluster's
 --                 C module has a function of that name.
@@ -24,6 +25,7 @@ local open_table = require "sediment.local.table"
 local partitioning = require "sediment.admin.partitioning"
 local pending = require "sediment.base.pending"
 local remote = require "sediment.local.remote"
+local transaction = require "sediment.local.transaction"
 local waits = require "sediment.local.waits"
 
 local function syncs(name, position)
@@ -48,6 +50,8 @@ return {
   { "store", "delete_topic", cost = "short" },
   { "store", "table", cost = "short", call = open_table, opens_topics = true },
   { "store", "consumer", cost = "short", call = consumer.open, opens_topics = true },
+  { "store", "transaction", cost = "wait", call = transaction.method,
+    only_if = syncs("transaction", 2), runs_function = true },
   { "store", "groups", cost = "short", call = groups.names },
   { "store", "group", cost = "short", call = groups.describe },
   { "store", "delete_group", cost = "short", call = groups.delete },

@@ -181,16 +181,20 @@ local function poll(self, max, timeout_ms, one_share)
   end
 end
 
--- What a call that raises has taken it has not given: it is taken back.
+function Backend:take_back(share, position)
+  Share.drop_reader(share)
+  share.position = position
+  if self.by_topic[share.topic][share.partition] == share then self.schedule:wake(touch(self, share)) end
+end
+
+-- What a call that raises has taken it has not given: it is taken back. So is what a transaction's function has polled, unless it commits.
 local function finish(self, ok, ...)
-  local taken = self.taken
+  local taken, attempts = self.taken, self.life.attempts
+  local attempt = attempts and attempts[coroutine.running() or true]
   for share, position in pairs(taken) do
     taken[share] = nil
-    if not ok then
-      Share.drop_reader(share)
-      share.position = position
-      if self.by_topic[share.topic][share.partition] == share then self.schedule:wake(share) end
-    end
+    if not ok then self:take_back(share, position)
+    elseif attempt then attempt:note_poll(self, share, position) end
   end
   if not ok then error(..., 0) end
   return ...
@@ -268,17 +272,28 @@ local function number(self, list)
   return true
 end
 
-function Backend:commit(list, sync)
+function Backend:prepare_commit(list)
   list = list or self:moved()
-  if #list == 0 and not sync then return true end
   local done, message, code = number(self, list)
-  if done then done, message, code = self.member:while_owned(list, function() return self.commits:put(list) end) end
-  if done and sync then done, message, code = self.commits:flush() end
-  if not done then return nil, message, code end
+  return done and list, message, code
+end
+
+function Backend:note_commit(list)
   for _, c in ipairs(list) do
     local share = share_of(self, c.topic, c.partition)
     if share then share.committed, share.committed_in = c.offset, self.commits:place() end
   end
+end
+
+function Backend:commit(given, sync)
+  local list, message, code = self:prepare_commit(given)
+  if not list then return nil, message, code end
+  if #list == 0 and not sync then return true end
+  local done
+  done, message, code = self.member:while_owned(list, function() return self.commits:put(list) end)
+  if done and sync then done, message, code = self.commits:flush() end
+  if not done then return nil, message, code end
+  self:note_commit(list)
   return true
 end
 

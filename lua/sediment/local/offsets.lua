@@ -295,8 +295,9 @@ function Commits:all()
   return topics
 end
 
---- Writes commits, a list of { topic=, partition=, offset=, metadata=, topic_id= }: all of them or none.
-function Commits:put(list)
+--- Writes commits, a list of { topic=, partition=, offset=, metadata=, topic_id= }: all of them or none. A transaction passes `add`, which
+--- takes each record instead.
+function Commits:put(list, add)
   local topic, message, code = self.topic, nil, nil
   if not topic or not topic:partitions() then topic, message, code = open_topic(self.store, true) end
   if not topic then return nil, message, code end
@@ -307,8 +308,13 @@ function Commits:put(list)
     commit.timestamp, commit.permanent = now, permanent
     records[i] = { key = offsets.key(self.group, commit.topic, commit.partition), value = offsets.value(commit) }
   end
-  if #records == 0 then return true end
-  return append(topic, self.group, records)
+  if #records > 0 and not add then return append(topic, self.group, records) end
+  for _, record in ipairs(records) do
+    local done
+    done, message, code = add(topic, record.key, record.value, self:partition())
+    if not done then return nil, message, code end
+  end
+  return true
 end
 
 --- Tells the topic that is written to from one that takes its place when somebody has deleted it; nil: there is none.

@@ -102,6 +102,28 @@ function waits.flush(topic, p, delete_before)
   return durable
 end
 
+--- Makes the store's transactions durable, and enlists the partitions that wait for it.
+function waits.flush_journal(store)
+  local life = core.life(store)
+  local scheduler = Scheduler.of(life)
+  if not scheduler:can_yield() then return core.journal_flush(store) end
+  local ticket, message, code = core.journal_flush_begin(store)
+  if not ticket then return nil, message, code end
+  local state, looks = nil, 0
+  scheduler:await(function(arm)
+    arm(store)
+    looks = looks + 1
+    if life.closed then
+      state, message, code = nil, "the store was closed", "closed"
+      return true
+    end
+    state, message, code = core.journal_flush_poll(store, ticket)
+    return state ~= 0
+  end)
+  if looks == 1 then scheduler:yield() end
+  return state, message, code
+end
+
 --- topic:flush: it first completes what append_async has begun.
 waits.flush_all = pending.flushing(core.life, waits.flush)
 

@@ -66,13 +66,21 @@ end
 
 local function target_of(value) return type(value) == "table" and rawget(value, TARGET) or value end
 
+-- The function of a transaction gets a guarded `tx`.
+local function first_argument(name, f)
+  if name ~= "transaction" or type(f) ~= "function" then return target_of(f) end
+  return function(tx) return resumed(pcall(f, guard_result(name, tx))) end
+end
+
 local function new_method(class, name)
   local position = TAKES_CALLBACKS[name]
   return function(self, ...)
     local target = target_of(self)
     local f = getmetatable(target) == class and target[name] or class[name]
     if select("#", ...) == 0 then return guard.call(name, f, target) end
-    if not position then return guard.call(name, f, target, target_of((...)), select(2, ...)) end
+    if not position then
+      return guard.call(name, f, target, first_argument(name, (...)), select(2, ...))
+    end
     local arguments = table.pack(...)
     arguments[position] = guard_callbacks(arguments[position])
     return guard.call(name, f, target, table.unpack(arguments, 1, arguments.n))

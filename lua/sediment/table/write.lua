@@ -221,17 +221,29 @@ function write.if_unchanged(self, method, key, value, options, since)
   return done, message, code
 end
 
-local function write_if(self, method, key, value, options)
+--- Checks and returns `if_offset` and `if_partition`.
+---@param method string
+---@param options table
+---@param level integer
+---@return integer|false, integer?
+function write.condition_of(method, options, level)
   local expected = check.position(options.if_offset)
   if expected ~= false and not (check.whole(expected) and expected >= 0) then
     error(("bad argument to '%s' (if_offset: an offset or false expected, got %s)"):format(
-      method, check.shown(expected)), 2)
+      method, check.shown(expected)), level + 1)
   end
   local partition = check.position(options.if_partition)
   if partition ~= nil and not (check.whole(partition) and partition >= 0) then
     error(("bad argument to '%s' (if_partition: a partition expected, got %s)"):format(
-      method, check.shown(partition)), 2)
+      method, check.shown(partition)), level + 1)
   end
+  return expected, partition
+end
+
+write.conflict = conflict
+
+local function write_if(self, method, key, value, options)
+  local expected, partition = write.condition_of(method, options, 2)
   if not self.is_local then return write.unsupported(method == "add" and method or "if_offset") end
   local given = check.position(options.partition)
   local exists, message, code = checked(3, method, pcall(self.topic.latest, self.topic, given))

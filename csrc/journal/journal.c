@@ -1,0 +1,146 @@
+#include "journal/journal.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/mem.h"
+#include "journal/flush.h"
+#include "journal/record.h"
+#include "journal/replay.h"
+#include "journal/writer.h"
+#include "log/attach.h"
+#include "log/reserve.h"
+
+enum { FILE_LIMIT = 1 << 30, TRIM_BYTES = 16 << 20, TRIM_MS = 5000 };
+enum { BACKGROUND_PATIENCE_MS = 50, PATIENCE_MS = 5000 };
+
+/* An earlier release would append behind the journal's back, so sediment.topics keeps it out. */
+static int list_journal(sdm_store *s, bool has_journal) {
+  int rc = sdm_store_topics_lock(s);
+  if (rc < 0) return rc;
+  if (s->topics.has_journal != has_journal) {
+    s->topics.has_journal = has_journal;
+    rc = sdm_store_topics_save(s);
+  }
+  if (rc == 0 && has_journal) rc = sdm_journal_map(&s->env, true);
+  sdm_store_topics_unlock(s);
+  return rc;
+}
+
+static int remove_file(sdm_store *s, const char *name) {
+  char *path = sdm_format("%s/%s", s->env.root, name);
+  int rc = path ? s->env.fs->unlink(s->env.fs, path) : sdm_no_memory();
+  sdm_free(path);
+  return rc;
+}
+
+/* The file must be gone for good before a partition becomes durable without a mark. */
+static int remove_files(sdm_store *s) {
+  int rc = remove_file(s, SDM_JOURNAL_NAME);
+  if (rc == 0) rc = s->env.fs->sync_dir(s->env.fs, s->env.root, NULL);
+  if (rc == 0) rc = remove_file(s, SDM_JOURNAL_PAGE_NAME);
+  if (rc == 0) sdm_journal_unmap(&s->env);
+  return rc;
+}
+
+static bool has_file(const sdm_store *s, const char *name) {
+  return sdm_fs_info_in(s->env.fs, s->env.root, name, &(sdm_file_info){0}) == 0;
+}
+
+static int replay_read(sdm_store *s, const uint8_t *bytes, size_t size) {
+  sdm_journal_header header;
+  sdm_file *loan;
+  bool is_of_this_boot = sdm_journal_header_decode(bytes, size, &header) &&
+                         memcmp(header.boot_id, s->env.boot_id, SDM_BOOT_ID) == 0;
+  if (is_of_this_boot) {
+    return sdm_fail(SDM_CORRUPT,
+                    "%s/" SDM_JOURNAL_PAGE_NAME " is missing or corrupt; remove " SDM_JOURNAL_NAME
+                    " too, and accept that the last transaction may be incomplete",
+                    s->env.root);
+  }
+  int rc = sdm_journal_replay(s, bytes, size);
+  if (!sdm_reserve_borrow(&s->env, rc, &loan)) return rc;
+  return sdm_reserve_repay(&s->env, loan, sdm_journal_replay(s, bytes, size));
+}
+
+static int replay_file(sdm_store *s) {
+  char *path = sdm_format("%s/%s", s->env.root, SDM_JOURNAL_NAME), *bytes = NULL;
+  size_t size = 0;
+  int rc = path ? sdm_fs_read_all(s->env.fs, path, FILE_LIMIT, &bytes, &size) : sdm_no_memory();
+  if (rc == 0) rc = replay_read(s, (const uint8_t *)bytes, size);
+  sdm_free(bytes);
+  sdm_free(path);
+  return rc == SDM_NOT_FOUND ? 0 : rc;
+}
+
+/* The marker of a clean shutdown never stands beside our journal. So a broker has written it, and
+** may have appended records that the journal must not cut. */
+int sdm_journal_open(sdm_store *s, bool is_first) {
+  s->env.flush_enlisted = sdm_journal_flush_log;
+  if (!s->topics.has_journal) return 0;
+  bool is_obsolete = is_first && has_file(s, SDM_CLEAN_SHUTDOWN_NAME);
+  int rc = is_obsolete ? SDM_NOT_FOUND : sdm_journal_map(&s->env, false);
+  if (rc != SDM_NOT_FOUND) return rc;
+  if (!is_first) return 0;
+  rc = is_obsolete ? 0 : replay_file(s);
+  return rc == 0 ? remove_files(s) : rc;
+}
+
+int sdm_journal_check_recovered(sdm_store *s) {
+  uint8_t bytes[SDM_JOURNAL_HEADER], boot_id[SDM_BOOT_ID];
+  sdm_journal_header header;
+  sdm_file *f;
+  size_t got = 0;
+  if (!s->topics.has_journal) return 0;
+  int rc = sdm_fs_open_in(s->env.fs, s->env.root, SDM_JOURNAL_NAME, SDM_OPEN_READ, &f);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  rc = s->env.fs->read(f, bytes, sizeof bytes, 0, &got);
+  s->env.fs->close(f);
+  memcpy(boot_id, s->env.boot_id, SDM_BOOT_ID);
+  sdm_live_boot_id(s->env.fs, s->env.root, boot_id);
+  if (rc < 0 || (sdm_journal_header_decode(bytes, got, &header) &&
+                 memcmp(header.boot_id, boot_id, SDM_BOOT_ID) == 0)) {
+    return rc;
+  }
+  return sdm_fail(SDM_BUSY,
+                  "%s has transactions to recover after a power failure; open it for writing "
+                  "first, for example with `sediment maintain`",
+                  s->env.root);
+}
+
+int sdm_journal_retire(sdm_store *s) {
+  int rc = sdm_store_refresh(s);
+  if (rc < 0 || !s->topics.has_journal) return rc;
+  if ((rc = sdm_journal_map(&s->env, false)) == 0) {
+    rc = sdm_journal_checkpoint(&s->env, 0, SDM_JOURNAL_WAIT);
+    if (rc == 0) rc = remove_files(s);
+  } else if (rc == SDM_NOT_FOUND) {
+    rc = remove_files(s);
+  }
+  return rc == 0 ? list_journal(s, false) : rc;
+}
+
+int sdm_journal_flush(sdm_store *s) {
+  int rc = sdm_store_check_writable(s);
+  if (rc == 0 && (rc = sdm_journal_map(&s->env, false)) == SDM_NOT_FOUND)
+    rc = list_journal(s, true);
+  return rc < 0 ? rc : sdm_journal_flush_to(&s->env, atomic_load(&s->env.journal_page->end));
+}
+
+static bool is_due(sdm_journal_page *page) {
+  int64_t size = page->end - page->checkpoint_end, age = sdm_monotonic_ms() - page->checkpoint_ms;
+  if (size > 0) return size > TRIM_BYTES || age >= TRIM_MS || age < 0;
+  return age >= SDM_JOURNAL_IDLE_MS && atomic_load(&page->has_slots);
+}
+
+int sdm_journal_maintain(sdm_store *s, sdm_journal_trim trim) {
+  int rc = sdm_store_refresh(s);
+  sdm_mutex_lock(&s->lock);
+  bool has_journal = s->topics.has_journal;
+  sdm_mutex_unlock(&s->lock);
+  if (rc < 0 || !has_journal) return rc;
+  if ((rc = sdm_journal_map(&s->env, false)) < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  if (trim == SDM_TRIM_IF_DUE && !is_due(s->env.journal_page)) return 0;
+  return sdm_journal_checkpoint(&s->env, trim == SDM_TRIM_RELEASE ? 0 : SDM_JOURNAL_IDLE_MS,
+                                trim == SDM_TRIM_IF_DUE ? BACKGROUND_PATIENCE_MS : PATIENCE_MS);
+}

@@ -1,0 +1,191 @@
+/* The userdata behind an attempt of store:transaction (lua/sediment/local/transaction.lua). */
+#include "store/transaction/transaction.h"
+
+#include "format/deadline.h"
+#include "journal/journal.h"
+#include "lua/table/map.h"
+#include "store/table/sweep.h"
+#include "store/topic.h"
+
+static const char CLASS[] = "sediment.transaction_buffer";
+
+typedef struct buffer {
+  sdml_object object;
+  sdm_transaction *tx;
+  sdml_store *store; /* kept alive by the companion */
+} buffer;
+
+static buffer *check_buffer(lua_State *L, int arg) {
+  buffer *b = sdml_object_at(L, arg, CLASS);
+  if (!b) b = luaL_checkudata(L, arg, CLASS);
+  if (b->store->closed || !b->tx) sdml_use_after_close(L, "store");
+  return b;
+}
+
+static sdml_topic *check_topic(lua_State *L, int arg) {
+  sdml_topic *t = sdml_object_at(L, arg, SDML_TOPIC);
+  return t ? sdml_topic_require_open(L, t) : sdml_topic_check(L, arg);
+}
+
+static int push_result(lua_State *L, int rc) {
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, rc);
+  return 1;
+}
+
+/* core.transaction_buffer(store) -> buffer */
+static int buffer_new(lua_State *L) {
+  buffer *b = sdml_new(L, sizeof *b, CLASS, 1);
+  b->store = sdml_store_check(L, 1);
+  int rc = sdm_transaction_new(b->store->store, &b->tx);
+  return rc < 0 ? sdml_fail(L, rc) : 1;
+}
+
+static int buffer_gc(lua_State *L) {
+  buffer *b = sdml_self(L, CLASS);
+  sdm_transaction_free(b->tx);
+  b->tx = NULL;
+  return 0;
+}
+
+static int buffer_clear(lua_State *L) {
+  buffer *b = sdml_self(L, CLASS);
+  if (b->tx) sdm_transaction_clear(b->tx);
+  return 0;
+}
+
+/* buffer:owns(topic) -> whether that is a topic of its store */
+static int buffer_owns(lua_State *L) {
+  const sdml_topic *t = sdml_object_at(L, 2, SDML_TOPIC);
+  const buffer *b = check_buffer(L, 1);
+  lua_pushboolean(L, t && (t->store->closed || t->store->store == b->store->store));
+  return 1;
+}
+
+/* buffer:read_from(topic, offsets) -> 0 | nil, message, code */
+static int buffer_read_from(lua_State *L) {
+  luaL_checktype(L, 3, LUA_TTABLE);
+  int32_t count = (int32_t)lua_rawlen(L, 3);
+  int64_t few[16];
+  int64_t *since = count <= 16 ? few : lua_newuserdata(L, (size_t)count * sizeof *since);
+  for (int32_t i = 0; i < count; i++) {
+    lua_rawgeti(L, 3, i + 1);
+    since[i] = lua_tointeger(L, -1);
+    lua_pop(L, 1);
+  }
+  sdm_topic *topic = check_topic(L, 2)->topic;
+  return push_result(L, sdm_transaction_read_from(check_buffer(L, 1)->tx, topic, since, count));
+}
+
+/* buffer:read(topic, key, except) -> false | true, own value, deadline | nil, message, code */
+static int buffer_read(lua_State *L) {
+  size_t size;
+  sdm_record own;
+  const char *key = luaL_checklstring(L, 3, &size);
+  int32_t except = lua_toboolean(L, 4) ? (int32_t)lua_tointeger(L, 4) : SDM_ANY_PARTITION;
+  sdm_topic *topic = check_topic(L, 2)->topic;
+  int rc = sdm_transaction_read(check_buffer(L, 1)->tx, topic, key, size, except, &own);
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, rc);
+  if (rc == 0 || own.value_size < 0) return 1;
+  int64_t deadline = sdm_record_deadline(&own);
+  lua_pushlstring(L, own.value, (size_t)own.value_size);
+  sdml_push_deadline(L, deadline);
+  return 3;
+}
+
+/* core.transaction_add(topic, key, value, options, buffer, partition, has timestamp)
+**   -> 0 | nil, message, code */
+static int transaction_add(lua_State *L) {
+  int64_t now;
+  sdm_record r;
+  lua_settop(L, 7);
+  sdml_topic *t = sdml_topic_self(L, &now);
+  const buffer *b = check_buffer(L, 5);
+  sdml_append_options o = {.size_limit = sdml_size_limit, .target = t->topic};
+  o.partition = lua_toboolean(L, 6) ? (int32_t)lua_tointeger(L, 6) : SDM_ANY_PARTITION;
+  int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
+  if (rc == 0) rc = sdm_transaction_add(b->tx, t->topic, &r, o.partition, !lua_toboolean(L, 7));
+  if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
+  return push_result(L, rc);
+}
+
+/* buffer:is_stale() -> 0 | 1 | nil, message, code */
+static int buffer_is_stale(lua_State *L) {
+  const buffer *b = check_buffer(L, 1);
+  return push_result(L, sdm_transaction_is_stale(b->tx, sdml_last_now(b->store)));
+}
+
+/* buffer:commit(time) -> sdm_commit_status, whether a flush is due | nil, message, code */
+static int buffer_commit(lua_State *L) {
+  const buffer *b = check_buffer(L, 1);
+  int64_t now = lua_isnoneornil(L, 2) ? sdml_last_now(b->store) : lua_tointeger(L, 2);
+  int rc = sdm_transaction_commit(b->tx, now);
+  if (rc != SDM_COMMIT_DONE) return push_result(L, rc);
+  sdml_pushint(L, rc);
+  lua_pushboolean(L, sdm_transaction_is_flush_due(b->tx));
+  return 2;
+}
+
+/* buffer:apply(topic, map) -> false if it wrote nothing there | true without a map | its status */
+static int buffer_apply(lua_State *L) {
+  const sdm_record *records;
+  const int32_t *partitions;
+  const buffer *b = check_buffer(L, 1);
+  sdm_topic *topic = check_topic(L, 2)->topic;
+  size_t count = sdm_transaction_records(b->tx, topic, &records, &partitions);
+  if (count == 0 || !lua_toboolean(L, 3)) {
+    lua_pushboolean(L, count > 0);
+    return 1;
+  }
+  sdml_map *m = sdml_map_check(L, 3);
+  int64_t now = sdml_last_now(b->store);
+  sdml_pushint(L, sdm_table_committed(m->table, topic, records, partitions, count, now));
+  sdml_map_count_changes(m);
+  return 1;
+}
+
+/* These three block, and return 0 | nil, message, code. */
+static int buffer_sync(lua_State *L) {
+  return push_result(L, sdm_transaction_sync(check_buffer(L, 1)->tx));
+}
+
+static int buffer_flush_due(lua_State *L) {
+  const buffer *b = check_buffer(L, 1);
+  return push_result(L, sdm_transaction_flush_due(b->tx, sdml_last_now(b->store)));
+}
+
+static int journal_flush(lua_State *L) {
+  return push_result(L, sdm_journal_flush(sdml_store_check(L, 1)->store));
+}
+
+/* core.journal_flush_begin(store) -> ticket | nil, message, code */
+static int journal_flush_begin(lua_State *L) {
+  uint64_t ticket;
+  int rc = sdm_store_flush_journal_begin(sdml_store_check(L, 1)->store, &ticket);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, ticket);
+  return 1;
+}
+
+/* core.journal_flush_poll(store, ticket) -> 1 once it is done | 0 | nil, message, code */
+static int journal_flush_poll(lua_State *L) {
+  uint64_t ticket = (uint64_t)sdml_int(L, 2, 2, "ticket");
+  return push_result(L, sdm_store_flush_journal_poll(sdml_store_check(L, 1)->store, ticket));
+}
+
+void sdml_add_transactions(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"transaction_buffer", buffer_new},         {"transaction_add", transaction_add},
+      {"journal_flush", journal_flush},           {"journal_flush_begin", journal_flush_begin},
+      {"journal_flush_poll", journal_flush_poll}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"clear", buffer_clear},         {"owns", buffer_owns},
+                                     {"read_from", buffer_read_from}, {"read", buffer_read},
+                                     {"is_stale", buffer_is_stale},   {"commit", buffer_commit},
+                                     {"apply", buffer_apply},         {"sync", buffer_sync},
+                                     {"flush_due", buffer_flush_due}, {NULL, NULL}};
+  static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {NULL, NULL}};
+  sdml_functions(L, functions);
+  sdml_class(L, CLASS, methods, meta);
+  lua_pop(L, 1);
+}

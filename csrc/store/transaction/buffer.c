@@ -1,0 +1,197 @@
+#include "store/transaction/buffer.h"
+
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/xxh.h"
+
+enum { FEWEST_SLOTS = 16, BYTES_KEPT = 1 << 18, SLOTS_KEPT = 256 };
+
+int sdm_transaction_new(sdm_store *s, sdm_transaction **out) {
+  if (!(*out = sdm_calloc(1, sizeof **out))) return sdm_no_memory();
+  (*out)->store = sdm_store_ref(s);
+  return 0;
+}
+
+static void clear(sdm_transaction *tx, size_t bytes_kept, size_t slots_kept) {
+  for (size_t i = 0; i < SDM_COUNT(sdm_used_topic, tx->topics); i++) {
+    sdm_topic_release(SDM_ITEMS(sdm_used_topic, tx->topics)[i].topic);
+  }
+  if (tx->slot_count > slots_kept) {
+    sdm_free(tx->slots);
+    tx->slots = NULL;
+    tx->slot_count = 0;
+  } else if (tx->keys.size > 0) {
+    memset(tx->slots, 0, tx->slot_count * sizeof *tx->slots);
+  }
+  sdm_buf *all[] = {&tx->topics,  &tx->since,      &tx->buffered,      &tx->keys,
+                    &tx->bytes,   &tx->placements, &tx->places,        &tx->parts,
+                    &tx->records, &tx->partitions, &tx->commit.record, &tx->commit.scratch};
+  for (size_t i = 0; i < sizeof all / sizeof(sdm_buf *); i++) {
+    if (all[i]->capacity > bytes_kept) sdm_buf_free(all[i]);
+    all[i]->size = 0;
+  }
+  tx->indexed = tx->size = tx->commit.count = 0;
+}
+
+void sdm_transaction_clear(sdm_transaction *tx) { clear(tx, BYTES_KEPT, SLOTS_KEPT); }
+
+void sdm_transaction_free(sdm_transaction *tx) {
+  if (!tx) return;
+  clear(tx, 0, 0);
+  sdm_store_unref(tx->store);
+  sdm_free(tx);
+}
+
+/* Returns the topic's index, or an error. Several handles of one topic share it. */
+static ptrdiff_t use_topic(sdm_transaction *tx, sdm_topic *t) {
+  size_t count = SDM_COUNT(sdm_used_topic, tx->topics);
+  if (t->store != tx->store) return sdm_fail(SDM_MISUSE, "the topic belongs to another store");
+  for (size_t i = 0; i < count; i++) {
+    const sdm_topic *used = SDM_ITEMS(sdm_used_topic, tx->topics)[i].topic;
+    if (memcmp(&used->entry.id, &t->entry.id, sizeof t->entry.id) == 0) return (ptrdiff_t)i;
+  }
+  int rc = sdm_buf_append(&tx->topics, &(sdm_used_topic){.topic = t}, sizeof(sdm_used_topic));
+  if (rc < 0) return rc;
+  t->borrowers++;
+  return (ptrdiff_t)count;
+}
+
+/* ---- keys ---- */
+
+static uint32_t *find_slot(const sdm_transaction *tx, uint64_t hash, uint32_t topic,
+                           const void *key, size_t size) {
+  for (size_t i = hash;; i++) {
+    uint32_t *slot = &tx->slots[i & (tx->slot_count - 1)];
+    if (*slot == 0) return slot;
+    const sdm_used_key *k = &SDM_ITEMS(sdm_used_key, tx->keys)[*slot - 1];
+    if (k->hash == hash && k->topic == topic && k->size == size &&
+        (size == 0 || memcmp(tx->bytes.data + k->at, key, size) == 0)) {
+      return slot;
+    }
+  }
+}
+
+static int grow_slots(sdm_transaction *tx) {
+  size_t count = tx->slot_count > 0 ? 2 * tx->slot_count : FEWEST_SLOTS;
+  uint32_t *slots = count <= UINT32_MAX ? sdm_calloc(count, sizeof *slots) : NULL;
+  if (!slots) return sdm_no_memory();
+  for (size_t k = 0; k < SDM_COUNT(sdm_used_key, tx->keys); k++) {
+    size_t i = SDM_ITEMS(sdm_used_key, tx->keys)[k].hash;
+    while (slots[i & (count - 1)] != 0) i++;
+    slots[i & (count - 1)] = (uint32_t)k + 1;
+  }
+  sdm_free(tx->slots);
+  tx->slots = slots;
+  tx->slot_count = count;
+  return 0;
+}
+
+/* Finds or adds the key that lies at `at` of the transaction's bytes. */
+static int use_key(sdm_transaction *tx, uint32_t topic, size_t at, size_t size,
+                   sdm_used_key **out) {
+  size_t count = SDM_COUNT(sdm_used_key, tx->keys);
+  int rc = 2 * count >= tx->slot_count ? grow_slots(tx) : 0;
+  if (rc != 0) return rc;
+  sdm_used_key k = {sdm_hash64(tx->bytes.data + at, size), at, size, .topic = topic};
+  uint32_t *slot = find_slot(tx, k.hash, topic, tx->bytes.data + at, size);
+  if (*slot == 0 && (rc = sdm_buf_append(&tx->keys, &k, sizeof k)) != 0) return rc;
+  if (*slot == 0) *slot = (uint32_t)count + 1;
+  *out = &SDM_ITEMS(sdm_used_key, tx->keys)[*slot - 1];
+  return 0;
+}
+
+static int index_records(sdm_transaction *tx) {
+  for (; tx->indexed < SDM_COUNT(sdm_buffered_record, tx->buffered); tx->indexed++) {
+    const sdm_buffered_record *b = &SDM_ITEMS(sdm_buffered_record, tx->buffered)[tx->indexed];
+    sdm_used_key *k;
+    if (b->key_size < 0) continue;
+    int rc = use_key(tx, b->topic, b->at, (size_t)b->key_size, &k);
+    if (rc != 0) return rc;
+    k->written = tx->indexed + 1;
+  }
+  return 0;
+}
+
+bool sdm_transaction_conflicts(const sdm_transaction *tx, uint32_t topic, int32_t partition,
+                               const sdm_record *r) {
+  if (r->key_size < 0 || tx->slot_count == 0) return false;
+  size_t size = (size_t)r->key_size;
+  uint32_t slot = *find_slot(tx, sdm_hash64(r->key, size), topic, r->key, size);
+  const sdm_used_key *k = slot ? &SDM_ITEMS(sdm_used_key, tx->keys)[slot - 1] : NULL;
+  return k && k->is_read && k->except != partition;
+}
+
+/* ---- reads and writes ---- */
+
+int sdm_transaction_read_from(sdm_transaction *tx, sdm_topic *t, const int64_t *since,
+                              int32_t count) {
+  ptrdiff_t index = use_topic(tx, t);
+  if (index < 0) return (int)index;
+  sdm_used_topic *u = &SDM_ITEMS(sdm_used_topic, tx->topics)[index];
+  if (u->read_count > 0) return 0;
+  u->since = SDM_COUNT(int64_t, tx->since);
+  int rc = sdm_buf_append(&tx->since, since, (size_t)count * sizeof *since);
+  if (rc == 0) u->read_count = count;
+  return rc;
+}
+
+int sdm_transaction_read(sdm_transaction *tx, sdm_topic *t, const void *key, size_t size,
+                         int32_t except, sdm_record *own) {
+  sdm_used_key *k;
+  ptrdiff_t index = use_topic(tx, t);
+  if (index < 0) return (int)index;
+  sdm_used_topic *u = &SDM_ITEMS(sdm_used_topic, tx->topics)[index];
+  if (u->read_count == 0) return sdm_fail(SDM_MISUSE, "the topic's positions are not known");
+  size_t at = tx->bytes.size;
+  int rc = index_records(tx);
+  if (rc == 0) rc = sdm_buf_reserve(&tx->bytes, size + 1);
+  if (rc == 0) rc = sdm_buf_append(&tx->bytes, key, size);
+  if (rc == 0) rc = use_key(tx, (uint32_t)index, at, size, &k);
+  if (rc != 0) return rc;
+  if (k->at != at) tx->bytes.size = at;
+  if (k->written > 0) {
+    *own =
+        sdm_transaction_record(tx, SDM_ITEMS(sdm_buffered_record, tx->buffered) + k->written - 1);
+    return 1;
+  }
+  k->except = k->is_read && k->except != except ? SDM_ANY_PARTITION : except;
+  k->is_read = u->has_reads = true;
+  return 0;
+}
+
+static size_t length(int32_t size) { return size > 0 ? (size_t)size : 0; }
+
+sdm_record sdm_transaction_record(const sdm_transaction *tx, const sdm_buffered_record *b) {
+  const uint8_t *key = tx->bytes.data + b->at, *value = key + length(b->key_size);
+  return (sdm_record){.timestamp = b->timestamp,
+                      .key = b->key_size < 0 ? NULL : key,
+                      .value = b->value_size < 0 ? NULL : value,
+                      .headers = value + length(b->value_size),
+                      .key_size = b->key_size,
+                      .value_size = b->value_size,
+                      .header_count = b->header_count,
+                      .headers_size = b->headers_size};
+}
+
+int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, int32_t partition,
+                        bool is_stamped) {
+  size_t size = length(r->key_size) + length(r->value_size) + length(r->headers_size);
+  int rc = sdm_store_check_writable(t->store);
+  if (rc < 0) return rc;
+  if (tx->size + size + SDM_TRANSACTION_OVERHEAD > SDM_TRANSACTION_MAX) {
+    return sdm_fail(SDM_TOO_LARGE, "the transaction exceeds 16 MiB; split it");
+  }
+  ptrdiff_t index = use_topic(tx, t);
+  if (index < 0) return (int)index;
+  sdm_buffered_record b = {tx->bytes.size, r->timestamp,    r->key_size,
+                           r->value_size,  r->headers_size, r->header_count,
+                           partition,      (uint32_t)index, is_stamped};
+  if ((rc = sdm_buf_reserve(&tx->bytes, size + 1)) < 0) return rc;
+  if ((rc = sdm_buf_append(&tx->buffered, &b, sizeof b)) < 0) return rc;
+  sdm_buf_append(&tx->bytes, r->key, length(r->key_size));
+  sdm_buf_append(&tx->bytes, r->value, length(r->value_size));
+  sdm_buf_append(&tx->bytes, r->headers, length(r->headers_size));
+  tx->size += size + SDM_TRANSACTION_OVERHEAD;
+  return 0;
+}

@@ -1,0 +1,60 @@
+/* What a transaction holds; private to this directory. */
+#ifndef SDM_STORE_TRANSACTION_BUFFER_H
+#define SDM_STORE_TRANSACTION_BUFFER_H
+
+#include "store/topic.h"
+#include "store/transaction/transaction.h"
+
+typedef struct sdm_used_topic {
+  sdm_topic *topic;   /* a reference */
+  int32_t read_count; /* of partitions in `since`; 0 if it was not read */
+  size_t since;       /* an index into the transaction's */
+  bool has_reads;
+  size_t places;       /* the rest is set by a commit: an index into `places` */
+  size_t first, count; /* in `records` */
+  int32_t partitions;
+} sdm_used_topic;
+
+typedef struct sdm_buffered_record {
+  size_t at; /* of its key, value and headers in `bytes` */
+  int64_t timestamp;
+  int32_t key_size, value_size, headers_size, header_count, partition;
+  uint32_t topic;
+  bool is_stamped;
+} sdm_buffered_record;
+
+typedef struct sdm_used_key {
+  uint64_t hash;
+  size_t at, size; /* in `bytes` */
+  size_t written;  /* its last record's index plus one, or 0 */
+  uint32_t topic;
+  int32_t except;
+  bool is_read;
+} sdm_used_key;
+
+/* Each sdm_buf is an array of the type beside it. */
+struct sdm_transaction {
+  sdm_store *store; /* a reference */
+  sdm_buf topics;   /* sdm_used_topic */
+  sdm_buf since;    /* int64_t */
+  sdm_buf buffered; /* sdm_buffered_record */
+  sdm_buf keys;     /* sdm_used_key */
+  sdm_buf bytes;
+  uint32_t *slots; /* a hash table of indexes into `keys`, plus one */
+  size_t slot_count;
+  size_t indexed; /* the records that `keys` knows; a transaction without reads needs none */
+  size_t size;    /* towards the limit */
+  sdm_buf placements, places, parts, records, partitions; /* commit.c */
+  sdm_commit commit;
+};
+
+#define SDM_ITEMS(type, buf) ((type *)(void *)(buf).data)
+#define SDM_COUNT(type, buf) ((buf).size / sizeof(type))
+
+sdm_record sdm_transaction_record(const sdm_transaction *tx, const sdm_buffered_record *b);
+
+/* Whether a record that another writer has appended to a partition invalidates a read. */
+bool sdm_transaction_conflicts(const sdm_transaction *tx, uint32_t topic, int32_t partition,
+                               const sdm_record *r);
+
+#endif

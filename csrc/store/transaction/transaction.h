@@ -1,0 +1,48 @@
+/* One attempt at a transaction: the keys that it has read, and the records that it will append.
+** It is for one thread at a time, and can be cleared and used again. */
+#ifndef SDM_STORE_TRANSACTION_TRANSACTION_H
+#define SDM_STORE_TRANSACTION_TRANSACTION_H
+
+#include "journal/commit.h"
+#include "sediment.h"
+
+/* Keys, values and headers, and SDM_TRANSACTION_OVERHEAD for each record. */
+enum { SDM_TRANSACTION_MAX = 16 << 20, SDM_TRANSACTION_OVERHEAD = 32 };
+
+typedef struct sdm_transaction sdm_transaction;
+
+int sdm_transaction_new(sdm_store *s, sdm_transaction **out);
+void sdm_transaction_clear(sdm_transaction *tx);
+void sdm_transaction_free(sdm_transaction *tx);
+
+/* Declares that reads of the topic reflect at least these offsets. Only the first call counts. */
+int sdm_transaction_read_from(sdm_transaction *tx, sdm_topic *t, const int64_t *since,
+                              int32_t count);
+
+/* After that: the commit depends on the key being unchanged, in all partitions but `except`, which
+** may be SDM_ANY_PARTITION. Returns 1 and the transaction's last record of the key instead, if it
+** has one. That is valid until the next call. */
+int sdm_transaction_read(sdm_transaction *tx, sdm_topic *t, const void *key, size_t size,
+                         int32_t except, sdm_record *own);
+
+/* Copies the record. With `is_stamped`, it gets the time of the commit. */
+int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, int32_t partition,
+                        bool is_stamped);
+
+/* Returns 1 if a key that it has read may have changed, 0 if not, or an error. */
+int sdm_transaction_is_stale(sdm_transaction *tx, int64_t now);
+
+/* Returns a sdm_commit_status other than SDM_COMMIT_AGAIN, or an error. */
+int sdm_transaction_commit(sdm_transaction *tx, int64_t now);
+
+/* The rest is for after a commit. */
+
+/* Returns the number of the topic's records, which are grouped by partition in offset order. */
+size_t sdm_transaction_records(const sdm_transaction *tx, const sdm_topic *t,
+                               const sdm_record **records, const int32_t **partitions);
+
+bool sdm_transaction_is_flush_due(const sdm_transaction *tx); /* by flush.messages */
+int sdm_transaction_flush_due(const sdm_transaction *tx, int64_t now);
+int sdm_transaction_sync(const sdm_transaction *tx);
+
+#endif

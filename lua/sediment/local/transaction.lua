@@ -1,0 +1,304 @@
+-- An attempt of store:transaction on a local store. The C module buffers its reads and writes.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local partitioner = require "sediment.base.partitioner"
+local steps = require "sediment.table.shared.steps"
+local transaction = require "sediment.transaction"
+local waits = require "sediment.local.waits"
+local write = require "sediment.table.write"
+
+local Attempt = {}
+Attempt.__index = Attempt
+
+local DONE, CONFLICT, FLUSH = 0, 1, 3 -- sdm_commit_status
+local EAGER_TRIES, LONGEST_PAUSE_MS, STOPPING_MS = 3, 20, 1000
+local UNDURABLE = "the transaction was committed, but may not be on the disk: "
+
+local NONE, WEAK_KEYS = {}, { __mode = "k" }
+local c_add = core.transaction_add
+
+local function reject(method, what)
+  error(("bad argument #1 to '%s' (%s of this store expected)"):format(method, what), 5)
+end
+
+local function add(self, method, topic, key, value, options, p)
+  if options == nil and type(key) == "string" and type(value) == "string" then
+    return c_add(topic, key, value, nil, self.buffer, p)
+  end
+  local ok, done, message, code =
+    pcall(c_add, topic, key, value, options, self.buffer, p, options and options.timestamp)
+  if not ok then check.raise_to(3, method, nil, done) end
+  return done, message, code
+end
+
+-- ---- tables ----
+
+local function check_table(self, method, state)
+  if self.tables[state] == nil then
+    if not self.buffer:owns(state.topic) then reject(method, "a table") end
+    self.tables[state] = false
+  end
+end
+
+-- The table is updated before its first read. The commit checks the log from there on.
+local function start_reading(self, state)
+  local since, message, code = write.read_positions(state)
+  if not since then return nil, message, code end
+  self.tables[state] = state.topic
+  return self.buffer:read_from(state.topic, since)
+end
+
+local function read(self, state, key, except)
+  if self.tables[state] ~= state.topic then
+    local done, message, code = start_reading(self, state)
+    if not done then return nil, message, code end
+  end
+  return self.buffer:read(state.topic, key, except)
+end
+
+-- The caller may change a decoded value and then abort, so it gets one that nobody else has.
+function Attempt:get(state, key)
+  check_table(self, "get", state)
+  if state.time or state.prefix and key:sub(1, #state.prefix) ~= state.prefix then
+    return true, state:get(key)
+  end
+  local is_own, text, deadline = read(self, state, key)
+  if is_own == nil then return nil, text, deadline end
+  if is_own then
+    if not text or deadline and deadline <= core.now(self.store) then return true end
+    return true, not state.decode and text or state.decode(text, key, 0, -1)
+  end
+  if not state.decode then return true, state:get(key) end
+  local value = state.find(state, key, true)
+  if not state.map then state.before_write(state, key) end
+  return true, value
+end
+
+local function check_condition(self, method, state, key, options)
+  local expected, partition = write.condition_of(method, options, 4)
+  local is_own, text, code = read(self, state, key)
+  if is_own == nil then return nil, text, code end
+  local failure
+  if not is_own then
+    failure = write.conflict(state, key, expected, partition)
+  elseif text or expected then
+    failure = "the transaction has already written the key of this condition"
+  end
+  if failure then return nil, failure, "conflict" end
+  return true
+end
+
+-- As for a plain put: where the key is, and wherever another record of it would still win. That
+-- depends only on the other partitions, so blind writes of one key do not conflict.
+local function write_everywhere(self, method, state, key, text, options)
+  if self.tables[state] ~= state.topic then
+    local done, message, code = start_reading(self, state)
+    if not done then return nil, message, code end
+  end
+  local holder, is_extended = state.locate(state, key)
+  local p = holder or partitioner.partition(core.partitioner(state.topic), key, state.partitions)
+  local is_own, message, code = self.buffer:read(state.topic, key, p)
+  if is_own == nil then return nil, message, code end
+  local is_dated = options and options.timestamp
+  if is_extended or is_dated then
+    for _, rival in ipairs(write.rivals(state, key, text, is_dated, p)) do
+      local done, why, its_code = add(self, method, state.topic, key, text, options, rival)
+      if not done then return nil, why, its_code end
+    end
+  end
+  return add(self, method, state.topic, key, text, options, holder)
+end
+
+function Attempt:write(state, key, text, options)
+  local method = text == nil and "delete" or "put"
+  check_table(self, method, state)
+  local message, code = state.before_write(state, key)
+  if message then return nil, message, code end
+  if options and (options.if_offset ~= nil or options.if_partition ~= nil) then
+    local done
+    done, message, code = check_condition(self, method, state, key, options)
+    if not done then return nil, message, code end
+    options = check.copy_with(options, "if_offset")
+    options.if_partition = nil
+  end
+  if state.partitions > 1 or not self.tables[state] and state.topic:partitions() ~= 1 then
+    return write_everywhere(self, method, state, key, text, options)
+  end
+  return add(self, method, state.topic, key, text, options)
+end
+
+-- ---- topics and consumers ----
+
+local function plain_topic(self, topic)
+  local class = type(topic) == "table" and getmetatable(topic)
+  if type(class) == "table" and class.__name == "sediment.topic" then
+    local count, message, code = topic:partitions() -- That opens a handle from before a fork.
+    if not count then return nil, message, code end
+    topic = topic.plain
+  end
+  if not self.buffer:owns(topic) then reject("append", "a topic") end
+  return topic
+end
+
+function Attempt:append(topic, key, value, options)
+  local plain, message, code = plain_topic(self, topic)
+  if not plain then return nil, message, code end
+  return add(self, "append", plain, key, value, options)
+end
+
+local function check_consumer(self, backend)
+  if backend.life ~= self.life then reject("commit_offsets", "a consumer") end
+end
+
+function Attempt:commit_offsets(backend, list)
+  check_consumer(self, backend)
+  local numbered, message, code = backend:prepare_commit(list)
+  if not numbered then return nil, message, code end
+  if not numbered[1] then return true end
+  self.offsets = self.offsets or {}
+  for _, other in ipairs(self.offsets) do
+    if other.backend ~= backend and other.backend.group == backend.group then
+      error("commit_offsets: the transaction already has another member of this group", 3)
+    end
+  end
+  table.insert(self.offsets, { backend = backend, list = numbered })
+  return backend.commits:put(numbered, function(topic, key, value, p)
+    return c_add(topic, key, value, nil, self.buffer, p)
+  end)
+end
+
+function Attempt:note_poll(backend, share, position)
+  self.polled = self.polled or {}
+  self.polled[share] = self.polled[share] or { backend = backend, position = position }
+end
+
+-- ---- committing ----
+
+-- It holds the lock of each group, so that no partition is reassigned during the commit.
+local function commit_if_owned(self, groups, i, now)
+  local group = groups[i]
+  if not group then return self.buffer:commit(now) end
+  if group.backend.closed then error("use after close: the consumer is closed", 0) end
+  return group.backend.member:while_owned(group.list, function()
+    return commit_if_owned(self, groups, i + 1, now)
+  end)
+end
+
+-- One entry for each group, in the order of their locks.
+local function groups_of(offsets)
+  local groups, by_backend = {}, {}
+  for _, entry in ipairs(offsets) do
+    local group = by_backend[entry.backend] or { backend = entry.backend, list = {} }
+    if not by_backend[entry.backend] then by_backend[entry.backend], groups[#groups + 1] = group, group end
+    for _, commit in ipairs(entry.list) do table.insert(group.list, commit) end
+  end
+  table.sort(groups, function(a, b) return a.backend.group < b.backend.group end)
+  return groups
+end
+
+local function pause(scheduler, tries)
+  local ms = math.min(tries - EAGER_TRIES, LONGEST_PAUSE_MS)
+  if scheduler:can_yield() then return scheduler:sleep(ms) end
+  core.sleep_ms(ms / 10)
+end
+
+local function decide(self)
+  local groups, tries, stopped_ms = self.offsets and groups_of(self.offsets), 0, nil
+  while true do
+    local now, status, message, code = core.now(self.store), nil, nil, nil
+    if groups then
+      status, message, code = commit_if_owned(self, groups, 1, now)
+    else
+      status, message, code = self.buffer:commit(now)
+    end
+    if status == nil or status == DONE or status == CONFLICT then return status, message, code end
+    local scheduler = Scheduler.of(self.life)
+    if status == FLUSH then
+      status, message, code = waits.flush_journal(self.store)
+      if not status then return nil, message, code end
+    else
+      tries = tries + 1
+      if tries > EAGER_TRIES then pause(scheduler, tries) end
+      stopped_ms = scheduler:stopping() and (stopped_ms or core.monotonic_ms()) or nil
+      if stopped_ms and core.monotonic_ms() - stopped_ms > STOPPING_MS then
+        return nil, "a suspended process holds a lock that the transaction needs", "busy"
+      end
+    end
+    if self.life.closed then return nil, "the store was closed during the transaction", "closed" end
+  end
+end
+
+local function update_table(self, state)
+  local map = state.source == state.map and state.map
+  local status = self.buffer:apply(state.topic, map)
+  if status == false or status == steps.DONE and not state.feed then return end
+  local ok, raised = pcall(state.read_on, state)
+  if not ok then state.scheduler:log("update after a transaction: " .. tostring(raised)) end
+end
+
+local function make_durable(self, sync, is_flush_due)
+  local done, message, code = true, nil, nil
+  if is_flush_due then done, message, code = self.buffer:flush_due() end
+  if done and sync and Scheduler.of(self.life):can_yield() then
+    done, message, code = waits.flush_journal(self.store)
+  elseif done and sync then
+    done, message, code = self.buffer:sync()
+  end
+  if done then return true end
+  return nil, UNDURABLE .. message, code == "disk_full" and code or "io"
+end
+
+function Attempt:commit(sync)
+  local status, is_flush_due, code = decide(self)
+  if status == CONFLICT then return false end
+  if not status then return nil, is_flush_due, code end
+  self.is_committed = true
+  for _, entry in ipairs(self.offsets or NONE) do entry.backend:note_commit(entry.list) end
+  local done, message = true, nil ---@type boolean?, string?
+  if sync or is_flush_due then done, message, code = make_durable(self, sync, is_flush_due) end
+  for state in pairs(self.tables) do
+    if not (state.closed or state.life.closed or self.life.closed) then update_table(self, state) end
+  end
+  return done, message, code
+end
+
+function Attempt:is_stale() return not self.life.closed and self.buffer:is_stale() == 1 end
+
+function Attempt:close()
+  local buffer = self.buffer
+  if not buffer then return end
+  buffer:clear()
+  local attempts, thread = self.life.attempts, coroutine.running() or true
+  if attempts and attempts[thread] == self then attempts[thread] = nil end
+  for share, poll in pairs(not self.is_committed and self.polled or NONE) do
+    if not (poll.backend.closed or self.life.closed) then poll.backend:take_back(share, poll.position) end
+  end
+  self.buffer, self.life.spare_buffer = false, buffer
+end
+
+---@param store any
+---@return sediment.transaction.attempt?, string?, string?
+local function begin(store)
+  check.store(store, "transaction")
+  local life = core.life(store)
+  local buffer, message, code = life.spare_buffer, nil, nil
+  life.spare_buffer = nil
+  if not buffer then buffer, message, code = core.transaction_buffer(store) end
+  if not buffer then return nil, message, code end
+  return setmetatable({ store = store, life = life, buffer = buffer, tables = {} }, Attempt)
+end
+
+-- For a function that may run again: it pauses if earlier runs keep conflicting, and lets consumers
+-- find the attempt of their coroutine.
+local function begin_run(store, conflicts)
+  if conflicts > EAGER_TRIES then pause(Scheduler.of(core.life(store)), conflicts) end
+  local attempt, message, code = begin(store)
+  if not attempt then return nil, message, code end
+  local life, thread = attempt.life, coroutine.running() or true
+  life.attempts = life.attempts or setmetatable({}, WEAK_KEYS)
+  life.attempts[thread] = attempt
+  return attempt
+end
+
+return { begin = begin, method = transaction.method(begin_run) }
