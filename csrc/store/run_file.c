@@ -117,7 +117,8 @@ static int flush_logs(sdm_store *s, int64_t now) {
   if (rc < 0) return rc;
   for (size_t i = 0; rc >= 0 && i < count; i++) {
     sdm_control *c = logs[i]->control;
-    if (atomic_load(&c->durable_end) >= atomic_load(&c->log_end) && sdm_parts_of(c)->pending == 0) continue;
+    if (atomic_load(&c->durable_end) >= atomic_load(&c->log_end) && sdm_parts_of(c)->pending == 0)
+      continue;
     rc = sdm_log_flush(logs[i], now, &(int64_t){0});
     if (rc == SDM_UNKNOWN_TOPIC) rc = 0;
   }

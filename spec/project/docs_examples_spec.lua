@@ -48,6 +48,12 @@ describe("the manual's examples", function()
     end
   end
 
+  it("transactions.md", function()
+    local code = {}
+    for i, block in ipairs(manual.blocks("docs/transactions.md", "lua")) do code[i] = block.code end
+    assert.equal("true true 95 1", run(table.concat(code, "\n")))
+  end)
+
   it("openresty.md: the module for a thread pool", function()
     disk.write(directory .. "/compact_now.lua", manual.blocks("docs/openresty.md", "lua")[1].code)
     assert.equal("2", run(SETUP .. 'print(dofile("compact_now.lua").run("data", "prices"))'))

@@ -298,7 +298,9 @@ describe("a transaction", function()
 
   it("rejects bad arguments, and a tx that has ended", function()
     local state, other = assert(store:table "t"), support.topic()
-    local function fails(text, f) assert.matches(text, raised(store.transaction, store, f), 1, true) end
+    local function fails(text, f)
+      assert.matches(text, raised(store.transaction, store, f), 1, true)
+    end
     fails("function expected", "f")
     fails("a topic of this store expected", function(tx) tx:append(other, "k", "v") end)
     fails("a topic of this store expected", function(tx) tx:append(state, "k", "v") end)

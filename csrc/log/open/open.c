@@ -6,6 +6,7 @@
 #include "base/xxh.h"
 #include "format/checkpoint.h"
 #include "log/bare.h"
+#include "log/journal/parts.h"
 #include "log/open/recover.h"
 #include "log/reserve.h"
 #include "log/state.h"
@@ -72,6 +73,7 @@ static int take_over(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
                  atomic_load(&l->control->incarnation) == env->incarnation &&
                  l->control->file_inode == l->control_inode && sdm_control_complete(l->control);
   if (rc == 0) rc = claim(l, current);
+  if (rc == 0 && !current) rc = sdm_parts_recover(l);
   if (rc == 0 && !current) rc = sdm_recover(l, cfg, now);
   l->incarnation = env->incarnation;
   l->opened = rc == 0;

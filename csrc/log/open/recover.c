@@ -17,7 +17,6 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "format/state_file.h"
-#include "log/journal/parts.h"
 #include "log/offsets.h"
 #include "log/open/leader_epoch.h"
 #include "log/remote_segments.h"
@@ -583,8 +582,7 @@ static int go_on(recovery *r) {
 
 int sdm_recover(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   recovery r = {.log = l, .cfg = cfg, .now = now};
-  int rc = sdm_parts_recover(l);
-  if (rc == 0) rc = read_before(&r);
+  int rc = read_before(&r);
   if (rc == 0) rc = recover_segments(&r);
   if (rc == 0) rc = save_stage(&r);
   if (rc == 0) {

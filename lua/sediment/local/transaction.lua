@@ -190,7 +190,8 @@ local function groups_of(offsets)
   local groups, by_backend = {}, {}
   for _, entry in ipairs(offsets) do
     local group = by_backend[entry.backend] or { backend = entry.backend, list = {} }
-    if not by_backend[entry.backend] then by_backend[entry.backend], groups[#groups + 1] = group, group end
+    if not by_backend[entry.backend] then table.insert(groups, group) end
+    by_backend[entry.backend] = group
     for _, commit in ipairs(entry.list) do table.insert(group.list, commit) end
   end
   table.sort(groups, function(a, b) return a.backend.group < b.backend.group end)
@@ -206,7 +207,8 @@ end
 local function decide(self)
   local groups, tries, stopped_ms = self.offsets and groups_of(self.offsets), 0, nil
   while true do
-    local now, status, message, code = core.now(self.store), nil, nil, nil
+    local now = core.now(self.store)
+    local status, message, code
     if groups then
       status, message, code = commit_if_owned(self, groups, 1, now)
     else
@@ -258,7 +260,8 @@ function Attempt:commit(sync)
   local done, message = true, nil ---@type boolean?, string?
   if sync or is_flush_due then done, message, code = make_durable(self, sync, is_flush_due) end
   for state in pairs(self.tables) do
-    if not (state.closed or state.life.closed or self.life.closed) then update_table(self, state) end
+    local is_closed = state.closed or state.life.closed or self.life.closed
+    if not is_closed then update_table(self, state) end
   end
   return done, message, code
 end
@@ -272,7 +275,8 @@ function Attempt:close()
   local attempts, thread = self.life.attempts, coroutine.running() or true
   if attempts and attempts[thread] == self then attempts[thread] = nil end
   for share, poll in pairs(not self.is_committed and self.polled or NONE) do
-    if not (poll.backend.closed or self.life.closed) then poll.backend:take_back(share, poll.position) end
+    local backend = poll.backend
+    if not (backend.closed or self.life.closed) then backend:take_back(share, poll.position) end
   end
   self.buffer, self.life.spare_buffer = false, buffer
 end

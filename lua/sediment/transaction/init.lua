@@ -141,7 +141,9 @@ end
 --- For a caller that ends the transaction itself, with `finish` or `abort`.
 ---@param attempt sediment.transaction.attempt
 ---@return sediment.transaction
-function transaction.open(attempt) return setmetatable({ attempt = attempt, failure = false }, Tx) end
+function transaction.open(attempt)
+  return setmetatable({ attempt = attempt, failure = false }, Tx)
+end
 
 ---@param tx sediment.transaction
 function transaction.abort(tx)

@@ -1,4 +1,5 @@
 ---@meta
+-- Annotations (LuaCATS) for transactions. Nothing requires this file.
 
 ---@class sediment.store
 local store = {}
