@@ -34,7 +34,7 @@ typedef struct sdm_commit {
 /* Checks and encodes the records, without a lock. */
 int sdm_journal_encode(sdm_commit *c, int64_t now);
 
-/* Then returns a sdm_commit_status or an error. Unless it is SDM_COMMIT_DONE, nothing was appended. */
+/* Returns a sdm_commit_status or an error. Only SDM_COMMIT_DONE has appended anything. */
 int sdm_journal_commit(sdm_env *env, sdm_commit *c, int64_t now);
 
 #endif

@@ -14,3 +14,5 @@ local store = {}
 ---@return true? committed
 ---@return any ... the results of `f`, or the message and the code
 function store:transaction(f, options) end
+
+return store
