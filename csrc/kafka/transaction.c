@@ -197,12 +197,35 @@ static int initialize(sdk_client *c, const sdk_transaction *t) {
   }
 }
 
+/* The coordinator responds before it writes the markers that let readers see the records. */
+static void await_markers(sdk_client *c, const sdk_transaction *t) {
+  const rd_kafka_topic_partition_list_t *written = c->transactor->written;
+  int64_t until = sdm_monotonic_ms() + left_ms(t, VISIBLE_MS);
+  int pause_ms = 1;
+  for (int i = 0; i < written->cnt;) {
+    const rd_kafka_topic_partition_t *last = &written->elems[i];
+    sdk_place end = {.topic = last->topic, .partition = last->partition};
+    int64_t left = until - sdm_monotonic_ms();
+    if (left <= 0 || sdk_ends(c, false, &end, 1, (int)left) < 0) return;
+    if (end.offset > last->offset)
+      i++;
+    else
+      sdk_client_idle(c, pause_ms++);
+  }
+}
+
+static int commit(sdk_client *c, const sdk_transaction *t) {
+  c->transactor->phase = COMMITTING;
+  int rc = end_phase(c, persist(c, t, rd_kafka_commit_transaction));
+  if (rc == 0) await_markers(c, t);
+  return rc;
+}
+
 /* Finishes what an earlier transaction has left. Its outcome has been reported already. */
 static int settle(sdk_client *c, const sdk_transaction *t) {
   sdk_transactor *x = c->transactor;
   int rc = 0;
-  if (x->phase == COMMITTING && !x->is_spent)
-    rc = end_phase(c, persist(c, t, rd_kafka_commit_transaction));
+  if (x->phase == COMMITTING && !x->is_spent) rc = commit(c, t);
   if (x->phase == UNCOMMITTED && !x->is_spent)
     rc = end_phase(c, persist(c, t, rd_kafka_abort_transaction));
   if (x->phase == FENCED) return note(x, RD_KAFKA_RESP_ERR__FENCED, "");
@@ -322,23 +345,6 @@ static int fail(sdk_client *c, const sdk_transaction *t, int rc) {
   return c->transactor->failure.err ? report(c, t, &c->transactor->failure) : rc;
 }
 
-/* The coordinator responds before it writes the markers that let readers see the records. */
-static void await_markers(sdk_client *c, const sdk_transaction *t) {
-  const rd_kafka_topic_partition_list_t *written = c->transactor->written;
-  int64_t until = sdm_monotonic_ms() + left_ms(t, VISIBLE_MS);
-  int pause_ms = 1;
-  for (int i = 0; i < written->cnt;) {
-    const rd_kafka_topic_partition_t *last = &written->elems[i];
-    sdk_place end = {.topic = last->topic, .partition = last->partition};
-    int64_t left = until - sdm_monotonic_ms();
-    if (left <= 0 || sdk_ends(c, false, &end, 1, (int)left) < 0) return;
-    if (end.offset > last->offset)
-      i++;
-    else
-      sdk_client_idle(c, pause_ms++);
-  }
-}
-
 int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t) {
   if (!c->transactor) c->transactor = sdm_calloc(1, sizeof *c->transactor);
   sdk_transactor *x = c->transactor;
@@ -347,11 +353,9 @@ int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t) {
   int rc = prepare(c, t);
   if (rc < 0 && is_repaired(x) && !is_late(t)) rc = prepare(c, t);
   if (rc < 0) return sdm_fail_within(fail(c, t, rc), "the transaction was not committed: ");
-  x->phase = COMMITTING;
-  rc = end_phase(c, persist(c, t, rd_kafka_commit_transaction));
+  rc = commit(c, t);
   if (rc < 0) abort_failed(c, t);
   if (rc < 0) return sdm_fail_within(fail(c, t, rc), "the transaction may have been committed: ");
-  await_markers(c, t);
   return sdk_well(c);
 }
 
