@@ -98,6 +98,37 @@ function scenarios.crowd()
   end
 end
 
+function scenarios.cluster_transaction()
+  local own = open { transactional_id = name }
+  local events, state = assert(own:topic(name)), assert(own:table(name))
+  assert(events:append("input", "1"))
+  local consumer = assert(own:consumer { group = name, topics = { name } })
+  equal("input", assert(consumer:poll { timeout_ms = 600000 })[1].key)
+  local waiters, has_yielded = {}, false
+  for i = 1, 4 do
+    waiters[i] = start(function()
+      return own:transaction(function(tx)
+        tx:append(events, "event", i)
+        loop.sleep(1)
+        tx:put(state, i, "v")
+        if i == 2 then tx:append(events, "k", "v", { partition = 5 }) end
+      end)
+    end)
+  end
+  for i = 1, 4 do equal(i == 2 and "unknown_partition" or nil, (select(3, waiters[i]()))) end
+  for i = 1, 4 do equal(i ~= 2, state:get(i) == "v") end
+  assert(own:transaction(function(tx)
+    tx:commit_offsets(consumer)
+    loop.spawn(function() has_yielded = true end)
+  end))
+  assert(has_yielded)
+  equal(1, consumer:committed(name))
+  local count = 0
+  for _ in events:records() do count = count + 1 end
+  equal(7, count)
+  assert(consumer:close() and own:close())
+end
+
 function scenarios.consumer()
   local consumer = assert(store:consumer { group = name, topics = { name } })
   local polled = start(function() return consumer:poll { timeout_ms = 600000 } end)

@@ -49,6 +49,33 @@ describe("resty.sediment over a cluster", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("commits a transaction whole or not at all when its request is aborted", function()
+    start { timeout_ms = 30000, server = [[location /filter {
+      return 204;
+      header_filter_by_lua_block { failure = select(2, pcall(store.transaction, store, error)) }
+    }]] }
+    assert.equal("whole", run(([[
+      local own = assert(sediment.open(%q, { transactional_id = topic.name }))
+      local events, state = assert(own:topic(topic.name)), assert(own:table(topic.name))
+      local function pair(i)
+        return own:transaction(function(tx)
+          tx:append(events, "event " .. i, "v")
+          tx:put(state, "key " .. i, "v")
+        end)
+      end
+      assert(pair(0) and state:get "key 0")
+      for i = 1, 12 do
+        local thread = ngx.thread.spawn(pair, i)
+        ngx.sleep(i * 0.002)
+        ngx.thread.kill(thread)
+      end
+      assert(pair(13) and state:get "key 13")
+      for i = 0, 13 do assert(state:get("event " .. i) == state:get("key " .. i)) end
+      return "whole"]]):format(PATH)))
+    nginx:get "/filter"
+    assert.matches("transaction.*header_filter", run "return failure")
+  end)
+
   it("raises busy for a read of an unfinished shared table where it cannot wait", function()
     assert(topic:append("a", "1"))
     start {
