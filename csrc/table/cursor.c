@@ -1,5 +1,7 @@
 #include "table/cursor.h"
 
+#include "table/span.h"
+
 enum { FIRST_BATCH = 16, PREFETCHED = 8 };
 
 typedef struct walk {
@@ -68,7 +70,7 @@ static int scan(const walk *w) {
   for (uint32_t slot = 0; slot < w->file->header.slot_count; slot++) {
     sdm_table_entry e;
     sdm_table_prefetch_entries(w->file, &(uint32_t){slot + 2 * PREFETCHED}, 1);
-    int rc = sdm_table_entry_in(w->file, NULL, slot, &e);
+    int rc = sdm_table_published_in(w->file, slot, &e);
     if (rc < 0) return rc;
     if (rc == 0 || !sdm_table_entry_is_listed(&e)) continue;
     sdm_table_key key = sdm_table_key_of(&e);
@@ -112,9 +114,10 @@ static int fill(sdm_table_file *f, sdm_table_cursor *c, const sdm_table_seek *se
   int rc = SDM_TREE_STALE;
   while (rc == SDM_TREE_STALE) {
     c->at = c->count = 0;
-    rc = sdm_table_read_state(f, &w.state);
+    rc = sdm_table_published_state(f, &w.state);
     if (rc == 0) rc = fill_from_state(&w);
   }
+  c->heap_end = sdm_table_published_end(&w.state);
   c->is_last = c->count < w.wanted;
   c->seed = rc == 0 ? f->header.seed : 0;
   sdm_table_prefetch_slots(f, c->slots, c->count);
@@ -130,9 +133,10 @@ int sdm_table_cursor_next(sdm_table_file *f, sdm_table_cursor *c, const sdm_tabl
     if (rc != 0 || c->count == 0) return rc;
   }
   if (c->at % PREFETCHED == 0) prefetch_from(f, c, c->at + PREFETCHED);
-  if (sdm_table_entry_in(f, NULL, c->slots[c->at], out) != 1) return sdm_table_file_corrupt(f);
+  if (sdm_table_published_in(f, c->slots[c->at], out) != 1) return sdm_table_file_corrupt(f);
   if (c->at == 0 && !has_started(seek, sdm_table_key_of(out))) return sdm_table_file_corrupt(f);
   if (has_ended(seek, sdm_table_key_of(out))) return 0;
   c->at++;
+  if (out->is_in_span && out->position >= c->heap_end) c->seed = 0; /* It may have added keys. */
   return 1;
 }

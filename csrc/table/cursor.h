@@ -2,7 +2,8 @@
 **
 ** The caller's last key is the position. A cursor only caches the slots of the keys that follow it,
 ** so it refers to no file and can continue in any later one. Each entry is read when its turn
-** comes. A key that was added after the cursor was filled may be missed.
+** comes. A key that was added after the cursor was filled may be missed, unless the cursor has
+** returned a change that was published with it.
 */
 #ifndef SDM_TABLE_CURSOR_H
 #define SDM_TABLE_CURSOR_H
@@ -26,6 +27,7 @@ typedef struct sdm_table_seek {
 
 typedef struct sdm_table_cursor { /* starts zeroed */
   uint64_t seed;                  /* of the file that the slots belong to */
+  uint64_t heap_end;              /* what was published when it was filled */
   int at, count;
   bool is_last; /* A loop that adds a key after each one must end too. */
   uint32_t slots[SDM_CURSOR_SLOTS];

@@ -4,13 +4,14 @@
 
 #include "base/xxh.h"
 #include "os/mapping.h"
+#include "table/span.h"
 #include "table/varint.h"
 
 /* A slot has 40 bits for the entry's position plus one, 8 bits of the key's hash and 16 check
 ** bits. An empty slot has check bits too, so that a zeroed page does not read as absent keys. */
 enum { TAG_SHIFT = 40, CHECK_SHIFT = 48, CHECKSUM_BYTES = 4 };
 /* These lie below an entry's partition. */
-enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, HAS_HEADERS = 4, FLAG_BITS = 3 };
+enum { IS_EXTENDED = 1, HAS_DEADLINE = 2, HAS_HEADERS = 4, HAS_LINK = 8, FLAG_BITS = 4 };
 
 static uint64_t slot_parity(uint64_t index, uint64_t slot) {
   slot ^= slot >> 32;
@@ -61,6 +62,10 @@ int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *ou
   out->offset = (int64_t)sdm_table_get_varint(&p, end);
   out->timestamp = (int64_t)sdm_table_get_varint(&p, end);
   out->deadline = partition_field & HAS_DEADLINE ? (int64_t)sdm_table_get_varint(&p, end) : 0;
+  uint64_t link = partition_field & HAS_LINK ? sdm_table_get_varint(&p, end) : 0;
+  if (link >> 1 > position) return sdm_table_file_corrupt(f);
+  out->previous = link >> 1 ? position - (link >> 1) : SDM_TABLE_NONE;
+  out->is_in_span = link & 1;
   out->others_size = out->is_extended ? sdm_table_get_varint(&p, end) : 0;
   uint64_t body_size = key_size + value_size + out->others_size;
   if ((key_size | value_size | out->others_size) > INT32_MAX || body_size > (uint64_t)(end - p)) {
@@ -94,16 +99,70 @@ static inline int probe(sdm_table_file *f, uint64_t hash, const void *key, size_
   return sdm_table_file_corrupt(f);
 }
 
+/* Load this before the slot: an entry that was superseded within its span is never shown. */
+static uint64_t known_published(const sdm_table_file *f) {
+  return atomic_load_explicit(&f->page->published, memory_order_acquire);
+}
+
+static bool may_be_unpublished(const sdm_table_entry *e, uint64_t published) {
+  return e->is_in_span && e->position >= published;
+}
+
+static int go_back(sdm_table_file *f, sdm_table_entry *e) {
+  if (e->previous == SDM_TABLE_NONE) return 0;
+  return sdm_table_entry_at(f, e->previous, e) == 0 ? 1 : SDM_CORRUPT;
+}
+
+/* Only the state says whether a span has ended, so that all kinds of read agree on the moment. */
+static int resolve(sdm_table_file *f, uint64_t index, sdm_table_entry *out) {
+  sdm_table_state s;
+  if (sdm_table_read_state(f, &s) != 0) return SDM_CORRUPT;
+  int rc = sdm_table_entry_in(f, NULL, (uint32_t)index, out);
+  while (rc == 1 && may_be_unpublished(out, sdm_table_published_end(&s))) rc = go_back(f, out);
+  return rc;
+}
+
+static inline int probe_published(sdm_table_file *f, const void *key, size_t size,
+                                  sdm_table_entry *out) {
+  uint64_t index, hash = hash_key(f, key, size), published = known_published(f);
+  int rc = probe(f, hash, key, size, &index, out);
+  return rc == 1 && may_be_unpublished(out, published) ? resolve(f, index, out) : rc;
+}
+
 int sdm_table_find(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out) {
-  uint64_t index;
-  int rc = probe(f, hash_key(f, key, size), key, size, &index, out);
+  int rc = probe_published(f, key, size, out);
   return rc == 1 ? out->value_size >= 0 : rc;
 }
 
 int sdm_table_lookup(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out) {
+  int rc = probe_published(f, key, size, out);
+  return rc == 1 ? sdm_table_entry_is_kept(out) : rc;
+}
+
+int sdm_table_lookup_newest(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out) {
   uint64_t index;
   int rc = probe(f, hash_key(f, key, size), key, size, &index, out);
   return rc == 1 ? sdm_table_entry_is_kept(out) : rc;
+}
+
+int sdm_table_find_before(sdm_table_file *f, uint64_t end, const void *key, size_t size,
+                          sdm_table_entry *out) {
+  uint64_t index;
+  int rc = probe(f, hash_key(f, key, size), key, size, &index, out);
+  while (rc == 1 && out->position >= end) rc = go_back(f, out);
+  return rc == 1 ? out->value_size >= 0 : rc;
+}
+
+int sdm_table_published_in(sdm_table_file *f, uint32_t slot, sdm_table_entry *out) {
+  uint64_t published = known_published(f);
+  int rc = sdm_table_entry_in(f, NULL, slot, out);
+  return rc == 1 && may_be_unpublished(out, published) ? resolve(f, slot, out) : rc;
+}
+
+int sdm_table_is_published(sdm_table_file *f, const sdm_table_entry *e) {
+  sdm_table_entry shown;
+  int rc = probe_published(f, e->key, (size_t)e->key_size, &shown);
+  return rc == 1 ? shown.position == e->position : rc;
 }
 
 /* Neighboring slots point to unrelated parts of the heap. */
@@ -150,8 +209,9 @@ int sdm_table_next(sdm_table_file *f, sdm_table_range *range, sdm_table_entry *o
     uint64_t slot = atomic_load_explicit(&f->slots[index], memory_order_acquire);
     if (slot_parity(index, slot) != 0) return sdm_table_file_corrupt(f);
     if (slot_position(slot) == SDM_TABLE_NONE && at >= last) break;
-    if (slot_position(slot) == SDM_TABLE_NONE) continue;
-    if (sdm_table_entry_at(f, slot_position(slot), out) != 0) return SDM_CORRUPT;
+    int rc = sdm_table_published_in(f, (uint32_t)index, out);
+    if (rc < 0) return rc;
+    if (rc == 0) continue;
     uint64_t order = hash_key(f, out->key, (size_t)out->key_size) >> 32;
     if (sdm_table_entry_is_kept(out) && order >= range->from && order < range->to) return 1;
   }
@@ -188,16 +248,18 @@ int sdm_table_clear_slots(sdm_table_file *f) {
   return rc < 0 ? rc : index == f->header.slot_count;
 }
 
-static uint64_t write_entry(sdm_table_file *f, uint64_t position, const sdm_table_entry *e) {
+static uint64_t write_entry(sdm_table_file *f, uint64_t position, const sdm_table_entry *e,
+                            uint64_t link) {
   uint8_t *start = f->heap + position, *p = start + CHECKSUM_BYTES;
   p = sdm_table_put_varint(p, (uint64_t)e->key_size);
   p = sdm_table_put_varint(p, (uint64_t)e->value_size + 1);
   uint64_t flags = (e->is_extended ? IS_EXTENDED : 0) | (e->deadline != 0 ? HAS_DEADLINE : 0) |
-                   (e->has_headers ? HAS_HEADERS : 0);
+                   (e->has_headers ? HAS_HEADERS : 0) | (link != 0 ? HAS_LINK : 0);
   p = sdm_table_put_varint(p, (uint64_t)e->partition << FLAG_BITS | flags);
   p = sdm_table_put_varint(p, (uint64_t)e->offset);
   p = sdm_table_put_varint(p, (uint64_t)e->timestamp);
   if (e->deadline != 0) p = sdm_table_put_varint(p, (uint64_t)e->deadline);
+  if (link != 0) p = sdm_table_put_varint(p, link);
   if (e->is_extended) p = sdm_table_put_varint(p, e->others_size);
   if (e->key_size > 0) p = sdm_mapping_copy(p, e->key, (size_t)e->key_size);
   if (e->value_size > 0) p = sdm_mapping_copy(p, e->value, (size_t)e->value_size);
@@ -224,10 +286,27 @@ int sdm_table_add_gap(sdm_table_file *f, uint64_t size, uint64_t alignment, uint
   int rc = make_room(f, bytes, false);
   if (rc != 0) return rc;
   sdm_table_entry gap = {.value_size = -1, .partition = SDM_TABLE_GAP, .offset = (int64_t)bytes};
-  write_entry(f, s->heap_used, &gap);
+  write_entry(f, s->heap_used, &gap, 0);
   s->heap_used += bytes;
   s->live_bytes += bytes;
   return 0;
+}
+
+/* Returns the link of the entry that replaces `old`, and notes what an open span must retain. */
+static uint64_t replace(sdm_table_state *s, const sdm_table_entry *old, bool is_kept) {
+  sdm_table_span *span = &s->span;
+  if (!old) return span->is_open;
+  bool is_published = old->position < sdm_table_published_end(s);
+  bool was_kept = sdm_table_entry_is_kept(old);
+  uint64_t previous = is_published ? old->position : old->previous;
+  if (was_kept && is_published && span->is_open) {
+    span->replaced_bytes += old->size;
+  } else if (was_kept) {
+    s->live_bytes -= old->size;
+  }
+  if (previous == SDM_TABLE_NONE) return span->is_open;
+  if (span->is_open) span->deleted = span->deleted + !is_kept - (!was_kept && !is_published);
+  return (s->heap_used - previous) << 1 | span->is_open;
 }
 
 int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_listed) {
@@ -249,7 +328,7 @@ int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_l
   int rc = make_room(f, bytes, !found);
   if (rc != 0) return rc;
 
-  uint64_t size = write_entry(f, s->heap_used, e);
+  uint64_t size = write_entry(f, s->heap_used, e, replace(s, found ? &old : NULL, is_kept));
   s->slot_index = index;
   s->slot = seal_slot(index, (hash & 0xff) << TAG_SHIFT | (s->heap_used + 1));
   s->heap_used += size;
@@ -257,6 +336,6 @@ int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_l
   s->keys = s->keys + is_live - was_live;
   s->extended = s->extended + e->is_extended - (found && old.is_extended);
   s->was_extended |= e->is_extended;
-  s->live_bytes = s->live_bytes + (is_kept ? size : 0) - (was_kept ? old.size : 0);
+  s->live_bytes += is_kept ? size : 0;
   return 0;
 }

@@ -1,7 +1,8 @@
 /* The keys of a table file: open addressing over an append-only heap.
 **
 ** Entries never change, and a key keeps its slot for the life of the file. A reader therefore
-** needs only one atomic load. Slots and entries are verified whenever they are read.
+** needs only one atomic load, unless it finds an entry of a span (span.h) that may still be open.
+** Slots and entries are verified whenever they are read.
 */
 #ifndef SDM_TABLE_HASH_TABLE_H
 #define SDM_TABLE_HASH_TABLE_H
@@ -13,7 +14,7 @@ enum {
   SDM_TABLE_STEP = 256 << 10,   /* the work done under the lock at a time, in bytes */
   SDM_TABLE_GROUP = 32,         /* the entries whose slots are prefetched together */
   SDM_TABLE_ENTRY_COST = 128,   /* the work per entry, in addition to its size */
-  SDM_TABLE_ENTRY_OVERHEAD = 56 /* the most that an entry adds to its key and versions */
+  SDM_TABLE_ENTRY_OVERHEAD = 64 /* the most that an entry adds to its key and versions */
 };
 
 /* As an entry's partition: a gap in the heap, whose whole size is the offset. */
@@ -27,8 +28,10 @@ typedef struct sdm_table_entry {
   int64_t offset, timestamp;
   int64_t deadline;        /* 0 if it has none */
   uint64_t position, size; /* in the heap */
-  bool is_extended;        /* it has other versions, or is a tombstone to remember (versions.h) */
-  bool has_headers;        /* its record may have some besides the deadline */
+  uint64_t previous;       /* the published entry that it replaces, or SDM_TABLE_NONE */
+  bool is_in_span;
+  bool is_extended; /* it has other versions, or is a tombstone to remember (versions.h) */
+  bool has_headers; /* its record may have some besides the deadline */
   const uint8_t *others;
   uint64_t others_size;
 } sdm_table_entry;
@@ -61,12 +64,23 @@ typedef struct sdm_table_range {
 sdm_table_range sdm_table_range_at(const sdm_table_file *f, uint64_t from);
 
 /* These return 1 and an entry, 0 if there is none, or SDM_CORRUPT. The first finds only live
-** entries, the others all that are kept. */
+** entries, the others all that are kept. They see only what is published. */
 int sdm_table_find(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
 int sdm_table_lookup(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
 int sdm_table_next(sdm_table_file *f, sdm_table_range *range, sdm_table_entry *out);
 
-/* Returns 1 and the entry of a slot, even a deleted one, 0 if the slot is empty, or SDM_CORRUPT.
+/* Returns 1 and the entry that the key had when the published heap ended at `end`, if it was live
+** then, 0 if not, or SDM_CORRUPT. */
+int sdm_table_find_before(sdm_table_file *f, uint64_t end, const void *key, size_t size,
+                          sdm_table_entry *out);
+
+/* Returns 1 and the published entry of a slot, even a deleted one, 0 if none, or SDM_CORRUPT. */
+int sdm_table_published_in(sdm_table_file *f, uint32_t slot, sdm_table_entry *out);
+
+/* Returns 1 if that is the published entry of its key, 0 if not, or SDM_CORRUPT. */
+int sdm_table_is_published(sdm_table_file *f, const sdm_table_entry *e);
+
+/* Returns 1 and the newest entry of a slot, even a deleted one, 0 if it is empty, or SDM_CORRUPT.
 ** With `s`, an empty slot that this state is about to fill counts as filled. */
 int sdm_table_entry_in(sdm_table_file *f, const sdm_table_state *s, uint32_t slot,
                        sdm_table_entry *out);
@@ -76,6 +90,9 @@ void sdm_table_prefetch_slots(const sdm_table_file *f, const uint32_t *slots, in
 void sdm_table_prefetch_entries(const sdm_table_file *f, const uint32_t *slots, int count);
 
 /* The rest is for the writer. */
+
+/* As sdm_table_lookup, with the changes of an open span. */
+int sdm_table_lookup_newest(sdm_table_file *f, const void *key, size_t size, sdm_table_entry *out);
 
 /* Decodes the entry at a position of the heap. */
 int sdm_table_entry_at(sdm_table_file *f, uint64_t position, sdm_table_entry *out);

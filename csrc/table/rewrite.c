@@ -1,5 +1,6 @@
 #include "table/rewrite.h"
 
+#include "table/span.h"
 #include "table/tree.h"
 
 enum { SLOTS_MIN = 128, HEAP_MIN = 1 << 20, WASTE_MIN = 256 << 10 };
@@ -7,7 +8,7 @@ enum { GROWTH_STEP = 8, GROWTH_MAX = 10 }; /* The margin absorbs changes in the 
 
 /* A table that is being built grows faster, since nobody reads it yet. */
 static uint64_t slots_for(const sdm_table_state *s) {
-  uint64_t keys = s->keys + s->extended;
+  uint64_t keys = s->keys + s->extended + s->span.deleted;
   return SLOTS_MIN + (s->ready ? keys * 5 / 4 : keys * 2) * 2;
 }
 
@@ -43,13 +44,25 @@ bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s
          size > needed / 20 * 29 + WASTE_MIN;
 }
 
+/* The copy has a span of its own from where the open span of `from` begins. */
+static int follow_span(const sdm_table_file *from, sdm_table_file *to, uint64_t position) {
+  if (!from->state.span.is_open || position != from->state.span.heap_end) return 0;
+  int rc = sdm_table_end_span(to);
+  return rc == 0 ? sdm_table_begin_span(to) : rc;
+}
+
 /* Deletions are copied too, because the key's earlier value may have been. */
 static int copy_entry(sdm_table_file *from, sdm_table_file *to, const sdm_table_entry *e) {
-  int newest = sdm_table_is_newest(from, e);
-  int rc = newest == 1 ? sdm_table_insert(to, e) : newest;
+  const sdm_table_span *span = &from->state.span;
+  int rc = follow_span(from, to, e->position);
+  int is_needed = rc == 0 ? sdm_table_is_newest(from, e) : rc;
+  if (is_needed == 0 && span->is_open && e->position < span->heap_end) {
+    is_needed = sdm_table_is_published(from, e);
+  }
+  rc = is_needed == 1 ? sdm_table_insert(to, e) : is_needed;
   if (rc != 0) return rc;
   to->state.copied = e->position + e->size;
-  return newest ? sdm_table_commit(to) : 0;
+  return is_needed ? sdm_table_commit(to) : 0;
 }
 
 static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t *work) {
@@ -74,6 +87,12 @@ static int copy_group(sdm_table_file *from, sdm_table_file *to, uint64_t *work) 
 
 static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
   if (to->state.keys != from->state.keys) return sdm_table_file_corrupt(from);
+  int rc = follow_span(from, to, from->state.heap_used);
+  if (rc == 0)
+    rc = from->state.span.is_open ? sdm_table_inherit_span(from, to) : sdm_table_end_span(to);
+  if (rc != 0) return rc;
+  to->state.cuts = from->state.cuts;
+  to->state.published_cut = from->state.published_cut;
   to->state.changes = from->state.changes;
   to->state.ready = from->state.ready;
   to->state.expiring = from->state.expiring;
@@ -83,7 +102,7 @@ static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
   to->page->lease = from->page->lease;
   for (uint32_t i = 0; i < from->header.partitions; i++) {
     sdm_table_partition p;
-    int rc = sdm_table_read_partition(from, i, &p);
+    rc = sdm_table_read_partition(from, i, &p);
     p.expire_from = 0;
     if (rc == 0) rc = sdm_table_commit_partition(to, i, &p);
     if (rc != 0) return rc;

@@ -12,6 +12,7 @@
 #include "table/clean_mark.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
+#include "table/span.h"
 #include "table/versions.h"
 
 enum { DISCARDS_MAX = 100, LOCK_TRIES = 20, RETRY_MS = 1000, LEASE_MS = 5000 };
@@ -352,11 +353,12 @@ int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const 
   return sdm_table_commit_partition(t->file, index, p);
 }
 
-int sdm_table_publish(sdm_table *t) {
+int sdm_table_publish(sdm_table *t, bool ends_span) {
   sdm_table_file *f = t->file;
   int rc = f->state.expiring ? sdm_table_expire(f) : 0;
   t->full = rc == SDM_TABLE_NO_ROOM;
   if (rc != 0 || f->state.expiring) return rc < 0 ? rc : SDM_TABLE_MORE;
+  if (ends_span && (rc = sdm_table_end_span(f)) != 0) return rc;
   if (!f->state.ready) {
     f->state.ready = 1;
     if ((rc = sdm_table_commit(f)) < 0) return rc;

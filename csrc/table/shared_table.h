@@ -82,7 +82,7 @@ int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const 
 uint32_t sdm_table_record_hash(const sdm_record *r);
 
 /* Call when every partition has been read: expires keys, then shows the file to readers. */
-int sdm_table_publish(sdm_table *t);
+int sdm_table_publish(sdm_table *t, bool ends_span);
 
 /* Removes the files, noting `code` and the thread's message. The next step starts a rebuild. */
 int sdm_table_discard(sdm_table *t, int code);

@@ -9,7 +9,7 @@
 
 static const char MAGIC[8] = "SDMSHARE";
 static const sdm_table_partition UNREAD = {.start = -1, .purge_floor = -1, .last_offset = -1};
-enum { VERSION = 2 };
+enum { VERSION = 3 };
 
 /* Each structure ends with the checksum of its other fields. */
 #define CHECKSUM(seed, of) sdm_hash64_on(seed, of, sizeof *(of) - sizeof(uint64_t))
@@ -23,8 +23,14 @@ uint64_t sdm_table_state_checksum(const sdm_table_file *f, const sdm_table_state
                        END - SPLIT);
 }
 
+uint64_t sdm_table_partition_checksum(const sdm_table_file *f, uint32_t index,
+                                      const sdm_table_partition *p) {
+  return CHECKSUM(f->header.seed + index, p);
+}
+
 static uint64_t slots_start(const sdm_table_header *h) {
-  uint64_t end = offsetof(sdm_table_page, partitions) + h->partitions * sizeof(sdm_table_partition);
+  uint64_t each = 2 * sizeof(sdm_table_partition) + sizeof(int64_t);
+  uint64_t end = offsetof(sdm_table_page, partitions) + h->partitions * each;
   return (end + 63) / 64 * 64;
 }
 
@@ -48,6 +54,8 @@ static bool is_plausible(const sdm_table_header *h, const sdm_table_state *s) {
          s->heap_allocated <= h->heap_limit && s->keys <= s->slots_used &&
          s->slots_used <= s->slots_cleared && s->slots_cleared <= h->slot_count &&
          s->extended <= s->slots_used && s->tree.height < SDM_TABLE_HEIGHT_MAX &&
+         s->span.height < SDM_TABLE_HEIGHT_MAX && s->span.heap_end <= s->heap_used &&
+         s->span.replaced_bytes <= s->live_bytes && s->span.deleted <= s->slots_used &&
          (s->slot_index == SDM_TABLE_NONE || s->slot_index < h->slot_count) &&
          (s->partition_index == SDM_TABLE_NONE || s->partition_index < h->partitions);
 }
@@ -71,7 +79,7 @@ bool sdm_table_is_latest(const sdm_table_file *f, const sdm_table_state *s) {
 static bool copy_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
   *out = f->page->partitions[index];
   atomic_thread_fence(memory_order_acquire);
-  return out->checksum == CHECKSUM(f->header.seed + index, out);
+  return out->checksum == sdm_table_partition_checksum(f, index, out);
 }
 
 int sdm_table_read_partition(sdm_table_file *f, uint32_t index, sdm_table_partition *out) {
@@ -100,6 +108,10 @@ static int finish_change(sdm_table_file *f) {
     if (atomic_load(&f->slots[s->slot_index ^ 1]) == 0) return sdm_table_file_corrupt(f);
   }
   if (s->partition_index != SDM_TABLE_NONE) f->page->partitions[s->partition_index] = s->partition;
+  /* Every read loads this word, so its cache line is left alone if possible. */
+  if (atomic_load_explicit(&f->page->published, memory_order_relaxed) != s->span.heap_end) {
+    atomic_store_explicit(&f->page->published, s->span.heap_end, memory_order_release);
+  }
   s->slot_index = s->partition_index = SDM_TABLE_NONE;
   return 0;
 }
@@ -122,7 +134,7 @@ int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_tabl
   if (index >= f->header.partitions) return sdm_table_file_corrupt(f);
   f->state.partition_index = index;
   f->state.partition = *p;
-  f->state.partition.checksum = CHECKSUM(f->header.seed + index, p);
+  f->state.partition.checksum = sdm_table_partition_checksum(f, index, p);
   return sdm_table_commit(f);
 }
 
@@ -181,6 +193,8 @@ static int map(sdm_table_file *f, bool writable) {
   if (rc < 0) return rc;
   f->page = start;
   f->key_seed = sdm_hash64(f->header.topic_id, sizeof f->header.topic_id);
+  f->saved = f->page->partitions + f->header.partitions;
+  f->goals = (int64_t *)(f->saved + f->header.partitions);
   f->slots = (_Atomic uint64_t *)((uint8_t *)start + slots_start(&f->header));
   f->heap = (uint8_t *)start + heap_start(&f->header);
   return 0;
@@ -219,7 +233,7 @@ static int validate(sdm_table_file *f, const sdm_table_header *expected, bool wr
   if (rc == 0) rc = f->file->fs->info(f->file, &info);
   if (rc != 0) return rc;
   bool is_table = memcmp(h->magic, MAGIC, sizeof MAGIC) == 0;
-  if (is_table && h->version == 1) {
+  if (is_table && h->version >= 1 && h->version < VERSION) {
     return sdm_fail(SDM_CORRUPT, "%s was written by an earlier release", f->file->path);
   }
   if (!is_table || h->version != VERSION || h->checksum != CHECKSUM(0, h) || !has_valid_sizes(h) ||

@@ -42,11 +42,29 @@ typedef struct sdm_table_partition {
 enum { SDM_TABLE_UNORDERED, SDM_TABLE_CONVERTING, SDM_TABLE_ORDERED };
 enum { SDM_TABLE_HEIGHT_MAX = 12 };
 
+typedef struct sdm_node_queue {
+  uint32_t first, last, count;
+} sdm_node_queue;
+
 typedef struct sdm_table_tree { /* tree.h */
   uint32_t order;               /* a converting file has no tree, but its rewrite will */
   uint32_t root, height;        /* an empty tree has the height 0 */
-  uint32_t first_free, last_free, free_count;
+  sdm_node_queue free;
 } sdm_table_tree;
+
+typedef struct sdm_table_span { /* span.h; once it has ended, only the first two fields remain */
+  uint64_t id;                  /* the sequence number of its first commit */
+  uint64_t heap_end;            /* the entries before this are published */
+  uint64_t keys, changes;       /* these, `extended`, `root` and `height` are what readers see */
+  uint64_t replaced_bytes;      /* live only until it ends */
+  uint64_t goals_checksum;
+  uint32_t extended, root;
+  uint32_t deleted;       /* keys that need a slot only until it ends */
+  uint32_t partition;     /* the earlier ones have reached their goals */
+  sdm_node_queue retired; /* replaced nodes of the tree that readers see */
+  uint8_t height, was_expiring, is_open;
+  uint8_t is_inherited; /* from an earlier file, so the heap lacks its superseded changes */
+} sdm_table_span;
 
 typedef struct sdm_table_state {
   uint64_t sequence;
@@ -63,6 +81,9 @@ typedef struct sdm_table_state {
   uint64_t slot_index, slot, partition_index; /* the change; an index may be SDM_TABLE_NONE */
   sdm_table_partition partition;
   sdm_table_tree tree;
+  uint64_t cuts,
+      published_cut; /* how often goals were set, and that number at the last span's end */
+  sdm_table_span span;
   uint64_t checksum;
 } sdm_table_state;
 
@@ -75,6 +96,7 @@ typedef struct sdm_table_page {
   sdm_table_header header;
   _Atomic uint64_t retired;              /* not 0: another file may have taken the name */
   _Atomic uint64_t heap_allocated;       /* limits what readers touch */
+  _Atomic uint64_t published;            /* span.heap_end, stored after the commit */
   _Alignas(128) _Atomic uint64_t commit; /* the sequence's low half, below its complement */
   sdm_table_state states[2];
   sdm_table_lease lease;
@@ -86,6 +108,8 @@ typedef struct sdm_table_file { /* reference counted; for one thread at a time *
   bool corrupt;
   sdm_file *file;
   sdm_table_page *page;
+  sdm_table_partition *saved; /* the partitions as they were before the open span */
+  int64_t *goals;             /* span.h */
   _Atomic uint64_t *slots;
   uint8_t *heap;
   uint64_t key_seed;       /* the same for all files of a topic, so that keys keep their order */
@@ -113,6 +137,8 @@ static inline bool sdm_table_file_is_retired(const sdm_table_file *f) {
 }
 
 uint64_t sdm_table_state_checksum(const sdm_table_file *f, const sdm_table_state *s);
+uint64_t sdm_table_partition_checksum(const sdm_table_file *f, uint32_t index,
+                                      const sdm_table_partition *p);
 
 /* These need no lock. A partition that the file has no room for is returned as never read. */
 int sdm_table_read_state(sdm_table_file *f, sdm_table_state *out);

@@ -162,29 +162,43 @@ static uint32_t link_checksum(const sdm_table_file *f, uint32_t id, uint32_t nex
   return (uint32_t)sdm_hash64_on(f->header.seed + id, &next, sizeof next);
 }
 
-int sdm_node_free(sdm_table_file *f, uint32_t id) {
-  sdm_table_tree *tree = &f->state.tree;
-  if (tree->free_count > 0) {
-    uint8_t *last = node_at(f, &f->state, tree->last_free);
+static int enqueue(sdm_table_file *f, sdm_node_queue *queue, sdm_node_queue added) {
+  if (queue->count > 0) {
+    uint8_t *last = node_at(f, &f->state, queue->last);
     if (!last) return sdm_table_file_corrupt(f);
-    uint32_t link[] = {id, link_checksum(f, tree->last_free, id)};
+    uint32_t link[] = {added.first, link_checksum(f, queue->last, added.first)};
     memcpy(last, link, LINK_BYTES);
   } else {
-    tree->first_free = id;
+    queue->first = added.first;
   }
-  tree->last_free = id;
-  tree->free_count++;
+  queue->last = added.last;
+  queue->count += added.count;
   return 0;
+}
+
+int sdm_node_free(sdm_table_file *f, uint32_t id) {
+  sdm_table_state *s = &f->state;
+  const uint8_t *bytes = node_at(f, s, id);
+  uint64_t sequence;
+  if (!bytes) return sdm_table_file_corrupt(f);
+  memcpy(&sequence, bytes + offsetof(sdm_node, sequence), sizeof sequence);
+  bool is_needed = s->span.is_open && sequence < s->span.id;
+  return enqueue(f, is_needed ? &s->span.retired : &s->tree.free, (sdm_node_queue){id, id, 1});
+}
+
+int sdm_node_free_retired(sdm_table_file *f) {
+  sdm_table_state *s = &f->state;
+  return s->span.retired.count > 0 ? enqueue(f, &s->tree.free, s->span.retired) : 0;
 }
 
 int sdm_node_store(sdm_table_file *f, sdm_node *n, uint32_t *id) {
   sdm_table_tree *tree = &f->state.tree;
-  uint8_t *bytes = node_at(f, &f->state, *id = tree->first_free);
+  uint8_t *bytes = node_at(f, &f->state, *id = tree->free.first);
   if (!bytes) return sdm_table_file_corrupt(f);
   memcpy(n, bytes, LINK_BYTES);
   if (n->link_checksum != link_checksum(f, *id, n->next_free)) return sdm_table_file_corrupt(f);
-  tree->first_free = n->next_free;
-  tree->free_count--;
+  tree->free.first = n->next_free;
+  tree->free.count--;
   n->sequence = f->state.sequence + 1;
   n->checksum = sdm_node_checksum(f, *id, n);
   sdm_mapping_copy(bytes + LINK_BYTES, (uint8_t *)n + LINK_BYTES, SDM_NODE_BYTES - LINK_BYTES);
@@ -198,12 +212,13 @@ static uint32_t clamp(uint64_t n, uint32_t min, uint32_t max) {
 /* The queue has more nodes than it needs, so that a reader seldom finds one of its nodes reused. */
 int sdm_node_reserve(sdm_table_file *f, uint32_t count) {
   uint64_t scale = f->header.slot_count / 64;
-  while (f->state.tree.free_count < count + clamp(scale, 2, 256)) {
+  while (f->state.tree.free.count < count + clamp(scale, 2, 256)) {
     uint32_t added = clamp(scale, 6, 64);
     uint64_t position = 0;
     int rc = sdm_table_add_gap(f, (uint64_t)added * SDM_NODE_BYTES, SDM_NODE_BYTES, &position);
     for (uint32_t i = 0; rc == 0 && i < added; i++) {
-      rc = sdm_node_free(f, (uint32_t)(position / SDM_NODE_BYTES) + i);
+      uint32_t id = (uint32_t)(position / SDM_NODE_BYTES) + i;
+      rc = enqueue(f, &f->state.tree.free, (sdm_node_queue){id, id, 1});
     }
     if (rc != 0) return rc;
   }

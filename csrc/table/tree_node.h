@@ -71,4 +71,7 @@ int sdm_node_store(sdm_table_file *f, sdm_node *n, uint32_t *id);
 /* Call after the last store of a change: the node is in use until the commit. */
 int sdm_node_free(sdm_table_file *f, uint32_t id);
 
+/* Frees the nodes that readers needed until the end of the span. */
+int sdm_node_free_retired(sdm_table_file *f);
+
 #endif

@@ -98,7 +98,7 @@ int sdm_table_add_version(sdm_table_file *f, const sdm_table_entry *version) {
   int found = 0, rc;
   if (f->header.partitions > 1) {
     if (sdm_table_may_have_forgotten(f, &f->state, version)) return SDM_TABLE_FORGOT;
-    if ((found = sdm_table_lookup(f, version->key, (size_t)version->key_size, &old)) < 0) {
+    if ((found = sdm_table_lookup_newest(f, version->key, (size_t)version->key_size, &old)) < 0) {
       return found;
     }
   }

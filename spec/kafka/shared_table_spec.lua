@@ -41,6 +41,25 @@ describe("a cluster's shared table", function()
     assert.is_true(fetched >= 20002 and fetched < 21000, fetched)
   end)
 
+  it("hides a batch whose fetching process was killed, until another has fetched it", function()
+    local state = open()
+    assert(topic:append_batch { { key = "a", value = "2" }, { key = "b", value = "2" } })
+    local output = support.launch(dir .. "killed.lua", [[
+      local store = assert(require("sediment").open(arg[1], { state_dir = arg[2] }))
+      local methods = debug.getregistry()["sediment.map"].__index
+      local apply = methods.apply
+      function methods.apply(map, wait, build, p, offset, ...)
+        if offset == 3 then os.exit(9) end
+        return apply(map, wait, build, p, offset, ...)
+      end
+      store:table(arg[3], { shared = true })]], real.PATH, dir, name):read "*a"
+    assert.matches("status 9", output)
+    assert.equal(3, (state.map:position(0, true)))
+    assert.same({ "a=1 b=1", 2 }, { contents(state), state:offset() })
+    assert(state:update())
+    assert.same({ "a=2 b=2", 4 }, { contents(state), state:offset() })
+  end)
+
   it("is rebuilt after delete.retention.ms only if there are unread records", function()
     local state = open()
     now = now + 60000

@@ -23,6 +23,11 @@ for _ = 1, 1e6 do
   local done, message, code = state:put(key, text, { if_offset = offset or false })
   assert(done or code == "conflict", message)
   assert(topic:append("k" .. math.random(3000), math.random(3) > 1 and text or nil))
+  if math.random(20) == 1 then
+    local batch, token = {}, ("%.0f"):format(topic:latest(0))
+    for i = 1, 200 do batch[i] = { key = "b" .. i, value = token } end
+    assert(topic:append_batch(batch, { partition = 0 }))
+  end
   if math.random(400) == 1 then assert(store:maintain()) end
 end]]
 
@@ -91,6 +96,14 @@ end
 
 local is_ordered = false -- The writers never ask for the order, but maintain the tree.
 
+-- The keys of a batch are in one partition, so their offsets show which batch they came from.
+local function check_batch(state)
+  local first, last = math.random(200), math.random(200)
+  local _, earlier = state:entry("b" .. first)
+  local _, later = state:entry("b" .. last)
+  assert(not earlier or later and later - last >= earlier - first, "half of a batch is visible")
+end
+
 local function read_for(ms)
   local deadline = core.monotonic_ms() + ms
   while core.monotonic_ms() < deadline do
@@ -100,6 +113,7 @@ local function read_for(ms)
     assert(value:gsub(word, "") == "", "a torn value")
     assert(tonumber(word) >= (counters[r][key] or 0), "a counter went back")
     counters[r][key] = tonumber(word)
+    check_batch(readers[r])
     if is_ordered and math.random(10) == 1 then check_page(readers[r]) end
     if math.random(1000) == 1 then poll(r, math.random(300)) end
     if math.random(1000) == 1 then
@@ -118,6 +132,8 @@ while kills < wanted do
   end
   for _, writer in ipairs(writers) do
     read_for(math.random(60))
+    os.execute("kill -STOP " .. writer[2])
+    for _ = 1, 100 do check_batch(readers[math.random(2)]) end
     os.execute("kill -KILL " .. writer[2])
     local output = writer[1]:read "*a"
     assert(output:find "status 137", output)

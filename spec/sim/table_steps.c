@@ -10,6 +10,7 @@
 #include "base/xxh.h"
 #include "command.h"
 #include "sim/table_fixture.h"
+#include "table/span.h"
 
 #define NOW 1700000000000
 
@@ -31,25 +32,25 @@ static int force_rewrite(sdm_table *t, void *unused) {
   return sdm_table_force_rewrite(t);
 }
 
-static _Noreturn void write_traced(const char *root, bool rewrite) {
+typedef enum work { UPDATE, REWRITE, PUT } work;
+
+static _Noreturn void write_traced(const char *root, work kind) {
   fixture f = fixture_open(sdm_fs_posix(), root, NOW);
   REQUIRE(sdm_table_attach(f.table) == 0);
+  sdm_record r = {
+      .key = "\7", .key_size = 1, .value = &(uint32_t){2}, .value_size = 4, .timestamp = NOW};
+  REQUIRE(sdm_log_latest(fixture_log(&f, 1), &r.offset) == 0);
+  r.offset--;
   if (ptrace(PTRACE_TRACEME, 0, NULL, NULL) != 0) _exit(77);
   raise(SIGSTOP);
-  _exit(rewrite ? sdm_table_step(f.table, true, force_rewrite, NULL) : fixture_update(&f));
+  if (kind == PUT) _exit(sdm_table_appended(f.table, f.topic, 1, &r, NOW));
+  _exit(kind == REWRITE ? sdm_table_step(f.table, true, force_rewrite, NULL) : fixture_update(&f));
 }
 
-static void check_reads(fixture *f, const uint32_t before[KEYS], const uint32_t after[KEYS]) {
+/* A single record needs no span. The tree must not show its key before `get` does. */
+static void check_put(fixture *f) {
   uint32_t walked[KEYS];
-  for (int key = 0; key < 8; key++) {
-    REQUIRE(fixture_get(f, key) == before[key] || fixture_get(f, key) == after[key]);
-  }
-  if (!fixture_is_ordered) return;
-  REQUIRE(fixture_walk(f, false, walked) == 0);
-  for (int key = 0; key < KEYS; key++) {
-    REQUIRE(walked[key] == before[key] || walked[key] == after[key]);
-    REQUIRE(walked[key] == 0 || walked[key] == fixture_get(f, key));
-  }
+  REQUIRE(fixture_walk(f, false, walked) == 0 && walked[7] == fixture_get(f, 7));
   for (uint8_t key = 0; key < 8;
        key++) { /* A search may compare with the key that is being added. */
     sdm_table_seek seek = {.start = {&key, 1}, .flags = SDM_SEEK_INCLUSIVE, .wanted = 1};
@@ -58,29 +59,48 @@ static void check_reads(fixture *f, const uint32_t before[KEYS], const uint32_t 
   }
 }
 
+static void check_reads(fixture *f, const uint32_t before[KEYS], const uint32_t after[KEYS]) {
+  uint32_t walked[KEYS];
+  sdm_table_state state;
+  sdm_table_partition p;
+  uint64_t keys = 0;
+  REQUIRE(sdm_table_published_partition(sdm_table_view(f->table), 0, &p) == 0);
+  const uint32_t *shown = p.start > 0 ? after : before; /* Every read agrees on the moment. */
+  for (int key = 0; key < KEYS; key++) {
+    REQUIRE(fixture_get(f, key) == shown[key]);
+    keys += shown[key] != 0;
+  }
+  REQUIRE(sdm_table_published_state(f->table->view, &state) == 0 && state.keys == keys);
+  if (!fixture_is_ordered) return;
+  REQUIRE(fixture_walk(f, false, walked) == 0 && memcmp(walked, shown, sizeof walked) == 0);
+}
+
 /* Returns false if the writer finished with fewer changes. */
-static bool kill_after(const char *root, bool rewrite, uint64_t changes) {
+static bool kill_after(const char *root, work kind, uint64_t changes) {
   uint32_t before[KEYS], after[KEYS];
   int status = 0;
   fixture f = fixture_open(sdm_fs_posix(), root, NOW);
   for (uint8_t key = 0; key < 6; key += 2) fixture_write(&f, key, 1, false);
-  bool splits = fixture_is_ordered && !rewrite;
+  bool splits = fixture_is_ordered && kind != REWRITE;
   for (int i = 3; splits && i < SDM_NODE_WORDS / 2; i++)
     fixture_write(&f, (uint8_t)(10 + i), 1, false);
   fixture_check(&f);
   fixture_replay(&f, before);
-  REQUIRE(sdm_log_delete_records(fixture_log(&f, 0), 1, NOW, &(int64_t){0}) == 0);
-  for (uint8_t key = 2; key < 8; key += 2) fixture_write(&f, key, key - 2u, false);
-  if (splits) fixture_write(&f, 7, 1, false);
+  if (kind != PUT) {
+    REQUIRE(sdm_log_delete_records(fixture_log(&f, 0), 1, NOW, &(int64_t){0}) == 0);
+    for (uint8_t key = 2; key < 8; key += 2) fixture_write(&f, key, key - 2u, false);
+  }
+  fixture_write(&f, 7, 2, false);
   fixture_replay(&f, after);
 
   pid_t pid = fork();
-  if (pid == 0) write_traced(root, rewrite);
+  if (pid == 0) write_traced(root, kind);
   uint64_t hash = hash_files(f.table);
   while (waitpid(pid, &status, 0) == pid && WIFSTOPPED(status)) {
     uint64_t old = hash;
     bool changed = (hash = hash_files(f.table)) != old;
-    if (changed) check_reads(&f, before, after);
+    if (changed && kind == PUT) check_put(&f);
+    if (changed && kind != PUT) check_reads(&f, before, after);
     bool due = changed && --changes == 0;
     REQUIRE((due ? kill(pid, SIGKILL) : ptrace(PTRACE_SINGLESTEP, pid, NULL, NULL)) == 0);
   }
@@ -107,9 +127,11 @@ int main(int argc, char **argv) {
   REQUIRE(mkdtemp(root));
   for (int mode = 0; mode < 4; mode++) {
     fixture_is_ordered = mode >= 2;
-    uint64_t stride = fixture_is_ordered ? every * 8 - 5 : every; /* Those runs are longer. */
-    for (uint64_t changes = 1; kill_after(root, mode % 2, changes); changes += stride) kills++;
+    uint64_t stride = fixture_is_ordered ? every * 20 - 17 : every * 2 - 1; /* Longer runs. */
+    for (uint64_t changes = 1; kill_after(root, (work)(mode % 2), changes); changes += stride)
+      kills++;
   }
+  REQUIRE(!kill_after(root, PUT, UINT64_MAX));
   printf("table_steps: %llu passed, 0 failed\n", (unsigned long long)kills);
   return 0;
 }

@@ -5,6 +5,7 @@
 #include "sim/table_fixture.h"
 #include "store/table/erase.h"
 #include "store/table/reuse.h"
+#include "table/span.h"
 
 static const char USAGE[] =
     "tables [--seed N] [--histories N]   crash at each call, and fail some of them\n"
@@ -151,6 +152,71 @@ static void run_suspended_reader(void) {
   checks++;
 }
 
+/* All keys that exist have one value, also to the tree and the count. Returns that value. */
+static uint32_t check_uniform(fixture *f) {
+  uint32_t value = (uint32_t)fixture_get(f, 0), walked[KEYS];
+  sdm_table_state state;
+  uint64_t keys = 0;
+  if (fixture_is_ordered) REQUIRE(fixture_walk(f, false, walked) == 0);
+  for (uint32_t key = 0; key < KEYS; key++) {
+    uint32_t expected = key * value % 3 == 1 ? 0 : value;
+    REQUIRE(fixture_get(f, (int)key) == expected);
+    REQUIRE(!fixture_is_ordered || walked[key] == expected);
+    keys += expected != 0;
+  }
+  REQUIRE(sdm_table_published_state(f->table->view, &state) == 0 && state.keys == keys);
+  return value;
+}
+
+static int force_rewrite(sdm_table *t, void *unused) {
+  (void)unused;
+  return sdm_table_force_rewrite(t);
+}
+
+static void write_version(fixture *f, uint32_t value) {
+  for (long repeats = lrand48() % 12; repeats >= 0; repeats--) {
+    for (uint32_t key = 0; key < KEYS; key++) {
+      uint32_t last = key * value % 3 == 1 ? 0 : value;
+      fixture_write(f, (uint8_t)key, repeats > 0 ? (uint32_t)lrand48() % 3 : last, false);
+    }
+  }
+}
+
+/* Steps of different updates alternate with appends, compactions, rewrites and crashes. */
+static void run_spans(uint64_t seed) {
+  sim_disk *disk = sim_new();
+  uint32_t written = 1, shown = 1;
+  srand48((long)seed);
+  fixture_is_ordered = seed % 2;
+  fixture f = fixture_open(sim_fs(disk), SIM_ROOT, NOW);
+  write_version(&f, written);
+  fixture_check(&f);
+  for (int i = 0; i < 100; i++, checks++) {
+    long choice = lrand48() % 24;
+    if (choice < 4) write_version(&f, ++written);
+    if (choice == 4) REQUIRE(sdm_table_step(f.table, 0, force_rewrite, NULL) >= 0);
+    if (choice == 5) {
+      REQUIRE(sdm_log_roll(fixture_log(&f, i % PARTITIONS), NOW, &(int64_t){0}) == 0);
+      REQUIRE(sdm_topic_compact(f.topic, true, NOW, &(sdm_compact_report){0}) == 0);
+    }
+    if (choice == 6) {
+      sim_disk *next = sim_death(disk);
+      fixture_drop(&f);
+      sim_free(disk);
+      f = fixture_open(sim_fs(disk = next), SIM_ROOT, NOW);
+    }
+    REQUIRE(sdm_table_update_step(f.table, f.topic, &(sdm_table_progress){0}, 0, NOW) >= 0);
+    if (!sdm_table_view(f.table)) continue; /* It crashed during a rebuild. */
+    uint32_t value = check_uniform(&f);
+    REQUIRE(value >= shown);
+    shown = value;
+  }
+  fixture_check(&f);
+  REQUIRE(f.table->note.code != SDM_CORRUPT);
+  fixture_drop(&f);
+  sim_free(disk);
+}
+
 /* A third of the histories have an ordered table, and a third convert theirs. */
 static void run_history(uint64_t seed) {
   history h = {.disk = sim_new()};
@@ -223,6 +289,7 @@ int main(int argc, char **argv) {
   if (flips) run_flips(every * 10 - 9, true); /* Its file is larger. */
   if (!flips) run_suspended_reader();
   for (uint64_t i = 0; !flips && i < histories; i++) run_history(seed + i);
+  for (uint64_t i = 0; !flips && i < 2 * histories; i++) run_spans(seed + i);
   printf("tables: %llu passed, 0 failed\n", (unsigned long long)checks);
   return 0;
 }

@@ -29,9 +29,9 @@ describe("building a shared table", function()
   local function build()
     local map = assert(core.map_open(topic))
     local replaced, largest, seed, size = 0, 0, nil, 0
-    local status, id, p, target
+    local status, id, cut
     repeat
-      status, id, p, target = assert(map:step(true, id, p, target))
+      status, id, cut = assert(map:step(true, id, cut))
       local old_seed, old_size = seed, size
       seed, size = inspect()
       if seed ~= old_seed then replaced = replaced + old_size end
@@ -68,9 +68,9 @@ describe("building a shared table", function()
   it("reserves disk space a little at a time", function()
     fill(200000, 200000)
     local map, used = assert(core.map_open(topic)), 0
-    local status, id, p, target
+    local status, id, cut
     repeat
-      status, id, p, target = assert(map:step(true, id, p, target))
+      status, id, cut = assert(map:step(true, id, cut))
       local before = used
       used = tonumber(scripts.shell("LC_ALL=C du -kc " .. scripts.quote(path) .. "/*.shared*")
         :match "(%d+)%s+total")

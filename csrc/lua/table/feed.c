@@ -2,10 +2,16 @@
 **
 ** Each method takes (wait, build, ...) and returns a status and the current build. It changes
 ** nothing if that is not the given build, because the caller's positions are then obsolete.
+**
+** The records of one fetch are a span, since a fetch ends between two batches. A partition's goal
+** is 1 while its fetch is incomplete, and the span ends when no partition has one.
 */
+#include <string.h>
+
 #include "format/deadline.h"
 #include "lua/table/map.h"
 #include "table/expiry.h"
+#include "table/span.h"
 
 typedef struct request {
   int (*change)(sdm_table *t, const struct request *r);
@@ -65,6 +71,10 @@ static int apply(sdm_table *t, const request *r) {
   sdm_table_partition p;
   int rc = sdm_table_read_partition(t->file, r->partition, &p);
   if (rc != 0 || r->record.offset < p.position) return rc;
+  sdm_table_file *f = t->file;
+  if (!f->state.span.is_open) memset(f->goals, 0, f->header.partitions * sizeof *f->goals);
+  if ((rc = sdm_table_begin_span(f)) != 0) return rc;
+  if (r->partition < f->header.partitions) f->goals[r->partition] = 1;
   return sdm_table_apply(t, r->partition, &p, &r->record);
 }
 
@@ -81,13 +91,24 @@ static int map_apply(lua_State *L) {
   return run(L, &r);
 }
 
+static bool is_fetching(const sdm_table_file *f) {
+  for (uint32_t i = 0; f->state.span.is_open && i < f->header.partitions; i++) {
+    if (f->goals[i] != 0) return true;
+  }
+  return false;
+}
+
 static int advance(sdm_table *t, const request *r) {
   sdm_table_partition p;
   int rc = sdm_table_read_partition(t->file, r->partition, &p);
   if (rc != 0) return rc;
   if (p.position < r->position) p.position = r->position;
   p.verified = (uint64_t)r->read_ms;
-  return sdm_table_set_bounds(t->file, r->partition, &p, r->start, -1);
+  bool is_fetched = r->position > 0 && r->position == p.position;
+  rc = sdm_table_set_bounds(t->file, r->partition, &p, r->start, -1);
+  if (rc != 0 || !is_fetched) return rc;
+  t->file->goals[r->partition] = 0;
+  return is_fetching(t->file) ? 0 : sdm_table_end_span(t->file);
 }
 
 /* map:advance(wait, build, partition, start, position, read time) */
@@ -98,7 +119,7 @@ static int map_advance(lua_State *L) {
 
 static int publish(sdm_table *t, const request *r) {
   (void)r;
-  return sdm_table_publish(t);
+  return sdm_table_publish(t, !is_fetching(t->file));
 }
 
 static int map_publish(lua_State *L) { return run(L, &(request){.change = publish}); }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "table/span.h"
 
 const char SDML_MAP[] = "sediment.map";
 
@@ -88,27 +89,36 @@ int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, in
   return e.value_size;
 }
 
-/* map:count() -> keys, file bytes, build, whether keys are expiring, extended entries | false */
+/* map:count() -> keys, file bytes, build, whether keys are expiring, extended entries,
+** a number that rises when anything is published in this file | false */
 static int map_count(lua_State *L) {
   sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
   sdm_table_state s;
-  if (!f || f->corrupt || sdm_table_read_state(f, &s) != 0) return push_nothing(L, SDM_CORRUPT);
+  if (!f || f->corrupt || sdm_table_published_state(f, &s) != 0)
+    return push_nothing(L, SDM_CORRUPT);
   sdml_pushint(L, s.keys);
   sdml_pushint(L, (uint64_t)(f->heap - (uint8_t *)f->page) + s.heap_allocated);
   sdml_pushint(L, f->header.build);
   lua_pushboolean(L, s.expiring > 0);
   sdml_pushint(L, s.extended);
-  return 5;
+  sdml_pushint(L, sdm_table_published_sequence(&s));
+  return 6;
 }
 
 /* map:position(partition, building) -> position, checked, start, last offset, its hash, read time,
-** purge floor | false. With `building`, it reads the file that the last change went to. */
+** purge floor, published position | false. With `building`, it reads the file that the last change
+** went to, and includes what is not published yet. */
 static int map_position(lua_State *L) {
   sdm_table *t = sdml_map_check(L, 1)->table;
-  sdm_table_file *f = lua_toboolean(L, 3) ? t->file : sdm_table_view(t);
+  bool is_building = lua_toboolean(L, 3);
+  sdm_table_file *f = is_building ? t->file : sdm_table_view(t);
   sdm_table_partition p;
   uint32_t index = (uint32_t)sdml_int(L, 2, 2, "partition");
-  if (!f || sdm_table_read_partition(f, index, &p) != 0) return push_nothing(L, SDM_CORRUPT);
+  if (!f) return push_nothing(L, SDM_NOT_FOUND);
+  int rc = sdm_table_published_partition(f, index, &p);
+  int64_t published = rc == 0 ? p.position : 0;
+  if (rc == 0 && is_building) rc = sdm_table_read_partition(f, index, &p);
+  if (rc != 0) return push_nothing(L, rc);
   sdml_pushint(L, p.position);
   sdml_pushint(L, p.checked);
   sdml_pushint(L, p.start);
@@ -116,13 +126,14 @@ static int map_position(lua_State *L) {
   sdml_pushint(L, p.last_hash);
   sdml_pushint(L, p.verified);
   sdml_pushint(L, p.purge_floor);
-  return 7;
+  sdml_pushint(L, published);
+  return 8;
 }
 
 uint64_t sdml_map_count_changes(sdml_map *m) {
   sdm_table_file *f = sdm_table_view(m->table);
   sdm_table_state s;
-  if (!f || sdm_table_read_state(f, &s) != 0) return 0;
+  if (!f || sdm_table_published_state(f, &s) != 0) return 0;
   /* A rebuild counts as a change, since it may have dropped keys. */
   uint64_t count = m->build == f->header.build ? s.changes - m->changes : s.changes + !!m->build;
   m->build = f->header.build;
@@ -160,19 +171,17 @@ static int map_attach(lua_State *L) {
   return 0;
 }
 
-/* map:step(wait, build, partition, target) -> status, those three | nil, message, code */
+/* map:step(wait, build, cut) -> status, those two | nil, message, code */
 static int map_step(lua_State *L) {
   sdml_map *m = sdml_map_check(L, 1);
-  sdm_table_progress p = {(uint64_t)lua_tointeger(L, 3), (uint32_t)lua_tointeger(L, 4),
-                          lua_tointeger(L, 5)};
+  sdm_table_progress p = {(uint64_t)lua_tointeger(L, 3), (uint64_t)lua_tointeger(L, 4)};
   int rc = sdm_table_update_step(m->table, m->topic->topic, &p, sdml_map_wait_ms(L, 2),
                                  sdml_last_now(m->topic->store));
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, rc);
   sdml_pushint(L, p.build);
-  sdml_pushint(L, p.partition);
-  sdml_pushint(L, p.target);
-  return 4;
+  sdml_pushint(L, p.cut);
+  return 3;
 }
 
 /* map:stalled_ms() -> as sdm_table_stalled_ms */

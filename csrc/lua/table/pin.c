@@ -8,6 +8,7 @@
 
 #include "lua/table/map.h"
 #include "store/topic.h"
+#include "table/span.h"
 
 static const char PIN[] = "sediment.pin";
 
@@ -17,6 +18,7 @@ typedef struct pin {
   sdm_table_file *file; /* NULL once it is closed */
   bool is_pushing;      /* a finalizer that runs meanwhile must not unmap the bytes */
   bool is_expiring;
+  bool is_abridged; /* the heap lacks some of the changes that follow */
   uint64_t sequence;
   uint64_t end; /* of the heap; the records from the positions below on come after it */
   sdm_table_partition partitions[];
@@ -35,11 +37,15 @@ static pin *check_pin(lua_State *L) {
 
 /* Leaves out a change that is committed but whose slot or partition is not stored yet. */
 static uint64_t visible_end(const sdm_table_file *f, const sdm_table_state *s) {
-  if (s->slot_index == SDM_TABLE_NONE) return s->heap_used;
+  if (s->slot_index == SDM_TABLE_NONE) return sdm_table_published_end(s);
   bool is_stored = atomic_load(&f->slots[s->slot_index]) == s->slot &&
                    (s->partition_index == SDM_TABLE_NONE ||
                     f->page->partitions[s->partition_index].checksum == s->partition.checksum);
   return is_stored ? s->heap_used : s->slot % SDM_TABLE_SIZE_MAX - 1;
+}
+
+static bool is_same_moment(const pin *p, const sdm_table_state *s) {
+  return sdm_table_published_sequence(s) == p->sequence && visible_end(p->file, s) == p->end;
 }
 
 /* Returns 1 if writers never paused, so that the positions may be later than the end. */
@@ -48,17 +54,18 @@ static int capture(pin *p) {
   sdm_table_file *f = p->file;
   sdm_table_state before, after;
   for (int try = 0; try < TRIES; try++) {
-    int rc = sdm_table_read_state(f, &before);
+    int rc = sdm_table_published_state(f, &before);
     if (rc != 0) return rc;
-    p->sequence = before.sequence;
+    p->sequence = sdm_table_published_sequence(&before);
+    p->is_abridged = before.span.is_inherited;
     p->end = visible_end(f, &before);
     for (uint32_t i = 0; rc == 0 && i < f->header.partitions; i++) {
-      rc = sdm_table_read_partition(f, i, &p->partitions[i]);
+      rc = sdm_table_published_partition(f, i, &p->partitions[i]);
     }
-    if (rc == 0) rc = sdm_table_read_state(f, &after);
+    if (rc == 0) rc = sdm_table_published_state(f, &after);
     if (rc != 0) return rc;
     p->is_expiring = before.expiring || after.expiring;
-    if (after.sequence == before.sequence && p->end == visible_end(f, &after)) return 0;
+    if (is_same_moment(p, &after)) return 0;
   }
   return 1;
 }
@@ -93,10 +100,12 @@ static int fill(lua_State *L, pin *p, sdm_store *store, sdm_table_file *f) {
   sdml_pushint(L, f->header.build);
   lua_pushboolean(L, p->is_expiring);
   lua_pushboolean(L, rc == 1);
-  return 6;
+  lua_pushboolean(L, p->is_abridged);
+  return 7;
 }
 
-/* map:pin() -> pin, heap end, partitions, build, whether keys are expiring, is_skewed | false */
+/* map:pin() -> pin, heap end, partitions, build, whether keys are expiring, is_skewed,
+** is_abridged | false */
 static int map_pin(lua_State *L) {
   sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
   if (!f || f->corrupt) return unusable(L);
@@ -118,9 +127,8 @@ static int pin_compare(lua_State *L) {
   pin *p = check_pin(L);
   sdm_table_state s;
   lua_pushboolean(L, sdm_table_view(sdml_map_check(L, 2)->table) == p->file && !p->file->corrupt);
-  bool is_readable = sdm_table_read_state(p->file, &s) == 0;
-  lua_pushboolean(L,
-                  is_readable && s.sequence == p->sequence && visible_end(p->file, &s) == p->end);
+  bool is_readable = sdm_table_published_state(p->file, &s) == 0;
+  lua_pushboolean(L, is_readable && is_same_moment(p, &s));
   return 2;
 }
 
@@ -165,15 +173,16 @@ static int pin_next(lua_State *L) {
   bool newest = lua_toboolean(L, 4);
   pin *p = check_pin(L);
   sdm_table_state s = {.heap_used = p->end};
-  if (newest && sdm_table_read_state(p->file, &s) != 0) return unusable(L);
-  if (at >= s.heap_used) return 0;
-  for (int i = 0; i < SKIPS_MAX && at < s.heap_used; i++) {
+  if (newest && sdm_table_published_state(p->file, &s) != 0) return unusable(L);
+  uint64_t end = sdm_table_published_end(&s);
+  if (at >= end) return 0;
+  for (int i = 0; i < SKIPS_MAX && at < end; i++) {
     sdm_table_entry e;
     if (sdm_table_entry_at(p->file, at, &e) != 0) return unusable(L);
     at += e.size;
     if (e.partition == SDM_TABLE_GAP) continue;
     if ((size_t)e.key_size < size || memcmp(e.key, prefix, size) != 0) continue;
-    int rc = newest ? sdm_table_is_newest(p->file, &e) : 1;
+    int rc = newest ? sdm_table_is_published(p->file, &e) : 1;
     if (rc < 0) return unusable(L);
     if (rc == 0) continue;
     sdml_pushint(L, at);
@@ -194,12 +203,28 @@ static int pin_find(lua_State *L) {
   return rc == 1 ? push_entry(L, p, &e) : rc == 0 ? 0 : unusable(L);
 }
 
+/* pin:entry(key) -> as map:entry did at the pin's moment */
+static int pin_entry(lua_State *L) {
+  size_t size;
+  const char *key = luaL_checklstring(L, 2, &size);
+  pin *p = check_pin(L);
+  sdm_table_entry e;
+  int rc = sdm_table_find_before(p->file, p->end, key, size, &e);
+  if (rc != 1) return rc == 0 ? 0 : unusable(L);
+  push_bytes(L, p, e.value, e.value_size);
+  sdml_pushint(L, e.offset);
+  sdml_pushint(L, e.timestamp);
+  sdml_pushint(L, e.partition);
+  sdml_push_deadline(L, e.deadline);
+  return 5;
+}
+
 void sdml_open_pin(lua_State *L) {
   static const luaL_Reg of_map[] = {{"pin", map_pin}, {NULL, NULL}};
-  static const luaL_Reg methods[] = {
-      {"again", pin_again}, {"compare", pin_compare}, {"partition", pin_partition},
-      {"next", pin_next},   {"find", pin_find},       {"close", pin_close},
-      {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"again", pin_again},         {"compare", pin_compare},
+                                     {"partition", pin_partition}, {"next", pin_next},
+                                     {"find", pin_find},           {"close", pin_close},
+                                     {"entry", pin_entry},         {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", pin_gc}, {NULL, NULL}};
   sdml_functions(L, of_map);
   sdml_class(L, PIN, methods, meta);

@@ -4,6 +4,7 @@
 #include "lua/table/range.h"
 #include "os/thread.h"
 #include "store/table/append.h"
+#include "store/table/cut.h"
 #include "store/table/sweep.h"
 #include "store/topic.h"
 
@@ -95,6 +96,36 @@ static int bounds_sum(lua_State *L) {
   return 1;
 }
 
+/* core.cut(topic, count) -> a list of the partitions' ends that splits no batch or transaction
+**   | false, if the topic no longer has that many | nil, message, code */
+static int cut(lua_State *L) {
+  int64_t count = sdml_int(L, 2, 2, "count");
+  luaL_argcheck(L, count >= 1 && count <= INT32_MAX, 2, "count: 1 or more partitions expected");
+  int64_t *ends = lua_newuserdata(L, (size_t)count * sizeof *ends);
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int rc = sdm_table_cut(t->topic, (int32_t)count, sdml_last_now(t->store), ends);
+  if (rc < 0) return sdml_fail(L, rc);
+  if (rc == 0) {
+    lua_pushboolean(L, 0);
+    return 1;
+  }
+  lua_createtable(L, (int)count, 0);
+  for (int p = 0; p < count; p++) {
+    sdml_pushint(L, ends[p]);
+    lua_rawseti(L, -2, p + 1);
+  }
+  return 1;
+}
+
+/* core.has_transaction(topic, partition, from) -> whether one has written from that offset on */
+static int has_transaction(lua_State *L) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int32_t partition = (int32_t)sdml_int(L, 2, 2, "partition");
+  int64_t from = sdml_int(L, 3, 3, "from");
+  lua_pushboolean(L, sdm_table_has_transaction(t->topic, partition, from, sdml_last_now(t->store)));
+  return 1;
+}
+
 /* core.key_partition(partitioner, key, count) -> partition */
 static int key_partition(lua_State *L) {
   size_t size;
@@ -127,6 +158,8 @@ void sdml_open_tables(lua_State *L) {
   static const luaL_Reg functions[] = {{"table_append", table_append},
                                        {"partitioner", partitioner_of},
                                        {"bounds_sum", bounds_sum},
+                                       {"cut", cut},
+                                       {"has_transaction", has_transaction},
                                        {"key_partition", key_partition},
                                        {"same_c_function", same_c_function},
                                        {"sleep_ms", sleep_ms},

@@ -7,6 +7,7 @@
 #include "store/table/append.h"
 #include "store/table/update.h"
 #include "store/topic.h"
+#include "table/span.h"
 #include "table/versions.h"
 
 enum { SLICE_MS = 20, RETRY_MS = 5000, STALLED_MS = 250 };
@@ -45,7 +46,7 @@ static int prepare(sweep *w, sdm_table_write *write, int64_t now) {
   sdm_table_entry e, version;
   for (int32_t p = 0; p < write->partitions; p++) {
     sdm_table_partition partition;
-    int rc = sdm_table_read_partition(f, (uint32_t)p, &partition);
+    int rc = sdm_table_published_partition(f, (uint32_t)p, &partition);
     if (rc != 0) return rc;
     write->since[p] = partition.position;
   }
@@ -88,7 +89,7 @@ static int visit(sweep *w, const sdm_table_entry *e, int64_t now) {
     if (e->deadline < w->earliest) w->earliest = e->deadline;
     return 0;
   }
-  int rc = sdm_table_is_newest(w->file, e);
+  int rc = sdm_table_is_published(w->file, e);
   return rc == 1 ? expire(w, e, now) : rc;
 }
 
@@ -104,9 +105,9 @@ static int begin_scan(sweep *w, int64_t now) {
     w->position = 0;
     w->earliest = INT64_MAX;
   }
-  if (w->seed != f->header.seed || w->position >= state.heap_used) return 0;
+  if (w->seed != f->header.seed || w->position >= sdm_table_published_end(&state)) return 0;
   w->file = sdm_table_file_ref(f);
-  w->end = state.heap_used;
+  w->end = sdm_table_published_end(&state);
   w->steps = 0;
   return 0;
 }

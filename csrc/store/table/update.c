@@ -2,15 +2,19 @@
 
 #include <string.h>
 
+#include "base/mem.h"
 #include "log/journal/parts.h"
 #include "log/read/reader.h"
+#include "store/table/cut.h"
 #include "store/topic.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
+#include "table/span.h"
 #include "table/sync.h"
 #include "table/tree.h"
 
 enum { READER_COST = SDM_TABLE_STEP / 16, GROUP_BYTES = 4096 };
+enum { NEEDS_CUT = SDM_TABLE_LOCKED + 1 }; /* a result: the table cannot stop at the goals */
 
 /* Records whose slots are prefetched together. They are copies, since a read invalidates them. */
 typedef struct group {
@@ -24,8 +28,12 @@ typedef struct update {
   sdm_topic *topic;
   sdm_table_progress *progress;
   int64_t now, budget;
-  const sdm_record *appended;
-  uint32_t appended_to;
+  const sdm_record *own; /* what the caller has just appended */
+  const int32_t *own_partitions;
+  size_t own_count;
+  uint32_t partition; /* the one that is being read */
+  bool has_cut;       /* in this step */
+  int64_t goal;       /* where that read ends */
 } update;
 
 int sdm_table_open(sdm_topic *topic, sdm_table **out) {
@@ -33,8 +41,8 @@ int sdm_table_open(sdm_topic *topic, sdm_table **out) {
   return rc < 0 ? rc : sdm_table_new(topic->store, topic->entry.name, topic->entry.id.bytes, out);
 }
 
-static bool is_caught_up(sdm_log *log, const sdm_table_partition *p) {
-  return p->position == sdm_log_visible_end(log) && p->start == sdm_log_start(log) &&
+static bool lags_by(sdm_log *log, const sdm_table_partition *p, int64_t records) {
+  return p->position + records == sdm_log_visible_end(log) && p->start == sdm_log_start(log) &&
          p->purge_floor == atomic_load(&log->control->purge_floor) && p->checked >= p->position &&
          p->verified == log->incarnation && sdm_log_check_page(log) == 0;
 }
@@ -47,9 +55,9 @@ static bool is_current(sdm_table *t, const update *u) {
     sdm_table_partition p;
     sdm_log *log;
     if (sdm_topic_log(u->topic, (int32_t)i, u->now, &log) != 0) return false;
-    if (sdm_table_read_partition(f, i, &p) != 0 || !is_caught_up(log, &p)) return false;
+    if (sdm_table_read_partition(f, i, &p) != 0 || !lags_by(log, &p, 0)) return false;
   }
-  return sdm_table_read_state(f, &state) == 0 && !state.expiring &&
+  return sdm_table_read_state(f, &state) == 0 && !state.expiring && !state.span.is_open &&
          !sdm_table_must_convert(t, &state) && !sdm_table_needs_rewrite(&f->header, &state);
 }
 
@@ -70,27 +78,32 @@ bool sdm_table_has_last_record(sdm_log *log, const sdm_log_bounds *b,
 
 /* Brings the partition's bounds up to date, or discards the table if it cannot continue. */
 static int check_bounds(sdm_table *t, update *u, sdm_log *log, sdm_table_partition *p,
-                        sdm_log_bounds *b, bool *is_complete) {
-  int rc = sdm_log_get_bounds(log, b);
+                        bool *is_complete) {
+  sdm_log_bounds b;
+  int rc = sdm_log_get_bounds(log, &b);
   if (rc != 0) return rc;
-  if (u->progress->target < 0) u->progress->target = b->log_end_offset;
-  sdm_sync_log bounds = {b->log_start_offset, b->log_end_offset, b->purge_floor, b->rewritten_end};
+  sdm_sync_log bounds = {b.log_start_offset, b.log_end_offset, b.purge_floor, b.rewritten_end};
   sdm_sync_table place = {p->position, p->checked, p->start, .is_empty = p->last_offset < 0,
-                          .reads = p->position >= u->progress->target};
+                          .reads = p->position >= u->goal};
   sdm_sync_action action = sdm_sync_next(&bounds, &place);
   bool verified = p->verified == log->incarnation;
   if (!verified) u->budget -= READER_COST;
-  if (action == SDM_SYNC_AHEAD || (!verified && !sdm_table_has_last_record(log, b, p))) {
+  if (action == SDM_SYNC_AHEAD || (!verified && !sdm_table_has_last_record(log, &b, p))) {
     return sdm_table_discard(t, sdm_fail(SDM_CORRUPT, "the table is ahead of %s", log->dir));
   }
   if (action == SDM_SYNC_MISSED) {
     return sdm_table_discard(
         t, sdm_fail(SDM_RESYNC, "compaction has removed unread tombstones from %s", log->dir));
   }
+  /* Compaction may have replaced a record with one past the goal. */
+  if (action == SDM_SYNC_READ && place.reads > 0) return NEEDS_CUT;
+  /* So may a record that is about to expire have a successor there. */
+  bool expires = bounds.start > p->start && p->last_offset >= 0;
+  if (expires && bounds.end > u->goal && !u->has_cut) return NEEDS_CUT;
   *is_complete = action == SDM_SYNC_FINISH;
   p->checked = sdm_sync_checked(&bounds, &place);
   p->verified = log->incarnation;
-  return sdm_table_set_bounds(t->file, u->progress->partition, p, bounds.start, bounds.purge_floor);
+  return sdm_table_set_bounds(t->file, u->partition, p, bounds.start, bounds.purge_floor);
 }
 
 static void close_reader(sdm_table *t) {
@@ -99,7 +112,8 @@ static void close_reader(sdm_table *t) {
 }
 
 static int open_reader(sdm_table *t, update *u, sdm_log *log, int64_t from, int64_t to) {
-  if (t->reader && t->reader_log == log && sdm_reader_position(t->reader) == from) return 0;
+  bool is_same = t->reader && t->reader_log == log && t->reader_end == to;
+  if (is_same && sdm_reader_position(t->reader) == from) return 0;
   close_reader(t);
   t->reader_log = log;
   t->reader_end = to;
@@ -140,46 +154,67 @@ static bool add_to_group(group *g, const sdm_record *r) {
 }
 
 static int read_records(sdm_table *t, update *u, sdm_table_partition *p) {
-  sdm_table_progress *progress = u->progress;
   sdm_record r;
   group g;
   int rc, status;
   g.count = 0;
   g.used = 0;
   while ((status = sdm_reader_next(t->reader, &r)) == 1) {
-    if (!add_to_group(&g, &r) && (rc = apply_group(t, progress->partition, p, &g)) != 0) return rc;
+    if (!add_to_group(&g, &r) && (rc = apply_group(t, u->partition, p, &g)) != 0) return rc;
     u->budget -= (int64_t)SDM_TABLE_ENTRY_COST + r.key_size + r.value_size + r.headers_size;
     if (u->budget <= 0) break;
   }
-  if ((rc = apply_group(t, progress->partition, p, &g)) != 0) return rc;
+  if ((rc = apply_group(t, u->partition, p, &g)) != 0) return rc;
   if (status != 0) return status < 0 ? status : 0;
   p->position = sdm_reader_position(t->reader);
-  /* An open transaction ends the read early. */
-  if (t->reader_end >= progress->target) progress->target = p->position;
+  u->goal = p->position; /* An open transaction ends the read early. */
   close_reader(t);
   return 0;
 }
 
-/* Assumes that the partitions are alike, because opening them all would make a long step. */
+/* Assumes that the partitions are alike, which is close enough to size a file. */
 static double fraction_read(const sdm_table *t, const update *u, const sdm_table_partition *p) {
   double offsets = (double)(t->reader_end - p->start) + 1;
   double part = (double)(p->position - p->start) / offsets;
-  return (u->progress->partition + part) / t->identity.partitions;
+  return (u->partition + part) / t->identity.partitions;
+}
+
+/* Returns how many of the caller's records come next in the partition, and the first of them. */
+static size_t own_records(const sdm_table *t, const update *u, uint32_t index,
+                          const sdm_table_partition *p, const sdm_record **first) {
+  size_t from = 0, count = 0;
+  while (from < u->own_count && (uint32_t)u->own_partitions[from] != index) from++;
+  if (p->checked != p->position || p->verified != t->store->env.incarnation) return 0;
+  for (size_t i = from; i < u->own_count && (uint32_t)u->own_partitions[i] == index; i++) {
+    count += u->own[i].offset == p->position + (int64_t)count;
+  }
+  if (count == 0 || u->own[from].offset != p->position) return 0;
+  *first = &u->own[from];
+  return count;
+}
+
+static int apply_own(sdm_table *t, uint32_t index, sdm_table_partition *p, const sdm_record *r) {
+  p->checked++;
+  return sdm_table_apply(t, index, p, r);
 }
 
 static int update_partition(sdm_table *t, update *u) {
-  sdm_table_progress *progress = u->progress;
   sdm_table_partition p;
-  sdm_log_bounds b;
   sdm_log *log;
-  int rc = sdm_topic_log(u->topic, (int32_t)progress->partition, u->now, &log);
-  if (rc == 0) rc = sdm_table_read_partition(t->file, progress->partition, &p);
-  if (rc != 0 || is_caught_up(log, &p)) return rc;
+  const sdm_record *own = NULL;
+  int rc = sdm_topic_log(u->topic, (int32_t)u->partition, u->now, &log);
+  if (rc == 0) rc = sdm_table_read_partition(t->file, u->partition, &p);
+  size_t count = rc == 0 ? own_records(t, u, u->partition, &p, &own) : 0;
+  for (size_t i = 0; rc == 0 && i < count && p.position < u->goal; i++) {
+    rc = apply_own(t, u->partition, &p, &own[i]);
+  }
+  if (rc != 0 || lags_by(log, &p, 0)) return rc;
   if (u->budget <= 0) return SDM_TABLE_MORE;
   bool is_complete = false;
-  while ((rc = check_bounds(t, u, log, &p, &b, &is_complete)) == 0 && !is_complete) {
+  while ((rc = check_bounds(t, u, log, &p, &is_complete)) == 0 && !is_complete) {
+    if (p.position >= u->goal) continue; /* The log start has passed it. */
     if (u->budget <= 0) return SDM_TABLE_MORE;
-    rc = open_reader(t, u, log, p.position, b.log_end_offset);
+    rc = open_reader(t, u, log, p.position, u->goal);
     if (rc == 0) rc = read_records(t, u, &p);
     t->fraction_read = fraction_read(t, u, &p);
     if (rc == 0) continue;
@@ -190,31 +225,84 @@ static int update_partition(sdm_table *t, update *u) {
   return rc;
 }
 
-static int apply_appended(sdm_table *t, const update *u) {
+/* Opens a span, if none is open, that ends where the logs end now. */
+static int take_cut(sdm_table *t, update *u) {
+  int32_t count = (int32_t)t->identity.partitions;
+  for (int32_t i = 0; i < count; i++) {
+    if (u->topic->logs[i]) continue;
+    if (u->budget <= 0) return SDM_TABLE_MORE;
+    u->budget -= READER_COST;
+    int rc = sdm_topic_log(u->topic, i, u->now, &(sdm_log *){NULL});
+    if (rc != 0) return rc;
+  }
+  int64_t few[16], *ends = count <= 16 ? few : sdm_calloc((size_t)count, sizeof *ends);
+  int rc = ends ? sdm_table_cut(u->topic, count, u->now, ends) : sdm_no_memory();
+  if (rc == 0) rc = SDM_TABLE_MORE;
+  if (rc == 1) rc = sdm_table_set_goals(t->file, ends, (uint32_t)count, t->store->env.incarnation);
+  u->has_cut = true;
+  if (ends != few) sdm_free(ends);
+  return rc;
+}
+
+/* The goals are in the file, so that all processes work towards the same end of the span. */
+static int finish_span(sdm_table *t, update *u) {
+  sdm_table_file *f = t->file;
+  uint32_t count = t->identity.partitions;
+  int rc = sdm_table_has_goals(f, count, t->store->env.incarnation) ? 0 : take_cut(t, u);
+  while (rc == 0 && f->state.span.partition < count) {
+    u->partition = f->state.span.partition;
+    u->goal = f->goals[u->partition];
+    rc = update_partition(t, u);
+    if (rc == 0) f->state.span.partition++;
+    if (rc == NEEDS_CUT) rc = take_cut(t, u);
+  }
+  return rc == 0 ? sdm_table_publish(t, true) : rc;
+}
+
+/* Whether the logs have nothing new but the caller's records, so that no cut is needed. */
+static bool lacks_only_own(sdm_table *t, const update *u) {
+  size_t found = 0;
+  for (uint32_t i = 0; i < t->identity.partitions; i++) {
+    sdm_table_partition p;
+    sdm_log *log;
+    if (sdm_topic_log(u->topic, (int32_t)i, u->now, &log) != 0) return false;
+    if (sdm_table_read_partition(t->file, i, &p) != 0) return false;
+    size_t count = own_records(t, u, i, &p, &(const sdm_record *){NULL});
+    if (!lags_by(log, &p, (int64_t)count)) return false;
+    found += count;
+  }
+  return found == u->own_count;
+}
+
+static int publish_own(sdm_table *t, const update *u) {
   sdm_table_partition p;
-  int rc = sdm_table_read_partition(t->file, u->appended_to, &p);
-  if (rc != 0 || p.position != u->appended->offset || p.checked != p.position) return rc;
-  if (p.verified != t->store->env.incarnation) return 0;
-  p.checked++;
-  return sdm_table_apply(t, u->appended_to, &p, u->appended);
+  int rc = u->own_count > 1 ? sdm_table_begin_span(t->file) : 0;
+  for (size_t i = 0; rc == 0 && i < u->own_count; i++) {
+    uint32_t index = (uint32_t)u->own_partitions[i];
+    if (i == 0 || u->own_partitions[i - 1] != u->own_partitions[i]) {
+      rc = sdm_table_read_partition(t->file, index, &p);
+    }
+    if (rc == 0) rc = apply_own(t, index, &p, &u->own[i]);
+  }
+  return rc == 0 ? sdm_table_publish(t, true) : rc;
 }
 
 static int update_locked(sdm_table *t, void *context) {
   update *u = context;
   sdm_table_progress *progress = u->progress;
+  const sdm_table_state *s = &t->file->state;
   if (progress->build != t->file->header.build) {
-    *progress = (sdm_table_progress){.build = t->file->header.build, .target = -1};
+    *progress = (sdm_table_progress){t->file->header.build, s->cuts + 1};
     close_reader(t);
   }
   /* A rewrite must advance faster than the heap grows. */
-  u->budget = (int64_t)sdm_table_step_size(t->file) / (t->file->state.next_seed ? 12 : 1);
-  int rc = u->appended ? apply_appended(t, u) : 0;
-  while (rc == 0 && progress->partition < t->identity.partitions) {
-    if ((rc = update_partition(t, u)) != 0) break;
-    progress->partition++;
-    progress->target = -1;
-  }
-  return rc == 0 ? sdm_table_publish(t) : rc;
+  u->budget = (int64_t)sdm_table_step_size(t->file) / (s->next_seed ? 12 : 1);
+  bool is_done = s->published_cut >= progress->cut;
+  if (!s->span.is_open && (is_done || lacks_only_own(t, u))) return publish_own(t, u);
+  if (is_done && s->ready) return sdm_table_attach(t);
+  int rc = finish_span(t, u);
+  /* The span that it found open may end before records that this update must apply. */
+  return rc == 0 && s->published_cut < progress->cut ? SDM_TABLE_MORE : rc;
 }
 
 static int step(sdm_table *t, update *u, int wait_ms) {
@@ -222,7 +310,7 @@ static int step(sdm_table *t, update *u, int wait_ms) {
   if (rc == 0) rc = sdm_topic_partitions(u->topic);
   if (rc > 0) {
     sdm_table_set_partitioning(t, u->topic->partitioning);
-    rc = !u->appended && is_current(t, u) ? 0 : sdm_table_step(t, wait_ms, update_locked, u);
+    rc = u->own_count == 0 && is_current(t, u) ? 0 : sdm_table_step(t, wait_ms, update_locked, u);
   }
   if (rc != SDM_TABLE_MORE) close_reader(t);
   bool is_fetching = rc == SDM_TABLE_LOCKED && t->stalled_since_ms == 0;
@@ -238,12 +326,20 @@ int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *pr
 int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
                        int64_t now) {
   sdm_table_progress progress = {0};
-  update u = {topic, &progress, now, .appended = r, .appended_to = partition};
+  int32_t index = (int32_t)partition;
+  update u = {topic, &progress, now, .own = r, .own_partitions = &index, .own_count = 1};
   return step(t, &u, 0);
 }
 
 int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *records,
                         const int32_t *partitions, size_t count, int64_t now) {
-  (void)records, (void)partitions, (void)count;
-  return sdm_table_update_step(t, topic, &(sdm_table_progress){0}, 0, now);
+  sdm_table_progress progress = {0};
+  update u = {topic, &progress, now, .own = records, .own_partitions = partitions};
+  int64_t work = 0;
+  for (size_t i = 0; i < count; i++) {
+    const sdm_record *r = &records[i];
+    work += (int64_t)SDM_TABLE_ENTRY_COST + r->key_size + r->value_size + r->headers_size;
+  }
+  u.own_count = work <= SDM_TABLE_STEP / 3 ? count : 0; /* More are read back in several steps. */
+  return step(t, &u, 0);
 }

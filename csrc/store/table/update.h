@@ -8,8 +8,7 @@
 ** however fast others append, and several can interleave on one handle. */
 typedef struct sdm_table_progress {
   uint64_t build;
-  uint32_t partition;
-  int64_t target; /* the partition's end when the update reached it */
+  uint64_t cut; /* the number of the first cut of the logs that was taken after it began */
 } sdm_table_progress;
 
 enum { SDM_TABLE_WAIT_MS = 5 }; /* for the lock, in one step of a caller that may block */

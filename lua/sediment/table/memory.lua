@@ -18,6 +18,7 @@ local iterator = require "sediment.table.memory.iterator"
 local lending = require "sediment.table.memory.lending"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
+local published = require "sediment.table.memory.published"
 local table_index = require "sediment.table.index"
 local table_snapshot = require "sediment.table.snapshot"
 local turn = require "sediment.table.memory.turn"
@@ -88,9 +89,11 @@ end
 function Table:get(key)
   check_open(self, "get")
   if type(key) ~= "string" then key = to_key(key, "get") end
-  if self.lent[key] then lending.restore(self, key) end
+  local old = self.before and published.entry(self, key)
+  if self.lent[key] and not old then lending.restore(self, key) end
   local value, deadline = self.values[key], self.origins.deadlines[key]
-  if value == nil and self.saved then value, deadline = saved_value(self, key) end
+  if old then value, deadline = old.value, old.deadline
+  elseif value == nil and self.saved then value, deadline = saved_value(self, key) end
   if deadline and deadline <= (self.time or self.log.now(self.store)) then return nil end
   return value
 end
@@ -98,8 +101,11 @@ end
 local function entry(self, key)
   local value = Table.get(self, key)
   if value == nil then return nil end
-  local offset, timestamp, p = origins.get(self.origins, self.values, key)
-  if offset ~= origins.UNKNOWN then return value, offset, timestamp, p, self.origins.deadlines[key] end
+  local old, deadline = self.before and published.entry(self, key, true), self.origins.deadlines[key]
+  local offset, timestamp, p
+  if old then offset, timestamp, p, deadline = old.offset, old.timestamp, old.partition, old.deadline
+  else offset, timestamp, p = origins.get(self.origins, self.values, key) end
+  if offset ~= origins.UNKNOWN then return value, offset, timestamp, p, deadline end
   if self.is_inside(self) then check.or_throw(nil, turn.TAKEN, "busy") end
   self.starts[p], self.summary = nil, false
   check.or_throw(self.read_on(self))
@@ -126,7 +132,7 @@ end
 ---@return fun(): string?, any iterator
 function Table:lookup(name, index_key)
   check_open(self, "lookup")
-  return iterator(self, (group_of(self, "lookup", name, index_key)), "", "changes")
+  return iterator(self, (group_of(self, "lookup", name, index_key)), "", "changes", name, index_key)
 end
 
 --- How many keys have a value; with the name of an index, how many of them have `index_key` there. Kept at hand, not counted.
@@ -135,8 +141,9 @@ end
 ---@return integer
 function Table:count(name, index_key)
   check_open(self, "count")
-  if name == nil then return self.live end
-  return (select(2, group_of(self, "count", name, index_key)))
+  if name == nil then return (self.before and published.view(self) or self).live end
+  local group, size = group_of(self, "count", name, index_key)
+  return self.before and published.group_size(self, group, size, name, index_key) or size
 end
 
 --- The position: the offset of the next record that `update` will look at.
@@ -146,7 +153,7 @@ end
 ---@return string? code `unknown_partition`
 function Table:offset(p)
   check_open(self, "offset")
-  local position = self.positions[p or 0]
+  local position = (self.before and published.view(self) or self).positions[p or 0]
   if position then return position end
   return nil, "there is no partition " .. tostring(p) .. " in the table", "unknown_partition"
 end
@@ -180,6 +187,7 @@ end
 
 local function apply_own(self, key, value, offset, p, partitions, timestamp, log_start, deadline)
   local is_next = self.positions[p] == offset and self.checked[p] == offset and self.starts[p] == log_start
+  if self.before then return false end
   if not is_next or self.seen[p] or partitions ~= self.partitions or type(value) == "number" or turn.holder(self) then return false end
   local applied
   if self.decode or self.on_change or self.indexes then applied = turn.take(self, apply_next, p, key, value, offset, timestamp, deadline)
@@ -221,7 +229,7 @@ end
 function Table:stats()
   check_open(self, "stats")
   return {
-    keys = self.live, changes = self.changes, origin = self.origin, note = self.note or nil, note_code = self.note_code or nil,
+    keys = Table.count(self), changes = self.changes, origin = self.origin, note = self.note or nil, note_code = self.note_code or nil,
     snapshot_failure = self.failure or nil,
   }
 end
@@ -248,7 +256,7 @@ function Table:close()
   self.scheduler:notify()
   if self.saved then self.saved:close() end
   self.values, self.origins, self.indexes, self.saved, self.live = {}, origins.new(), false, false, 0
-  self.versions, self.lent, self.texts = {}, {}, false
+  self.versions, self.lent, self.texts, self.before = {}, {}, false, false
   if not ok then error(saved, 0) end
   return true, message, code
 end
@@ -274,6 +282,7 @@ local function new(self, options)
     floors = {}, kept_since = {},         -- partition -> its purge floor; since when a tombstone of it is remembered
     last = {}, verified_ms = core.monotonic_ms(),        -- on a cluster: partition -> its last record; when one was compared
     lent = {}, texts = self.decode and {},               -- memory/lending.lua
+    before = false, is_open = false,      -- memory/published.lua; whether anyone can read the table yet
     summary = false,                      -- core.bounds_sum as the last complete update began
     malformed = false,                    -- why a JSON value last stopped the table
     unyielding_job = { state = self },
@@ -328,5 +337,6 @@ return function(fields, options)
   local self = new(fields, options)
   local changes, message, code = turn.take(self, begin)
   if not changes then return nil, message, code end
+  self.is_open = true
   return self
 end

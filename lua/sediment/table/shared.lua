@@ -26,7 +26,7 @@ local function can_overflow(self)
   for p = 0, (self.topic:partitions() or 0) - 1 do
     local start, log_end = self.log.bounds(self.topic, p)
     if not start or self.closed then return false end
-    missing = missing + log_end - math.max(start, self.map:position(p, true) or 0)
+    missing = missing + log_end - math.max(start, self.map:position(p) or 0)
   end
   return missing <= OVERFLOW_RECORDS
 end

@@ -69,15 +69,15 @@ local function apply_all(job, p, reader, last, hash)
   end
 end
 
--- Returns the position reached. Whoever had the lease before may have fetched everything.
+-- Whoever had the lease before may have fetched everything, or stopped within a batch.
 -- It reads the last applied record again, since a recreated topic would otherwise be mixed into a
 -- file that outlives this process.
-local function fetch(job, p, log_end)
+local function fetch(job, p, bounds)
   local state = job.state
   local position, message, code = change(job, "lease", job.id, true)
-  local _, start, last, hash
-  if position then position, _, start, last, hash = state.map:position(p, true) end
-  if position and position < log_end then
+  local _, start, last, hash, published
+  if position then position, _, start, last, hash, _, _, published = state.map:position(p, true) end
+  if position and (position < bounds.log_end or published < position) then
     local from = last >= math.max(start, 0) and last or position
     local reader
     reader, message, code = state.log.reader(state.topic, p, from, false)
@@ -87,8 +87,12 @@ local function fetch(job, p, log_end)
       reader:close()
     end
   end
+  local done = position
+  if done then
+    done, message, code = change(job, "advance", p, bounds.start, position, job.began_ms)
+  end
   if not state.closed then state.map:lease(true, job.build, job.id, false) end
-  return position, message, code
+  return done, message, code
 end
 
 -- When this handle first saw the current build with tombstones or several versions of a key.
@@ -132,14 +136,25 @@ function follower.advance(job, p, bounds)
   return change(job, "advance", p, bounds.start, 0, job.read_ms)
 end
 
-function follower.read(job, p, bounds)
-  local position, message, code = fetch(job, p, bounds.log_end)
-  if not position then return position, message, code end
-  return change(job, "advance", p, bounds.start, position, job.began_ms)
-end
+follower.read = fetch
 
 function follower.finish(job, p, bounds)
+  local position, _, _, _, _, _, _, published = job.state.map:position(p, true)
+  if not position then return false end
+  job.needed[p] = math.min(position, bounds.log_end)
+  if published < job.needed[p] then -- Another process is fetching, or was killed doing so.
+    local done, message, code = fetch(job, p, bounds)
+    if not done then return done, message, code end
+  end
   return change(job, "advance", p, bounds.start, 0, job.began_ms)
+end
+
+-- An incomplete fetch of one partition hides the later ones of all others.
+local function is_published(job, count)
+  for p = 0, count - 1 do
+    if (select(8, job.state.map:position(p, true)) or -1) < job.needed[p] then return false end
+  end
+  return true
 end
 
 local function update(job, count, finish)
@@ -156,6 +171,7 @@ local function update(job, count, finish)
     done, message, code = sync.partition(job, p, follower)
     if not done then return done, message, code end
   end
+  if not is_published(job, count) then return false end
   repeat
     done, message, code = change(job, "publish")
   until not (done and finish and job.rewriting)
@@ -168,7 +184,7 @@ end
 ---@return true?, string?, string?
 function shared.update(state, finish)
   jobs = jobs + 1
-  local job = { state = state, id = jobs, build = 0, steps = 0 }
+  local job = { state = state, id = jobs, build = 0, steps = 0, needed = {} }
   local count, message, code = state.topic:partitions()
   for _ = 1, sync.TRIES do
     local done

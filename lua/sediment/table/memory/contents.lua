@@ -1,6 +1,6 @@
 -- Changes the keys of an in-memory table.
 --
--- `values` and `origins` hold what readers see. A key with several versions, or with a tombstone
+-- `values` and `origins` hold the entries. A key with several versions, or with a tombstone
 -- to remember, also has a list in `versions`, without the values. If its winner may have changed
 -- to one of those, the key is in `unsettled` until the end of the update reads that from the log.
 --
@@ -11,6 +11,7 @@ local lending = require "sediment.table.memory.lending"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local partitioner = require "sediment.base.partitioner"
+local published = require "sediment.table.memory.published"
 local table_index = require "sediment.table.index"
 local table_snapshot = require "sediment.table.snapshot"
 local turn = require "sediment.table.memory.turn"
@@ -76,6 +77,7 @@ local function show(self, key, value, text, p, offset, timestamp, deadline)
   local values = self.values
   local old = values[key]
   if old == nil and self.saved then old = table_snapshot.recall(self, key) end
+  if self.before then published.save(self, key, old) end
   if self.indexes then table_index.move(self.indexes, key) end
   if value ~= nil then origins.set(self.origins, key, p, offset, timestamp, deadline) end
   -- On LuaJIT, even assigning nil can rehash a table that a loop is iterating over.

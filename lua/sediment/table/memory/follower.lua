@@ -6,6 +6,7 @@
 local contents = require "sediment.table.memory.contents"
 local core = require "sediment.core"
 local origins = require "sediment.table.origins"
+local published = require "sediment.table.memory.published"
 local record_size = require "sediment.base.record_size"
 local sync = require "sediment.table.sync"
 local table_snapshot = require "sediment.table.snapshot"
@@ -44,6 +45,10 @@ local function apply_all(job, p, reader, is_mark)
     if offset and self.pace then turn.pace(job, record_size(key, value, headers)) end
     if job.is_over then return interrupted() end
     if not offset then return key == nil or nil, key, value end
+    if job.limit and offset >= job.limit then
+      job.stopped_at, job.log_end = job.limit, job.limit
+      return true
+    end
     if last and offset == last.offset and differs(last, key, value, timestamp) then
       return recreated(self)
     end
@@ -78,11 +83,11 @@ local function read(job, p, from, is_mark, consume)
   local self = job.state
   local reader, message, code = self.log.reader(self.topic, p, from, is_mark)
   if not reader then return nil, message, code end
-  job.reader = reader
+  job.reader, job.stopped_at = reader, nil
   local done, position
   done, message, code = consume(job, p, reader, is_mark)
   if done then position, message, code = reader:position() end
-  job.reader = nil
+  position, job.reader, job.limit = job.stopped_at or position, nil, nil
   reader:close()
   if job.is_over then return interrupted() end
   if done == false then return false end
@@ -129,6 +134,7 @@ function follower.rebuild(job, p, bounds, why)
   self.seen[p], self.unsaved = not is_new and not can_load(self) and {} or nil, true
   -- A mark takes memory for all keys, so a table of a prefix starts with an ordinary read.
   local is_mark = not (self.prefix and is_new and not self.positions[p]) or has_callbacks(self)
+  job.limit = nil
   local consume = can_load(self) and load or apply_all
   local done, message, code = read(job, p, bounds.start, is_mark, consume)
   if not done then return done, message, code end
@@ -164,6 +170,8 @@ function follower.read(job, p, bounds)
   local last = self.last[p]
   local from = last and last.offset >= bounds.start and last.offset or self.positions[p]
   job.log_end = bounds.log_end
+  -- Past the cut may lie the successor of a record that compaction or retention has removed.
+  if bounds.start > self.starts[p] then job.limit = nil end
   if last then self.verified_ms = core.monotonic_ms() end
   return read(job, p, from, false, apply_all)
 end
@@ -264,18 +272,34 @@ local function update_once(job)
     self.home = { partitioner = self.log.partitioner(self.topic), partitions = count }
   end
   self.partitions, job.unread = count, nil
+  local cut
+  if self.is_local and count > 1 then
+    cut, message, code = core.cut(self.topic, count)
+    if not cut then return cut, message, code end
+  end
   local first = job.first or 0
   for i = first, first + count - 1 do
     local done
-    job.start, job.log_end = nil, 0
+    job.start, job.log_end, job.limit = nil, 0, cut and cut[i % count + 1]
     done, message, code = sync.partition(job, i % count, follower)
     if not done then return done, message, code end
+  end
+  for i, offset in ipairs(cut or {}) do
+    if self.positions[i - 1] > offset then return false end -- It may have part of a transaction.
   end
   if not next(self.unsettled) then return true end
   local done
   done, message, code = contents.settle(job)
   if job.is_over then return interrupted() end
   return done, message, code
+end
+
+local function catch_up(job)
+  for _ = 1, sync.TRIES do
+    local done, message, code = update_once(job)
+    if done ~= false or job.state.closed then return done, message, code end
+  end
+  return nil, sync.OVERTAKEN, "busy"
 end
 
 --- Reads all partitions, and returns the number of changes.
@@ -287,17 +311,16 @@ local function update(job)
   local before, summary = self.changes, self.is_local and core.bounds_sum(self.topic) or false
   if summary and summary == self.summary then return 0 end
   self.summary = false
-  for _ = 1, sync.TRIES do
-    local done, message, code = update_once(job)
-    if done then self.summary = summary end
-    if done and table_snapshot.is_due(self) then table_snapshot.save(self) end
-    if done or self.closed then return self.changes - before end
-    if done == nil then
-      self.was_deleted = self.was_deleted or code == "unknown_topic"
-      return nil, message, code
-    end
-  end
-  return nil, sync.OVERTAKEN, "busy"
+  published.retain(self, has_callbacks(self) or self.pace ~= false)
+  local ok, done, message, code = pcall(catch_up, job)
+  if not job.is_over and ok and done then self.before = false end
+  if not job.is_over then published.after_failure(self) end
+  if not ok then error(done, 0) end
+  if done then self.summary = summary end
+  if done and table_snapshot.is_due(self) then table_snapshot.save(self) end
+  if done or self.closed then return self.changes - before end
+  self.was_deleted = self.was_deleted or code == "unknown_topic"
+  return nil, message, code
 end
 
 return update

@@ -1,11 +1,15 @@
 -- Iterates over keys of an in-memory table that may change during the loop.
 local lending = require "sediment.table.memory.lending"
+local published = require "sediment.table.memory.published"
 
-local function remaining(set, visited, count)
+local function remaining(set, before, visited, count)
   local is_visited, keys = {}, {}
   for i = 1, count do is_visited[visited[i]] = true end
   for key in pairs(set) do
     if not is_visited[key] then keys[#keys + 1] = key end
+  end
+  for key in pairs(before and before.entries or {}) do
+    if not is_visited[key] and set[key] == nil then keys[#keys + 1] = key end
   end
   return keys
 end
@@ -15,13 +19,15 @@ end
 ---@param set table<string, any> the table's values, or a group of an index
 ---@param prefix string
 ---@param counter string the field of the table that rises when the set may have grown
+---@param name? string the index, with the group's `place` in it
+---@param place? any
 ---@return fun(): string?, any
-return function(self, set, prefix, counter)
+return function(self, set, prefix, counter, name, place)
   local visited, count, listed, key = {}, 0, nil, nil
   local known, length, is_done = self[counter], #prefix, false
   return function()
-    if not listed and self[counter] ~= known then
-      listed, count = remaining(set, visited, count), 0
+    if not listed and (self[counter] ~= known or self.before and published.view(self)) then
+      listed, count = remaining(set, self.before, visited, count), 0
     end
     while not is_done do
       count = count + 1
@@ -29,10 +35,16 @@ return function(self, set, prefix, counter)
       if not listed then visited[count] = key end
       is_done = key == nil
       if key ~= nil and (length == 0 or key:sub(1, length) == prefix) then
-        if self.lent[key] then lending.restore(self, key) end
-        local deadline = self.origins.deadlines[key]
+        local old = self.before and published.entry(self, key)
+        if self.lent[key] and not old then lending.restore(self, key) end
+        local deadline, value = self.origins.deadlines[key], self.values[key]
+        local is_member = set[key] ~= nil
+        if old then
+          deadline, value = old.deadline, old.value
+          is_member = published.is_member(old, name, place)
+        end
         local is_live = not deadline or deadline > (self.time or self.log.now(self.store))
-        if is_live and set[key] ~= nil then return key, self.values[key] end
+        if is_live and is_member then return key, value end
       end
     end
     return nil

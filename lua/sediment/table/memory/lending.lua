@@ -14,6 +14,8 @@ local lending = {}
 ---@param key string
 function lending.mark(self, key)
   if self.decode and type(self.values[key]) == "table" then self.lent[key] = true end
+  local old = self.before and self.before.entries[key]
+  if old and old.text then old.is_lent = true end
 end
 
 local function decode_again(self, key)

@@ -1,6 +1,7 @@
 -- The changes of an in-memory table that a watcher has not polled yet. It has the methods of a
 -- shared table's cursor.
 local origins = require "sediment.table.origins"
+local published = require "sediment.table.memory.published"
 
 local Queue = {}
 Queue.__index = Queue
@@ -47,7 +48,7 @@ end
 ---@return true?, string?, any, integer?, integer?
 function Queue:next()
   local change = self.changes[self.first]
-  if not change then return nil end
+  if not change or published.view(self.state) then return nil end
   self.changes[self.first], self.first = nil, self.first + 1
   if type(change) == "string" then
     self.noted[change] = nil

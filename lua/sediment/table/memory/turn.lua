@@ -54,6 +54,15 @@ function turn.is_inside(state)
   return job ~= nil and (not state.pace or job.thread == coroutine.running())
 end
 
+--- Whether the current job is executing, so that the caller is certainly one of its callbacks.
+---@param state table
+---@return boolean
+function turn.is_running(state)
+  local job = jobs[state]
+  local now = job and (job.thread and status(job.thread) or "running")
+  return now == "running" or now == "normal"
+end
+
 ---@param state table
 ---@return boolean
 function turn.can_wait(state) return state.scheduler:can_yield() and not turn.is_inside(state) end

@@ -89,7 +89,7 @@ local function arrive(self, by_heap)
   base:close()
   close_older(self)
   self.base, self.goal, self.batch, self.keys, self.listed = goal, false, NONE, NONE, NONE
-  self.is_exact, self.has_strayed = not goal.overlay, false
+  self.is_exact, self.has_strayed = not (goal.overlay or goal.is_abridged), false
   self.is_ahead = goal.is_skewed and not by_heap
   self.follows_comparison, self.has_compared = self.has_compared, false
   return enter(self, false)

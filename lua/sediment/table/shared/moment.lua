@@ -7,6 +7,7 @@
 ---@field partitions integer
 ---@field is_expiring boolean some keys below a log start were not dropped yet
 ---@field is_skewed boolean a writer was so busy that the positions may be later than `heap_end`
+---@field is_abridged boolean a rewrite has dropped some of the changes that follow from the heap
 ---@field overlay table|false if there was one, the file alone does not describe the table
 ---@field own table<integer, table> copies of the overlay's partitions
 ---@field build integer?
@@ -16,11 +17,12 @@ Moment.__index = Moment
 
 local NONE = {}
 
-local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring, is_skewed)
+local function new(topic, overlay, pin, heap_end, partitions, build, is_expiring, is_skewed,
+  is_abridged)
   local self = setmetatable({
     topic = topic, overlay = overlay, own = NONE, pin = pin or false, heap_end = heap_end or 0,
     partitions = partitions or 0, build = build, is_expiring = is_expiring or false,
-    is_skewed = not overlay and is_skewed or false,
+    is_skewed = not overlay and is_skewed or false, is_abridged = is_abridged or false,
   }, Moment)
   if not overlay then return self end
   self.own = {}

@@ -10,6 +10,7 @@ local Overlay = {}
 Overlay.__index = Overlay
 
 local NONE = {}
+local COUNT_TRIES = 10
 
 ---@param base table|false the map
 ---@param count integer the topic's partitions
@@ -24,6 +25,9 @@ function Overlay.new(base, count, ordered)
     sorted = ordered and SortedKeys.new(), -- the keys that have a value among those
     removals = 0, -- from `sorted`
     partitions = {}, -- partition -> sediment.table.place, with `purge_floor`
+    reading = {}, -- the same, with the records in `pending`
+    pending = false, -- partition -> key -> version; false until it is first published
+    round = false, rounds = 0, published_round = 0, -- readonly.lua
   }, Overlay)
 end
 
@@ -57,6 +61,32 @@ function Overlay:set(key, p, version)
   if has_value(new) then return self.sorted:add(key) end
   self.sorted:remove(key)
   self.removals = self.removals + 1
+end
+
+--- Adds a record, which readers see after the next `publish`.
+---@param key string
+---@param version sediment.table.version
+function Overlay:add(key, version)
+  local p, pending = version.partition, self.pending
+  if not pending then return self:set(key, p, version) end
+  pending[p] = pending[p] or {}
+  local is_needed = version.value or self.keeps_tombstones or self.records[key]
+  pending[p][key] = is_needed and version or nil
+end
+
+function Overlay:publish()
+  for p, added in pairs(self.pending or NONE) do
+    for key, version in pairs(added) do self:set(key, p, version) end
+    self.pending[p] = nil
+  end
+  self.pending = self.pending or {}
+  for p, place in pairs(self.reading) do
+    local own = self.partitions[p] or {}
+    for name, value in pairs(place) do own[name] = value end
+    self.partitions[p] = own
+  end
+  if self.stale then self:prune() end
+  self.stale = false
 end
 
 --- Drops the records that have expired or reached the file. An expired tombstone is needed until
@@ -149,26 +179,35 @@ local function count_by_scan(self)
   return from == nil and not self.is_unusable and count
 end
 
----@return integer|false keys
----@return integer? file_bytes
-function Overlay:count()
-  if not self.base then return self.live, 0 end
-  local count, bytes, _, expiring, extended = self.base:count()
-  if not count then return false end
-  local total = count
+-- Returns the keys, the file's size, and whether no writer has published anything meanwhile.
+local function count_once(self)
+  local count, bytes, _, expiring, extended, sequence = self.base:count()
+  if not count then return false, nil, true end
+  local total = count ---@type integer|false
   for p, own in pairs(self.partitions) do
     local _, _, start, _, _, _, floor = self.base:position(p)
     expiring = expiring or not start
       or (start >= 0 and (start < own.start or (extended > 0 and floor < own.purge_floor)))
   end
-  for key in pairs(self.records) do
+  if not expiring and not next(self.records) then return count, bytes, true end
+  for key in pairs(expiring and NONE or self.records) do
     total = total + (self:entry(key) and 1 or 0) - (self.base:entry(key) and 1 or 0)
   end
-  -- The sum is wrong if a writer has meanwhile applied some of those keys.
-  if expiring or (next(self.records) and self.base:count() ~= count) then
-    return count_by_scan(self), bytes
+  if expiring then total = count_by_scan(self) end
+  return total, bytes, select(6, self.base:count()) == sequence
+end
+
+---@return integer|false keys
+---@return integer? file_bytes
+function Overlay:count()
+  if not self.base then return self.live, 0 end
+  local count, bytes, is_exact
+  for _ = 1, COUNT_TRIES do
+    count, bytes, is_exact = count_once(self)
+    if is_exact then return not self.is_unusable and count, bytes end
+    self:prune() -- Once the file has all of the records, there is nothing left to add up.
   end
-  return not self.is_unusable and total, bytes
+  return count_by_scan(self), bytes
 end
 
 ---@param p integer

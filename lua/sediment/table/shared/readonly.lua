@@ -1,5 +1,9 @@
 -- Updates the overlay of a shared table whose file this process cannot write. Functions return
 -- true, false if the overlay is unusable, or a failure.
+--
+-- A round reads each partition to its goal, and then publishes all that it has read. It is kept in
+-- the overlay, so that any coroutine can continue it. On a cluster it has no goals, and ends when
+-- no read has stopped within a batch.
 local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
 local record_size = require "sediment.base.record_size"
@@ -11,26 +15,40 @@ local STEP_BYTES, RECORD_BYTES = 256 * 1024, 256
 
 local follower = {}
 
+local function abandon_round(job)
+  if job.overlay.round == job.round then job.overlay.round = false end
+  return false
+end
+
 function follower.read(job, p)
-  local state, own = job.state, job.overlay.partitions[p]
+  local state, own, goal = job.state, job.overlay.reading[p], job.round[p + 1] or math.huge
+  -- Compaction has replaced a record with one past the goal.
+  if job.has_read and own.position >= goal then return abandon_round(job) end
+  job.has_read = true
+  if own.position >= goal then return true end
   local reader, message, code = state.log.reader(state.topic, p, own.position, false)
   if not reader then return nil, message, code end
   while not code do
     local offset, key, value, timestamp, headers = reader:next()
-    if not offset then
+    if job.overlay.round ~= job.round then break end
+    if not offset and key then
       message, code = key, value
-      if not key then own.position = math.max(own.position, reader:position() or 0) end
+      break
+    elseif not offset or offset >= goal then
+      local reached = math.min(offset or reader:position() or 0, goal)
+      if reached >= own.position then own.position, own.is_partial = reached, false end
       break
     end
     if offset >= own.position then -- Another coroutine may have overtaken this one.
       local version = { partition = p, offset = offset, timestamp = timestamp, value = value }
       version.deadline = headers and core.deadline(headers)
-      if key then job.overlay:set(key, p, version) end
+      if key then job.overlay:add(key, version) end
       if not value and state.partitions > 1 then
         own.kept_since = own.kept_since or core.monotonic_ms()
       end
       job.overlay.stale = job.overlay.stale or versions.is_expired(version, 0, own.purge_floor)
       own.position, own.is_empty, state.unreported = offset + 1, false, state.unreported + 1
+      own.is_partial = true
     end
     job.work = job.work + RECORD_BYTES + record_size(key, value, headers)
     if job.work >= STEP_BYTES then
@@ -39,7 +57,8 @@ function follower.read(job, p)
     end
   end
   reader:close()
-  return not code or nil, message, code
+  if code then return nil, message, code end
+  return job.overlay.round == job.round
 end
 
 local function follow_base(job, p, own)
@@ -55,6 +74,7 @@ local function follow_base(job, p, own)
   if position >= own.position and state.log.read_at then
     own.read_at = math.max(own.read_at or -math.huge, state.log.read_at(state, read_ms))
   end
+  if position >= own.position then own.is_partial = false end
   job.overlay.stale = job.overlay.stale or position ~= own.base_position
   own.base_position, own.is_empty = position, own.is_empty and last < 0
   own.position, own.checked = math.max(own.position, position), math.max(own.checked, checked)
@@ -65,14 +85,21 @@ end
 -- A copy, because other coroutines advance the overlay while this one waits for the bounds.
 function follower.place(job, p)
   local place = {}
-  for name, value in pairs(job.overlay.partitions[p]) do place[name] = value end
+  for name, value in pairs(job.overlay.reading[p]) do place[name] = value end
   return place
 end
 
 function follower.rebuild() return false end
 
 function follower.advance(job, p, bounds)
-  local overlay, own = job.overlay, job.overlay.partitions[p]
+  local overlay, own = job.overlay, job.overlay.reading[p]
+  if overlay.round ~= job.round then return false end
+  -- A record that is about to expire may have a successor past the goal.
+  local expires = bounds.start > own.start and not own.is_empty
+  if expires and bounds.log_end > (job.round[p + 1] or math.huge) and not job.has_renewed then
+    job.has_renewed = true
+    return abandon_round(job)
+  end
   overlay.stale = overlay.stale or bounds.start > own.start or bounds.purge_floor > own.purge_floor
   own.start, own.position = math.max(own.start, bounds.start), math.max(own.position, bounds.start)
   own.checked = math.max(own.checked, bounds.checked)
@@ -80,27 +107,63 @@ function follower.advance(job, p, bounds)
   return true
 end
 
-function follower.finish(job, p, _, began_ms)
-  job.overlay.partitions[p].read_at = began_ms
+function follower.finish(job, p, bounds, began_ms)
+  local own = job.overlay.reading[p]
+  own.read_at, own.is_partial = began_ms, own.is_partial and own.position ~= bounds.log_end
+  return true
+end
+
+local function join_round(job, count)
+  local state, overlay = job.state, job.overlay
+  if not overlay.round or overlay.round.count ~= count then
+    local round, message, code = {}, nil, nil ---@type any, string?, string?
+    if state.is_local then round, message, code = core.cut(state.topic, count) end
+    if not round then return round, message, code end
+    overlay.round, overlay.rounds, round.count = round, overlay.rounds + 1, count
+  end
+  job.round = overlay.round
+  return true
+end
+
+-- Returns true also if the round was abandoned, or finished by another coroutine.
+local function finish_round(job, count)
+  local overlay = job.overlay
+  for p = 0, count - 1 do
+    local own = overlay.reading[p]
+      or { position = 0, checked = 0, start = -1, purge_floor = -1, is_empty = true }
+    overlay.reading[p], job.has_read = own, false
+    local done, message, code = true, nil, nil ---@type boolean?, string?, string?
+    if overlay.base then done, message, code = follow_base(job, p, own) end
+    if done then done, message, code = sync.partition(job, p, follower) end
+    if done ~= nil and overlay.round ~= job.round then return true end
+    if not done then return done, message, code end
+  end
+  for p = 0, job.state.is_local and -1 or count - 1 do
+    if overlay.reading[p].is_partial then return true end
+  end
+  overlay:publish()
+  overlay.round, overlay.published_round = false, overlay.rounds
   return true
 end
 
 local function update(state, overlay, count)
   local job = { state = state, overlay = overlay, work = 0, steps = 0 }
-  local lacks_tombstones = count > 1 and not overlay.keeps_tombstones
-  if overlay.partitions[count] or overlay.is_unusable or lacks_tombstones then return false end
-  for p = 0, count - 1 do
-    local own = overlay.partitions[p]
-      or { position = 0, checked = 0, start = -1, purge_floor = -1, is_empty = true }
-    overlay.partitions[p] = own
-    local done, message, code = true, nil, nil ---@type boolean?, string?, string?
-    if overlay.base then done, message, code = follow_base(job, p, own) end
-    if done then done, message, code = sync.partition(job, p, follower) end
-    if not done then return done, message, code end
+  local wanted = overlay.rounds + 1 -- An earlier round may end before records that it must read.
+  for _ = 1, sync.TRIES do
+    local lacks_tombstones = count > 1 and not overlay.keeps_tombstones
+    if overlay.reading[count] and not state.is_local then return false end
+    if overlay.is_unusable or lacks_tombstones then return false end
+    local done, message, code = join_round(job, count)
+    if done == false then
+      count, message, code = state.topic:partitions()
+      if not count then return nil, message, code end
+      state.partitions, done = count, true
+    elseif done then
+      done, message, code = finish_round(job, count)
+    end
+    if not done or overlay.published_round >= wanted then return done, message, code end
   end
-  if overlay.stale then overlay:prune() end
-  overlay.stale = false
-  return true
+  return nil, sync.OVERTAKEN, "busy"
 end
 
 ---@param state table

@@ -72,10 +72,10 @@ end
 function steps.update(state, finish)
   local count = 0
   state.partitions = state.topic:partitions() or state.partitions
-  local status, build, p, target
+  local status, build, cut
   while true do
-    status, build, p, target = state.map:step(steps.may_block(state), build, p, target)
-    if not status then return nil, build, p end
+    status, build, cut = state.map:step(steps.may_block(state), build, cut)
+    if not status then return nil, build, cut end
     if status == steps.DONE then return true end
     if status == steps.REWRITING and not finish then
       scheduling.defer(state)

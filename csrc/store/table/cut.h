@@ -1,0 +1,14 @@
+/* Where a table may stop reading its topic without splitting a transaction. */
+#ifndef SDM_STORE_TABLE_CUT_H
+#define SDM_STORE_TABLE_CUT_H
+
+#include "sediment.h"
+
+/* Returns 1 and the ends of all partitions as sdm_logs_cut does, 0 if the topic no longer has
+** `count` of them, or an error. */
+int sdm_table_cut(sdm_topic *topic, int32_t count, int64_t now, int64_t *ends);
+
+/* Whether a transaction has written to the partition at or after that offset. */
+bool sdm_table_has_transaction(sdm_topic *topic, int32_t partition, int64_t from, int64_t now);
+
+#endif
