@@ -341,7 +341,7 @@ int sdk_member_identity(sdk_member *m, void **out, size_t *size) {
   void *bytes = NULL;
   rd_kafka_consumer_group_metadata_t *metadata = rd_kafka_consumer_group_metadata(m->rk);
   int rc = 0;
-  if (!metadata || !m->joined || rd_kafka_assignment_lost(m->rk)) rc = sdm_fail(SDM_FENCED, "the consumer has lost its partitions; call poll() to refresh the assignment");
+  if (!metadata || !(m->joined || m->outsider) || rd_kafka_assignment_lost(m->rk)) rc = sdm_fail(SDM_FENCED, "the consumer has lost its partitions; call poll() to refresh the assignment");
   else if (sdk_taken(rd_kafka_consumer_group_metadata_write(metadata, &bytes, size)) || !(*out = sdm_malloc(*size))) rc = sdm_no_memory();
   else memcpy(*out, bytes, *size);
   if (bytes) rd_kafka_mem_free(NULL, bytes);

@@ -341,8 +341,11 @@ static int finish(backup *b) {
 
 static int run(backup *b) {
   int rc = b->to ? begin(b) : sdm_no_memory();
+  sdm_run_hold *runs = NULL;
+  if (rc == 0) rc = sdm_run_files_hold(b->store, &runs);
   if (rc == 0) rc = sdm_run_files_back_up(b->store, b->fs, b->to);
   if (rc == 0) rc = take_topics(b);
+  sdm_run_files_release(runs);
   if (rc == 0) rc = finish(b);
   if (rc == 0 || !b->mark) return rc;
   sdm_failure why = {0};

@@ -6,19 +6,26 @@
 #include "base/mem.h"
 #include "log/journal/parts.h"
 #include "base/xxh.h"
+#include "os/thread.h"
 #include "store/topic.h"
 
 #define PREFIX "sediment.run-"
+#define NEXT ".next"
 enum { NAME_SIZE = sizeof PREFIX - 1 + 32 };
 
 /* A run holds both bytes of the lock file. Cleanup takes only the second, so that a run that starts
-** at that moment waits instead of failing. */
-enum { BYTE_RUN, BYTE_FILES };
+** at that moment waits instead of failing. Backups share a third. */
+enum { BYTE_RUN, BYTE_FILES, BYTE_BACKUP };
 
 struct sdm_run_file {
   sdm_store *store;
   sdm_file *lock;
-  char name[NAME_SIZE + 1];
+  char name[NAME_SIZE + sizeof NEXT];
+};
+
+struct sdm_run_hold {
+  sdm_file *lock;
+  sdm_run_hold *next;
 };
 
 static void set_name(sdm_run_file *f, const void *name, size_t size) {
@@ -33,10 +40,18 @@ static const char *suffix_of(const char *file) {
   return ours ? file + NAME_SIZE : NULL;
 }
 
+static bool is_checkpoint(const char *suffix) {
+  return suffix && (!*suffix || strcmp(suffix, NEXT) == 0);
+}
+
+void sdm_run_file_select(sdm_run_file *f, bool proposal) {
+  snprintf(f->name + NAME_SIZE, sizeof NEXT, "%s", proposal ? NEXT : "");
+}
+
 static int take_lock(sdm_run_file *f, int byte) {
   char name[NAME_SIZE + sizeof ".lock"];
   const sdm_env *env = &f->store->env;
-  snprintf(name, sizeof name, "%s.lock", f->name);
+  snprintf(name, sizeof name, "%.*s.lock", (int)NAME_SIZE, f->name);
   int rc = sdm_fs_open_in(env->fs, env->root, name,
                           SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &f->lock);
   if (rc == 0) rc = env->fs->lock(f->lock, byte, SDM_LOCK_EXCLUSIVE, false);
@@ -62,11 +77,12 @@ int sdm_run_file_open(sdm_store *s, const void *name, size_t size, sdm_run_file 
 
 int sdm_run_file_inspect(sdm_store *s, const char *file, sdm_run_file **out) {
   const char *suffix = suffix_of(file);
-  if (!suffix || *suffix) return sdm_fail(SDM_NOT_FOUND, "%s is not a checkpoint", file);
+  if (!is_checkpoint(suffix)) return sdm_fail(SDM_NOT_FOUND, "%s is not a checkpoint", file);
   sdm_run_file *f = sdm_calloc(1, sizeof *f);
   if (!f) return sdm_no_memory();
   f->store = sdm_store_ref(s);
   memcpy(f->name, file, NAME_SIZE);
+  sdm_run_file_select(f, *suffix != 0);
   *out = f;
   return 0;
 }
@@ -131,6 +147,25 @@ int sdm_run_file_write(sdm_run_file *f, const sdm_buf *bytes, int64_t now) {
   int rc = sdm_store_check(f->store);
   if (rc == 0) rc = flush_logs(f->store, now);
   return rc < 0 ? rc : sdm_fs_replace(env->fs, env->root, f->name, bytes->data, bytes->size);
+}
+
+int sdm_run_file_promote(sdm_run_file *f) {
+  const sdm_env *env = &f->store->env;
+  sdm_run_file_select(f, false);
+  char *from = sdm_format("%s/%s" NEXT, env->root, f->name);
+  char *to = sdm_format("%s/%s", env->root, f->name);
+  int rc = from && to ? env->fs->rename(env->fs, from, to) : sdm_no_memory();
+  sdm_free(from);
+  sdm_free(to);
+  return rc < 0 ? rc : env->fs->sync_dir(env->fs, env->root, NULL);
+}
+
+/* It only probes the lock, so that a suspended run cannot block a backup. */
+int sdm_run_file_await_backups(sdm_run_file *f) {
+  if (!f->lock) return 0;
+  int rc;
+  while ((rc = f->lock->fs->probe_lock(f->lock, BYTE_BACKUP, 1)) > SDM_LOCK_NONE) sdm_sleep(0.01);
+  return rc;
 }
 
 /* Selects the checkpoints to remove: all, or the obsolete ones, or none. */
@@ -224,8 +259,9 @@ static int remove_selected(sdm_store *s, const selection *which) {
   sdm_failure_note(&first, s->env.fs->list(s->env.fs, s->env.root, &names));
   for (size_t i = 0; i < names.count; i++) {
     const char *suffix = suffix_of(names.items[i]);
-    if (!suffix || (*suffix && strcmp(suffix, ".tmp") != 0)) continue;
-    int rc = remove_if_selected(s, names.items[i], *suffix ? &(selection){.all = true} : which);
+    bool unfinished = suffix && (strcmp(suffix, ".tmp") == 0 || strcmp(suffix, NEXT ".tmp") == 0);
+    if (!unfinished && !is_checkpoint(suffix)) continue;
+    int rc = remove_if_selected(s, names.items[i], unfinished ? &(selection){.all = true} : which);
     if (rc != SDM_BUSY && rc != SDM_UNSUPPORTED) sdm_failure_note(&first, rc);
     removed += rc == 1 && !*suffix;
   }
@@ -237,7 +273,13 @@ int sdm_run_file_remove(sdm_store *s, const void *name, size_t size) {
   sdm_run_file f;
   set_name(&f, name, size);
   int rc = sdm_store_check_writable(s);
-  return rc < 0 ? rc : remove_if_selected(s, f.name, &(selection){.all = true});
+  int removed = 0;
+  for (int proposal = 0; rc >= 0 && proposal <= 1; proposal++) {
+    sdm_run_file_select(&f, proposal);
+    rc = remove_if_selected(s, f.name, &(selection){.all = true});
+    removed |= rc == 1;
+  }
+  return rc < 0 ? rc : removed;
 }
 
 int sdm_run_files_remove_unfinished(sdm_store *s) {
@@ -249,13 +291,13 @@ int sdm_run_files_remove_obsolete(sdm_store *s, int64_t now) {
   return remove_selected(s, &(selection){.obsolete = true, .now = now});
 }
 
-int sdm_run_files_back_up(sdm_store *s, sdm_fs *fs, const char *to) {
+static int copy_files(sdm_store *s, sdm_fs *fs, const char *to, const char *wanted) {
   sdm_names names = {0};
   sdm_buf bytes = SDM_BUF_INIT;
   int rc = s->env.fs->list(s->env.fs, s->env.root, &names);
   for (size_t i = 0; rc == 0 && i < names.count; i++) {
     const char *suffix = suffix_of(names.items[i]);
-    if (!suffix || *suffix) continue;
+    if (!suffix || strcmp(suffix, wanted) != 0) continue;
     int read = read_file(s, names.items[i], false, &bytes);
     if (read == SDM_NOT_FOUND) continue;
     rc = read < 0 ? read : sdm_fs_replace(fs, to, names.items[i], bytes.data, bytes.size);
@@ -263,4 +305,44 @@ int sdm_run_files_back_up(sdm_store *s, sdm_fs *fs, const char *to) {
   sdm_buf_free(&bytes);
   sdm_names_clear(&names);
   return rc;
+}
+
+/* Proposals come first, since one may be promoted meanwhile. */
+int sdm_run_files_back_up(sdm_store *s, sdm_fs *fs, const char *to) {
+  int rc = copy_files(s, fs, to, NEXT);
+  return rc < 0 ? rc : copy_files(s, fs, to, "");
+}
+
+static int hold_one(const sdm_env *env, const char *name, sdm_run_hold **list) {
+  sdm_run_hold *hold = sdm_calloc(1, sizeof *hold);
+  if (!hold) return sdm_no_memory();
+  hold->next = *list;
+  *list = hold;
+  int rc = sdm_fs_open_in(env->fs, env->root, name, SDM_OPEN_READ | SDM_OPEN_LOCKS, &hold->lock);
+  if (rc < 0) {
+    hold->lock = NULL;
+    return rc == SDM_NOT_FOUND ? 0 : rc;
+  }
+  return env->fs->lock(hold->lock, BYTE_BACKUP, SDM_LOCK_SHARED, true);
+}
+
+int sdm_run_files_hold(sdm_store *s, sdm_run_hold **out) {
+  sdm_names names = {0};
+  *out = NULL;
+  int rc = s->env.fs->list(s->env.fs, s->env.root, &names);
+  for (size_t i = 0; rc == 0 && i < names.count; i++) {
+    const char *suffix = suffix_of(names.items[i]);
+    if (suffix && strcmp(suffix, ".lock") == 0) rc = hold_one(&s->env, names.items[i], out);
+  }
+  sdm_names_clear(&names);
+  return rc;
+}
+
+void sdm_run_files_release(sdm_run_hold *hold) {
+  while (hold) {
+    sdm_run_hold *next = hold->next;
+    if (hold->lock) hold->lock->fs->close(hold->lock);
+    sdm_free(hold);
+    hold = next;
+  }
 }

@@ -20,6 +20,15 @@ int sdm_run_file_read(sdm_run_file *f, sdm_buf *bytes, sdm_run_graphs *graphs);
 ** it never outlives a record that the script has read or appended. */
 int sdm_run_file_write(sdm_run_file *f, const sdm_buf *bytes, int64_t now);
 
+/* An exactly-once run first writes a proposal, `<name>.next`, and promotes it once the transaction
+** that names it has committed. This selects the file that is read, written and unlinked. */
+void sdm_run_file_select(sdm_run_file *f, bool proposal);
+int sdm_run_file_promote(sdm_run_file *f); /* durably; it also selects the checkpoint */
+
+/* Call it between writing a proposal and committing it. A backup then has the files of whichever
+** commit its logs end with. */
+int sdm_run_file_await_backups(sdm_run_file *f);
+
 /* Opens a checkpoint by the name of its file, without a lock, to read it. To remove it, take
 ** sdm_run_file_lock first, which fails with SDM_BUSY while a run has it. */
 int sdm_run_file_inspect(sdm_store *s, const char *file, sdm_run_file **out);
@@ -37,5 +46,10 @@ int sdm_run_files_remove_obsolete(sdm_store *s, int64_t now);
 
 /* Call it before copying the logs, so that no copied checkpoint is ahead of them. */
 int sdm_run_files_back_up(sdm_store *s, sdm_fs *fs, const char *to);
+
+/* Makes exactly-once runs wait in sdm_run_file_await_backups. Release it even after a failure. */
+typedef struct sdm_run_hold sdm_run_hold;
+int sdm_run_files_hold(sdm_store *s, sdm_run_hold **out);
+void sdm_run_files_release(sdm_run_hold *hold);
 
 #endif

@@ -28,7 +28,8 @@ local function run(...) return scripts.sediment(arguments(...)) end
 
 local function fill()
   for i, p in ipairs { 1, 0, 0, 1, 0 } do
-    assert(a:append("k", ("acdfh"):sub(i, i), { partition = p, timestamp = ({ 1, 3, 4, 5, 9 })[i] }))
+    local timestamp = ({ 1, 3, 4, 5, 9 })[i]
+    assert(a:append("k", ("acdfh"):sub(i, i), { partition = p, timestamp = timestamp }))
   end
   for i, timestamp in ipairs { 2, 4, 5 } do
     assert(b:append("k", ("beg"):sub(i, i), { timestamp = timestamp }))
@@ -88,7 +89,7 @@ end)
 it("commits nothing if on_commit fails", function()
   fill()
   write [[order = "timestamp", commit_every = 4, on_record = function(r) io.write(r.value) end,
-    on_commit = function(state) state.n = (state.n or 0) + 1 assert(state.n ~= tonumber(arg[1])) end]]
+    on_commit = function(s) s.n = (s.n or 0) + 1 assert(s.n ~= tonumber(arg[1])) end]]
   local output, complaint, status = run "2"
   assert.same({ "abcdefgh", 1 }, { output, status })
   assert.matches("in on_commit", complaint)

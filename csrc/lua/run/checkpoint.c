@@ -57,6 +57,20 @@ static int checkpoint_unlink(lua_State *L) {
   return push_count(L, sdm_run_file_unlink(self(L)->file));
 }
 
+/* checkpoint:select(whether the other methods act on the proposal) */
+static int checkpoint_select(lua_State *L) {
+  sdm_run_file_select(self(L)->file, lua_toboolean(L, 2));
+  return 0;
+}
+
+static int checkpoint_promote(lua_State *L) {
+  return push_count(L, sdm_run_file_promote(self(L)->file));
+}
+
+static int checkpoint_await_backups(lua_State *L) {
+  return push_count(L, sdm_run_file_await_backups(self(L)->file));
+}
+
 /* checkpoint:bytes() -> the file as `load` has read it, even if it is corrupt */
 static int checkpoint_bytes(lua_State *L) {
   const sdm_buf *bytes = &self(L)->bytes;
@@ -151,10 +165,17 @@ static int real_path(lua_State *L) {
 }
 
 void sdml_add_checkpoints(lua_State *L) {
-  static const luaL_Reg methods[] = {{"load", checkpoint_load},   {"decode", checkpoint_decode},
-                                     {"save", checkpoint_save},   {"bytes", checkpoint_bytes},
-                                     {"lock", checkpoint_lock},   {"remove", checkpoint_unlink},
-                                     {"close", checkpoint_close}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"load", checkpoint_load},
+                                     {"decode", checkpoint_decode},
+                                     {"save", checkpoint_save},
+                                     {"bytes", checkpoint_bytes},
+                                     {"lock", checkpoint_lock},
+                                     {"remove", checkpoint_unlink},
+                                     {"select", checkpoint_select},
+                                     {"promote", checkpoint_promote},
+                                     {"await_backups", checkpoint_await_backups},
+                                     {"close", checkpoint_close},
+                                     {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", checkpoint_close}, {NULL, NULL}};
   static const luaL_Reg functions[] = {
       {"checkpoint_open", checkpoint_open},

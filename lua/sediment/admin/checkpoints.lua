@@ -101,6 +101,9 @@ local function erase_in(job, name, in_log)
       verdict, label = judge(job, file, name, in_log) -- A run may have replaced it meanwhile.
     end
     if verdict == "remove" then report.checkpoints = report.checkpoints + must(file:remove()) end
+    for _, listed in ipairs(report.kept_checkpoints) do
+      if listed == label then return end -- A group can have a checkpoint and a proposal.
+    end
     if verdict == "list" then table.insert(report.kept_checkpoints, label) end
   end)
   file:close()
@@ -113,7 +116,8 @@ end
 function checkpoints.erase(job, in_log)
   must(core.checkpoints_remove_unfinished(job.store))
   for _, name in ipairs(files.paths(job.store, "")) do
-    if #(name:match "^sediment%.run%-(%x+)$" or "") == 32 then erase_in(job, name, in_log) end
+    local hash = name:gsub("%.next$", ""):match "^sediment%.run%-(%x+)$"
+    if hash and #hash == 32 then erase_in(job, name, in_log) end
   end
   table.sort(job.report.kept_checkpoints)
 end

@@ -11,6 +11,7 @@ local Expiry = require "sediment.command.expiry"
 local impact = require "sediment.command.impact"
 local keyed = require "sediment.command.keyed"
 local merge = require "sediment.command.job.merge"
+local Once = require "sediment.command.job.once"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
 local offsets = require "sediment.local.offsets"
@@ -30,7 +31,8 @@ run.description = [[
 Calls the script's on_record for each record of its topics. In a store, the script's consumer group
 commits every commit_every records and at the end, and the next run resumes there. Delivery is at
 least once: if a run is killed, uncommitted records are redelivered. With checkpoint = true, the
-script's state is saved with each commit. See docs/cli.md for the script format.]]
+script's state is saved with each commit; with exactly_once = true, so are the records that it
+writes. See docs/cli.md for the script format.]]
 
 local MOST, FAST_MOST = 500, 1000         -- records that are read at once; for a fast script, which gains from fewer reads
 local SLICE_MS = 200                      -- how long a wait goes on before signals are looked at
@@ -96,6 +98,7 @@ end
 local function write_out(self, is_last)
   local done, message, code = true, nil, nil
   if self.group or self.checkpoint or is_last then done, message, code = pending.confirm_all() end
+  if done and self.once then done, message, code = self.script:call(self.once.deliver, self.once) end
   if done and self.dead then done, message, code = self.dead:flush() end
   if not done then return nil, message, code end
   return output.flush()
@@ -105,7 +108,7 @@ end
 local function commit(self, is_last)
   local written, why, what = true, nil, nil
   if self.script.on_commit and (self.changed or is_last) then
-    written, why, what = call_hook(self, "on_commit", self.store)
+    written, why, what = call_hook(self, "on_commit", self.script_store)
     note_change(self)
   end
   if written then written, why, what = write_out(self, is_last) end
@@ -126,10 +129,13 @@ local function keep_time(self)
   if self.tick_at and now >= self.tick_at then
     local every = self.script.tick_ms
     self.tick_at = self.tick_at + every > now and self.tick_at + every or now + every
-    local done, message, code = call_hook(self, "on_tick", core.wall_ms())
-    if not done then return nil, message, code end
-    note_change(self)
+    if not self.once or self.once:may_tick(not self.in_hand and self.source) then
+      local done, message, code = call_hook(self, "on_tick", core.wall_ms())
+      if not done then return nil, message, code end
+      note_change(self)
+    end
   end
+  if self.once and self.once:is_full() then return commit(self) end
   if not self.commit_at or now < self.commit_at then return true end
   if not self.checkpoint or self.checkpoint:may_save() then return commit(self) end
   self.commit_at = now + STRIDE_MS
@@ -143,6 +149,7 @@ local function handle(self, span, first)
   local at, failure = record_tables.call(buffer, first, last, self.script.handler, self.on_record, self.states, topic, p)
   if output.failure then return nil, output.failure, "io" end
   local done, message, code = true, nil, nil
+  if failure and self.once and not self.once:undo_record() then failure = nil end
   if failure then done, message, code = put_aside(self, buffer:record(at, topic, p), failure) end
   if failure and done then at = at + 1 end
   if at > first then
@@ -165,7 +172,7 @@ local function work_through(self, spans)
       local message, code
       at, message, code = handle(self, span, at)
       local done = at
-      if done and (self.tick_at or self.commit_at) then done, message, code = keep_time(self) end
+      if done and (self.tick_at or self.commit_at or self.once) then done, message, code = keep_time(self) end
       if not done then return nil, message, code end
     end
   end
@@ -246,11 +253,14 @@ local function end_well(self)
   end
   if self.script.on_done then
     self.progress:erase()
-    local done, message = self.script:call(self.script.on_done, self.states, self.store)
+    if self.once then self.once:begin_done(not self.follow and core.caught_signal() ~= nil) end
+    local done, message = self.script:call(self.script.on_done, self.states, self.script_store)
     local undone = self.source.group and "; records since the last commit are not committed" or ""
     if not done then return nil, message .. "\n  in on_done" .. undone end
   end
-  local done, message, code = (self.checkpoint and write_out or commit)(self, true)
+  local has_output = self.once and self.once:end_done()
+  if has_output then note_change(self) end
+  local done, message, code = (self.checkpoint and not has_output and write_out or commit)(self, true)
   if not done then return nil, message, code end
   self.progress:finish(last_words(self))
   local signal = core.caught_signal()
@@ -326,8 +336,9 @@ end
 
 local function init(self)
   self.states, self.handled, self.since, self.in_hand = {}, {}, 0, false
+  if self.once then self.once:discard() end
   if not self.script.init or self.script.key then return true end
-  local done, message, code = self.script:call(self.script.init, self.states, self.store)
+  local done, message, code = self.script:call(self.script.init, self.states, self.script_store)
   if not done then return nil, message .. "\n  in init", code end
   return true
 end
@@ -335,7 +346,11 @@ end
 local function prepare(self)
   local checkpoint, upgrade = self.checkpoint, nil
   self.on_record = self.script.on_record
-  if self.script.key then self.on_record, upgrade = keyed(self.script, self.states, self.store, checkpoint and checkpoint.fields) end
+  if self.script.key then
+    local keyed_script = self.once and self.once:keyed(self.script, self.states) or self.script
+    self.on_record, upgrade = keyed(keyed_script, self.states, self.script_store, checkpoint and checkpoint.fields)
+  end
+  if self.once then self.on_record = self.once:guard(self.on_record) end
   if upgrade and checkpoint and checkpoint.edited then
     local done, message, code = self.script:call(upgrade)
     if not done then return nil, message .. "\n  in init", code end
@@ -346,7 +361,9 @@ end
 
 -- The checkpoint already says that the state has started again, so a run that is killed in here calls on_reset once more.
 local function reset(self)
-  local done, message, code = call_hook(self, "on_reset", self.store)
+  if self.once then self.once:may_split(true) end
+  local done, message, code = call_hook(self, "on_reset", self.script_store)
+  if self.once then self.once:may_split(false) end
   if not done then return nil, message, code end
   if self.checkpoint then self.checkpoint.resetting = nil end
   note_change(self)
@@ -364,8 +381,9 @@ local function start_work(self)
     self.progress:erase()
     text.complain("sediment run", what)
   end)
-  self.is_prompt = self.follow and self.script.commit_every and (self.script.on_tick or self.script.on_commit)
+  self.is_prompt = self.follow and self.script.commit_every and (self.script.on_tick or self.script.on_commit or self.once)
   self.tick_at = self.follow and self.script.on_tick and core.monotonic_ms() + self.script.tick_ms or nil
+  if self.once and self.once.outbox.length > 0 then note_change(self) end
   if self.checkpoint and self.checkpoint.resetting then done, message, code = reset(self) end
   if not done then return nil, message, code end
   return work(self)
@@ -384,6 +402,7 @@ local function perform_with_checkpoint(self, given)
   local group = given.group or self.script.group
   core.remedy("resync", " (resync)") -- The run rebuilds its state, or says what to do instead.
   self.checkpoint = Checkpoint.new(self.script, self.source, function(what) text.complain("sediment run", what) end, given.keep_state)
+  self.checkpoint.once = self.once
   local done, message, code = self.checkpoint:open(function()
     if not self.store then return location.of_directory(self.source, group, given) end
     return location.of_store(self.store, self.script.reads, group, given)
@@ -418,8 +437,10 @@ local function over_store(self, store, given)
   if self.group then offsets.make_permanent(store, self.group) end
   local done, message, code = make_topics(self)
   if not done then return nil, message, code end
+  self.once = self.script.exactly_once and Once.new(store, self.group) or nil
+  self.script_store = self.once and self.once.script_store or store
   if self.script.dead_letter then
-    self.dead, message, code = dead_letters.open(store, self.script.dead_letter, function(what)
+    self.dead, message, code = dead_letters.open(self.script_store, self.script.dead_letter, function(what)
       self.progress:erase()
       text.complain("sediment run", what)
     end)
@@ -439,6 +460,7 @@ local function over_partition(self, given)
   if given.store or given.group and not self.script.checkpoint then
     return nil, "--partition cannot be combined with a store or a group", "usage"
   end
+  if self.script.exactly_once then return nil, "exactly_once requires a store, not --partition", "usage" end
   if given.command_config then return nil, "--command-config is for a cluster, but --partition is a directory", "usage" end
   local message, code
   self.source, message, code = source.of_partition(given.partition, self.script)
@@ -458,7 +480,7 @@ function run.execute(given)
     print(...)
   end, stores.configs(given))
   if not self.script then return nil, message end
-  if given.no_commit then self.script.checkpoint = false end
+  if given.no_commit then self.script.checkpoint, self.script.exactly_once = false, false end
   if given.keep_state and (not self.script.checkpoint or given.from and given.from ~= "committed") then
     return nil, "--keep-state requires checkpoint = true, and cannot be combined with --from or --no-commit", "usage"
   end
@@ -467,6 +489,7 @@ function run.execute(given)
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end
   local options = { on_readonly = given.no_commit and not self.script.dead_letter and on_readonly }
+  if self.script.exactly_once then options.transactional_id = "sediment.run." .. (given.group or self.script.group) end
   return stores.with(given, options, function(store) return over_store(self, store, given) end)
 end
 

@@ -136,6 +136,7 @@ local FIELDS = {                          -- the type of a field, or what else i
   commit_every = "number", dead_letter = "string", on_corrupt = "function", isolation = "word",
   checkpoint = "boolean", schema = "string", rebuild = "boolean",
   order = "word", idle_ms = "number", on_tick = "function", tick_ms = "number", on_commit = "function", on_reset = "function",
+  exactly_once = "boolean",
 }
 local WORDS = {
   commit_every = { [false] = "false" }, on_corrupt = { fail = '"fail"', skip = '"skip"' },
@@ -165,6 +166,8 @@ local function check_fields(given)
     if not ok then return nil, message end
   end
   if not given.on_record then return nil, "on_record: function expected, got nil" end
+  if given.exactly_once and given.checkpoint == false then return nil, "exactly_once: cannot be combined with checkpoint = false" end
+  if given.exactly_once then given.checkpoint = true end
   if given.schema and given.checkpoint == nil then return nil, "schema: requires checkpoint = true" end
   if given.rebuild ~= nil and given.checkpoint == nil then return nil, "rebuild: requires checkpoint = true" end
   if given.on_reset and given.checkpoint == nil then return nil, "on_reset: requires checkpoint = true" end

@@ -88,6 +88,7 @@ function stores.open(given, options)
   if not path then return nil, message, code end
   local all = { background = false, create = options.create or false, readonly = options.readonly, options = options.options }
   local store
+  if address.is_cluster(path) then all.transactional_id = options.transactional_id end
   store, message, code = (address.is_cluster(path) and open_cluster or open_folder)(path, given, all)
   if not store and options.on_readonly and (code == "io" or code == "readonly") then
     store = stores.open(given, { readonly = true })

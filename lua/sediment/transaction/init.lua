@@ -138,6 +138,16 @@ function Tx:commit_offsets(consumer, what)
   return true
 end
 
+--- Like tx:put or tx:delete, for arguments that are already checked and encoded.
+---@param tx sediment.transaction
+---@param state table
+---@param key string
+---@param text? string|number
+---@param options? table
+function transaction.write(tx, state, key, text, options)
+  must(tx, attempt_of(tx, "put"):write(state, key, text, options))
+end
+
 --- For a caller that ends the transaction itself, with `finish` or `abort`.
 ---@param attempt sediment.transaction.attempt
 ---@return sediment.transaction

@@ -9,6 +9,7 @@ local Budget = require "sediment.command.checkpoint.budget"
 local Expiry = require "sediment.command.expiry"
 local Fields = require "sediment.command.checkpoint.fields"
 local inputs = require "sediment.command.checkpoint.inputs"
+local proposal = require "sediment.command.checkpoint.proposal"
 local resume = require "sediment.command.checkpoint.resume"
 
 local must, position_of = check.or_throw, inputs.position
@@ -22,6 +23,7 @@ local NEVER = 2 ^ 53 - 1 -- A purge floor that no log reaches: maintenance leave
 ---@field location sediment.checkpoint.location
 ---@field file any
 ---@field committer? table
+---@field once? sediment.job.once with `exactly_once`
 ---@field budget sediment.checkpoint.budget
 ---@field positions table<string, table<integer, sediment.checkpoint.position>>
 ---@field backlog sediment.checkpoint.input[] the partitions yet to be read up to their `log_end`
@@ -90,6 +92,8 @@ end
 ---@param reason? string why; without `from`, what has interrupted the run
 function Checkpoint:begin(state, from, reason)
   local script, saved = self.script, nil
+  if self.once then self.once:fence() end
+  proposal.settle(self)
   self.began, self.backlog = os.time(), self.location.inputs()
   if from == nil then saved, reason = resume.load(self, reason) end
   restore(self, state, saved)
@@ -103,6 +107,7 @@ function Checkpoint:begin(state, from, reason)
   self.unsaved = self.urgent or not before.file or self.edited ~= (before.file ~= script.file)
   seek(self, before.positions or {})
   if from ~= nil then must(self.source:seek(from)) end
+  if self.once then self.once:begin(self, saved ~= nil, from ~= nil) end
   if self.source.is_merged then must(self.source:note_end()) end
   local outcome = saved and "; keeping the state" or "; starting again from an empty state"
   if reason then self.notify(reason .. outcome) end
@@ -191,14 +196,15 @@ end
 function Checkpoint:may_save() return self.budget:available(core.monotonic_ms()) >= 0 end
 
 ---@param self sediment.checkpoint
-local function write(self)
+---@param token? string identifies a proposal
+local function write(self, token)
   local header, roots = {}, table.move(self.roots, 1, #self.roots, 1, {}) -- Saving extends it.
   local script = self.script
   local saved = resume.settings(script) --[[@as table]]
   saved.positions, saved.caught_up, saved.anchors = self.positions, self.caught_up, self.paths
   saved.group, saved.file, saved.digest = self.location.group, script.file, script.digest
   saved.rebuild, saved.incomplete_log = script.rebuild, self.incomplete_log
-  saved.resetting = self.resetting
+  saved.resetting, saved.token = self.resetting, token
   saved.fields, saved.key_fields = self.fields.common ~= false and (self.fields.common or {}),
     self.fields.by_key
   for topic, partitions in pairs(self.location.kind == "store" and self.positions or {}) do
@@ -227,10 +233,18 @@ function Checkpoint:save(handled)
   if self.location.kind == "directory" then check_directory(self) end
   local offsets = handled or must(self.source:positions())
   for topic, partitions in pairs(offsets) do
-    for p, offset in pairs(partitions) do self:position(topic, p).offset = offset end
+    for p, offset in pairs(partitions) do
+      local position = self:position(topic, p)
+      if self.once and position.offset ~= offset then self.unsaved = true end
+      position.offset = offset
+    end
   end
-  if self.unsaved then write(self) end
-  if self.committer and next(offsets) then
+  if self.unsaved and self.once then
+    proposal.commit(self, write)
+  elseif self.unsaved then
+    write(self)
+  end
+  if self.committer and next(offsets) and not self.once then
     local done, message, code = self.committer:commit(offsets)
     must(done, message and "the checkpoint is saved, but the commit failed: " .. message, code)
   end
@@ -249,6 +263,7 @@ end
 
 function Checkpoint:close()
   if self.committer then self.committer:close() end
+  if self.once then self.once:close() end
   if self.file then self.file:close() end
   if self.location and self.location.kind ~= "store" then self.location.store:close() end
 end

@@ -16,6 +16,7 @@ local location = {}
 ---@field group string
 ---@field inputs fun(topics?: string[]): sediment.checkpoint.input[]
 ---@field has_commits? fun(): boolean
+---@field commits? fun(): table<string, table<integer, { offset: integer, metadata: string? }>>
 ---@field committer? fun(): table opens an object that copies positions to the consumer group
 
 --- Unlike a table snapshot, a checkpoint may not be rebuildable, so it stays out of the cache.
@@ -64,6 +65,10 @@ function location.of_store(store, topics, group, given)
   function self.has_commits()
     local known = store:group(group)
     return known ~= nil and next(known.offsets) ~= nil
+  end
+  function self.commits()
+    local known, message, code = store:group(group)
+    return code == "not_found" and {} or must(known, message, code).offsets
   end
   function self.committer()
     require_no_members(store, group)

@@ -1,0 +1,27 @@
+-- Stands in for a consumer in tx:commit_offsets on a cluster. It does not join the group, because a
+-- killed member would block the next run until its session expires.
+local core = require "sediment.kafka.core"
+local must = require("sediment.base.check").or_throw
+
+local METADATA_MAX = 4096
+
+---@param store sediment.store
+---@param group string
+---@return table
+return function(store, group)
+  local source = must(core.source(store, false, group, {}, "error"))
+  local backend = { store = store, group = group }
+  function backend.metadata_limit() return METADATA_MAX end
+  function backend.note_commit() return true end
+  function backend:call(_, _, f, ...) return f(self, ...) end
+  function backend.prepare_offsets(_, list)
+    local places = {}
+    for _, c in ipairs(list) do
+      table.move({ c.topic, c.partition, c.offset, c.metadata }, 1, 4, #places + 1, places)
+    end
+    local identity, message, code = source:identity()
+    return identity and { identity = identity, places = places }, message, code
+  end
+  local consumer = { backend = backend, close = function() return source:close() end }
+  return setmetatable(consumer, { __name = "sediment.consumer" })
+end

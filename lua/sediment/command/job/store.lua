@@ -1,0 +1,176 @@
+-- The store and the topics that an exactly-once job is given. Their writes go to the outbox.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local new_table = require "sediment.command.job.tables"
+local partitioner = require "sediment.base.partitioner"
+local proxy = require "sediment.command.job.proxy"
+local transaction = require "sediment.transaction"
+
+local UNKNOWN = -1 -- the offset and partition of a record that is not committed yet
+local BATCH = { compression = "string", partition = "any", sync = "boolean", ttl = "any" }
+local FIELDS = { headers = true, key = true, timestamp = true, ttl = true, value = true }
+
+local Topic, Store, Attempt = {}, {}, {}
+local TopicClass, StoreClass = proxy("sediment.topic", Topic), proxy("sediment.store", Store)
+Attempt.__index = Attempt
+
+local function append(self, key, value, options)
+  if getmetatable(self) ~= TopicClass then
+    check.bad_receiver(self, "sediment.topic", "append", 2)
+  end
+  local done, message, code = self.outbox:append("append", self.target, key, value, options)
+  if done then return UNKNOWN, UNKNOWN end
+  return nil, message, code
+end
+
+-- Calls f, and takes back its writes unless it succeeds.
+local function all_or_nothing(outbox, f)
+  local length, bytes, on_full = outbox.length, outbox.bytes, outbox.on_full
+  if on_full and bytes >= outbox.FULL then
+    on_full()
+    length, bytes = 0, 0
+  end
+  outbox.on_full = nil
+  local ok, done, message, code = pcall(f)
+  outbox.on_full = on_full
+  if not (ok and done) then outbox:truncate(length, bytes) end
+  if not ok then error(done, 0) end
+  return done, message, code
+end
+
+local function partition_of(self, records)
+  local count, message, code = self.real:partitions()
+  if not count then return nil, message, code end
+  local is_local = getmetatable(self.real).__name == "sediment.topic"
+  local name = (is_local and core or require "sediment.kafka.core").partitioner(self.real)
+  local found
+  for _, record in ipairs(records) do
+    local key = record.key and core.key(record.key) or record.key
+    local p = type(key) == "string" and partitioner.partition(name, key, count) or found
+    if found and p ~= found then
+      error("append_batch: the keys map to different partitions; pass the option 'partition'", 0)
+    end
+    found = p
+  end
+  self.batches = self.batches + 1
+  return found or self.batches % count
+end
+
+function Topic:append_batch(records, options)
+  if type(records) ~= "table" or records[1] == nil then
+    error("bad argument #1 to 'append_batch' (a list of records expected)", 2)
+  end
+  for i, record in ipairs(records) do
+    for name in pairs(type(record) == "table" and record or { [type(record)] = true }) do
+      if not FIELDS[name] then
+        error(("bad argument #1 to 'append_batch' (record %d: unexpected '%s')"):format(i, name), 2)
+      end
+    end
+  end
+  for name in pairs(options or {}) do
+    if not BATCH[name] then
+      check.refuse("append_batch", 2, check.unknown_option(name, BATCH), 1)
+    end
+  end
+  local p, message, code = options and options.partition, nil, nil
+  if not p then p, message, code = partition_of(self, records) end
+  if not p then return nil, message, code end
+  return all_or_nothing(self.outbox, function()
+    for _, r in ipairs(records) do
+      local given = { partition = p, timestamp = r.timestamp, headers = r.headers, ttl = r.ttl }
+      if r.ttl == nil and r.value ~= nil then given.ttl = options and options.ttl end
+      local done, why, what = self.outbox:append("append_batch", self.target, r.key, r.value, given)
+      if not done then return nil, why, what end
+    end
+    return UNKNOWN, UNKNOWN
+  end)
+end
+
+local Pending = { __name = "sediment.pending" }
+Pending.__index = Pending
+
+function Pending.done() return true end
+
+function Pending:wait()
+  self.outbox:deliver()
+  self.is_reported = true
+  if self[1] then return self[1], self[2] end
+  return nil, self[2], self[3]
+end
+
+-- As with any append_async, a failure that the script was not told of stops the run.
+function Topic:append_async(key, value, options)
+  local on_done, outbox = type(options) == "table" and options.on_done, self.outbox
+  if on_done then options = check.copy_with(options, "on_done") end
+  local result = setmetatable({ outbox = outbox, append(self, key, value, options) }, Pending)
+  if on_done then
+    local function call() on_done(result[1], result[2], result[3]) end
+    table.insert(outbox.callbacks, { length = outbox.length, call = call })
+  elseif not result[1] then
+    table.insert(outbox.failures, result)
+  end
+  return result
+end
+
+function Topic:flush()
+  self.outbox:deliver()
+  return true
+end
+
+function Store:topic(name, ...)
+  local real, message, code = self.real:topic(name, ...)
+  if not real then return nil, message, code end
+  local target = self.outbox:target(name, real)
+  local topic = { real = real, outbox = self.outbox, target = target, append = append, batches = 0 }
+  return setmetatable(topic, TopicClass)
+end
+
+function Store:table(...)
+  local real, message, code = self.real:table(...)
+  if not real then return nil, message, code end
+  return new_table(real, self.outbox)
+end
+
+function Store:deliver() return self.outbox:deliver() end
+function Store:pending() return #self.outbox.callbacks end
+
+function Store.import() error("import: exactly_once cannot cover it; use `sediment import`", 2) end
+
+-- A transaction of the script becomes a part of the job's.
+function Attempt.get(_, state, key) return true, state:get(key) end
+function Attempt.write(_, state, ...) return state:write_text("put", ...) end
+function Attempt.append(_, topic, ...) return append(topic, ...) end
+function Attempt.is_stale() return false end
+
+function Attempt.commit_offsets()
+  return nil, "commit_offsets: an exactly_once job commits only its own offsets", "unsupported"
+end
+
+function Attempt:commit()
+  self.is_committed = true
+  return true
+end
+
+function Attempt:close()
+  if not self.is_committed then self.outbox:truncate(self.length, self.bytes) end
+  self.outbox.on_full = self.on_full
+end
+
+---@param self table
+---@return any attempt
+local function begin(self)
+  local outbox = self.outbox
+  if outbox.on_full and outbox.bytes >= outbox.FULL then outbox.on_full() end
+  local attempt =
+    { outbox = outbox, length = outbox.length, bytes = outbox.bytes, on_full = outbox.on_full }
+  outbox.on_full = nil
+  return setmetatable(attempt, Attempt)
+end
+
+Store.transaction = transaction.method(begin)
+
+---@param outbox sediment.job.outbox
+---@return table
+return function(outbox)
+  return setmetatable({ real = outbox.store, outbox = outbox }, StoreClass)
+end

@@ -1,0 +1,129 @@
+-- `sediment run` with exactly_once = true; contract/exactly_once.lua has what clusters share.
+local commands = require "commands"
+local disk = require "disk"
+local scripts = require "scripts"
+local support = require "support"
+
+describe("an exactly-once run", function()
+  local directory, store
+  before_each(function()
+    directory, store = commands.begin()
+    assert(store:topic("out", {}))
+    assert(store:topic("view", { cleanup_policy = "compact" }))
+  end)
+  after_each(support.cleanup)
+
+  local function write(fields)
+    commands.write([[
+      local store, out, view
+      local function crash() os.execute "kill -9 $PPID" end
+      return { topics = { "t" }, exactly_once = true,
+        init = function(_, given)
+          store, out = given, given:topic "out"
+          view = assert(store:table("view", { shared = true, ordered = true }))
+        end,]] .. fields .. "}")
+  end
+  local function run(...) return commands.run("-q", ...) end
+  local function succeeds(expected, ...) assert.same({ expected, "", 0 }, { ... }) end
+  local function values(name, from)
+    local list = {}
+    for _, _, value in (from or store):topic(name):records() do list[#list + 1] = value end
+    return table.concat(list, " ")
+  end
+
+  it("reads its own uncommitted writes", function()
+    commands.fill(1)
+    for _, key in ipairs { "a", "c", "e" } do assert(store:topic("view"):append(key, key)) end
+    write [[on_record = function()
+      assert(view:put("b", 0.5) and view:delete "c" and view:add("c", "new", { ttl = "1h" }))
+      assert(select(3, view:add("a", "x")) == "conflict" and view:delete "e")
+      assert(view:incr("n", 2, { init = 1 }) == 3 and view:incr "n" == 4 and view:expire("a", "1h"))
+      assert(view:ttl "c" <= 3600000 and view:ttl "n" == math.huge and view:count() == 4)
+      assert(view:floor "f" == "c" and view:ceiling "d" == "n" and view:entry "b" == "0.5")
+      assert(store:transaction(function(tx) tx:put(view, "z", tx:get(view, "n")) end))
+      assert(not pcall(store.transaction, store, function(tx) tx:delete(view, "a") error "no" end))
+      for k, v in view:range { after = "z", reverse = true, limit = 3 } do print(k, v) end
+    end]]
+    succeeds("n\t4\nc\tnew\nb\t0.5\n", run())
+    local view = assert(store:table "view")
+    assert.same({ "a", "0.5", "new", "4", 5 },
+      { view:get "a", view:get "b", view:get "c", view:get "z", view:count() })
+    assert.is_true(view:ttl "a" < math.huge)
+  end)
+
+  it("commits nothing if another writer has changed a key that it has incremented", function()
+    commands.fill(1)
+    write [[on_record = function()
+      out:append("k", view:incr("n", 1, { init = 0 }))
+      local other = require "sediment".open("store", { background = false })
+      if arg[1] then other:topic("view"):append("n", "10") end
+    end]]
+    assert.matches("another writer has changed key", (select(2, run "interfere")))
+    succeeds("", run())
+    assert.equal("11", values "out")
+  end)
+
+  it("rejects a bad record when it is written, not at the commit", function()
+    commands.fill(5)
+    write [[dead_letter = "dead", on_record = function(r)
+      if r.value == "1" then assert(out:append("k", ("x"):rep(2e6))) end
+      if r.value == "2" then assert(store:topic("view"):append(nil, "no key")) end
+      if r.value == "3" then assert(out:append("k", {})) end
+      if r.value == "4" then assert(out:append("k", "v", { partition = 7 })) end
+      assert(out:append("k", r.value, { timestamp = r.timestamp, headers = { h = "1" } }))
+    end]]
+    succeeds("", run())
+    assert.same({ "5", "1 2 3 4" }, { values "out", values "dead" })
+  end)
+
+  it("commits early to stay within the size of a transaction", function()
+    commands.fill(40)
+    write [[commit_every = false, on_record = function(r, state)
+      state.n = (state.n or 0) + 1
+      assert(out:append(state.n, ("x"):rep(5e5)))
+      if r.value == arg[1] then crash() end
+    end]]
+    assert.equal(137, select(3, run "25"))
+    succeeds("", run())
+    local count = 0
+    for _, key in store:topic("out"):records() do
+      count = count + 1
+      assert.equal(count, tonumber(key))
+    end
+    assert.equal(40, count)
+  end)
+
+  local COUNT = [[commit_every = 2, on_record = function(r, state)
+    state[r.key] = (state[r.key] or 0) + 1
+    out:append(nil, state[r.key])
+    if r.value == arg[1] then
+      local once = require "sediment.command.job.once"
+      local commit = once.commit
+      function once.commit(...) commit(...) crash() end
+    end
+  end]]
+
+  local function proposals() return #disk.list(directory .. "/store", ".next") end
+
+  it("is backed up with the checkpoint that its last commit names", function()
+    commands.fill(6)
+    write(COUNT)
+    assert.equal(137, select(3, run "4"))
+    assert.equal(1, proposals())
+    assert(store:backup(directory .. "/copy"))
+    succeeds("", scripts.sediment(directory, "run", "-q", "s.lua", "--store", "copy"))
+    assert.equal("1 1 1 2 2 2", values("out", support.open(directory .. "/copy")))
+  end)
+
+  it("leaves no proposal to erase or to a deleted group, and repeats no output", function()
+    local topic = commands.fill(6, { cleanup_policy = "compact" })
+    write(COUNT)
+    assert.equal(137, select(3, run "4"))
+    assert.equal(2, assert(topic:erase "k1").checkpoints)
+    assert.equal(0, proposals())
+    assert.equal(137, select(3, run "5"))
+    assert.matches("^1 1 1 2 1 1", values "out")
+    assert(store:delete_group "s")
+    assert.equal(0, proposals())
+  end)
+end)

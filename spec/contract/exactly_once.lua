@@ -1,0 +1,125 @@
+-- `sediment run` with exactly_once = true; command/exactly_once_spec.lua has the local cases.
+local contract = require "contract.store"
+local disk = require "disk"
+local scripts = require "scripts"
+local support = require "support"
+
+local directory, store, group, input, names
+
+before_each(function()
+  directory, group = support.foreign(), contract.fresh "g"
+  names = { out = contract.fresh "out", view = contract.fresh "view", dead = contract.fresh "dead" }
+  input, store, names.input = contract.topic {}
+  assert(store:topic(names.out, {}))
+  assert(store:topic(names.view, { cleanup_policy = "compact" }))
+  for value = 1, 6 do assert(input:append("k" .. value % 2, value)) end
+end)
+
+local function write(fields)
+  disk.write(directory .. "s.lua", ([[
+    io.stdout:setvbuf "line"
+    local out, view
+    local function crash(at) if arg[1] == at then os.execute "kill -9 $PPID" end end
+    local function init(_, store)
+      out, view = assert(store:topic "$out"), assert(store:table("$view", { format = "json" }))
+    end
+    local proposal = require "sediment.command.checkpoint.proposal"
+    local commit = proposal.commit
+    function proposal.commit(run, write)
+      local send = run.once.commit
+      function run.once.commit(...) crash "proposed" send(...) crash "committed" end
+      commit(run, write)
+      run.once.commit = nil
+    end
+    return { topics = { "$input" }, exactly_once = true, init = init, ]] .. fields .. "}"):gsub(
+    "%$(%l+)", names))
+end
+
+local function arguments(state_dir, ...)
+  return directory, "run", "-q", "--store", contract.location(), "--group", group,
+    "--state-dir", state_dir, "s.lua", ...
+end
+
+local function run(...) return scripts.sediment(arguments("state", ...)) end
+local function killed(at) assert.equal(137, select(3, run(at))) end
+
+local function values(name)
+  local list = {}
+  for _, _, value in assert(store:topic(names[name])):records() do list[#list + 1] = value end
+  return table.concat(list, " ")
+end
+
+it("commits output, dead letters and state together, wherever it is killed", function()
+  write [[commit_every = 2, dead_letter = "$dead",
+    on_record = function(r, state)
+      assert(out:append(r.key, "a" .. r.value))
+      assert(view:put(r.key, { sum = (view:get(r.key) or { sum = 0 }).sum + tonumber(r.value) }))
+      assert(r.value ~= "3")
+      state.n = (state.n or 0) + 1
+      assert(out:append_batch { { key = r.key, value = "n" .. state.n } })
+      crash(r.value)
+    end,
+    on_done = function(state) out:append_async(nil, "end" .. state.n) print(state.n) end]]
+  for _, at in ipairs { "proposed", "committed", "4", "committed", "committed", "committed" } do
+    killed(at)
+  end
+  assert.same({ "5\n", "", 0 }, { run() })
+  assert.equal("a1 n1 a2 n2 a4 n3 a5 n4 a6 n5 end5", values "out")
+  assert.equal('{"sum":1} {"sum":2} {"sum":6} {"sum":6} {"sum":12}', values "view")
+  assert.equal("3", values "dead")
+end)
+
+it("rebuilds a discarded state without repeating its output, unless --from says so", function()
+  local SUM = [[on_record = function(r, state)
+      state.sum = (state.sum or 0) + tonumber(r.value)
+      out:append(r.key, state.sum)
+      crash(r.value)
+    end, commit_every = 2,]]
+  write(SUM)
+  assert.same({ "", "", 0 }, { run() })
+  assert(input:append("k", 7))
+  write(SUM .. "schema = 2")
+  killed "4"
+  assert.matches("without writing that output again", (select(2, run())))
+  assert.equal("1 3 6 10 15 21 28", values "out")
+  assert.equal(0, select(3, run("--from", "6")))
+  assert.equal("1 3 6 10 15 21 28 7", values "out")
+end)
+
+it("commits what on_tick writes, and lets on_reset clear a view", function()
+  write [[tick_ms = 10,
+    on_record = function(r, state) state.last = r.value view:put(r.value, true) end,
+    on_tick = function(state)
+      if state.last == "6" then state.last = nil out:append(nil, "closed") end
+    end,
+    on_reset = function() for key in view:pairs() do view:delete(key) end end,
+    on_done = function() print(view:count()) end]]
+  local pipe, pid = scripts.start_sediment(arguments("state", "--follow"))
+  local topic, deadline = assert(store:topic(names.out)), os.time() + 20
+  while values "out" == "" and os.time() < deadline do topic:wait(0, 50) end
+  os.execute("kill -9 " .. pid)
+  pipe:read "*a"
+  pipe:close()
+  assert.equal("6\n", (run()))
+  assert.equal("closed", values "out")
+  assert.equal("2\n", (run("--from", "4")))
+end)
+
+it("commits nothing from a second or a replaced instance", function()
+  write [[on_record = function(r)
+      out:append(r.key, r.value)
+      if arg[1] and r.value == "6" then
+        print "waiting"
+        while not io.open "go" do os.execute "sleep 0.02" end
+      end
+    end]]
+  local pipe = scripts.start_sediment(arguments("state", "wait"))
+  assert.equal("waiting", pipe:read "*l")
+  local second = select(3, scripts.sediment(arguments "elsewhere"))
+  disk.write(directory .. "go", "")
+  local first = tonumber(pipe:read "*a":match "status (%d+)")
+  pipe:close()
+  assert.same(contract.kind == "cluster" and { 1, 0 } or { 0, 1 }, { first, second })
+  assert.equal(0, select(3, run()))
+  assert.equal("1 2 3 4 5 6", values "out")
+end)

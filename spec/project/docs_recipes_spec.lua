@@ -1,0 +1,136 @@
+-- Runs the programs of docs/recipes.md.
+local disk = require "disk"
+local manual = require "manual"
+local scripts = require "scripts"
+local server = require "nginx.server"
+local support = require "support"
+
+describe("docs/recipes.md", function()
+  local directory, nginx
+  local blocks = manual.blocks("docs/recipes.md", "lua")
+
+  before_each(function()
+    directory = scripts.directory()
+    for _, block in ipairs(blocks) do
+      local code = block.code:gsub("tick_ms = 1000", "tick_ms = 10")
+      disk.write(directory .. "/" .. code:match "^%-%- (%a+%.lua)", code)
+    end
+  end)
+  after_each(function()
+    if nginx then nginx:stop() end
+    nginx = nil
+    support.cleanup()
+    scripts.remove(directory)
+  end)
+
+  local function sediment(...)
+    local output, errors, status = scripts.sediment(directory, ...)
+    assert.equal(0, status, errors)
+    return output
+  end
+  local function open(name) return support.open(directory .. "/" .. name) end
+  local function records(store, name) return support.words(store:topic(name):records()) end
+
+  it("has programs of at most 30 lines", function()
+    assert.equal(5, #blocks)
+    for _, block in ipairs(blocks) do
+      assert.is_true(select(2, block.code:gsub("\n", "")) <= 30, block.heading)
+    end
+  end)
+
+  it("a transfer", function()
+    local store = open "bank"
+    assert(store:topic("accounts", { cleanup_policy = "compact" }):append("ann", "100"))
+    for _, outcome in ipairs { "paid\n", "insufficient funds\n" } do
+      assert.equal(outcome, (scripts.run(directory, "transfer.lua", "ann", "bob", "70")))
+    end
+    assert.equal("ann\t30\nbob\t70\n", sediment("dump", "accounts", "--store", "bank"))
+    assert.equal("ann=70 to bob", records(store, "transfers"))
+  end)
+
+  it("state with an event", function()
+    for _, status in ipairs { "placed", "paid", "shipped", "already shipped" } do
+      assert.equal(status .. "\n", (scripts.run(directory, "advance.lua", "o")))
+    end
+    assert.equal("o=placed o=paid o=shipped", records(open "shop", "order-events"))
+  end)
+
+  local function change(topic, op, row)
+    local event = '{"op":"%s","before":%s,"after":%s,"source":{"table":"%s","ts_ms":%d000}}\n'
+    disk.write(directory .. "/events.jsonl", event:format(
+      op, op == "d" and row or "null", op == "d" and "null" or row, topic, os.time()))
+    sediment("produce", topic, "events.jsonl", "--changelog=debezium", "--key=id", "--store=store")
+  end
+
+  local function join(...)
+    sediment("run", "join.lua", "--store=store", ...)
+    local view, rows = assert(open("store"):table("view", { format = "json" })), {}
+    for id, row in view:pairs() do rows[id] = row.customer .. ": " .. row.item end
+    return rows
+  end
+
+  local function load_shop()
+    for _, name in ipairs { "customers", "orders" } do
+      assert(open("store"):topic(name, { cleanup_policy = "compact" }))
+    end
+    change("orders", "c", '{"id":7,"customer_id":1,"item":"tea"}')
+    change("orders", "c", '{"id":8,"customer_id":2,"item":"jam"}')
+    change("customers", "c", '{"id":1,"name":"Ann"}')
+  end
+
+  it("a join of two changelogs", function()
+    load_shop()
+    assert.same({ ["7"] = "Ann: tea" }, join())
+    change("customers", "c", '{"id":2,"name":"Bob"}')
+    change("orders", "u", '{"id":7,"customer_id":2,"item":"tea"}')
+    change("customers", "d", '{"id":1}')
+    change("orders", "d", '{"id":8}')
+    assert.same({ ["7"] = "Bob: tea" }, join())
+    assert.same({}, join("--from", "latest"))
+  end)
+
+  it("the view in nginx", function()
+    if server.missing then return pending(server.missing) end
+    load_shop()
+    join()
+    local conf = manual.blocks("docs/recipes.md", "nginx")[1].code
+    local before, init, after = conf:gsub("/var/lib/app/log", directory .. "/store")
+      :match "(.*)init_worker_by_lua_block (%b{})(.*)"
+    local http = (before .. after):gsub("listen [%d.:]+", "listen unix:%%(folder)/8080")
+    nginx = server.start { workers = 2, init_worker = init:sub(2, -2), http = http }
+    nginx.socket = nginx.folder .. "/8080"
+    assert.same({ customer = "Ann", item = "tea" }, require("cjson").decode(nginx:get "/orders/7"))
+    assert.equal(404, nginx:status "/orders/8")
+    assert.equal("", nginx:errors())
+  end)
+
+  it("per-minute totals", function()
+    local store = open "store"
+    local sales, totals = store:topic("sales", {}), store:topic("totals", { retention_ms = -1 })
+    for i, amount in ipairs { "1", "2", "oops", "4", "8" } do
+      assert(sales:append(nil, amount, { timestamp = i * 25000 }))
+    end
+    local pipe, pid = scripts.start_sediment(directory, "run", "totals.lua", "-f", "--store=store")
+    totals:wait(2, 30000)
+    os.execute("kill -9 " .. pid)
+    pipe:read "*a"
+    pipe:close()
+    sediment("run", "totals.lua", "--store=store")
+    assert.equal("1970-01-01T00:00=3 1970-01-01T00:01=4 1970-01-01T00:02=8",
+      records(store, "totals"))
+  end)
+
+  it("a mirror into SQLite", function()
+    local customers = open("store"):topic("customers", { cleanup_policy = "compact" })
+    local function mirror(...)
+      sediment("run", "mirror.lua", "--store=store", ...)
+      local database = scripts.quote(directory .. "/mirror.db")
+      return scripts.shell("sqlite3 " .. database .. " 'SELECT * FROM customers ORDER BY id'")
+    end
+    assert(customers:append("1", "O'Hara") and customers:append("2", "Bob"))
+    assert.equal("1|O'Hara\n2|Bob\n", mirror())
+    assert(customers:append("1", nil) and customers:append("2", "Rob"))
+    assert.equal("2|Rob\n", mirror())
+    assert.equal("", mirror("--from", "latest"))
+  end)
+end)
