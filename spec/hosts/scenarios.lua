@@ -103,7 +103,12 @@ function scenarios.cluster_transaction()
   local events, state = assert(own:topic(name)), assert(own:table(name))
   assert(events:append("input", "1"))
   local consumer = assert(own:consumer { group = name, topics = { name } })
-  equal("input", assert(consumer:poll { timeout_ms = 600000 })[1].key)
+  local function poll() equal("input", assert(consumer:poll { timeout_ms = 600000 })[1].key) end
+  equal("unsupported", (select(3, own:transaction(function(tx)
+    poll()
+    tx:get(state, "k")
+  end))))
+  poll()
   local waiters, has_yielded = {}, false
   for i = 1, 4 do
     waiters[i] = start(function()

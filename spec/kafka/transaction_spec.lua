@@ -175,7 +175,7 @@ describe("a transaction on a cluster", function()
     assert.equal("in kept", values())
   end)
 
-  it("is fenced if a rebalance has redelivered what it polled", function()
+  it("is fenced by a rebalance between its polls, and takes them back unless it commits", function()
     assert(events:append("k", "in"))
     local options = { ["heartbeat.interval.ms"] = 100 }
     store = real.open { transactional_id = id, options = options }
@@ -187,7 +187,13 @@ describe("a transaction on a cluster", function()
       assert.equal(0, assert(real.await(20, poll))[1].offset)
       tx:commit_offsets(consumer)
     end))
-    assert(store:transaction(function(tx) tx:commit_offsets(consumer) end))
+    assert.has_error(function()
+      store:transaction(function() error(assert(real.await(20, poll))[1].value) end)
+    end, "in")
+    assert(store:transaction(function(tx)
+      assert.equal(0, assert(real.await(20, poll))[1].offset)
+      tx:commit_offsets(consumer)
+    end))
     assert.equal(1, consumer:committed(name))
   end)
 

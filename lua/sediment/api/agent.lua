@@ -222,7 +222,7 @@ local function take_back(consumer, had)
   return true
 end
 
-local OF_BACKEND = { await_rebalance = true, note_commit = true, prepare_offsets = true }
+local OF_BACKEND = { await_rebalance = true, prepare_offsets = true }
 
 --- A method of a consumer. `call`: the number of this one; `had`: of the last one whose answer the program has had.
 function tasks.call(number, call, had, method, ...)
@@ -234,6 +234,11 @@ function tasks.call(number, call, had, method, ...)
   first, message, code = receiver[method](receiver, ...)
   if method == "poll" and first then given_by[consumer] = { call = call, firsts = firsts_of(first), is_lost = false } end
   return first, message, code
+end
+
+function tasks.backend(number, method, ...)
+  local backend = objects[number].backend
+  backend[method](backend, ...)
 end
 
 --- What a reader holds of librdkafka goes at once.

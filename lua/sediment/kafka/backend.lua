@@ -13,7 +13,7 @@ local open_options = require "sediment.kafka.options"
 local snapshots = require "sediment.kafka.table.snapshots"
 local state_table = require "sediment.kafka.table"
 local topics = require "sediment.kafka.topics"
-local new_attempt = require "sediment.kafka.transaction"
+local attempts = require "sediment.kafka.transaction"
 local transaction = require "sediment.transaction"
 
 if core._VERSION ~= ours._VERSION then
@@ -47,10 +47,12 @@ local variant = { send = core.transact, sleep = core.idle }
 function variant.writer(store, topic) return objects.is_topic(topic) and core.store_of(topic) == store and topic or nil end
 function variant.prepare(backend, ...) return backend:call("commit_offsets", 0, backend.prepare_offsets, ...) end
 function variant.committed(backend, places) backend:note_commit(places) end
+function variant.rewind(backend, ...) backend:call("transaction", 0, backend.rewind, ...) end
 
-local function begin(store)
+-- `conflicts` comes only from transaction.method.
+local function begin(store, conflicts)
   objects.store(store, "transaction")
-  return new_attempt(variant, store, store)
+  return attempts.begin(variant, store, store, conflicts)
 end
 
 -- The methods that are not the C module's own.

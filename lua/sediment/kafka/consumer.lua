@@ -4,6 +4,7 @@ local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
+local note_poll = require("sediment.kafka.transaction").note_poll
 local objects = require "sediment.kafka.objects"
 local Feed = require "sediment.kafka.consumer.feed"
 local Places = require "sediment.kafka.consumer.places"
@@ -21,8 +22,8 @@ function Backend:call(method, wait_ms, f, ...)
   return results(check.relay_to(3, method, pcall(objects.in_time, self.store, wait_ms, f, self, ...)))
 end
 
-function Backend:poll(max, timeout_ms) return self.feed:poll(max, timeout_ms) end
-function Backend:read_ahead(max, timeout_ms) return self.feed:read_ahead(max, timeout_ms) end
+function Backend:poll(max, timeout_ms) return note_poll(self.life, self, self.feed:poll(max, timeout_ms)) end
+function Backend:read_ahead(max, timeout_ms) return note_poll(self.life, self, self.feed:read_ahead(max, timeout_ms)) end
 function Backend:await_rebalance() return self.feed:await_rebalance() end
 function Backend:read_into(buffer) self.feed.buffer = buffer end
 
@@ -70,7 +71,7 @@ local function commit(self, list)
 end
 
 local DIVIDED = "group '%s' has rebalanced: uncommitted records will be redelivered; call poll() to refresh the assignment"
-local REPEATED = "group '%s' rebalanced between the polls of this transaction; seek to the committed offsets and try again"
+local REPEATED = "group '%s' rebalanced between the polls of this transaction; run it again"
 
 function Backend:commit(list)
   if not list and self.feed:take_loss() then return nil, DIVIDED:format(self.group), "fenced" end
@@ -93,6 +94,27 @@ function Backend:prepare_offsets(list, began_ms)
   local identity
   identity, message, code = self.feed.source:identity()
   return identity and { identity = identity, places = places }, message, code
+end
+
+-- After a rebalance, another member may have committed further. A failed seek is repeated by the next poll.
+local function rewind(self, place, offset, has_rebalanced)
+  if has_rebalanced then offset = math.max(offset, self:committed(place.topic, place.partition) or offset) end
+  if not place.position or place.position <= offset then return end
+  place.position = offset
+  self.feed:go(place, offset)
+end
+
+--- Takes back what a transaction has polled: `firsts[topic][partition]` is the lowest offset.
+function Backend:rewind(firsts, began_ms)
+  local feed = self.feed
+  if feed.closed then return end
+  feed:take_back()
+  for topic, offsets in pairs(firsts) do
+    for p, offset in pairs(offsets) do
+      local place = Places.at(feed, topic, p)
+      if place then rewind(self, place, offset, feed.lost_ms and feed.lost_ms >= began_ms) end
+    end
+  end
 end
 
 function Backend:committed(topic, p) return self.feed.source:committed(topic, p) end

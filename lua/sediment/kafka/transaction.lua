@@ -10,10 +10,11 @@ local write = require "sediment.table.write"
 ---@field writer fun(store: any, topic: any): any, string?, string? nil if it is another store's
 ---@field prepare fun(backend: table, list: table[]?, began_ms: integer): table?, string?, string?
 ---@field committed fun(backend: table, places: table)
+---@field rewind fun(backend: table, firsts: table, began_ms: integer)
 ---@field send fun(store: any, id: string, records: table, offsets: table): table?, string?, string?
 ---@field sleep fun(store: any, ms: integer)
 
-local Attempt = {}
+local attempts, Attempt = {}, {}
 Attempt.__index = Attempt
 
 local LIMIT = 16 * 1024 * 1024
@@ -41,7 +42,14 @@ end
 
 function Attempt.get() return nil, NO_READS, "unsupported" end
 function Attempt.is_stale() return false end
-function Attempt:close() self.records = nil end
+
+function Attempt:close()
+  if self.life.attempts[self.thread] == self then self.life.attempts[self.thread] = nil end
+  for backend, firsts in pairs(self.life.closed and {} or self.polled) do
+    pcall(self.variant.rewind, backend, firsts, self.began_ms)
+  end
+  self.records, self.polled = nil, {}
+end
 
 function Attempt:append(topic, key, value, options)
   check_open(self)
@@ -136,6 +144,7 @@ function Attempt:commit()
   local written, message, code = self.variant.send(self.store, self.id, self.records, self.offsets)
   if not written then return nil, message, code end
   -- It is committed, so nothing from here on may look like a failure.
+  self.polled = {}
   for i, backend in ipairs(self.consumers) do
     pcall(self.variant.committed, backend, self.offsets[2 * i])
   end
@@ -150,15 +159,39 @@ end
 ---@param variant sediment.kafka.transaction.variant
 ---@param store any
 ---@param client any
+---@param runs_function? any
 ---@return sediment.transaction.attempt?, string?, string?
-return function(variant, store, client)
+function attempts.begin(variant, store, client, runs_function)
   local life = core.life(client)
   if life.readonly then return nil, "the store was opened with readonly = true", "readonly" end
   if not life.transactional_id then return nil, NO_ID, "unsupported" end
   local attempt = setmetatable({
     variant = variant, store = store, life = life, id = life.transactional_id,
     timeout_ms = core.timeout_ms(client, true), began_ms = core.monotonic_ms(),
-    records = {}, size = 0, offsets = {}, consumers = {}, tables = {},
+    records = {}, size = 0, offsets = {}, consumers = {}, tables = {}, polled = {},
+    thread = coroutine.running() or true,
   }, Attempt)
+  life.attempts = life.attempts or setmetatable({}, { __mode = "kv" })
+  if runs_function then life.attempts[attempt.thread] = attempt end
   return attempt --[[@as sediment.transaction.attempt]]
 end
+
+--- Takes the results of a poll and returns them. What a transaction's function has polled is
+--- delivered again unless it commits.
+---@param life table
+---@param backend table
+---@param list? table[]
+---@return table[]?, string?, string?
+function attempts.note_poll(life, backend, list, ...)
+  local attempt = life.attempts and life.attempts[coroutine.running() or true]
+  if not (attempt and list) then return list, ... end
+  local firsts = attempt.polled[backend] or {}
+  attempt.polled[backend] = firsts
+  for _, record in ipairs(list) do
+    local offsets, p = firsts[record.topic] or {}, record.partition
+    firsts[record.topic], offsets[p] = offsets, math.min(offsets[p] or record.offset, record.offset)
+  end
+  return list, ...
+end
+
+return attempts

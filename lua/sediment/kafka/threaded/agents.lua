@@ -191,6 +191,9 @@ function Kept:begin(ms, task, ...) return question(self.agents, self.place.agent
 --- Asks for something to be done with it.
 function Kept:ask(task, ...) return ask_of(self.agents, self.place.agent, self.agents.timeout_ms, task, self.place.number, ...) end
 
+--- Has something done with it in any case, before any later question, and does not wait.
+function Kept:tell(task, ...) core.ask(self.place.agent, nil, task, self.place.number, ...) end
+
 function Kept:drop() drop(self.agents, self.place) end
 
 --- Stops all of them; each has a moment for what it does.

@@ -5,6 +5,8 @@ local consumer_options = require "sediment.consumer.options"
 local iterator = require "sediment.consumer.iterator"
 local Feed = require "sediment.kafka.consumer.feed"
 local core = require "sediment.core"
+local kafka_core = require "sediment.kafka.core"
+local note_poll = require("sediment.kafka.transaction").note_poll
 local metadata_limit = require("sediment.kafka.consumer").metadata_limit
 
 local Consumer = {}
@@ -78,7 +80,7 @@ local function poll(self, max, timeout_ms)
     local left = self.scheduler:stopping() and 0 or math.max(0, until_ms - core.monotonic_ms())
     local slice = math.floor(math.min(left, SLICE_MS))
     local list, message, code = ask_for(self, slice, "poll", { max = max, timeout_ms = slice })
-    if not list or list[1] or left <= SLICE_MS then return list, message, code end
+    if not list or list[1] or left <= SLICE_MS then return note_poll(kafka_core.life(self.store.writer), self.backend, list, message, code) end
   end
 end
 

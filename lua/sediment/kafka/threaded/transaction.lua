@@ -1,10 +1,10 @@
 -- Transactions under a scheduler. One worker thread has the transactional producer. Each commit is
 -- a single request to it, so commits never interleave, and an abandoned one is whole or absent.
 local agents = require "sediment.kafka.threaded.agents"
+local attempts = require "sediment.kafka.transaction"
 local connection = require "sediment.kafka.threaded.connection"
 local consumer = require "sediment.kafka.threaded.consumer"
 local core = require "sediment.kafka.core"
-local new_attempt = require "sediment.kafka.transaction"
 local topics = require "sediment.kafka.threaded.topic"
 
 local LATE = "the transaction may have been committed: timed out waiting for the cluster"
@@ -20,9 +20,11 @@ function variant.prepare(backend, ...)
   return consumer.ask(backend.consumer, "prepare_offsets", ...)
 end
 
-function variant.committed(backend, places)
-  consumer.ask(backend.consumer, "note_commit", places)
+function variant.committed(backend, ...)
+  backend.consumer.kept:tell("backend", "note_commit", ...)
 end
+
+function variant.rewind(backend, ...) backend.consumer.kept:tell("backend", "rewind", ...) end
 
 function variant.send(store, id, records, offsets)
   local written, message, code =
@@ -36,9 +38,10 @@ function variant.sleep(store, ms)
 end
 
 ---@param store table
+---@param conflicts? integer only from transaction.method
 ---@return sediment.transaction.attempt?, string?, string?
-return function(store)
+return function(store, conflicts)
   local errand, message, code = connection.reachable(store, "transaction")
   if not errand then return nil, message, code end
-  return new_attempt(variant, store, store.writer)
+  return attempts.begin(variant, store, store.writer, conflicts)
 end
