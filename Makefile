@@ -464,6 +464,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-tables
+	@$(MAKE) bench-transactions
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
 	@$(MAKE) bench-reads
 	@$(MAKE) bench-wakeups
@@ -511,6 +512,13 @@ bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=10000
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;spec/?.lua;spec/support/?.lua;;" '$(LUAJIT)' bench/tables/init.lua $(KEYS)
+
+.PHONY: bench-transactions
+bench-transactions:  ## compare transactions with SQLite and LMDB
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" '$(LUAJIT)' bench/tables/transactions.lua
 
 .PHONY: bench-wakeups
 bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0
