@@ -1,5 +1,6 @@
 /* What lua/sediment/base/compiled.lua needs to call the module through LuaJIT's FFI. */
 #include "lua/table/range.h"
+#include "lua/transaction/transaction.h"
 #include "os/signals.h"
 
 typedef void any_function(void);
@@ -13,6 +14,13 @@ static const struct {
     {"map_next", (any_function *)sdml_ffi_map_next},
     {"step", (any_function *)sdml_ffi_step},
     {"caught_signal", (any_function *)sdm_caught_signal},
+    {"transaction_add", (any_function *)sdml_ffi_transaction_add},
+    {"transaction_apply", (any_function *)sdml_ffi_transaction_apply},
+    {"transaction_clear", (any_function *)sdml_ffi_transaction_clear},
+    {"transaction_commit", (any_function *)sdml_ffi_transaction_commit},
+    {"transaction_owns", (any_function *)sdml_ffi_transaction_owns},
+    {"transaction_read", (any_function *)sdml_ffi_transaction_read},
+    {"transaction_start", (any_function *)sdml_ffi_transaction_start},
 };
 
 /* core.failure(code) -> nil, message, code of an FFI call that has just failed */

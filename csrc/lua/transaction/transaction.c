@@ -1,15 +1,16 @@
 /* The userdata behind an attempt of store:transaction (lua/sediment/local/transaction.lua). */
-#include "store/transaction/transaction.h"
+#include "lua/transaction/transaction.h"
 
 #include "format/deadline.h"
 #include "journal/journal.h"
-#include "lua/table/map.h"
 #include "store/table/sweep.h"
 #include "store/topic.h"
+#include "store/transaction/transaction.h"
+#include "table/span.h"
 
 static const char CLASS[] = "sediment.transaction_buffer";
 
-typedef struct buffer {
+typedef struct sdml_transaction {
   sdml_object object;
   sdm_transaction *tx;
   sdml_store *store; /* kept alive by the companion */
@@ -172,6 +173,82 @@ static int journal_flush_begin(lua_State *L) {
 static int journal_flush_poll(lua_State *L) {
   uint64_t ticket = (uint64_t)sdml_int(L, 2, 2, "ticket");
   return push_result(L, sdm_store_flush_journal_poll(sdml_store_check(L, 1)->store, ticket));
+}
+
+/* ---- LuaJIT's FFI ---- */
+
+/* A program's clock is a Lua function, which cannot be called from here. */
+static bool is_plain(const buffer *b) { return b->tx && !b->store->closed && !b->store->has_clock; }
+
+int sdml_ffi_transaction_owns(const buffer *b, const sdml_topic *t) {
+  bool is_usable = is_plain(b) && t->object.class == SDML_TOPIC && t->topic && t->store == b->store;
+  return is_usable ? 0 : SDML_TRANSACTION_DECLINED;
+}
+
+int sdml_ffi_transaction_read(const buffer *b, const sdml_topic *t, const char *key, int size,
+                              int except) {
+  sdm_record own;
+  int rc = sdml_ffi_transaction_owns(b, t);
+  if (rc == 0) rc = sdm_transaction_read(b->tx, t->topic, key, (size_t)size, except, &own);
+  return rc == 0 ? 0 : SDML_TRANSACTION_DECLINED;
+}
+
+int sdml_ffi_transaction_add(const buffer *b, const sdml_topic *t, const char *key, int key_size,
+                             const char *value, int value_size, int partition) {
+  enum { LARGE = 1 << 20 }; /* the ordinary function checks larger ones against the topic's limit */
+  sdm_record r = {.key = key, .value = value, .key_size = key_size, .value_size = value_size};
+  int rc = key_size > LARGE || value_size > LARGE ? 1 : sdml_ffi_transaction_owns(b, t);
+  if (rc == 0) rc = sdm_transaction_add(b->tx, t->topic, &r, partition, true);
+  return rc == 0 ? 0 : SDML_TRANSACTION_DECLINED;
+}
+
+/* It declines a table that is behind the log end, as it is at an imported open transaction. */
+int sdml_ffi_transaction_start(const buffer *b, sdml_map *m) {
+  int64_t since[64];
+  if (!m->table || sdml_ffi_transaction_owns(b, m->topic) != 0) return SDML_TRANSACTION_DECLINED;
+  sdm_topic *topic = m->topic->topic;
+  int64_t now = sdml_last_now(b->store);
+  int rc = sdm_table_update_step(m->table, topic, &(sdm_table_progress){0}, 0, now);
+  int32_t count = sdm_topic_partitions(topic);
+  sdm_table_file *f = rc == 0 ? sdm_table_view(m->table) : NULL;
+  if (!f || count < 1 || (size_t)count > sizeof since / sizeof *since ||
+      (uint32_t)count != m->table->identity.partitions)
+    return SDML_TRANSACTION_DECLINED;
+  for (int32_t i = 0; i < count; i++) {
+    sdm_table_partition p;
+    sdm_log *log;
+    int64_t end;
+    if (sdm_topic_log(topic, i, now, &log) != 0 || sdm_log_latest(log, &end) < 0 ||
+        sdm_table_published_partition(f, (uint32_t)i, &p) != 0 || p.start < 0 || p.position < end)
+      return SDML_TRANSACTION_DECLINED;
+    since[i] = p.position;
+  }
+  rc = sdm_transaction_read_from(b->tx, topic, since, count);
+  return rc == 0 ? count : SDML_TRANSACTION_DECLINED;
+}
+
+int sdml_ffi_transaction_commit(const buffer *b) {
+  if (!is_plain(b)) return SDML_TRANSACTION_DECLINED;
+  int rc = sdm_transaction_commit(b->tx, sdml_last_now(b->store));
+  bool is_flush_due = rc == SDM_COMMIT_DONE && sdm_transaction_is_flush_due(b->tx);
+  return is_flush_due ? SDML_TRANSACTION_FLUSH_DUE : rc;
+}
+
+int sdml_ffi_transaction_apply(const buffer *b, sdml_map *m) {
+  const sdm_record *records;
+  const int32_t *partitions;
+  if (!m->table || sdml_ffi_transaction_owns(b, m->topic) != 0) return SDML_TRANSACTION_DECLINED;
+  sdm_topic *topic = m->topic->topic;
+  size_t count = sdm_transaction_records(b->tx, topic, &records, &partitions);
+  if (count == 0) return SDML_TRANSACTION_DECLINED;
+  int64_t now = sdml_last_now(b->store);
+  int rc = sdm_table_committed(m->table, topic, records, partitions, count, now);
+  sdml_map_count_changes(m);
+  return rc;
+}
+
+void sdml_ffi_transaction_clear(const buffer *b) {
+  if (b->tx) sdm_transaction_clear(b->tx);
 }
 
 void sdml_add_transactions(lua_State *L) {

@@ -1,5 +1,6 @@
 -- An attempt of store:transaction on a local store. The C module buffers its reads and writes.
 local Scheduler = require "sediment.scheduler"
+local calls = require "sediment.local.transaction_calls"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local partitioner = require "sediment.base.partitioner"
@@ -16,6 +17,7 @@ local EAGER_TRIES, LONGEST_PAUSE_MS, STOPPING_MS = 3, 20, 1000
 local UNDURABLE = "the transaction was committed, but may not be on the disk: "
 
 local NONE, WEAK_KEYS = {}, { __mode = "k" }
+local lives = setmetatable({}, { __mode = "kv" }) -- core.life of each store
 local c_add = core.transaction_add
 
 local function reject(method, what)
@@ -23,8 +25,11 @@ local function reject(method, what)
 end
 
 local function add(self, method, topic, key, value, options, p)
+  if type(value) == "number" and value % 1 == 0 and value ~= 0 and math.abs(value) < 2 ^ 31 then
+    value = ("%d"):format(value)
+  end
   if options == nil and type(key) == "string" and type(value) == "string" then
-    return c_add(topic, key, value, nil, self.buffer, p)
+    return calls.add(self.buffer, topic, key, value, p)
   end
   local ok, done, message, code =
     pcall(c_add, topic, key, value, options, self.buffer, p, options and options.timestamp)
@@ -36,13 +41,19 @@ end
 
 local function check_table(self, method, state)
   if self.tables[state] == nil then
-    if not self.buffer:owns(state.topic) then reject(method, "a table") end
-    self.tables[state] = false
+    if not calls.owns(self.buffer, state.topic) then reject(method, "a table") end
+    self.tables[state], self[#self + 1] = false, state
   end
 end
 
 -- The table is updated before its first read. The commit checks the log from there on.
 local function start_reading(self, state)
+  local is_plain = state.map and state.source == state.map and state.writable and not state.feed
+  local partitions = is_plain and calls.start(self.buffer, state.map)
+  if partitions then
+    self.tables[state], state.partitions = state.topic, partitions
+    return true
+  end
   local since, message, code = write.read_positions(state)
   if not since then return nil, message, code end
   self.tables[state] = state.topic
@@ -54,7 +65,7 @@ local function read(self, state, key, except)
     local done, message, code = start_reading(self, state)
     if not done then return nil, message, code end
   end
-  return self.buffer:read(state.topic, key, except)
+  return calls.read(self.buffer, state.topic, key, except)
 end
 
 -- The caller may change a decoded value and then abort, so it gets one that nobody else has.
@@ -98,7 +109,7 @@ local function write_everywhere(self, method, state, key, text, options)
   end
   local holder, is_extended = state.locate(state, key)
   local p = holder or partitioner.partition(core.partitioner(state.topic), key, state.partitions)
-  local is_own, message, code = self.buffer:read(state.topic, key, p)
+  local is_own, message, code = calls.read(self.buffer, state.topic, key, p)
   if is_own == nil then return nil, message, code end
   local is_dated = options and options.timestamp
   if is_extended or is_dated then
@@ -137,7 +148,7 @@ local function plain_topic(self, topic)
     if not count then return nil, message, code end
     topic = topic.plain
   end
-  if not self.buffer:owns(topic) then reject("append", "a topic") end
+  if not calls.owns(self.buffer, topic) then reject("append", "a topic") end
   return topic
 end
 
@@ -204,17 +215,19 @@ local function pause(scheduler, tries)
   core.sleep_ms(ms / 10)
 end
 
+local function try_commit(self, groups)
+  if not groups then return calls.commit(self.buffer, self.store) end
+  return commit_if_owned(self, groups, 1, core.now(self.store))
+end
+
+local function is_decided(status) return status == nil or status == DONE or status == CONFLICT end
+
+-- The usual commit enters no loop, so LuaJIT compiles it into its caller's trace.
 local function decide(self)
   local groups, tries, stopped_ms = self.offsets and groups_of(self.offsets), 0, nil
-  while true do
-    local now = core.now(self.store)
-    local status, message, code
-    if groups then
-      status, message, code = commit_if_owned(self, groups, 1, now)
-    else
-      status, message, code = self.buffer:commit(now)
-    end
-    if status == nil or status == DONE or status == CONFLICT then return status, message, code end
+  local status, message, code = try_commit(self, groups)
+  if is_decided(status) then return status, message, code end
+  repeat
     local scheduler = Scheduler.of(self.life)
     if status == FLUSH then
       status, message, code = waits.flush_journal(self.store)
@@ -228,12 +241,15 @@ local function decide(self)
       end
     end
     if self.life.closed then return nil, "the store was closed during the transaction", "closed" end
-  end
+    status, message, code = try_commit(self, groups)
+  until is_decided(status)
+  return status, message, code
 end
 
 local function update_table(self, state)
+  if state.closed or state.life.closed or self.life.closed then return end
   local map = state.source == state.map and state.map
-  local status = self.buffer:apply(state.topic, map)
+  local status = calls.apply(self.buffer, state.topic, map)
   if status == false or status == steps.DONE and not state.feed then return end
   local ok, raised = pcall(state.read_on, state)
   if not ok then state.scheduler:log("update after a transaction: " .. tostring(raised)) end
@@ -259,38 +275,48 @@ function Attempt:commit(sync)
   for _, entry in ipairs(self.offsets or NONE) do entry.backend:note_commit(entry.list) end
   local done, message = true, nil ---@type boolean?, string?
   if sync or is_flush_due then done, message, code = make_durable(self, sync, is_flush_due) end
-  for state in pairs(self.tables) do
-    local is_closed = state.closed or state.life.closed or self.life.closed
-    if not is_closed then update_table(self, state) end
-  end
+  if self[1] then update_table(self, self[1]) end
+  for i = 2, #self do update_table(self, self[i]) end
   return done, message, code
 end
 
 function Attempt:is_stale() return not self.life.closed and self.buffer:is_stale() == 1 end
 
-function Attempt:close()
-  local buffer = self.buffer
-  if not buffer then return end
-  buffer:clear()
-  local attempts, thread = self.life.attempts, coroutine.running() or true
-  if attempts and attempts[thread] == self then attempts[thread] = nil end
-  for share, poll in pairs(not self.is_committed and self.polled or NONE) do
+local function take_back(self)
+  for share, poll in pairs(self.polled) do
     local backend = poll.backend
     if not (backend.closed or self.life.closed) then backend:take_back(share, poll.position) end
   end
+end
+
+function Attempt:close()
+  local buffer = self.buffer
+  if not buffer then return end
+  calls.clear(buffer)
+  local attempts, thread = self.life.attempts, self.thread
+  if thread and attempts[thread] == self then attempts[thread] = nil end
+  if self.polled and not self.is_committed then take_back(self) end
   self.buffer, self.life.spare_buffer = false, buffer
 end
 
 ---@param store any
 ---@return sediment.transaction.attempt?, string?, string?
 local function begin(store)
-  check.store(store, "transaction")
-  local life = core.life(store)
+  local life = lives[store]
+  if not life or life.closed then
+    check.store(store, "transaction")
+    life = core.life(store)
+    lives[store] = life
+  end
   local buffer, message, code = life.spare_buffer, nil, nil
   life.spare_buffer = nil
   if not buffer then buffer, message, code = core.transaction_buffer(store) end
   if not buffer then return nil, message, code end
-  return setmetatable({ store = store, life = life, buffer = buffer, tables = {} }, Attempt)
+  local attempt = setmetatable({
+    store = store, life = life, buffer = buffer, thread = false, is_committed = false,
+    tables = {}, -- They are also in the attempt's array part, in the order of their first use.
+  }, Attempt)
+  return attempt --[[@as sediment.transaction.attempt]]
 end
 
 -- For a function that may run again: it pauses if earlier runs keep conflicting, and lets consumers
@@ -301,7 +327,7 @@ local function begin_run(store, conflicts)
   if not attempt then return nil, message, code end
   local life, thread = attempt.life, coroutine.running() or true
   life.attempts = life.attempts or setmetatable({}, WEAK_KEYS)
-  life.attempts[thread] = attempt
+  life.attempts[thread], attempt.thread = attempt, thread
   return attempt
 end
 

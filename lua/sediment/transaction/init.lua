@@ -206,6 +206,12 @@ function run(begin, store, f, options, left)
   return conclude(begin, store, f, options, left, tx, pcall(f, tx))
 end
 
+-- The usual options are recognized without a loop, which would split LuaJIT's trace.
+local function is_only_sync(options)
+  return type(options) == "table" and type(options.sync) == "boolean" and next(options) == "sync"
+    and next(options, "sync") == nil
+end
+
 --- The method store:transaction of a backend.
 ---@param begin fun(store: any, conflicts: integer): sediment.transaction.attempt?, string?, string?
 ---@return fun(store: any, f: fun(tx: sediment.transaction): ..., options: table?): ...
@@ -214,7 +220,9 @@ function transaction.method(begin)
     if type(f) ~= "function" then
       check.refuse("transaction", 1, "function expected, got " .. type(f), 1)
     end
-    options = check.options("transaction", 2, options, OPTIONS)
+    if not is_only_sync(options) then
+      options = check.options("transaction", 2, options, OPTIONS)
+    end
     return run(begin, store, f, options, options.retries or RETRIES)
   end
 end
