@@ -104,7 +104,10 @@ int sdm_journal_lock(sdm_env *env, int ms) {
   bool died;
   int rc = ms == SDM_JOURNAL_WAIT
                ? sdm_ranked_lock(&page->lock, SDM_RANK_JOURNAL, env->owner, &died)
-               : sdm_ranked_wait(&page->lock, SDM_RANK_JOURNAL, env->owner, ms, &died);
+               : sdm_ranked_try(&page->lock, SDM_RANK_JOURNAL, env->owner, &died);
+  /* Only after a failed try, since a mutex that was waited for costs a system call to unlock. */
+  if (rc == 0 && ms != SDM_JOURNAL_WAIT)
+    rc = sdm_ranked_wait(&page->lock, SDM_RANK_JOURNAL, env->owner, ms, &died);
   if (rc < 0 || (rc == 0 && ms != SDM_JOURNAL_WAIT)) return rc;
   if ((rc = enter(env, page)) < 0) sdm_journal_unlock(env);
   return rc < 0 ? rc : 1;
