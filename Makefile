@@ -201,7 +201,7 @@ $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
 
 # ---- crashes on a simulated disk ----
 
-SIM_MAINS := expiry owners tiering tables table_steps checkpoints torture flips errors syscalls
+SIM_MAINS := transactions expiry owners tiering tables table_steps checkpoints torture flips errors syscalls
 SYSCALLS  := open openat pread pwrite fdatasync fsync ftruncate fallocate fstat fstatat futimens fcntl mmap msync renameat linkat unlinkat mkdirat fdopendir readdir
 SIM_OBJ := $(patsubst spec/sim/%.c,$(O)/spec/sim/%.o,$(filter-out $(SIM_MAINS:%=spec/sim/%.c),$(sort $(wildcard spec/sim/*.c))))
 
@@ -222,7 +222,8 @@ CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'
 torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh build
-	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering $(O)/owners $(O)/expiry
+	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering $(O)/owners $(O)/expiry $(O)/transactions
+	@$(O)/transactions --seed $(SEED) --histories 200
 	@$(O)/expiry --seed $(SEED) --histories 100
 	@$(O)/tiering --seed $(SEED) --histories 40
 	@$(O)/owners --seed $(SEED) --histories 400

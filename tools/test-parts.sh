@@ -137,6 +137,7 @@ for lua in $lua54 $luajit; do
 done
 faults processes/table_steps '' table_steps '--every 11'
 faults sim/tiering '' tiering '--histories 4'
+faults sim/transactions asan transactions '--seed 4 --histories 3'
 faults sim/expiry asan expiry '--histories 3'
 faults sim/owners '' owners '--histories 40'
 faults sim/tables asan tables '--histories 4'

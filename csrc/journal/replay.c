@@ -130,10 +130,9 @@ static int remove_file(sdm_fs *fs, const char *dir, int64_t base, sdm_file_kind 
   return rc;
 }
 
-/* Recovery rebuilds the indexes, and must not find those of the longer file. */
+/* Recovery rebuilds them. No flush has synced these, and they may describe a longer file. */
 static int remove_indexes(sdm_fs *fs, const char *dir, int64_t base) {
-  int rc = remove_file(fs, dir, base, SDM_FILE_DIGEST);
-  if (rc == 0) rc = remove_file(fs, dir, base, SDM_FILE_INDEX);
+  int rc = remove_file(fs, dir, base, SDM_FILE_INDEX);
   return rc == 0 ? remove_file(fs, dir, base, SDM_FILE_TIMEINDEX) : rc;
 }
 
@@ -149,7 +148,7 @@ static int rewrite_tail(sdm_fs *fs, const char *dir, int64_t base, int64_t posit
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
   rc = fs->info(f, &info);
   if (rc == 0 && (info.size > position || batches->size > 0)) {
-    rc = remove_indexes(fs, dir, base);
+    rc = remove_file(fs, dir, base, SDM_FILE_DIGEST);
     if (rc == 0) rc = fs->sync_dir(fs, dir, NULL);
     if (rc == 0) rc = fs->truncate(f, position);
     if (rc == 0 && batches->size > 0) rc = fs->write(f, batches->data, batches->size, position);
@@ -196,6 +195,8 @@ static int drop_append_buffer(sdm_fs *fs, const char *dir) {
 static int restore_in(sdm_fs *fs, const char *dir, const partition *p) {
   const sdm_journal_mark *mark = &p->mark;
   int rc = drop_append_buffer(fs, dir);
+  if (rc == 0) rc = remove_indexes(fs, dir, mark->segment_base);
+  if (rc == 0) rc = remove_indexes(fs, dir, mark->end);
   if (rc == 0) rc = remove_later_segments(fs, dir, mark);
   if (rc == 0 && mark->segment_base != mark->end) {
     rc = rewrite_tail(fs, dir, mark->segment_base, mark->position, &(sdm_buf){0});

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "catalog/store.h"
-#include "log/admin/backup.h"
+#include "log/admin/backup_cut.h"
 #include "log/offsets.h"
 #include "os/host.h"
 #include "store/backup.h"
@@ -24,6 +24,9 @@ typedef struct backup {
   bool made;                               /* the folder was missing */
   sdm_file *mark;
   sdm_topics_file topics;                  /* those that are copied */
+  sdm_log_copy *copies;                    /* of their partitions; each has a reference on its log */
+  size_t count, capacity;
+  bool needs_cut;                          /* a transaction may have run */
   sdm_checkpoint starts, cleaned, recovery;
 } backup;
 
@@ -210,17 +213,20 @@ static int note(backup *b, const char *topic, int32_t partition, const sdm_backe
 }
 
 static int fill(backup *b, const sdm_topic_entry *topic, int32_t partition, const char *dir) {
-  sdm_backed_up done;
-  sdm_log *l;
-  int rc = sdm_store_log(b->store, topic, partition, b->now, &l);
+  sdm_log_copy c = {0}, *copies = sdm_grown(b->copies, b->count, &b->capacity, sizeof *copies);
+  if (!copies) return sdm_no_memory();
+  b->copies = copies;
+  int rc = sdm_store_log(b->store, topic, partition, b->now, &c.log);
   if (rc < 0) return rc;
-  rc = sdm_fs_restrict_like(b->fs, l->dir);
+  rc = sdm_fs_restrict_like(b->fs, c.log->dir);
   if (rc == 0 || rc == SDM_NOT_FOUND) rc = b->fs->make_dir(b->fs, dir);      /* The copy reports why a directory is missing. */
-  if (rc == 0) rc = sdm_backup_log(l, b->fs, dir, b->now, &done);
-  sdm_log_unref(l);
+  if (rc == 0) rc = sdm_backup_log(c.log, b->fs, dir, b->now, &c.done);
   if (rc == 0) rc = sdm_folder_check_id(b->fs, dir, &topic->id);
   if (rc == SDM_EXISTS) rc = sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted during the backup", topic->name);
-  return rc == 0 ? note(b, topic->name, partition, &done) : rc;
+  if (rc == 0 && !(c.dir = sdm_strdup(dir))) rc = sdm_no_memory();
+  if (rc == 0) copies[b->count++] = c;
+  else sdm_log_unref(c.log);
+  return rc;
 }
 
 /* A partition that was never opened has no folder: it gets one when it is. Who may write makes it now. */
@@ -233,36 +239,84 @@ static int take_partition(backup *b, const sdm_topic_entry *topic, int32_t parti
   return rc;
 }
 
-static void forget(backup *b, const sdm_topic_entry *topic) {
-  for (int32_t p = 0; p < topic->partitions; p++) remove_partition(b, topic->name, p);
-  sdm_checkpoint_remove(&b->starts, topic->name, 0, topic->partitions);
-  sdm_checkpoint_remove(&b->recovery, topic->name, 0, topic->partitions);
-  sdm_checkpoint_remove(&b->cleaned, topic->name, 0, topic->partitions);
-}
-
-/* One that is deleted meanwhile is as if it had been before. */
-static int take_topic(backup *b, const sdm_topic_entry *topic) {
-  int rc = 0;
-  for (int32_t p = 0; rc == 0 && p < topic->partitions; p++) rc = take_partition(b, topic, p);
-  if (rc == SDM_UNKNOWN_TOPIC) {
-    forget(b, topic);
-    return 0;
+/* NULL: of all topics. */
+static void release_copies(backup *b, const char *topic) {
+  size_t kept = 0;
+  for (sdm_log_copy *c = b->copies; c && c < b->copies + b->count; c++) {
+    if (topic && strcmp(c->log->topic, topic) != 0) {
+      b->copies[kept++] = *c;
+      continue;
+    }
+    sdm_log_unref(c->log);
+    sdm_free(c->dir);
   }
-  return rc == 0 ? sdm_topics_add(&b->topics, topic) : rc;
+  b->count = kept;
 }
 
-static int take_topics(backup *b) {
+static void forget(backup *b, sdm_topic_entry *copied) {
+  release_copies(b, copied->name);
+  for (int32_t p = 0; p < copied->partitions; p++) remove_partition(b, copied->name, p);
+  sdm_topics_remove(&b->topics, copied);
+}
+
+/* 1: it has copied something. One that is deleted meanwhile is as if it had been before. */
+static int take_topic(backup *b, const sdm_topic_entry *topic) {
+  sdm_topic_entry *copied = sdm_topics_find_id(&b->topics, &topic->id);
+  int32_t from = copied ? copied->partitions : 0;
+  int rc = copied ? 0 : sdm_topics_add(&b->topics, topic);
+  if (rc < 0 || !(copied = sdm_topics_find_id(&b->topics, &topic->id))) return rc;
+  *copied = *topic;
+  for (int32_t p = from; rc == 0 && p < topic->partitions; p++) rc = take_partition(b, topic, p);
+  if (rc == SDM_UNKNOWN_TOPIC) forget(b, copied);
+  return rc < 0 && rc != SDM_UNKNOWN_TOPIC ? rc : from < topic->partitions;
+}
+
+/* Returns whether there were topics or partitions to add. */
+static int take_listed(backup *b) {
+  sdm_store *s = b->store;
   sdm_topic_entry *topics = NULL;
   size_t count = 0;
-  int rc = sdm_store_refresh(b->store);
-  if (rc == 0) rc = sdm_store_copy_topics(b->store, &topics, &count);
-  for (size_t i = 0; rc == 0 && i < count; i++) {
-    if (topics[i].state == SDM_TOPIC_LIVE) rc = take_topic(b, &topics[i]);
+  int added = 0, rc = sdm_store_copy_topics(s, &topics, &count);
+  for (size_t i = b->topics.count; rc == 0 && i-- > 0;) {
+    sdm_mutex_lock(&s->lock);
+    bool is_live = sdm_topics_find_this(&s->topics, b->topics.entries[i]->name, &b->topics.entries[i]->id) != NULL;
+    sdm_mutex_unlock(&s->lock);
+    if (!is_live) forget(b, b->topics.entries[i]);
+  }
+  for (size_t i = 0; rc >= 0 && i < count; i++) {
+    if (topics[i].state == SDM_TOPIC_LIVE && (rc = take_topic(b, &topics[i])) > 0) added = 1;
   }
   sdm_free(topics);
-  sdm_mutex_lock(&b->store->lock);
-  b->topics.defaults = b->store->topics.defaults;
-  sdm_mutex_unlock(&b->store->lock);
+  return rc < 0 ? rc : added;
+}
+
+/* A journal that has come and gone since `generation` has changed the topics file. */
+static int refresh(backup *b, uint64_t *generation) {
+  sdm_store *s = b->store;
+  int rc = sdm_store_refresh(s);
+  sdm_mutex_lock(&s->lock);
+  b->needs_cut |= s->topics.has_journal || (*generation != 0 && *generation != s->topics_generation + 1);
+  *generation = s->topics_generation + 1;
+  b->topics.defaults = s->topics.defaults;
+  sdm_mutex_unlock(&s->lock);
+  return rc;
+}
+
+/* A transaction may write to a partition that is new since the backup began. */
+static int take_topics(backup *b) {
+  enum { MOST_ROUNDS = 100 };
+  uint64_t generation = 0;
+  int rc = refresh(b, &generation);
+  if (rc == 0 && (rc = take_listed(b)) >= 0) rc = refresh(b, &generation);
+  for (int round = 0; rc == 0 && b->needs_cut; round++) {
+    if (round == MOST_ROUNDS) return sdm_fail(SDM_BUSY, "the topics of %s keep changing; try again", b->store->env.root);
+    int cut = sdm_backup_cut(b->copies, b->count, b->fs, b->now);
+    if (cut < 0 && cut != SDM_UNKNOWN_TOPIC) return cut;
+    if ((rc = refresh(b, &generation)) == 0) rc = take_listed(b);
+    if (rc == 0 && cut == 0) break;
+    if (rc > 0) rc = 0;
+  }
+  for (size_t i = 0; rc == 0 && i < b->count; i++) rc = note(b, b->copies[i].log->topic, b->copies[i].log->partition, &b->copies[i].done);
   return rc;
 }
 
@@ -362,6 +416,8 @@ int sdm_store_backup(sdm_store *s, const char *path, int64_t now) {
   rc = run(&b);
   if (b.mark) b.fs->close(b.mark);
   sdm_fs_unref(b.pinned);
+  release_copies(&b, NULL);
+  sdm_free(b.copies);
   sdm_topics_free(&b.topics);
   sdm_checkpoint_free(&b.starts);
   sdm_checkpoint_free(&b.cleaned);

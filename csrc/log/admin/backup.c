@@ -108,17 +108,16 @@ static int append_stage(const backup *b, const char *path) {
 }
 
 /* Its indexes are made for what there is: those of the source are ahead by now. */
-static int index_copy(const backup *b, const sdm_segment *s) {
+int sdm_backup_index(sdm_fs *fs, const char *to, const sdm_backed_up *of, const sdm_log_config *cfg, int64_t modified_ms) {
   sdm_scan_result found;
   sdm_segment *copy;
   sdm_file *f;
-  int rc = sdm_segment_open(b->fs, b->to, s->base_offset, true, &copy);
+  int rc = sdm_segment_open(fs, to, of->active_base, true, &copy);
   if (rc < 0) return rc;
-  int64_t modified = b->log->control ? b->end.modified_ms : s->modified_ms;
-  bool dense = s->base_offset >= b->state.cleaned_end;
-  rc = sdm_reindex(copy, copy->size, b->cfg.index_interval_bytes, SDM_REINDEX_FINAL | (dense ? SDM_REINDEX_DENSE : 0), &found);
+  bool dense = of->active_base >= of->state.cleaned_end;
+  rc = sdm_reindex(copy, copy->size, cfg->index_interval_bytes, SDM_REINDEX_FINAL | (dense ? SDM_REINDEX_DENSE : 0), &found);
   if (rc == 0) rc = sdm_segment_file(copy, SDM_FILE_LOG, &f);
-  if (rc == 0) rc = b->fs->set_modified(f, modified);
+  if (rc == 0) rc = fs->set_modified(f, modified_ms);
   sdm_segment_unref(copy);
   return rc;
 }
@@ -129,7 +128,7 @@ static int take_active(backup *b) {
   int rc = to ? copy_log(b, s, b->end.position, to) : sdm_no_memory();
   if (rc == 0 && b->staged > 0) rc = append_stage(b, to);
   sdm_free(to);
-  return rc == 0 ? index_copy(b, s) : rc;
+  return rc == 0 ? sdm_backup_index(b->fs, b->to, b->out, &b->cfg, b->log->control ? b->end.modified_ms : s->modified_ms) : rc;
 }
 
 /* ---- small files ---- */
@@ -154,16 +153,15 @@ static int copy_snapshots(const backup *b) {
 }
 
 /* As after an orderly close. */
-static int write_state(backup *b) {
+int sdm_backup_write_state(sdm_fs *fs, const char *to, sdm_backed_up *copy) {
   uint8_t bytes[SDM_STATE_BYTES] = {0};
-  sdm_state_file *s = &b->state;
+  sdm_state_file *s = &copy->state;
   s->sequence = 1;
   s->clean = true;
-  s->end = s->reserved_end = b->out->log_end;
-  s->position = b->end.position + b->staged;
-  s->log_start = b->out->log_start;
+  s->end = s->reserved_end = copy->log_end;
+  s->log_start = copy->log_start;
   sdm_state_encode(s, bytes + SDM_STATE_SLOT);           /* where sequence 1 belongs */
-  return sdm_fs_replace(b->fs, b->to, SDM_STATE_NAME, bytes, sizeof bytes);
+  return sdm_fs_replace(fs, to, SDM_STATE_NAME, bytes, sizeof bytes);
 }
 
 /* The copy refers to the same objects, except for segments that were closed after its listing. */
@@ -183,7 +181,7 @@ static int take_small_files(backup *b) {
   if (rc == 0) rc = copy_name(b, SDM_EPOCHS_NAME);
   if (rc == 0) rc = copy_snapshots(b);
   if (rc == 0) rc = copy_manifest(b);
-  return rc == 0 ? write_state(b) : rc;
+  return rc == 0 ? sdm_backup_write_state(b->fs, b->to, b->out) : rc;
 }
 
 /* ---- what there is ---- */
@@ -296,6 +294,9 @@ static int take_listed(backup *b) {
   b->out->log_end = sdm_end_offset(&b->end);
   if (b->log->writable) b->out->log_end = b->end.sealed_end;
   if (b->out->log_start < first) b->out->log_start = first;
+  b->out->active_base = b->end.active_base;
+  b->out->state = b->state;
+  b->out->state.position = b->end.position + b->staged;
   for (size_t i = 0; rc == 0 && i + 1 < b->count; i++) rc = take_closed(b, b->segments[i], b->segments[i + 1]->base_offset);
   if (rc == 0) rc = take_active(b);
   return rc == 0 ? take_small_files(b) : rc;
