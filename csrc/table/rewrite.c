@@ -91,6 +91,8 @@ static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
   if (rc == 0)
     rc = from->state.span.is_open ? sdm_table_inherit_span(from, to) : sdm_table_end_span(to);
   if (rc != 0) return rc;
+  to->state.is_blurred = from->state.is_blurred;
+  to->state.has_blurred_goals = from->state.has_blurred_goals;
   to->state.cuts = from->state.cuts;
   to->state.published_cut = from->state.published_cut;
   to->state.changes = from->state.changes;

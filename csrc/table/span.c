@@ -40,6 +40,8 @@ int sdm_table_end_span(sdm_table_file *f) {
   if (rc != 0) return rc;
   s->live_bytes -= s->span.replaced_bytes;
   s->published_cut = s->cuts;
+  s->is_blurred = s->has_blurred_goals;
+  s->has_blurred_goals = 0;
   s->span = (sdm_table_span){.id = s->span.id, .heap_end = s->heap_used};
   return sdm_table_commit(f);
 }
@@ -53,13 +55,14 @@ bool sdm_table_has_goals(const sdm_table_file *f, uint32_t count, uint64_t incar
          f->state.span.goals_checksum == goals_checksum(f, count, incarnation);
 }
 
-int sdm_table_set_goals(sdm_table_file *f, const int64_t *goals, uint32_t count,
+int sdm_table_set_goals(sdm_table_file *f, const int64_t *goals, uint32_t count, bool is_blurred,
                         uint64_t incarnation) {
   int rc = count <= f->header.partitions ? sdm_table_begin_span(f) : sdm_table_file_corrupt(f);
   if (rc != 0) return rc;
   memcpy(f->goals, goals, count * sizeof *goals);
   f->state.span.goals_checksum = goals_checksum(f, count, incarnation);
   f->state.span.partition = 0;
+  f->state.has_blurred_goals = is_blurred;
   f->state.cuts++;
   return sdm_table_commit(f);
 }

@@ -18,9 +18,11 @@ int sdm_table_end_span(sdm_table_file *f);
 int sdm_table_inherit_span(sdm_table_file *from, sdm_table_file *to);
 
 /* The goals are the offsets at which the open span may end, one per partition. They are only a
-** cache for the writers: if they are not valid, any later cut of the logs serves as well. */
+** cache for the writers: if they are not valid, any later cut of the logs serves as well.
+** They are blurred if the logs may never have had those ends at one instant, and so is the table
+** once they are published. */
 bool sdm_table_has_goals(const sdm_table_file *f, uint32_t count, uint64_t incarnation);
-int sdm_table_set_goals(sdm_table_file *f, const int64_t *goals, uint32_t count,
+int sdm_table_set_goals(sdm_table_file *f, const int64_t *goals, uint32_t count, bool is_blurred,
                         uint64_t incarnation);
 
 /* As sdm_table_read_state and sdm_table_read_partition, but without the changes of an open span. */

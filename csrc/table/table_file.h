@@ -70,10 +70,11 @@ typedef struct sdm_table_state {
   uint64_t sequence;
   uint64_t heap_used, heap_allocated, slots_cleared, slots_used;
   uint64_t keys, live_bytes, changes;
-  uint32_t extended;            /* the keys whose entries are */
-  uint32_t was_extended;        /* 1 once any was */
-  int64_t forgotten_ms;         /* the latest timestamp of a forgotten tombstone */
-  uint64_t ready;               /* 1 once the build has reached the end of every partition */
+  uint32_t extended;                      /* the keys whose entries are */
+  uint32_t was_extended;                  /* 1 once any was */
+  int64_t forgotten_ms;                   /* the latest timestamp of a forgotten tombstone */
+  uint16_t is_blurred, has_blurred_goals; /* span.h */
+  uint32_t ready;               /* 1 once the build has reached the end of every partition */
   uint64_t expiring, expire_at; /* the partitions that are expiring, and the scan's position */
   uint64_t next_seed;           /* the file that is being written to replace this one, or 0 */
   uint64_t copied;              /* in that file: the bytes of the old heap that it covers */

@@ -154,7 +154,7 @@ static void run_suspended_reader(void) {
 
 /* All keys that exist have one value, also to the tree and the count. Returns that value. */
 static uint32_t check_uniform(fixture *f) {
-  uint32_t value = (uint32_t)fixture_get(f, 0), walked[KEYS];
+  uint32_t value = (uint32_t)fixture_get(f, 0), walked[KEYS] = {0};
   sdm_table_state state;
   uint64_t keys = 0;
   if (fixture_is_ordered) REQUIRE(fixture_walk(f, false, walked) == 0);

@@ -39,6 +39,36 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         return "done", nil, 3
       end
 
+      it("becomes visible at once, or not at all if decode raises", function()
+        local is_bad = true
+        local numbers = assert(store:table("t", { decode = function(value, key)
+          assert(not (is_bad and key == "b" and value + 0 > 0), "bad")
+          return tonumber(value)
+        end }))
+        assert(store:transaction(transfer))
+        assert.matches("bad", raised(numbers.update, numbers))
+        assert.same({ 10, 0 }, { numbers:get "a", numbers:get "b" })
+        is_bad = false
+        assert(numbers:update())
+        assert.same({ 5, 5 }, { numbers:get "a", numbers:get "b" })
+      end)
+
+      it("that only reads a shared table conflicts once at most", function()
+        local runs = 0
+        local function sum(tx)
+          runs = runs + 1
+          local a = tx:get(state, "a")
+          assert(store:transaction(transfer))
+          assert(state:put("new" .. runs, ("x"):rep(700000))) -- It makes the file be rewritten.
+          return a + tx:get(state, "b"), tx:get(state, "new" .. runs)
+        end
+        local results = { store:transaction(sum, { retries = 3 }) }
+        if not options.shared then return assert.equal("conflict", results[3]) end
+        assert.same({ { true, 10 }, 2 }, { results, runs })
+        local function write_sum(tx) tx:append(events, "sum", (sum(tx))) end
+        assert.equal("conflict", code_of(store:transaction(write_sum, { retries = 2 })))
+      end)
+
       -- Commits a transaction that reads a and writes b, and calls `disturb` in its first run.
       local function runs_with(disturb)
         local runs = 0

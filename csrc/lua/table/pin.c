@@ -19,6 +19,7 @@ typedef struct pin {
   bool is_pushing;      /* a finalizer that runs meanwhile must not unmap the bytes */
   bool is_expiring;
   bool is_abridged; /* the heap lacks some of the changes that follow */
+  bool is_blurred;  /* table/span.h */
   uint64_t sequence;
   uint64_t end; /* of the heap; the records from the positions below on come after it */
   sdm_table_partition partitions[];
@@ -57,6 +58,7 @@ static int capture(pin *p) {
     int rc = sdm_table_published_state(f, &before);
     if (rc != 0) return rc;
     p->sequence = sdm_table_published_sequence(&before);
+    p->is_blurred = before.is_blurred;
     p->is_abridged = before.span.is_inherited;
     p->end = visible_end(f, &before);
     for (uint32_t i = 0; rc == 0 && i < f->header.partitions; i++) {
@@ -101,11 +103,12 @@ static int fill(lua_State *L, pin *p, sdm_store *store, sdm_table_file *f) {
   lua_pushboolean(L, p->is_expiring);
   lua_pushboolean(L, rc == 1);
   lua_pushboolean(L, p->is_abridged);
-  return 7;
+  lua_pushboolean(L, p->is_blurred);
+  return 8;
 }
 
 /* map:pin() -> pin, heap end, partitions, build, whether keys are expiring, is_skewed,
-** is_abridged | false */
+** is_abridged, is_blurred | false */
 static int map_pin(lua_State *L) {
   sdm_table_file *f = sdm_table_view(sdml_map_check(L, 1)->table);
   if (!f || f->corrupt) return unusable(L);

@@ -235,10 +235,12 @@ static int take_cut(sdm_table *t, update *u) {
     int rc = sdm_topic_log(u->topic, i, u->now, &(sdm_log *){NULL});
     if (rc != 0) return rc;
   }
-  int64_t few[16], *ends = count <= 16 ? few : sdm_calloc((size_t)count, sizeof *ends);
-  int rc = ends ? sdm_table_cut(u->topic, count, u->now, ends) : sdm_no_memory();
+  int64_t few[32], *ends = count <= 16 ? few : sdm_calloc(2 * (size_t)count, sizeof *ends);
+  bool is_blurred = false;
+  int rc = ends ? sdm_table_sharp_cut(u->topic, count, u->now, ends, &is_blurred) : sdm_no_memory();
   if (rc == 0) rc = SDM_TABLE_MORE;
-  if (rc == 1) rc = sdm_table_set_goals(t->file, ends, (uint32_t)count, t->store->env.incarnation);
+  if (rc == 1)
+    rc = sdm_table_set_goals(t->file, ends, (uint32_t)count, is_blurred, t->store->env.incarnation);
   u->has_cut = true;
   if (ends != few) sdm_free(ends);
   return rc;

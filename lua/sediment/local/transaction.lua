@@ -1,5 +1,6 @@
 -- An attempt of store:transaction on a local store. The C module buffers its reads and writes.
 local Scheduler = require "sediment.scheduler"
+local Snapshot = require "sediment.table.shared.snapshot"
 local calls = require "sediment.local.transaction_calls"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -24,7 +25,16 @@ local function reject(method, what)
   error(("bad argument #1 to '%s' (%s of this store expected)"):format(method, what), 5)
 end
 
+-- A run that only reads one snapshot takes effect at its instant, so it has nothing to check.
+-- `snapshot` is true until the first read takes one.
+local function drop_snapshot(self)
+  local snapshot = self.snapshot ---@type any
+  if snapshot ~= true then snapshot:close() end
+  self.snapshot = false
+end
+
 local function add(self, method, topic, key, value, options, p)
+  if self.snapshot then drop_snapshot(self) end
   if type(value) == "number" and value % 1 == 0 and value ~= 0 and math.abs(value) < 2 ^ 31 then
     value = ("%d"):format(value)
   end
@@ -49,7 +59,7 @@ end
 -- The table is updated before its first read. The commit checks the log from there on.
 local function start_reading(self, state)
   local is_plain = state.map and state.source == state.map and state.writable and not state.feed
-  local partitions = is_plain and calls.start(self.buffer, state.map)
+  local partitions = is_plain and not self.snapshot and calls.start(self.buffer, state.map)
   if partitions then
     self.tables[state], state.partitions = state.topic, partitions
     return true
@@ -57,6 +67,11 @@ local function start_reading(self, state)
   local since, message, code = write.read_positions(state)
   if not since then return nil, message, code end
   self.tables[state] = state.topic
+  if self.snapshot == true then
+    self.snapshot = Snapshot.of(state) or false
+  elseif self.snapshot then
+    drop_snapshot(self)
+  end
   return self.buffer:read_from(state.topic, since)
 end
 
@@ -79,6 +94,12 @@ function Attempt:get(state, key)
   if is_own then
     if not text or deadline and deadline <= core.now(self.store) then return true end
     return true, not state.decode and text or state.decode(text, key, 0, -1)
+  end
+  local snapshot = self.snapshot ---@type any
+  if snapshot then
+    local is_read, value = snapshot:get(key)
+    if is_read then return true, value end
+    drop_snapshot(self)
   end
   if not state.decode then return true, state:get(key) end
   local value = state.find(state, key, true)
@@ -163,6 +184,7 @@ local function check_consumer(self, backend)
 end
 
 function Attempt:commit_offsets(backend, list)
+  if self.snapshot then drop_snapshot(self) end
   check_consumer(self, backend)
   local numbered, message, code = backend:prepare_commit(list)
   if not numbered then return nil, message, code end
@@ -268,6 +290,7 @@ local function make_durable(self, sync, is_flush_due)
 end
 
 function Attempt:commit(sync)
+  if self.snapshot and not (sync or self.polled) then return true end
   local status, is_flush_due, code = decide(self)
   if status == CONFLICT then return false end
   if not status then return nil, is_flush_due, code end
@@ -293,6 +316,7 @@ function Attempt:close()
   local buffer = self.buffer
   if not buffer then return end
   calls.clear(buffer)
+  if self.snapshot then drop_snapshot(self) end
   local attempts, thread = self.life.attempts, self.thread
   if thread and attempts[thread] == self then attempts[thread] = nil end
   if self.polled and not self.is_committed then take_back(self) end
@@ -328,6 +352,7 @@ local function begin_run(store, conflicts)
   local life, thread = attempt.life, coroutine.running() or true
   life.attempts = life.attempts or setmetatable({}, WEAK_KEYS)
   life.attempts[thread], attempt.thread = attempt, thread
+  if conflicts > 0 then rawset(attempt, "snapshot", true) end -- A first run saves its cost.
   return attempt
 end
 
