@@ -520,6 +520,7 @@ bench-transactions:  ## compare transactions with SQLite and LMDB
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" '$(LUAJIT)' bench/tables/transactions.lua
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/jobs.lua
 
 .PHONY: bench-wakeups
 bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0

@@ -93,6 +93,18 @@ describe("an exactly-once run", function()
     assert.equal(40, count)
   end)
 
+  it("gives a record a whole transaction if it needs one", function()
+    commands.fill(4)
+    write [[dead_letter = "dead", on_record = function(r, state)
+      state.n = (state.n or 0) + 1
+      for _ = 1, ({ 1, 15, 17, 1 })[state.n] do assert(out:append(state.n, ("x"):rep(1e6))) end
+    end]]
+    succeeds("", run())
+    local keys = {}
+    for _, key in store:topic("out"):records() do keys[#keys + 1] = key end
+    assert.same({ "1" .. ("2"):rep(15) .. "4", "3" }, { table.concat(keys), values "dead" })
+  end)
+
   local COUNT = [[commit_every = 2, on_record = function(r, state)
     state[r.key] = (state[r.key] or 0) + 1
     out:append(nil, state[r.key])
@@ -113,6 +125,27 @@ describe("an exactly-once run", function()
     assert(store:backup(directory .. "/copy"))
     succeeds("", scripts.sediment(directory, "run", "-q", "s.lua", "--store", "copy"))
     assert.equal("1 1 1 2 2 2", values("out", support.open(directory .. "/copy")))
+  end)
+
+  it("can resume in a backup that was taken while it ran", function()
+    commands.fill(60)
+    write [[commit_every = 1, on_record = function(r, state)
+      state.n = (state.n or 0) + 1
+      out:append(nil, state.n)
+      require("sediment.command.checkpoint").may_save = function() return true end
+      if r.offset % 15 == 1 and arg[1] then print "now" io.flush() end
+    end]]
+    local pipe = scripts.start_sediment(directory, "run", "-q", "s.lua", "x", "--store", "store")
+    for i = 1, 4 do
+      assert.equal("now", pipe:read "*l")
+      assert(store:backup(directory .. "/copy" .. i))
+    end
+    assert.equal("status 0\n", pipe:read "*a")
+    pipe:close()
+    for i = 1, 4 do
+      succeeds("", scripts.sediment(directory, "run", "-q", "s.lua", "--store", "copy" .. i))
+      assert.equal(values "t", values("out", support.open(directory .. "/copy" .. i)))
+    end
   end)
 
   it("leaves no proposal to erase or to a deleted group, and repeats no output", function()

@@ -1,5 +1,8 @@
 /* The checkpoint file of `sediment run`, for lua/sediment/command/checkpoint. */
 #include <string.h>
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
 
 #include "base/mem.h"
 #include "lua/run/graph.h"
@@ -164,6 +167,17 @@ static int real_path(lua_State *L) {
   return 1;
 }
 
+/* core.retain_freed_memory(), for the command's own process. Each commit of an exactly-once run
+** frees buffers of many megabytes, and faulting them in again costs a quarter of its time. */
+static int retain_freed_memory(lua_State *L) {
+  (void)L;
+#ifdef __GLIBC__
+  mallopt(M_MMAP_THRESHOLD, 32 << 20);
+  mallopt(M_TRIM_THRESHOLD, 128 << 20);
+#endif
+  return 0;
+}
+
 void sdml_add_checkpoints(lua_State *L) {
   static const luaL_Reg methods[] = {{"load", checkpoint_load},
                                      {"decode", checkpoint_decode},
@@ -183,6 +197,7 @@ void sdml_add_checkpoints(lua_State *L) {
       {"checkpoint_inspect", checkpoint_inspect},
       {"checkpoints_remove_unfinished", checkpoints_remove_unfinished},
       {"real_path", real_path},
+      {"retain_freed_memory", retain_freed_memory},
       {NULL, NULL}};
   sdml_class(L, CLASS, methods, meta);
   lua_pop(L, 1);

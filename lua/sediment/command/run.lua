@@ -394,6 +394,7 @@ local function work_from_checkpoint(self, from, reason)
   if done then done, message, code = self.checkpoint:begin(self.states, from, reason) end
   if done then from = nil end
   if done then done, message, code = start_work(self) end
+  if not done and self.once and self.once:wants_retry() then return work_from_checkpoint(self, from, from and reason) end
   if code ~= "resync" then return done, message, code end
   return work_from_checkpoint(self, from, from and reason or message)
 end
@@ -438,6 +439,7 @@ local function over_store(self, store, given)
   local done, message, code = make_topics(self)
   if not done then return nil, message, code end
   self.once = self.script.exactly_once and Once.new(store, self.group) or nil
+  if self.once then core.retain_freed_memory() end
   self.script_store = self.once and self.once.script_store or store
   if self.script.dead_letter then
     self.dead, message, code = dead_letters.open(self.script_store, self.script.dead_letter, function(what)

@@ -179,6 +179,11 @@ function Attempt:append(topic, key, value, options)
   return add(self, "append", plain, key, value, options)
 end
 
+function Attempt:appender(topic)
+  local plain, buffer = plain_topic(self, topic), self.buffer
+  return plain and function(key, value) return c_add(plain, key, value, nil, buffer) end
+end
+
 local function check_consumer(self, backend)
   if backend.life ~= self.life then reject("commit_offsets", "a consumer") end
 end

@@ -148,6 +148,17 @@ function transaction.write(tx, state, key, text, options)
   must(tx, attempt_of(tx, "put"):write(state, key, text, options))
 end
 
+--- Returns a faster tx:append for many checked records without options.
+---@param tx sediment.transaction
+---@param topic sediment.topic
+---@return fun(key: any, value: any)
+function transaction.appender(tx, topic)
+  local attempt = attempt_of(tx, "append") --[[@as table]]
+  local append = attempt.appender and attempt:appender(topic)
+  if not append then return function(key, value) tx:append(topic, key, value) end end
+  return function(key, value) must(tx, append(key, value)) end
+end
+
 --- For a caller that ends the transaction itself, with `finish` or `abort`.
 ---@param attempt sediment.transaction.attempt
 ---@return sediment.transaction

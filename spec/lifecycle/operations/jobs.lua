@@ -2,6 +2,7 @@
 -- sees whether it resumed, started over, skipped a record or read one twice.
 local disk = require "disk"
 local draw = require "lifecycle.draw"
+local exactly_once = require "lifecycle.exactly_once"
 local fault = require "lifecycle.fault"
 local model = require "lifecycle.model"
 
@@ -201,7 +202,10 @@ end
 jobs.steps.job = {
   weight = 5,
   draw = function(r) return draw.reader(r, draw_job(r)) end,
-  run = function(world, step) run(world, step) end,
+  run = function(world, step, topic)
+    run(world, step)
+    if not step.edit then exactly_once(world, step, topic) end
+  end,
 }
 
 --- A job follows its topic while partitions are added and records arrive.

@@ -10,6 +10,9 @@ local proposal = require "sediment.command.checkpoint.proposal"
 
 local must = check.or_throw
 
+-- Each commit saves the whole state, so a run first tries to fill its transactions.
+local FULL = 12 * 1024 * 1024
+
 local REPLAY = "the state is older than the committed output; " ..
   "rebuilding it without writing that output again"
 
@@ -23,6 +26,8 @@ local REPLAY = "the state is older than the committed output; " ..
 ---@field is_done boolean the output of `on_done` is committed, and nothing has happened since
 ---@field length integer the outbox's length before the current record
 ---@field bytes integer and its size
+---@field full integer the size at which the outbox is committed
+---@field retry_at? integer the size before a call whose output did not fit after it
 ---@field stopped boolean the current record was not begun, because the outbox is full
 local Once = {}
 Once.__index = Once
@@ -32,10 +37,12 @@ Once.__index = Once
 ---@return sediment.job.once
 function Once.new(store, group)
   local outbox = Outbox.new(store)
-  return setmetatable({
+  local self = setmetatable({
     store = store, script_store = new_store(outbox), group = group, outbox = outbox,
-    written = false, is_done = false, length = 0, bytes = 0, stopped = false,
+    written = false, is_done = false, length = 0, bytes = 0, stopped = false, full = FULL,
   }, Once)
+  function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end
+  return self
 end
 
 --- On a cluster, stops an earlier instance and ends its transaction. Locally the lock does that.
@@ -73,7 +80,7 @@ end
 
 function Once:discard()
   self.outbox:clear()
-  self.outbox.is_muted, self.outbox.callbacks = false, {}
+  self.outbox.is_muted, self.outbox.callbacks, self.bytes = false, {}, 0
 end
 
 local function written_to(self, topic, p)
@@ -88,12 +95,13 @@ local function send(self, consumer, offsets)
   end, { sync = true })
   must(done or nil, message and "the commit failed: " .. message, code)
   self.outbox:clear()
-  self.length, self.bytes = 0, 0
+  self.length, self.bytes, self.full = 0, 0, math.max(self.full, Outbox.FULL)
 end
 
 ---@param run sediment.checkpoint
 ---@param metadata string
 function Once:commit(run, metadata)
+  must(nil, self.retry_at and "the output does not fit into one transaction", "too_large")
   local offsets, consumer = {}, self.cluster or assert(run.committer).consumer
   for topic, partitions in pairs(run.positions) do
     for p, position in pairs(run.retired[topic] and {} or partitions) do
@@ -107,16 +115,25 @@ function Once:commit(run, metadata)
 end
 
 ---@return boolean
-function Once:is_full() return self.outbox.bytes >= Outbox.FULL end
+function Once:is_full() return self.outbox.bytes >= self.full or self.retry_at ~= nil end
+
+--- Call it after a failure. If a call's output did not fit because of earlier output, the run must
+--- resume from its checkpoint, and then commits before that call.
+---@return boolean
+function Once:wants_retry()
+  local size = self.retry_at
+  self.full, self.retry_at = size or self.full, nil
+  return size ~= nil
+end
 
 --- Wraps `on_record`, to stop before a record when the outbox is full, and to mute a replay.
 ---@param on_record fun(record: table, state: table)
 ---@return fun(record: table, state: table)
 function Once:guard(on_record)
-  local outbox, full = self.outbox, Outbox.FULL
+  local outbox = self.outbox
   return function(record, state)
     local bytes = outbox.bytes
-    if bytes >= full then
+    if bytes >= self.full or self.retry_at then
       self.stopped = true
       error "full"
     end
@@ -170,6 +187,7 @@ function Once:may_tick(source)
     end
   end
   self.written, self.is_done, self.outbox.is_muted = false, false, false
+  self.bytes = self.outbox.bytes
   return true
 end
 

@@ -9,7 +9,7 @@ local transaction = require "sediment.transaction"
 
 local MIB = 1024 * 1024
 local LIMIT = 15 * MIB -- A transaction holds 16 MiB, with its offsets.
-local FRAMING, BATCH_FRAMING = 24, 100
+local FRAMING, BATCH_FRAMING = 32, 100
 local CHECKED = {}
 
 --- The topic that a write goes to.
@@ -39,6 +39,7 @@ local CHECKED = {}
 ---@field callbacks { length: integer, call: function }[] of append_async
 ---@field failures table[] its pending objects that have failed and have no callback
 ---@field is_muted boolean writes are checked, and dropped
+---@field on_overflow fun() is called before a write fails to fit
 ---@field on_full? fun() makes room instead of failing
 local Outbox = { FULL = 4 * MIB }
 Outbox.__index = Outbox
@@ -134,6 +135,7 @@ end
 local function push(self, target, key, value, extra, size)
   if self.bytes + size > LIMIT and self.on_full then self.on_full() end
   if self.bytes + size > LIMIT then
+    self.on_overflow()
     error("exactly_once: the output of this call does not fit into one transaction of 16 MiB", 0)
   end
   local writes, n = self.writes, self.length
@@ -244,10 +246,13 @@ end
 ---@param tx sediment.transaction
 function Outbox:send(tx)
   local writes, now, stamped = self.writes, core.wall_ms(), {}
+  local appenders = {}
   for i = 1, self.length, 4 do
     local key, value, extra = writes[i + 1] or nil, writes[i + 2] or nil, writes[i + 3]
     if not extra then
-      tx:append(writes[i].topic, key, value)
+      local topic = writes[i].topic
+      appenders[topic] = appenders[topic] or transaction.appender(tx, topic)
+      appenders[topic](key, value)
     elseif type(extra) == "number" then
       stamped.timestamp = extra
       tx:append(writes[i].topic, key, value, stamped)
