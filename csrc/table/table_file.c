@@ -16,11 +16,14 @@ enum { VERSION = 3 };
 
 uint64_t sdm_table_header_checksum(const sdm_table_header *h) { return CHECKSUM(0, h); }
 
-/* In two parts, because XXH3 with a seed is much slower beyond 240 bytes. */
+/* In two parts, because XXH3 with a seed is much slower beyond 240 bytes. It leaves out the fields
+** that only an open span uses. */
 uint64_t sdm_table_state_checksum(const sdm_table_file *f, const sdm_table_state *s) {
-  enum { SPLIT = offsetof(sdm_table_state, partition), END = offsetof(sdm_table_state, checksum) };
+  enum { SPLIT = offsetof(sdm_table_state, partition) };
+  size_t end =
+      s->span.is_open ? offsetof(sdm_table_state, checksum) : offsetof(sdm_table_state, span.keys);
   return sdm_hash64_on(sdm_hash64_on(f->header.seed, s, SPLIT), (const char *)s + SPLIT,
-                       END - SPLIT);
+                       end - SPLIT);
 }
 
 uint64_t sdm_table_partition_checksum(const sdm_table_file *f, uint32_t index,

@@ -79,11 +79,10 @@ typedef struct sdm_table_state {
   uint64_t next_seed;           /* the file that is being written to replace this one, or 0 */
   uint64_t copied;              /* in that file: the bytes of the old heap that it covers */
   uint64_t erased;              /* the log's cleaning progress at the last erasure */
+  uint64_t cuts, published_cut; /* how often goals were set, and that as of the last span's end */
   uint64_t slot_index, slot, partition_index; /* the change; an index may be SDM_TABLE_NONE */
   sdm_table_partition partition;
   sdm_table_tree tree;
-  uint64_t cuts,
-      published_cut; /* how often goals were set, and that number at the last span's end */
   sdm_table_span span;
   uint64_t checksum;
 } sdm_table_state;

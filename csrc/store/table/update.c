@@ -250,7 +250,9 @@ static int take_cut(sdm_table *t, update *u) {
 static int finish_span(sdm_table *t, update *u) {
   sdm_table_file *f = t->file;
   uint32_t count = t->identity.partitions;
-  int rc = sdm_table_has_goals(f, count, t->store->env.incarnation) ? 0 : take_cut(t, u);
+  bool has_goals =
+      f->state.span.is_open && sdm_table_has_goals(f, count, t->store->env.incarnation);
+  int rc = has_goals ? 0 : take_cut(t, u);
   while (rc == 0 && f->state.span.partition < count) {
     u->partition = f->state.span.partition;
     u->goal = f->goals[u->partition];
