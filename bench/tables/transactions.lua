@@ -15,7 +15,15 @@ local function seconds()
   return tonumber(time[0]) + tonumber(time[1]) / 1e9
 end
 
--- One writer of a round. It warms up, reports that, and reads when to start.
+local function await_file(path)
+  local deadline = seconds() + 60
+  while not lfs.attributes(path) do
+    assert(seconds() < deadline, "timed out waiting for " .. path)
+    ffi.C.usleep(1000)
+  end
+end
+
+-- One writer of a round. Files tell it when to start and when to close.
 local function write(name, directory, sync, seed)
   local bank = banks[name](directory, sync)
   local batch = sync and 1 or 100
@@ -30,14 +38,12 @@ local function write(name, directory, sync, seed)
   end
   run(seconds() + ROUND_SECONDS / 2)
   assert(io.open(("%s/ready-%d"):format(directory, seed), "w")):close()
-  while not lfs.attributes(directory .. "/start") do ffi.C.usleep(1000) end
-  local began = seconds()
+  await_file(directory .. "/start")
+  local began, cpu = seconds(), os.clock()
   local count = run(began + ROUND_SECONDS)
-  print(count, began, seconds())
-  while not lfs.attributes(directory .. "/stop") do
-    io.stdout:flush()
-    ffi.C.usleep(1000)
-  end
+  print(count, began, seconds(), os.clock() - cpu)
+  io.stdout:flush()
+  await_file(directory .. "/stop")
   bank.close()
 end
 
@@ -54,42 +60,40 @@ local function round(name, sync, processes)
       :format(arg[-1], arg[0], name, directory, sync, seeds + i)
     pipes[i] = assert(io.popen(command))
   end
-  local deadline = seconds() + 60
-  for i = 1, processes do
-    while not lfs.attributes(("%s/ready-%d"):format(directory, seeds + i)) do
-      assert(seconds() < deadline, "a writer did not start")
-      ffi.C.usleep(1000)
-    end
-  end
+  for i = 1, processes do await_file(("%s/ready-%d"):format(directory, seeds + i)) end
   seeds = seeds + processes
   assert(io.open(directory .. "/start", "w")):close()
-  local total, first, last = 0, math.huge, 0
+  local total, first, last, cpu = 0, math.huge, 0, 0
   for _, pipe in ipairs(pipes) do
-    local count, began, ended = pipe:read("*n", "*n", "*n")
-    total = total + assert(count, "a writer failed")
+    local count, began, ended, used = pipe:read("*n", "*n", "*n", "*n")
+    total, cpu = total + assert(count, "a writer failed"), cpu + used
     first, last = math.min(first, began), math.max(last, ended)
   end
   assert(io.open(directory .. "/stop", "w")):close()
   for _, pipe in ipairs(pipes) do pipe:close() end
   assert(os.remove(directory .. "/start") and os.remove(directory .. "/stop"))
-  return total / (last - first)
+  return total / (last - first), cpu / total * 1e6
 end
 
 local LABELS = {
   sediment = "Sediment", sqlite = "SQLite (WAL)", lmdb = "LMDB", writemap = "LMDB (MDB_WRITEMAP)",
 }
 
+local function median(list)
+  table.sort(list)
+  return list[math.ceil(#list / 2)]
+end
+
 local function compare(title, sync, processes, names, required)
-  local rates = {}
-  for _, name in ipairs(names) do rates[name] = {} end
+  local rates, cpu = {}, {}
+  for _, name in ipairs(names) do rates[name], cpu[name] = {}, {} end
   for r = 1, ROUNDS do
-    for _, name in ipairs(names) do rates[name][r] = round(name, sync, processes) end
+    for _, name in ipairs(names) do rates[name][r], cpu[name][r] = round(name, sync, processes) end
   end
   print(title)
   for _, name in ipairs(names) do
-    table.sort(rates[name])
-    rates[name] = rates[name][math.ceil(ROUNDS / 2)]
-    io.write(("  %-22s%10.0f/s"):format(LABELS[name], rates[name]))
+    rates[name] = median(rates[name])
+    io.write(("  %-20s%8.1f us CPU%9.0f/s"):format(LABELS[name], median(cpu[name]), rates[name]))
     local ratio, least = rates.sediment / rates[name], required[name]
     if name ~= "sediment" then io.write(("%8.2fx"):format(ratio)) end
     if least then io.write(("   required %.1fx"):format(least)) end

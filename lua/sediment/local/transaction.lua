@@ -283,7 +283,7 @@ local function update_table(self, state)
 end
 
 local function make_durable(self, sync, is_flush_due)
-  local done, message, code = true, nil, nil
+  local done, message, code = true, nil, nil ---@type any, any, any
   if is_flush_due then done, message, code = self.buffer:flush_due() end
   if done and sync and Scheduler.of(self.life):can_yield() then
     done, message, code = waits.flush_journal(self.store)
@@ -317,15 +317,23 @@ local function take_back(self)
   end
 end
 
-function Attempt:close()
-  local buffer = self.buffer
-  if not buffer then return end
-  calls.clear(buffer)
+-- The next transaction reuses the attempt, since collecting it would cost a quarter of the time.
+function Attempt:close(is_in_use)
+  calls.clear(self.buffer)
   if self.snapshot then drop_snapshot(self) end
   local attempts, thread = self.life.attempts, self.thread
   if thread and attempts[thread] == self then attempts[thread] = nil end
   if self.polled and not self.is_committed then take_back(self) end
-  self.buffer, self.life.spare_buffer = false, buffer
+  if is_in_use then
+    self.buffer = false ---@type any
+    return
+  end
+  if self[2] then
+    for i = #self, 2, -1 do self.tables[self[i]], self[i] = nil, nil end
+  end
+  if self[1] then self.tables[self[1]], self[1] = nil, nil end
+  self.thread, self.is_committed, self.offsets, self.polled = false, false, false, false
+  self.life.spare_attempt = self
 end
 
 ---@param store any
@@ -337,12 +345,14 @@ local function begin(store)
     life = core.life(store)
     lives[store] = life
   end
-  local buffer, message, code = life.spare_buffer, nil, nil
-  life.spare_buffer = nil
-  if not buffer then buffer, message, code = core.transaction_buffer(store) end
+  local spare = life.spare_attempt
+  life.spare_attempt = false
+  if spare then return spare end
+  local buffer, message, code = core.transaction_buffer(store)
   if not buffer then return nil, message, code end
   local attempt = setmetatable({
     store = store, life = life, buffer = buffer, thread = false, is_committed = false,
+    offsets = false, polled = false,
     tables = {}, -- They are also in the attempt's array part, in the order of their first use.
   }, Attempt)
   return attempt --[[@as sediment.transaction.attempt]]
@@ -356,7 +366,8 @@ local function begin_run(store, conflicts)
   if not attempt then return nil, message, code end
   local life, thread = attempt.life, coroutine.running() or true
   life.attempts = life.attempts or setmetatable({}, WEAK_KEYS)
-  life.attempts[thread], attempt.thread = attempt, thread
+  life.attempts[thread] = attempt
+  rawset(attempt, "thread", thread)
   if conflicts > 0 then rawset(attempt, "snapshot", true) end -- A first run saves its cost.
   return attempt
 end

@@ -14,11 +14,12 @@ local transaction = {}
 ---@field commit_offsets fun(self, backend: table, list: table[]?): any, any, string?
 ---@field commit fun(self, sync: boolean?): boolean?, string?, string? false after a conflict
 ---@field is_stale fun(self): boolean whether a key that it has read has changed
----@field close fun(self) discards what was not committed
+---@field close fun(self, is_in_use: boolean) discards what was not committed
 
 ---@class sediment.transaction
 ---@field package attempt sediment.transaction.attempt|false
 ---@field package failure table|false
+---@field package calls integer not returned yet; another coroutine may be suspended in one
 local Tx = { __name = "sediment.transaction" }
 Tx.__index = Tx
 
@@ -34,11 +35,13 @@ local function attempt_of(self, method)
   if getmetatable(self) ~= Tx then check.bad_receiver(self, Tx.__name, method, 3) end
   if not self.attempt then error("use after close: the transaction has ended", 3) end
   if self.failure then error(self.failure, 0) end
+  self.calls = self.calls + 1
   return self.attempt --[[@as sediment.transaction.attempt]]
 end
 
 -- A failure unwinds the function, which has no use for a transaction that cannot commit.
 local function must(self, done, result, code)
+  self.calls = self.calls - 1
   if done then return result end
   self.failure = setmetatable({ message = result, code = code }, Failure)
   error(self.failure, 0)
@@ -163,14 +166,14 @@ end
 ---@param attempt sediment.transaction.attempt
 ---@return sediment.transaction
 function transaction.open(attempt)
-  return setmetatable({ attempt = attempt, failure = false }, Tx)
+  return setmetatable({ attempt = attempt, failure = false, calls = 0 }, Tx)
 end
 
 ---@param tx sediment.transaction
 function transaction.abort(tx)
   local attempt = tx.attempt
   tx.attempt = false
-  if attempt then attempt:close() end
+  if attempt then attempt:close(tx.calls > 0) end
 end
 
 --- Returns true, false after a conflict, or nil, message, code.
@@ -188,7 +191,7 @@ function transaction.finish(tx, sync)
   else
     message, code = failure.message, failure.code
   end
-  attempt:close()
+  attempt:close(tx.calls > 0)
   return done, message, code
 end
 
@@ -213,7 +216,7 @@ end
 function run(begin, store, f, options, left)
   local attempt, message, code = begin(store, (options.retries or RETRIES) - left)
   if not attempt then return nil, message, code end
-  local tx = setmetatable({ attempt = attempt, failure = false }, Tx)
+  local tx = transaction.open(attempt)
   return conclude(begin, store, f, options, left, tx, pcall(f, tx))
 end
 
@@ -225,7 +228,7 @@ end
 
 --- The method store:transaction of a backend.
 ---@param begin fun(store: any, conflicts: integer): sediment.transaction.attempt?, string?, string?
----@return fun(store: any, f: fun(tx: sediment.transaction): ..., options: table?): ...
+---@return fun(store: any, f: function, options: table?): ...
 function transaction.method(begin)
   return function(store, f, options)
     if type(f) ~= "function" then
