@@ -158,8 +158,12 @@ end
 function transaction.appender(tx, topic)
   local attempt = attempt_of(tx, "append") --[[@as table]]
   local append = attempt.appender and attempt:appender(topic)
+  must(tx, true)
   if not append then return function(key, value) tx:append(topic, key, value) end end
-  return function(key, value) must(tx, append(key, value)) end
+  return function(key, value)
+    attempt_of(tx, "append")
+    must(tx, append(key, value))
+  end
 end
 
 --- For a caller that ends the transaction itself, with `finish` or `abort`.
