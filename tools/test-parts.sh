@@ -134,6 +134,8 @@ for lua in $lua54 $luajit; do
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/tables.lua 45"
     part "processes/counters_${lua##*/}" faults '' '' \
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/counters.lua 40"
+    part "processes/bank_${lua##*/}" faults '' '' \
+        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/bank.lua 60"
 done
 faults processes/table_steps '' table_steps '--every 11'
 faults sim/tiering '' tiering '--histories 4'

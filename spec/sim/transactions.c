@@ -36,12 +36,14 @@ static bool changes_something(sim_call c) {
   return c != SIM_READ && c != SIM_LIST && c != SIM_OPEN && c != SIM_MAP;
 }
 
+/* A power failure may tear an index, or one slot of a state file. */
 static void verify(const bank *b) {
   sdm_verify_report *report;
   REQUIRE(sdm_store_verify(b->store, NULL, &report) == 0);
   for (size_t i = 0; i < report->problem_count; i++) {
     sdm_fail(SDM_CORRUPT, "%s", report->problems[i].message);
-    REQUIRE(strstr(report->problems[i].file, "sediment.state")); /* One slot may be torn. */
+    REQUIRE(report->problems[i].harm == SDM_HARM_DERIVED ||
+            strstr(report->problems[i].file, "sediment.state"));
   }
   sdm_verify_report_free(report);
 }

@@ -183,6 +183,27 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         assert.equal("4", state:get "a")
       end)
 
+      it("reads a snapshot if its keys keep changing", function()
+        assert(events:alter { cleanup_policy = "compact" })
+        local totals, runs = assert(store:table("events", options)), 0
+        local function disturb()
+          assert(store:transaction(function(tx)
+            tx:put(state, "a", tx:get(state, "a") - 1)
+            tx:put(state, "b", tx:get(state, "b") + 1)
+            tx:put(totals, "moved", (tx:get(totals, "moved") or 0) + 1)
+          end))
+        end
+        local stored = state.stored
+        state.stored = function(...) return disturb() or stored(...) end
+        local ok, a, b, moved = store:transaction(function(tx)
+          runs = runs + 1
+          local a = tx:get(state, "a")
+          disturb()
+          return tonumber(a), tonumber(tx:get(state, "b")), tonumber(tx:get(totals, "moved"))
+        end)
+        assert.same({ true, 3, 6, 4, 4 }, { ok, runs, a, b, moved })
+      end)
+
       it("checks if_offset", function()
         local offset = select(2, state:entry "a")
         local function put_if(key, expected)

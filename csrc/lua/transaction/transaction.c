@@ -111,6 +111,25 @@ static int transaction_add(lua_State *L) {
   return push_result(L, rc);
 }
 
+/* buffer:cut() -> 0 | 1 | nil, message, code */
+static int buffer_cut(lua_State *L) {
+  const buffer *b = check_buffer(L, 1);
+  return push_result(L, sdm_transaction_cut(b->tx, sdml_last_now(b->store)));
+}
+
+/* buffer:positions(topic) -> offsets */
+static int buffer_positions(lua_State *L) {
+  const int64_t *offsets = NULL;
+  lua_newtable(L);
+  sdm_topic *topic = check_topic(L, 2)->topic;
+  int32_t count = sdm_transaction_positions(check_buffer(L, 1)->tx, topic, &offsets);
+  for (int32_t i = 0; i < count; i++) {
+    sdml_pushint(L, offsets[i]);
+    lua_rawseti(L, -2, i + 1);
+  }
+  return 1;
+}
+
 /* buffer:is_stale() -> 0 | 1 | nil, message, code */
 static int buffer_is_stale(lua_State *L) {
   const buffer *b = check_buffer(L, 1);
@@ -256,11 +275,11 @@ void sdml_add_transactions(lua_State *L) {
       {"transaction_buffer", buffer_new},         {"transaction_add", transaction_add},
       {"journal_flush", journal_flush},           {"journal_flush_begin", journal_flush_begin},
       {"journal_flush_poll", journal_flush_poll}, {NULL, NULL}};
-  static const luaL_Reg methods[] = {{"clear", buffer_clear},         {"owns", buffer_owns},
-                                     {"read_from", buffer_read_from}, {"read", buffer_read},
-                                     {"is_stale", buffer_is_stale},   {"commit", buffer_commit},
-                                     {"apply", buffer_apply},         {"sync", buffer_sync},
-                                     {"flush_due", buffer_flush_due}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {
+      {"cut", buffer_cut},           {"positions", buffer_positions}, {"clear", buffer_clear},
+      {"owns", buffer_owns},         {"read_from", buffer_read_from}, {"read", buffer_read},
+      {"is_stale", buffer_is_stale}, {"commit", buffer_commit},       {"apply", buffer_apply},
+      {"sync", buffer_sync},         {"flush_due", buffer_flush_due}, {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {NULL, NULL}};
   sdml_functions(L, functions);
   sdml_class(L, CLASS, methods, meta);

@@ -1,8 +1,8 @@
 /* Sorts a transaction's records into parts, and checks its reads. */
 #include <string.h>
 
-#include "catalog/restore.h"
 #include "journal/flush.h"
+#include "log/read/cut.h"
 #include "log/read/search.h"
 #include "store/transaction/buffer.h"
 
@@ -189,6 +189,38 @@ int sdm_transaction_is_stale(sdm_transaction *tx, int64_t now) {
   return rc < 0 ? rc : rc == SDM_COMMIT_CONFLICT;
 }
 
+/* Only topics that were read are in use, so `since` has one offset for each place, in order. */
+int sdm_transaction_cut(sdm_transaction *tx, int64_t now) {
+  int rc = list_places(tx);
+  size_t count = SDM_COUNT(place, tx->places);
+  if (rc == 0 && count != SDM_COUNT(int64_t, tx->since)) return 0;
+  if (rc == 0) rc = resize(&tx->parts, count, sizeof(sdm_log *));
+  sdm_log **logs = SDM_ITEMS(sdm_log *, tx->parts);
+  for (size_t i = 0; rc == 0 && i < count; i++) {
+    const place *at = &SDM_ITEMS(place, tx->places)[i];
+    rc = sdm_topic_checked_log(topic_at(tx, at->topic)->topic, at->partition, now, &logs[i]);
+  }
+  if (rc == 0) rc = sdm_logs_cut(logs, count, SDM_ITEMS(int64_t, tx->since));
+  if (rc == 0) rc = list_places(tx);
+  return rc < 0 ? rc : rc == 0;
+}
+
+static const sdm_used_topic *find_topic(const sdm_transaction *tx, const sdm_topic *t) {
+  for (size_t i = 0; i < topic_count(tx); i++) {
+    const sdm_used_topic *u = topic_at(tx, i);
+    if (memcmp(&u->topic->entry.id, &t->entry.id, sizeof t->entry.id) == 0) return u;
+  }
+  return NULL;
+}
+
+int32_t sdm_transaction_positions(const sdm_transaction *tx, const sdm_topic *t,
+                                  const int64_t **out) {
+  const sdm_used_topic *u = find_topic(tx, t);
+  if (!u || u->read_count == 0) return 0;
+  *out = SDM_ITEMS(int64_t, tx->since) + u->since;
+  return u->read_count;
+}
+
 /* ---- committing ---- */
 
 static bool has_replaced_log(const sdm_commit *c) {
@@ -217,14 +249,11 @@ int sdm_transaction_commit(sdm_transaction *tx, int64_t now) {
 
 size_t sdm_transaction_records(const sdm_transaction *tx, const sdm_topic *t,
                                const sdm_record **records, const int32_t **partitions) {
-  for (size_t i = 0; tx->commit.count > 0 && i < topic_count(tx); i++) {
-    const sdm_used_topic *u = topic_at(tx, i);
-    if (memcmp(&u->topic->entry.id, &t->entry.id, sizeof t->entry.id) != 0) continue;
-    *records = SDM_ITEMS(sdm_record, tx->records) + u->first;
-    *partitions = SDM_ITEMS(int32_t, tx->partitions) + u->first;
-    return u->count;
-  }
-  return 0;
+  const sdm_used_topic *u = find_topic(tx, t);
+  if (!u || tx->commit.count == 0) return 0;
+  *records = SDM_ITEMS(sdm_record, tx->records) + u->first;
+  *partitions = SDM_ITEMS(int32_t, tx->partitions) + u->first;
+  return u->count;
 }
 
 static bool is_due(const sdm_part *part) {

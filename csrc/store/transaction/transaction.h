@@ -29,6 +29,14 @@ int sdm_transaction_read(sdm_transaction *tx, sdm_topic *t, const void *key, siz
 int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, int32_t partition,
                         bool is_stamped);
 
+/* Before any key is read: moves the offsets of all topics to one moment between two commits. Returns
+** 1, 0 if partitions were added, or an error. */
+int sdm_transaction_cut(sdm_transaction *tx, int64_t now);
+
+/* Returns the number of the topic's offsets, which are valid until the next call. */
+int32_t sdm_transaction_positions(const sdm_transaction *tx, const sdm_topic *t,
+                                  const int64_t **out);
+
 /* Returns 1 if a key that it has read may have changed, 0 if not, or an error. */
 int sdm_transaction_is_stale(sdm_transaction *tx, int64_t now);
 

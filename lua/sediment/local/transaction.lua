@@ -5,6 +5,7 @@ local calls = require "sediment.local.transaction_calls"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local partitioner = require "sediment.base.partitioner"
+local read_set = require "sediment.local.read_set"
 local steps = require "sediment.table.shared.steps"
 local transaction = require "sediment.transaction"
 local waits = require "sediment.local.waits"
@@ -33,8 +34,13 @@ local function drop_snapshot(self)
   self.snapshot = false
 end
 
-local function add(self, method, topic, key, value, options, p)
+local function stop_reading_only(self)
   if self.snapshot then drop_snapshot(self) end
+  self.reads, self.is_exact = false, false
+end
+
+local function add(self, method, topic, key, value, options, p)
+  if self.reads then stop_reading_only(self) end
   if type(value) == "number" and value % 1 == 0 and value ~= 0 and math.abs(value) < 2 ^ 31 then
     value = ("%d"):format(value)
   end
@@ -83,6 +89,21 @@ local function read(self, state, key, except)
   return calls.read(self.buffer, state.topic, key, except)
 end
 
+local function value_of(self, state, key, text, deadline)
+  if not text or deadline and deadline <= core.now(self.store) then return nil end
+  if state.decode then return (state.decode(text, key, 0, -1)) end
+  return text
+end
+
+-- Returns the key's version from read_set.lua, if any, and notes the key for the next run.
+local function recall(self, state, key)
+  self.reads[state] = self.reads[state] or {}
+  self.reads[state][key] = true
+  local version = self.versions and self.versions[state] and self.versions[state][key]
+  self.is_exact = self.is_exact and version ~= nil
+  return version
+end
+
 -- The caller may change a decoded value and then abort, so it gets one that nobody else has.
 function Attempt:get(state, key)
   check_table(self, "get", state)
@@ -91,10 +112,9 @@ function Attempt:get(state, key)
   end
   local is_own, text, deadline = read(self, state, key)
   if is_own == nil then return nil, text, deadline end
-  if is_own then
-    if not text or deadline and deadline <= core.now(self.store) then return true end
-    return true, not state.decode and text or state.decode(text, key, 0, -1)
-  end
+  if is_own then return true, value_of(self, state, key, text, deadline) end
+  local version = self.reads and recall(self, state, key)
+  if version then return true, value_of(self, state, key, version.text, version.deadline) end
   local snapshot = self.snapshot ---@type any
   if snapshot then
     local is_read, value = snapshot:get(key)
@@ -189,7 +209,7 @@ local function check_consumer(self, backend)
 end
 
 function Attempt:commit_offsets(backend, list)
-  if self.snapshot then drop_snapshot(self) end
+  stop_reading_only(self)
   check_consumer(self, backend)
   local numbered, message, code = backend:prepare_commit(list)
   if not numbered then return nil, message, code end
@@ -295,7 +315,10 @@ local function make_durable(self, sync, is_flush_due)
 end
 
 function Attempt:commit(sync)
-  if self.snapshot and not (sync or self.polled) then return true end
+  if self.snapshot or self.is_exact then
+    self.is_committed = true
+    return true
+  end
   local status, is_flush_due, code = decide(self)
   if status == CONFLICT then return false end
   if not status then return nil, is_flush_due, code end
@@ -308,7 +331,9 @@ function Attempt:commit(sync)
   return done, message, code
 end
 
-function Attempt:is_stale() return not self.life.closed and self.buffer:is_stale() == 1 end
+function Attempt:is_stale()
+  return not (self.snapshot or self.is_exact or self.life.closed) and self.buffer:is_stale() == 1
+end
 
 local function take_back(self)
   for share, poll in pairs(self.polled) do
@@ -333,11 +358,12 @@ function Attempt:close(is_in_use)
   end
   if self[1] then self.tables[self[1]], self[1] = nil, nil end
   self.thread, self.is_committed, self.offsets, self.polled = false, false, false, false
+  self.has_writes, self.reads, self.versions, self.is_exact = false, false, false, false
   self.life.spare_attempt = self
 end
 
 ---@param store any
----@return sediment.transaction.attempt?, string?, string?
+---@return any, string?, string?
 local function begin(store)
   local life = lives[store]
   if not life or life.closed then
@@ -353,6 +379,7 @@ local function begin(store)
   local attempt = setmetatable({
     store = store, life = life, buffer = buffer, thread = false, is_committed = false,
     offsets = false, polled = false,
+    reads = false, is_exact = false, -- read_set.lua
     tables = {}, -- They are also in the attempt's array part, in the order of their first use.
   }, Attempt)
   return attempt --[[@as sediment.transaction.attempt]]
@@ -360,15 +387,19 @@ end
 
 -- For a function that may run again: it pauses if earlier runs keep conflicting, and lets consumers
 -- find the attempt of their coroutine.
-local function begin_run(store, conflicts)
+local function begin_run(store, conflicts, reads)
   if conflicts > EAGER_TRIES then pause(Scheduler.of(core.life(store)), conflicts) end
   local attempt, message, code = begin(store)
   if not attempt then return nil, message, code end
   local life, thread = attempt.life, coroutine.running() or true
   life.attempts = life.attempts or setmetatable({}, WEAK_KEYS)
-  life.attempts[thread] = attempt
-  rawset(attempt, "thread", thread)
-  if conflicts > 0 then rawset(attempt, "snapshot", true) end -- A first run saves its cost.
+  life.attempts[thread], attempt.thread = attempt, thread
+  if conflicts > 0 then
+    -- Each kind of snapshot covers a case that the other does not, so they take turns.
+    attempt.versions = conflicts % 2 == 0 and reads and read_set.take(attempt.buffer, reads)
+    attempt.reads, attempt.is_exact = {}, attempt.versions and true or false
+    attempt.snapshot = not attempt.versions
+  end
   return attempt
 end
 

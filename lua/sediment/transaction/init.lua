@@ -8,6 +8,7 @@ local transaction = {}
 --- One run of the function. It buffers the writes. Methods return true, or nil, message, code.
 ---@class sediment.transaction.attempt
 ---@field life table of the store
+---@field reads? table what the next attempt may want to know
 ---@field get fun(self, state: table, key: string): any, any, string? true and the value
 ---@field write fun(self, state: table, key: string, text: any, options: table?): any, any, string?
 ---@field append fun(self, topic: any, key: any, value: any, options: table?): any, any, string?
@@ -204,21 +205,23 @@ local run
 -- An error may come from values that never existed together, so it counts only if they did.
 local function conclude(begin, store, f, options, left, tx, ok, ...)
   local done, message, code = false, nil, nil ---@type boolean?, string?, string?
+  local attempt = tx.attempt
+  local reads = attempt.reads
   if ok or tx.failure and tx.failure == ... then
     done, message, code = transaction.finish(tx, options.sync)
   else
-    local is_stale = tx.attempt:is_stale()
+    local is_stale = attempt:is_stale()
     transaction.abort(tx)
     if not is_stale then error(..., 0) end
   end
   if done then return true, ... end
   if done == nil then return nil, message, code end
   if left == 0 then return nil, "other writers keep changing the transaction's keys", "conflict" end
-  return run(begin, store, f, options, left - 1)
+  return run(begin, store, f, options, left - 1, reads)
 end
 
-function run(begin, store, f, options, left)
-  local attempt, message, code = begin(store, (options.retries or RETRIES) - left)
+function run(begin, store, f, options, left, reads)
+  local attempt, message, code = begin(store, (options.retries or RETRIES) - left, reads)
   if not attempt then return nil, message, code end
   local tx = transaction.open(attempt)
   return conclude(begin, store, f, options, left, tx, pcall(f, tx))
@@ -231,7 +234,7 @@ local function is_only_sync(options)
 end
 
 --- The method store:transaction of a backend.
----@param begin fun(store: any, conflicts: integer): sediment.transaction.attempt?, string?, string?
+---@param begin fun(store: any, conflicts: integer, reads: table?): any, string?, string?
 ---@return fun(store: any, f: function, options: table?): ...
 function transaction.method(begin)
   return function(store, f, options)

@@ -1,0 +1,84 @@
+-- Lets a transaction that only reads succeed while others keep changing its keys.
+--
+-- Before the function runs again, the keys that it has read are read from their tables, and then
+-- brought forward through the log to one moment between two commits. A run that uses only these
+-- values needs no check.
+local core = require "sediment.core"
+local partitioner = require "sediment.base.partitioner"
+local write = require "sediment.table.write"
+
+local read_set = {}
+
+---@class sediment.transaction.version
+---@field text string|false
+---@field deadline? integer
+---@field partition integer the only one whose records are known to replace it
+---@field timestamp? integer if it competes with records in other partitions
+
+---@return table<string, sediment.transaction.version>?
+local function read_table(state, keys)
+  local versions = {}
+  for key in pairs(keys) do
+    local text, _, _, deadline = state.stored(state, key)
+    if text == false then return nil end
+    local holder, is_extended = 0, false
+    if state.partitions > 1 then holder, is_extended = state.locate(state, key) end
+    versions[key] = {
+      text = text or false, deadline = deadline,
+      partition = holder
+        or partitioner.partition(core.partitioner(state.topic), key, state.partitions),
+      timestamp = is_extended and (select(3, state.find(state, key)) or math.huge) or nil,
+    }
+  end
+  return versions
+end
+
+local function apply(reader, versions, p, to)
+  while true do
+    local offset, key, text, timestamp, headers = reader:next()
+    if not offset then return key == nil and reader:position() >= to end
+    if offset >= to then return true end
+    local version = versions[key]
+    if version then
+      local may_lose = version.timestamp and (not text or timestamp < version.timestamp)
+      if version.partition ~= p or may_lose then return false end
+      version.text, version.deadline = text or false, headers and core.deadline(headers)
+      version.timestamp = version.timestamp and timestamp
+    end
+  end
+end
+
+local function bring_forward(state, versions, p, from, to)
+  if from >= to then return from == to end
+  local reader = state.log.reader(state.topic, p, from, false)
+  if not reader then return false end
+  local is_applied = apply(reader, versions, p, to)
+  reader:close()
+  local _, _, purge_floor, cleaned_end = core.bounds(state.topic, p)
+  return is_applied and cleaned_end and purge_floor < from and cleaned_end <= to
+end
+
+--- Returns the versions by table and key, or nil if this try has failed.
+---@param buffer any of the new attempt
+---@param reads table<table, table<string, true>> the keys, by table
+---@return table<table, table<string, sediment.transaction.version>>?
+function read_set.take(buffer, reads)
+  local tables, positions = {}, {}
+  for state, keys in pairs(reads) do
+    local since = not (state.closed or state.life.closed) and write.read_positions(state)
+    if not (since and buffer:read_from(state.topic, since)) then return nil end
+    tables[state], positions[state] = read_table(state, keys), since
+    if not tables[state] then return nil end
+  end
+  if buffer:cut() ~= 1 then return nil end
+  for state, versions in pairs(tables) do
+    local ends = buffer:positions(state.topic)
+    if #ends ~= #positions[state] then return nil end
+    for i, from in ipairs(positions[state]) do
+      if not bring_forward(state, versions, i - 1, from, ends[i]) then return nil end
+    end
+  end
+  return tables
+end
+
+return read_set

@@ -1,0 +1,77 @@
+-- Transactions through the tables that the history has left open.
+local draw = require "lifecycle.draw"
+local fault = require "lifecycle.fault"
+local handles = require "lifecycle.handles"
+local model = require "lifecycle.model"
+
+local steps, remote = {}, {}
+
+--- Writes one key and deletes or writes another, with an event. Returns what it has read.
+function remote.transact(worker, step)
+  local store = worker.store()
+  local state, handle = handles.open(worker, step)
+  local events = worker.must(store:topic("transactions", { retention_ms = -1 }))
+  local _, before = worker.must(store:transaction(function(tx)
+    local value = handles.decode(tx:get(state, step.key))
+    for key, written in pairs(step.writes) do
+      if written then tx:put(state, key, handles.encode(handle, written)) end
+      if not written then tx:delete(state, key) end
+    end
+    tx:append(events, nil, step.writes[step.key])
+    return value
+  end, { sync = step.sync }))
+  return { before = before, after = handles.decode(state:get(step.key)) }
+end
+
+function remote.has_event(worker, step)
+  local events = worker.store():topic "transactions"
+  if not events or events:latest() == 0 then return false end
+  for _, _, value in events:records { from = events:latest() - 1 } do
+    if value == step.writes[step.key] then return true end
+  end
+  return false
+end
+
+local function allow_all(world, step)
+  local allows = {}
+  for key, value in pairs(step.writes) do
+    local write = { topic = step.topic, table = step.table, process = step.process, key = key }
+    allows[key] = handles.allow(world, write, value or nil)
+  end
+  return {
+    now = world:time(step.process),
+    append = function(r) return allows[r.key] ~= nil and allows[r.key].append(r) end,
+  }
+end
+
+steps.transaction = {
+  weight = 6,
+  draw = function(r)
+    return draw.keyed(r, {
+      table = handles.draw_writable(r), other = draw.key(r), deletes = r:chance(0.3) or nil,
+      sync = r:chance(0.3) or nil, crash = draw.crash(r, 11),
+    })
+  end,
+  run = function(world, step, topic)
+    local is_usable = world:has_release "0.3.0" and not handles.justified(world, step, topic).raised
+    if not is_usable then return "skipped" end
+    step.writes = { [step.other or step.key] = not step.deletes and world:new_value() }
+    step.writes[step.key] = world:new_value()
+    local before = model.values(topic)[step.key]
+    local result = handles.call(world, step, topic, "transact")
+    if result then model.check_key(topic, "tx:get", step.key, result.before) end
+    local written = {}
+    for _, r in ipairs(world:observe(topic, allow_all(world, step))) do written[r.key] = true end
+    local is_committed = world:call(step.process, "has_event", step)
+    if result and not is_committed then fault("an acknowledged transaction has no event") end
+    for key, value in pairs(step.writes) do
+      if (written[key] or false) ~= is_committed then fault("a transaction is partly there") end
+      if is_committed then model.promise(topic, key, value or nil) end
+    end
+    if result and result.after ~= step.writes[step.key] then
+      fault("the table has %s after a transaction replaced %s", result.after, before)
+    end
+  end,
+}
+
+return { steps = steps, remote = remote }
