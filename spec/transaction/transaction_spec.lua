@@ -385,6 +385,17 @@ describe("a transaction", function()
     assert.are_not.equal(0, disk.run("grep -rq top-secret '" .. path .. "'"))
   end)
 
+  it("makes what it has read durable with sync", function()
+    local state = assert(store:table "t")
+    for i, writes in ipairs { false, true } do
+      assert(topic:append("k", "v"))
+      assert(store:transaction(function(tx)
+        if tx:get(state, "k") and writes then tx:append(events, "k", "v") end
+      end, { sync = true }))
+      assert.equal(i, topic:stats().partitions[0].durable_offset)
+    end
+  end)
+
   it("obeys flush.messages", function()
     assert(events:alter { flush_messages = 2 })
     for _ = 1, 3 do assert(store:transaction(function(tx) tx:append(events, "k", "v") end)) end

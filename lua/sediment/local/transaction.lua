@@ -41,6 +41,7 @@ end
 
 local function add(self, method, topic, key, value, options, p)
   if self.reads then stop_reading_only(self) end
+  self.has_writes = true
   if type(value) == "number" and value % 1 == 0 and value ~= 0 and math.abs(value) < 2 ^ 31 then
     value = ("%d"):format(value)
   end
@@ -302,10 +303,23 @@ local function update_table(self, state)
   if not ok then state.scheduler:log("update after a transaction: " .. tostring(raised)) end
 end
 
+-- Without a commit, the journal does not know what was read.
+local function flush_reads(self)
+  for _, state in ipairs(self) do
+    for p = 0, state.partitions - 1 do
+      local done, message, code = waits.flush(state.topic, p)
+      if not done and code ~= "readonly" then return nil, message, code end
+    end
+  end
+  return true
+end
+
 local function make_durable(self, sync, is_flush_due)
   local done, message, code = true, nil, nil ---@type any, any, any
   if is_flush_due then done, message, code = self.buffer:flush_due() end
-  if done and sync and Scheduler.of(self.life):can_yield() then
+  if done and sync and not (self.has_writes or self.offsets) then
+    done, message, code = flush_reads(self)
+  elseif done and sync and Scheduler.of(self.life):can_yield() then
     done, message, code = waits.flush_journal(self.store)
   elseif done and sync then
     done, message, code = self.buffer:sync()
@@ -315,11 +329,8 @@ local function make_durable(self, sync, is_flush_due)
 end
 
 function Attempt:commit(sync)
-  if self.snapshot or self.is_exact then
-    self.is_committed = true
-    return true
-  end
-  local status, is_flush_due, code = decide(self)
+  local status, is_flush_due, code = DONE, nil, nil ---@type integer?, any, string?
+  if not (self.snapshot or self.is_exact) then status, is_flush_due, code = decide(self) end
   if status == CONFLICT then return false end
   if not status then return nil, is_flush_due, code end
   self.is_committed = true
@@ -378,8 +389,8 @@ local function begin(store)
   if not buffer then return nil, message, code end
   local attempt = setmetatable({
     store = store, life = life, buffer = buffer, thread = false, is_committed = false,
-    offsets = false, polled = false,
-    reads = false, is_exact = false, -- read_set.lua
+    offsets = false, polled = false, has_writes = false, snapshot = false,
+    reads = false, versions = false, is_exact = false, -- read_set.lua
     tables = {}, -- They are also in the attempt's array part, in the order of their first use.
   }, Attempt)
   return attempt --[[@as sediment.transaction.attempt]]
