@@ -75,6 +75,12 @@ static void check_reads(fixture *f, const uint32_t before[KEYS], const uint32_t 
   REQUIRE(fixture_walk(f, false, walked) == 0 && memcmp(walked, shown, sizeof walked) == 0);
 }
 
+static bool is_committed(fixture *f) {
+  sdm_table_state state;
+  REQUIRE(sdm_table_read_state(f->table->view, &state) == 0);
+  return state.keys > f->table->view->state.keys;
+}
+
 /* Returns false if the writer finished with fewer changes. */
 static bool kill_after(const char *root, work kind, uint64_t changes) {
   uint32_t before[KEYS], after[KEYS];
@@ -101,6 +107,7 @@ static bool kill_after(const char *root, work kind, uint64_t changes) {
     bool changed = (hash = hash_files(f.table)) != old;
     if (changed && kind == PUT) check_put(&f);
     if (changed && kind != PUT) check_reads(&f, before, after);
+    if (kind == PUT && is_committed(&f)) changes = 1; /* Its slot is not stored yet. */
     bool due = changed && --changes == 0;
     REQUIRE((due ? kill(pid, SIGKILL) : ptrace(PTRACE_SINGLESTEP, pid, NULL, NULL)) == 0);
   }
@@ -125,13 +132,14 @@ int main(int argc, char **argv) {
                "table_steps [--every N]   kill a shared table's writer after each of its stores\n");
   snprintf(root, sizeof root, "%s/table-steps-XXXXXX", directory ? directory : "/tmp");
   REQUIRE(mkdtemp(root));
+  fixture_is_ordered = true;
+  REQUIRE(kill_after(root, PUT, UINT64_MAX));
   for (int mode = 0; mode < 4; mode++) {
     fixture_is_ordered = mode >= 2;
     uint64_t stride = fixture_is_ordered ? every * 20 - 17 : every * 2 - 1; /* Longer runs. */
     for (uint64_t changes = 1; kill_after(root, (work)(mode % 2), changes); changes += stride)
       kills++;
   }
-  REQUIRE(!kill_after(root, PUT, UINT64_MAX));
   printf("table_steps: %llu passed, 0 failed\n", (unsigned long long)kills);
   return 0;
 }
