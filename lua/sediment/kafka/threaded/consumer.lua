@@ -80,7 +80,9 @@ local function poll(self, max, timeout_ms)
     local left = self.scheduler:stopping() and 0 or math.max(0, until_ms - core.monotonic_ms())
     local slice = math.floor(math.min(left, SLICE_MS))
     local list, message, code = ask_for(self, slice, "poll", { max = max, timeout_ms = slice })
-    if not list or list[1] or left <= SLICE_MS then return note_poll(kafka_core.life(self.store.writer), self.backend, list, message, code) end
+    if not list or list[1] or left <= SLICE_MS then
+      return note_poll(kafka_core.life(self.store.writer), self.backend, list, message, code)
+    end
   end
 end
 
