@@ -119,7 +119,7 @@ static void note_durable(const flush *f) {
 
 static int replace_file(flush *f) {
   sdm_journal_page *page = f->page;
-  sdm_journal_header header;
+  sdm_journal_header header = {.decided = page->decided};
   sdm_buf file = SDM_BUF_INIT;
   memcpy(header.boot_id, f->env->boot_id, SDM_BOOT_ID);
   int rc = sdm_random(&header.seed, sizeof header.seed);
@@ -133,11 +133,12 @@ static int replace_file(flush *f) {
   }
   if (rc == 0) {
     int64_t end = page->end + (int64_t)file.size;
-    page->seed = header.seed;
     atomic_store(&page->base, atomic_load(&page->end));
     atomic_store(&page->buffered, end);
     atomic_store(&page->end, end);
     page->zeroed = end;
+    atomic_thread_fence(memory_order_seq_cst); /* Recovery believes a page with the file's seed. */
+    page->seed = header.seed;
     memset(page->buffer, 0, sizeof page->buffer); /* It may hold values that were deleted since. */
   }
   sdm_buf_free(&file);

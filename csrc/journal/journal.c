@@ -7,6 +7,7 @@
 #include "journal/flush.h"
 #include "journal/record.h"
 #include "journal/replay.h"
+#include "journal/salvage.h"
 #include "journal/writer.h"
 #include "log/attach.h"
 #include "log/reserve.h"
@@ -47,10 +48,20 @@ static bool has_file(const sdm_store *s, const char *name) {
   return sdm_fs_info_in(s->env.fs, s->env.root, name, &(sdm_file_info){0}) == 0;
 }
 
-static int replay_read(sdm_store *s, const uint8_t *bytes, size_t size) {
+static int replay(sdm_store *s, sdm_buf *file) {
+  sdm_replay r = {0};
+  int rc = sdm_journal_salvage(s, file);
+  if (rc == 0) rc = sdm_replay_read(s, file, &r);
+  if (rc == 0) rc = sdm_replay_apply(&r);
+  sdm_replay_free(&r);
+  return rc;
+}
+
+static int recover(sdm_store *s, sdm_buf *file) {
   sdm_journal_header header;
   sdm_file *loan;
-  bool is_of_this_boot = sdm_journal_header_decode(bytes, size, &header) &&
+  bool is_of_this_boot = !s->rebooted &&
+                         sdm_journal_header_decode(file->data, file->size, &header) &&
                          memcmp(header.boot_id, s->env.boot_id, SDM_BOOT_ID) == 0;
   if (is_of_this_boot) {
     return sdm_fail(SDM_CORRUPT,
@@ -58,19 +69,20 @@ static int replay_read(sdm_store *s, const uint8_t *bytes, size_t size) {
                     " too, and accept that the last transaction may be incomplete",
                     s->env.root);
   }
-  int rc = sdm_journal_replay(s, bytes, size);
+  int rc = replay(s, file);
   if (!sdm_reserve_borrow(&s->env, rc, &loan)) return rc;
-  return sdm_reserve_repay(&s->env, loan, sdm_journal_replay(s, bytes, size));
+  return sdm_reserve_repay(&s->env, loan, replay(s, file));
 }
 
 static int replay_file(sdm_store *s) {
   char *path = sdm_format("%s/%s", s->env.root, SDM_JOURNAL_NAME), *bytes = NULL;
   size_t size = 0;
   int rc = path ? sdm_fs_read_all(s->env.fs, path, FILE_LIMIT, &bytes, &size) : sdm_no_memory();
-  if (rc == 0) rc = replay_read(s, (const uint8_t *)bytes, size);
-  sdm_free(bytes);
+  sdm_buf file = {.data = (uint8_t *)bytes, .size = size, .capacity = size};
+  rc = rc == 0 ? recover(s, &file) : rc == SDM_NOT_FOUND ? 0 : rc;
+  sdm_buf_free(&file);
   sdm_free(path);
-  return rc == SDM_NOT_FOUND ? 0 : rc;
+  return rc;
 }
 
 /* The marker of a clean shutdown never stands beside our journal. So a broker has written it, and
@@ -79,7 +91,8 @@ int sdm_journal_open(sdm_store *s, bool is_first) {
   s->env.flush_enlisted = sdm_journal_flush_log;
   if (!s->topics.has_journal) return 0;
   bool is_obsolete = is_first && has_file(s, SDM_CLEAN_SHUTDOWN_NAME);
-  int rc = is_obsolete ? SDM_NOT_FOUND : sdm_journal_map(&s->env, false);
+  int rc =
+      is_obsolete || (is_first && s->rebooted) ? SDM_NOT_FOUND : sdm_journal_map(&s->env, false);
   if (rc != SDM_NOT_FOUND) return rc;
   if (!is_first) return 0;
   rc = is_obsolete ? 0 : replay_file(s);

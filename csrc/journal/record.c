@@ -11,14 +11,16 @@ void sdm_journal_header_encode(uint8_t *out, const sdm_journal_header *h) {
   sdm_put64(out + 8, VERSION);
   memcpy(out + 16, h->boot_id, SDM_BOOT_ID);
   sdm_put64(out + 32, h->seed);
-  sdm_put64(out + 40, sdm_hash64(out, 40));
+  sdm_put64(out + 40, h->decided);
+  sdm_put64(out + 48, sdm_hash64(out, 48));
 }
 
 bool sdm_journal_header_decode(const uint8_t *bytes, size_t size, sdm_journal_header *out) {
   if (size < SDM_JOURNAL_HEADER || memcmp(bytes, MAGIC, sizeof MAGIC) != 0) return false;
   memcpy(out->boot_id, bytes + 16, SDM_BOOT_ID);
   out->seed = sdm_get64(bytes + 32);
-  return sdm_get64(bytes + 8) == VERSION && sdm_get64(bytes + 40) == sdm_hash64(bytes, 40);
+  out->decided = sdm_get64(bytes + 40);
+  return sdm_get64(bytes + 8) == VERSION && sdm_get64(bytes + 48) == sdm_hash64(bytes, 48);
 }
 
 /* The seed and the position keep a user's bytes, or a stale block, from passing for a record. */

@@ -7,7 +7,7 @@
 #include "format/checkpoint.h"
 #include "os/host.h"
 
-enum { SDM_JOURNAL_HEADER = 48, SDM_JOURNAL_RECORD = 24 };
+enum { SDM_JOURNAL_HEADER = 56, SDM_JOURNAL_RECORD = 24 };
 enum { SDM_JOURNAL_PART = 20, SDM_JOURNAL_MARK = 48 };
 
 typedef enum sdm_journal_type { SDM_JOURNAL_COMMIT = 1, SDM_JOURNAL_MARKS } sdm_journal_type;
@@ -15,6 +15,7 @@ typedef enum sdm_journal_type { SDM_JOURNAL_COMMIT = 1, SDM_JOURNAL_MARKS } sdm_
 typedef struct sdm_journal_header {
   uint8_t boot_id[SDM_BOOT_ID];
   uint64_t seed;
+  uint64_t decided; /* the last commit before the file began */
 } sdm_journal_header;
 
 typedef struct sdm_journal_record {

@@ -3,25 +3,11 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "journal/record.h"
 #include "log/journal/page.h"
 #include "log/offsets.h"
 
-typedef struct partition {
-  bool is_marked;
-  const sdm_topic_entry *topic; /* NULL if it was deleted */
-  sdm_journal_mark mark;
-  int64_t end; /* with the batches that are redone */
-  sdm_buf batches;
-} partition;
-
-typedef struct replay {
-  sdm_store *store;
-  const uint8_t *file;
-  size_t size; /* of its intact records, once they are known */
-  uint64_t seed;
-  partition *slots;
-} replay;
+typedef sdm_replay_partition partition;
+typedef sdm_replay replay;
 
 static int corrupt(const replay *r, size_t position) {
   return sdm_fail(SDM_CORRUPT,
@@ -118,7 +104,25 @@ static int read_commits(replay *r) {
     rc = visit_commit(r, at, at + record.size, false);
     if (rc == 1) rc = visit_commit(r, at, at + record.size, true);
   }
+  r->is_complete = rc == 1;
   return rc < 0 ? rc : 0;
+}
+
+int sdm_replay_read(sdm_store *s, const sdm_buf *file, sdm_replay *r) {
+  sdm_journal_header header;
+  *r = (replay){.store = s, .file = file->data, .size = file->size};
+  if (!sdm_journal_header_decode(file->data, file->size, &header)) return corrupt(r, 0);
+  r->seed = header.seed;
+  r->decided = header.decided;
+  if (!(r->slots = sdm_calloc(SDM_JOURNAL_SLOTS, sizeof *r->slots))) return sdm_no_memory();
+  int rc = read_marks(r);
+  return rc == 0 ? read_commits(r) : rc;
+}
+
+void sdm_replay_free(sdm_replay *r) {
+  for (size_t i = 0; r->slots && i < SDM_JOURNAL_SLOTS; i++) sdm_buf_free(&r->slots[i].batches);
+  sdm_free(r->slots);
+  r->slots = NULL;
 }
 
 /* ---- one partition ---- */
@@ -146,13 +150,11 @@ static int rewrite_tail(sdm_fs *fs, const char *dir, int64_t base, int64_t posit
   int rc = path ? fs->open(fs, path, flags, &f) : sdm_no_memory();
   sdm_free(path);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
-  rc = fs->info(f, &info);
-  if (rc == 0 && (info.size > position || batches->size > 0)) {
-    rc = remove_file(fs, dir, base, SDM_FILE_DIGEST);
-    if (rc == 0) rc = fs->sync_dir(fs, dir, NULL);
-    if (rc == 0) rc = fs->truncate(f, position);
-    if (rc == 0 && batches->size > 0) rc = fs->write(f, batches->data, batches->size, position);
-  }
+  rc = remove_file(fs, dir, base, SDM_FILE_DIGEST); /* It may vouch for more than the disk has. */
+  if (rc == 0) rc = fs->sync_dir(fs, dir, NULL);
+  if (rc == 0) rc = fs->info(f, &info);
+  if (rc == 0 && info.size > position) rc = fs->truncate(f, position);
+  if (rc == 0 && batches->size > 0) rc = fs->write(f, batches->data, batches->size, position);
   if (rc == 0) rc = fs->sync(f);
   fs->close(f);
   return rc;
@@ -217,18 +219,10 @@ static int restore(const replay *r, const partition *p) {
                          p->mark.partition);
 }
 
-int sdm_journal_replay(sdm_store *s, const uint8_t *file, size_t size) {
-  sdm_journal_header header;
-  replay r = {.store = s, .file = file, .size = size};
-  if (!sdm_journal_header_decode(file, size, &header)) return corrupt(&r, 0);
-  r.seed = header.seed;
-  if (!(r.slots = sdm_calloc(SDM_JOURNAL_SLOTS, sizeof *r.slots))) return sdm_no_memory();
-  int rc = read_marks(&r);
-  if (rc == 0) rc = read_commits(&r);
-  for (size_t i = 0; i < SDM_JOURNAL_SLOTS; i++) {
-    if (rc == 0 && r.slots[i].topic) rc = restore(&r, &r.slots[i]);
-    sdm_buf_free(&r.slots[i].batches);
+int sdm_replay_apply(const sdm_replay *r) {
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < SDM_JOURNAL_SLOTS; i++) {
+    if (r->slots[i].topic) rc = restore(r, &r->slots[i]);
   }
-  sdm_free(r.slots);
   return rc;
 }

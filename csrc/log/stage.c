@@ -150,3 +150,13 @@ bool sdm_stage_intact(sdm_control *c) {
   if (newest != published.staged_max_timestamp && newest != next->staged_max_timestamp) return false;
   return (!e->staged_append_time || e->staged_since_ms == newest) && sdm_stage_repair(c) == 0;
 }
+
+bool sdm_stage_intact_within(sdm_control *c, uint32_t most) {
+  sdm_end *e = sdm_control_end(c), found;
+  bool has_crc = false, has_timestamp = false;
+  for (uint32_t count = count_of(e); count <= most && summarize(c, count, &found) == 0; count++) {
+    has_crc = has_crc || found.staged_crc == e->staged_crc;
+    has_timestamp = has_timestamp || found.staged_max_timestamp == e->staged_max_timestamp;
+  }
+  return has_crc && has_timestamp && sdm_stage_repair(c) == 0;
+}

@@ -56,4 +56,7 @@ int sdm_stage_repair(sdm_control *c);
 /* Whether the stage is what its writer left: its records are as many, as long and of the CRC as was noted. For a page that is not shared. */
 bool sdm_stage_intact(sdm_control *c);
 
+/* As sdm_stage_intact, if a transaction may have added unpublished records up to that count. */
+bool sdm_stage_intact_within(sdm_control *c, uint32_t most);
+
 #endif

@@ -76,6 +76,7 @@ static void check_crash(history *h, sim_disk *disk, bool lost_power, int depth) 
   bool keeps_all = !lost_power && !h->has_failed;
   REQUIRE(a ? a->newest >= (keeps_all ? l->committed : l->durable) : lost_power);
   REQUIRE(!a || (a->last_note >= l->durable_notes && a->plain >= l->durable_plain));
+  REQUIRE(!keeps_all || (a->last_note >= l->notes - 1 && a->plain >= l->plain - 1));
   if (a && below(8) == 0) verify(&b);
   bank_drop(&b);
   sim_free(disk);
@@ -84,7 +85,8 @@ static void check_crash(history *h, sim_disk *disk, bool lost_power, int depth) 
 }
 
 static void crash(history *h) {
-  check_crash(h, sim_death(h->disk), false, 0);
+  /* A container may be shown a new boot id after a mere crash. */
+  check_crash(h, below(2) ? sim_death(h->disk) : sim_reboot(h->disk), false, 0);
   for (int i = 0; i < LOSSES_PER_CALL; i++) check_crash(h, lose_power(h->disk), true, 0);
 }
 
