@@ -201,7 +201,7 @@ static int sync_ahead(sdm_env *env, int wait_ms) {
   return end_flush(&f, rc == 0 ? sync_logs(&f) : rc);
 }
 
-int sdm_journal_checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
+static int checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
   enum { WORTH_SYNCING_AHEAD = 1 << 20 };
   const sdm_journal_page *page = env->journal_page;
   int rc = page->end - page->checkpoint_end > WORTH_SYNCING_AHEAD ? sync_ahead(env, wait_ms) : 0;
@@ -213,6 +213,14 @@ int sdm_journal_checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
     rc = end_flush(&f, rc);
   }
   return rc;
+}
+
+/* It frees the journal's space, so it may borrow the reserve for the append buffers. */
+int sdm_journal_checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
+  sdm_file *loan;
+  int rc = checkpoint(env, idle_ms, wait_ms);
+  if (!sdm_reserve_borrow(env, rc, &loan)) return rc;
+  return sdm_reserve_repay(env, loan, checkpoint(env, idle_ms, wait_ms));
 }
 
 /* ---- flushes ---- */

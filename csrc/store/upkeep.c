@@ -233,11 +233,13 @@ int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int 
   sdm_store_saw(s, now);
   sdm_failure first = {0};
   if ((rc = sdm_store_open_all(s, now, &first, &report.failed)) < 0 || (rc = sdm_store_log_refs(s, &logs, &count)) < 0) return rc;
-  note(&first, sdm_journal_maintain(s, SDM_TRIM_NOW), &report);
+  int trimmed = sdm_journal_maintain(s, SDM_TRIM_NOW);
+  if (trimmed != SDM_DISK_FULL) note(&first, trimmed, &report);
   note(&first, sdm_sweep_store(s, true, now), &report);
   rc = maintain_logs(s, logs, count, now, &first, &report);
   sdm_logs_unref(logs, count);
   if (rc < 0) return rc;
+  if (trimmed == SDM_DISK_FULL) note(&first, sdm_journal_maintain(s, SDM_TRIM_NOW), &report);
   note(&first, sdm_tier_round(s, SDM_ROUND_THOROUGH, now), &report);
   sdm_store_end_retention(s, now, &first, &report);
   sdm_store_end_compaction(s, now);

@@ -36,3 +36,11 @@ for ending in closed killed; do
     [ "$version" -lt 3 ] || generate "state-$version-$ending" write_state "$ending"
 done
 [ "$version" -lt 3 ] || generate "tiered-$version" write_tiered closed
+# A journal names its boot, and must not be taken for one of the machine that runs the tests.
+in_another_boot() {
+    cat /proc/sys/kernel/random/uuid > "$work/id"
+    unshare -rm sh -c 'mount -B "$0" /proc/sys/kernel/random/boot_id && exec "$@"' \
+        "$work/id" "$interpreter" "$@"
+}
+interpreter=$lua lua=in_another_boot
+[ "$version" -lt 4 ] || generate "journal-$version" write_journal killed

@@ -127,6 +127,22 @@ function scenarios.misuse()
   state:get {}
 end
 
+function scenarios.preempted_transaction()
+  local state, events = assert(store:table "t"), assert(store:topic("events", {}))
+  together(3, function()
+    for i = 1, 30 do
+      assert(store:transaction(function(tx)
+        local n = tx:get(state, "n") or 0
+        if i % 10 == 0 then core.msleep(1) end
+        tx:put(state, "n", n + 1)
+        tx:append(events, nil, n + 1)
+      end, { sync = i % 7 == 0 }))
+    end
+  end)
+  equal("90", state:get "n")
+  equal(90, events:latest())
+end
+
 -- A loop of calls must still be preempted.
 function scenarios.busy_loop()
   local has_run

@@ -89,7 +89,7 @@ describe("the scheduler haproxy", function()
     end
   end)
 
-  for _, name in ipairs { "appends", "table", "consumer" } do
+  for _, name in ipairs { "appends", "table", "consumer", "transaction" } do
     it("is not preempted inside a call: " .. name, function()
       start { global = "tune.lua.forced-yield 7" }
       assert.equal("ok", haproxy:get("preempted_" .. name))

@@ -98,6 +98,30 @@ function scenarios.crowd()
   end
 end
 
+function scenarios.transaction()
+  local state, has_yielded = assert(store:table(name, { shared = true })), false
+  local events, waiters, failure = assert(store:topic(name .. "-events", {})), {}, {}
+  local function add(tx)
+    local n = tx:get(state, "n") or 0
+    loop.sleep(1)
+    tx:put(state, "n", n + 1)
+    tx:append(events, nil, n + 1)
+  end
+  for i = 1, 8 do
+    waiters[i] = start(function() return store:transaction(add, { sync = i % 2 == 0 }) end)
+  end
+  for i = 1, 8 do equal(true, waiters[i]()) end
+  equal("8", state:get "n")
+  equal(8, events:latest())
+  loop.spawn(function() has_yielded = true end)
+  repeat
+    assert(store:transaction(function(tx) tx:append(events, "k", "v") end, { sync = true }))
+  until has_yielded
+  for _, raised in ipairs { failure, "text" } do
+    equal(raised, select(2, pcall(store.transaction, store, function() error(raised, 0) end)))
+  end
+end
+
 function scenarios.cluster_transaction()
   local own = open { transactional_id = name }
   local events, state = assert(own:topic(name)), assert(own:table(name))

@@ -62,6 +62,28 @@ describe("a table in nginx", function()
       assert.equal("n=200", require("state").contents(assert(support.open(path):table "t")))
     end)
 
+    it("commits whole transactions of aborted requests with shared = " .. shared, function()
+      start(([[state = store:table("t", { shared = %s })
+        events = store:topic("events", {})]]):format(shared), 4)
+      run([[local function add(tx)
+        local n = (tx:get(state, "n") or 0) + 1
+        tx:append(events, nil, n)
+        ngx.sleep(0.001)
+        tx:put(state, "n", n)
+      end
+      local victim = ngx.thread.spawn(function() store:transaction(add, { sync = true }) end)
+      ngx.sleep(ngx.var.connection % 4 / 1000)
+      ngx.thread.kill(victim)
+      assert(store:transaction(add, { sync = true }))
+      return ""]], "/[1-30]", "-Z --parallel-immediate")
+      nginx:stop()
+      assert.equal("", nginx:errors())
+      local events = support.collect(store:topic("events"):records())
+      for i, record in ipairs(events) do assert.equal(tostring(i), record.value) end
+      assert(#events >= 30)
+      assert.equal(#events, tonumber(store:table("t"):get "n"))
+    end)
+
     it("counts in four workers with shared = " .. shared, function()
       start(([[state = store:table("t", { format = "json", shared = %s })]]):format(shared), 4)
       run([[repeat
