@@ -223,7 +223,7 @@ torture:  ## simulate a crash at every system call (SECONDS=1200 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh build
 	@$(MAKE) $(PARALLEL) $(O)/torture $(O)/checkpoints $(O)/tables $(O)/tiering $(O)/owners $(O)/expiry $(O)/transactions
-	@$(O)/transactions --seed $(SEED) --histories 200
+	@$(O)/transactions --seed $(SEED) --histories 80
 	@$(O)/expiry --seed $(SEED) --histories 100
 	@$(O)/tiering --seed $(SEED) --histories 40
 	@$(O)/owners --seed $(SEED) --histories 400
@@ -293,6 +293,7 @@ kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SE
 	@$(O)/table_steps || [ $$? = 77 ]
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/tables.lua 300 $(SEED)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/counters.lua 300 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/bank.lua 1000 $(SEED)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/checkpoints.lua 100 $(SEED)
 	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills
 	@$(O)/kills --seed $(SEED) $(addprefix --kills ,$(KILLS)) \

@@ -34,10 +34,17 @@ static void raise_to(_Atomic int64_t *number, int64_t value) {
 }
 
 /* It waits here, without the journal's lock, so that a suspended writer stops no other commit. */
-static int end_flush(flush *f, int rc) {
+static int end_flush(flush *f, int rc, int wait_ms) {
   for (size_t i = 0; i < f->count; i++) sdm_log_unref(f->logs[i].log);
   sdm_free(f->logs);
-  if (f->taken && sdm_log_lock(f->taken) == 0) sdm_log_unlock(f->taken);
+  if (!f->taken) return rc;
+  int locked = 0;
+  for (int64_t began = sdm_monotonic_ms(); locked == 0;) {
+    locked = sdm_log_lock_within(f->taken, POLL_MS);
+    if (wait_ms != SDM_JOURNAL_WAIT && sdm_monotonic_ms() - began >= wait_ms) break;
+  }
+  if (locked == 1) sdm_log_unlock(f->taken);
+  if (locked == 0) rc = sdm_fail(SDM_BUSY, "a suspended process has locked %s", f->taken->dir);
   sdm_log_unref(f->taken);
   return rc;
 }
@@ -198,7 +205,7 @@ static int sync_ahead(sdm_env *env, int wait_ms) {
   if (rc < 0) return rc;
   for (uint32_t i = 0; rc == 0 && i < f.page->slot_count; i++) rc = take_mark(&f, i);
   sdm_journal_unlock(env);
-  return end_flush(&f, rc == 0 ? sync_logs(&f) : rc);
+  return end_flush(&f, rc == 0 ? sync_logs(&f) : rc, wait_ms);
 }
 
 static int checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
@@ -210,7 +217,7 @@ static int checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
     if ((rc = lock_within(env, wait_ms)) < 0) break;
     rc = checkpoint_locked(&f, idle_ms);
     sdm_journal_unlock(env);
-    rc = end_flush(&f, rc);
+    rc = end_flush(&f, rc, wait_ms);
   }
   return rc;
 }
@@ -317,7 +324,7 @@ static int lead(sdm_env *env, goal g) {
   if (atomic_load(&f.page->must_checkpoint)) {
     return sdm_journal_checkpoint(env, SDM_JOURNAL_IDLE_MS, SDM_JOURNAL_WAIT);
   }
-  return end_flush(&f, flush_once(&f, g.log));
+  return end_flush(&f, flush_once(&f, g.log), SDM_JOURNAL_WAIT);
 }
 
 /* One flush serves all that wait for it. Two at once do no harm, so a suspended one is bypassed. */

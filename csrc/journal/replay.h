@@ -26,7 +26,7 @@ typedef struct sdm_replay {
 int sdm_replay_read(sdm_store *s, const sdm_buf *file, sdm_replay *out);
 void sdm_replay_free(sdm_replay *r);
 
-/* Cuts each enlisted partition back to its last mark, and redoes the commits. It can be repeated. */
+/* Cuts each enlisted partition back to its mark, and redoes the commits. It can be repeated. */
 int sdm_replay_apply(const sdm_replay *r);
 
 #endif

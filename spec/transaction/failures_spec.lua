@@ -31,7 +31,9 @@ describe("a transaction", function()
     local box = sandbox.new()
     local container = sandbox.mounted(
       "cat /proc/sys/kernel/random/uuid > id; mount -B id /proc/sys/kernel/random/boot_id")
-    for _, where in ipairs { container, "", container } do assert.equal("", box:lua(PAIR, where)) end
+    for _, where in ipairs { container, "", container } do
+      assert.equal("", box:lua(PAIR, where))
+    end
     assert.equal("busy", box:lua(READ:format(true)))
     local expected = ("plain pair"):rep(3, " ") .. "; " .. ("pair plain"):rep(3, " ")
     assert.equal(expected, box:lua(READ:format(false)))
@@ -44,7 +46,8 @@ describe("a transaction", function()
     assert.equal("", box:lua(PAIR, sandbox.user(61001, 61000)))
     assert.equal("plain pair; pair plain", box:lua(READ:format(true), sandbox.user(61003)))
     assert.equal("", box:lua(PAIR, sandbox.user(61002, 61000)))
-    assert.matches("^plain pair plain pair;", box:lua(READ:format(false), sandbox.user(61001, 61000)))
+    local found = box:lua(READ:format(false), sandbox.user(61001, 61000))
+    assert.equal("plain pair plain pair; pair plain pair plain", found)
   end)
 
   it("commits to other partitions, and reads, while a writer is suspended", function()

@@ -29,8 +29,8 @@ int sdm_transaction_read(sdm_transaction *tx, sdm_topic *t, const void *key, siz
 int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, int32_t partition,
                         bool is_stamped);
 
-/* Before any key is read: moves the offsets of all topics to one moment between two commits. Returns
-** 1, 0 if partitions were added, or an error. */
+/* Before any key is read: moves the offsets of all topics to one moment between two commits.
+** Returns 1, 0 if partitions were added, or an error. */
 int sdm_transaction_cut(sdm_transaction *tx, int64_t now);
 
 /* Returns the number of the topic's offsets, which are valid until the next call. */
