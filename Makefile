@@ -216,6 +216,7 @@ $(O)/spec/command.o: spec/support/command.c Makefile
 $(SIM_MAINS:%=$(O)/%): $(O)/%: $(O)/spec/sim/%.o $(SIM_OBJ) $(O)/spec/command.o $(O)/libsediment.a
 	$(LINK) $(SIM_FLAGS) -o $@ $^ $(LDLIBS)
 
+$(O)/transactions: SIM_FLAGS := -Wl,--wrap=getrandom,--wrap=clock_gettime
 $(O)/syscalls: SIM_FLAGS := $(SYSCALLS:%=-Wl,--wrap=%)
 
 CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'

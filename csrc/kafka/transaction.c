@@ -345,7 +345,7 @@ static int fail(sdk_client *c, const sdk_transaction *t, int rc) {
   return c->transactor->failure.err ? report(c, t, &c->transactor->failure) : rc;
 }
 
-int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t) {
+int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t, bool *is_unknown) {
   if (!c->transactor) c->transactor = sdm_calloc(1, sizeof *c->transactor);
   sdk_transactor *x = c->transactor;
   if (!x) return sdm_no_memory();
@@ -354,6 +354,7 @@ int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t) {
   if (rc < 0 && is_repaired(x) && !is_late(t)) rc = prepare(c, t);
   if (rc < 0) return sdm_fail_within(fail(c, t, rc), "the transaction was not committed: ");
   rc = commit(c, t);
+  *is_unknown = rc < 0;
   if (rc < 0) abort_failed(c, t);
   if (rc < 0) return sdm_fail_within(fail(c, t, rc), "the transaction may have been committed: ");
   return sdk_well(c);

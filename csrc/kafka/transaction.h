@@ -27,7 +27,7 @@ typedef struct sdk_transaction {
 /* Returns 0 once the transaction is committed. After a failure nothing was or will be committed,
 ** unless the message says that it may have been. SDM_FENCED: by the group, or permanently by
 ** another producer with the id. Even an empty transaction first settles all earlier ones. */
-int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t);
+int sdk_transaction_commit(sdk_client *c, const sdk_transaction *t, bool *is_unknown);
 
 /* Partition `i` of those that the last transaction wrote to, with the offset of its last record. */
 bool sdk_transaction_written(const sdk_client *c, size_t i, sdk_place *out);

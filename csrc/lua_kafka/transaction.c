@@ -150,6 +150,10 @@ int sdkl_transact(lua_State *L) {
   s.store = sdkl_store_check(L, STORE);
   t.until = sdkl_patience(s.store);
   int rc = sdkl_writable(s.store);
-  if (rc == 0) rc = sdk_transaction_commit(s.store->client, &t);
-  return rc < 0 ? sdml_fail(L, rc) : push_written(L, s.store);
+  bool is_unknown = false;
+  if (rc == 0) rc = sdk_transaction_commit(s.store->client, &t, &is_unknown);
+  if (rc >= 0) return push_written(L, s.store);
+  int count = sdml_fail(L, rc);
+  lua_pushboolean(L, is_unknown);
+  return count + 1;
 }

@@ -9,6 +9,8 @@
 
 enum { END_TRANSACTION = 26 };
 
+static bool is_unknown;
+
 static int record_at(void *context, size_t i, sdk_record *out) {
   (void)context, (void)i;
   *out = mock_record(0, "v");
@@ -24,7 +26,8 @@ static int commit(sdk_client *c, size_t records, int64_t timeout_ms) {
                        .record_count = records,
                        .record_at = record_at,
                        .between = between};
-  return sdk_transaction_commit(c, &t);
+  is_unknown = false;
+  return sdk_transaction_commit(c, &t, &is_unknown);
 }
 
 static sdk_client *begin(mock *m) {
@@ -50,7 +53,7 @@ TEST(a_commit_without_a_response_is_unknown_until_the_next_one_settles_it) {
   sdk_client *c = begin(&m);
   mock_stall(&m, END_TRANSACTION);
   CHECK(commit(c, 1, MOCK_SHORT_MS) < 0);
-  CHECK(mock_says("may have been committed"));
+  CHECK(is_unknown && mock_says("may have been committed"));
   CHECK(commit(c, 1, 1) < 0);
   CHECK(mock_says("was not committed"));
   reconnect(&m);
@@ -75,7 +78,7 @@ TEST(a_commit_that_is_fenced_when_it_is_resent_is_unknown) {
   rd_kafka_mock_push_request_errors(m.cluster, END_TRANSACTION, 2, RD_KAFKA_RESP_ERR__TRANSPORT,
                                     RD_KAFKA_RESP_ERR_PRODUCER_FENCED);
   CHECK(commit(c, 1, MOCK_TIMEOUT_MS) == SDM_FENCED);
-  CHECK(mock_says("may have been committed"));
+  CHECK(is_unknown && mock_says("may have been committed"));
   CHECK(commit(c, 0, MOCK_TIMEOUT_MS) == SDM_FENCED);
   CHECK(mock_says("was not committed"));
   end(&m, c);

@@ -31,6 +31,32 @@ describe("an exactly-once run", function()
     return table.concat(list, " ")
   end
 
+  it("sends a record whose output has a bad timestamp to the dead letters", function()
+    commands.fill(3)
+    write [[dead_letter = "dead", on_record = function(r)
+      assert(out:append(nil, r.offset, { timestamp = r.offset == 1 and -5 or 1 }))
+    end]]
+    succeeds("", run())
+    assert.same({ "0 2", 1 }, { values "out", store:topic("dead"):latest() })
+  end)
+
+  it("stops instead of repeating what a tick has written", function()
+    commands.fill(1)
+    local fields = [[tick_ms = 1, on_record = function(_, s) s.open = true end,
+      on_tick = function(s)
+        if not s.open then return end
+        s.open = assert(out:append(nil, "closed")) and nil
+        os.execute "kill -TERM $PPID"
+      end]]
+    write(fields)
+    run "--follow"
+    write(fields .. ", schema = 2")
+    local _, errors, status = run "--follow"
+    assert.matches("would repeat what on_tick has written", errors)
+    assert.same({ 1, "closed" }, { status, values "out" })
+    assert.equal(0, (select(3, run "--keep-state")))
+  end)
+
   it("reads its own uncommitted writes", function()
     commands.fill(1)
     for _, key in ipairs { "a", "c", "e" } do assert(store:topic("view"):append(key, key)) end

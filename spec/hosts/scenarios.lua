@@ -152,6 +152,21 @@ function scenarios.cluster_transaction()
   end))
   assert(has_yielded)
   equal(1, consumer:committed(name))
+  local runs, is_overtaken = 0, false
+  local function poll_one() return assert(consumer:poll { max = 1, timeout_ms = 600000 })[1] end
+  local slow = start(function()
+    return own:transaction(function()
+      runs = runs + 1
+      if runs > 1 then return end
+      is_overtaken = poll_one().offset
+      eventually(function() return is_overtaken == true end)
+    end)
+  end)
+  eventually(function() return is_overtaken end)
+  equal(is_overtaken, poll_one().offset)
+  is_overtaken = true
+  equal(true, slow())
+  equal(2, runs)
   local count = 0
   for _ in events:records() do count = count + 1 end
   equal(7, count)

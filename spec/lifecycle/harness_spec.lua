@@ -60,7 +60,7 @@ describe("the life-cycle test", function()
     local options = { counts = {} }
     local steps = script.parse "create\nload count=12\njob crash=1000\ncopy crash=1000\njob\ncopy"
     assert.is_nil(history.run(steps, options))
-    assert.same({ killed = 1, answered = 1 }, options.counts.job)
+    assert.same({ killed = 2, answered = 2 }, options.counts.job) -- One is exactly once.
     assert.same({ killed = 1, answered = 1 }, options.counts.copy)
   end)
 

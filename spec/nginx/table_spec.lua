@@ -96,6 +96,18 @@ describe("a table in nginx", function()
     end)
   end
 
+  it("delivers again what the transaction of an exited request has polled", function()
+    for i = 1, 4 do topic:append(i, "v") end
+    start [[consumer = store:consumer { group = "g", topics = { "t" } }]]
+    for _, after in ipairs { "return consumer:poll({ max = 2 })[1].key", [[
+      return select(2, store:transaction(function() return consumer:poll()[1].key end))]]
+    } do
+      run [[consumer:seek("t", 0, 0)
+        store:transaction(function() consumer:poll { max = 2 } ngx.exit(400) end)]]
+      assert.equal("1", run(after))
+    end
+  end)
+
   it("reports changes in each of four workers, and is clean once they have exited", function()
     start([[state = store:table("t", { shared = true, follow = true, on_change = function(key, new)
       ngx.log(ngx.WARN, "changed ", key, " to ", new)

@@ -118,6 +118,8 @@ static inline const audit *bank_audit(bank *b, const ledger *l) {
     const transfer *t = &l->transfers[i];
     expected[t->from] -= t->amount;
     expected[t->to] += t->amount;
+    sdm_fail(SDM_CORRUPT, "transfer %lld of %lld in %s", (long long)i, (long long)a.newest,
+             b->store->env.root);
     REQUIRE(a.has_event[i] || (i % 2 == 1 && !has_kept_one));
     has_kept_one = has_kept_one || (i % 2 == 1 && a.has_event[i]);
     REQUIRE(t->note <= a.last_note);

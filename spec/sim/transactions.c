@@ -1,5 +1,7 @@
 /* Transactions on the simulated disk: a crash at each call, also inside recovery and backups, and
 ** failures of calls. */
+#include <time.h>
+
 #include "command.h"
 #include "sim/bank.h"
 
@@ -31,6 +33,24 @@ static uint64_t deaths, losses, holes, backups, failures;
 static bool verbose;
 
 static long below(long n) { return lrand48() % n; }
+
+/* The seed decides these too, so that a failure can be repeated. */
+static int64_t uptime_ms;
+
+ssize_t __wrap_getrandom(void *bytes, size_t size, unsigned flags);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *out);
+
+ssize_t __wrap_getrandom(void *bytes, size_t size, unsigned flags) {
+  (void)flags;
+  for (size_t i = 0; i < size; i++) ((uint8_t *)bytes)[i] = (uint8_t)below(256);
+  return (ssize_t)size;
+}
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *out) {
+  (void)clock;
+  *out = (struct timespec){uptime_ms / 1000, uptime_ms % 1000 * 1000000};
+  return 0;
+}
 
 static bool changes_something(sim_call c) {
   return c != SIM_READ && c != SIM_LIST && c != SIM_OPEN && c != SIM_MAP;
@@ -110,7 +130,7 @@ static void add(history *h, sdm_transaction *tx, int topic, int key, entry e, in
   static uint8_t value[30000];
   uint8_t byte = (uint8_t)key;
   sdm_record r = record_of(h, &byte, e, value);
-  REQUIRE(sdm_transaction_add(tx, h->bank.topics[topic], &r, partition, true) == 0);
+  REQUIRE(sdm_transaction_add(tx, h->bank.topics[topic], &r, partition, true, h->bank.now) == 0);
 }
 
 static int read_note(history *h, sdm_transaction *tx) {
@@ -260,6 +280,7 @@ static void restart(history *h) {
 static void step(history *h) {
   long choice = below(100);
   h->bank.now += below(20);
+  uptime_ms += below(5) ? 1 : 40000; /* Some partitions become idle. */
   if (verbose) printf("step %ld\n", choice);
   if (choice < 55)
     pay(h);
@@ -304,6 +325,7 @@ static void create(history *h) {
 static void run_history(uint64_t seed) {
   static history h;
   srand48((long)seed);
+  uptime_ms = 1000;
   h = (history){.disk = sim_new(), .injects = seed % 3 == 0};
   create(&h);
   REQUIRE(bank_open(&h.bank, sim_fs(h.disk), ROOT, false, NOW) == 0);
@@ -325,10 +347,9 @@ int main(int argc, char **argv) {
                                     {0}};
   command_line(argc, argv, options, USAGE);
   for (uint64_t i = 0; i < histories; i++) {
-    if (histories > 1) progress("seed %llu", (unsigned long long)(seed + i));
+    if (histories > 1) printf("seed %llu\n", (unsigned long long)(seed + i));
     run_history(seed + i);
   }
-  progress_clear();
   printf("%llu power failures (and %llu that tore a plain batch), %llu kills, %llu failed calls, "
          "%llu backups\n",
          (unsigned long long)losses, (unsigned long long)holes, (unsigned long long)deaths,

@@ -75,12 +75,12 @@ describe("a transaction", function()
       local large = assert(store:topic("t", { segment_bytes = 100000, retention_ms = -1 }))
       local small = assert(store:topic("small", { cleanup_policy = "compact" }))
       local function commit(size)
-        local done, message, code = store:transaction(function(tx)
+        local done, message, code, outcome = store:transaction(function(tx)
           tx:append(small, "count", count + 1)
           tx:append(large, count + 1, ("x"):rep(size))
         end, { sync = count % 7 == 0 })
         assert(done or code == "disk_full", message)
-        if done or message:find "was committed" then count = count + 1 end
+        if done or outcome == "committed" then count = count + 1 end
         return done, message
       end
       for _, size in ipairs { 70000, 5000, 10, 10 } do

@@ -334,6 +334,37 @@ describe("a transaction", function()
     assert.same({ "-a", 1 }, { state:get "seen", (consumer:committed "t") })
   end)
 
+  for _, resumes in ipairs { false, true } do
+    it("loses its records to the consumer's next user; resumed: " .. tostring(resumes), function()
+      of.put(topic, "a=1 b=2 c=3")
+      local consumer, waits = assert(store:consumer { group = "g", topics = { "t" } }), true
+      local function copy(tx)
+        for _, r in ipairs(consumer:poll { max = 2 }) do tx:append(events, r.key, r.value) end
+        if waits then coroutine.yield() end
+        tx:commit_offsets(consumer)
+      end
+      local first = coroutine.wrap(function() return store:transaction(copy) end)
+      first()
+      waits = false
+      assert(store:transaction(copy))
+      assert(resumes and first() or store:transaction(copy))
+      assert.equal("a=1 b=2 c=3", support.words(events:records()))
+      assert.equal(3, (consumer:committed "t"))
+    end)
+  end
+
+  it("rejects a bad record when it is written", function()
+    for code, arguments in pairs {
+      invalid_timestamp = { "k", "v", { timestamp = -5 } }, invalid_record = { nil, "v" },
+      too_large = { "k", ("x"):rep(1050000) }, unknown_partition = { "k", "v", { partition = 1 } },
+    } do
+      assert.equal(code, code_of(store:transaction(function(tx)
+        tx:append(topic, arguments[1], arguments[2], arguments[3])
+        error "it was accepted"
+      end)))
+    end
+  end)
+
   it("writes nothing for a consumer that has lost its partition", function()
     assert(topic:alter { partitions = 2 })
     for p = 0, 1 do topic:append("k", "v", { partition = p }) end

@@ -62,6 +62,14 @@ static int check_segment_size(const sdm_log_config *cfg, int64_t size) {
   return sdm_fail(SDM_TOO_LARGE, "the batch would have %lld bytes, more than segment.bytes (%lld)", (long long)size, (long long)cfg->segment_bytes);
 }
 
+int sdm_log_check_record(const sdm_log_config *cfg, const sdm_record *r, int64_t now) {
+  int rc = check_records(cfg, r, 1, now);
+  int64_t size = SDM_BATCH_HEADER + sdm_record_most_bytes(r);
+  if (rc < 0 || (size <= cfg->max_message_bytes && size <= cfg->segment_bytes) || sdm_log_codec_for(cfg, SDM_CODEC_NONE) != SDM_CODEC_NONE) return rc;
+  size = SDM_BATCH_HEADER + (int64_t)sdm_record_size(r, r->offset, r->timestamp);
+  return (rc = check_batch_size(cfg, size)) < 0 ? rc : check_segment_size(cfg, size);
+}
+
 /* ---- the two ways ---- */
 
 static void note_append(sdm_control *c, int64_t now) {

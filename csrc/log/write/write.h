@@ -50,6 +50,9 @@ typedef struct sdm_append {
 int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, int64_t now,
                    int64_t *first, int64_t *last);
 
+/* What can be known of one record's validity without compressing it. */
+int sdm_log_check_record(const sdm_log_config *cfg, const sdm_record *r, int64_t now);
+
 /* Checks the records, and encodes them into a->scratch as a batch with base offset 0. */
 int sdm_log_encode_batch(const sdm_log_config *cfg, const sdm_append *a, int64_t now, sdm_batch *b,
                          int64_t *tombstone);

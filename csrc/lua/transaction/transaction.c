@@ -106,7 +106,8 @@ static int transaction_add(lua_State *L) {
   sdml_append_options o = {.size_limit = sdml_size_limit, .target = t->topic};
   o.partition = lua_toboolean(L, 6) ? (int32_t)lua_tointeger(L, 6) : SDM_ANY_PARTITION;
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
-  if (rc == 0) rc = sdm_transaction_add(b->tx, t->topic, &r, o.partition, !lua_toboolean(L, 7));
+  if (rc == 0)
+    rc = sdm_transaction_add(b->tx, t->topic, &r, o.partition, !lua_toboolean(L, 7), now);
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   return push_result(L, rc);
 }
@@ -217,7 +218,9 @@ int sdml_ffi_transaction_add(const buffer *b, const sdml_topic *t, const char *k
   enum { LARGE = 1 << 20 }; /* the ordinary function checks larger ones against the topic's limit */
   sdm_record r = {.key = key, .value = value, .key_size = key_size, .value_size = value_size};
   int rc = key_size > LARGE || value_size > LARGE ? 1 : sdml_ffi_transaction_owns(b, t);
-  if (rc == 0) rc = sdm_transaction_add(b->tx, t->topic, &r, partition, true);
+  if (rc == 0)
+    rc = sdm_transaction_add(b->tx, t->topic, &r, partition, true,
+                             atomic_load(&b->store->store->last_now));
   return rc == 0 ? 0 : SDML_TRANSACTION_DECLINED;
 }
 

@@ -175,9 +175,13 @@ sdm_record sdm_transaction_record(const sdm_transaction *tx, const sdm_buffered_
 }
 
 int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, int32_t partition,
-                        bool is_stamped) {
+                        bool is_stamped, int64_t now) {
   size_t size = length(r->key_size) + length(r->value_size) + length(r->headers_size);
   int rc = sdm_store_check_writable(t->store);
+  if (rc == 0) rc = sdm_topic_check(t);
+  if (rc == 0 && partition != SDM_ANY_PARTITION)
+    rc = sdm_topic_checked_log(t, partition, now, &(sdm_log *){NULL});
+  if (rc == 0) rc = sdm_log_check_record(&t->config, r, is_stamped ? r->timestamp : now);
   if (rc < 0) return rc;
   if (tx->size + size + SDM_TRANSACTION_OVERHEAD > SDM_TRANSACTION_MAX) {
     return sdm_fail(SDM_TOO_LARGE, "the transaction exceeds 16 MiB; split it");

@@ -25,9 +25,9 @@ int sdm_transaction_read_from(sdm_transaction *tx, sdm_topic *t, const int64_t *
 int sdm_transaction_read(sdm_transaction *tx, sdm_topic *t, const void *key, size_t size,
                          int32_t except, sdm_record *own);
 
-/* Copies the record. With `is_stamped`, it gets the time of the commit. */
+/* Checks and copies the record. With `is_stamped`, it gets the time of the commit. */
 int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, int32_t partition,
-                        bool is_stamped);
+                        bool is_stamped, int64_t now);
 
 /* Before any key is read: moves the offsets of all topics to one moment between two commits.
 ** Returns 1, 0 if partitions were added, or an error. */

@@ -120,6 +120,7 @@ local function commit(self, is_last)
   else done, message, code = self.source:commit(handled) end
   if not done then return nil, (self.checkpoint and "" or "the commit failed: ") .. message, code end
   self.handled, self.since, self.changed, self.commit_at = {}, 0, false, nil
+  self.put_aside_for_good = self.put_aside
   return true
 end
 
@@ -130,8 +131,10 @@ local function keep_time(self)
     local every = self.script.tick_ms
     self.tick_at = self.tick_at + every > now and self.tick_at + every or now + every
     if not self.once or self.once:may_tick(not self.in_hand and self.source) then
+      local length = self.once and self.once.outbox.length
       local done, message, code = call_hook(self, "on_tick", core.wall_ms())
       if not done then return nil, message, code end
+      if length and self.once.outbox.length > length then self.once.has_ticked = true end
       note_change(self)
     end
   end
@@ -337,6 +340,7 @@ end
 local function init(self)
   self.states, self.handled, self.since, self.in_hand = {}, {}, 0, false
   if self.once then self.once:discard() end
+  if self.once then self.put_aside = self.put_aside_for_good or 0 end
   if not self.script.init or self.script.key then return true end
   local done, message, code = self.script:call(self.script.init, self.states, self.script_store)
   if not done then return nil, message .. "\n  in init", code end

@@ -46,6 +46,7 @@ local variant = { send = core.transact, sleep = core.idle }
 
 function variant.writer(store, topic) return objects.is_topic(topic) and core.store_of(topic) == store and topic or nil end
 function variant.prepare(backend, ...) return backend:call("commit_offsets", 0, backend.prepare_offsets, ...) end
+function variant.scheduler_of() end
 function variant.committed(backend, places) backend:note_commit(places) end
 function variant.rewind(backend, ...) backend:call("transaction", 0, backend.rewind, ...) end
 

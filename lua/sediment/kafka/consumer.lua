@@ -2,6 +2,7 @@
 local core = require "sediment.kafka.core"
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
+local claims = require "sediment.consumer.claims"
 local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
 local note_poll = require("sediment.kafka.transaction").note_poll
@@ -22,8 +23,13 @@ function Backend:call(method, wait_ms, f, ...)
   return results(check.relay_to(3, method, pcall(objects.in_time, self.store, wait_ms, f, self, ...)))
 end
 
-function Backend:poll(max, timeout_ms) return note_poll(self.life, self, self.feed:poll(max, timeout_ms)) end
-function Backend:read_ahead(max, timeout_ms) return note_poll(self.life, self, self.feed:read_ahead(max, timeout_ms)) end
+local function read(self, method, ...)
+  claims.settle(self.life, self)
+  return note_poll(self.life, self, self.feed[method](self.feed, ...))
+end
+
+function Backend:poll(max, timeout_ms) return read(self, "poll", max, timeout_ms) end
+function Backend:read_ahead(max, timeout_ms) return read(self, "read_ahead", max, timeout_ms) end
 function Backend:await_rebalance() return self.feed:await_rebalance() end
 function Backend:read_into(buffer) self.feed.buffer = buffer end
 
@@ -74,6 +80,7 @@ local DIVIDED = "group '%s' has rebalanced: uncommitted records will be redelive
 local REPEATED = "group '%s' rebalanced between the polls of this transaction; run it again"
 
 function Backend:commit(list)
+  claims.settle(self.life, self)
   if not list and self.feed:take_loss() then return nil, DIVIDED:format(self.group), "fenced" end
   return commit(self, list or self:moved())
 end
@@ -104,7 +111,8 @@ local function rewind(self, place, offset, has_rebalanced)
   self.feed:go(place, offset)
 end
 
---- Takes back what a transaction has polled: `firsts[topic][partition]` is the lowest offset.
+--- Takes back what a transaction has polled: `firsts[topic][partition]` is the lowest offset. `began_ms` is negative if it may have
+--- committed.
 function Backend:rewind(firsts, began_ms)
   local feed = self.feed
   if feed.closed then return end
@@ -112,7 +120,7 @@ function Backend:rewind(firsts, began_ms)
   for topic, offsets in pairs(firsts) do
     for p, offset in pairs(offsets) do
       local place = Places.at(feed, topic, p)
-      if place then rewind(self, place, offset, feed.lost_ms and feed.lost_ms >= began_ms) end
+      if place then rewind(self, place, offset, began_ms < 0 or feed.lost_ms and feed.lost_ms >= began_ms) end
     end
   end
 end
@@ -128,7 +136,11 @@ function Backend:place(topic, p) return self.feed:place(topic, p) end
 function Backend:topic(name) return self.feed:topic(name) end
 function Backend:bounds(place) return self.feed:bounds(place.topic, place.partition) end
 function Backend:position(place) return self.feed:position(place) end
-function Backend:seek(place, offset) return self.feed:go(place, offset) end
+function Backend:seek(place, offset)
+  claims.settle(self.life, self)
+  return self.feed:go(place, offset)
+end
+
 function Backend:pause(place, paused) return self.feed:pause(place, paused) end
 
 -- ------------------------------------------------------------------------------------------------------------------- opening and closing

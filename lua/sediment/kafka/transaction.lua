@@ -1,6 +1,7 @@
 -- An attempt of store:transaction on a cluster. It buffers the writes, and its commit sends them as
 -- one Kafka transaction. Nothing is read, so there are no conflicts.
 local check = require "sediment.base.check"
+local claims = require "sediment.consumer.claims"
 local core = require "sediment.kafka.core"
 local partitioner = require "sediment.base.partitioner"
 local write = require "sediment.table.write"
@@ -11,7 +12,8 @@ local write = require "sediment.table.write"
 ---@field prepare fun(backend: table, list: table[]?, began_ms: integer): table?, string?, string?
 ---@field committed fun(backend: table, places: table)
 ---@field rewind fun(backend: table, firsts: table, began_ms: integer)
----@field send fun(store: any, id: string, records: table, offsets: table): table?, string?, string?
+---@field send fun(store: any, id: string, records: table, offsets: table): any, any, any, any
+---@field scheduler_of fun(store: any): sediment.scheduler?
 ---@field sleep fun(store: any, ms: integer)
 
 local attempts, Attempt = {}, {}
@@ -41,14 +43,27 @@ local function add(self, method, writer, key, value, options)
 end
 
 function Attempt.get() return nil, NO_READS, "unsupported" end
-function Attempt.is_stale() return false end
+function Attempt:is_stale() return self.is_released end
+
+-- A commit that is in flight may still succeed. An empty transaction waits for its outcome, and the
+-- consumers then go back no further than their committed offsets.
+function Attempt:release()
+  local since_ms = self.is_sent and -1 or self.began_ms
+  if self.is_sent and next(self.polled) and not self.life.closed then
+    self.variant.send(self.store, self.id, {}, {})
+  end
+  local polled = self.polled
+  self.polled, self.is_released = {}, true
+  for backend, firsts in pairs(polled) do
+    if backend.claim == self then backend.claim = nil end
+    if not self.life.closed then pcall(self.variant.rewind, backend, firsts, since_ms) end
+  end
+end
 
 function Attempt:close()
-  if self.life.attempts[self.thread] == self then self.life.attempts[self.thread] = nil end
-  for backend, firsts in pairs(self.life.closed and {} or self.polled) do
-    pcall(self.variant.rewind, backend, firsts, self.began_ms)
-  end
-  self.records, self.polled = nil, {}
+  claims.leave(self.life, self)
+  self.records, self.is_sent = nil, false
+  self:release()
 end
 
 function Attempt:append(topic, key, value, options)
@@ -109,6 +124,7 @@ end
 function Attempt:commit_offsets(backend, list)
   check_open(self)
   if backend.store ~= self.store then reject("commit_offsets", "a consumer") end
+  claims.settle(self.life, backend)
   local prepared, message, code = self.variant.prepare(backend, list, self.began_ms)
   if not prepared then return nil, message, code end
   if prepared.places[1] then
@@ -141,9 +157,13 @@ end
 function Attempt:commit()
   check_open(self)
   local until_ms = core.monotonic_ms() + self.timeout_ms
-  local written, message, code = self.variant.send(self.store, self.id, self.records, self.offsets)
-  if not written then return nil, message, code end
+  if self.is_released then return false end
+  self.is_sent = true
+  local written, message, code, is_unknown =
+    self.variant.send(self.store, self.id, self.records, self.offsets)
+  if not written then return nil, message, code, is_unknown and "unknown" or nil end
   -- It is committed, so nothing from here on may look like a failure.
+  for backend in pairs(self.polled) do backend.claim = nil end
   self.polled = {}
   for i, backend in ipairs(self.consumers) do
     pcall(self.variant.committed, backend, self.offsets[2 * i])
@@ -169,10 +189,9 @@ function attempts.begin(variant, store, client, runs_function)
     variant = variant, store = store, life = life, id = life.transactional_id,
     timeout_ms = core.timeout_ms(client, true), began_ms = core.monotonic_ms(),
     records = {}, size = 0, offsets = {}, consumers = {}, tables = {}, polled = {},
-    thread = coroutine.running() or true,
+    is_sent = false, is_released = false,
   }, Attempt)
-  life.attempts = life.attempts or setmetatable({}, { __mode = "kv" })
-  if runs_function then life.attempts[attempt.thread] = attempt end
+  if runs_function then claims.enter(life, attempt, variant.scheduler_of(store)) end
   return attempt --[[@as sediment.transaction.attempt]]
 end
 
@@ -183,14 +202,17 @@ end
 ---@param list? table[]
 ---@return table[]?, string?, string?
 function attempts.note_poll(life, backend, list, ...)
-  local attempt = life.attempts and life.attempts[coroutine.running() or true]
-  if not (attempt and list) then return list, ... end
-  local firsts = attempt.polled[backend] or {}
-  attempt.polled[backend] = firsts
-  for _, record in ipairs(list) do
+  if not (list and list[1]) then return list, ... end
+  local attempt, rival = claims.take(life, backend)
+  local firsts = attempt and attempt.polled[backend] or {}
+  if attempt then attempt.polled[backend] = firsts end
+  for _, record in ipairs(attempt and list or firsts) do
     local offsets, p = firsts[record.topic] or {}, record.partition
     firsts[record.topic], offsets[p] = offsets, math.min(offsets[p] or record.offset, record.offset)
   end
+  -- These records follow the rival's, so neither may commit its position.
+  if rival and attempt then attempt:release() end
+  if rival then rival:release() end
   return list, ...
 end
 

@@ -4,6 +4,7 @@
 -- position says has been delivered; what is committed is up to the program.
 local core = require "sediment.core"
 local check = require "sediment.base.check"
+local claims = require "sediment.consumer.claims"
 local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
 local group = require "sediment.local.group"
@@ -168,6 +169,7 @@ local function poll(self, max, timeout_ms, one_share)
     if self.closed or self.life.closed then return nil, "the consumer was closed during the poll", "closed" end
     local done, message, code = self:refresh()
     if not done then return nil, message, code end
+    claims.settle(self.life, self)
     local list
     list, message, code = fetch(self, max, one_share)
     if not list or #list > 0 then return list, message, code end
@@ -189,8 +191,8 @@ end
 
 -- What a call that raises has taken it has not given: it is taken back. So is what a transaction's function has polled, unless it commits.
 local function finish(self, ok, ...)
-  local taken, attempts = self.taken, self.life.attempts
-  local attempt = attempts and attempts[coroutine.running() or true]
+  local taken = self.taken
+  local attempt = ok and next(taken) and claims.take(self.life, self)
   for share, position in pairs(taken) do
     taken[share] = nil
     if not ok then self:take_back(share, position)
@@ -223,6 +225,7 @@ local function share_of(self, topic, p) return self.by_topic[topic] and self.by_
 
 -- The positions that have moved since they were committed, in the topic of commits that is there now.
 function Backend:moved()
+  claims.settle(self.life, self)
   local list, place = {}, self.commits:place()
   local shares = self.shares
   if self.touched and place == self.touched_in then
@@ -323,6 +326,7 @@ function Backend:bounds(share)
 end
 
 function Backend:seek(share, offset)
+  claims.settle(self.life, self)
   local topic, message, code = self:topic(share.topic)
   if not topic then return nil, message, code end
   local start, log_end, floor = core.bounds(topic, share.partition)

@@ -3,6 +3,7 @@ local Scheduler = require "sediment.scheduler"
 local Snapshot = require "sediment.table.shared.snapshot"
 local calls = require "sediment.local.transaction_calls"
 local check = require "sediment.base.check"
+local claims = require "sediment.consumer.claims"
 local core = require "sediment.core"
 local partitioner = require "sediment.base.partitioner"
 local read_set = require "sediment.local.read_set"
@@ -18,7 +19,7 @@ local DONE, CONFLICT, FLUSH = 0, 1, 3 -- sdm_commit_status
 local EAGER_TRIES, LONGEST_PAUSE_MS, STOPPING_MS = 3, 20, 1000
 local UNDURABLE = "the transaction was committed, but may not be on the disk: "
 
-local NONE, WEAK_KEYS = {}, { __mode = "k" }
+local NONE = {}
 local lives = setmetatable({}, { __mode = "kv" }) -- core.life of each store
 local c_add = core.transaction_add
 
@@ -264,6 +265,7 @@ local function pause(scheduler, tries)
 end
 
 local function try_commit(self, groups)
+  if self.is_released then return CONFLICT end
   if not groups then return calls.commit(self.buffer, self.store) end
   return commit_if_owned(self, groups, 1, core.now(self.store))
 end
@@ -325,41 +327,48 @@ local function make_durable(self, sync, is_flush_due)
     done, message, code = self.buffer:sync()
   end
   if done then return true end
-  return nil, UNDURABLE .. message, code == "disk_full" and code or "io"
+  return nil, UNDURABLE .. message, code == "disk_full" and code or "io", "committed"
 end
 
 function Attempt:commit(sync)
   local status, is_flush_due, code = DONE, nil, nil ---@type integer?, any, string?
-  if not (self.snapshot or self.is_exact) then status, is_flush_due, code = decide(self) end
+  if self.is_released or not (self.snapshot or self.is_exact) then
+    status, is_flush_due, code = decide(self)
+  end
   if status == CONFLICT then return false end
   if not status then return nil, is_flush_due, code end
   self.is_committed = true
   for _, entry in ipairs(self.offsets or NONE) do entry.backend:note_commit(entry.list) end
-  local done, message = true, nil ---@type boolean?, string?
-  if sync or is_flush_due then done, message, code = make_durable(self, sync, is_flush_due) end
+  local done, message, outcome = true, nil, nil ---@type any, any, any
+  if sync or is_flush_due then
+    done, message, code, outcome = make_durable(self, sync, is_flush_due)
+  end
   if self[1] then update_table(self, self[1]) end
   for i = 2, #self do update_table(self, self[i]) end
-  return done, message, code
+  return done, message, code, outcome
 end
 
 function Attempt:is_stale()
+  if self.is_released then return true end
   return not (self.snapshot or self.is_exact or self.life.closed) and self.buffer:is_stale() == 1
 end
 
-local function take_back(self)
-  for share, poll in pairs(self.polled) do
+function Attempt:release()
+  for share, poll in pairs(self.polled or NONE) do
     local backend = poll.backend
-    if not (backend.closed or self.life.closed) then backend:take_back(share, poll.position) end
+    local is_open = not (backend.closed or self.life.closed)
+    if is_open and not self.is_committed then backend:take_back(share, poll.position) end
+    backend.claim = nil
   end
+  self.polled, self.is_released = false, not self.is_committed
 end
 
 -- The next transaction reuses the attempt, since collecting it would cost a quarter of the time.
 function Attempt:close(is_in_use)
   calls.clear(self.buffer)
   if self.snapshot then drop_snapshot(self) end
-  local attempts, thread = self.life.attempts, self.thread
-  if thread and attempts[thread] == self then attempts[thread] = nil end
-  if self.polled and not self.is_committed then take_back(self) end
+  claims.leave(self.life, self)
+  if self.polled then self:release() end
   if is_in_use then
     self.buffer = false ---@type any
     return
@@ -368,7 +377,7 @@ function Attempt:close(is_in_use)
     for i = #self, 2, -1 do self.tables[self[i]], self[i] = nil, nil end
   end
   if self[1] then self.tables[self[1]], self[1] = nil, nil end
-  self.thread, self.is_committed, self.offsets, self.polled = false, false, false, false
+  self.is_released, self.is_committed, self.offsets = false, false, false
   self.has_writes, self.reads, self.versions, self.is_exact = false, false, false, false
   self.life.spare_attempt = self
 end
@@ -389,6 +398,7 @@ local function begin(store)
   if not buffer then return nil, message, code end
   local attempt = setmetatable({
     store = store, life = life, buffer = buffer, thread = false, is_committed = false,
+    request = false, request_of = false, is_released = false, -- consumer/claims.lua
     offsets = false, polled = false, has_writes = false, snapshot = false,
     reads = false, versions = false, is_exact = false, -- read_set.lua
     tables = {}, -- They are also in the attempt's array part, in the order of their first use.
@@ -402,9 +412,7 @@ local function begin_run(store, conflicts, reads)
   if conflicts > EAGER_TRIES then pause(Scheduler.of(core.life(store)), conflicts) end
   local attempt, message, code = begin(store)
   if not attempt then return nil, message, code end
-  local life, thread = attempt.life, coroutine.running() or true
-  life.attempts = life.attempts or setmetatable({}, WEAK_KEYS)
-  life.attempts[thread], attempt.thread = attempt, thread
+  claims.enter(attempt.life, attempt, attempt.life.scheduler)
   if conflicts > 0 then
     -- Each kind of snapshot covers a case that the other does not, so they take turns.
     attempt.versions = conflicts % 2 == 0 and reads and read_set.take(attempt.buffer, reads)

@@ -13,7 +13,7 @@ local transaction = {}
 ---@field write fun(self, state: table, key: string, text: any, options: table?): any, any, string?
 ---@field append fun(self, topic: any, key: any, value: any, options: table?): any, any, string?
 ---@field commit_offsets fun(self, backend: table, list: table[]?): any, any, string?
----@field commit fun(self, sync: boolean?): boolean?, string?, string? false after a conflict
+---@field commit fun(self, sync: boolean?): boolean?, any, any, any false after a conflict
 ---@field is_stale fun(self): boolean whether a key that it has read has changed
 ---@field close fun(self, is_in_use: boolean) discards what was not committed
 
@@ -184,37 +184,38 @@ end
 --- Returns true, false after a conflict, or nil, message, code.
 ---@param tx sediment.transaction
 ---@param sync? boolean
----@return boolean?, string?, string?
+---@return boolean?, string?, string?, string? outcome "committed" or "unknown" despite a failure
 function transaction.finish(tx, sync)
   local attempt, failure = tx.attempt --[[@as sediment.transaction.attempt]], tx.failure
   tx.attempt = false
-  local done, message, code
+  local done, message, code, outcome
   if not failure then
-    done, message, code = attempt:commit(sync)
+    done, message, code, outcome = attempt:commit(sync)
   elseif failure.code == "conflict" and attempt:is_stale() then
     done = false
   else
     message, code = failure.message, failure.code
   end
   attempt:close(tx.calls > 0)
-  return done, message, code
+  return done, message, code, outcome
 end
 
 local run
 
 -- An error may come from values that never existed together, so it counts only if they did.
 local function conclude(begin, store, f, options, left, tx, ok, ...)
-  local done, message, code = false, nil, nil ---@type boolean?, string?, string?
+  local done, message, code, outcome = false, nil, nil, nil ---@type boolean?, any, any, any
   local attempt = tx.attempt
   local reads = attempt.reads
   if ok or tx.failure and tx.failure == ... then
-    done, message, code = transaction.finish(tx, options.sync)
+    done, message, code, outcome = transaction.finish(tx, options.sync)
   else
     local is_stale = attempt:is_stale()
     transaction.abort(tx)
     if not is_stale then error(..., 0) end
   end
   if done then return true, ... end
+  if outcome then return nil, message, code, outcome end
   if done == nil then return nil, message, code end
   if left == 0 then return nil, "other writers keep changing the transaction's keys", "conflict" end
   return run(begin, store, f, options, left - 1, reads)

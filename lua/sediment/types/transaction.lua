@@ -12,7 +12,7 @@ local store = {}
 ---@param f fun(tx: sediment.transaction): ...
 ---@param options? sediment.transaction_options
 ---@return true? committed
----@return any ... the results of `f`, or the message and the code
+---@return any ... the results of `f`, or the message, the code and perhaps the outcome
 function store:transaction(f, options) end
 
 return store

@@ -19,9 +19,11 @@ end
 ---@param metadata? string
 ---@return string? token nil unless an exactly-once run has made the commit
 ---@return boolean is_done it has the output of `on_done`
+---@return boolean has_ticked it or an earlier one has output of `on_tick`
 function proposal.parse(metadata)
   local token, rest = (metadata or ""):match "^checkpoint (%w+)(.*)$"
-  return token, rest == " done"
+  rest = rest or ""
+  return token, rest:find " done" ~= nil, rest:find " ticked" ~= nil
 end
 
 ---@param run sediment.checkpoint
@@ -61,7 +63,8 @@ function proposal.commit(run, write)
   run.file:select(true)
   write(run, token)
   must(run.file:await_backups())
-  once:commit(run, "checkpoint " .. token .. (once.is_done and " done" or ""))
+  local flags = (once.has_ticked and " ticked" or "") .. (once.is_done and " done" or "")
+  once:commit(run, "checkpoint " .. token .. flags)
   must(run.file:promote())
 end
 

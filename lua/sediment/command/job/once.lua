@@ -16,7 +16,15 @@ local FULL = 12 * 1024 * 1024
 local REPLAY = "the state is older than the committed output; " ..
   "rebuilding it without writing that output again"
 
+local TICKED = [[
+the state must start again, but a rebuild would repeat what on_tick has written
+  choose one:
+    undo the change, or use --keep-state, if there still is a checkpoint
+    --from earliest  writes all the output again
+    --from latest    starts from an empty state, and skips what is unread]]
+
 ---@class sediment.job.once
+---@field has_ticked boolean on_tick has written output since the state began
 ---@field store sediment.store
 ---@field script_store table what the script is given instead
 ---@field group string
@@ -40,6 +48,7 @@ function Once.new(store, group)
   local self = setmetatable({
     store = store, script_store = new_store(outbox), group = group, outbox = outbox,
     written = false, is_done = false, length = 0, bytes = 0, stopped = false, full = FULL,
+    has_ticked = false,
   }, Once)
   function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end
   return self
@@ -61,11 +70,11 @@ end
 ---@param is_moved boolean by --from
 function Once:begin(run, is_restored, is_moved)
   local commits = (is_moved or run.resetting) and {} or run.location.commits()
-  self.written, self.is_done = false, false
+  self.written, self.is_done, self.has_ticked = false, false, false
   for _, input in ipairs(run.backlog) do
     local commit = (commits[input.topic] or {})[input.partition] or {}
-    local token, is_done = proposal.parse(commit.metadata)
-    self.is_done = self.is_done or is_done
+    local token, is_done, has_ticked = proposal.parse(commit.metadata)
+    self.is_done, self.has_ticked = self.is_done or is_done, self.has_ticked or has_ticked
     local position = run:position(input.topic, input.partition).offset
     if token and position < commit.offset and commit.offset <= input.log_end then
       self.written = self.written or {}
@@ -73,6 +82,7 @@ function Once:begin(run, is_restored, is_moved)
       self.written[input.topic][input.partition] = commit.offset
     end
   end
+  must(nil, self.written and self.has_ticked and TICKED or nil, "policy")
   -- `init` runs in every run, but its output belongs to the first.
   if is_restored or self.written then self:discard() end
   if self.written then run.notify(REPLAY) end

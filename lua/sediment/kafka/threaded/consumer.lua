@@ -1,6 +1,7 @@
 -- Consumers of a cluster in nginx. The consumer itself is an agent's; each group that this worker has a member of has an agent of its own,
 -- so that a poll that waits holds up nobody else's.
 local check = require "sediment.base.check"
+local claims = require "sediment.consumer.claims"
 local consumer_options = require "sediment.consumer.options"
 local iterator = require "sediment.consumer.iterator"
 local Feed = require "sediment.kafka.consumer.feed"
@@ -49,7 +50,10 @@ local function begin(self, ms, method, ...)
   return now, message, code, self.asked
 end
 
+local MOVES = { commit = true, poll = true, seek = true }
+
 local function ask_for(self, ms, method, ...)
+  if self.backend.claim and MOVES[method] then claims.settle(kafka_core.life(self.store.writer), self.backend) end
   local now, message, code, number = begin(self, ms, method, ...)
   if not now then return nil, message, code end
   now:wait()

@@ -27,10 +27,13 @@ end
 function variant.rewind(backend, ...) backend.consumer.kept:tell("backend", "rewind", ...) end
 
 function variant.send(store, id, records, offsets)
-  local written, message, code =
+  local written, message, code, is_unknown =
     store.agents:ask_own("transactions", "transact", id, records, offsets)
-  return written, message == agents.LATE and LATE or message, code
+  if message == agents.LATE then return nil, LATE, code, true end
+  return written, message, code, is_unknown
 end
+
+function variant.scheduler_of(store) return store.scheduler end
 
 function variant.sleep(store, ms)
   if store.scheduler:can_yield() then return store.scheduler:sleep(ms) end
