@@ -4,7 +4,7 @@
 local sediment = require "sediment"
 local now = require("sediment.core").monotonic_ms
 
-local ROUNDS = 3
+local ROUNDS = 7
 local count = tonumber(arg[1] or "1000000")
 local directory = assert(io.popen "mktemp -d"):read "*l"
 

@@ -9,21 +9,33 @@
 #include "log/state.h"
 #include "log/write/deferred.h"
 
-enum { WAIT_MS = 1, LOCK_TRIES = 20, FILE_MAX = 64 << 20 };
+enum { WAIT_MS = 1, LOCK_TRIES = 20, FILE_MAX = 64 << 20, BULK = 256 << 10 };
+
+/* Writing a large part twice costs more than syncing its partition. */
+static bool is_bulk(const sdm_part *part) {
+  int64_t size = 0;
+  for (int32_t i = 0; size <= BULK && i < part->count; i++) {
+    const sdm_record *r = &part->records[i];
+    size += (int64_t)r->key_size + r->value_size + r->headers_size;
+  }
+  return size > BULK;
+}
 
 int sdm_journal_encode(sdm_commit *c, int64_t now) {
   sdm_buf *record = &c->record;
   sdm_buf_clear(record);
+  sdm_buf_clear(&c->bulk);
   int rc = sdm_buf_reserve(record, SDM_JOURNAL_RECORD);
   if (rc == 0) record->size = SDM_JOURNAL_RECORD;
   for (size_t i = 0; rc == 0 && i < c->count; i++) {
     sdm_part *part = &c->parts[i].part;
     rc = sdm_log_check_writable(part->log);
-    if (rc < 0 || part->count == 0 || (rc = sdm_buf_reserve(record, SDM_JOURNAL_PART)) < 0)
-      continue;
-    record->size += SDM_JOURNAL_PART;
+    bool is_large = c->parts[i].is_bulk = is_bulk(part);
+    if (rc == 0) rc = sdm_buf_reserve(record, SDM_JOURNAL_PART);
+    if (rc < 0 || part->count == 0) continue;
+    if (!is_large) record->size += SDM_JOURNAL_PART;
     sdm_log_probe_observers(part->log, now);
-    rc = sdm_part_encode(part, &c->scratch, now, record);
+    rc = sdm_part_encode(part, &c->scratch, now, is_large ? &c->bulk : record);
     if (rc < 0) sdm_fail_within(rc, "topic '%s': ", part->log->topic);
   }
   return rc < 0 ? rc : sdm_buf_reserve(record, c->count * SDM_JOURNAL_PART);
@@ -124,10 +136,12 @@ static int enlist(sdm_env *env, sdm_commit *c, int64_t now) {
 
 /* ---- committing ---- */
 
-/* Where plain records precede the commit, it can be redone only if they are durable. */
+/* Where plain records precede the commit, it can be redone only if they are durable. A bulk part
+** counts as such records. */
 static void describe(sdm_journal_page *page, sdm_commit *c, const sdm_commit_part *p) {
   sdm_journal_slot *slot = &page->slots[p->slot];
   sdm_journal_part head = {(uint32_t)p->slot, (uint32_t)p->part.size, p->part.count, end_of(p)};
+  if (p->is_bulk) head = (sdm_journal_part){head.slot, 0, 0, head.first + head.count};
   bool has_gap = head.first > slot->covered;
   if (has_gap) page->has_gaps = 1, slot->gap_end = head.first;
   if (head.count > 0) {
@@ -148,7 +162,8 @@ static int commit_locked(sdm_env *env, sdm_commit *c, int64_t now) {
     if (p->slot >= 0) describe(page, c, p);
     if (p->part.count == 0) continue;
     rc = sdm_log_check_writable(p->part.log);
-    if (rc == 0) rc = sdm_part_prepare(&p->part, c->record.data, number, now);
+    if (rc == 0)
+      rc = sdm_part_prepare(&p->part, (p->is_bulk ? &c->bulk : &c->record)->data, number, now);
     if (rc < 0) rc = sdm_log_explain(p->part.log, rc);
   }
   if (rc == 0) rc = sdm_journal_write(env, SDM_JOURNAL_COMMIT, c->record.data, c->record.size);
@@ -162,6 +177,7 @@ static int commit_locked(sdm_env *env, sdm_commit *c, int64_t now) {
     if (p->part.count > 0 && rc == 0) sdm_part_publish(&p->part, now);
     if (p->part.count > 0 && rc != 0) sdm_part_abort(&p->part, number);
     if (p->slot >= 0 && rc == 0) page->slots[p->slot].covered = end_of(p);
+    if (p->is_bulk && rc != 0) page->slots[p->slot].gap_end = end_of(p);
   }
   atomic_store_explicit(&page->open, 0, memory_order_release);
   return rc;

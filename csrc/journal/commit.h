@@ -19,6 +19,7 @@ typedef struct sdm_commit_part {
   sdm_shared_mutex *turn; /* the topic's condition lock, for one of its parts; or NULL */
   void *context;          /* the caller's */
   int slot;
+  bool is_bulk; /* its batches are not in the journal */
 } sdm_commit_part;
 
 typedef struct sdm_commit {
@@ -27,8 +28,8 @@ typedef struct sdm_commit {
   /* Runs under all the locks, and returns a sdm_commit_status or an error. */
   int (*check)(const struct sdm_commit *c);
   void *context;
-  sdm_buf record, scratch; /* reused */
-  int64_t position;        /* receives the journal's end, for sdm_journal_flush_to */
+  sdm_buf record, bulk, scratch; /* reused */
+  int64_t position;              /* receives the journal's end, for sdm_journal_flush_to */
 } sdm_commit;
 
 /* Checks and encodes the records, without a lock. */

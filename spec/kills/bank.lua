@@ -27,6 +27,7 @@ local function transfer(tx)
   tx:put(accounts, teller, serial)
   tx:append(events, teller, ("%d %d %d %d"):format(serial, from, to, amount))
   tx:append(chatter, nil, ("x"):rep(math.random(200) == 1 and 70000 or 100))
+  for _ = 1, math.random(5000) == 1 and 5 or 0 do tx:append(events, "x", ("x"):rep(6e4)) end
   return serial
 end
 local function sum(tx)
@@ -67,10 +68,12 @@ local function audit(of, audited)
   local next_offsets = {}
   for p = 0, 1 do
     for _, teller, text in events:records { partition = p, from = audited.next[p] } do
-      local serial, from, to, amount = text:match "(%d+) (%d+) (%d+) (%d+)"
-      assert(tonumber(serial) == (balances[teller] or 0) + 1, "an event is missing or repeated")
-      balances[teller] = tonumber(serial)
-      balances[from], balances[to] = balances[from] - amount, balances[to] + amount
+      local serial, from, to, amount = text:match "^(%d+) (%d+) (%d+) (%d+)"
+      if serial then
+        assert(tonumber(serial) == (balances[teller] or 0) + 1, "an event is missing or repeated")
+        balances[teller] = tonumber(serial)
+        balances[from], balances[to] = balances[from] - amount, balances[to] + amount
+      end
     end
     next_offsets[p] = events:latest(p)
   end

@@ -76,7 +76,7 @@ static inline void audit_record(audit *a, const ledger *l, int topic, const sdm_
   if (topic == NOTES) {
     REQUIRE(e.serial > a->last_note && e.serial <= l->notes);
     a->last_note = e.serial;
-  } else if (e.serial < 0) {
+  } else if (e.serial <= 0) {
     if (-e.serial > a->plain) a->plain = -e.serial;
   } else {
     REQUIRE(e.serial > 0 && e.serial <= l->begun);

@@ -133,6 +133,15 @@ static void add(history *h, sdm_transaction *tx, int topic, int key, entry e, in
   REQUIRE(sdm_transaction_add(tx, h->bank.topics[topic], &r, partition, true, h->bank.now) == 0);
 }
 
+/* Enough filler that the part bypasses the journal. */
+static void add_bulk(history *h, sdm_transaction *tx, int32_t partition) {
+  static const uint8_t FILLER[30000];
+  sdm_record r = {.key = FILLER, .key_size = 1, .value = FILLER, .value_size = sizeof FILLER};
+  for (int i = 0; i < 9; i++) {
+    REQUIRE(sdm_transaction_add(tx, h->bank.topics[EVENTS], &r, partition, true, h->bank.now) == 0);
+  }
+}
+
 static int read_note(history *h, sdm_transaction *tx) {
   sdm_topic *notes = h->bank.topics[NOTES];
   sdm_log *log;
@@ -154,6 +163,7 @@ static void pay(history *h) {
   add(h, tx, ACCOUNTS, t.from, (entry){serial, h->balances[t.from] - t.amount}, SDM_ANY_PARTITION);
   add(h, tx, ACCOUNTS, t.to, (entry){serial, h->balances[t.to] + t.amount}, SDM_ANY_PARTITION);
   add(h, tx, EVENTS, t.from, (entry){serial, t.note}, (int32_t)(serial % 2));
+  if (below(40) == 0) add_bulk(h, tx, (int32_t)(serial % 2));
   int rc = t.note > 0 ? read_note(h, tx) : 0;
   while (rc >= 0 && (rc = sdm_transaction_commit(tx, h->bank.now)) == SDM_COMMIT_FLUSH) {
     rc = sdm_journal_flush(h->bank.store);

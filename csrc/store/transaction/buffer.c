@@ -24,9 +24,10 @@ static void clear(sdm_transaction *tx, size_t bytes_kept, size_t slots_kept) {
   } else if (tx->keys.size > 0) {
     memset(tx->slots, 0, tx->slot_count * sizeof *tx->slots);
   }
-  sdm_buf *all[] = {&tx->topics,  &tx->since,      &tx->buffered,      &tx->keys,
-                    &tx->bytes,   &tx->placements, &tx->places,        &tx->parts,
-                    &tx->records, &tx->partitions, &tx->commit.record, &tx->commit.scratch};
+  sdm_buf *all[] = {&tx->topics,        &tx->since,      &tx->buffered,      &tx->keys,
+                    &tx->bytes,         &tx->placements, &tx->places,        &tx->parts,
+                    &tx->records,       &tx->partitions, &tx->commit.record, &tx->commit.bulk,
+                    &tx->commit.scratch};
   for (size_t i = 0; i < sizeof all / sizeof(sdm_buf *); i++) {
     if (all[i]->capacity > bytes_kept) sdm_buf_free(all[i]);
     all[i]->size = 0;

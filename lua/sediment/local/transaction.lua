@@ -202,8 +202,8 @@ function Attempt:append(topic, key, value, options)
 end
 
 function Attempt:appender(topic)
-  local plain, buffer = plain_topic(self, topic), self.buffer
-  return plain and function(key, value) return c_add(plain, key, value, nil, buffer) end
+  local plain = plain_topic(self, topic)
+  return plain and function(key, value) return add(self, "append", plain, key, value) end
 end
 
 local function check_consumer(self, backend)
