@@ -10,6 +10,7 @@
 #include "journal/salvage.h"
 #include "journal/writer.h"
 #include "log/attach.h"
+#include "log/journal/parts.h"
 #include "log/reserve.h"
 
 enum { FILE_LIMIT = 1 << 30, TRIM_BYTES = 16 << 20, TRIM_MS = 5000 };
@@ -121,11 +122,18 @@ int sdm_journal_check_recovered(sdm_store *s) {
                   s->env.root);
 }
 
+static void forget_parts(sdm_store *s) {
+  sdm_mutex_lock(&s->lock);
+  for (size_t i = 0; i < s->log_count; i++) sdm_parts_forget(s->logs[i].log->control);
+  sdm_mutex_unlock(&s->lock);
+}
+
 int sdm_journal_retire(sdm_store *s) {
   int rc = sdm_store_refresh(s);
   if (rc < 0 || !s->topics.has_journal) return rc;
   if ((rc = sdm_journal_map(&s->env, false)) == 0) {
     rc = sdm_journal_checkpoint(&s->env, 0, SDM_JOURNAL_WAIT);
+    if (rc == 0) forget_parts(s);
     if (rc == 0) rc = remove_files(s);
   } else if (rc == SDM_NOT_FOUND) {
     rc = remove_files(s);

@@ -134,7 +134,8 @@ int sdm_parts_recover(sdm_log *l) {
       (is_known ? sdm_log_is_enlisted(l)
                 : sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == 0);
   atomic_store(&parts->pending, 0);
-  atomic_store(&parts->count, 0);
+  /* After a power failure, the list shows whether the page is ahead of the journal. */
+  if (!(is_known && may_be_enlisted)) sdm_parts_forget(c);
   atomic_store(&parts->is_enlisted, may_be_enlisted);
   return 0;
 }

@@ -57,8 +57,11 @@ void sdm_parts_publish(sdm_control *c);
 ** the append buffer. */
 int sdm_parts_settle(sdm_log *l);
 
-/* The same before a partition is recovered. It also forgets the parts of earlier journals. */
+/* The same before a partition is recovered. */
 int sdm_parts_recover(sdm_log *l);
+
+/* Each journal numbers its commits from 1, so it must not find those of an earlier one. */
+static inline void sdm_parts_forget(sdm_control *c) { atomic_store(&sdm_parts_of(c)->count, 0); }
 
 /* Only needs the journal's lock: keeps a dead committer's part from counting with later commits. */
 void sdm_parts_abort(sdm_control *c, uint64_t number);
