@@ -143,7 +143,7 @@ static int remove_indexes(sdm_fs *fs, const char *dir, int64_t base) {
 /* Cuts a segment at `position`, and puts the batches there. It is created only for those. */
 static int rewrite_tail(sdm_fs *fs, const char *dir, int64_t base, int64_t position,
                         const sdm_buf *batches) {
-  sdm_file *f;
+  sdm_file *f = NULL;
   sdm_file_info info = {0};
   char *path = sdm_segment_path(dir, base, SDM_FILE_LOG, "");
   int flags = SDM_OPEN_WRITE | (batches->size > 0 ? SDM_OPEN_CREATE : 0);

@@ -21,7 +21,7 @@ typedef struct salvage {
 } salvage;
 
 static int read_page(sdm_fs *fs, const char *dir, const char *name, void *out, size_t size) {
-  sdm_file *f;
+  sdm_file *f = NULL;
   size_t got = 0;
   int rc = sdm_fs_open_in(fs, dir, name, SDM_OPEN_READ, &f);
   if (rc < 0) return rc == SDM_NOT_FOUND ? UNPROVEN : rc;
@@ -78,7 +78,7 @@ static int scan_segment(sdm_fs *fs, sdm_file *f, const sdm_end *e, sdm_journal_m
 
 static int scan_segments(sdm_fs *fs, const char *dir, const sdm_end *e, sdm_journal_mark *m) {
   for (bool has_grown = true; has_grown;) {
-    sdm_file *f;
+    sdm_file *f = NULL;
     int64_t from = m->end;
     int rc = from <= e->active_base ? open_segment(fs, dir, from, &f) : UNPROVEN;
     if (rc == 0) m->segment_base = from, m->position = 0;
@@ -97,7 +97,7 @@ static int scan_segments(sdm_fs *fs, const char *dir, const sdm_end *e, sdm_jour
 static int write_append_buffer(salvage *v, const char *dir, sdm_journal_mark *m) {
   sdm_control *c = v->control;
   sdm_batch b;
-  sdm_file *f;
+  sdm_file *f = NULL;
   if (sdm_stage_size(sdm_control_end(c)) == 0) return 0;
   sdm_stage_header(sdm_control_end(c), &b);
   b.leader_epoch = c->leader_epoch;
@@ -162,7 +162,7 @@ static int add_marks(salvage *v, const sdm_replay *r) {
 /* Records that the disk has kept beyond a torn one must not come to follow the new ones. */
 static int write_tail(const salvage *v, size_t from) {
   sdm_fs *fs = v->fs;
-  sdm_file *f;
+  sdm_file *f = NULL;
   int rc = sdm_fs_open_in(fs, v->store->env.root, SDM_JOURNAL_NAME, SDM_OPEN_WRITE, &f);
   if (rc < 0) return rc;
   rc = fs->truncate(f, (int64_t)from);

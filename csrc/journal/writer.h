@@ -25,7 +25,7 @@ int sdm_journal_write_out(sdm_env *env, bool pads);
 int sdm_journal_find(const sdm_journal_page *page, const sdm_uuid *topic_id, sdm_log *l);
 
 /* The partition of a slot, borrowed; NULL if the slot is free or its topic was deleted. */
-int sdm_journal_slot_log(sdm_env *env, uint32_t slot, sdm_log **out);
+int sdm_journal_slot_log(sdm_env *env, uint32_t index, sdm_log **out);
 
 /* Saves a later sdm_journal_slot_log from opening the partition once more. */
 void sdm_journal_remember(sdm_env *env, uint32_t slot, sdm_log *l);

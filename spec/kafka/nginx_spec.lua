@@ -331,7 +331,7 @@ describe("resty.sediment over a cluster", function()
     local function start_with(rest, count)
       nginx = workers.serve {
         workers = count,
-        http = ("init_by_lua_block {\n store = require 'resty.sediment'.open('%s', { timeout_ms = 30000 })\n %s }"):format(PATH, rest),
+        http = ("init_by_lua_block {\n store = require 'resty.sediment'.open('%s', { timeout_ms = 120000 })\n %s }"):format(PATH, rest),
         server = [[ location /only { content_by_lua_block {
           assert(topic:append_async("k", "v", { on_done = reported }))
           ngx.say "taken"

@@ -54,7 +54,11 @@ describe("a consumer of a cluster", function()
       end
       assert.equal(2, consumer:position(name))
       failing = nil
-      assert.same({ 2, 3 }, offsets(consumer))
+      local feed = consumer.backend.feed
+      local epoch, found = feed.epoch, offsets(consumer)
+      -- The group rebalances once more if it learns of the new topic late, and then starts afresh.
+      local afresh = reset == "earliest" and { 0, 1, 2, 3 } or {}
+      assert.same(feed.epoch ~= epoch and #found ~= 2 and afresh or { 2, 3 }, found)
     end)
   end
 

@@ -1,5 +1,6 @@
 /* Transactions on the simulated disk: a crash at each call, also inside recovery and backups, and
 ** failures of calls. */
+#include <inttypes.h>
 #include <time.h>
 
 #include "command.h"
@@ -357,13 +358,13 @@ int main(int argc, char **argv) {
                                     {0}};
   command_line(argc, argv, options, USAGE);
   for (uint64_t i = 0; i < histories; i++) {
-    if (histories > 1) printf("seed %llu\n", (unsigned long long)(seed + i));
+    if (histories > 1) printf("seed %" PRIu64 "\n", seed + i);
     run_history(seed + i);
   }
   printf("%llu power failures (and %llu that tore a plain batch), %llu kills, %llu failed calls, "
          "%llu backups\n",
          (unsigned long long)losses, (unsigned long long)holes, (unsigned long long)deaths,
          (unsigned long long)failures, (unsigned long long)backups);
-  printf("transactions: %llu passed, 0 failed\n", (unsigned long long)(losses + deaths + backups));
+  printf("transactions: %" PRIu64 " passed, 0 failed\n", losses + deaths + backups);
   return 0;
 }

@@ -88,7 +88,7 @@ void sdm_parts_abort(sdm_control *c, uint64_t number) {
 /* A recovery without the page would take intact batches beyond the end for records. */
 static int remove_batches(sdm_log *l) {
   const sdm_end *e = sdm_control_end(l->control);
-  sdm_file *f;
+  sdm_file *f = NULL;
   char *path = sdm_segment_path(l->dir, e->active_base, SDM_FILE_LOG, "");
   int rc = path ? l->fs->open(l->fs, path, SDM_OPEN_WRITE, &f) : sdm_no_memory();
   sdm_free(path);
