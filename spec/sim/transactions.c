@@ -11,7 +11,7 @@ static const char USAGE[] = "transactions [--seed N] [--histories N] [--verbose]
 #define NOW 1700000000000
 #define ROOT SIM_ROOT "/store"
 
-enum { STEPS = 50, LOSSES_PER_CALL = 3, MOST_DEPTH = 2 };
+enum { STEPS = 50, LOSSES_PER_CALL = 3, MOST_DEPTH = 2, BUSY_TRANSFERS = 300 };
 
 typedef struct history {
   sim_disk *disk;
@@ -248,7 +248,7 @@ static int before_call(void *context, sim_call call, const char *path, size_t *p
     int token = sdm_lock_order_suspend();
     h->is_nested = true;
     long choice = below(60);
-    if (choice < 6) pay(h);
+    if (choice < 6 && h->ledger.committed < BUSY_TRANSFERS) pay(h);
     if (choice == 6) clean(h);
     if (choice == 7 && below(10) == 0) add_partition(h);
     h->is_nested = false;
