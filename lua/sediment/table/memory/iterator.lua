@@ -8,7 +8,7 @@ local function remaining(set, before, visited, count)
   for key in pairs(set) do
     if not is_visited[key] then keys[#keys + 1] = key end
   end
-  for key in pairs(before and before.entries or {}) do
+  for key in pairs(before and published.entries(before) or {}) do
     if not is_visited[key] and set[key] == nil then keys[#keys + 1] = key end
   end
   return keys

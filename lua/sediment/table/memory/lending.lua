@@ -7,6 +7,7 @@
 local check = require "sediment.base.check"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
+local published = require "sediment.table.memory.published"
 
 local lending = {}
 
@@ -14,7 +15,7 @@ local lending = {}
 ---@param key string
 function lending.mark(self, key)
   if self.decode and type(self.values[key]) == "table" then self.lent[key] = true end
-  local old = self.before and self.before.entries[key]
+  local old = self.before and published.entries(self.before)[key]
   if old and old.text then old.is_lent = true end
 end
 

@@ -1,7 +1,8 @@
 -- What an in-memory table looked like before the update that is changing it.
 --
 -- An update changes the table in place, and may yield. Until it ends, `before` has the old entry of
--- each key that it has changed, and everyone but its own callbacks reads those.
+-- each key that it has changed, and everyone but its own callbacks reads those. Most updates end
+-- before anyone looks, so the old entries go into a flat undo log, and are indexed on demand.
 local core = require "sediment.core"
 local origins = require "sediment.table.origins"
 local turn = require "sediment.table.memory.turn"
@@ -9,9 +10,13 @@ local turn = require "sediment.table.memory.turn"
 local published = {}
 
 local ABSENT = {}
+local FIELDS = 7 -- of a row of the undo log: key, value, offset, timestamp, partition, text, extras
+local SHORT_LOG = 4096
 
 ---@class sediment.table.before
 ---@field entries table<string, table> value, partition, offset, timestamp, deadline, text, places
+---@field undo any[] the rows that are not in `entries` yet
+---@field size integer of `undo`
 ---@field live integer
 ---@field positions table<integer, integer>
 
@@ -30,7 +35,7 @@ function published.retain(self, may_pause)
   if not (may_pause or has_transaction(self, self.positions)) then return end
   local positions = {}
   for p, position in pairs(self.positions) do positions[p] = position end
-  self.before = { entries = {}, live = self.live, positions = positions }
+  self.before = { entries = {}, undo = {}, size = 0, live = self.live, positions = positions }
 end
 
 --- A failed update shows the records that it has applied, unless they may be part of a transaction.
@@ -40,30 +45,55 @@ function published.after_failure(self)
   if before and not has_transaction(self, before.positions) then self.before = false end
 end
 
+--- Returns the old entries by key. The first row of a key has its published entry.
+---@param before sediment.table.before
+---@return table<string, table>
+function published.entries(before)
+  local entries, undo = before.entries, before.undo
+  for row = 1, before.size, FIELDS do
+    local key, value, extras = undo[row], undo[row + 1], undo[row + 6] or ABSENT
+    entries[key] = entries[key] or rawequal(value, ABSENT) and ABSENT or {
+      value = value, offset = undo[row + 2] or nil, timestamp = undo[row + 3],
+      partition = undo[row + 4], text = undo[row + 5] or nil,
+      deadline = extras.deadline, is_lent = extras.is_lent, places = extras.places,
+    }
+  end
+  before.size = 0
+  return entries
+end
+
+local function extras_of(self, key)
+  local deadline, is_lent = self.origins.deadlines[key], self.lent[key]
+  if not (deadline or is_lent or self.indexes) then return false end
+  local places = self.indexes and {}
+  for name, index in pairs(self.indexes or ABSENT) do places[name] = index.places[key] end
+  return { deadline = deadline, is_lent = is_lent, places = places }
+end
+
 --- Call before a key changes while `before` is set.
 ---@param self table
 ---@param key string
 ---@param value any its present one
 function published.save(self, key, value)
-  local entries = self.before.entries
-  if entries[key] then return end
-  if value == nil then
-    entries[key] = ABSENT
-    return
-  end
-  local offset, timestamp, p
+  local before = self.before ---@type sediment.table.before
+  -- A longer log has keys that repeat, and would grow with the number of records.
+  if before.size > (SHORT_LOG + before.live + self.live) * FIELDS then published.entries(before) end
+  if before.entries[key] then return end
+  local offset, timestamp, p = false, false, false ---@type any, any, any
   -- Locating a key from a bulk load takes a scan, which is left to a reader that needs it.
   if self.origins.slots[key] then
     offset, timestamp, p = origins.get(self.origins, self.values, key)
   end
-  local entry = { value = value, offset = offset, timestamp = timestamp, partition = p }
-  entry.deadline, entry.is_lent = self.origins.deadlines[key], self.lent[key]
-  entry.text = self.texts and self.texts[key] or nil
-  if self.indexes then
-    entry.places = {}
-    for name, index in pairs(self.indexes) do entry.places[name] = index.places[key] end
-  end
-  entries[key] = entry
+  if value == nil then value = ABSENT end
+  local undo, n = before.undo, before.size
+  undo[n + 1] = key
+  undo[n + 2] = value
+  undo[n + 3] = offset
+  undo[n + 4] = timestamp
+  undo[n + 5] = p
+  undo[n + 6] = self.texts and self.texts[key] or false
+  undo[n + 7] = extras_of(self, key)
+  before.size = n + FIELDS
 end
 
 --- Returns `before`, unless the caller must read the table itself.
@@ -90,7 +120,7 @@ end
 ---@return table?
 function published.entry(self, key, with_origin)
   local before = published.view(self)
-  local entry = before and before.entries[key]
+  local entry = before and published.entries(before)[key]
   if not (before and entry) or entry == ABSENT then return entry or nil end
   local must_decode = entry.is_lent and entry.text -- lending.lua
   if (with_origin or must_decode) and not entry.offset then locate_loaded(self, before) end
@@ -118,7 +148,7 @@ end
 ---@return integer
 function published.group_size(self, group, size, name, place)
   local before = published.view(self)
-  for key, entry in pairs(before and before.entries or ABSENT) do
+  for key, entry in pairs(before and published.entries(before) or ABSENT) do
     size = size + (published.is_member(entry, name, place) and 1 or 0) - (group[key] and 1 or 0)
   end
   return size
