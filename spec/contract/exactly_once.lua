@@ -69,6 +69,18 @@ it("commits output, dead letters and state together, wherever it is killed", fun
   assert.equal("3", values "dead")
 end)
 
+it("sends a record to the dead letters if the topic would reject its output's timestamp", function()
+  assert(store:topic(names.out):alter {
+    ["message.timestamp.before.max.ms"] = 3600000, ["message.timestamp.after.max.ms"] = 3600000,
+  })
+  write [[dead_letter = "$dead", on_record = function(r)
+    local timestamp = r.timestamp + (({ ["2"] = 1e7, ["4"] = -1e7 })[r.value] or 0)
+    assert(out:append(r.key, r.value, { timestamp = timestamp }))
+  end]]
+  assert.equal(0, (select(3, run())))
+  assert.same({ "1 3 5 6", "2 4" }, { values "out", values "dead" })
+end)
+
 it("rebuilds a discarded state without repeating its output, unless --from says so", function()
   local SUM = [[on_record = function(r, state)
       state.sum = (state.sum or 0) + tonumber(r.value)

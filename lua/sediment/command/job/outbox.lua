@@ -18,7 +18,8 @@ local CHECKED = {}
 ---@field name string
 ---@field max_bytes number of key and value
 ---@field is_compacted boolean
----@field takes_old boolean it accepts any past timestamp
+---@field max_age number of a timestamp, in milliseconds
+---@field max_lead number
 ---@field versions table<string, sediment.job.version> uncommitted writes through a table
 ---@field is_written? boolean through a table, in this run
 
@@ -58,8 +59,12 @@ local function configure(target)
   local config = target.topic:config() or {}
   target.max_bytes = (tonumber(config["max.message.bytes"]) or LIMIT) - BATCH_FRAMING
   target.is_compacted = tostring(config["cleanup.policy"]):find "compact" ~= nil
-  local max_age = tonumber(config["message.timestamp.before.max.ms"]) or math.huge
-  target.takes_old = max_age >= 2 ^ 53
+  local function limit(side)
+    if config["message.timestamp.type"] == "LogAppendTime" then return math.huge end
+    return math.min(tonumber(config["message.timestamp." .. side .. ".max.ms"]) or math.huge,
+      tonumber(config["message.timestamp.difference.max.ms"]) or math.huge) -- Before Kafka 4.
+  end
+  target.max_age, target.max_lead = limit "before", limit "after"
 end
 
 ---@param name string
@@ -102,6 +107,21 @@ local function try(self, method, target, key, value, options)
   error((check.bare(tostring(done)):gsub("to 'append'", "to '" .. method .. "'")), 0)
 end
 
+local function is_in_range(target, timestamp)
+  local lead = timestamp - core.wall_ms()
+  return lead <= target.max_lead and -lead <= target.max_age
+end
+
+-- A broker checks this only when the record is sent.
+local function check_timestamp(target, timestamp)
+  if not timestamp or timestamp == -1 or is_in_range(target, timestamp) then return nil end
+  configure(target)
+  if is_in_range(target, timestamp) then return nil end
+  local side = timestamp > core.wall_ms() and "after" or "before"
+  return ("timestamp %.0f is outside message.timestamp.%s.max.ms of topic '%s'"):format(
+    timestamp, side, target.name)
+end
+
 --- Raises a usage error, or returns the record's size or nil, message, code.
 ---@param method string
 ---@param target sediment.job.target
@@ -125,6 +145,8 @@ function Outbox:check(method, target, key, value, options)
     return nil, ("topic '%s' is compacted, so a record needs a key"):format(target.name),
       "invalid_record"
   end
+  message = check_timestamp(target, options and tonumber(options.timestamp))
+  if message then return nil, message, "invalid_timestamp" end
   local p = options and tonumber(options.partition)
   if p and p >= (target.topic:partitions() or math.huge) then
     return nil, ("topic '%s' has no partition %.0f"):format(target.name, p), "unknown_partition"
@@ -144,10 +166,10 @@ local function push(self, target, key, value, extra, size)
   self.length, self.bytes = n + 4, self.bytes + size + FRAMING
 end
 
-local function is_past_timestamp(options)
+local function is_valid_timestamp(target, options)
   local name, timestamp = next(options)
   return name == "timestamp" and next(options, name) == nil and check.whole(timestamp)
-    and timestamp >= 0 and timestamp <= core.wall_ms()
+    and timestamp >= 0 and timestamp < 2 ^ 53 and is_in_range(target, timestamp)
 end
 
 --- Removes `sync`, since every commit is durable.
@@ -173,7 +195,7 @@ end
 ---@return true?, string?, string?
 function Outbox:append(method, target, key, value, options)
   local extra, size = false, nil ---@type any, integer?
-  if type(options) == "table" and target.takes_old and is_past_timestamp(options) then
+  if type(options) == "table" and is_valid_timestamp(target, options) then
     extra, options = options.timestamp, nil
   elseif options ~= nil then
     options = Outbox.options(method, options)
