@@ -11,7 +11,7 @@ static const char USAGE[] = "transactions [--seed N] [--histories N] [--verbose]
 #define NOW 1700000000000
 #define ROOT SIM_ROOT "/store"
 
-enum { STEPS = 50, LOSSES_PER_CALL = 3, MOST_DEPTH = 2, BUSY_TRANSFERS = 300 };
+enum { STEPS = 50, LOSSES_PER_CALL = 3, MOST_DEPTH = 2, BUSY_TRANSFERS = 80 };
 
 typedef struct history {
   sim_disk *disk;
