@@ -39,6 +39,23 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         return "done", nil, 3
       end
 
+      it("reports a commit that its table cannot show", function()
+        local is_bad = false
+        local its_options = { shared = options.shared, on_change = function()
+          assert(not is_bad, "bad callback")
+        end }
+        local watched = assert(store:table("t", its_options))
+        local done, message, code, outcome = store:transaction(function(tx)
+          tx:put(watched, "a", "7")
+          is_bad = true
+        end)
+        assert.same({ nil, "stale", "committed" }, { done, code, outcome })
+        assert.matches("was committed, but table t .*bad callback", message)
+        is_bad = false
+        assert(watched:update())
+        assert.equal("7", watched:get "a")
+      end)
+
       it("becomes visible at once, or not at all if decode raises", function()
         local is_bad = true
         local numbers = assert(store:table("t", { decode = function(value, key)

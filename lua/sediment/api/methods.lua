@@ -50,7 +50,7 @@ return {
   { "store", "delete_topic", cost = "short" },
   { "store", "table", cost = "short", call = open_table, opens_topics = true },
   { "store", "consumer", cost = "short", call = consumer.open, opens_topics = true },
-  { "store", "transaction", cost = "wait", call = transaction.method,
+  { "store", "transaction", cost = "wait", call = transaction,
     only_if = syncs("transaction", 2), runs_function = true },
   { "store", "groups", cost = "short", call = groups.names },
   { "store", "group", cost = "short", call = groups.describe },

@@ -4,6 +4,7 @@ local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local core = require "sediment.kafka.core"
 local partitioner = require "sediment.base.partitioner"
+local transaction = require "sediment.transaction"
 local write = require "sediment.table.write"
 
 --- What differs between a blocking store and one under a scheduler.
@@ -145,12 +146,14 @@ local function is_behind(state, name, written)
   return false
 end
 
--- Another producer's open transaction hides later records until it ends.
+-- Returns why the table does not show the commit, or nil.
 local function catch_up(self, state, name, written, until_ms)
   while not state.closed and is_behind(state, name, written) do
-    local changes, _, code = state.read_on(state)
-    if not changes and code ~= "resync" or core.monotonic_ms() >= until_ms then return end
-    if is_behind(state, name, written) then self.variant.sleep(self.store, PAUSE_MS) end
+    local changes, message, code = state.read_on(state)
+    if state.closed or not is_behind(state, name, written) then return nil end
+    if not changes and code ~= "resync" then return message end
+    if core.monotonic_ms() >= until_ms then return "an earlier transaction is still open" end
+    self.variant.sleep(self.store, PAUSE_MS)
   end
 end
 
@@ -162,16 +165,17 @@ function Attempt:commit()
   local written, message, code, is_unknown =
     self.variant.send(self.store, self.id, self.records, self.offsets)
   if not written then return nil, message, code, is_unknown and "unknown" or nil end
-  -- It is committed, so nothing from here on may look like a failure.
   for backend in pairs(self.polled) do backend.claim = nil end
   self.polled = {}
   for i, backend in ipairs(self.consumers) do
     pcall(self.variant.committed, backend, self.offsets[2 * i])
   end
+  local lagging, problem
   for state, entry in pairs(self.tables) do
-    local ok, raised = pcall(catch_up, self, state, entry.name, written, until_ms)
-    if not ok then state.scheduler:log("update after a transaction: " .. tostring(raised)) end
+    local _, why = pcall(catch_up, self, state, entry.name, written, until_ms)
+    if why then lagging, problem = state, why end
   end
+  if lagging then return transaction.lagging(lagging, problem) end
   return true
 end
 

@@ -296,13 +296,15 @@ local function decide(self)
   return status, message, code
 end
 
+-- Returns why the table does not show the commit, or nil.
 local function update_table(self, state)
-  if state.closed or state.life.closed or self.life.closed then return end
+  if state.closed or state.life.closed or self.life.closed then return nil end
   local map = state.source == state.map and state.map
   local status = calls.apply(self.buffer, state.topic, map)
-  if status == false or status == steps.DONE and not state.feed then return end
-  local ok, raised = pcall(state.read_on, state)
-  if not ok then state.scheduler:log("update after a transaction: " .. tostring(raised)) end
+  if status == false or status == steps.DONE and not state.feed then return nil end
+  local ok, changes, message, code = pcall(state.read_on, state)
+  if not ok then return tostring(changes) end
+  return not (changes or state.closed or code == "resync") and message or nil
 end
 
 -- Without a commit, the journal does not know what was read.
@@ -343,8 +345,13 @@ function Attempt:commit(sync)
   if sync or is_flush_due then
     done, message, code, outcome = make_durable(self, sync, is_flush_due)
   end
-  if self[1] then update_table(self, self[1]) end
-  for i = 2, #self do update_table(self, self[i]) end
+  local state = self[1]
+  local problem = state and update_table(self, state)
+  for i = 2, #self do
+    local other = update_table(self, self[i])
+    if other then state, problem = self[i], other end
+  end
+  if done and problem then return transaction.lagging(state, problem) end
   return done, message, code, outcome
 end
 
@@ -422,4 +429,4 @@ local function begin_run(store, conflicts, reads)
   return attempt
 end
 
-return { begin = begin, method = transaction.method(begin_run) }
+return transaction.method(begin_run)

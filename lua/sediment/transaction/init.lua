@@ -200,6 +200,16 @@ function transaction.finish(tx, sync)
   return done, message, code, outcome
 end
 
+--- The results of a commit that a table does not show. The code is not `busy` or `timeout`, after
+--- which a caller would repeat the transaction.
+---@param state table
+---@param why any
+---@return nil, string, string, string
+function transaction.lagging(state, why)
+  local text = "the transaction was committed, but table %s could not catch up to it: %s"
+  return nil, text:format(state.name, tostring(why)), "stale", "committed"
+end
+
 local run
 
 -- An error may come from values that never existed together, so it counts only if they did.

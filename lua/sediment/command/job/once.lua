@@ -103,7 +103,8 @@ local function send(self, consumer, offsets)
     self.outbox:send(tx)
     if consumer then tx:commit_offsets(consumer, offsets) end
   end, { sync = true })
-  must(done or nil, message and "the commit failed: " .. message, code)
+  if message and code ~= "stale" then message = "the commit failed: " .. message end
+  must(done or nil, message, code)
   self.outbox:clear()
   self.length, self.bytes, self.full = 0, 0, math.max(self.full, Outbox.FULL)
 end

@@ -1,0 +1,30 @@
+---@meta
+-- The codes of failures. Nothing requires this file.
+
+---@alias sediment.code
+---| "offset_out_of_range" # outside [log start, log end]; both are in the message
+---| "corrupt" # a file is damaged; which and where is in the message
+---| "disk_full"
+---| "io" # the operating system failed; its text is in the message
+---| "closed"
+---| "readonly" # the store, or the file system
+---| "too_large" # over max.message.bytes or segment.bytes
+---| "invalid_record" # no key under compact; an empty batch; a batch of several partitions
+---| "invalid_timestamp" # below -1, which means none; or too far from the clock
+---| "unknown_topic"
+---| "unknown_partition"
+---| "not_found" # the path is missing
+---| "exists"
+---| "locked" # another version has the store open, or a Kafka broker runs on it
+---| "forked"
+---| "resync" # deletions were compacted away before a consumer read them (docs/consumers.md)
+---| "stale" # a transaction has committed, but one of its tables does not show it yet
+---| "fenced" # a partition is another member's of the consumer group by now
+---| "policy" # the topic's configuration forbids it; a policy script failed, or is in use
+---| "busy"
+---| "would_block" # this nginx phase cannot wait for the remote tier
+---| "conflict" # the key is not at the if_offset of a table's put or delete
+---| "unavailable" # of a Kafka cluster: no broker that could answer is to be reached
+---| "timeout" # of a Kafka cluster: no answer within timeout_ms
+---| "unauthorized" # by a Kafka cluster: who one is, or what one may do
+---| "unsupported" # a codec that is not built in
