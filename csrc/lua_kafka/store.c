@@ -1,4 +1,5 @@
 /* Stores that are Kafka clusters. */
+#include "base/clock.h"
 #include "kafka/pipeline.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
@@ -35,14 +36,25 @@ static int reach(lua_State *L, sdkl_store *s) {
   return rc < 0 ? rc : probed;
 }
 
-/* core.open(path, servers, {setting = text}, timeout_ms, readonly, clock [, writes]) -> store | nil, message, code. With `writes` nothing but append_async is asked
-** of it, and it never waits: the cluster is not looked for. */
+/* Pushes the code if no broker answers in time, which is no failure here. */
+static int reach_within(lua_State *L, sdkl_store *s, int64_t ms) {
+  s->limit = sdm_monotonic_ms() + ms;
+  int rc = reach(L, s);
+  s->limit = INT64_MAX;
+  if (rc != SDM_UNAVAILABLE && rc != SDM_TIMEOUT) return rc;
+  lua_pushstring(L, sdm_code_name(rc));
+  return 1;
+}
+
+/* core.open(path, servers, {setting = text}, timeout_ms, readonly, clock [, writes, offline_ms]) -> store | nil, message, code. With `writes` nothing but append_async is asked
+** of it, and it never waits: the cluster is not looked for. With `offline_ms` it is looked for so long, and a second result says why it was not found. */
 int sdkl_store_open(lua_State *L) {
   size_t count;
   luaL_checkstring(L, 1);
   const char *servers = luaL_checkstring(L, 2);
   int64_t timeout_ms = sdml_int(L, 4, 4, "timeout_ms");
   bool writes = lua_toboolean(L, 7) != 0;
+  int64_t offline_ms = lua_toboolean(L, 8) ? sdml_int(L, 8, 8, "offline_ms") : 0;
   lua_settop(L, 6);
   sdk_setting *settings = sdkl_settings(L, 3, &count);
   sdkl_store *s = sdml_new(L, sizeof *s, SDKL_STORE, 0);
@@ -57,8 +69,8 @@ int sdkl_store_open(lua_State *L) {
   int rc = count > 0 ? sdk_check_settings(settings, count, timeout_ms, s->readonly) : 0;
   if (rc == 0) rc = sdk_client_new(servers, settings, count, timeout_ms, &s->client);
   if (rc == 0 && writes) sdk_client_never_waits(s->client);
-  else if (rc == 0) rc = reach(L, s);
-  if (rc == 0) return 1;
+  else if (rc == 0) rc = offline_ms > 0 ? reach_within(L, s, offline_ms) : reach(L, s);
+  if (rc >= 0) return 1 + rc;
   int pushed = sdml_fail(L, rc);
   let_go(s);
   return pushed;

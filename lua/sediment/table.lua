@@ -15,7 +15,8 @@ local state_table = {}
 ---@return sediment.table?, string?, string?
 function state_table.open(log, scheduler, store, name, options)
   if options.snapshot_name then scheduler:mode("table{snapshot=}", "work") end
-  local topic, message, code = (log.open_topic or store.topic)(store, name)
+  local topic, message, code = options.topic, nil, nil
+  if not topic then topic, message, code = (log.open_topic or store.topic)(store, name) end
   if code == "unknown_topic" then
     message = "there is no topic '" .. name .. "'; create it with store:topic(name, {})"
   end

@@ -33,6 +33,7 @@
 ---the method that asked. Reading does not ask: earliest, latest, offset_for_time, records, segments, config, describe, topics, partitions
 ---@field scheduler? "luv"|"cqueues"|"haproxy"|table the event loop that calls yield to while they wait; see docs/hosts.md
 ---@field timeout_ms? integer how long a call may wait for a Kafka cluster, default 30000; there, `options` are librdkafka's settings
+---@field offline? boolean open a Kafka cluster even if no broker is reachable
 ---@field transactional_id? string enables transactions on a Kafka cluster
 ---@field state_dir? string of a Kafka cluster alone: a local folder for the snapshots of its state tables, made when missing. The same
 
@@ -156,6 +157,7 @@ function store:verify(options) end
 ---one by itself; default 100000; math.huge: never
 ---@field shared? boolean keep the table in a mapped file that all processes share
 ---@field ordered? boolean keep a shared table's keys in byte order, for `range`
+---@field offline? boolean open a cluster's shared table from state_dir if no broker is reachable
 ---@field cache_bytes? integer limits a shared table's cache of decoded values; default 1 MiB
 ---@field format? "json" decode values with lua-cjson, and encode them in `put`
 ---@field at? { time: integer } open the state as of that timestamp

@@ -20,6 +20,7 @@ typedef struct request {
   int64_t start, position, read_ms;
   sdm_record record;
   const char *reason;
+  bool keeps_previous;
 } request;
 
 static int dispatch(sdm_table *t, void *context) {
@@ -119,18 +120,23 @@ static int map_advance(lua_State *L) {
 
 static int publish(sdm_table *t, const request *r) {
   (void)r;
-  return sdm_table_publish(t, !is_fetching(t->file));
+  bool was_ready = t->file->state.ready;
+  int rc = sdm_table_publish(t, !is_fetching(t->file));
+  if (rc == SDM_TABLE_DONE && !was_ready) sdm_table_drop_previous(t);
+  return rc;
 }
 
 static int map_publish(lua_State *L) { return run(L, &(request){.change = publish}); }
 
 static int discard(sdm_table *t, const request *r) {
+  if (r->keeps_previous) sdm_table_keep_previous(t);
   return sdm_table_discard(t, sdm_fail(SDM_RESYNC, "%s", r->reason));
 }
 
 /* map:discard(wait, build, reason) */
 static int map_discard(lua_State *L) {
-  return run(L, &(request){discard, .reason = luaL_checkstring(L, 4)});
+  return run(L, &(request){discard, .reason = luaL_checkstring(L, 4),
+                           .keeps_previous = sdml_map_check(L, 1)->keeps_previous});
 }
 
 static int take_lease(sdm_table *t, const request *r) { return sdm_table_take_lease(t, r->holder); }

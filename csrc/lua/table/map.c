@@ -46,6 +46,8 @@ static int map_open(lua_State *L) {
 
 static int map_close(lua_State *L) {
   sdml_map *m = sdml_self(L, SDML_MAP);
+  sdm_table_copy_end(m->copy, 0);
+  m->copy = NULL;
   sdm_table_free(m->table);
   m->table = NULL;
   return 0;

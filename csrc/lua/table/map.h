@@ -4,6 +4,7 @@
 
 #include "lua/local.h"
 #include "store/table/update.h"
+#include "table/fallback.h"
 
 extern const char SDML_MAP[];
 
@@ -14,6 +15,8 @@ typedef struct sdml_map {
   sdm_table_file *pinned;  /* while a value is being pushed */
   uint64_t build, changes; /* the file's, when this handle last counted */
   uint64_t total_changes;
+  sdm_table_copy *copy; /* while the durable copy is being written */
+  bool keeps_previous;
 } sdml_map;
 
 /* map.c */
@@ -36,6 +39,7 @@ int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, in
 /* These add their methods to the table on top. */
 void sdml_open_feed(lua_State *L);
 void sdml_open_keys(lua_State *L);
+void sdml_open_offline(lua_State *L); /* and functions to the module below it */
 void sdml_open_pin(lua_State *L);
 
 /* rules.c: adds its functions to the module */

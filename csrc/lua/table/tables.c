@@ -173,6 +173,7 @@ void sdml_open_tables(lua_State *L) {
   sdml_open_keys(L);
   sdml_open_range(L);
   sdml_open_feed(L);
+  sdml_open_offline(L);
   sdml_open_pin(L);
   lua_pop(L, 1);
 }

@@ -136,6 +136,12 @@ function tasks.cluster_id()
   return core.cluster_id(opened)
 end
 
+function tasks.identify(name, ms)
+  local opened, message, code = the_store()
+  if not opened then return nil, message, code end
+  return cluster_log.identify(opened, name, ms)
+end
+
 function tasks.transact(...)
   local opened, message, code = the_store()
   if not opened then return nil, "the transaction was not committed: " .. message, code end

@@ -10,6 +10,7 @@ local groups = require "sediment.kafka.groups"
 local pending = require "sediment.base.pending"
 local objects = require "sediment.kafka.objects"
 local open_options = require "sediment.kafka.options"
+local outage = require "sediment.kafka.outage"
 local snapshots = require "sediment.kafka.table.snapshots"
 local state_table = require "sediment.kafka.table"
 local topics = require "sediment.kafka.topics"
@@ -84,13 +85,19 @@ local function open_core(path, given, writes)
   local servers = open_options.servers(path)
   local settings, timeout_ms, readonly, clock, defaults, state_dir, mode = open_options.take(given)
   if defaults then return nil, "defaults: not supported on a Kafka cluster; pass the configs to store:topic", "unsupported" end
+  local offline = given and given.offline
   if state_dir then
-    local usable, message, code = snapshots.check_dir(state_dir, readonly, mode)
-    if not usable then return nil, message, code end
+    local usable, has_offline_table, code = snapshots.check_dir(state_dir, readonly, mode, path)
+    if not usable then return nil, has_offline_table, code end
+    if offline == nil then offline = has_offline_table end
   end
-  local store, message, code = core.open(path, servers, settings, timeout_ms or TIMEOUT_MS, readonly, clock, writes)
+  timeout_ms = timeout_ms or TIMEOUT_MS
+  local offline_ms = offline and outage.first_patience_ms(timeout_ms)
+  local store, message, code = core.open(path, servers, settings, timeout_ms, readonly, clock, writes, offline_ms)
   if not store then return nil, message, code end
+  outage.note(store, message)
   local life = core.life(store)
+  life.path, life.offline_ms = path, offline_ms
   life.state_dir, life.clock, life.readonly, life.mode = state_dir, clock, readonly, mode
   life.transactional_id = given and given.transactional_id
   return store

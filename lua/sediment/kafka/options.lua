@@ -11,7 +11,7 @@ local MS_MIN, MS_MAX = 100, 3600000
 local ID_MAX = 32767                      -- of a string in Kafka's protocol
 local KNOWN = {
   readonly = "boolean", create = "boolean", background = "boolean", defaults = "table", options = "table", clock = "function",
-  timeout_ms = "count", state_dir = "string", mode = "string", transactional_id = "string",
+  timeout_ms = "count", state_dir = "string", mode = "string", transactional_id = "string", offline = "boolean",
 }
 
 local UP = 3                              -- check.refuse raises at the caller of sediment.open

@@ -7,10 +7,10 @@ local core = require "sediment.kafka.core"
 local deadline_in = require("sediment.core").deadline
 local deletions = require "sediment.kafka.table.deletions"
 local objects = require "sediment.kafka.objects"
+local offline = require "sediment.kafka.table.offline"
 local origins = require "sediment.table.origins"
 local shared = require "sediment.kafka.table.shared"
 local snapshots = require "sediment.kafka.table.snapshots"
-local state_table = require "sediment.table"
 local table_options = require "sediment.table.options"
 
 local log = {
@@ -23,11 +23,35 @@ local log = {
 --- `read_at`: when the table has read up to its position, by the monotonic clock; nil: it has just begun to.
 function log.bounds(topic, p, read_at) return deletions.bounds(topic, read_at, core.bounds(topic, p)) end
 
---- The handle that a table reads and writes through.
-function log.open_topic(store, name)
-  local topic, message, code = store:topic(name)
+local function with_partitioner(store, name, topic, message, code)
   if topic then core.partitioner(topic, (core.life(store).partitioners or {})[name]) end
   return topic, message, code
+end
+
+--- The handle that a table reads and writes through.
+function log.open_topic(store, name) return with_partitioner(store, name, store:topic(name)) end
+
+--- The same without asking the cluster.
+function log.handle(store, name) return with_partitioner(store, name, core.topic_of(store, name, "known")) end
+
+function log.writer(store) return store end
+
+local function within(store, ms, f, ...)
+  if not ms then return f(...) end
+  return objects.in_time(store, ms - core.timeout_ms(store), f, ...)
+end
+
+--- The cluster's id, after a request that refreshes it. With `ms`, each partition's leader must also answer, each within that time.
+function log.identify(store, name, ms)
+  local topic, message, code = core.topic_of(store, name, "known")
+  local count
+  if topic then count, message, code = within(store, ms, topic.partitions, topic) end
+  if not count then return nil, message, code end
+  for p = 0, ms and count - 1 or -1 do
+    local start, why, its_code = within(store, ms, core.bounds, topic, p)
+    if not start then return nil, why, its_code end
+  end
+  return within(store, ms, core.cluster_id, store)
 end
 
 -- -------------------------------------------------------------------------------------------------------- the last record of each key
@@ -125,7 +149,9 @@ end
 local function open(store, name, options)
   objects.store(store, "table")
   if type(name) ~= "string" then error("bad argument #1 to 'table' (name: string expected, got " .. type(name) .. ")", 2) end
-  return state_table.open(log, Scheduler.blocking, store, name, table_options.take(options, Scheduler.blocking))
+  local taken = table_options.take(options, Scheduler.blocking)
+  if taken.offline then objects.topic_name("table", name) end
+  return offline.open(log, Scheduler.blocking, store, name, taken)
 end
 
 return { open = open, log = log }

@@ -222,6 +222,9 @@ end
 ---@field origin "snapshot"|"shared"|"log" what it began with
 ---@field file_bytes? integer the size of a shared table
 ---@field note? string why it did not begin with its snapshot
+---@field offline? boolean of an offline table: whether the cluster was unreachable at the last attempt
+---@field age_ms? number of an offline table: the time since it was last known to be current
+---@field durable_age_ms? number the same for its durable copy
 ---@field note_code? sediment.code `resync`, `corrupt`, `unsupported`, `io`
 ---@field snapshot_failure? string why the last snapshot was not written
 

@@ -69,7 +69,7 @@ local CHECKS = {
   shared = check_boolean, follow = check_boolean, format = check_format, at = check_at, cache_bytes = check_count,
   decode = check_function, on_change = check_function, index = check_functions,
   snapshot = check_snapshot, schema = check_schema, snapshot_every = check_every,
-  ordered = check_boolean,
+  ordered = check_boolean, offline = check_boolean,
   prefix = function(name, value) return expect("string", name, value) end,
 }
 
@@ -86,6 +86,7 @@ local function problem(given, scheduler)
   end
   if given.cache_bytes and not given.shared then return "cache_bytes requires the shared option" end
   if given.ordered and not given.shared then return "ordered requires the shared option" end
+  if given.offline and not given.shared then return "offline requires the shared option" end
   if given.follow and not scheduler.host.spawn then
     return "follow requires resty.sediment in nginx, or a scheduler; elsewhere call update or wait"
   end
@@ -100,7 +101,7 @@ function table_options.take(given, scheduler)
   return {
     decode = given.decode, on_change = given.on_change, index = given.index,
     shared = given.shared, follow = given.follow, format = all.keyword(given.format), cache_bytes = given.cache_bytes or CACHE_BYTES,
-    ordered = given.ordered,
+    ordered = given.ordered, offline = given.offline,
     prefix = given.prefix ~= "" and given.prefix or nil,
     time = given.at and all.position(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,

@@ -79,7 +79,7 @@ local function follow(state)
     local pause_ms = is_missing and RECREATE_MS or is_stuck and RETRY_MS or 1
     if result ~= 0 then state.scheduler:sleep(pause_ms) end
   end
-  if not state.closed then update_on_read(state) end
+  if not (state.closed or state.offline) then update_on_read(state) end
 end
 
 --- Keeps a table current until it is closed.

@@ -31,15 +31,25 @@ local function can_overflow(self)
   return missing <= OVERFLOW_RECORDS
 end
 
+local function read_from_file(self)
+  self.source, self.overlay = self.map, false
+  local is_plain = ffi and self.writable and not self.decode
+  self.buffer = is_plain and ffi.new("char[?]", BUFFER_BYTES) or false
+end
+
 -- On a full disk, or while a suspended process holds the lock, a writer keeps the records that it
 -- cannot apply in memory, as a read-only user does.
 local function catch_up(self, finish)
   if not self.is_local and not self.scheduler:allows "wait" then return steps.postpone(self) end
-  local done, message, code = self.driver(self, finish)
+  local done, message, code
+  if self.offline then
+    done, message, code = self.offline:update(self, finish)
+  else
+    done, message, code = self.driver(self, finish)
+  end
   if not self.writable then return done, message, code end
   if done and self.source ~= self.map then
-    self.source, self.overlay = self.map, false
-    self.buffer = ffi and not self.decode and ffi.new("char[?]", BUFFER_BYTES) or false
+    read_from_file(self)
   elseif code == "disk_full" or code == "locked" then
     local fits = can_overflow(self)
     if code == "locked" and not fits and scheduling.defer(self) then
@@ -51,6 +61,17 @@ local function catch_up(self, finish)
     end
   end
   return done, message, code
+end
+
+-- For a read that has found its source unusable. An offline table prefers an older state to the
+-- network.
+local function repair(self, finish)
+  local map = self.offline and self.source ~= self.map and self.map
+  if not (map and map:count() and (not self.ordered or map:is_ordered())) then
+    return catch_up(self, finish)
+  end
+  read_from_file(self)
+  return true
 end
 
 -- Other processes may have changed the table even if this one cannot, so on_change runs regardless.
@@ -78,7 +99,7 @@ local function read(self, method, argument)
       local a, b, c, d, e = source[method](source, argument)
       if a ~= false then return a, b, c, d, e end
     end
-    check.or_throw(catch_up(self))
+    check.or_throw(repair(self))
   end
   check.or_throw(nil, "the table " .. self.name .. " is corrupt after each rebuild", "corrupt")
 end
@@ -162,14 +183,19 @@ function Table:update()
   return watcher.resync(self)
 end
 
+local function poll_failed(self, message, code)
+  if self.offline then self.offline:note_result(code) end
+  return nil, message, code
+end
+
 -- The ends come before the update, so that a record between the two is not slept through.
 local function poll(self)
   local count, message, code = self.topic:partitions()
   if code == "unknown_topic" then return update(self) end
-  if not count then return nil, message, code end
+  if not count then return poll_failed(self, message, code) end
   for p = 0, count - 1 do
     local start, log_end, why = self.log.bounds(self.topic, p)
-    if not start then return nil, log_end, why end
+    if not start then return poll_failed(self, log_end, why) end
     self.ends[p] = log_end
   end
   return Table.update(self)
@@ -201,10 +227,11 @@ function Table:stats()
     stats.changes, built, stats.note, stats.note_code = self.map:history()
     if built then stats.origin = "log" end
     if self.source ~= self.map then stats.note, stats.note_code = self.note, self.note_code end
-  elseif not (self.source --[[@as table]]).base then
+  elseif self.source ~= self.map and not (self.source --[[@as table]]).base then
     stats.origin, stats.note_code = "log", "readonly"
     stats.note = "the table is in private memory until a writer builds the shared file"
   end
+  if self.offline then self.offline:add_stats(self, stats) end
   return stats
 end
 
@@ -267,6 +294,20 @@ end
 
 local function new_cursor(self, prefix) return Cursor.new(self, prefix, true) end
 
+-- An offline table starts with its saved file, and needs no update to succeed.
+local function start_saved(self)
+  read_from_file(self)
+  while (select(3, self.map:position(self.partitions)) or -1) >= 0 do
+    self.partitions = self.partitions + 1
+  end
+  if not self.offline.is_away then
+    local changes, message, code = self:update()
+    if not (self.offline.is_away or code == "busy") then return changes, message, code end
+  end
+  if self.feed then on_change.report(self) end
+  return 0
+end
+
 --- Adds its fields to those that all tables have, and reads the topic.
 ---@param self table
 ---@param options table
@@ -274,12 +315,14 @@ local function new_cursor(self, prefix) return Cursor.new(self, prefix, true) en
 ---@return string? message
 ---@return string? code
 function open(self, options)
-  local map, message, code = self.log.map_open(self.topic)
+  local map, message, code = options.map, nil, nil
+  if map == nil then map, message, code = self.log.map_open(self.topic) end
   if map == nil then return nil, message, code end
   self.map, self.writable = map, map and map:is_writable()
   self.ordered = options.ordered or false
   if self.ordered and self.writable then map:require_order() end
   self.driver = self.writable and (self.log.update_shared or steps.update) or update_readonly
+  self.offline, self.until_ms = options.keeper or false, options.until_ms or false
   self.deferred, self.is_lagging = false, false -- scheduling.lua, steps.lua
   self.cached_decode, self.evict = false, false
   if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
@@ -287,7 +330,7 @@ function open(self, options)
   self.partitions = 1
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
   self.verified, self.verified_ms, self.kept = {}, core.monotonic_ms(), false -- on a cluster
-  self.iterate, self.catch_up, self.find = iterate, catch_up, entry
+  self.iterate, self.catch_up, self.find = iterate, repair, entry
   self.forgotten_in, self.stored = forgotten_in, stored
   self.locate, self.versions_of, self.switch_topic = locate, versions_of, switch_topic
   self.before_write, self.read_on, self.apply_own = before_write, read_on, apply_own
@@ -295,7 +338,8 @@ function open(self, options)
   self.feed = options.on_change and on_change.new(self, options.on_change) or false
   setmetatable(self, Table)
   local ok, changes
-  ok, changes, message, code = pcall(self.update, self)
+  ok, changes, message, code = pcall(options.is_saved and start_saved or self.update, self)
+  self.until_ms = false
   if not ok then
     self:close()
     error(changes, 0)

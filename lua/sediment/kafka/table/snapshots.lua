@@ -6,8 +6,12 @@
 -- another one by now, of the same name.
 local kafka_core = require "sediment.kafka.core"
 local core = require "sediment.core"
+local identity = require "sediment.kafka.table.identity"
 
 local snapshots = {}
+
+--- map -> the id of its cluster
+snapshots.cluster_of = setmetatable({}, { __mode = "k" })
 
 local KIND = "table of a cluster, 1\n"
 local NAME_MAX = 249
@@ -39,12 +43,17 @@ local function state_store(store)
   if not life.state and dir then life.state, message, code = open_dir(dir, life.readonly, mode, life.clock) end
   return life.state, message, code
 end
+snapshots.state_store = state_store
 
 --- Makes the folder where it is missing, and sees whether it can be used: what is wrong is told when the cluster's store is opened, and not
---- by the first table that is closed. nil, message, code.
-function snapshots.check_dir(dir, readonly, mode)
+--- by the first table that is closed. true, and whether it has an offline table of that address; or nil, message, code.
+function snapshots.check_dir(dir, readonly, mode, path)
   local store, message, code = open_dir(dir, readonly, mode)
-  if store then return store:close() end
+  if store then
+    local has_offline_table = identity.has_offline_table(store, path)
+    store, message, code = store:close()
+    if store then return true, has_offline_table end
+  end
   if readonly and code == "not_found" then return true end                  -- there are none yet
   return nil, message, code
 end
@@ -66,17 +75,23 @@ local function stand_in(topic)
   return stand_in_named(store, id, kafka_core.name(topic))
 end
 
-local function map_in(store, there, message, code)
-  if there then return core.map_open(there) end
-  if kafka_core.life(store).readonly and (code == "unknown_topic" or code == "not_found") then return false end
-  return nil, message, code
+--- core.map_open of a cluster's topic; false if the store is read-only and no writer has used the directory for the topic.
+function snapshots.map_open_named(store, id, topic_name)
+  local there, message, code = stand_in_named(store, id, topic_name)
+  if not there and kafka_core.life(store).readonly and (code == "unknown_topic" or code == "not_found") then return false end
+  local map
+  if there then map, message, code = core.map_open(there) end
+  if map then snapshots.cluster_of[map] = id end
+  return map, message, code
 end
 
---- core.map_open of a cluster's topic; false if the store is read-only and no writer has used the directory for the topic.
-function snapshots.map_open(topic) return map_in(kafka_core.store_of(topic), stand_in(topic)) end
-
---- The same without asking the cluster for its id.
-function snapshots.map_open_named(store, id, topic_name) return map_in(store, stand_in_named(store, id, topic_name)) end
+--- The same, after asking the cluster for its id.
+function snapshots.map_open(topic)
+  local store = kafka_core.store_of(topic)
+  local id, message, code = kafka_core.cluster_id(store)
+  if not id then return nil, message, code end
+  return snapshots.map_open_named(store, id, kafka_core.name(topic))
+end
 
 --- core.snapshot_open of a cluster's topic.
 function snapshots.open(topic, name)

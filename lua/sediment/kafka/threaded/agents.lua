@@ -114,7 +114,7 @@ end
 local Errand = {}
 Errand.__index = Errand
 
-function Agents:errand() return setmetatable({ agents = self, until_ms = core.monotonic_ms() + self.timeout_ms }, Errand) end
+function Agents:errand(ms) return setmetatable({ agents = self, until_ms = core.monotonic_ms() + (ms or self.timeout_ms) }, Errand) end
 
 function Errand:left_ms() return math.max(0, self.until_ms - core.monotonic_ms()) end
 

@@ -31,7 +31,7 @@ local function begin(self)
   if not writer then return nil, message, code end
   self.writer, kafka_core.life(writer).scheduler = writer, self.scheduler
   local agent_options = check.copy_with(options or {}, "clock", nil)
-  agent_options.state_dir, agent_options.mode = nil, nil
+  agent_options.state_dir, agent_options.mode, agent_options.offline = nil, nil, nil
   self.agents = agents.new(self.scheduler, self.path, agent_options, kafka_core.timeout_ms(writer))
   remembered.begin(self)
   return self
@@ -53,12 +53,13 @@ end
 ---@param self table
 ---@param call string
 ---@param instead? string
+---@param ms? integer the deadline, if it is not the store's
 ---@return table?, string?, string?
-function connection.reachable(self, call, instead)
+function connection.reachable(self, call, instead, ms)
   local usable, message, code = connection.usable(self, call)
   if not usable then return nil, message, code end
   self.scheduler:mode(call, "wait", nil, instead)
-  local errand = self.agents:errand()
+  local errand = self.agents:errand(ms)
   local opened
   opened, message, code = remembered.open(errand, self)
   return opened and errand, message, code

@@ -8,6 +8,8 @@ local kafka = require "sediment.kafka.backend"
 local append_async = require "sediment.kafka.append_async"
 local connection = require "sediment.kafka.threaded.connection"
 local consumer = require "sediment.kafka.threaded.consumer"
+local kafka_core = require "sediment.kafka.core"
+local outage = require "sediment.kafka.outage"
 local remembered = require "sediment.kafka.threaded.remembered"
 local state_table = require "sediment.kafka.threaded.table"
 local topic = require "sediment.kafka.threaded.topic"
@@ -47,7 +49,14 @@ end
 Store.consumer = after(connection.reachable, "consumer", function(errand, self, options)
   return consumer.open(self, errand:left_ms(), options)
 end)
-Store.table = after(connection.reachable, "table", function(_, ...) return state_table.open(...) end)
+
+function Store:table(name, options)
+  local is_offline = type(options) == "table" and options.offline == true
+  local ready, message, code = (is_offline and connection.usable or connection.reachable)(self, "table")
+  if not ready then return nil, message, code end
+  return state_table.open(self, name, options)
+end
+
 Store.transaction = transaction.method(begin_transaction)
 Store.pending = after(connection.usable, "pending", function(self) return append_async.pending(self.writer) end)
 Store.deliver = after(connection.usable, "deliver", function(self, _, ms) return append_async.deliver(self.writer, ms) end)
@@ -74,7 +83,9 @@ local function open(self)
   end
   self.scheduler:mode("open", "wait")
   local begun, message, code = connection.usable(self, "open")
-  if begun then begun, message, code = self.agents:ask "open" end
+  local offline_ms = begun and kafka_core.life(self.writer).offline_ms
+  if begun then begun, message, code = self.agents:errand(offline_ms or nil):ask "open" end
+  if offline_ms and outage.note(self.writer, code) then return true end
   if not begun and self.writer then self.agents:stop(0) end
   return begun, message, code
 end

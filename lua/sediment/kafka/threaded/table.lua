@@ -2,10 +2,13 @@
 local check = require "sediment.base.check"
 local table_options = require "sediment.table.options"
 local deletions = require "sediment.kafka.table.deletions"
-local state_table = require "sediment.table"
+local connection = require "sediment.kafka.threaded.connection"
+local objects = require "sediment.kafka.objects"
+local offline = require "sediment.kafka.table.offline"
 local reading = require "sediment.kafka.threaded.reading"
 local shared = require "sediment.kafka.table.shared"
 local snapshots = require "sediment.kafka.table.snapshots"
+local topics = require "sediment.kafka.threaded.topic"
 local watch = require "sediment.kafka.threaded.watch"
 
 -- What the table reads the log by, as sediment/kafka/table.lua has it; `topic` is one of resty.sediment's.
@@ -23,6 +26,20 @@ function log.open_topic(store, name)
   local topic, message, code = store:topic(name)
   if topic then topic.partitioner = store.partitioners[name] end
   return topic, message, code
+end
+
+function log.handle(store, name)
+  local topic = topics.new(store, name)
+  topic.partitioner = store.partitioners[name]
+  return topic
+end
+
+function log.writer(store) return store.writer end
+
+function log.identify(store, name, ms)
+  local errand, message, code = connection.reachable(store, ms and "table" or "update", nil, ms)
+  if not errand then return nil, message, code end
+  return errand:ask("identify", name, ms)
 end
 
 function log.partitioner(topic) return topic.partitioner or "murmur2" end
@@ -57,7 +74,8 @@ local function open(store, name, options)
   if type(name) ~= "string" then check.refuse("table", 1, "name: string expected, got " .. type(name), 1) end
   local taken = table_options.take(options, store.scheduler)
   taken.no_snapshots, taken.snapshot_name = taken.snapshot_name and NOT_SAVED, nil       -- It works without.
-  return state_table.open(log, store.scheduler, store, name, taken)
+  if taken.offline then objects.topic_name("table", name) end
+  return offline.open(log, store.scheduler, store, name, taken)
 end
 
 return { open = open }

@@ -61,6 +61,9 @@ function steps.pause(state, status, count)
   if state.closed or state.life.closed then
     return nil, "the table was closed during the update", "closed"
   end
+  if state.until_ms and core.monotonic_ms() > state.until_ms then
+    return nil, "the table " .. state.name .. " is catching up in the background", "busy"
+  end
   if resumes then return true end
   return steps.postpone(state)
 end

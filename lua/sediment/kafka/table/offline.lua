@@ -1,0 +1,167 @@
+-- Opens a cluster's tables, and those with `offline` from their saved files. Besides the functions
+-- that every table needs, `log` has:
+--
+--   writer(store)               the blocking store that owns state_dir
+--   handle(store, name)         a topic, without asking the cluster
+--   identify(store, name, ms)   the cluster id, if the topic exists
+local core = require "sediment.core"
+local durable = require "sediment.kafka.table.durable"
+local identity = require "sediment.kafka.table.identity"
+local kafka_core = require "sediment.kafka.core"
+local open_shared = require "sediment.table.shared"
+local outage = require "sediment.kafka.outage"
+local snapshots = require "sediment.kafka.table.snapshots"
+local state_table = require "sediment.table"
+
+local offline = {}
+
+local CATCH_UP_MS = 2000 -- After this, a table that follows leaves the rest to the background.
+local UNSAVED = "cannot open the table %s offline: %s; %s"
+
+local function remember(state, is_offline)
+  local writer = state.log.writer(state.store)
+  local life = kafka_core.life(writer)
+  return identity.remember(life.state, life.path, state.name, snapshots.cluster_of[state.map],
+    is_offline)
+end
+
+-- Readers keep the old cluster's contents until the new ones are complete. The old map is left to
+-- the collector, since other coroutines may be using it.
+local function switch_cluster(state, id)
+  local map, message, code =
+    snapshots.map_open_named(state.log.writer(state.store), id, state.name)
+  if map == nil then return nil, message, code end
+  if map then map:attach_any() end
+  local fresh
+  fresh, message, code = open_shared({
+    log = state.log, store = state.store, life = state.life, topic = state.topic, name = state.name,
+    is_local = false, changes = 0, closed = false, decode = false, scheduler = state.scheduler,
+    was_deleted = false,
+  }, { ordered = state.ordered, map = map, until_ms = state.until_ms })
+  if not fresh then return nil, message, code end
+  if state.closed or not fresh.source then
+    fresh:close()
+    return nil, "the table " .. state.name .. " is being rebuilt for another cluster", "busy"
+  end
+  state.map, state.source, state.overlay = fresh.map, fresh.source, fresh.overlay
+  state.writable, state.driver, state.partitions = fresh.writable, fresh.driver, fresh.partitions
+  state.buffer, state.ends, state.verified = state.source == state.map and state.buffer, {}, {}
+  state.unreported, state.offline.id, fresh.closed = state.unreported + 1, id, true
+  return true
+end
+
+---@class sediment.table.offline
+---@field id string? of the cluster that the table's file belongs to
+---@field is_away boolean
+---@field [string] any
+local Offline = {}
+Offline.__index = Offline
+
+--- Takes the place of the table's driver.
+---@param state table
+---@param finish boolean
+---@return true?, string?, string?
+function Offline:update(state, finish)
+  local id, message, code = state.log.identify(state.store, state.name)
+  if state.closed or state.life.closed then
+    return nil, "the table was closed during the update", "closed"
+  end
+  if code == "unknown_topic" then
+    state.was_deleted, state.overlay = state.map and select(3, state.map:count()) or false, false
+  end
+  local done = id
+  if id and id ~= self.id then done, message, code = switch_cluster(state, id) end
+  if done then done, message, code = state.driver(state, finish) end
+  self:note_result(code)
+  if done and state.writable and not state.closed and durable.maintain(state) then
+    if state.closed or state.life.closed then return true end
+    local saved, why, its_code = remember(state, true)
+    if not saved then self.note, self.note_code = why, its_code end
+  end
+  return done, message, code
+end
+
+---@param code? string of an attempt to read from the cluster
+function Offline:note_result(code) self.is_away = outage.is_failure(code) end
+
+local function age_of(state, read_ms)
+  if state.log.read_at(state, read_ms) == -math.huge then return math.huge end
+  return math.max(0, state.log.now(state.store) - read_ms)
+end
+
+local function age(state)
+  local source = state.source
+  local read_ms = (source == state.map or source.base) and state.map:progress()
+  local least = read_ms and age_of(state, read_ms) or math.huge
+  if source == state.map then return least end
+  local oldest = 0
+  for _, own in pairs(source.partitions) do
+    oldest = math.max(oldest, core.monotonic_ms() - (own.read_at or -math.huge))
+  end
+  return math.min(least, oldest)
+end
+
+---@param state table
+---@param stats table
+function Offline:add_stats(state, stats)
+  local saved_ms = state.map and state.map:progress(true)
+  stats.offline, stats.age_ms = self.is_away, age(state)
+  stats.durable_age_ms = saved_ms and age_of(state, saved_ms) or nil
+  if self.note then stats.note, stats.note_code = self.note, self.note_code end
+end
+
+-- Returns a map that can be read and its cluster's id, or nil and the reason.
+local function open_saved(writer, name, options)
+  local dir, message, code = snapshots.state_store(writer)
+  if not dir and code ~= "not_found" then return nil, message end
+  local id = dir and identity.recall(dir, kafka_core.life(writer).path, name)
+  local map
+  if id then map, message = snapshots.map_open_named(writer, id, name) end
+  if not map then return nil, id and message or "state_dir has no saved file for it" end
+  local usable, why = map:attach_any()
+  if usable and options.ordered and not map:is_ordered() then
+    usable, why = nil, "it was saved without the ordered option"
+  end
+  if usable then return map, id end
+  map:close()
+  return nil, why
+end
+
+local function open_offline(log, scheduler, store, name, options)
+  local writer = log.writer(store)
+  local saved, id_or_reason = open_saved(writer, name, options)
+  local id, message, code = log.identify(store, name, outage.patience_ms(writer, saved ~= nil))
+  local is_away = outage.note(writer, code)
+  if not id and not (saved and is_away) then
+    if saved then saved:close() end
+    return nil, is_away and UNSAVED:format(name, id_or_reason, message) or message, code
+  end
+  local map = saved
+  if not saved then map, message, code = snapshots.map_open_named(writer, id, name) end
+  if map == nil then return nil, message, code end
+  if map and not saved then map:attach_any() end
+  options.topic, message, code = log.handle(store, name)
+  if not options.topic then return nil, message, code end
+  options.map, options.is_saved = map, saved ~= nil
+  options.until_ms = saved and options.follow and core.monotonic_ms() + CATCH_UP_MS
+  options.keeper = setmetatable({ id = saved and id_or_reason or id, is_away = is_away }, Offline)
+  return state_table.open(log, scheduler, store, name, options)
+end
+
+--- As state_table.open.
+---@param log table
+---@param scheduler sediment.scheduler
+---@param store table
+---@param name string
+---@param options table
+---@return sediment.table?, string?, string?
+function offline.open(log, scheduler, store, name, options)
+  if options.offline then return open_offline(log, scheduler, store, name, options) end
+  local state, message, code = state_table.open(log, scheduler, store, name, options)
+  local shared = options.shared and state --[[@as any]]
+  -- A later run may ask for `offline`.
+  if shared and shared.writable then remember(shared, false) end
+  return state, message, code
+end
+
+return offline
