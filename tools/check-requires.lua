@@ -11,7 +11,7 @@ local RANK = {
 }
 -- Public modules whose names do not show their layer.
 local PLACED = {
-  sediment = "api", ["sediment.kafka"] = "api", ["sediment.kafka.agent"] = "api",
+  sediment = "mirror", ["sediment.kafka"] = "api", ["sediment.kafka.agent"] = "mirror",
   ["sediment.offsets"] = "api", ["sediment.csv"] = "base", ["sediment.core"] = "base",
 }
 

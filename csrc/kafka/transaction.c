@@ -217,7 +217,7 @@ static void await_markers(sdk_client *c, const sdk_transaction *t) {
 static int commit(sdk_client *c, const sdk_transaction *t) {
   c->transactor->phase = COMMITTING;
   int rc = end_phase(c, persist(c, t, rd_kafka_commit_transaction));
-  if (rc == 0) await_markers(c, t);
+  if (rc == 0 && !t->skips_markers) await_markers(c, t);
   return rc;
 }
 
@@ -249,8 +249,8 @@ static int send_record(sdk_client *c, const sdk_transaction *t, size_t i) {
   int rc = t->record_at(t->context, i, &r);
   if (rc < 0) return rc;
   look_up(c, t, r.topic);
-  int64_t since = sdm_monotonic_ms();
   rd_kafka_resp_err_t err = sdk_produce(rk, r.topic, NULL, &r, NULL);
+  int64_t since = err ? sdm_monotonic_ms() : 0;
   for (bool is_first = true; err && !is_late(t); is_first = false) {
     bool is_dated = is_first ? sdk_may_be_dated(err) : sdk_client_settles(c, sdk_code(err), since);
     if (!is_dated && err != RD_KAFKA_RESP_ERR__QUEUE_FULL) break;

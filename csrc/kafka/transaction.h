@@ -14,7 +14,8 @@ typedef struct sdk_offsets {
 
 typedef struct sdk_transaction {
   const char *id;
-  int64_t until; /* by the monotonic clock */
+  int64_t until;      /* by the monotonic clock */
+  bool skips_markers; /* the commit returns before readers can see its records */
   size_t record_count, offsets_count;
   const sdk_offsets *offsets;
   void *context;

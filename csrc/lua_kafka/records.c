@@ -8,7 +8,10 @@
 ** LuaJIT keeps an iterator for good), so no more than so many read: those that were used last. Another one is parked: it has its position, and reads on
 ** from there when it is asked again.
 */
+#include <string.h>
+
 #include "base/clock.h"
+#include "lua_common/buffer.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
 
@@ -57,6 +60,20 @@ int sdkl_push_record(lua_State *L, const sdk_record *r) {
   if (sdk_header_count(r->headers) > 0) push_headers(L, r->headers);
   else lua_pushnil(L);
   return 5;
+}
+
+int64_t sdkl_buffer_add(sdml_buffer *buffer, const sdk_record *r) {
+  sdk_header h;
+  sdm_record plain = { .offset = r->offset, .timestamp = r->timestamp, .key = r->key, .value = r->value, .key_size = (int32_t)r->key_size,
+                       .value_size = (int32_t)r->value_size };
+  int64_t size = sdml_record_size(&plain);
+  int rc = sdml_buffer_add(buffer, &plain);
+  for (size_t i = 0; rc == 0 && r->headers && sdk_header_at(r->headers, i, &h); i++) {
+    sdm_header header = { .name = h.name, .name_size = (int32_t)strlen(h.name), .value = h.value, .value_size = (int32_t)h.value_size };
+    size += SDML_HEADER_OVERHEAD + header.name_size + (int64_t)sdml_length(header.value_size);
+    rc = sdml_buffer_add_header(buffer, &header);
+  }
+  return rc < 0 ? rc : size;
 }
 
 /* ---- the userdata ---- */
@@ -332,6 +349,26 @@ static int reader_next(lua_State *L) {
   return 1;
 }
 
+/* reader:fill(record buffer, room, bytes_left) -> the number of records added, their size | nil, message, code */
+static int reader_fill(lua_State *L) {
+  sdk_record record;
+  sdkl_reader *r = sdml_self(L, SDKL_READER);
+  sdml_buffer *buffer = luaL_checkudata(L, 2, SDML_BUFFER);
+  int64_t room = sdml_int(L, 3, 3, "room"), bytes_left = sdml_int(L, 4, 4, "bytes"), count = 0, bytes = 0;
+  sdkl_require_open(L, r->store);
+  int rc = sdkl_usable(r->store);
+  while (rc >= 0 && count < room && bytes < bytes_left && (rc = advance(L, r, &record)) == SDK_RECORD) {
+    int64_t size = sdkl_buffer_add(buffer, &record);
+    if (size < 0) return sdml_fail(L, (int)size);
+    bytes += size;
+    count++;
+  }
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, count);
+  sdml_pushint(L, bytes);
+  return 2;
+}
+
 /* reader:position() -> the offset that comes next; at the end, behind all that was there, whether it had records or not */
 static int reader_position(lua_State *L) {
   sdkl_reader *r = sdml_self(L, SDKL_READER);
@@ -340,7 +377,7 @@ static int reader_position(lua_State *L) {
 }
 
 void sdkl_open_reader(lua_State *L) {
-  static const luaL_Reg methods[] = { { "next", reader_next }, { "position", reader_position }, { "close", reader_close }, { NULL, NULL } };
+  static const luaL_Reg methods[] = { { "next", reader_next }, { "fill", reader_fill }, { "position", reader_position }, { "close", reader_close }, { NULL, NULL } };
   static const luaL_Reg meta[] = { { "__gc", reader_close }, { "__close", reader_close }, { NULL, NULL } };
   sdml_class(L, SDKL_READER, methods, meta);
 }

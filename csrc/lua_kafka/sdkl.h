@@ -115,6 +115,8 @@ int sdkl_reports(lua_State *L);
 int sdkl_give_up(lua_State *L);
 int sdkl_topic_records(lua_State *L);
 int sdkl_reader_open(lua_State *L);                            /* core.reader */
+struct sdml_buffer;
+int64_t sdkl_buffer_add(struct sdml_buffer *buffer, const sdk_record *r);      /* the record's size, or a failure */
 int sdkl_push_record(lua_State *L, const sdk_record *r);       /* offset, key, value, timestamp, headers */
 
 /* ---- admin.c, groups.c: functions of the module ---- */
@@ -138,6 +140,7 @@ sdk_place *sdkl_places(lua_State *L, int index, size_t *count);                /
 /* ---- transaction.c ---- */
 int sdkl_pack_record(lua_State *L);
 int sdkl_transact(lua_State *L);
+int sdkl_transact_spans(lua_State *L);
 
 /* ---- pack.c, agent.c ---- */
 int sdkl_pack(lua_State *L, int first, int last, sdm_buf *out);                /* the values at these indexes; or SDM_MISUSE: one of them cannot be */

@@ -179,21 +179,6 @@ static int source_next(lua_State *L) {
   return push_event(L, o, take(o, (int)sdml_int(L, 2, 2, "wait_ms"), &r), &r);
 }
 
-/* Returns the record's size, or a failure. */
-static int64_t add(sdml_buffer *buffer, const sdk_record *r) {
-  sdk_header h;
-  sdm_record plain = { .offset = r->offset, .timestamp = r->timestamp, .key = r->key, .value = r->value, .key_size = (int32_t)r->key_size,
-                       .value_size = (int32_t)r->value_size };
-  int64_t size = sdml_record_size(&plain);
-  int rc = sdml_buffer_add(buffer, &plain);
-  for (size_t i = 0; rc == 0 && r->headers && sdk_header_at(r->headers, i, &h); i++) {
-    sdm_header header = { .name = h.name, .name_size = (int32_t)strlen(h.name), .value = h.value, .value_size = (int32_t)h.value_size };
-    size += SDML_HEADER_OVERHEAD + header.name_size + (int64_t)sdml_length(header.value_size);
-    rc = sdml_buffer_add_header(buffer, &header);
-  }
-  return rc < 0 ? rc : size;
-}
-
 /* source:fill(record buffer, room, bytes_left, topic, partition) adds the queued records while they belong to that partition.
 ** Returns their number, their size, the last offset, and then what `next` would return for the event that stopped it. */
 static int source_fill(lua_State *L) {
@@ -207,7 +192,7 @@ static int source_fill(lua_State *L) {
   for (; count < room && bytes < bytes_left; count++, rc = SDK_NOTHING) {
     rc = take(o, 0, &r);
     if (rc != SDK_RECORD || r.partition != partition || strcmp(r.topic, topic) != 0) break;
-    int64_t size = add(buffer, &r);
+    int64_t size = sdkl_buffer_add(buffer, &r);
     if (size < 0) return sdml_fail(L, (int)size);
     bytes += size;
     last = r.offset;

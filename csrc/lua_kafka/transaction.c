@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "lua_common/buffer.h"
 #include "lua_kafka/sdkl.h"
 
 /* Followed by the topic's name with its NUL, the key, the value and the encoded headers. */
@@ -73,6 +74,8 @@ int sdkl_pack_record(lua_State *L) {
 typedef struct sending {
   lua_State *L;
   sdkl_store *store;
+  const sdml_buffer *buffer; /* this and the rest are for core.transact_spans */
+  const sdk_place *spans, *span;
 } sending;
 
 enum { STORE = 1, ID, RECORDS, OFFSETS };
@@ -133,27 +136,58 @@ static int push_written(lua_State *L, sdkl_store *s) {
   return 1;
 }
 
+static int transact(lua_State *L, sending *s, sdk_transaction *t) {
+  t->id = sdml_text(L, ID, ID, "transactional_id");
+  t->context = s;
+  t->between = between;
+  s->store = sdkl_store_check(L, STORE);
+  t->until = sdkl_patience(s->store);
+  int rc = sdkl_writable(s->store);
+  bool is_unknown = false;
+  if (rc == 0) rc = sdk_transaction_commit(s->store->client, t, &is_unknown);
+  if (rc >= 0) return push_written(L, s->store);
+  int count = sdml_fail(L, rc);
+  lua_pushboolean(L, is_unknown);
+  return count + 1;
+}
+
 /* core.transact(store, id, {packed record, ...}, {member's identity, places as for commit, ...})
-** -> {topic, partition, last offset, ...} | nil, message, code */
+** -> {topic, partition, last offset, ...} | nil, message, code, whether it may have committed */
 int sdkl_transact(lua_State *L) {
   lua_settop(L, OFFSETS);
   luaL_checktype(L, RECORDS, LUA_TTABLE);
   luaL_checktype(L, OFFSETS, LUA_TTABLE);
-  sending s = {L, NULL};
-  sdk_transaction t = {.id = sdml_text(L, ID, ID, "transactional_id"),
-                       .record_count = lua_rawlen(L, RECORDS),
+  sending s = {.L = L};
+  sdk_transaction t = {.record_count = lua_rawlen(L, RECORDS),
                        .offsets_count = lua_rawlen(L, OFFSETS) / 2,
-                       .context = &s,
-                       .record_at = record_at,
-                       .between = between};
+                       .record_at = record_at};
   t.offsets = offsets_of(L, t.offsets_count);
-  s.store = sdkl_store_check(L, STORE);
-  t.until = sdkl_patience(s.store);
-  int rc = sdkl_writable(s.store);
-  bool is_unknown = false;
-  if (rc == 0) rc = sdk_transaction_commit(s.store->client, &t, &is_unknown);
-  if (rc >= 0) return push_written(L, s.store);
-  int count = sdml_fail(L, rc);
-  lua_pushboolean(L, is_unknown);
-  return count + 1;
+  return transact(L, &s, &t);
+}
+
+static int buffered_at(void *context, size_t i, sdk_record *out) {
+  static const sdkl_topic ANY_TOPIC;
+  sending *s = context;
+  if (i == 0) s->span = s->spans;
+  while ((int64_t)i >= s->span->offset) s->span++;
+  sdm_record r = sdml_buffer_at(s->buffer, i);
+  int rc = sdkl_record_of(&ANY_TOPIC, &r, s->span->partition, out);
+  out->topic = s->span->topic;
+  return rc;
+}
+
+/* core.transact_spans(store, id, record buffer, spans, whether to wait until readers see it)
+** -> as core.transact. A span is a topic, a partition, the index of its last record, and false. */
+int sdkl_transact_spans(lua_State *L) {
+  enum { SPANS = 4, WAITS };
+  size_t count;
+  lua_settop(L, WAITS);
+  sending s = {.L = L, .buffer = luaL_checkudata(L, RECORDS, SDML_BUFFER)};
+  s.spans = sdkl_places(L, SPANS, &count);
+  bool is_whole = count > 0 && s.spans[count - 1].offset == (int64_t)s.buffer->count;
+  luaL_argcheck(L, is_whole, SPANS, "they must end with the buffer");
+  sdk_transaction t = {.record_count = s.buffer->count,
+                       .skips_markers = !lua_toboolean(L, WAITS),
+                       .record_at = buffered_at};
+  return transact(L, &s, &t);
 }

@@ -19,6 +19,7 @@ if not ngx then error('resty.sediment works only in nginx; use require "sediment
 local sediment = require "sediment"
 local Scheduler = require "sediment.scheduler"
 local background = require "resty.sediment.background"
+local new_mirror = require "sediment.mirror"
 local new_open = require "sediment.api.open"
 local phase = require "resty.sediment.phase"
 local request = require "resty.sediment.request"
@@ -51,5 +52,6 @@ end)
 return {
   _VERSION = sediment._VERSION,
   open = new_open(scheduler),
+  mirror = new_mirror(scheduler),
   now = sediment.now,
 }

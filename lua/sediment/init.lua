@@ -31,6 +31,7 @@ end
 
 local check = require "sediment.base.check"
 local local_api = require "sediment.api.local"
+local mirror = require "sediment.mirror"
 local open = require "sediment.api.open"
 
 local function open_partition(...)
@@ -41,12 +42,14 @@ end
 ---@class sediment
 ---@field _VERSION string
 ---@field open fun(path: string, options?: sediment.open_options): sediment.store?, string?, string?
+---@field mirror fun(options: sediment.mirror_options): sediment.mirror
 ---@field now fun(): integer
 ---@field restore fun(url: string, dir: string, options?: table): table[]?, string?, string?
 ---@field open_partition fun(dir: string): sediment.partition?, string?, string?
 return {
   _VERSION = core._VERSION,
   open = open(),
+  mirror = mirror(),
   now = core.wall_ms,
   restore = core.restore,
   open_partition = open_partition,

@@ -1,5 +1,5 @@
 -- sediment copy between stores in folders, and from a partition's folder. Over a cluster: spec/kafka/copying.
-local ends = require "sediment.command.copy.ends"
+local ends = require "sediment.mirror.ends"
 local Journal = require "sediment.mirror.journal"
 local core = require "sediment.core"
 local disk = require "disk"

@@ -48,6 +48,18 @@ function scenarios.threads()
   return threaded and threaded:close() and "allowed" or code
 end
 
+function scenarios.mirror()
+  local own = assert(store:topic("original", {}))
+  for i = 1, 3000 do own:append(i, "v") end
+  local mirror = assert(sediment.mirror {
+    source = store, target = "copy", target_options = { background = options.background },
+    topic = "original",
+  })
+  assert(mirror:wait() and mirror:close())
+  equal(3000, mirror:stats().records)
+  return "ok"
+end
+
 function scenarios.tail()
   local ticks, keys, own = 0, {}, assert(store:topic("tail", {}))
   together(3, function(role)

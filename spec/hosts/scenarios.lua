@@ -372,6 +372,32 @@ function scenarios.closed_during_sync()
 end
 
 -- Below a C function nothing can yield, so the calls block.
+function scenarios.mirror()
+  rawset(io, "stderr", { write = function() end }) -- The way back retries until it has a source.
+  local directory = os.tmpname()
+  os.remove(directory)
+  local here = assert(sediment.open(directory, { scheduler = loop.scheduler }))
+  local options = { source = store, target = here, topic = name }
+  local out = assert(sediment.mirror(options))
+  local back = assert(sediment.mirror {
+    source = directory, target = path, topic = name, target_topic = name .. "-back",
+    source_id = "edge", scheduler = loop.scheduler,
+  })
+  for i = 1, 3000 do assert(topic:append_async(i, "v")) end
+  assert(topic:flush())
+  assert(out:wait())
+  local standby = assert(sediment.mirror(options))
+  assert(out:close())
+  assert(topic:append("last", "v"))
+  assert(standby:wait() and back:wait() and back:close())
+  local count = 0
+  for _ in assert(store:topic(name .. "-back")):records() do count = count + 1 end
+  equal(3001, count)
+  assert(here:close())
+  eventually(function() return standby:stats().state == "stopped" end)
+  os.execute(("rm -rf '%s'"):format(directory))
+end
+
 function scenarios.unyielding()
   for i = 1, 5000 do topic:append(i, "v") end
   string.gsub("x", "x", function()

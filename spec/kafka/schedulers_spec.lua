@@ -3,6 +3,7 @@ local real = require "kafka.real"
 local scripts = require "scripts"
 
 local SCENARIOS = "tail tail tail durable other_process consumer follow watch cluster_transaction"
+  .. " mirror"
 
 describe("a cluster", function()
   for _, loop in ipairs { "luv", "cqueues" } do

@@ -36,7 +36,7 @@ describe("the manual's examples", function()
 
   for _, name in ipairs {
     "api", "concepts", "configs", "consumers", "kafka-cluster", "migration", "upgrading",
-    "tiered-storage",
+    "tiered-storage", "mirroring",
   } do
     for _, block in ipairs(manual.blocks("docs/" .. name .. ".md", "lua")) do
       it(name .. ".md: " .. block.heading, function()

@@ -58,6 +58,27 @@ static int buffer_add(lua_State *L) {
   return rc < 0 ? sdml_fail(L, rc) : 0;
 }
 
+/* buffer:extend(other, header name, header value, timestamp for 0) adds the other's records, each
+** with that header unless its value is nil. Returns true | nil, message, code. */
+static int buffer_extend(lua_State *L) {
+  sdml_buffer *b = luaL_checkudata(L, 1, SDML_BUFFER);
+  const sdml_buffer *other = luaL_checkudata(L, 2, SDML_BUFFER);
+  luaL_argcheck(L, b != other, 2, "another buffer expected");
+  sdm_header h;
+  h.name = bytes_at(L, 3, &h.name_size);
+  h.value = bytes_at(L, 4, &h.value_size);
+  int64_t zero = luaL_checkinteger(L, 5);
+  for (size_t i = 0; i < other->count; i++) {
+    sdm_record r = sdml_buffer_at(other, i);
+    if (r.timestamp == 0) r.timestamp = zero;
+    int rc = sdml_buffer_add(b, &r);
+    if (rc == 0 && h.value) rc = sdml_buffer_add_header(b, &h);
+    if (rc < 0) return sdml_fail(L, rc);
+  }
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
 static sdm_record record_check(lua_State *L) {
   sdml_buffer *b = luaL_checkudata(L, 1, SDML_BUFFER);
   size_t index = (size_t)luaL_checkinteger(L, 2) - 1;
@@ -171,17 +192,11 @@ static int buffer_call(lua_State *L) {
 }
 
 void sdml_add_buffer(lua_State *L) {
-  static const luaL_Reg methods[] = {{"clear", buffer_clear},
-                                     {"free", buffer_gc},
-                                     {"add", buffer_add},
-                                     {"offset", buffer_offset},
-                                     {"record", buffer_record},
-                                     {"measure", buffer_measure},
-                                     {"fit", buffer_fit},
-                                     {"append", buffer_append},
-                                     {"call", buffer_call},
-                                     {"list", buffer_list},
-                                     {NULL, NULL}};
+  static const luaL_Reg methods[] = {
+      {"clear", buffer_clear},     {"free", buffer_gc},       {"add", buffer_add},
+      {"extend", buffer_extend},   {"offset", buffer_offset}, {"record", buffer_record},
+      {"measure", buffer_measure}, {"fit", buffer_fit},       {"append", buffer_append},
+      {"call", buffer_call},       {"list", buffer_list},     {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {"__len", buffer_length}, {NULL, NULL}};
   sdml_class(L, SDML_BUFFER, methods, meta);
   lua_pop(L, 1);

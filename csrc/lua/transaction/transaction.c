@@ -3,6 +3,7 @@
 
 #include "format/deadline.h"
 #include "journal/journal.h"
+#include "lua/bulk/bulk.h"
 #include "store/table/sweep.h"
 #include "store/topic.h"
 #include "store/transaction/transaction.h"
@@ -109,6 +110,20 @@ static int transaction_add(lua_State *L) {
   if (rc == 0)
     rc = sdm_transaction_add(b->tx, t->topic, &r, o.partition, !lua_toboolean(L, 7), now);
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
+  return push_result(L, rc);
+}
+
+/* buffer:add_span(topic, partition, record buffer, first, last) -> 0 | nil, message, code */
+static int buffer_add_span(lua_State *L) {
+  const buffer *b = check_buffer(L, 1);
+  sdm_topic *topic = check_topic(L, 2)->topic;
+  int32_t partition = (int32_t)luaL_checkinteger(L, 3);
+  int64_t now = sdml_last_now(b->store);
+  int rc = 0;
+  for (sdml_span s = sdml_span_check(L, 4); rc == 0 && s.start < s.end; s.start++) {
+    sdm_record r = sdml_buffer_at(s.buffer, s.start);
+    rc = sdm_transaction_add(b->tx, topic, &r, partition, false, now);
+  }
   return push_result(L, rc);
 }
 
@@ -278,11 +293,19 @@ void sdml_add_transactions(lua_State *L) {
       {"transaction_buffer", buffer_new},         {"transaction_add", transaction_add},
       {"journal_flush", journal_flush},           {"journal_flush_begin", journal_flush_begin},
       {"journal_flush_poll", journal_flush_poll}, {NULL, NULL}};
-  static const luaL_Reg methods[] = {
-      {"cut", buffer_cut},           {"positions", buffer_positions}, {"clear", buffer_clear},
-      {"owns", buffer_owns},         {"read_from", buffer_read_from}, {"read", buffer_read},
-      {"is_stale", buffer_is_stale}, {"commit", buffer_commit},       {"apply", buffer_apply},
-      {"sync", buffer_sync},         {"flush_due", buffer_flush_due}, {NULL, NULL}};
+  static const luaL_Reg methods[] = {{"cut", buffer_cut},
+                                     {"positions", buffer_positions},
+                                     {"clear", buffer_clear},
+                                     {"owns", buffer_owns},
+                                     {"read_from", buffer_read_from},
+                                     {"read", buffer_read},
+                                     {"is_stale", buffer_is_stale},
+                                     {"commit", buffer_commit},
+                                     {"apply", buffer_apply},
+                                     {"sync", buffer_sync},
+                                     {"flush_due", buffer_flush_due},
+                                     {"add_span", buffer_add_span},
+                                     {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {NULL, NULL}};
   sdml_functions(L, functions);
   sdml_class(L, CLASS, methods, meta);

@@ -1,6 +1,6 @@
 -- What an agent does (csrc/lua_kafka/agent.c): it has a store on a cluster in a Lua state and a thread of its own, and does with that what
 -- it is asked to by a program that must not wait. lua/resty/sediment/cluster/ is the other side. This file is loaded by the agent alone.
-local sediment = require "sediment"
+local open = require "sediment.api.open"()
 local core = require "sediment.kafka.core"
 local cluster_log = require("sediment.kafka.table").log
 local record_size = require "sediment.base.record_size"
@@ -19,7 +19,7 @@ local given_by = setmetatable({}, { __mode = "k" })    -- consumer -> what its l
 local function the_store()
   if store then return store end
   local message, code
-  store, message, code = sediment.open(path, options)
+  store, message, code = open(path, options)
   return store, message, code
 end
 

@@ -3,6 +3,7 @@ local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local local_api = require "sediment.api.local"
+local opened = require "sediment.api.opened"
 
 local NO_CLUSTERS = "%s: stores on a Kafka cluster need the module sediment.kafka, which is "
   .. "missing or does not load: install librdkafka (Debian: librdkafka1), and build with "
@@ -26,7 +27,9 @@ local function open(host_scheduler, ...)
   if not api then return nil, message, code end
   local_api.bind()
   local option = type(options) == "table" and options.scheduler or nil
-  if not (option or host_scheduler) or type(path) ~= "string" then return api.open(...) end
+  if not (option or host_scheduler) or type(path) ~= "string" then
+    return opened.note(path, options, api.open(...))
+  end
   if option and host_scheduler then
     check.refuse("open", 2, 'scheduler: this module has its own; use require "sediment"', 0)
   end

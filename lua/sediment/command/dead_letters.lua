@@ -4,14 +4,13 @@
 --
 -- A letter that is too large would block the job for good. Its error message is shortened first,
 -- then the topic's limits are raised; the record itself is truncated only as a last resort.
+local compose = require "sediment.base.dead_letter"
 local record_size = require "sediment.base.record_size"
 local unicode = require "sediment.base.unicode"
 
 local dead_letters = {}
 
-local PREFIX, TRUNCATED = "__connect.errors.", "__sediment.errors.truncated"
 local MESSAGE_MAX, FIELD_MAX = 4096, 256
-local HEADERS_MAX, OWN_HEADERS = 100000, 4
 local MIB, BATCH_MAX = 1024 * 1024, 2147483647
 local RETRIES, RETRY_MS = 10, 200
 
@@ -25,39 +24,6 @@ local DECLINED = { unauthorized = true, policy = true, unsupported = true }
 ---@field unflushed? boolean
 local Queue = {}
 Queue.__index = Queue
-
----@class sediment.dead_letter
----@field key? string
----@field value? string
----@field headers table[]
----@field truncated? string the incomplete parts, separated by commas
-
----@param record table as consumer:poll returns it
----@param message string
----@param minimal? boolean keep only the start of key and value, and none of the record's headers
----@return sediment.dead_letter
-local function compose(record, message, minimal)
-  local headers, original, cut = {}, record.headers or {}, {}
-  local letter = { key = record.key, value = record.value, headers = headers }
-  for _, part in ipairs(minimal and { "key", "value" } or {}) do
-    if #(record[part] or "") > FIELD_MAX then
-      letter[part], cut[#cut + 1] = record[part]:sub(1, FIELD_MAX), part
-    end
-  end
-  local kept = minimal and 0 or #original
-  if kept + OWN_HEADERS > HEADERS_MAX then kept = HEADERS_MAX - OWN_HEADERS - 1 end
-  if kept < #original then cut[#cut + 1] = "headers" end
-  for i = 1, kept do headers[i] = original[i] end
-  headers[#headers + 1] = { PREFIX .. "topic", record.topic }
-  headers[#headers + 1] = { PREFIX .. "partition", ("%d"):format(record.partition) }
-  headers[#headers + 1] = { PREFIX .. "offset", ("%.0f"):format(record.offset) }
-  headers[#headers + 1] = { PREFIX .. "exception.message", message }
-  if cut[1] then
-    letter.truncated = table.concat(cut, ",")
-    headers[#headers + 1] = { TRUNCATED, letter.truncated }
-  end
-  return letter
-end
 
 ---@private
 ---@param letter sediment.dead_letter

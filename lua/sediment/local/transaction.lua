@@ -206,6 +206,12 @@ function Attempt:appender(topic)
   return plain and function(key, value) return add(self, "append", plain, key, value) end
 end
 
+function Attempt:append_span(topic, p, records, first, last)
+  stop_reading_only(self)
+  self.has_writes = true
+  return self.buffer:add_span(topic, p, records, first, last)
+end
+
 local function check_consumer(self, backend)
   if backend.life ~= self.life then reject("commit_offsets", "a consumer") end
 end

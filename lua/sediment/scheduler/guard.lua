@@ -37,6 +37,10 @@ local function protected_call(f, ...)
   return core.pcall_unhooked(calls == 0, f, ...)
 end
 
+local function target_of(value) return type(value) == "table" and rawget(value, TARGET) or value end
+
+guard.target_of = target_of
+
 --- Calls `f` without preemption. An object or iterator that it returns is guarded in turn.
 ---@param name string for error messages
 ---@param f function
@@ -63,8 +67,6 @@ local function guard_callbacks(options)
   end
   return copy
 end
-
-local function target_of(value) return type(value) == "table" and rawget(value, TARGET) or value end
 
 -- The function of a transaction gets a guarded `tx`.
 local function first_argument(name, f)

@@ -167,6 +167,13 @@ function transaction.appender(tx, topic)
   end
 end
 
+--- Appends records of a record buffer, with their timestamps, to a partition of a local topic.
+---@param tx sediment.transaction
+---@param ... any the topic, the partition, the buffer, and the indexes of the first and last record
+function transaction.append_span(tx, ...)
+  must(tx, (attempt_of(tx, "append") --[[@as table]]):append_span(...))
+end
+
 --- For a caller that ends the transaction itself, with `finish` or `abort`.
 ---@param attempt sediment.transaction.attempt
 ---@return sediment.transaction

@@ -32,7 +32,7 @@ local function file_of(given, side)
   return client.file(given)
 end
 
---- { source = what client.read tells, target = the same }, nil where it is no cluster or nothing is said. nil, message, code.
+--- { source = { open =, settings = }, target = the same }, nil where it is no cluster. nil, message, code.
 function clients.read(given)
   local wrong = refuse(given)
   if wrong then return nil, wrong, "usage" end
@@ -43,7 +43,11 @@ function clients.read(given)
       local message
       if not known[file] then known[file], message = client.read(file, origin) end
       if not known[file] then return nil, message end
-      configs[side] = known[file]
+    end
+    if address.is_cluster(given[side]) then
+      local config = file and known[file]
+      configs[side] = { settings = config and config.settings or {} }
+      configs[side].open = function(path, options) return client.open(path, options, config) end
     end
   end
   return configs

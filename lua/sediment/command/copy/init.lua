@@ -4,7 +4,8 @@ local check = require "sediment.base.check"
 local arguments = require "sediment.command.arguments"
 local clients = require "sediment.command.copy.clients"
 local compare = require "sediment.mirror.compare"
-local ends = require "sediment.command.copy.ends"
+local ends = require "sediment.mirror.ends"
+local follow = require "sediment.command.copy.follow"
 local groups = require "sediment.mirror.groups"
 local Journal = require "sediment.mirror.journal"
 local Partition = require "sediment.mirror.partition"
@@ -18,7 +19,10 @@ copy.description = [[
 Copies the committed records of a topic, keeping keys, values, headers, timestamps and partition
 numbers, then compares the copy with the source. The same command resumes without gaps or duplicates,
 and deletes the keys whose tombstones it has missed. The target topic is created if it is missing. It
-must be empty at the start, and no other producer may write to it.]]
+must be empty at the start, and no other producer may write to it.
+
+With --follow it keeps the target current through any outage. With --source-id, many sources can
+share one target topic. Both use transactions on a cluster, and do not compare the copy.]]
 
 local REPLICAS_MOST = 32767                -- a topic's, in Kafka's protocol
 
@@ -41,6 +45,7 @@ function copy.define(command)
   arguments.command_config(command, "the Kafka clients of both sides")
   command:option("--source-config", "Client settings for SOURCE, instead of --command-config."):argname "FILE"
   command:option("--target-config", "Client settings for TARGET, instead of --command-config."):argname "FILE"
+  follow.define(command)
   command:flag("--no-verify", "Do not read the copy back to verify it.")
   command:flag("-q --quiet", "Do not show progress.")
 end
@@ -324,6 +329,7 @@ function copy.execute(given)
   local configs, message, code = clients.read(given)
   if not configs then return nil, message, code end
   core.catch_signals()
+  if follow.is_wanted(given) then return follow.execute(given, configs) end
   local source
   source, message, code = ends.source(given.source, given.topic, configs.source)
   if not source then return nil, message, code end

@@ -11,14 +11,13 @@
 --   purge_floor(p)          nil if the end has none; raises
 --   may_compact(p)          whether compaction may have removed records; raises
 --   close()
-local sediment = require "sediment"
 local address = require "sediment.base.address"
-local client = require "sediment.command.client"
 local cluster_configs = require "sediment.base.cluster_configs"
 local core = require "sediment.core"
+local local_api = require "sediment.api.local"
 local must = require("sediment.base.check").or_throw
-local stores = require "sediment.command.stores"
-local text = require "sediment.command.text"
+local numbers = require "sediment.base.numbers"
+local plain_open = require "sediment.api.open"()
 
 local ends = {}
 
@@ -30,12 +29,17 @@ Stored.__index = Stored
 -- Of a member that was killed a cluster is to learn soon: until then nobody else gets its partitions.
 local MEMBER_MS, MEMBER_SETTING = 6000, "session.timeout.ms"
 
--- `config`: what a cluster's client is told, by client.read; nil: nothing.
+-- `config`: has `open`, a sediment.open that adds the client's settings, and those `settings`; nil: there are none.
 local function open_store(path, readonly, create, config)
   local options = { background = false, create = create, readonly = readonly }
-  if not address.is_cluster(path) then return sediment.open(path, options) end
+  if not address.is_cluster(path) then return plain_open(path, options) end
   options.options = { [MEMBER_SETTING] = MEMBER_MS }
-  return client.open(path, options, config)
+  return (config and config.open or plain_open)(path, options)
+end
+
+local function exists(path)
+  local f = io.open(path)
+  return f ~= nil and f:close()
 end
 
 function Stored:count() return self.topic:partitions() end
@@ -131,7 +135,7 @@ function Bare:records(_, from, to) return self.partition:records { from = from, 
 function Bare.may_compact() return true end
 
 function Bare:purge_floor()
-  return stores.exists(self.where .. "/sediment.state") and must(self.partition:stats()).partitions[0].purge_floor or nil
+  return exists(self.where .. "/sediment.state") and must(self.partition:stats()).partitions[0].purge_floor or nil
 end
 
 local BASE64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
@@ -156,7 +160,8 @@ local function open_folder(path, name)
   local topic, number = last:match "^(.+)%-(%d+)$"
   if not topic then return nil, path .. ": the name of a partition directory must end in its number, as " .. name .. "-0 does", "usage" end
   if topic ~= name then return nil, ("%s is a partition of '%s', not of '%s'"):format(path, topic, name), "usage" end
-  local partition, message, code = sediment.open_partition(path)
+  local_api.bind()
+  local partition, message, code = core.open_partition(path)
   if not partition then return nil, message, code end
   return setmetatable({ partition = partition, number = tonumber(number), name = name, where = path }, Bare)
 end
@@ -165,8 +170,8 @@ end
 
 --- SOURCE. It is only read. `config`: of its client.
 function ends.source(path, name, config)
-  if not address.is_cluster(path) and not stores.exists(path .. "/sediment.topics") then
-    if stores.exists(path) then return open_folder(path, name) end
+  if not address.is_cluster(path) and not exists(path .. "/sediment.topics") then
+    if exists(path) then return open_folder(path, name) end
     return nil, path .. ": not a store or a partition directory", "not_found"
   end
   local store, message, code = open_store(path, true, false, config)
@@ -179,10 +184,11 @@ function ends.source(path, name, config)
 end
 
 -- What of the source's configs the target can have; the others are told.
-local function fitting(configs, source, path, tell)
-  local read, given = stores.configs { store = path }, {}
+local function fitting(configs, source, store, path, tell)
+  local function has_tier() return (store:tier() or select(2, store:tier())) ~= nil end
+  local read, given = address.is_cluster(path) and require "sediment.kafka.configs".read or cluster_configs.read_locally, {}
   for name, value in pairs(configs) do
-    local valid, values = pcall(read, { [name] = value })
+    local valid, values = pcall(read, { [name] = value }, has_tier)
     local known = cluster_configs.is_portable(name) and valid and values[name] ~= nil
     -- Brokers reject a tiered topic unless they are set up for it.
     if address.is_cluster(path) and not source.is_cluster and cluster_configs.needs_tier(name) then known = false end
@@ -200,8 +206,12 @@ local function make_topic(store, name, source, path, wants)
   if not count then return nil, message, code end
   if address.is_cluster(path) then configs.partitioner = nil end          -- init.lua warns.
   configs["key.expiry"] = nil             -- The source's tombstones are copied; others would end the copy.
-  local given = fitting(configs, source, path, wants.tell)
+  -- A source that waits for its readers may forget at once what they have read. The target would forget it unread.
+  if (configs["retention.groups"] or "") ~= "" then configs["retention.ms"], configs["retention.bytes"] = nil, nil end
+  configs["retention.groups"] = nil
+  local given = fitting(configs, source, store, path, wants.tell)
   given.partitions, given.replication = count, wants.replication
+  for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end
   return store:topic(name, given)
 end
 
@@ -225,7 +235,7 @@ local function check_replicas(topic, name, wants)
   if not has then return nil, message, code end
   if has >= wants then return true end
   local fewer = "topic '%s' of the target already has %s, not %d: change that with kafka-reassign-partitions, or omit --replication"
-  return nil, fewer:format(name, text.count(has, "replica"), wants), "policy"
+  return nil, fewer:format(name, numbers.count(has, "replica"), wants), "policy"
 end
 
 -- With what journal.lua knows of it: the time after which a member that was killed is missed.
@@ -269,5 +279,7 @@ function ends.target(path, name, source, wants)
   store:close()
   return nil, message, code
 end
+
+ends.stored, ends.make_topic, ends.check_replicas, ends.without_zero = stored, make_topic, check_replicas, without_zero
 
 return ends

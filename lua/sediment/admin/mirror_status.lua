@@ -1,0 +1,68 @@
+-- The status of a mirror, which it keeps as the metadata of a group's commits in a local store.
+-- docs/format.md specifies the text.
+local unicode = require "sediment.base.unicode"
+
+local mirror_status = {}
+
+--- The metadata of all partitions but the first, which has the status.
+mirror_status.MARK = "mirror 1"
+
+---@class sediment.mirror_status
+---@field name string of the mirror
+---@field role "source"|"target" of this store. In the source, the commits are the mirror's position
+---@field peer string the other store and topic
+---@field state "running"|"retrying"|"failed"|"stopped"
+---@field records integer mirrored so far
+---@field errors integer
+---@field lost integer offsets that the source deleted before they were mirrored
+---@field rejected integer records that went to the dead-letter topic
+---@field lag? integer offsets, when the status was written
+---@field oldest_ms? integer the timestamp of the oldest unsent record, at that time
+---@field success_ms? integer when the mirror last made progress, or found nothing to do
+---@field error? string why it is retrying or has failed
+
+local TEXTS = { "name", "role", "peer", "state", "error" }
+local NUMBERS = { "records", "errors", "lost", "rejected", "lag", "oldest_ms", "success_ms" }
+local TEXT_MAX = 400 -- Escaping can triple it, and metadata has at most 4,096 bytes.
+
+local function escape(text)
+  return (text:gsub("[^!-$&-~]", function(c) return ("%%%02X"):format(c:byte()) end))
+end
+
+local function unescape(text)
+  return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
+end
+
+---@param text string
+---@return string
+function mirror_status.shorten(text) return unicode.abbreviate(text, TEXT_MAX) end
+
+---@param status sediment.mirror_status
+---@return string
+function mirror_status.encode(status)
+  local words = { mirror_status.MARK }
+  for _, name in ipairs(TEXTS) do
+    local text = status[name]
+    if text then words[#words + 1] = name .. "=" .. escape(mirror_status.shorten(text)) end
+  end
+  for _, name in ipairs(NUMBERS) do
+    if status[name] then words[#words + 1] = ("%s=%.0f"):format(name, status[name]) end
+  end
+  return table.concat(words, " ")
+end
+
+--- Returns nil for metadata that is not a status.
+---@param metadata? string
+---@return sediment.mirror_status?
+function mirror_status.decode(metadata)
+  if not (metadata and metadata:find("^" .. mirror_status.MARK .. " ")) then return nil end
+  local fields, status = {}, { records = 0, errors = 0, lost = 0, rejected = 0 }
+  for name, value in metadata:gmatch "([a-z_]+)=([!-~]*)" do fields[name] = value end
+  for _, name in ipairs(TEXTS) do status[name] = fields[name] and unescape(fields[name]) end
+  for _, name in ipairs(NUMBERS) do
+    status[name] = tonumber((fields[name] or ""):match "^%d+$" or "") or status[name]
+  end
+  return status.name and status.role and status.peer and status.state and status or nil
+end
+
+return mirror_status

@@ -1,0 +1,108 @@
+-- `sediment copy` with --follow or --source-id: it runs the library's mirror engine.
+local Engine = require "sediment.mirror.engine"
+local address = require "sediment.base.address"
+local arguments = require "sediment.command.arguments"
+local core = require "sediment.core"
+local options = require "sediment.mirror.options"
+local text = require "sediment.command.text"
+
+local follow = {}
+
+local NAME, SLICE_MS = "sediment copy", 50
+-- Before the first success these are mistakes in the command, not outages.
+local MISTAKES = {
+  not_found = true, unknown_topic = true, unauthorized = true, busy = true, policy = true,
+}
+
+local function mirror_name(word)
+  local problem = options.name_error(word)
+  return not problem and word or nil, problem
+end
+
+---@param command table
+function follow.define(command)
+  command:flag("-f --follow", "Keep mirroring new records, and retry through outages.")
+  command:option("--source-id", "Share the target topic with other sources, under this id.")
+    :argname("NAME"):convert(mirror_name)
+  command:option("--name", "The mirror's group in a local source. Default: the source id.")
+    :argname("NAME"):convert(mirror_name)
+  command:option("--dead-letter", "Append rejected records to this topic of the target, and go on.")
+    :argname("TOPIC"):convert(arguments.name)
+end
+
+---@param given table
+---@return boolean
+function follow.is_wanted(given)
+  return (given.follow or given.source_id or given.name or given.dead_letter) and true or false
+end
+
+local function job_of(given, configs)
+  local ok, job = pcall(options.take, {
+    source = given.source, target = given.target, topic = given.topic, name = given.name,
+    target_topic = given.target_topic, source_id = given.source_id, dead_letter = given.dead_letter,
+    config = { replication = given.replication },
+    source_options = not address.is_cluster(given.source) and { background = false } or nil,
+  })
+  if not ok then
+    return nil, (tostring(job):match "%((.*)%)$" or job):gsub("^dead_letter", "--dead-letter")
+  end
+  for _, role in ipairs { "source", "target" } do
+    job[role].open = configs[role] and configs[role].open
+  end
+  return job
+end
+
+local function pause(ms)
+  local until_ms = core.monotonic_ms() + ms
+  while not core.caught_signal() and core.monotonic_ms() < until_ms do
+    core.sleep_ms(math.min(SLICE_MS, math.max(1, until_ms - core.monotonic_ms())))
+  end
+end
+
+-- Returns the failure that ends the command, if this step has one.
+local function failure_of(step, given)
+  local stats = step.stats
+  if stats.state == "standby" then return "another process is running this mirror", "busy" end
+  local is_mistake = step.passes == 0 and MISTAKES[stats.code]
+  if stats.state == "failed" or stats.state == "retrying" and (is_mistake or not given.follow) then
+    return stats.error, stats.code
+  end
+end
+
+local function run(engine, given)
+  while not core.caught_signal() do
+    local step = engine:step(not given.follow)
+    if core.caught_signal() and step.stats.error then return end
+    local message, code = failure_of(step, given)
+    for i, notice in ipairs(step.notices) do
+      if not (message and i == #step.notices) then text.complain(NAME, notice) end
+    end
+    if message or not given.follow and step.completed > 0 then return message, code end
+    pause(step.delay_ms)
+  end
+end
+
+---@param given table
+---@param configs table of the clusters' clients
+---@return integer?, string?, string?
+function follow.execute(given, configs)
+  if not (given.follow or given.source_id) then
+    return nil, "--name and --dead-letter need --follow or --source-id", "usage"
+  end
+  if given.group[1] then
+    return nil, "--group cannot be used with --follow or --source-id", "usage"
+  end
+  local job, problem = job_of(given, configs)
+  if not job then return nil, problem, "usage" end
+  local engine = Engine.new(job)
+  local message, code = run(engine, given)
+  local stats = engine:close().stats
+  if message then return nil, message, code end
+  if not given.quiet then
+    text.complain(NAME, ("%s mirrored in total, %.0f rejected, %.0f lost"):format(
+      text.count(stats.records, "record"), stats.rejected, stats.lost))
+  end
+  return core.caught_signal() and 128 + core.caught_signal() or 0
+end
+
+return follow

@@ -1,0 +1,54 @@
+-- The records of one transaction of a mirror, outside the Lua heap.
+local core = require "sediment.core"
+local must = require("sediment.base.check").or_throw
+
+---@class sediment.mirror.chunk
+---@field buffer any
+---@field spans any[] four items each: topic name, partition, index of the last record, false
+---@field count integer of the source's records
+---@field bytes integer their size
+local Chunk = { SOURCE_HEADER = "sediment.source" }
+Chunk.__index = Chunk
+
+---@return sediment.mirror.chunk
+function Chunk.new()
+  return setmetatable({ buffer = core.buffer(), spans = {}, count = 0, bytes = 0 }, Chunk)
+end
+
+--- With `releases`, the memory is returned too.
+---@param releases? boolean
+function Chunk:clear(releases)
+  if releases then self.buffer:free() else self.buffer:clear() end
+  self.spans, self.count, self.bytes = {}, 0, 0
+end
+
+local function end_span(self, topic, p)
+  local spans = self.spans
+  local n = #spans
+  if spans[n - 3] == topic and spans[n - 2] == p then n = n - 4 end
+  spans[n + 1], spans[n + 2], spans[n + 3], spans[n + 4] = topic, p, #self.buffer, false
+end
+
+--- Adds a record of the mirror's own.
+---@param topic string
+---@param p integer
+---@param record { key: string?, value: string?, timestamp: integer, headers: table? }
+function Chunk:add(topic, p, record)
+  must(self.buffer:add(0, record.key, record.value, record.timestamp, record.headers))
+  end_span(self, topic, p)
+end
+
+--- Adds the records of a record buffer.
+---@param target sediment.mirror.target
+---@param p integer
+---@param records any
+---@param bytes integer
+function Chunk:extend(target, p, records, bytes)
+  local zero = target.is_cluster and 1 or 0 -- librdkafka cannot send a timestamp of 0.
+  must(self.buffer:extend(records, Chunk.SOURCE_HEADER, target.source_id, zero))
+  self.count, self.bytes = self.count + #records, self.bytes + bytes
+  self.bytes = self.bytes + #records * #(target.source_id or "")
+  end_span(self, target.name, p)
+end
+
+return Chunk

@@ -1,0 +1,262 @@
+-- Runs a mirror step by step: it takes the lock, starts sessions, retries, and keeps the status.
+-- It blocks, unless both stores are local and have a scheduler.
+local Connections = require "sediment.mirror.connections"
+local Reporter = require "sediment.mirror.reporter"
+local Scheduler = require "sediment.scheduler"
+local Session = require "sediment.mirror.session"
+local Source = require "sediment.mirror.source"
+local Target = require "sediment.mirror.target"
+local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local progress = require "sediment.mirror.progress"
+
+local KIB, MIB = 1024, 1024 * 1024
+local IDLE_MS, STANDBY_MS, FIRST_RETRY_MS, LAST_RETRY_MS = 250, 500, 100, 3000
+local REPORT_MS, HEARTBEAT_MS, FAST_MS, BATCH_BYTES = 1000, 10000, 1000, 1000000
+local TAKEN_OVER = "another mirror with the same source id has taken over topic '%s'"
+local CARRIED = { "records", "errors", "lost", "rejected", "success_ms", "lag", "oldest_ms" }
+-- No retry repairs these.
+local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = true, usage = true }
+
+---@class sediment.mirror.job
+---@field source sediment.mirror.side
+---@field target sediment.mirror.side
+---@field topic string
+---@field target_topic string
+---@field name string
+---@field source_id? string
+---@field dead_letter? string
+---@field config table of a new target topic
+---@field linger_ms integer
+---@field state_dir? string has the lock if no store is local and writable
+
+---@class sediment.mirror.step
+---@field stats sediment.mirror_stats
+---@field delay_ms integer until the next step
+---@field notices string[] for the log
+---@field passes integer how many have begun
+---@field completed integer the last of them that left the target complete
+
+---@class sediment.mirror.engine
+---@field job sediment.mirror.job
+---@field scheduler sediment.scheduler
+---@field connections sediment.mirror.connections
+---@field session? sediment.mirror.session
+---@field source? sediment.mirror.source
+---@field reporter? sediment.mirror.reporter
+---@field committed? sediment.mirror.progress
+---@field stats table
+---@field completed integer
+---@field is_changed? boolean since the status was written
+---@field is_stopping? boolean
+local Engine = {}
+Engine.__index = Engine
+
+---@param job sediment.mirror.job
+---@param scheduler? sediment.scheduler
+---@return sediment.mirror.engine
+function Engine.new(job, scheduler)
+  scheduler = scheduler or Scheduler.blocking
+  return setmetatable({
+    job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
+    token = call.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
+    chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
+    stats = { name = job.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
+  }, Engine)
+end
+
+-- ---- sessions ----
+
+local function session_fields(self)
+  local scheduler, pacer = self.scheduler, self.scheduler:pacer(true)
+  local fields = { job = self.job }
+  function fields.notify(message) table.insert(self.notices, message) end
+  function fields.sleep(ms)
+    if scheduler:can_yield() then scheduler:sleep(ms) else core.sleep_ms(ms) end
+  end
+  function fields.pace(bytes)
+    if not pacer then return end
+    pacer(bytes)
+    if self.is_stopping or scheduler:stopping() then
+      call.fail("closed", "the mirror was closed")
+    end
+  end
+  return fields
+end
+
+local function open_session(self)
+  local job, connections, fields = self.job, self.connections, session_fields(self)
+  local source = Source.open(connections:store "source", job.source.path, job.topic)
+  self.source = source
+  local target = Target.open(connections:target(), source, job, fields.notify)
+  local is_same = source.is_cluster and target.is_cluster and job.topic == job.target_topic
+    and source.id == Source.cluster_id(target.store) or source.id == target.log:id()
+    and core.real_path(job.source.path) == core.real_path(job.target.path)
+  if is_same then call.fail("usage", "the source and the target are the same topic") end
+  -- A broker applies max.message.bytes to whole batches.
+  local limit = target.is_cluster and target.config["max.message.bytes"] or BATCH_BYTES
+  if limit < (connections.batch_size or BATCH_BYTES) then
+    connections.batch_size = math.max(1, limit)
+    call.fail("resync", "the target's batches must be smaller")
+  end
+  self.is_fenced = self.has_claimed and target:has_other_owner(self.token)
+  if self.is_fenced then call.fail("fenced", TAKEN_OVER, target.name) end
+  target:claim(self.token)
+  self.has_claimed = true
+  fields.source, fields.target = source, target
+  return Session.new(fields)
+end
+
+local function end_session(self)
+  if self.source then pcall(self.source.close, self.source) end
+  if self.session then self.session:close() end
+  self.session, self.source = nil, nil
+  self.connections:disconnect()
+end
+
+-- Returns whether this process runs the mirror.
+local function lead(self)
+  local store, role = self.connections:home()
+  self.reporter = self.reporter or role and Reporter.new(store, role, self.job)
+  local is_leader, reporter, stats = self.connections:lead(), self.reporter, self.stats
+  if self.is_leader then return true end
+  local last = reporter and reporter:read()
+  if not is_leader and last and last.peer ~= reporter.peer then
+    call.fail("busy", "a mirror of this name is running with another store or topic, %s", last.peer)
+  end
+  for _, name in ipairs(CARRIED) do stats[name] = (last or stats)[name] end
+  self.is_leader = is_leader
+  return is_leader
+end
+
+-- ---- the status ----
+
+local function note_progress(self)
+  local session, stats = self.session, self.stats
+  if not (session and session.saved) then return end
+  if session.saved ~= self.saved then
+    self.saved, self.committed, self.is_changed =
+      session.saved, progress.decode(session.saved), true
+  end
+  local state = self.committed --[[@as sediment.mirror.progress]]
+  stats.records, stats.lost, stats.rejected = state.records, state.lost, state.rejected
+  if not session.ends then return end
+  stats.lag, stats.oldest_ms = 0, session.oldest_ms
+  for i, log_end in ipairs(session.cursor and session.ends or {}) do
+    stats.lag =
+      stats.lag + math.max(0, log_end - (state.places[i - 1] or { position = 0 }).position)
+  end
+end
+
+-- A store that cannot take the status must still be drained.
+local function report(self, is_urgent)
+  local age_ms = core.monotonic_ms() - self.reported_ms
+  local is_due = is_urgent or age_ms >= (self.is_changed and REPORT_MS or HEARTBEAT_MS)
+  if not (is_due and self.is_leader and self.reporter) then return end
+  self.reported_ms = core.monotonic_ms()
+  self.is_changed = not pcall(self.reporter.write, self.reporter, self.stats, self.committed)
+end
+
+local function set_state(self, state, message, code)
+  local stats = self.stats
+  if state == "running" and stats.state == "retrying" then table.insert(self.notices, "resumed") end
+  if message and (state == "failed" or code ~= stats.code) then
+    table.insert(self.notices, message .. (state == "failed" and "; stopped" or "; retrying"))
+  end
+  if state ~= stats.state then self.reported_ms = -HEARTBEAT_MS end
+  stats.state, stats.error, stats.code = state, message, code
+end
+
+-- ---- steps ----
+
+-- A chunk must get through a slow link within the timeout, and must not hold up an event loop.
+local function tune(self, bytes, took_ms)
+  local most = self.scheduler ~= Scheduler.blocking and MIB
+    or self.session.target.is_cluster and 32 * MIB or 8 * MIB
+  if took_ms > 2 * FAST_MS then
+    self.chunk_bytes = math.max(64 * KIB, math.floor(self.chunk_bytes / 2))
+  end
+  if bytes >= self.chunk_bytes and took_ms < FAST_MS then
+    self.chunk_bytes = math.min(most, self.chunk_bytes * (took_ms < FAST_MS / 4 and 4 or 2))
+  end
+end
+
+local function work(self, is_awaited)
+  if not self.session then
+    if not lead(self) then return set_state(self, "standby") or STANDBY_MS end
+    if self.stats.state == "standby" then set_state(self, "running") end
+    self.session = open_session(self)
+  end
+  local session = self.session --[[@as sediment.mirror.session]]
+  if not (session.state or session:begin()) then return IDLE_MS end
+  if self.is_idle then self.source:wait(self.scheduler, session.ends, IDLE_MS) end
+  if not session.cursor then self.passes = self.passes + 1 end
+  local began_ms = core.monotonic_ms()
+  session.is_awaited = is_awaited
+  local bytes, is_complete = session:step(self.chunk_bytes)
+  local took_ms = core.monotonic_ms() - began_ms
+  tune(self, bytes, took_ms)
+  set_state(self, "running")
+  self.failures, self.stats.success_ms = 0, core.wall_ms()
+  self.is_idle = bytes == 0 and not session.cursor
+  if is_complete then self.completed = self.passes end
+  if session.cursor then return 0 end
+  if self.is_idle and self.source.is_cluster then return IDLE_MS end
+  self.is_idle = self.is_idle and not is_awaited
+  return self.is_idle and 1 or math.max(1, self.job.linger_ms - took_ms)
+end
+
+local function fail(self, raised)
+  local is_object = type(raised) == "table" and raised.code
+  local message, code =
+    is_object and raised.message or check.bare(tostring(raised)), is_object or "usage"
+  local is_fatal = FATAL[code] or self.is_fenced or self.session and self.session.is_rejected
+  if self.session and self.session.cursor then
+    self.chunk_bytes = math.max(64 * KIB, math.floor(self.chunk_bytes / 4))
+  end
+  end_session(self)
+  self.failures, self.is_idle, self.is_changed = self.failures + 1, false, true
+  local is_routine =
+    code == "resync" and self.failures <= 2 or code == "closed" and self.is_stopping
+  if not is_routine then
+    self.stats.errors = self.stats.errors + 1
+    set_state(self, is_fatal and "failed" or "retrying", message, code)
+  end
+  -- The token spreads the retries of many machines.
+  local delay_ms = math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ^ math.min(self.failures - 1, 10))
+  return math.floor(delay_ms * (1 - tonumber(self.token:sub(1, 2), 16) / 1024))
+end
+
+local function result(self, delay_ms)
+  local notices, stats = self.notices, check.copy_with(self.stats, "role", nil)
+  self.notices, stats.peer = {}, nil
+  return {
+    stats = stats, delay_ms = delay_ms, notices = notices, passes = self.passes,
+    completed = self.completed,
+  }
+end
+
+--- Does a bounded piece of work. A mirror that has failed only keeps its lock and its status.
+---@param is_awaited? boolean a caller waits until the target is complete
+---@return sediment.mirror.step
+function Engine:step(is_awaited)
+  local ok, delay_ms, completed = true, REPORT_MS, self.completed ---@type boolean, any, integer
+  if self.stats.state ~= "failed" then ok, delay_ms = pcall(work, self, is_awaited) end
+  note_progress(self)
+  if not ok then delay_ms = fail(self, delay_ms) end
+  report(self, is_awaited and self.is_changed and self.completed > completed)
+  return result(self, delay_ms)
+end
+
+---@return sediment.mirror.step
+function Engine:close()
+  if self.stats.state ~= "failed" then self.stats.state = "stopped" end
+  report(self, true)
+  end_session(self)
+  self.connections:close()
+  self.is_leader = false
+  return result(self, 0)
+end
+
+return Engine

@@ -1,0 +1,155 @@
+-- Turns the options of sediment.mirror into a job. Usage errors are raised without a position.
+local Scheduler = require "sediment.scheduler"
+local address = require "sediment.base.address"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local guard = require "sediment.scheduler.guard"
+local opened = require "sediment.api.opened"
+
+local options = {}
+
+local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 100, 60000, 200
+local KNOWN = {
+  source = true, target = true, topic = "string", target_topic = "string", source_id = "string",
+  name = "string", dead_letter = "string", config = "table", linger_ms = "number",
+  source_options = "table", target_options = "table", scheduler = true,
+}
+
+local function reject(format, ...)
+  error("bad argument #1 to 'mirror' (" .. format:format(...) .. ")", 0)
+end
+
+--- Returns why a text cannot be a source id or the name of a mirror, or nil.
+---@param text string
+---@return string?
+function options.name_error(text)
+  if #text <= NAME_MAX and text:find "^[A-Za-z0-9._-]+$" then return nil end
+  local format = "1 to %d letters, digits, '.', '_' or '-' expected, got %s"
+  return format:format(NAME_MAX, check.shown(text))
+end
+
+local function check_values(given)
+  if type(given) ~= "table" then reject("table of options expected, got %s", type(given)) end
+  for name, value in pairs(given) do
+    local kind = KNOWN[name]
+    if not kind then reject("%s", check.unknown_option(name, KNOWN)) end
+    if kind ~= true and type(value) ~= kind then
+      reject("%s: %s expected, got %s", name, kind, type(value))
+    end
+  end
+  if not given.topic then reject "topic: string expected, got nil" end
+  for _, name in ipairs { "topic", "target_topic", "dead_letter" } do
+    if given[name] and not core.check_topic_name(given[name]) then
+      reject("%s: %s is not a topic name", name, check.shown(given[name]))
+    end
+  end
+  for _, name in ipairs { "source_id", "name" } do
+    local problem = given[name] and options.name_error(given[name])
+    if problem then reject("%s: %s", name, problem) end
+  end
+  local ms = given.linger_ms or LINGER_MS
+  if not (check.whole(ms) and ms >= 0 and ms <= LINGER_MAX_MS) then
+    reject("linger_ms: an integer from 0 to %d expected, got %s", LINGER_MAX_MS, check.shown(ms))
+  end
+  if given.dead_letter == (given.target_topic or given.topic) then
+    reject "dead_letter: it must differ from the target's topic"
+  end
+end
+
+-- Returns the side, and the handle if one was given.
+local function side_of(given, role)
+  local value, its_options = guard.target_of(given[role]), given[role .. "_options"]
+  if type(value) == "string" then
+    local wrong = address.wrong(value)
+    if wrong then reject("%s: %s", role, wrong) end
+    return { path = value, options = opened.portable(its_options) }
+  end
+  local class = getmetatable(value)
+  local is_handle =
+    type(value) == "table" and type(class) == "table" and class.__name == "sediment.store"
+  local found = is_handle and value or opened.find(value) ---@type any
+  if not found then
+    reject("%s: a store, a path or an address expected, got %s", role, type(value))
+  end
+  if its_options then
+    reject("%s_options: they are for a path or an address, not for a store", role)
+  end
+  local side = { path = found.path, options = opened.portable(found.options), store = value }
+  return side, is_handle and value or nil
+end
+
+local function choose_scheduler(given, host_scheduler, handle)
+  if given.scheduler and host_scheduler then
+    reject 'scheduler: this module has its own; use require "sediment"'
+  end
+  if not given.scheduler then return host_scheduler or handle and handle.scheduler, false end
+  local ok, scheduler = pcall(Scheduler.from_option, given.scheduler)
+  if not ok then reject("%s", tostring(scheduler):match "%((.*)%)$" or scheduler) end
+  return scheduler, true
+end
+
+-- The program's own local store is used where the engine runs beside it. Otherwise the program
+-- maintains that store, and the mirror's connection need not.
+local function settle_side(side, handle, scheduler, is_threaded)
+  local store = side.store
+  side.store = nil
+  if address.is_cluster(side.path) then return end
+  if handle then
+    handle:topics()
+    for _, topic in ipairs(handle.deferred or {}) do topic:partitions() end
+  end
+  if store and not is_threaded and (handle and handle.scheduler) == scheduler then
+    side.store = handle and handle.plain or not handle and store or nil
+  elseif store and is_threaded then
+    side.options.background = false
+  end
+  side.path = core.real_path(side.path) or side.path
+end
+
+local function config_of(given, handle)
+  for _, topic in ipairs(not given.config and handle and handle.deferred or {}) do
+    if topic.name == (given.target_topic or given.topic) and topic.given then return topic.given end
+  end
+  return given.config or {}
+end
+
+---@class sediment.mirror.runtime
+---@field scheduler? sediment.scheduler
+---@field is_owned boolean the scheduler was created for the mirror
+---@field is_threaded boolean
+---@field handles table[]
+
+---@param given sediment.mirror_options
+---@param host_scheduler? sediment.scheduler
+---@return sediment.mirror.job, sediment.mirror.runtime
+function options.take(given, host_scheduler)
+  check_values(given)
+  local source, source_handle = side_of(given, "source")
+  local target, target_handle = side_of(given, "target")
+  local scheduler, is_owned =
+    choose_scheduler(given, host_scheduler, source_handle or target_handle)
+  if scheduler then scheduler:check_forked "mirror" end
+  local has_cluster = address.is_cluster(source.path) or address.is_cluster(target.path)
+  local is_threaded = scheduler ~= nil and has_cluster
+  local job = {
+    source = source, target = target, topic = given.topic, source_id = given.source_id,
+    target_topic = given.target_topic or given.topic, dead_letter = given.dead_letter,
+    name = given.name or given.source_id or "sediment-mirror",
+    config = config_of(given, target_handle),
+    linger_ms = given.linger_ms or LINGER_MS, state_dir = target.options.state_dir
+    or source.options.state_dir,
+  }
+  local has_lock = not address.is_cluster(target.path) or job.state_dir
+    or not (address.is_cluster(source.path) or source.options.readonly)
+  if host_scheduler and not has_lock then
+    reject "the workers need a writable directory to elect one; open the target with state_dir"
+  end
+  settle_side(source, source_handle, scheduler, is_threaded)
+  settle_side(target, target_handle, scheduler, is_threaded)
+  return job, {
+    scheduler = scheduler, is_owned = is_owned, is_threaded = is_threaded,
+    handles = { source_handle, target_handle },
+  }
+end
+
+return options

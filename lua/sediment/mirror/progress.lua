@@ -1,0 +1,83 @@
+-- How far a mirror is. It commits this with its records, as a record of the target's topic
+-- __sediment_mirrors, which is compacted and therefore never expires. See docs/format.md.
+local call = require "sediment.admin.call"
+
+local progress = {}
+
+---@class sediment.mirror.place
+---@field position integer the next offset to read
+---@field checked integer a purged tombstone below this offset was not missed
+---@field read_ms integer when the position was last known to be the log end
+---@field first? integer the offset of the first mirrored record
+---@field first_digest? string
+---@field last? integer the offset of the last one
+---@field last_digest? string
+
+---@class sediment.mirror.progress
+---@field topic string of the source
+---@field id string the source's topic id, or its cluster's id
+---@field origin? string the backup that the source was restored from
+---@field target_id? string the topic id of a local target
+---@field records integer
+---@field lost integer
+---@field rejected integer
+---@field reconcile? "keys"|"values" what must be compared once the mirror has caught up
+---@field recreated_ms? integer when a recreated source was noticed, until then
+---@field places table<integer, sediment.mirror.place> by partition
+
+local HEAD = "mirror 1"
+local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
+local FIELDS = {
+  "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
+}
+local PLACE = { "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest" }
+local IS_TEXT = {
+  topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
+  last_digest = true,
+}
+
+local function line_of(values, names)
+  local words = {}
+  for i, name in ipairs(names) do
+    local value = values[name]
+    words[i] = type(value) == "number" and ("%.0f"):format(value) or value or "/"
+  end
+  return table.concat(words, " ")
+end
+
+local function parse(line, names)
+  local values, i = {}, 0
+  for word in line:gmatch "[^ ]+" do
+    i = i + 1
+    local name = names[i]
+    if name and word ~= "/" then values[name] = IS_TEXT[name] and word or tonumber(word) end
+  end
+  return values
+end
+
+---@param state sediment.mirror.progress
+---@return string
+function progress.encode(state)
+  local lines, p = { HEAD, line_of(state, FIELDS) }, 0
+  while state.places[p] do lines[#lines + 1], p = line_of(state.places[p], PLACE), p + 1 end
+  return table.concat(lines, "\n")
+end
+
+--- Raises an error object for a text that this release did not write.
+---@param text string
+---@return sediment.mirror.progress
+function progress.decode(text)
+  local head, fields, rest = text:match "^([^\n]*)\n([^\n]*)(.*)$"
+  local state, p = parse(head == HEAD and fields or "", FIELDS), 0
+  local is_whole = state.topic and state.id and state.records and state.lost and state.rejected
+  state.places = {}
+  for line in (rest or ""):gmatch "[^\n]+" do
+    local place = parse(line, PLACE)
+    is_whole = is_whole and place.position and place.checked and place.read_ms
+    state.places[p], p = place, p + 1
+  end
+  if not is_whole then call.fail("corrupt", UNREADABLE) end
+  return state
+end
+
+return progress

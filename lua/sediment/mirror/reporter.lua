@@ -1,0 +1,97 @@
+-- Publishes a mirror's status in a local store, for its metrics. In the source, the same commits
+-- are the mirror's position, which `retention.groups` waits for.
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local mirror_status = require "sediment.admin.mirror_status"
+local offsets = require "sediment.local.offsets"
+
+local must = call.must
+
+---@class sediment.mirror.reporter
+---@field store any
+---@field role "source"|"target"
+---@field group string
+---@field topic string
+---@field peer string
+---@field commits table
+local Reporter = {}
+Reporter.__index = Reporter
+
+---@param store any
+---@param role "source"|"target"
+---@param job sediment.mirror.job
+---@return sediment.mirror.reporter
+function Reporter.new(store, role, job)
+  local is_source = role == "source"
+  local group = is_source and job.name or job.name .. ".status"
+  local peer = is_source and job.target.path .. " " .. job.target_topic
+    or job.source.path .. " " .. job.topic
+  return setmetatable({
+    store = store, role = role, group = group, topic = is_source and job.topic or job.target_topic,
+    peer = mirror_status.shorten(peer), commits = offsets.of_group(store, group),
+  }, Reporter)
+end
+
+--- Returns the last status, if any. Raises an error object if consumers use the group.
+---@return sediment.mirror_status?
+function Reporter:read()
+  local topic = self.store:topic(self.topic)
+  local commit = topic and must(self.commits:get(self.topic, 0, core.topic_id(topic)))
+  local status = commit and mirror_status.decode(commit.metadata)
+  if commit and not status then
+    call.fail("exists", "group '%s' belongs to consumers; give the mirror another name", self.group)
+  end
+  return status
+end
+
+local function offset_of(self, topic, p, state)
+  local id = core.topic_id(topic)
+  if self.role == "target" then return must(topic:latest(p)) end
+  if state and state.places[p] then return state.places[p].position end
+  local commit = must(self.commits:get(self.topic, p, id))
+  return commit and commit.offset or 0
+end
+
+local function hex(bytes)
+  return (bytes:gsub(".", function(c) return ("%02x"):format(c:byte()) end))
+end
+
+-- The source's own log tells the lag even while the target is unreachable.
+local function measure(topic, list, status)
+  status.lag, status.oldest_ms = 0, nil
+  for _, commit in ipairs(list) do
+    local p = commit.partition
+    local from = math.max(commit.offset, must(topic:earliest(p)))
+    local lag = math.max(0, must(topic:latest(p)) - from)
+    local timestamp = lag > 0 and core.timestamp_at(topic, p, from)
+    status.lag, commit.offset = status.lag + lag, from
+    if timestamp then status.oldest_ms = math.min(timestamp, status.oldest_ms or timestamp) end
+  end
+end
+
+--- Completes the status and writes it. Raises an error object.
+---@param status table
+---@param state? sediment.mirror.progress what the target is known to have
+function Reporter:write(status, state)
+  local topic, list = must(self.store:topic(self.topic)), {}
+  local id = core.topic_id(topic)
+  if state and state.id ~= hex(id) then state = nil end
+  for p = 0, must(topic:partitions()) - 1 do
+    list[p + 1] = {
+      topic = self.topic, partition = p, topic_id = id, offset = offset_of(self, topic, p, state),
+      metadata = mirror_status.MARK,
+    }
+  end
+  if self.role == "source" then measure(topic, list, status) end
+  status.role, status.peer = self.role, self.peer
+  list[1].metadata = mirror_status.encode(status)
+  local life = core.life(self.store)
+  local before = life.permanent_group
+  life.permanent_group = self.group
+  local ok, done, message, code = pcall(self.commits.put, self.commits, list)
+  life.permanent_group = before
+  if not ok then error(done, 0) end
+  must(done, message, code)
+end
+
+return Reporter

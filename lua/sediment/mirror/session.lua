@@ -1,0 +1,280 @@
+-- A mirror's work while both sides respond. After a failure the engine starts a new session, which
+-- reads the progress again, so no outcome is guessed. Failures are raised as error objects.
+--
+-- A *pass* mirrors all partitions up to the log ends that it has found at its start.
+local Chunk = require "sediment.mirror.chunk"
+local call = require "sediment.admin.call"
+local compose_letter = require "sediment.base.dead_letter"
+local core = require "sediment.core"
+local progress = require "sediment.mirror.progress"
+local reconcile = require "sediment.mirror.reconcile"
+local resume = require "sediment.mirror.resume"
+
+local must = call.must
+
+local PIECE_BYTES, ANY_COUNT, TOMBSTONES = 256 * 1024, 2 ^ 30, 5000
+local REFRESH_MS, SAVE_MS = 2000, 60000
+-- A recreated source gets time to be filled again before the keys that it lacks are deleted.
+local QUIET_MS, EMPTY_MS, REFILL_MS = 3000, 10000, 60000
+local LOST = "offsets %.0f to %.0f of %s-%d were deleted before they were mirrored"
+-- The failures that one record can cause.
+local REJECTIONS = {
+  too_large = true, invalid_record = true, invalid_timestamp = true, unsupported = true,
+}
+
+---@class sediment.mirror.session
+---@field job sediment.mirror.job
+---@field source sediment.mirror.source
+---@field target sediment.mirror.target
+---@field chunk sediment.mirror.chunk
+---@field state sediment.mirror.progress ahead of the target by the chunk
+---@field saved string the state of the last commit
+---@field ends? integer[] of the current or last pass
+---@field cursor? integer the partition that the pass has reached
+---@field room integer how many records a chunk may have, which narrows down a rejected one
+---@field piece any the record buffer that is read into
+---@field is_changed? boolean the state must be saved even without records
+---@field is_unseen? boolean readers may not see the last commit yet
+---@field notify fun(message: string)
+---@field sleep fun(ms: integer)
+---@field pace fun(bytes: integer)
+---@field is_awaited? boolean a caller waits for the end of the pass
+local Session = {}
+Session.__index = Session
+
+local function save(self)
+  local text = progress.encode(self.state)
+  self.target:put(self.chunk, "", text)
+  local done, message, code, is_unknown = self.target:commit(self.chunk, self.is_awaited)
+  self.chunk:clear()
+  if not done then return nil, message, code, is_unknown end
+  self.saved, self.saved_ms, self.is_changed = text, core.monotonic_ms(), false
+  self.is_unseen = self.target.is_cluster and not self.is_awaited
+  for _, notice in ipairs(self.notices) do self.notify(notice) end
+  self.notices = {}
+  return true
+end
+
+--- `fields` has the job, both sides, `notify`, `sleep` and `pace`.
+---@param fields table
+---@return sediment.mirror.session
+function Session.new(fields)
+  local self = setmetatable(fields, Session)
+  self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
+  self.refreshed_ms, self.moved_ms, self.refreshes = core.monotonic_ms(), core.wall_ms(), 0
+  return self
+end
+
+--- Returns false while the progress cannot be read yet.
+---@return boolean
+function Session:begin()
+  if not self.target:is_ready() then return false end
+  local text = self.target:get ""
+  self.state, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
+  self.saved = progress.encode(self.state)
+  if self.saved ~= text then must(save(self)) end
+  return true
+end
+
+-- ---- reading ----
+
+local function skip_lost(self, p, start)
+  local state, source = self.state, self.source
+  local place = state.places[p]
+  if source.config["cleanup.policy"]:find "delete" then
+    state.lost = state.lost + start - place.position
+    table.insert(self.notices, LOST:format(place.position, start - 1, source.log.name, p))
+  end
+  place.position, self.is_changed = start, true
+  state.reconcile = state.reconcile or source.is_compacted and "keys" or nil
+end
+
+-- Returns whether the partition is read to the end of the pass.
+local function read_piece(self, p, bytes_left)
+  local state, chunk, piece, source = self.state, self.chunk, self.piece, self.source
+  piece:clear()
+  local bytes, is_over, has_missed = source:read(p, state.places[p], self.ends[p + 1], piece,
+    math.min(self.room - chunk.count, ANY_COUNT), math.min(bytes_left, PIECE_BYTES))
+  if not bytes then return skip_lost(self, p, is_over) end
+  if source.is_unverified then state.reconcile, source.is_unverified = "values", false end
+  if has_missed and not state.reconcile then state.reconcile, self.is_changed = "keys", true end
+  if #piece == 0 then return is_over end
+  if chunk.count == 0 then
+    self.head = piece:record(1, source.log.name, p)
+    self.oldest_ms = self.head.timestamp >= 0 and self.head.timestamp or nil
+  end
+  self.target:mind_retention(piece, self.notify)
+  chunk:extend(self.target, p, piece, bytes)
+  state.records = state.records + #piece
+  self.pace(bytes)
+  return is_over
+end
+
+local function fill_chunk(self, bytes_most)
+  local chunk, places = self.chunk, self.state.places
+  while self.cursor < #self.ends and chunk.count < self.room and chunk.bytes < bytes_most do
+    local p = self.cursor
+    local is_over = places[p].position >= self.ends[p + 1]
+    if is_over or read_piece(self, p, bytes_most - chunk.bytes) then
+      self.source:stop_reading()
+      places[p].read_ms, self.cursor = self.began_ms, p + 1
+    end
+  end
+end
+
+-- ---- rejected records ----
+
+local function send_dead_letter(self, message, code)
+  local record, state = self.head, self.state
+  local where = ("%s-%d@%.0f"):format(record.topic, record.partition, record.offset)
+  if self.job.dead_letter then
+    local letter = compose_letter(record, message) --[[@as table]]
+    for _, header in ipairs(letter.headers) do header[1] = header[1]:gsub("%z", "\\0") end
+    if self.job.source_id then
+      table.insert(letter.headers, { Chunk.SOURCE_HEADER, self.job.source_id })
+    end
+    letter.timestamp = self.target:now()
+    self.chunk:add(self.job.dead_letter, 0, letter)
+    state.records, state.rejected = state.records - 1, state.rejected + 1
+    table.insert(self.notices, ("%s went to the dead letters: %s"):format(where, message))
+    local done, failure, why, is_unknown = save(self)
+    if done or is_unknown or not REJECTIONS[why] then return must(done, failure, why) end
+    message = "so did its dead letter: " .. failure
+  end
+  self.is_rejected = true
+  call.fail(code, "the target rejected %s: %s", where, message)
+end
+
+-- The target does not say which record it has rejected, so the chunk is halved until it is one.
+local function commit_chunk(self, cursor)
+  local count = self.chunk.count
+  local done, message, code, is_unknown = save(self)
+  if done then
+    self.room = count >= self.room and math.min(2 * count, ANY_COUNT) or self.room
+  elseif is_unknown or count == 0 or not REJECTIONS[code] then
+    must(nil, message, code)
+  elseif count == 1 then
+    send_dead_letter(self, message, code)
+  else
+    self.source:stop_reading()
+    self.state, self.notices = progress.decode(self.saved), {}
+    self.cursor, self.room = cursor, math.floor(count / 2)
+  end
+end
+
+-- ---- missed deletions ----
+
+-- Across partitions the later timestamp wins, and the key may live on in another partition.
+local function tombstone_time(self)
+  local target = self.target
+  if must(target.log:count()) == 1 then return target:now() end
+  local limit_ms = target.config["message.timestamp.before.max.ms"] or math.huge
+  return math.max(1, target:now() - math.floor(math.min(limit_ms, 2 ^ 52) / 2))
+end
+
+local function delete_keys(self, p, keys)
+  local id, timestamp = self.job.source_id, tombstone_time(self)
+  local headers, bytes = id and { { Chunk.SOURCE_HEADER, id } }, 0
+  for i, key in ipairs(keys) do
+    self.chunk:add(self.target.name, p, { key = key, timestamp = timestamp, headers = headers })
+    bytes = bytes + #key
+    if i % TOMBSTONES == 0 or i == #keys or bytes > PIECE_BYTES then
+      bytes = must(save(self)) and 0
+    end
+  end
+end
+
+local function is_refilled(self)
+  local since_ms, now, is_empty = self.state.recreated_ms, core.wall_ms(), true
+  if not since_ms or self.is_awaited or math.abs(now - since_ms) >= REFILL_MS then return true end
+  for _, place in pairs(self.state.places) do is_empty = is_empty and not place.last end
+  return now - self.moved_ms >= (is_empty and EMPTY_MS or QUIET_MS)
+end
+
+-- Returns whether the target now equals the source.
+local function converge(self)
+  local state, source, deleted = self.state, self.source, 0
+  -- A rejected record is missing from the target for a reason.
+  local compares = state.reconcile == "values" and state.rejected == 0
+  for p = 0, source.is_compacted and must(self.target.log:count()) - 1 or -1 do
+    local checked = state.places[p] and resume.new_place(source, p, 0).checked
+    local stale, differs = reconcile(self, p, compares)
+    if differs then
+      self.notify "the target differs from the source; mirroring the source from its start"
+      self.state = resume.from_start(self, state)
+      self.state.reconcile, self.state.recreated_ms = "keys", core.wall_ms()
+      return must(save(self)) and false
+    end
+    delete_keys(self, p, stale)
+    deleted = deleted + #stale
+    if checked then state.places[p].checked = math.min(checked, state.places[p].position) end
+  end
+  if deleted > 0 then
+    self.notify(("deleted %d keys that the source no longer has"):format(deleted))
+  end
+  state.reconcile, state.recreated_ms = nil, nil
+  return must(save(self))
+end
+
+-- ---- passes ----
+
+-- Each time one partition of a cluster is compared, since a recreated topic may be as long.
+local function refresh(self)
+  local source = self.source
+  self.refreshed_ms, self.refreshes = core.monotonic_ms(), self.refreshes + 1
+  source:refresh()
+  self.target:check()
+  local p = self.refreshes % source.count
+  local place = source.is_cluster and self.state.places[p]
+  local verdict = place and source:judge(p, place)
+  return verdict ~= "other" and verdict ~= "rewound" and not self.state.places[source.count]
+end
+
+local function begin_pass(self)
+  local source, places = self.source, self.state.places
+  local is_same = core.monotonic_ms() - self.refreshed_ms < REFRESH_MS or refresh(self)
+  self.began_ms, self.ends, self.cursor = core.wall_ms(), source:ends(), 0
+  if self.grown ~= source.count then self.target:grow(source.count) end
+  self.grown = source.count
+  local is_grown = not places[source.count - 1]
+  for p = 0, source.count - 1 do
+    places[p] = places[p] or resume.new_place(source, p, 0)
+    -- On a cluster this is the stable end, which is behind after a leader change.
+    if self.ends[p + 1] < places[p].position and not source.is_cluster then is_same = false end
+  end
+  if not is_same then
+    call.fail("resync", "topic '%s' of the source has changed", source.log.name)
+  end
+  if is_grown then must(save(self)) end
+end
+
+--- Commits at most one chunk. Returns the size of its records, and whether the target now has all
+--- that the source had when the pass began.
+---@param bytes_most integer
+---@return integer, boolean
+function Session:step(bytes_most)
+  if not self.cursor then begin_pass(self) end
+  local cursor = self.cursor
+  fill_chunk(self, bytes_most)
+  local bytes, count = self.chunk.bytes, self.chunk.count
+  -- An old `read_ms` would make the next session compare all keys.
+  local source = self.source
+  local save_ms = math.max(SAVE_MS, source.config["delete.retention.ms"] / 4)
+  local is_old = source.is_cluster and source.is_compacted
+    and core.monotonic_ms() - self.saved_ms >= save_ms
+  -- A transaction begins only once readers can see the one before it.
+  local must_show = self.is_awaited and self.is_unseen
+  if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
+  if count > 0 then self.moved_ms = core.wall_ms() end
+  if self.cursor < #self.ends then return bytes, false end
+  self.cursor, self.oldest_ms = nil, nil
+  if bytes < PIECE_BYTES then self.chunk:clear(true) end
+  return bytes, not self.state.reconcile or is_refilled(self) and converge(self)
+end
+
+function Session:close()
+  self.chunk:clear(true)
+  self.piece:free()
+end
+
+return Session

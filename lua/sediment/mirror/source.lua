@@ -1,0 +1,234 @@
+-- Reads the source of a mirror, and tells whether it is still the log that was mirrored.
+-- Failures are raised as error objects.
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local ends = require "sediment.mirror.ends"
+local identity = require "sediment.mirror.identity"
+local remote = require "sediment.local.remote"
+local waits = require "sediment.local.waits"
+
+local must = call.must
+
+-- A broker that has just come back may briefly report an older log end.
+local DOUBT_MS = 3000
+-- Of delete.retention.ms. The rest is for differing clocks.
+local SHARE = 0.9
+
+---@class sediment.mirror.source
+---@field log table its end; see ends.lua
+---@field id string
+---@field origin? string
+---@field count integer of partitions
+---@field is_compacted boolean
+---@field is_cluster boolean
+---@field config table
+---@field reading? { p: integer, reader: any, to: integer }
+---@field lookup? any asks a cluster for many log ends at once
+local Source = {}
+Source.__index = Source
+
+local function kafka() return require "sediment.kafka.core" end
+
+---@param store any
+---@return string
+function Source.cluster_id(store) return (must(kafka().cluster_id(store)):gsub("[^%w_-]", "_")) end
+
+---@param store any
+---@param path string
+---@param name string
+---@return sediment.mirror.source
+function Source.open(store, path, name)
+  local log = ends.stored(store, must(store:topic(name)), name, path)
+  local self = setmetatable({ log = log, is_cluster = log.is_cluster }, Source)
+  self.id = log:id() or Source.cluster_id(store)
+  self.origin, self.lookup =
+    identity.origin(log), log.is_cluster and must(kafka().source(store)) or nil
+  self:refresh()
+  return self
+end
+
+function Source:refresh()
+  self.count, self.config = must(self.log:count()), must(self.log.topic:config())
+  self.is_compacted = self.config["cleanup.policy"]:find "compact" ~= nil
+end
+
+--- Returns where each partition ends now, counted from 1.
+---@return integer[]
+function Source:ends()
+  local list, topic = {}, self.log.topic
+  if self.is_cluster then
+    for p = 0, self.count - 1 do list[2 * p + 1], list[2 * p + 2] = self.log.name, p end
+    return must(self.lookup:ends(list))
+  end
+  self.count = must(topic:partitions())
+  for p = 0, self.count - 1 do list[p + 1] = must(topic:latest(p)) end
+  return list
+end
+
+--- Waits until a local source has passed these ends.
+---@param scheduler sediment.scheduler
+---@param list integer[]
+---@param ms integer
+function Source:wait(scheduler, list, ms)
+  if self.is_cluster then return end
+  local places, topic = {}, self.log.topic
+  for i, log_end in ipairs(list) do
+    places[3 * i - 2], places[3 * i - 1], places[3 * i] = topic, i - 1, log_end
+  end
+  must(waits.any(scheduler, places, ms, { closed = false, life = core.life(topic) }))
+end
+
+-- ---- identity ----
+
+local function digest_of(key, value, timestamp, headers)
+  return core.digest("", { { key = key, value = value, timestamp = timestamp, headers = headers } },
+    true)
+end
+
+local function digest_at(self, p, offset)
+  local digest
+  for _, key, value, timestamp, headers in self.log:records(p, offset, offset + 1) do
+    digest = digest_of(key, value, timestamp, headers)
+  end
+  return digest
+end
+
+local function is_shorter(self, p, position)
+  if must(self.log:latest(p)) >= position then return false end
+  if not self.is_cluster then return true end
+  return not must(self.log.topic:wait(position - 1, DOUBT_MS, p))
+end
+
+--- Compares a partition with what was mirrored. Returns "same", "unknown" if the last mirrored
+--- record has left the log, "rewound" if it may share a prefix with the old log, or "other".
+---@param p integer
+---@param place sediment.mirror.place
+---@return string
+function Source:judge(p, place)
+  if p >= self.count then return "other" end
+  local start, is_short = must(self.log:earliest(p)), is_shorter(self, p, place.position)
+  if not place.last then return is_short and "other" or "unknown" end
+  if not is_short then
+    local digest = place.last >= start and digest_at(self, p, place.last)
+    if digest == place.last_digest then return "same" end
+    -- Locally, a power failure also leaves a gap.
+    local may_lack = place.last < start or self.is_compacted or not self.is_cluster
+    if not digest and may_lack then return "unknown" end
+  end
+  if start > place.first then return "rewound" end
+  local is_there = must(self.log:latest(p)) > place.first
+  return is_there and digest_at(self, p, place.first) == place.first_digest and "rewound" or "other"
+end
+
+-- ---- reading ----
+
+function Source:stop_reading()
+  if self.reading then self.reading.reader:close() end
+  self.reading = nil
+end
+
+-- A cluster knows topics by name only, so the last mirrored record is read again and compared.
+local function open_remote(self, p, place, start, records)
+  local from = place.last and place.last >= start and place.last or place.position
+  local reader = must(kafka().reader(self.log.topic, p, from))
+  self.reading = { p = p, reader = reader }
+  if from == place.position then return end
+  local offset, key, value, timestamp, headers = reader:next()
+  if not offset and key then must(nil, key, value) end
+  if offset == from and digest_of(key, value, timestamp, headers) == place.last_digest then
+    return
+  end
+  if offset == from or not self.is_compacted then
+    call.fail("resync", "topic '%s' of the source has changed", self.log.name)
+  end
+  self.is_unverified = true
+  if offset then must(records:add(offset, key, value, timestamp, headers)) end
+end
+
+local function open_local(self, p, place, to)
+  local topic = self.log.topic
+  -- Otherwise the target could keep a value that a power failure takes from the source. A source
+  -- that cannot be flushed must still be drained.
+  if self.is_compacted then waits.flush(topic, p) end
+  local reader = must(remote.call(topic, core.range_reader, topic, p, place.position, to))
+  self.reading = { p = p, reader = reader }
+end
+
+local function fill_local(reader, records, room, bytes_left)
+  local count, bytes, message, code = core.fill(reader, records, room, bytes_left)
+  -- What precedes a failure is mirrored, and the next read meets the failure again.
+  if count == 0 and message then return nil, message, code end
+  return count, bytes, message
+end
+
+local function fill(self, records, room, bytes_left)
+  local reader = self.reading.reader
+  if self.is_cluster then return reader:fill(records, room, bytes_left) end
+  local count, bytes, failure =
+    remote.call(self.log.topic, fill_local, reader, records, room, bytes_left)
+  if count and failure then self:stop_reading() end
+  return count, bytes, not count and failure or nil
+end
+
+local function may_have_missed_deletion(self, p, place)
+  if not self.is_compacted then return false end
+  local floor = self.log:purge_floor(p)
+  if floor then return floor >= math.max(place.position, place.checked) end
+  return core.wall_ms() - place.read_ms >= SHARE * self.config["delete.retention.ms"]
+end
+
+local function note_records(place, records)
+  local count = #records
+  local function describe(i)
+    return records:offset(i), core.digest("", { records:record(i) }, true)
+  end
+  if not place.first then place.first, place.first_digest = describe(1) end
+  place.last, place.last_digest = describe(count)
+end
+
+--- Reads the next records of a partition into an empty record buffer, and advances `place`.
+--- Returns their size, whether the partition is read to `to`, and whether a deletion may have been
+--- missed. Returns nil and the log start instead if that has passed the position.
+---@param p integer
+---@param place sediment.mirror.place
+---@param to integer
+---@param records any
+---@param room integer
+---@param bytes_left integer
+---@return integer?, boolean|integer, boolean?
+function Source:read(p, place, to, records, room, bytes_left)
+  if not (self.reading and self.reading.p == p) then
+    self:stop_reading()
+    local start = must(self.log:earliest(p))
+    if start > place.position then return nil, start end
+    if self.is_cluster then
+      open_remote(self, p, place, start, records)
+    else
+      open_local(self, p, place, to)
+    end
+  end
+  local reader, before = self.reading.reader, #records
+  local count, bytes, code = fill(self, records, room - before, bytes_left)
+  local is_overtaken = code == "offset_out_of_range"
+  if not is_overtaken then must(count, bytes, code) end
+  local is_over = count == 0 and room > before
+  local position = is_over and math.max(place.position, must(reader:position()))
+    or #records > 0 and records:offset(#records) + 1 or place.position
+  local has_gap = position - place.position > #records
+  local start =
+    (is_overtaken or has_gap and not self.is_cluster) and must(self.log:earliest(p)) or 0
+  if is_over or is_overtaken or start > place.position then self:stop_reading() end
+  if start > place.position then return nil, start end
+  must(count, bytes, code)
+  local has_missed = has_gap and may_have_missed_deletion(self, p, place)
+  if #records > 0 then note_records(place, records) end
+  place.position = position
+  return bytes --[[@as integer]], is_over, has_missed
+end
+
+function Source:close()
+  self:stop_reading()
+  if self.lookup then self.lookup:close() end
+end
+
+return Source

@@ -1,0 +1,251 @@
+-- Writes a mirror's records and its progress to the target, in one transaction.
+-- Failures are raised as error objects.
+--
+-- On a cluster, a mirror first commits a claim under its transactional id. That fences its
+-- predecessor and ends that one's transaction, so the progress before the claim is final.
+local Chunk = require "sediment.mirror.chunk"
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local ends = require "sediment.mirror.ends"
+local remote = require "sediment.local.remote"
+local transaction = require "sediment.transaction"
+
+local must = call.must
+
+local MIB = 1024 * 1024
+local PROGRESS = "__sediment_mirrors"
+local FIRST_WINDOW, DOUBT_MS = 256, 3000
+
+---@class sediment.mirror.target
+---@field log table its end; see ends.lua
+---@field store any
+---@field name string
+---@field source_id? string
+---@field key string of the progress
+---@field is_cluster boolean
+---@field topics table<string, any> by name
+---@field config table
+---@field claimed? integer the offset of the claim
+---@field written? { p: integer, offset: integer } one record that this session has mirrored
+local Target = {}
+Target.__index = Target
+
+local function kafka() return require "sediment.kafka.core" end
+
+---@param topic string
+---@param source_id? string
+---@return string
+function Target.key_of(topic, source_id) return topic .. "/" .. (source_id or "") end
+
+local function open_or_create(self, name, config)
+  local topic, message, code = self.store:topic(name)
+  if code == "unknown_topic" then
+    config.replication = self.is_cluster and must(kafka().replicas(self.log.topic)) or nil
+    topic, message, code = self.store:topic(name, config)
+  end
+  self.topics[name] = must(topic, message, code)
+  return topic
+end
+
+local function open_progress(self)
+  local config = { cleanup_policy = "compact", partitions = 1, segment_bytes = 4 * MIB }
+  if must(open_or_create(self, PROGRESS, config):config())["cleanup.policy"] == "compact" then
+    return
+  end
+  call.fail("policy", "topic '%s' of the target needs cleanup.policy=compact", PROGRESS)
+end
+
+--- Creates the topics that are missing.
+---@param store any
+---@param source sediment.mirror.source
+---@param job sediment.mirror.job
+---@param notify fun(message: string)
+---@return sediment.mirror.target
+function Target.open(store, source, job, notify)
+  local name, path = job.target_topic, job.target.path
+  local topic, message, code = store:topic(name)
+  if code == "unknown_topic" then
+    local function tell(config)
+      notify(("the target does not accept the source's %s"):format(config))
+    end
+    local wants = { tell = tell, configs = job.config }
+    topic, message, code = ends.make_topic(store, name, source.log, path, wants)
+  end
+  local log = ends.stored(store, must(topic, message, code), name, path)
+  local self = setmetatable({
+    log = log, store = store, name = name, source_id = job.source_id, topics = { [name] = topic },
+    key = Target.key_of(name, job.source_id), is_cluster = log.is_cluster,
+    config = must(log.topic:config()),
+  }, Target)
+  must(ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil))
+  open_progress(self)
+  if job.dead_letter then
+    local room = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
+    open_or_create(self, job.dead_letter, { cleanup_policy = "delete", max_message_bytes = room })
+  end
+  return self
+end
+
+---@return integer
+function Target:now() return self.is_cluster and core.wall_ms() or core.now(self.store) end
+
+--- A record keeps the number of its partition.
+---@param count integer
+function Target:grow(count)
+  if must(self.log:count()) >= count then return end
+  local done, message, code = self.log.topic:alter { partitions = count }
+  -- Another source may have added even more.
+  if not done and must(self.log:count()) < count then must(nil, message, code) end
+end
+
+--- Whether no partition has a record. With `ever`, whether none has ever had one.
+---@param ever? boolean
+---@return boolean
+function Target:is_empty(ever)
+  for _, waits in ipairs { false, ever and self.is_cluster or nil } do
+    -- A broker that has just come back may briefly report an older log end.
+    if waits then must(self.log.topic:wait(0, DOUBT_MS, 0)) end
+    for p = 0, must(self.log:count()) - 1 do
+      if must(self.log:latest(p)) > (ever and 0 or must(self.log:earliest(p))) then return false end
+    end
+  end
+  return true
+end
+
+--- Warns once about records that the topic will delete as soon as they arrive.
+---@param records any a record buffer
+---@param notify fun(message: string)
+function Target:mind_retention(records, notify)
+  local config = self.config
+  if self.has_warned or config["retention.ms"] < 0
+    or not config["cleanup.policy"]:find "delete" then
+    return
+  end
+  local _, oldest_ms = records:measure(1, #records)
+  if oldest_ms < 0 or config["message.timestamp.type"] == "LogAppendTime" then return end
+  self.has_warned = oldest_ms < self:now() - config["retention.ms"]
+  if self.has_warned then
+    notify "records are older than the target's retention.ms; it will delete them soon"
+  end
+end
+
+--- Raises if the topic may have been deleted.
+function Target:check()
+  local written = self.written
+  if must(self.log:latest(written and written.p or 0)) > (written and written.offset or -1) then
+    return
+  end
+  call.fail("resync", "topic '%s' of the target has changed", self.name)
+end
+
+-- ---- writing ----
+
+--- Adds a record of the progress topic.
+---@param chunk sediment.mirror.chunk
+---@param suffix string of its key
+---@param value string
+function Target:put(chunk, suffix, value)
+  chunk:add(PROGRESS, 0, { key = self.key .. suffix, value = value, timestamp = self:now() })
+end
+
+local function commit_locally(self, chunk)
+  local spans = chunk.spans
+  return self.store:transaction(function(tx)
+    for i = 1, #spans, 4 do
+      local first = (spans[i - 2] or 0) + 1
+      transaction.append_span(tx, self.topics[spans[i]], spans[i + 1], chunk.buffer, first,
+        spans[i + 2])
+    end
+  end, { sync = true })
+end
+
+--- Returns true, or nil, message, code and whether it may have committed.
+---@param chunk sediment.mirror.chunk
+---@param waits? boolean until readers can see it
+---@return any, string?, string?, any
+function Target:commit(chunk, waits)
+  if not self.is_cluster then return commit_locally(self, chunk) end
+  local id = "sediment-mirror." .. self.key
+  local written, message, code, is_unknown =
+    kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)
+  for i = 1, written and #written or 0, 3 do
+    if written[i] == self.name then
+      self.written = { p = written[i + 1], offset = written[i + 2] }
+    end
+  end
+  return written, message, code, is_unknown
+end
+
+-- ---- the progress ----
+
+--- Returns the last value of a key of the progress topic.
+---@param suffix string
+---@param key? string instead of this mirror's
+---@return string?
+function Target:get(suffix, key)
+  local topic, window = self.topics[PROGRESS], FIRST_WINDOW
+  local start, to = must(topic:earliest(0)), self.claimed or must(topic:latest(0))
+  key = (key or self.key) .. suffix
+  while to > start do
+    local from, is_found, last = math.max(start, to - window), false, nil
+    for _, its_key, value in topic:records { partition = 0, from = from, to = to } do
+      if its_key == key then is_found, last = true, value end
+    end
+    if is_found then return last end
+    to, window = from, window * 8
+  end
+end
+
+--- A producer is also fenced when its transaction times out, so the claim tells whether a
+--- successor has done it.
+---@param token string identifies this mirror
+---@return boolean
+function Target:has_other_owner(token)
+  return self.is_cluster and (self:get "/owner" or token) ~= token
+end
+
+--- Takes the transactional id.
+---@param token string
+function Target:claim(token)
+  if not self.is_cluster then return end
+  local chunk = Chunk.new()
+  self:put(chunk, "/owner", token)
+  self.claimed = must(self:commit(chunk))[3]
+end
+
+--- Whether the progress can be read. Another mirror's open transaction may still hide it.
+---@return boolean
+function Target:is_ready()
+  if not self.is_cluster then return true end
+  local reader = must(kafka().reader(self.topics[PROGRESS], 0, self.claimed))
+  local offset, message, code = reader:next()
+  reader:close()
+  return must(offset, message, code) ~= nil
+end
+
+--- Calls `f(offset, key, value, timestamp, headers)` for all that was committed to a partition.
+--- Returns false if an open transaction hides some of it.
+---@param p integer
+---@param f function
+---@param pause fun(ms: integer)
+---@return boolean
+function Target:scan(p, f, pause)
+  local from, to = must(self.log:earliest(p)), must(self.log:latest(p))
+  for _ = 1, 100 do
+    local open = self.is_cluster and kafka().reader or remote.reader
+    local reader = must(open(self.log.topic, p, from))
+    local offset, key, value, timestamp, headers = reader:next()
+    while offset do
+      f(offset, key, value, timestamp, headers)
+      offset, key, value, timestamp, headers = reader:next()
+    end
+    from = reader:position()
+    reader:close()
+    must(nil, key, value)
+    if from >= to then return true end
+    pause(50)
+  end
+  return false
+end
+
+return Target

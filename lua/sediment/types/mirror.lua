@@ -1,0 +1,29 @@
+---@meta
+-- Annotations (LuaCATS) for sediment.mirror (docs/mirroring.md). Nothing requires this file.
+
+---@class sediment.mirror_options
+---@field source sediment.store|string a store, a directory or a cluster's address
+---@field target sediment.store|string
+---@field topic string
+---@field target_topic? string default: `topic`
+---@field source_id? string lets many sources share the target topic
+---@field name? string the mirror's group in a local source; default: `source_id`
+---@field dead_letter? string the target's topic for records that it rejects
+---@field config? table of the target topic, if the mirror creates it
+---@field linger_ms? integer the least time between commits once it has caught up; default 100
+---@field source_options? sediment.open_options for a directory or an address
+---@field target_options? sediment.open_options
+---@field scheduler? string|table default: that of the stores
+
+---@class sediment.mirror_stats
+---@field name string
+---@field state "standby"|"running"|"retrying"|"failed"|"stopped"
+---@field records integer mirrored so far
+---@field errors integer
+---@field lost integer offsets that the source deleted before they were mirrored
+---@field rejected integer records that went to the dead-letter topic
+---@field lag? integer offsets
+---@field oldest_ms? integer the timestamp of the oldest unsent record
+---@field success_ms? integer when it last made progress, or found nothing to do
+---@field error? string why it is retrying or has failed
+---@field code? sediment.code

@@ -1,0 +1,155 @@
+-- Mirrors between local stores. kafka/mirror_spec.lua runs the shared cases with a cluster.
+local mirror_status = require "sediment.admin.mirror_status"
+local scripts = require "scripts"
+local sediment = require "sediment"
+local support = require "support"
+
+local kind, names = {}, 0
+
+function kind.open()
+  local path = support.path()
+  return support.open(path), path
+end
+
+local function fresh()
+  names = names + 1
+  return "t" .. names
+end
+
+describe("a mirror between local stores", function()
+  dofile "spec/mirror/cases.lua"(kind, kind, fresh)
+  after_each(function() support.cleanup() end)
+end)
+
+describe("a mirror", function()
+  local from, from_path, to, to_path, source
+
+  before_each(function()
+    support.now = sediment.now()
+    from, from_path = kind.open()
+    to, to_path = kind.open()
+    source = assert(from:topic("t", {}))
+    for i = 1, 3 do assert(source:append("k", i)) end
+  end)
+  after_each(function() support.cleanup() end)
+
+  local function new(options)
+    options = options or {}
+    options.source, options.target, options.topic =
+      options.source or from, options.target or to, "t"
+    return assert(sediment.mirror(options))
+  end
+
+  local function once(options)
+    local mirror = new(options)
+    local done, message, code = mirror:wait(60000)
+    mirror:close()
+    return done, message, code
+  end
+
+  local function words() return support.words(assert(to:topic "t"):records()) end
+  local function copy(...)
+    return scripts.sediment("/", "copy", "-q", from_path, "t", to_path, ...)
+  end
+
+  it("rejects bad options at the caller", function()
+    for pattern, options in pairs {
+      ["topic: string expected"] = { source = from, target = to },
+      ["source: a store, a path"] = { source = source, target = to, topic = "t" },
+      ["target: a store, a path"] = { source = from, topic = "t" },
+      ["unknown option 'id'"] = { id = "x" },
+      ["source_id: 1 to 200"] = { topic = "t", source_id = "a/b" },
+      ["not a topic name"] = { topic = "a b" },
+      ["linger_ms: an integer"] = { topic = "t", linger_ms = -1 },
+      ["dead_letter: it must differ"] = { topic = "t", dead_letter = "t" },
+      ["scheduler: "] = { source = from, target = to, topic = "t", scheduler = "uv" },
+    } do
+      assert.matches("^bad argument #1 to 'mirror' %(.*" .. pattern,
+        support.raised(sediment.mirror, options):match "bad argument.*")
+    end
+    assert.equal("usage", select(3, once { target = from_path }))
+  end)
+
+  it("commits its position and status as a group of the source", function()
+    assert(once { source_id = "edge" })
+    local commit = assert(from:group "edge").offsets.t[0]
+    local status = mirror_status.decode(commit.metadata)
+    assert.same({ 3, "stopped", 3, 0 }, { commit.offset, status.state, status.records, status.lag })
+    local consumer = assert(from:consumer { topics = { "t" }, group = "readers" })
+    assert(consumer:poll() and consumer:commit() and consumer:close())
+    assert.equal("exists", select(3, once { name = "readers" }))
+  end)
+
+  it("retries with growing pauses, and reports the lag meanwhile", function()
+    local engine = require "sediment.mirror.engine".new((require "sediment.mirror.options".take {
+      source = from, target = to_path .. "/no/such/place", topic = "t",
+    }))
+    local before = 0
+    for i = 1, 5 do
+      local step = engine:step()
+      assert.same({ "retrying", i }, { step.stats.state, step.stats.errors })
+      assert.is_true(step.delay_ms > before)
+      before = step.delay_ms
+    end
+    assert.equal(3, engine:close().stats.lag)
+  end)
+
+  it("takes over from the process that ran it", function()
+    local first, second = new(), new()
+    assert(first:wait(60000))
+    assert.matches("another process runs", select(2, second:wait(0)))
+    assert.matches("another process is running", select(2, copy "--follow"))
+    assert(source:append("k", 4))
+    first:close()
+    assert(second:wait(60000))
+    second:close()
+    assert.equal("k=1 k=2 k=3 k=4", words())
+    assert.equal("closed", select(3, second:wait()))
+  end)
+
+  it("reads a source that it cannot write", function()
+    assert(once { source = from_path, source_options = { readonly = true } })
+    assert.equal("k=1 k=2 k=3", words())
+    assert.equal(3,
+      mirror_status.decode(to:group "sediment-mirror.status".offsets.t[0].metadata).records)
+  end)
+
+  it("stops at a restored source, whose offsets may have other records", function()
+    local backup = support.path()
+    assert(from:backup(backup))
+    assert(source:append("k", "lost"))
+    assert(once())
+    local restored = support.open(backup)
+    for i = 4, 5 do assert(restored:topic "t":append("k", i)) end
+    local _, message, code = once { source = restored }
+    assert.same({ "exists", "k=1 k=2 k=3 k=lost" }, { code, words() })
+    assert.matches("restored or truncated", message)
+  end)
+
+  it("goes on where a plain copy has ended", function()
+    assert.equal(0, (select(3, copy())))
+    assert(source:append("k", 4))
+    assert(once())
+    assert.equal("k=1 k=2 k=3 k=4", words())
+  end)
+
+  it("rejects progress that it cannot read", function()
+    assert(once())
+    assert(to:topic "__sediment_mirrors":append("t/", "mirror 1\nt"))
+    assert.equal("corrupt", select(3, once()))
+  end)
+
+  it("runs as a command, once or until a signal", function()
+    assert.same({ "", "", 0 }, { copy("--source-id", "edge") })
+    assert.equal(2, (select(3, copy("--dead-letter", "dead"))))
+    assert.equal(1, (select(3, scripts.sediment("/", "copy", "-f", from_path, "none", to_path))))
+    local pipe, pid =
+      scripts.start_sediment("/", "copy", "-f", "--source-id", "edge", from_path, "t", to_path)
+    assert(source:append("k", 4))
+    assert(to:topic "t":wait(3, 60000))
+    os.execute("kill " .. pid)
+    assert.matches("4 records mirrored in total, 0 rejected, 0 lost\nstatus 143", pipe:read "*a")
+    pipe:close()
+    assert.equal("k=1 k=2 k=3 k=4", words())
+  end)
+end)
