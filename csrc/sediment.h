@@ -199,7 +199,8 @@ typedef enum sdm_source { SDM_SOURCE_DEFAULT, SDM_SOURCE_STORE, SDM_SOURCE_TOPIC
 
 typedef struct sdm_described {
   const char *name;                       /* dotted; lives as long as the library */
-  sdm_value value;                        /* effective; a string lives until `storage` goes */
+  sdm_value value;                        /* effective; a string lives until `storage` goes. A retention.groups that does not fit there
+                                          ** lives until the topic handle is released or sees a change of its configs */
   sdm_source source;
   char storage[64];
 } sdm_described;
@@ -329,7 +330,7 @@ void sdm_log_release(sdm_log *l);         /* only for sdm_log_open_bare */
 int sdm_log_earliest(sdm_log *l, int64_t *offset);     /* log start offset */
 int sdm_log_latest(sdm_log *l, int64_t *offset);       /* log end offset: the next to be written */
 int sdm_log_offset_for_time(sdm_log *l, int64_t ms, int64_t *offset);          /* first record with timestamp >= ms; 1 found, 0 none */
-int sdm_log_delete_records(sdm_log *l, int64_t before, int64_t now, int64_t *start);
+int sdm_log_delete_records(sdm_log *l, int64_t before, int64_t now, int64_t *start);       /* does not wait for retention.groups */
 int sdm_log_roll(sdm_log *l, int64_t now, int64_t *base_offset);
 int sdm_log_flush(sdm_log *l, int64_t now, int64_t *durable);
 

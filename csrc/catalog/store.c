@@ -50,6 +50,8 @@ void sdm_store_unref(sdm_store *s) {
   sdm_remote_unref(s->env.remote);
   sdm_fs_unref(s->pinned);
   sdm_mutex_destroy(&s->lock);
+  if (s->fork_count == sdm_fork_count()) sdm_commit_cache_clear(&s->commits);      /* A fork may have interrupted an update. */
+  sdm_mutex_destroy(&s->commits_lock);
   sdm_throttle_destroy(&s->throttle);
   sdm_free(s->env.root);
   sdm_free(s);

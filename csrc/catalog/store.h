@@ -12,6 +12,7 @@
 
 #include <stdatomic.h>
 
+#include "catalog/commit_cache.h"
 #include "catalog/topics_file.h"
 #include "cleaner/throttle.h"
 #include "config/config.h"
@@ -65,6 +66,8 @@ struct sdm_store {
   _Atomic uint64_t logs_generation;        /* of the topics file at the last sdm_store_update_logs */
   sdm_background *background;
   sdm_throttle throttle;                   /* of all its cleanings */
+  sdm_mutex commits_lock;                  /* guards `commits`; never held with `lock` */
+  sdm_commit_cache commits;
 
   sdm_mutex lock;                          /* guards what follows */
   sdm_topics_file topics;

@@ -207,7 +207,7 @@ static int purge(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options 
   int rc = sdm_log_read_end(l, &e, NULL);
   if (rc < 0) return rc;
   int64_t bound = first_dirty < e.active_base ? first_dirty : e.active_base;
-  if ((rc = sdm_tombstones_due(l, bound, now)) <= 0) return rc;
+  if ((rc = sdm_tombstones_due(l, cfg, bound, now)) <= 0) return rc;
   report->partitions++;
   sdm_pass p = new_pass(l, cfg, o, 0, bound, now, report);
   return run_purge(&p, 0);

@@ -3,6 +3,8 @@
 **
 ** A policy script can hold a segment against the configs, or delete one that they keep; what lies before the log start goes whatever it says. It changes nothing of
 ** the order: so what it deletes goes when everything older has gone, and what it holds holds all that is newer.
+**
+** What a group of retention.groups has not read is deleted only by size.
 */
 #include "cleaner/retention.h"
 
@@ -18,6 +20,7 @@
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
 #include "log/journal/parts.h"
+#include "log/read/holds.h"
 #include "log/reserve.h"
 #include "log/retired.h"
 #include "log/write/write.h"
@@ -43,6 +46,10 @@ typedef struct retention {
 static bool is_active(const retention *r, size_t i) { return i + 1 == r->count; }
 static int64_t size_of(const retention *r, size_t i) { return is_active(r, i) ? r->end.position : r->segments[i]->size; }
 
+static bool is_unread(const retention *r, size_t i) {
+  return (is_active(r, i) ? sdm_end_offset(&r->end) : r->segments[i + 1]->base_offset) > sdm_held_from(r->cfg);
+}
+
 /* 1: segment i may go, 0: it stays and ends the walk. */
 typedef int rule(retention *r, size_t i);
 
@@ -67,7 +74,7 @@ static bool is_left_to_configs(const retention *r, size_t i) {
   return verdict == SDM_VERDICT_NONE || verdict == SDM_VERDICT_DELETE;
 }
 
-static int given_up(retention *r, size_t i) { return !is_active(r, i) && verdict_on(r, i) == SDM_VERDICT_DELETE; }
+static int given_up(retention *r, size_t i) { return !is_active(r, i) && verdict_on(r, i) == SDM_VERDICT_DELETE && !is_unread(r, i); }
 
 static int over_size(retention *r, size_t i) {
   if (is_active(r, i)) return 0;
@@ -85,6 +92,10 @@ static int too_old(retention *r, size_t i) {
 
 /* A truncated time index makes a segment look older. Counting its records takes the largest timestamp from the batches instead. */
 static int expired(retention *r, size_t i) {
+  if (is_unread(r, i)) {
+    r->next_ms = r->now;                   /* A commit can come at any time, and does not change this log. */
+    return 0;
+  }
   int rc = too_old(r, i);
   if (rc == 1 && (rc = sdm_log_count_segment(r->log, r->segments[i], &(int64_t){0}, NULL)) == 0) rc = too_old(r, i);
   sdm_segment_rest(r->segments[i]);
@@ -168,6 +179,15 @@ static int keep_unmarked(retention *r, size_t *n) {
   return 0;
 }
 
+static int move_start(retention *r, int64_t start) {
+  int64_t unread[SDM_GROUPS_MAX];
+  sdm_holds *holds = r->cfg->holds;
+  if (holds) sdm_holds_count_unread(holds, r->log, start, unread);
+  int rc = sdm_log_set_start(r->log, start);
+  if (holds && (rc == 0 || (rc == SDM_DISK_FULL && !r->cfg->remote_enable))) sdm_holds_add_lost(holds, r->log, start, unread);
+  return rc;
+}
+
 static int delete_oldest(retention *r, size_t n, sdm_retain_report *report) {
   int rc = 0;
   if (n == r->count) rc = roll_unless_changed(r, &n);
@@ -180,7 +200,7 @@ static int delete_oldest(retention *r, size_t n, sdm_retain_report *report) {
   int64_t start = n < r->count ? r->segments[n]->base_offset : sdm_end_offset(&r->end);
   rc = sdm_tombstones_leave_with(r->log, r->segments, n);
   if (rc == 0 && start > atomic_load(&r->log->control->durable_end)) rc = r->log->fs->sync_dir(r->log->fs, r->log->dir, NULL);   /* a segment begins there, for good */
-  if (rc == 0) rc = sdm_log_set_start(r->log, start);
+  if (rc == 0) rc = move_start(r, start);
   if (rc == SDM_DISK_FULL && !r->cfg->remote_enable) rc = 0;         /* start_with_first moves it */
   return rc == 0 ? rename_oldest(r, n, report) : rc;
 }

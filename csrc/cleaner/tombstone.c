@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "format/batch_records.h"
+#include "log/read/holds.h"
 #include "segment/segment_digest.h"
 
 int64_t sdm_batch_horizon(const sdm_batch *b) { return sdm_batch_is(b, SDM_ATTR_DELETE_HORIZON) ? b->base_timestamp : SDM_NO_HORIZON; }
@@ -11,12 +12,14 @@ static bool past_horizon(const sdm_batch *b, int64_t now) {
   return horizon != SDM_NO_HORIZON && now >= horizon;
 }
 
-bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, int64_t now) { return r->value_size < 0 && past_horizon(b, now); }
+bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, const sdm_log_config *cfg, int64_t now) {
+  return r->value_size < 0 && past_horizon(b, now) && r->offset < sdm_held_from(cfg);
+}
 
-sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, bool held, int64_t now) {
+sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, bool held, const sdm_log_config *cfg, int64_t now) {
   bool superseded = sdm_versions_next(k);
   if (!held && superseded) return SDM_SUPERSEDED;
-  if (!held && !k->older_stays && sdm_tombstone_expired(b, r, now)) return SDM_TIME_IS_UP;
+  if (!held && !k->older_stays && sdm_tombstone_expired(b, r, cfg, now)) return SDM_TIME_IS_UP;
   k->older_stays = true;
   return SDM_STAYS;
 }
@@ -89,9 +92,10 @@ static int horizon_of(sdm_log *l, sdm_segment *s, int64_t offset, bool whole, in
   return 0;
 }
 
-int sdm_tombstones_due(sdm_log *l, int64_t offset, int64_t now) {
+int sdm_tombstones_due(sdm_log *l, const sdm_log_config *cfg, int64_t offset, int64_t now) {
   sdm_segment **segments;
   size_t count;
+  if (offset > sdm_held_from(cfg)) offset = sdm_held_from(cfg);
   int rc = sdm_log_segment_refs(l, offset, &segments, &count);
   if (rc < 0) return rc;
   for (size_t i = 0; rc == 0 && i < count; i++) {

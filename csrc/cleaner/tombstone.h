@@ -3,7 +3,7 @@
 **   1. A tombstone deletes: the first cleaning that maps it drops every older record of its key (that is rule 3 of rewrite.c).
 **   2. It stays for delete.retention.ms from the cleaning that first keeps it: its batch then gets a delete horizon (KIP-534), which later
 **      cleanings and later values of the config leave as it is.
-**   3. It goes in a cleaning at or after the horizon, which may be one that has nothing else to do.
+**   3. It goes in a cleaning at or after the horizon, which may be one that has nothing else to do, once every group of retention.groups has read it.
 **   4. By then every older record of its key is gone for good: the cleaning that set the horizon rewrote all older segments, in ascending order and
 **      each durably, before or together with the one that holds the tombstone.
 **   5. Before it goes, the partition's purge floor is durably raised to its offset, so that a reader who was not here to see it is told (resync).
@@ -31,11 +31,11 @@
 int64_t sdm_batch_horizon(const sdm_batch *b);
 
 /* Whether the tombstone's time is up (rule 3). */
-bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, int64_t now);
+bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, const sdm_log_config *cfg, int64_t now);
 
 /* What becomes of the key's next record in a walk (versions.h), in batch `b`; `held`: its segment stays as it is (rule 8). */
 typedef enum sdm_fate { SDM_STAYS, SDM_SUPERSEDED, SDM_TIME_IS_UP } sdm_fate;
-sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, bool held, int64_t now);
+sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, bool held, const sdm_log_config *cfg, int64_t now);
 
 /* The time from which rule 2 counts: `now`, or the time of the append if the clock has stepped back since. */
 int64_t sdm_horizon_origin(const sdm_batch *b, int64_t segment_modified_ms, int64_t now);
@@ -48,7 +48,7 @@ bool sdm_marker_expired(const sdm_batch *b, int64_t now);
 int64_t sdm_marker_horizon_after(const sdm_batch *b, const sdm_log_config *cfg, int64_t now);
 
 /* Whether a log's part below `offset` holds a tombstone whose time is up at `now`. 1 yes, 0 no. */
-int sdm_tombstones_due(sdm_log *l, int64_t offset, int64_t now);
+int sdm_tombstones_due(sdm_log *l, const sdm_log_config *cfg, int64_t offset, int64_t now);
 
 /* Rule 5 for segments that retention is about to delete. */
 int sdm_tombstones_leave_with(sdm_log *l, sdm_segment *const *segments, size_t count);

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "config/config_names.h"
 #include "config/config_parse.h"
+#include "config/group_names.h"
 
 #define INT(name, unit, initial, min, max) { name, SDM_RULE_INT, unit, initial, min, max, 0, 0, NULL, false }
 #define LEVEL(name, initial, min, max) { name, SDM_RULE_INT, SDM_UNIT_NONE, initial, min, max, 0, 0, NULL, true }
@@ -34,7 +35,7 @@ enum row {
   FILE_DELETE_DELAY_MS, FLUSH_MESSAGES, FLUSH_MS, INDEX_INTERVAL_BYTES, KEY_EXPIRY, LOCAL_RETENTION_BYTES, LOCAL_RETENTION_MS, MAX_COMPACTION_LAG_MS, MAX_MESSAGE_BYTES,
   MESSAGE_TIMESTAMP_AFTER_MAX_MS, MESSAGE_TIMESTAMP_BEFORE_MAX_MS, MESSAGE_TIMESTAMP_TYPE, MIN_CLEANABLE_DIRTY_RATIO,
   MIN_COMPACTION_LAG_MS, PARTITIONER, POLICY_INTERVAL_MS, POLICY_SCRIPT, PREALLOCATE, REMOTE_LOG_COPY_DISABLE, REMOTE_LOG_DELETE_ON_DISABLE, REMOTE_STORAGE_ENABLE,
-  RETENTION_BYTES, RETENTION_MS, SEGMENT_BYTES, SEGMENT_INDEX_BYTES, SEGMENT_JITTER_MS, SEGMENT_MS,
+  RETENTION_BYTES, RETENTION_GROUPS, RETENTION_MS, SEGMENT_BYTES, SEGMENT_INDEX_BYTES, SEGMENT_JITTER_MS, SEGMENT_MS,
   ROWS
 };
 
@@ -68,6 +69,7 @@ static const sdm_rule RULES[] = {
   { "remote.log.delete.on.disable", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
   { "remote.storage.enable", SDM_RULE_BOOL, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
   INT("retention.bytes", BYTES, -1, INT64_MIN, FOREVER),
+  { "retention.groups", SDM_RULE_GROUPS, SDM_UNIT_NONE, 0, 0, 0, 0, 0, NULL, false },
   INT("retention.ms", MS, 7 * DAY, -1, FOREVER),
   INT("segment.bytes", BYTES, 1073741824, 14, INT32_MAX),
   INT("segment.index.bytes", BYTES, 10485760, 4, INT32_MAX),
@@ -85,7 +87,10 @@ static void put(sdm_config_set *set, size_t i, sdm_setting_value v) {
   set->integer[i] = v.integer;
   set->number[i] = v.number;
   if (i == POLICY_SCRIPT) snprintf(set->policy_script, sizeof set->policy_script, "%s", v.text);
+  if (i == RETENTION_GROUPS) sdm_group_names_parse(v.text, set->retention_groups);
 }
+
+static const char *text_of(const sdm_config_set *set, size_t i) { return i == RETENTION_GROUPS ? set->retention_groups : set->policy_script; }
 
 /* ---- sets ---- */
 
@@ -139,7 +144,8 @@ static int apply_one(sdm_config_set *set, unsigned *seen, const sdm_setting *s, 
   const sdm_synonym *synonym = is_default ? sdm_synonym_find(s->name) : NULL;
   ptrdiff_t i = sdm_rule_find(RULES, SDM_CONFIGS, synonym ? synonym->config : s->name);
   if (i < 0) return refuse_unknown(s->name);
-  if (is_default && (i == REMOTE_STORAGE_ENABLE || i == PARTITIONER || i == KEY_EXPIRY)) return sdm_fail(SDM_MISUSE, "config '%s': it has no default; set it for each topic", RULES[i].name);
+  bool is_per_topic = i == REMOTE_STORAGE_ENABLE || i == PARTITIONER || i == KEY_EXPIRY || i == RETENTION_GROUPS;
+  if (is_default && is_per_topic) return sdm_fail(SDM_MISUSE, "config '%s': it has no default; set it for each topic", RULES[i].name);
   sdm_rule rule = RULES[i];
   if (synonym) rule.name = synonym->name;
   if (synonym && i == RETENTION_MS) rule.min = INT64_MIN;        /* A broker takes any negative time as unlimited. */
@@ -189,6 +195,7 @@ int sdm_config_reset(sdm_config_set *set, const char *name) {
   set->integer[i] = 0;
   set->number[i] = 0;
   if (i == POLICY_SCRIPT) *set->policy_script = '\0';
+  if (i == RETENTION_GROUPS) sdm_group_names_parse("", set->retention_groups);
   return 0;
 }
 
@@ -204,11 +211,11 @@ bool sdm_config_equal(const sdm_config_set *a, const sdm_config_set *b) {
   for (size_t i = 0; i < SDM_CONFIGS; i++) {
     if (a->has[i] != b->has[i] || a->inherited[i] != b->inherited[i] || a->integer[i] != b->integer[i] || a->number[i] != b->number[i]) return false;
   }
-  return strcmp(a->policy_script, b->policy_script) == 0;
+  return strcmp(a->policy_script, b->policy_script) == 0 && strcmp(a->retention_groups, b->retention_groups) == 0;
 }
 
 void sdm_config_copy_row(sdm_config_set *to, const sdm_config_set *from, size_t i) {
-  put(to, i, (sdm_setting_value){ from->integer[i], from->number[i], from->policy_script });
+  put(to, i, (sdm_setting_value){ from->integer[i], from->number[i], text_of(from, i) });
   to->has[i] = from->has[i];
 }
 
@@ -232,8 +239,8 @@ static sdm_source source_of(const sdm_config_set *topic, const sdm_config_set *s
 
 static sdm_setting_value value_of(const sdm_config_set *topic, const sdm_config_set *store, size_t i) {
   switch (source_of(topic, store, i)) {
-    case SDM_SOURCE_TOPIC: return (sdm_setting_value){ topic->integer[i], topic->number[i], topic->policy_script };
-    case SDM_SOURCE_STORE: return (sdm_setting_value){ store->integer[i], store->number[i], store->policy_script };
+    case SDM_SOURCE_TOPIC: return (sdm_setting_value){ topic->integer[i], topic->number[i], text_of(topic, i) };
+    case SDM_SOURCE_STORE: return (sdm_setting_value){ store->integer[i], store->number[i], text_of(store, i) };
     default: break;
   }
   /* Without a limit, compaction might never remove an expired value. */
@@ -288,6 +295,7 @@ int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *stor
   fill(out, v);
   out->min_cleanable_dirty_ratio = value_of(topic, store, MIN_CLEANABLE_DIRTY_RATIO).number;
   snprintf(out->policy_script, sizeof out->policy_script, "%s", value_of(topic, store, POLICY_SCRIPT).text);
+  out->has_groups = topic && *topic->retention_groups;
   return 0;
 }
 
@@ -316,8 +324,8 @@ void sdm_config_describe(const sdm_config_set *topic, const sdm_config_set *stor
     case SDM_RULE_BOOL: out->value.type = SDM_VALUE_BOOL; break;
     default:
       out->value.type = SDM_VALUE_STRING;
-      copy_text(out->storage, sizeof out->storage, r->kind == SDM_RULE_SCRIPT ? v.text : sdm_rule_word(r, v.integer));
-      out->value.string = out->storage;
+      copy_text(out->storage, sizeof out->storage, r->kind == SDM_RULE_SCRIPT || r->kind == SDM_RULE_GROUPS ? v.text : sdm_rule_word(r, v.integer));
+      out->value.string = r->kind == SDM_RULE_GROUPS && strlen(v.text) >= sizeof out->storage ? v.text : out->storage;
   }
 }
 
@@ -339,7 +347,8 @@ static const char *value_text(const sdm_rule *r, const sdm_config_set *set, size
     case SDM_RULE_INT: return sdm_decimal(text, set->integer[i]);
     case SDM_RULE_DOUBLE: return number_text(text, set->number[i]);
     case SDM_RULE_BOOL: return set->integer[i] ? "true" : "false";
-    case SDM_RULE_SCRIPT: return set->policy_script;
+    case SDM_RULE_SCRIPT:
+    case SDM_RULE_GROUPS: return text_of(set, i);
     default: return sdm_rule_word(r, set->integer[i]);
   }
 }

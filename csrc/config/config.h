@@ -12,7 +12,7 @@
 #include "remote/remote.h"
 #include "sediment.h"
 
-#define SDM_CONFIGS 33        /* rows of the table in config.c (checked there) */
+#define SDM_CONFIGS 34        /* rows of the table in config.c (checked there) */
 
 enum { SDM_PARTITIONS_MAX = 100000 };     /* of a topic */
 
@@ -22,6 +22,7 @@ typedef struct sdm_config_set {
   int64_t integer[SDM_CONFIGS];           /* ints, booleans, enum values and policy bits */
   double number[SDM_CONFIGS];             /* doubles only */
   char policy_script[SDM_POLICY_NAME_MAX + 1];     /* the one config that is a name */
+  char retention_groups[SDM_GROUPS_TEXT_MAX + 1];  /* as in group_names.h */
 } sdm_config_set;                         /* zero-initialised is empty */
 
 /* Parses and checks each setting and puts it into *set. "partitions" is not a config: it is taken out into *partitions (untouched when
@@ -56,7 +57,7 @@ int sdm_config_check_tiering(const sdm_log_config *c, bool was_enabled, bool has
 /* That of file.delete.delay.ms, which has no part in those rules: a topic can be deleted under defaults that contradict it. */
 int64_t sdm_config_file_delete_delay_ms(const sdm_config_set *topic, const sdm_config_set *store);
 
-/* Effective value and source of row i; rows are ascending by name. */
+/* Effective value and source of row i; rows are ascending by name. A long retention.groups points into `topic`. */
 void sdm_config_describe(const sdm_config_set *topic, const sdm_config_set *store, size_t i, sdm_described *out);
 
 /* As text, one "name value" line for each config that is set, in the order of names; and back (unknown names are kept out with

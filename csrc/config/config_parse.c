@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "config/group_names.h"
 #include "log/log_config.h"
 
 static const double TWO_63 = 9223372036854775808.0;
@@ -40,6 +41,7 @@ static const char *expectation(const sdm_rule *r) {
   if (r->kind == SDM_RULE_BOOL) return "true or false";
   if (r->kind == SDM_RULE_POLICY) return "a list made of \"compact\" and \"delete\"";
   if (r->kind == SDM_RULE_SCRIPT) return "the name of a policy script in the store, of at most 63 of the characters a-z A-Z 0-9 _ -, or empty";
+  if (r->kind == SDM_RULE_GROUPS) return "a list of consumer groups, such as \"billing,audit\"";
   if (bare_factor(r) > 1) return bare_factor(r) == 60000 ? "a number of minutes such as 10080 or \"7d\"" : "a number of hours such as 168 or \"7d\"";
   if (r->unit == SDM_UNIT_MS) return "a number of milliseconds such as 604800000, \"7d\" or \"30s\"";
   if (r->unit == SDM_UNIT_BYTES) return "a number of bytes such as 1073741824, \"512MiB\" or \"64KB\"";
@@ -222,6 +224,13 @@ static int parse_script(const sdm_rule *r, const char *what, const sdm_value *v,
   return 0;
 }
 
+static int parse_groups(const sdm_rule *r, const char *what, const sdm_value *v, sdm_setting_value *out) {
+  char names[SDM_GROUPS_TEXT_MAX + 1];
+  int rc = v->type == SDM_VALUE_STRING ? sdm_group_names_parse(v->string, names) : refuse(r, what, v);
+  if (rc == 0) out->text = v->string;
+  return rc;
+}
+
 int sdm_rule_parse(const sdm_rule *r, const char *what, const sdm_value *given, sdm_setting_value *out) {
   switch (r->kind) {
     case SDM_RULE_INT: return parse_int(r, what, given, out);
@@ -229,6 +238,7 @@ int sdm_rule_parse(const sdm_rule *r, const char *what, const sdm_value *given, 
     case SDM_RULE_BOOL: return parse_bool(r, what, given, out);
     case SDM_RULE_WORD: return parse_word(r, what, given, out);
     case SDM_RULE_SCRIPT: return parse_script(r, what, given, out);
+    case SDM_RULE_GROUPS: return parse_groups(r, what, given, out);
     default: return parse_policy(r, what, given, out);
   }
 }

@@ -8,7 +8,7 @@
 #include "base/amount.h"
 #include "sediment.h"
 
-typedef enum sdm_rule_kind { SDM_RULE_INT, SDM_RULE_DOUBLE, SDM_RULE_BOOL, SDM_RULE_WORD, SDM_RULE_POLICY, SDM_RULE_SCRIPT } sdm_rule_kind;
+typedef enum sdm_rule_kind { SDM_RULE_INT, SDM_RULE_DOUBLE, SDM_RULE_BOOL, SDM_RULE_WORD, SDM_RULE_POLICY, SDM_RULE_SCRIPT, SDM_RULE_GROUPS } sdm_rule_kind;
 
 typedef struct sdm_word {
   const char *text;                       /* NULL ends a list of words */
@@ -25,7 +25,7 @@ typedef struct sdm_rule {
   bool never_zero;                        /* an int that may be anything in its range but 0 */
 } sdm_rule;
 
-/* What a setting was read as: `number` for a double, `text` for a script, else `integer`. */
+/* What a setting was read as: `number` for a double, `text` for a script or groups, else `integer`. */
 typedef struct sdm_setting_value {
   int64_t integer;
   double number;

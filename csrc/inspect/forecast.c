@@ -12,19 +12,32 @@
 #include "log/transactions.h"
 #include "segment/segment_digest.h"
 #include "segment/walk.h"
+#include "store/groups/holds.h"
 #include "store/topic.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"
 
 static bool is_compacted(const sdm_survey *s) { return s->cfg.cleanup_policy & SDM_POLICY_COMPACT; }
 
-static int has_tombstone(const sdm_batch *b, const uint8_t *bytes, sdm_buf *plain, bool *values) {
+static int64_t last_of(int64_t known, int64_t horizon) {
+  return known == SDM_NEVER ? horizon : sdm_later(known, horizon);
+}
+
+static int note_horizon(const sdm_survey *s, const sdm_batch *b, const uint8_t *bytes,
+                        sdm_buf *plain, sdm_segment_forecast *out) {
   sdm_record_iter it;
   sdm_record r;
+  int64_t horizon = sdm_later(sdm_batch_horizon(b), s->out->now);
   int rc = sdm_record_iter_open(&it, b, bytes, plain);
-  while ((rc == 0 || (rc == 1 && !*values)) && sdm_record_next(&it, &r) == 1) {
-    if (r.value_size < 0) rc = 1;
-    *values = *values || r.value_size >= 0;
+  while (rc == 0 && sdm_record_next(&it, &r) == 1) {
+    if (r.value_size >= 0) {
+      out->has_values = true;
+    } else if (r.offset >= sdm_held_from(&s->cfg)) {
+      out->held_horizon = last_of(out->held_horizon, horizon);
+    } else {
+      out->last_horizon = last_of(out->last_horizon, horizon);
+      out->first_horizon = sdm_earlier(out->first_horizon, horizon);
+    }
   }
   return rc;
 }
@@ -37,15 +50,11 @@ static int scan_closed(const sdm_survey *s, sdm_segment *segment, sdm_segment_fo
   int rc = sdm_walk_open(&walk, segment, segment->size,
                          sdm_log_is_dense(s->log, segment) ? SDM_WALK_DENSE : 0);
   while (rc >= 0 && (rc = sdm_walk_next(&walk, &b, &bytes)) == SDM_WALK_BATCH) {
-    int64_t horizon = sdm_later(sdm_batch_horizon(&b), s->out->now);
-    if (horizon == SDM_NO_HORIZON) {
+    if (sdm_batch_horizon(&b) == SDM_NO_HORIZON) {
       out->has_values = out->has_values || b.count > 0;
-      continue;
+    } else {
+      rc = note_horizon(s, &b, bytes, &walk.plain, out);
     }
-    if ((rc = has_tombstone(&b, bytes, &walk.plain, &out->has_values)) != 1) continue;
-    out->last_horizon =
-        out->first_horizon == SDM_NEVER ? horizon : sdm_later(out->last_horizon, horizon);
-    out->first_horizon = sdm_earlier(out->first_horizon, horizon);
   }
   if (rc >= 0) rc = sdm_failure_tell(&walk.why);
   sdm_walk_close(&walk);
@@ -74,6 +83,7 @@ static int describe_segment(const sdm_survey *s, size_t i, const sdm_end *end) {
   out->next_offset = active ? sdm_end_offset(end) : s->segments[i + 1]->base_offset;
   out->size = active ? end->position + sdm_stage_size(end) : segment->size;
   out->overdue_at = out->first_horizon = out->last_horizon = out->expires_at = SDM_NEVER;
+  out->held_horizon = SDM_NEVER;
   out->compactable_at = f->now;
   int64_t first_batch = SDM_NO_TIMESTAMP;
   int rc = sdm_log_count_segment(s->log, segment, &out->records, NULL);
@@ -157,8 +167,10 @@ static int ask_about_key(const sdm_survey *s) {
 static int predict(sdm_survey *s) {
   sdm_log_status status = sdm_log_get_status(s->log);
   int rc = describe_log(s);
+  s->out->holds = s->holds;
+  s->out->holds_failure = s->holds_failure;
   note_last_run(&s->out->cleaner_failure, status.uncleanable);
-  note_last_run(&s->out->retention_failure, status.retention_failed);
+  if (!s->holds_failure.code) note_last_run(&s->out->retention_failure, status.retention_failed);
   if (rc == 0) rc = open_policy(s);
   if (rc == 0) rc = sdm_forecast_retention(s);
   if (rc == 0) rc = sdm_forecast_tier(s);
@@ -203,6 +215,11 @@ int sdm_topic_forecast(sdm_topic *t, const sdm_forecast_request *request, sdm_fo
   rc = sdm_config_effective(&assumed, &t->store->defaults, &s.cfg);
   sdm_mutex_unlock(&t->store->lock);
   s.cleaning = sdm_store_clean_options(t->store, false);
+  if (rc == 0 && s.cfg.has_groups) {
+    s.cfg.holds = &s.holds;
+    sdm_failure_note(&s.holds_failure, sdm_holds_peek(t->store, s.log, assumed.retention_groups,
+                                                      sdm_store_now(t->store), &s.holds));
+  }
   if (rc == 0) rc = check_tiering(t, &s);
   if (rc == 0) rc = sdm_log_steadily(s.log, attempt, &s);
   if (rc == 0) *out = s.out;

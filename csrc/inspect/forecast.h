@@ -3,6 +3,7 @@
 #ifndef SDM_INSPECT_FORECAST_H
 #define SDM_INSPECT_FORECAST_H
 
+#include "log/read/holds.h"
 #include "sediment.h"
 
 /* Every time is `now` or later; INT64_MAX means never. */
@@ -14,7 +15,8 @@ typedef struct sdm_prediction {
 typedef struct sdm_segment_forecast {
   int64_t base_offset, next_offset, size, records, first_timestamp, max_timestamp;
   int64_t compactable_at, overdue_at;  /* by the two compaction lags */
-  int64_t first_horizon, last_horizon; /* of its tombstones */
+  int64_t first_horizon, last_horizon; /* of its tombstones that retention.groups does not hold */
+  int64_t held_horizon;                /* the last one of the others */
   int64_t expires_at;                  /* its deletion, unless the log is rewritten first */
   bool held;                           /* the policy script keeps it from being compacted */
   bool has_values;                     /* known only for closed segments of a compacted topic */
@@ -28,6 +30,8 @@ typedef struct sdm_forecast {
   double dirty_ratio;
   int64_t key_versions, key_deleted_at; /* the policy script's ruling on the requested key */
   sdm_failure cleaner_failure, retention_failure;
+  sdm_holds holds;
+  sdm_failure holds_failure;
   int tier_failure; /* the code of the last tiering round, or 0 */
   size_t count;
   sdm_segment_forecast segments[]; /* the last one is the active segment */

@@ -8,6 +8,16 @@ static bool expires_by_time(const sdm_log_config *cfg) {
   return (cfg->cleanup_policy & SDM_POLICY_DELETE) && cfg->retention_ms >= 0;
 }
 
+static bool is_unread(const sdm_survey *s, size_t i) {
+  return s->out->segments[i].next_offset > sdm_held_from(&s->cfg);
+}
+
+/* A rule would delete the segment at `at`, if every group had read it. */
+static sdm_prediction waiting(sdm_prediction by_size, int64_t at) {
+  if (at == SDM_NEVER || by_size.not_after != SDM_NEVER) return by_size;
+  return (sdm_prediction){"retention_groups", sdm_earlier(at, by_size.not_before), SDM_NEVER};
+}
+
 /* Names what makes a segment outlive the retention of its oldest records. */
 static const char *time_rule(const sdm_survey *s, size_t i, int64_t at) {
   enum { CLOCK_SKEW_MS = 60000 };
@@ -29,6 +39,7 @@ static sdm_prediction by_configs(const sdm_survey *s, size_t i, int64_t newest, 
   }
   int64_t at =
       expires_by_time(cfg) ? sdm_survey_time(s, i, sdm_expiry_time, newest, from) : SDM_NEVER;
+  if (is_unread(s, i)) return waiting(p, at);
   return at < p.not_after ? exactly(time_rule(s, i, at), at) : p;
 }
 
@@ -41,8 +52,9 @@ static int by_script(const sdm_survey *s, size_t i, int64_t from, sdm_prediction
   if (rc == 0) rc = sdm_policy_of_segment(s->policy, &about, &(sdm_verdict){0});
   if (rc == 0) rc = sdm_survey_script(s, &about, NULL, ALLOWS, p->not_after, &allowed);
   if (rc == 0) rc = sdm_survey_script(s, &about, NULL, DELETES, from, &deleted);
-  int64_t at = sdm_earlier(allowed, deleted);
+  int64_t at = is_unread(s, i) ? allowed : sdm_earlier(allowed, deleted);
   if (at != p->not_after) *p = exactly("policy_script", at);
+  if (is_unread(s, i)) *p = waiting(*p, deleted);
   return rc;
 }
 
@@ -98,7 +110,8 @@ void sdm_forecast_retention_after_rewrite(const sdm_survey *s) {
   int64_t newest = f->now;
   if (f->rewrite_at == SDM_NEVER) return;
   for (size_t i = 0; i < f->count; i++) newest = sdm_later(newest, f->segments[i].max_timestamp);
-  bool bounded = expires_by_time(&s->cfg) && !s->policy && !f->retention_failure.code;
+  bool bounded = expires_by_time(&s->cfg) && !s->policy && !f->retention_failure.code &&
+                 !is_unread(s, f->count - 1);
   int64_t deadline = bounded ? sdm_expiry_time(&s->cfg, newest) : SDM_NEVER;
   for (size_t i = 0; i < f->count; i++) {
     sdm_prediction *p = &f->segments[i].deletion;

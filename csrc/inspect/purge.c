@@ -17,7 +17,7 @@ int sdm_purge_compact(sdm_topic *t, int32_t partition, int64_t now, sdm_compact_
   }
   sdm_clean_options options = sdm_store_clean_options(t->store, true);
   *out = (sdm_compact_report){0};
-  return sdm_clean(l, &t->config, &options, now, out);
+  return sdm_clean_held(t->store, l, &t->config, &options, now, out);
 }
 
 int sdm_purge_partition(sdm_topic *t, int32_t partition, int64_t now) {

@@ -10,6 +10,8 @@
 typedef struct sdm_survey {
   sdm_log *log;
   sdm_log_config cfg;
+  sdm_holds holds;
+  sdm_failure holds_failure;
   sdm_clean_options cleaning;
   bool tier_is_read_only;
   sdm_policy *policy;

@@ -73,6 +73,7 @@ typedef struct sdm_shared_counters {     /* counters.h */
   _Atomic uint64_t remote_failed;        /* the negated code of the last round's failure */
   _Atomic uint64_t remote_synced;        /* the version of the manifest that the tier has, without orphans */
   _Atomic int32_t clean_error, retention_error; /* uncleanable and retention_failed, kept across restarts */
+  _Atomic uint64_t unread_deleted;       /* read/holds.h */
 } sdm_shared_counters;
 
 typedef struct sdm_control {

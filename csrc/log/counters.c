@@ -35,6 +35,7 @@ void sdm_log_get_counters(sdm_log *l, sdm_log_counters *out) {
   const sdm_shared_counters *n = &c->counters;
   read_appended(c, out);
   out->bytes_deleted = bounded(n->bytes_deleted);
+  out->unread_deleted = bounded(n->unread_deleted);
   out->bytes_compacted = bounded(n->bytes_compacted);
   out->remote_copied_bytes = bounded(n->remote_copied_bytes);
   out->remote_copy_errors = bounded(n->remote_copy_errors);

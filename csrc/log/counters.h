@@ -9,6 +9,7 @@ typedef struct sdm_log_counters {
   int64_t records_appended;
   int64_t bytes_appended;  /* whole batches; buffered appends count before compression */
   int64_t bytes_deleted;   /* by retention */
+  int64_t unread_deleted;  /* records that retention.bytes took from a group of retention.groups */
   int64_t bytes_compacted; /* removed by compaction */
   int64_t flushes, cleans;
   double flush_seconds; /* total */

@@ -10,6 +10,8 @@
 enum { SDM_POLICY_DELETE = 1, SDM_POLICY_COMPACT = 2 };      /* bits of cleanup_policy; none is legal */
 enum { SDM_COMPRESSION_PRODUCER = -1 };                       /* compression_type: else a sdm_codec */
 
+enum { SDM_GROUPS_MAX = 32, SDM_GROUPS_TEXT_MAX = 400 };      /* of retention.groups */
+
 typedef struct sdm_log_config {
   int cleanup_policy;
   int64_t segment_bytes, segment_ms, segment_jitter_ms, segment_index_bytes, index_interval_bytes;
@@ -26,6 +28,8 @@ typedef struct sdm_log_config {
   int64_t policy_interval_ms;
   bool remote_enable, remote_copy_disable, remote_delete_on_disable;
   int64_t local_retention_ms, local_retention_bytes;
+  bool has_groups;                                            /* retention.groups names some */
+  struct sdm_holds *holds;                                    /* read/holds.h; set only in the copy for one cleanup */
 } sdm_log_config;
 
 enum { SDM_LOCAL_AS_TOTAL = -2 };

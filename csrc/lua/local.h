@@ -177,6 +177,15 @@ static inline void sdml_add_deadline(lua_State *L, int into, int64_t deadline) {
   lua_rawset(L, into);
 }
 
+/* ---- admin/holds.c ---- */
+struct sdm_holds;
+struct sdm_losses;
+void sdml_add_holds(lua_State *L);
+void sdml_push_holds(lua_State *L, const struct sdm_holds *h);
+
+/* Pushes the list and returns 1, unless it is empty. Frees it through `held`. */
+int sdml_push_losses(lua_State *L, sdml_held *held, struct sdm_losses *lost);
+
 /* ---- verify.c ---- */
 int sdml_digest(lua_State *L); /* digest.c: core.digest */
 typedef int sdml_verifier(void *of, const char *topic, sdm_verify_report **out);

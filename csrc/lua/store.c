@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/mem.h"
 #include "config/config.h"
 #include "lua/local.h"
 #include "store/topic.h"
@@ -284,7 +285,10 @@ static int store_maintain(lua_State *L) {
   lua_settop(L, 2);
   sdm_maintain_report report;
   int64_t now = sdml_when(L, 2, open_self(L), NULL);
-  int code = 0, rc = sdm_maintain_store(open_self(L)->store, now, &report, &code);
+  sdm_losses lost = {0};
+  sdml_held *held = sdml_hold(L, sdm_free);
+  int code = 0, rc = sdm_maintain_store(open_self(L)->store, now, &report, &code, &lost);
+  held->memory = lost.items;
   if (rc < 0) return sdml_fail(L, rc);
   lua_createtable(L, 0, 12);
   sdml_set_int(L, "rolled", report.rolled);
@@ -305,6 +309,7 @@ static int store_maintain(lua_State *L) {
     lua_pushstring(L, sdm_code_name(code));
     lua_setfield(L, -2, "code");
   }
+  if (sdml_push_losses(L, held, &lost)) lua_setfield(L, -2, "lost");
   return 1;
 }
 

@@ -1,10 +1,12 @@
 /* Topics: everything but appending (append.c) and iteration (reader.c). */
 #include <string.h>
 
+#include "base/mem.h"
 #include "config/config.h"
 #include "log/read/reader.h"
 #include "lua/local.h"
 #include "store/topic.h"
+#include "store/upkeep.h"
 #include "tier/tier.h"
 
 /* For what does not depend on the time. */
@@ -136,9 +138,19 @@ static int topic_wait(lua_State *L) {
 static int topic_delete_records(lua_State *L) {
   int64_t now, start = 0, before = sdml_int(L, 2, 2, "offset");
   sdm_log *log;
-  int rc = log_at(L, 3, &now, &log);
+  sdm_losses lost = {0};
+  lua_settop(L, 3);
+  sdml_held *held = sdml_hold(L, sdm_free);
+  sdml_topic *t = sdml_topic_self(L, &now);
+  int32_t partition = 0;
+  int rc = sdml_number_of_partition(L, 3, 3, &partition);
+  if (rc >= 0) rc = sdm_losses_predict(t->topic, partition, before, now, &lost);
+  held->memory = lost.items;
+  if (rc >= 0) rc = sdm_topic_log(t->topic, partition, now, &log);
   if (rc >= 0) rc = sdm_log_delete_records(log, before, now, &start);
-  return push_offset(L, rc, start);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, start);
+  return 1 + sdml_push_losses(L, held, &lost);
 }
 
 static int topic_roll(lua_State *L) {
@@ -211,11 +223,15 @@ static int topic_retain(lua_State *L) {
   sdml_topic_require_open(L, t);
   sdm_retain_report report;
   int64_t now = sdml_when(L, 2, t->store, NULL);
-  int rc = sdm_topic_retain(sdml_topic_require_open(L, t)->topic, now, &report);
+  sdm_losses lost = {0};
+  sdml_held *held = sdml_hold(L, sdm_free);
+  int rc = sdm_retain_topic(sdml_topic_require_open(L, t)->topic, now, &report, &lost);
+  held->memory = lost.items;
   if (rc < 0) return sdml_fail(L, rc);
   lua_createtable(L, 0, 2);
   sdml_set_int(L, "segments", report.segments);
   sdml_set_int(L, "bytes", report.bytes);
+  if (sdml_push_losses(L, held, &lost)) lua_setfield(L, -2, "lost");
   return 1;
 }
 

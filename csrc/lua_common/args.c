@@ -237,6 +237,28 @@ static void join_policies(lua_State *L) {
   lua_settop(L, list);
 }
 
+static bool is_list_item(const char *name, size_t size) {
+  return size > 0 && strcspn(name, ",") == size && name[0] != '[' && name[0] != ' ' && name[size - 1] != ' ';
+}
+
+/* Replaces a list of groups on top of the stack by its text. */
+static void join_groups(lua_State *L, int arg, const char *what) {
+  int list = lua_gettop(L);
+  size_t count = count_fields(L, list), size = 0;
+  luaL_checkstack(L, 4, "retention.groups");
+  lua_pushliteral(L, "");
+  for (size_t i = 1; i <= count; i++) {
+    lua_pushstring(L, i > 1 ? "," : "");
+    lua_rawgeti(L, list, (int)i);
+    const char *name = lua_type(L, -1) == LUA_TSTRING ? lua_tolstring(L, -1, &size) : NULL;
+    if (!name || !is_list_item(name, size)) {
+      sdml_refuse(L, arg, "%s 'retention.groups': item %d is not a group name: a string without commas, outer blanks or a leading '['", what, (int)i);
+    }
+    lua_concat(L, 3);
+  }
+  lua_replace(L, list);
+}
+
 /* Names and values stay on the stack, so that what points into them outlives whatever a step of the collector does to the table. */
 void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_settings *out) {
   if (!lua_istable(L, index)) sdml_refuse(L, arg, "%s: table expected, got %s", what, sdml_type(L, index));
@@ -253,6 +275,7 @@ void sdml_settings(lua_State *L, int arg, int index, const char *what, sdm_setti
     s->name = lua_tostring(L, -2);
     if (strlen(s->name) != lua_rawlen(L, -2)) sdml_refuse(L, arg, "%s: a name has a NUL", what);
     if (lua_istable(L, -1) && (strstr(s->name, "cleanup.policy") || strstr(s->name, "cleanup_policy"))) join_policies(L);
+    if (lua_istable(L, -1) && (strstr(s->name, "retention.groups") || strstr(s->name, "retention_groups"))) join_groups(L, arg, what);
     if (!take_value(L, -1, &s->value)) {
       const char *got = lua_type(L, -1) == LUA_TSTRING ? "one with a NUL" : sdml_type(L, -1);
       sdml_refuse(L, arg, "%s '%.80s': string, number or boolean expected, got %s", what, s->name, got);

@@ -9,7 +9,6 @@
 #include "catalog/store.h"
 #include "cleaner/erase.h"
 #include "cleaner/policy.h"
-#include "cleaner/retention.h"
 #include "journal/journal.h"
 #include "log/counters.h"
 #include "log/idle.h"
@@ -18,6 +17,7 @@
 #include "store/background.h"
 #include "store/cleaners.h"
 #include "store/election.h"
+#include "store/groups/holds.h"
 #include "store/table/sweep.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"
@@ -57,6 +57,7 @@ static bool due(int64_t *next, int64_t interval_ms) {
 typedef struct schedule {
   sdm_options options;
   bool flush;
+  sdm_store *store;
 } schedule;
 
 typedef void log_job(const schedule *t, sdm_log *l, int64_t now);
@@ -87,7 +88,7 @@ static void retain_job(const schedule *t, sdm_log *l, int64_t now) {
   sdm_log_config cfg;
   l->retention_idle = sdm_idle_begin(l, now);
   sdm_log_get_config(l, &cfg);
-  l->retention_idle.until_ms = next_visit(t, now, sdm_retain_unless_busy(l, &cfg, now));
+  l->retention_idle.until_ms = next_visit(t, now, sdm_retain_held_unless_busy(t->store, l, &cfg, now));
   sdm_erase_deleted_prefix(l, &cfg, now);
   sdm_count_maintenance(l, now);
 }
@@ -166,7 +167,7 @@ static void work(sdm_background *b) {
   sdm_store_restore_metadata(&s->env, NULL);
   sdm_store_update_logs(s, sdm_store_now(s));
   int64_t flush_interval = o.flush_scheduler_interval_ms < TICK_MAX_MS ? o.flush_scheduler_interval_ms : TICK_MAX_MS;
-  schedule t = {o, due(&b->next_flush, flush_interval)};
+  schedule t = {o, due(&b->next_flush, flush_interval), s};
   each_log(b, &t, needs_timers, timers_job);
   sdm_journal_maintain(s, SDM_TRIM_IF_DUE);
   bool full = due(&b->next_space, FULL_DISK_MS) && sdm_reserve_disk_is_full(&s->env);

@@ -2,8 +2,8 @@
 
 #include "base/clock.h"
 #include "cleaner/erase.h"
-#include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
+#include "store/groups/holds.h"
 #include "store/table/sweep.h"
 #include "store/upkeep.h"
 #include "tier/tier.h"
@@ -33,9 +33,9 @@ static void catch_up_log(sdm_store *s, sdm_log *l, const sdm_options *o, int64_t
     sdm_clean_options cleaning = sdm_store_clean_options(s, false);
     cleaning.unless_busy = true;
     cleaning.throttle = NULL; /* The program is waiting to exit. */
-    sdm_clean(l, &cfg, &cleaning, now, &(sdm_compact_report){0});
+    sdm_clean_held(s, l, &cfg, &cleaning, now, &(sdm_compact_report){0});
   }
-  sdm_retain_unless_busy(l, &cfg, now);
+  sdm_retain_held_unless_busy(s, l, &cfg, now);
   sdm_erase_deleted_prefix(l, &cfg, now);
 }
 

@@ -11,6 +11,7 @@
 #include "cleaner/cleanable.h"
 #include "cleaner/tombstone.h"
 #include "cleaner/uncleanable.h"
+#include "store/groups/holds.h"
 #include "store/upkeep.h"
 
 typedef struct candidate {
@@ -50,14 +51,16 @@ static int is_due(sdm_log *l, const sdm_log_config *cfg, int64_t now, double *ra
   if (cfg->policy_script[0]) return script_due(l, cfg, now, ratio);
   bool due = sdm_cleaning_due(&c, cfg);
   *ratio = due ? sdm_dirty_ratio(&c) : 0;
-  return due ? 1 : sdm_tombstones_due(l, c.first_dirty, now);
+  return due ? 1 : sdm_tombstones_due(l, cfg, c.first_dirty, now);
 }
 
 /* One of which it cannot even be said what there is to clean has failed like one that fails later. Where nothing is left to clean a mark has no more reason. */
-static bool is_candidate(sdm_log *l, int64_t now, int64_t backoff_ms, double *ratio) {
+static bool is_candidate(sdm_store *s, sdm_log *l, int64_t now, int64_t backoff_ms, double *ratio) {
   sdm_log_config cfg;
   sdm_log_get_config(l, &cfg);
   if (sdm_log_check(l) < 0 || !(cfg.cleanup_policy & SDM_POLICY_COMPACT) || !sdm_cleaning_may_try(l, now, backoff_ms)) return false;
+  sdm_holds holds;
+  if (cfg.has_groups) sdm_holds_peek(s, l, NULL, now, cfg.holds = &holds);
   int rc = is_due(l, &cfg, now, ratio);
   if (rc < 0 || (rc == 0 && sdm_cleaning_failed(l))) sdm_cleaning_ended(l, now, rc);
   return rc == 1;
@@ -71,7 +74,7 @@ static int list_candidates(sdm_cleaners *c, int64_t backoff_ms) {
   c->candidates = sdm_malloc(count * sizeof *c->candidates);
   for (size_t i = 0; c->candidates && i < count; i++) {
     candidate *next = &c->candidates[c->count];
-    if (is_candidate(logs[i], c->now, backoff_ms, &next->ratio)) c->candidates[c->count++].log = sdm_log_ref(logs[i]);
+    if (is_candidate(c->store, logs[i], c->now, backoff_ms, &next->ratio)) c->candidates[c->count++].log = sdm_log_ref(logs[i]);
   }
   sdm_logs_unref(logs, count);
   if (!c->candidates) return sdm_no_memory();
@@ -84,7 +87,7 @@ static void clean_one(sdm_cleaners *c, sdm_log *l) {
   sdm_compact_report report = {0};
   if (sdm_store_update_logs(c->store, c->now) < 0) return;
   sdm_log_get_config(l, &cfg);
-  if (cfg.cleanup_policy & SDM_POLICY_COMPACT) sdm_clean(l, &cfg, &c->options, c->now, &report);
+  if (cfg.cleanup_policy & SDM_POLICY_COMPACT) sdm_clean_held(c->store, l, &cfg, &c->options, c->now, &report);
   if (report.partitions > 0) atomic_store(&c->cleaned, true);
 }
 

@@ -53,6 +53,7 @@ static sdm_store *new_store(sdm_fs *fs, const char *path, bool writable) {
   atomic_init(&s->logs_generation, UINT64_MAX);
   sdm_options_default(&s->options);
   sdm_mutex_init_ranked(&s->lock, SDM_RANK_STORE);
+  sdm_mutex_init(&s->commits_lock);
   sdm_throttle_init(&s->throttle);
   return s;
 }

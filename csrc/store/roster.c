@@ -6,6 +6,8 @@
 #include "base/mem.h"
 #include "base/xxh.h"
 #include "catalog/store.h"
+#include "config/group_names.h"
+#include "log/reserve.h"
 
 enum { AT_MAGIC = 0, AT_TOKEN = 8, AT_SIZE = 16, AT_HASH = 24, HEADER = 32, MOST = 64 << 20, NO_SLOT = -1, LOCK_BYTE = 0 };
 
@@ -16,16 +18,32 @@ struct sdm_roster {
   char *path;
   sdm_file *file;                          /* NULL if reopening it failed */
   int slot;
+  size_t group_size;
+  char group[];
 };
 
 static int64_t byte_of(int slot) { return 1 + slot; }
 
 /* ---- opening ---- */
 
+static bool is_awaited(const sdm_roster *r) {
+  sdm_store *s = r->store;
+  bool found = false;
+  sdm_mutex_lock(&s->lock);
+  for (size_t i = 0; i < s->topics.count && !found; i++) found = sdm_group_names_has(s->topics.entries[i]->config.retention_groups, r->group, r->group_size);
+  sdm_mutex_unlock(&s->lock);
+  return found;
+}
+
+/* Only a group of retention.groups can free a full disk of what it holds, so it may use the reserve to join. */
+static bool borrow(sdm_roster *r, int rc, sdm_file **loan) { return rc == SDM_DISK_FULL && is_awaited(r) && sdm_reserve_borrow(&r->store->env, rc, loan); }
+
 static int open_file(sdm_roster *r) {
   sdm_fs *fs = r->store->env.fs;
   r->slot = NO_SLOT;
-  return fs->open(fs, r->path, SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, &r->file);
+  sdm_file *loan;
+  int flags = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS, rc = fs->open(fs, r->path, flags, &r->file);
+  return borrow(r, rc, &loan) ? sdm_reserve_repay(&r->store->env, loan, fs->open(fs, r->path, flags, &r->file)) : rc;
 }
 
 static void let_go(sdm_roster *r) {
@@ -42,9 +60,11 @@ static char *path_of(const sdm_store *s, const void *group, size_t size) {
 int sdm_roster_open(sdm_store *s, const void *group, size_t size, sdm_roster **out) {
   int rc = sdm_store_check_writable(s);
   if (rc < 0) return rc;
-  sdm_roster *r = sdm_calloc(1, sizeof *r);
+  sdm_roster *r = sdm_calloc(1, sizeof *r + size);
   if (!r) return sdm_no_memory();
   r->store = sdm_store_ref(s);
+  r->group_size = size;
+  if (size > 0) memcpy(r->group, group, size);
   r->path = path_of(s, group, size);
   rc = r->path ? open_file(r) : sdm_no_memory();
   if (rc == 0) *out = r;
@@ -156,6 +176,8 @@ int sdm_roster_write(sdm_roster *r, const void *text, size_t size, uint64_t *tok
   sdm_put64(head + AT_HASH, hash_of(head, text, size));
   memcpy(head + HEADER, text, size);
   rc = r->file->fs->write(r->file, head, HEADER + size, 0);
+  sdm_file *loan;
+  if (borrow(r, rc, &loan)) rc = sdm_reserve_repay(&r->store->env, loan, r->file->fs->write(r->file, head, HEADER + size, 0));
   if (rc == 0) rc = r->file->fs->truncate(r->file, (int64_t)(HEADER + size));
   sdm_buf_free(&all);
   return rc;

@@ -34,14 +34,16 @@ sdm_clean_options sdm_store_clean_options(sdm_store *s, bool force) {
 
 /* ---- a topic at the caller's wish ---- */
 
-int sdm_topic_retain(sdm_topic *t, int64_t now, sdm_retain_report *out) {
+int sdm_topic_retain(sdm_topic *t, int64_t now, sdm_retain_report *out) { return sdm_retain_topic(t, now, out, NULL); }
+
+int sdm_retain_topic(sdm_topic *t, int64_t now, sdm_retain_report *out, sdm_losses *lost) {
   sdm_retain_report report = {0};
   int rc = sdm_topic_check(t);
   if (rc == 0) rc = sdm_store_check_writable(t->store);
   for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) {
     sdm_log *l;
     rc = sdm_topic_log(t, p, now, &l);
-    if (rc == 0) rc = sdm_retain(l, &t->config, now, &report);
+    if (rc == 0) rc = sdm_retain_held(t->store, l, &t->config, now, &report, lost);
   }
   if (rc == 0) *out = report;
   return rc;
@@ -60,7 +62,7 @@ int sdm_topic_compact(sdm_topic *t, bool force, int64_t now, sdm_compact_report 
   for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) {
     sdm_log *l;
     rc = sdm_topic_log(t, p, now, &l);
-    if (rc == 0) rc = sdm_clean(l, &t->config, &o, now, &report);
+    if (rc == 0) rc = sdm_clean_held(t->store, l, &t->config, &o, now, &report);
   }
   if (rc == 0) *out = report;
   return rc;
@@ -134,7 +136,7 @@ static void count_cleaning(const sdm_compact_report *c, sdm_maintain_report *rep
   report->corrupt += c->corrupt;
 }
 
-static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_maintain_report *report) {
+static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now, sdm_maintain_report *report, sdm_losses *lost) {
   sdm_retain_report gone = {0};
   sdm_compact_report cleaned = {0};
   int rc = sdm_log_age(l, cfg, -1, now, report);
@@ -142,10 +144,10 @@ static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int
   if (postponed) rc = 0;
   if (rc == 0 && (cfg->cleanup_policy & SDM_POLICY_COMPACT)) {
     sdm_clean_options o = sdm_store_clean_options(s, false);
-    rc = sdm_clean(l, cfg, &o, now, &cleaned);
+    rc = sdm_clean_held(s, l, cfg, &o, now, &cleaned);
     report->uncleanable += sdm_cleaning_failed(l) < 0;
   }
-  int after = sdm_retain(l, cfg, now, &gone);        /* a log that cannot be cleaned is still retained */
+  int after = sdm_retain_held(s, l, cfg, now, &gone, lost);        /* a log that cannot be cleaned is still retained */
   if (after == 0) after = sdm_retention_unlink(l, cfg, now, &report->files_deleted);
   if (after == 0 && postponed) after = sdm_log_age(l, cfg, -1, now, report);
   if (after == 0) after = sdm_log_flush_if_due(l, cfg, now, report);
@@ -157,10 +159,10 @@ static int maintain_log(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int
   return rc < 0 ? rc : after;
 }
 
-int sdm_maintain_log(sdm_store *s, sdm_log *l, int64_t now, sdm_maintain_report *report) {
+static int maintain_if_live(sdm_store *s, sdm_log *l, int64_t now, sdm_maintain_report *report, sdm_losses *lost) {
   sdm_log_config cfg;
   sdm_log_get_config(l, &cfg);
-  int rc = sdm_log_check(l) == 0 ? maintain_log(s, l, &cfg, now, report) : 0;
+  int rc = sdm_log_check(l) == 0 ? maintain_log(s, l, &cfg, now, report, lost) : 0;
   if (rc == SDM_UNKNOWN_TOPIC) return 0;               /* deleted meanwhile: it wants nothing */
   report->failed += rc < 0;
   return rc;
@@ -198,14 +200,14 @@ void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_
 }
 
 /* A partition that finds the disk full gets a second turn, after the others have freed space. Reorders `logs`. */
-static int maintain_logs(sdm_store *s, sdm_log **logs, size_t count, int64_t now, sdm_failure *first, sdm_maintain_report *report) {
+static int maintain_logs(sdm_store *s, sdm_log **logs, size_t count, int64_t now, sdm_failure *first, sdm_maintain_report *report, sdm_losses *lost) {
   size_t waiting = 0;
   int rc = 0;
   if (sdm_reserve_disk_is_full(&s->env)) sdm_folders_unlink(s, now, &report->files_deleted);
   for (size_t i = 0; i < count && (rc = sdm_store_update_logs(s, now)) == 0; i++) {
     sdm_log *l = logs[i];
     sdm_maintain_report before = *report;
-    int result = sdm_maintain_log(s, l, now, report);
+    int result = maintain_if_live(s, l, now, report, lost);
     if (result != SDM_DISK_FULL) {
       sdm_failure_note(first, result);
       continue;
@@ -215,15 +217,15 @@ static int maintain_logs(sdm_store *s, sdm_log **logs, size_t count, int64_t now
     logs[i] = logs[waiting];
     logs[waiting++] = l;
   }
-  for (size_t i = 0; rc == 0 && i < waiting; i++) sdm_failure_note(first, sdm_maintain_log(s, logs[i], now, report));
+  for (size_t i = 0; rc == 0 && i < waiting; i++) sdm_failure_note(first, maintain_if_live(s, logs[i], now, report, lost));
   return rc;
 }
 
 int sdm_store_maintain(sdm_store *s, int64_t now, sdm_maintain_report *out) {
-  return sdm_maintain_store(s, now, out, &(int){0});
+  return sdm_maintain_store(s, now, out, &(int){0}, NULL);
 }
 
-int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int *first_failure) {
+int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int *first_failure, sdm_losses *lost) {
   sdm_maintain_report report = {0};
   sdm_log **logs;
   size_t count;
@@ -236,7 +238,7 @@ int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int 
   int trimmed = sdm_journal_maintain(s, SDM_TRIM_NOW);
   if (trimmed != SDM_DISK_FULL) note(&first, trimmed, &report);
   note(&first, sdm_sweep_store(s, true, now), &report);
-  rc = maintain_logs(s, logs, count, now, &first, &report);
+  rc = maintain_logs(s, logs, count, now, &first, &report, lost);
   sdm_logs_unref(logs, count);
   if (rc < 0) return rc;
   if (trimmed == SDM_DISK_FULL) note(&first, sdm_journal_maintain(s, SDM_TRIM_NOW), &report);

@@ -4,6 +4,7 @@
 
 #include "catalog/store.h"
 #include "cleaner/clean.h"
+#include "store/groups/holds.h"
 
 /* How a cleaning by this store goes: its share of log.cleaner.dedupe.buffer.size, and as fast as all of them together may. */
 sdm_clean_options sdm_store_clean_options(sdm_store *s, bool force);
@@ -19,10 +20,11 @@ int64_t sdm_log_next_timer(sdm_log *l, const sdm_log_config *cfg, int64_t now);
 /* The store-wide part of a retention check: deleted topics and stale snapshots. */
 void sdm_store_end_retention(sdm_store *s, int64_t now, sdm_failure *first, sdm_maintain_report *report);
 
-int sdm_maintain_log(sdm_store *s, sdm_log *l, int64_t now, sdm_maintain_report *report);
+/* sdm_topic_retain, which also adds to `lost` unless that is NULL. */
+int sdm_retain_topic(sdm_topic *t, int64_t now, sdm_retain_report *out, sdm_losses *lost);
 
-/* sdm_store_maintain, with the code of the first failure, for which the public report has no room. */
-int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int *first_failure);
+/* sdm_store_maintain, with the code of the first failure and the losses, for which the public report has no room. */
+int sdm_maintain_store(sdm_store *s, int64_t now, sdm_maintain_report *out, int *first_failure, sdm_losses *lost);
 int sdm_store_checkpoint(sdm_store *s);                    /* recovery points and log starts into their files */
 
 /* Whether a topic has a policy script that this process cannot run. Its retention and compaction

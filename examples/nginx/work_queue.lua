@@ -1,18 +1,17 @@
--- Jobs in a topic of at least as many partitions as there are workers: each worker does those of its own, one after the other, from timers.
---   jobs        key the job's name, value its text; kept until it is done       cleanup_policy = "delete"
+-- The workers are one consumer group, and each does the jobs of its partitions one after the other, from a timer.
+--   jobs        key the job's name, value its text; kept until it is done       retention_ms = 0, retention_groups = "workers"
 --   results     the last result of each job, kept for good                      cleanup_policy = "compact"
---   positions   how far each partition has been done                            cleanup_policy = "compact"
 --
--- A position moves on when the job before it is done and its result durable. So a worker that dies leaves its job to the one that takes its
--- place, which may do it again: at least once, and why the work must bear to be done twice.
+-- A job is committed once its result is durable, and retention deletes only what is committed. If a worker dies, another one takes over
+-- its partitions and may repeat a job, so the work must be safe to do twice.
 local sediment = require "resty.sediment"
 
 local work_queue = {}
 
 local ATTEMPTS = 3
-local TRIM_EVERY = 1000                   -- finished jobs are deleted in steps, because that syncs
+local GROUP = "workers"
 
-local jobs, results, positions, done
+local jobs, results, done
 
 -- What is to be done with a job; raises when it cannot be.
 local function work(text)
@@ -53,42 +52,39 @@ local function attempt_of(headers)
   return 1
 end
 
-local function first_of(p)
-  local noted = assert(work_queue.store:table "positions")
-  local position = tonumber(noted:get(p)) or 0
-  noted:close()
-  return math.max(position, jobs:earliest(p))
-end
-
--- Ends with the worker: the iteration does.
-local function consume(_, p)
-  for offset, name, text, _, headers in jobs:records { partition = p, from = first_of(p), follow = true } do
-    handle(name or ("unnamed-%d-%.0f"):format(p, offset), text, attempt_of(headers))
-    assert(positions:append(p, offset + 1))
-    if offset + 1 - jobs:earliest(p) >= TRIM_EVERY then assert(jobs:delete_records(offset + 1, p)) end
-    if ngx.worker.exiting() then return end
+local function consume(consumer)
+  while not ngx.worker.exiting() do
+    local job = assert(consumer:poll { max = 1, timeout_ms = 60000 })[1]
+    if job then
+      handle(job.key or ("unnamed-%d-%.0f"):format(job.partition, job.offset), job.value, attempt_of(job.headers))
+      local ok, message, code = consumer:commit()
+      assert(ok or code == "fenced", message)       -- After a rebalance, the partition's new owner repeats the job.
+    end
   end
 end
 
--- A consumer that fails, for want of disk for one, begins anew where the positions say.
-local function consume_on(premature, p)
+-- After a failure, such as a full disk, a new consumer resumes at the last commit.
+local function run(premature, store)
   if premature then return end
-  local ok, err = pcall(consume, premature, p)
+  local consumer
+  local ok, err = pcall(function()
+    consumer = assert(store:consumer { group = GROUP, topics = { "jobs" } })
+    consume(consumer)
+  end)
+  if consumer then consumer:close() end
   if ok or ngx.worker.exiting() then return end
   ngx.log(ngx.ERR, "work queue: ", tostring(err))
-  assert(ngx.timer.at(1, consume_on, p))
+  assert(ngx.timer.at(1, run, store))
 end
 
 function work_queue.start(folder)
   local store = assert(sediment.open(folder))
-  work_queue.store = store
-  -- Retention would also delete jobs that are still waiting.
-  jobs = assert(store:topic("jobs", { retention_ms = -1, retention_bytes = -1, segment_bytes = "64MiB" }))
+  -- A size cap would also delete jobs that are still waiting.
+  jobs = assert(store:topic("jobs", { retention_ms = 0, retention_groups = GROUP, retention_bytes = -1, segment_bytes = "64MiB" }))
   if jobs:partitions() < ngx.worker.count() then assert(jobs:alter { partitions = ngx.worker.count() }) end
   results = assert(store:topic("results", { cleanup_policy = "compact" }))
-  positions = assert(store:topic("positions", { cleanup_policy = "compact", segment_bytes = "1MiB" }))
   done = assert(store:table "results")
-  for p = ngx.worker.id(), jobs:partitions() - 1, ngx.worker.count() do assert(ngx.timer.at(0, consume_on, p)) end
+  assert(ngx.timer.at(0, run, store))
 end
 
 local METHODS = {

@@ -105,6 +105,12 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} may lose unread records of {{ $labels.topic }}"
 
+      - alert: SedimentUnreadDeleted
+        expr: increase(sediment_unread_deleted_records_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "retention.bytes deleted unread records of {{ $labels.topic }}"
+
       - alert: SedimentTierFailed
         expr: sediment_remote_failed == 1
         for: 5m

@@ -451,7 +451,7 @@ function topic:wait(offset, timeout_ms, p) end
 ---@param before_offset integer
 ---@param p? integer
 ---@return integer? log_start_offset
----@return string? message
+---@return string|sediment.unread_loss[]|nil message after a success, what the groups of retention.groups have lost
 ---@return sediment.code? code `policy` under compact without delete, `offset_out_of_range`, `readonly`, `io`
 function topic:delete_records(before_offset, p) end
 
@@ -472,7 +472,7 @@ function topic:flush(p) end
 
 ---Deletes what retention.ms and retention.bytes no longer keep, in all partitions.
 ---@param options? { now?: integer }
----@return { segments: integer, bytes: integer }? report what went
+---@return { segments: integer, bytes: integer, lost: sediment.unread_loss[]? }? report what went
 ---@return string? message
 ---@return sediment.code? code `readonly`, `io`; `policy`: the topic's policy script failed, and what it would have decided of stays
 function topic:retain(options) end

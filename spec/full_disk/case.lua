@@ -96,6 +96,12 @@ elseif role == "competitor" then
   os.exit(0)
 end
 
+local function commit(store, offset)
+  local consumer = assert(store:consumer { group = "g", topics = { "t" } })
+  assert(consumer:commit { t = { [0] = offset } })
+  consumer:close()
+end
+
 local function create()
   local store = open()
   assert(store:topic("t", {
@@ -104,6 +110,10 @@ local function create()
     cleanup_policy = way == "compaction" and "compact" or "delete",
     min_compaction_lag_ms = 1e9,
   }))
+  if way == "queue" then
+    assert(store:topic("t"):alter { retention_ms = 0, retention_groups = "g" })
+    commit(store, 0)
+  end
   assert(store:topic("competitor", {}) and store:topic("small", {}))
   assert(append(assert(store:topic("other", {}))))
   assert(store:close())
@@ -122,6 +132,8 @@ local function delete_with_api(store, topic, last)
   end
   if way == "retention" then
     assert(topic:alter { retention_bytes = 1 })
+  elseif way == "queue" then
+    commit(store, last - 2)
   else
     assert(topic:delete_records(last - 2) == last - 2)
   end
@@ -136,7 +148,11 @@ local function delete_with_command(last)
   })[way]
   if not steps then
     local store = open()
-    assert(store:topic("t"):delete_records(last - 2))
+    if way == "queue" then
+      commit(store, last - 2)
+    else
+      assert(store:topic("t"):delete_records(last - 2))
+    end
     store:close()
     exhaust()
   end

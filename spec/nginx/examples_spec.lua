@@ -111,24 +111,29 @@ describe("an example for nginx", function()
   end)
 
   it("work_queue deletes finished jobs, and no others however old", function()
-    local source = disk.read(scripts.root .. "/examples/nginx/work_queue.lua")
-    disk.write(folder .. ".lua", (source:gsub("TRIM_EVERY = 1000", "TRIM_EVERY = 4")))
     local path = support.path()
-    local options = { workers = 1, init_worker = ("dofile(%q).start(%q)"):format(folder .. ".lua", path) }
+    local options = { workers = 1, init_worker = ("dofile(%q).start(%q)"):format(scripts.root .. "/examples/nginx/work_queue.lua", path) }
     support.now = os.time() * 1000
     local store = support.open(path)
     local jobs, results = store:topic("jobs", { retention_ms = "7d" }), store:topic("results", { cleanup_policy = "compact" })
     local function finish(count)
       local nginx = server.start(options)
       results:wait(count - 1, 20000)
+      local deadline = os.time() + 30
+      repeat
+        local commits = (store:group "workers" or { offsets = {} }).offsets.jobs
+      until commits and commits[0].offset == count or os.time() > deadline or not os.execute "sleep 0.02"
       nginx:stop()
     end
+    local function maintain() assert(store:maintain { now = (os.time() + 30 * 86400) * 1000 }) end
     assert(jobs:append("first", "text"))
     finish(1)
     for i = 1, 5 do assert(jobs:append(i, "text")) end
-    assert(store:maintain { now = (os.time() + 30 * 86400) * 1000 })
+    maintain()
+    assert.is_true(jobs:earliest() <= 1)
     finish(6)
-    assert.same({ 6, 4 }, { results:latest(), jobs:earliest() })
+    maintain()
+    assert.same({ 6, 6 }, { results:latest(), jobs:earliest() })
   end)
 
   it("feature_flags shows every worker the same, also after a restart", function()
@@ -220,7 +225,9 @@ describe("an example for nginx", function()
     disk.write(folder .. "/large", ("x"):rep(40000))
     local before = results:latest()
     ask("--data-binary @" .. folder .. "/large", "/jobs/large")
-    assert(results:wait(before, 30000))
+    for _, name in results:records { from = before, follow = true, timeout_ms = 30000 } do
+      if name == "large" then break end       -- Jobs that a rebalance repeats may come first.
+    end
     assert.equal("done: " .. scripts.shell("md5sum < " .. folder .. "/large"):match "%x+", ask("", "/jobs/large"))
     ask("-d fail", "/jobs/bad")
     local offset = results:latest()

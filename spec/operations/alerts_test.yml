@@ -143,6 +143,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: sediment_unread_deleted_records_total{topic="t",partition="0"}
+        values: 7+0x29 9+0x90
+    alert_rule_test:
+      - { alertname: SedimentUnreadDeleted, eval_time: 29m }
+      - alertname: SedimentUnreadDeleted
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: { severity: critical, topic: t, partition: "0" }
+            exp_annotations: { summary: "retention.bytes deleted unread records of t" }
+      - { alertname: SedimentUnreadDeleted, eval_time: 95m }
+
+  - interval: 1m
+    input_series:
       - series: sediment_remote_failed{topic="t",partition="0"}
         values: 0+0x29 1+0x30
     alert_rule_test:

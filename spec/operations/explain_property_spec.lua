@@ -55,6 +55,11 @@ local function build(seed, tiered)
     if random(4) == 1 then assert(topic:roll()) end
     if random(7) == 1 then assert(store:maintain()) end
   end
+  if seed % 5 == 0 then
+    assert(topic:alter { retention_groups = "g" })
+    local consumer = assert(store:consumer { group = "g", topics = { "t" } })
+    assert(consumer:commit { t = { [0] = random(topic:latest()) } })
+  end
   assert(store:close())
   return path
 end
@@ -144,7 +149,7 @@ describe("the predictions of explain", function()
       (
         "retention_time retention_size active_segment older_segment dirty_ratio "
         .. "compaction_lag delete_horizon latest_value policy_script "
-        .. "local_retention_time local_retention_size"
+        .. "local_retention_time local_retention_size retention_groups"
       ):gmatch "%S+"
     do
       assert.is_true(rules[rule], rule)

@@ -13,7 +13,7 @@ local FILE_SYSTEMS = {
   { name = "tmpfs" },
 }
 
-local WAYS = { "delete_records", "one_segment", "retention", "delete_topic", "compaction" }
+local WAYS = { "delete_records", "one_segment", "retention", "delete_topic", "compaction", "queue" }
 
 -- Options of spec/full_disk/case.lua. The two Luas share the combinations between them.
 local VARIANTS = rawget(_G, "jit")

@@ -49,7 +49,7 @@ describe("the configs of a topic", function()
     local expected = { ["min.cleanable.dirty.ratio"] = 0.5, preallocate = false, ["key.expiry"] = false }
     for _, n in ipairs(NUMBERS) do expected[n[1]] = n[2] end
     for name, w in pairs(WORDS) do expected[name] = w[1] end
-    expected["policy.script"], expected.partitioner = "", "murmur2"
+    expected["policy.script"], expected.partitioner, expected["retention.groups"] = "", "murmur2", ""
     for _, name in ipairs { "storage.enable", "log.copy.disable", "log.delete.on.disable" } do expected["remote." .. name] = false end
     assert.same(expected, topic:config())
     for name, d in pairs(topic:describe()) do assert.same({ value = expected[name], source = "default" }, d) end

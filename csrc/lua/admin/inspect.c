@@ -47,6 +47,7 @@ static void push_segment(lua_State *L, const sdm_segment_forecast *s) {
   set_time(L, "compactable_at", s->compactable_at);
   set_time(L, "first_horizon", s->first_horizon);
   set_time(L, "last_horizon", s->last_horizon);
+  set_time(L, "held_horizon", s->held_horizon);
   set_time(L, "expires_at", s->expires_at);
   set_prediction(L, "deletion", &s->deletion);
   set_prediction(L, "compaction", &s->compaction);
@@ -72,6 +73,9 @@ static void push_forecast(lua_State *L, const sdm_forecast *f) {
   if (f->cleaner_failure.code) set_text(L, "cleaner_failure", f->cleaner_failure.message);
   if (f->retention_failure.code) set_text(L, "retention_failure", f->retention_failure.message);
   if (f->tier_failure < 0) set_text(L, "tier_failure", sdm_code_name(f->tier_failure));
+  sdml_push_holds(L, &f->holds);
+  lua_setfield(L, -2, "holds");
+  if (f->holds_failure.code) set_text(L, "holds_failure", f->holds_failure.message);
   lua_createtable(L, (int)f->count, 0);
   for (size_t i = 0; i < f->count; i++) {
     push_segment(L, &f->segments[i]);
@@ -135,6 +139,7 @@ static int partition_status(lua_State *L) {
   sdml_set_int(L, "records_appended", c->records_appended);
   sdml_set_int(L, "bytes_appended", c->bytes_appended);
   sdml_set_int(L, "bytes_deleted", c->bytes_deleted);
+  sdml_set_int(L, "unread_deleted", c->unread_deleted);
   sdml_set_int(L, "bytes_compacted", c->bytes_compacted);
   sdml_set_int(L, "flushes", c->flushes);
   sdml_set_int(L, "cleans", c->cleans);

@@ -4,6 +4,7 @@ local core = require "sediment.core"
 local files = require "sediment.admin.files"
 local group_status = require "sediment.admin.group_status"
 local positions = require "sediment.admin.positions"
+local retention_groups = require "sediment.base.retention_groups"
 local tiering = require "sediment.admin.tiering"
 
 local capacity = {}
@@ -54,6 +55,11 @@ end
 ---@return string
 local function why_uncapped(config)
   if not config["cleanup.policy"]:find "delete" then return "cleanup.policy lacks delete" end
+  local awaited = retention_groups.of(config)
+  if config["retention.bytes"] < 0 and awaited[1] then
+    return "retention.bytes is not set, and retention waits for "
+      .. retention_groups.phrase(awaited)
+  end
   if config["retention.bytes"] < 0 then return "retention.bytes is not set" end
   return "its policy script can override retention.bytes"
 end

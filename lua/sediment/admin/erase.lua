@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local checkpoints = require "sediment.admin.checkpoints"
 local core = require "sediment.core"
 local files = require "sediment.admin.files"
+local retention_groups = require "sediment.base.retention_groups"
 local units = require "sediment.admin.units"
 
 local erase = {}
@@ -18,12 +19,16 @@ local NOT_ERASED = "the keys are deleted but not erased: "
 ---@field store sediment.store
 ---@field name string
 ---@field keys table<string, true>
+---@field start? integer the log start offset of the partition that is being traced
+---@field held_by table<string, true> the groups of retention.groups that have not read a tombstone
 ---@field ends table<integer, integer> by partition; later values were written during the call
 ---@field report sediment.erasure
+---@field holds? table[] of the partition that is being traced, as from core.holds
 
 ---@class sediment.key_trace what one directory holds of the keys
 ---@field files integer
 ---@field values integer in the log
+---@field unread table<string, integer> of those, by group of retention.groups
 ---@field last table<string, { offset: integer, deleted: boolean }> by key, in the log
 ---@field first? { path: string, offset: integer } a value in any file
 
@@ -32,7 +37,7 @@ local NOT_ERASED = "the keys are deleted but not erased: "
 ---@param before number
 ---@return sediment.key_trace? trace nil if a file was renamed in the meantime
 local function trace_files(job, paths, before)
-  local found = { files = 0, values = 0, last = {} }
+  local found = { files = 0, values = 0, last = {}, unread = {} }
   for _, path in ipairs(paths) do
     local in_log = path:find "%.log$"
     local function visit(key, offset, has_data, transactional)
@@ -41,6 +46,10 @@ local function trace_files(job, paths, before)
       end
       if not has_data or in_log and offset >= before then return end
       found.values = found.values + (in_log and 1 or 0)
+      local behind = in_log and job.holds and retention_groups.behind(job.holds, offset + 1)
+      for _, group in ipairs(behind and offset >= job.start and behind or {}) do
+        found.unread[group] = (found.unread[group] or 0) + 1
+      end
       found.first = found.first or { path = path, offset = offset }
     end
     if path:find "/%d+%.log[^/]*$" then
@@ -85,7 +94,14 @@ local function delete_keys(job, p)
     call.fail("busy", "topic '%s' still has remote segments; run maintenance first", job.name)
   end
   job.ends[p] = must(topic:flush(p))
+  job.holds, job.start = must(core.holds(topic, p)), must(topic:earliest(p))
   local found, appended = trace(job, ("%s-%d"):format(job.name, p)), report.tombstones
+  job.holds = nil
+  for _, group in ipairs(call.sorted_keys(found.unread)) do
+    local loss = { group = group, topic = job.name, partition = p, records = found.unread[group] }
+    report.lost = report.lost or {}
+    table.insert(report.lost, loss)
+  end
   for _, key in ipairs(call.sorted_keys(found.last)) do
     local last = found.last[key]
     if not last.deleted or found.values > 0 and last.offset < must(topic:earliest(p)) then
@@ -186,9 +202,15 @@ local function verify(job, directory, p, present)
       )
     end
   end
-  for _, s in ipairs(forecast_of(job, p).segments) do
-    if s.last_horizon < math.huge then
-      report.horizon = math.max(report.horizon or 0, s.last_horizon)
+  local forecast = forecast_of(job, p)
+  for _, s in ipairs(forecast.segments) do
+    for _, horizon in ipairs { s.last_horizon, s.held_horizon } do
+      if horizon < math.huge then report.horizon = math.max(report.horizon or 0, horizon) end
+    end
+  end
+  for _, last in pairs(found.last) do
+    for _, group in ipairs(retention_groups.behind(forecast.holds, last.offset + 1) or {}) do
+      job.held_by[group] = true
     end
   end
 end
@@ -254,6 +276,7 @@ function erase.topic(topic, keys, options)
     name = core.topic_name(topic),
     keys = key_set(keys),
     ends = {},
+    held_by = {},
     report = report,
   }
   if not must(topic:config())["cleanup.policy"]:find "compact" then
@@ -287,6 +310,7 @@ function erase.topic(topic, keys, options)
   for _, key in ipairs(call.sorted_keys(job.keys)) do
     if not present[key] then table.insert(report.absent, key) end
   end
+  report.held_by = next(job.held_by) and call.sorted_keys(job.held_by)
   report.other_topics, report.other_directories = call.sorted_keys(others), foreign_copies(job)
   return report
 end

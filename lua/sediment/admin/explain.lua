@@ -7,6 +7,7 @@ local key_fates = require "sediment.admin.key_fates"
 local keys = require "sediment.admin.keys"
 local loss = require "sediment.admin.loss"
 local reasons = require "sediment.admin.reasons"
+local retention_groups = require "sediment.base.retention_groups"
 local tiering = require "sediment.admin.tiering"
 
 local explain = {}
@@ -36,8 +37,13 @@ local function finite(ms) return ms < NEVER and ms or nil end
 ---@param action string
 ---@param fate sediment.fate
 ---@param extent table
----@param now integer
-local function add(runs, action, fate, extent, now)
+---@param forecast table
+local function add(runs, action, fate, extent, forecast)
+  local now, groups = forecast.now, nil
+  local is_deleted = action == "delete" and fate.not_after < NEVER
+  if fate.rule == "retention_groups" or is_deleted and forecast.log_start < extent.next_offset then
+    groups = retention_groups.behind(forecast.holds, extent.next_offset)
+  end
   local run, first, last = runs[#runs], finite(fate.not_before), finite(fate.not_after)
   local expiry = (extent.segment or extent).expires_at
   local estimate = action == "delete" and first ~= last and finite(expiry) or nil
@@ -46,6 +52,7 @@ local function add(runs, action, fate, extent, now)
     and run.tier == tier
     and run.action == action
     and run.rule == fate.rule
+    and #(run.groups or {}) == #(groups or {})
     and not run.estimate == not estimate
     and (run.estimate == now) == (estimate == now)
     and (run.not_after == now) == (last == now)
@@ -56,6 +63,7 @@ local function add(runs, action, fate, extent, now)
       action = action,
       rule = fate.rule,
       tier = tier,
+      groups = groups,
       from = extent.base_offset,
       records = 0,
       bytes = 0,
@@ -75,34 +83,61 @@ end
 
 local KEPT = { rule = "latest_value", not_before = NEVER, not_after = NEVER }
 
+--- The part of a segment between two offsets. Its records are an upper bound, its size an estimate.
+---@param s table
+---@param from number
+---@param to number
+---@return table
+local function clipped(s, from, to)
+  from, to = math.max(from, s.base_offset), math.min(to, s.next_offset)
+  local records = math.min(s.records, to - from)
+  local size = math.floor(s.size * records / math.max(s.records, 1))
+  local part = { base_offset = from, next_offset = to, records = records, size = size }
+  return setmetatable(part, { __index = s })
+end
+
+---@param runs table[]
 ---@param forecast table
 ---@param context sediment.explain_context
----@return table[]
-local function segment_runs(forecast, context)
-  local runs, now = {}, context.now
-  local compacted = context.config["cleanup.policy"]:find "compact"
-  for _, s in ipairs(forecast.segments) do
-    if s.deletion then add(runs, "delete", s.deletion, s, now) end
-  end
-  for _, s in ipairs(forecast.segments) do
-    if s.eviction then add(runs, "evict", s.eviction, s, now) end
-  end
-  for _, s in ipairs(compacted and forecast.segments or {}) do
-    local only_tombstones = s.first_horizon < NEVER and not s.has_values
-    if s.compaction and s.compaction.not_before <= s.expires_at then
-      add(runs, "compact", s.compaction, s, now)
-    elseif s.size > 0 and s.expires_at == NEVER and not only_tombstones then
-      add(runs, "compact", KEPT, s, now)
-    end
+local function add_purges(runs, forecast, context)
+  local held_from = NEVER
+  for _, hold in ipairs(forecast.holds) do
+    held_from = math.min(held_from, hold.offset or 0)
   end
   for _, s in ipairs(forecast.segments) do
     if s.first_horizon < NEVER then
       local fate = key_fates.tombstone(forecast, s.first_horizon, s.last_horizon)
       -- A script may keep older records of their keys.
       if context.config["policy.script"] ~= "" then fate.not_after = NEVER end
-      add(runs, "purge", fate, s, now)
+      add(runs, "purge", fate, clipped(s, 0, held_from), forecast)
+    end
+    if s.held_horizon < NEVER then
+      add(runs, "purge", key_fates.unread(forecast.now), clipped(s, held_from, NEVER), forecast)
     end
   end
+end
+
+---@param forecast table
+---@param context sediment.explain_context
+---@return table[]
+local function segment_runs(forecast, context)
+  local runs = {}
+  local compacted = context.config["cleanup.policy"]:find "compact"
+  for _, s in ipairs(forecast.segments) do
+    if s.deletion then add(runs, "delete", s.deletion, s, forecast) end
+  end
+  for _, s in ipairs(forecast.segments) do
+    if s.eviction then add(runs, "evict", s.eviction, s, forecast) end
+  end
+  for _, s in ipairs(compacted and forecast.segments or {}) do
+    local only_tombstones = math.min(s.first_horizon, s.held_horizon) < NEVER and not s.has_values
+    if s.compaction and s.compaction.not_before <= s.expires_at then
+      add(runs, "compact", s.compaction, s, forecast)
+    elseif s.size > 0 and s.expires_at == NEVER and not only_tombstones then
+      add(runs, "compact", KEPT, s, forecast)
+    end
+  end
+  add_purges(runs, forecast, context)
   return runs
 end
 
@@ -119,7 +154,7 @@ local function predict(context, p)
   return key_fates.each(
     context,
     p,
-    function(action, fate, record) add(runs, action, fate, record, context.now) end
+    function(...) add(runs, ...) end
   ),
     runs
 end
@@ -199,10 +234,12 @@ function explain.topic(topic, given)
       for _, run in ipairs(runs) do
         reasons.describe(run, forecast, context)
       end
-      table.insert(
-        result.partitions,
-        { partition = p, runs = runs, segments = public_segments(forecast) }
-      )
+      local described = { partition = p, runs = runs, segments = public_segments(forecast) }
+      if forecast.holds[1] then
+        described.groups = forecast.holds
+        described.unread_deleted = must(core.partition_status(topic, p)).unread_deleted
+      end
+      table.insert(result.partitions, described)
       tier_failure = tier_failure or forecast.tier_failure
     end
     if options.set then
@@ -211,7 +248,7 @@ function explain.topic(topic, given)
     end
   end
   if result.tier then result.tier.warning = reasons.tier(result.tier.role, tier_failure) end
-  if options.set then result.loss = loss.total(store, context.name, cuts) end
+  if options.set then result.loss = loss.total(store, context.name, cuts, context.config) end
   return result
 end
 

@@ -3,6 +3,7 @@
 local core = require "sediment.core"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
+local retention_groups = require "sediment.base.retention_groups"
 
 local group_status = {}
 
@@ -73,6 +74,18 @@ function group_status.of(store, name)
   end
   if status.members == 0 and not all[name] then return groups.not_found(name) end
   return status
+end
+
+--- Subscribes the groups of retention.groups to the topic, since it waits for them even if they
+--- have neither a member nor a commit.
+---@param all table<string, sediment.group_status>
+---@param topic string
+---@param config table<string, any>
+function group_status.add_awaited(all, topic, config)
+  for _, name in ipairs(retention_groups.of(config)) do
+    all[name] = all[name] or { members = 0, offsets = {}, subscribed = {} }
+    all[name].subscribed[topic] = true
+  end
 end
 
 --- The topics whose partitions all count towards a group's lag, sorted.

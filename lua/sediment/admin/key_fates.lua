@@ -1,6 +1,7 @@
 -- Derives what happens to each record of one key from the forecast of its segments.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local retention_groups = require "sediment.base.retention_groups"
 
 local key_fates = {}
 
@@ -26,6 +27,11 @@ function key_fates.tombstone(forecast, first, last)
   if forecast.cleaner_failure then return fate("cleaner_failed", first) end
   return fate("delete_horizon", first, last)
 end
+
+--- The fate of tombstones that a group of retention.groups has not read.
+---@param not_before number
+---@return sediment.fate
+function key_fates.unread(not_before) return fate("retention_groups", not_before) end
 
 ---@param context sediment.explain_context
 ---@param p integer
@@ -140,7 +146,9 @@ end
 local function horizon_finder(context, p)
   local segment, changes, i = nil, {}, 0
   return function(record)
-    if record.segment.first_horizon == NEVER then return nil end
+    if math.min(record.segment.first_horizon, record.segment.held_horizon) == NEVER then
+      return nil
+    end
     if record.segment ~= segment then
       segment, changes, i = record.segment, { [0] = {} }, 0
       local path = ("%s-%d/%020d.log"):format(context.name, p, segment.base_offset)
@@ -167,8 +175,10 @@ local function by_compaction(context, forecast, record, older_kept)
   local scripted = context.config["policy.script"] ~= ""
   local delay = math.min(context.config["delete.retention.ms"], FAR_MS)
   local own = record.segment.compaction or fate "dirty_ratio"
+  local is_unread = retention_groups.behind(forecast.holds, record.next_offset)
   if record.superseded_in then
     local due = record.superseded_in.compaction or fate("dirty_ratio", forecast.now)
+    if is_unread then return "compact", due end
     -- A superseded tombstone may reach its horizon first. Under a script that causes no rewrite.
     if record.horizon and record.horizon < due.not_after and not scripted then
       local first = math.min(record.horizon, due.not_before)
@@ -178,6 +188,10 @@ local function by_compaction(context, forecast, record, older_kept)
       due = fate(due.rule, math.min(due.not_before, horizon), due.not_after)
     end
     return "compact", due
+  end
+  if record.tombstone and is_unread then
+    local horizon = record.horizon or own.not_before + delay
+    return "purge", key_fates.unread(math.max(forecast.now, horizon))
   end
   if record.tombstone and not older_kept then
     if record.horizon then
@@ -201,7 +215,7 @@ end
 --- Calls `visit` for each record of the key, with whatever removes it first.
 ---@param context sediment.explain_context
 ---@param p integer
----@param visit fun(action: string, fate: sediment.fate, record: table)
+---@param visit fun(action: string, fate: sediment.fate, record: table, forecast: table)
 ---@return table? forecast nil if the partition does not have the key
 function key_fates.each(context, p, visit)
   local all, older_kept = summarize(context, p), false
@@ -245,7 +259,7 @@ function key_fates.each(context, p, visit)
       end
     end
     local not_before = math.min(first.not_before, (second or first).not_before)
-    visit(action, fate(first.rule, not_before, first.not_after), record)
+    visit(action, fate(first.rule, not_before, first.not_after), record, forecast)
   end
   return forecast
 end

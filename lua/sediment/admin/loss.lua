@@ -47,8 +47,9 @@ end
 ---@param store sediment.store
 ---@param name string
 ---@param cuts sediment.cut[]
+---@param config? table<string, any>
 ---@return sediment.loss
-function loss.total(store, name, cuts)
+function loss.total(store, name, cuts, config)
   local total = { segments = 0, records = 0, bytes = 0, groups = {} }
   for _, cut in ipairs(cuts) do
     for _, field in ipairs { "segments", "records", "bytes" } do
@@ -56,6 +57,7 @@ function loss.total(store, name, cuts)
     end
   end
   local groups = must(group_status.all(store))
+  group_status.add_awaited(groups, name, config or {})
   for _, group in ipairs(call.sorted_keys(groups)) do
     local status, unread = groups[group], 0
     local commits = status.offsets[name] or status.subscribed and status.subscribed[name] and {}

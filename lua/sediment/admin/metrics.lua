@@ -35,6 +35,8 @@ local PARTITION = {
   { "records_appended_total", "counter", "Records appended.", field "records_appended" },
   { "appended_bytes_total", "counter", "Bytes appended.", field "bytes_appended" },
   { "deleted_bytes_total", "counter", "Bytes deleted by retention.", field "bytes_deleted" },
+  { "unread_deleted_records_total", "counter", "Records that retention.bytes deleted before a group of retention.groups had read them.",
+    field "unread_deleted" },
   { "compacted_bytes_total", "counter", "Bytes removed by compaction.", field "bytes_compacted" },
   { "flushes_total", "counter", "Flushes to disk.", field "flushes" },
   { "flush_seconds_total", "counter", "Time spent flushing.", field "flush_seconds" },

@@ -4,6 +4,7 @@ local core = require "sediment.core"
 local group_status = require "sediment.admin.group_status"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
+local retention_groups = require "sediment.base.retention_groups"
 local tiering = require "sediment.admin.tiering"
 
 local positions = {}
@@ -47,6 +48,7 @@ end
 ---@return number?
 local function retention_used(position, config, stats, size, now)
   local ms, bytes, used = config["retention.ms"], config["retention.bytes"], 0
+  if retention_groups.has(config, position.group) then ms = -1 end
   if not config["cleanup.policy"]:find "delete" or ms < 0 and bytes < 0 then return nil end
   if ms >= 0 and position.timestamp then used = (now - position.timestamp) / math.max(ms, 1) end
   if bytes >= 0 and size and position.lag > 0 then
@@ -56,7 +58,7 @@ local function retention_used(position, config, stats, size, now)
   return math.max(used, position.lost > 0 and 1 or 0)
 end
 
---- The position of each group in each partition of a topic.
+--- The position of each group in each partition of a topic. Adds its retention.groups to `groups`.
 ---@param groups table<string, sediment.group_status>
 ---@param name string
 ---@param topic sediment.topic
@@ -65,10 +67,12 @@ end
 ---@return sediment.position[]
 function positions.of_topic(groups, name, topic, stats, now)
   local list, readers = {}, {}
+  local config = call.is_local(topic) and must(topic:config())
+  if config then group_status.add_awaited(groups, name, config) end
   for group, status in pairs(groups) do
     readers[group] = status.offsets[name] or status.subscribed and status.subscribed[name] and {}
   end
-  local config = next(readers) and must(topic:config())
+  config = config or next(readers) and must(topic:config())
   for _, group in ipairs(call.sorted_keys(readers)) do
     for p = 0, #stats.partitions do
       local s, commit = stats.partitions[p], readers[group][p]

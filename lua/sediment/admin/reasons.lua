@@ -1,4 +1,5 @@
 -- Puts the predictions of `explain` into words.
+local retention_groups = require "sediment.base.retention_groups"
 local tiering = require "sediment.admin.tiering"
 local units = require "sediment.admin.units"
 
@@ -17,6 +18,19 @@ local RULES = {
       .. "The partition has <size>.",
     "retention.bytes",
     "Lower retention.bytes or segment.bytes, or set retention.ms.",
+  },
+  retention_groups = {
+    "retention.groups retains records until every group that it names has read their segment. "
+      .. "<commits>.<cap>",
+    "retention.groups",
+    "Run the group's consumer, move it with `sediment groups --seek`, or remove it from "
+      .. "retention.groups.",
+  },
+  purge_retention_groups = {
+    "retention.groups retains a tombstone until every group that it names has read it. <commits>.",
+    "retention.groups",
+    "Run the group's consumer, move it with `sediment groups --seek`, or remove it from "
+      .. "retention.groups.",
   },
   unlimited = {
     "No time or size limit applies (cleanup.policy is '<cleanup.policy>').",
@@ -167,6 +181,10 @@ end
 local function when(run, now, verb)
   local first, last = run.not_before, run.not_after
   if run.action == "evict" and not last then return "stays on the local disk, with no deadline" end
+  if run.rule == "retention_groups" and first then
+    local awaited = ("retained until read by %s"):format(retention_groups.phrase(run.groups or {}))
+    return first > now and awaited .. ", and at least until " .. moment(first, now) or awaited
+  end
   if not first then return "retained until records or settings change" end
   if run.estimate then
     local expiry = moment(run.estimate, now)
@@ -178,6 +196,24 @@ local function when(run, now, verb)
   end
   if moment(first, now) == moment(last, now) then return verb .. " at " .. moment(last, now) end
   return ("%s between %s and %s"):format(verb, moment(first, now), moment(last, now))
+end
+
+--- "Group 'a' has committed offset 5; group 'b' has no commit"
+---@param forecast table
+---@param to integer
+---@return string
+local function commits_before(forecast, to)
+  local parts = {}
+  for _, hold in ipairs(forecast.holds) do
+    local state = forecast.holds_failure and "may not have read it"
+      or hold.offset and ("has committed offset %.0f"):format(hold.offset)
+      or "has no commit for this partition"
+    if (hold.offset or 0) < to then
+      parts[#parts + 1] = ("group '%s' %s"):format(hold.group, state)
+    end
+  end
+  parts[#parts + 1] = forecast.holds_failure
+  return (table.concat(parts, "; "):gsub("^g", "G"))
 end
 
 ---@param run sediment.run
@@ -194,6 +230,7 @@ local function facts_of(run, forecast)
   return {
     size = units.size(size),
     local_size = units.size(local_size),
+    commits = commits_before(forecast, run.to),
     tier_failure = forecast.tier_failure,
     newest = units.time(run.newest),
     blocker = ("%.0f"):format(blocker.base_offset),
@@ -216,6 +253,10 @@ local SUPERSEDED = "These records are removed when the newer record of the key i
 function reasons.describe(run, forecast, context)
   local facts = facts_of(run, forecast)
   facts.topic = context.name
+  local cap = context.config["retention.bytes"]
+  facts.cap = cap >= 0 and context.config["cleanup.policy"]:find "delete"
+      and (" retention.bytes (%s) deletes them even if unread."):format(units.size(cap))
+    or ""
   local function lookup(name)
     local unit = name:match "^local%.retention%.(%a+)$"
     local value = unit and tiering.local_limit(context.config, unit) or context.config[name]
@@ -232,6 +273,10 @@ function reasons.describe(run, forecast, context)
   end
   run.when = when(run, forecast.now, context.key and "removed" or VERBS[run.action])
   run.reason = reason:gsub("<([%w._]+)>", lookup)
+  if run.groups and run.rule ~= "retention_groups" then
+    local lose = " Records that are unread by %s are lost."
+    run.reason = run.reason .. lose:format(retention_groups.phrase(run.groups))
+  end
   run.setting, run.advice = remedy[2] or nil, remedy[3]:gsub("<([%w._]+)>", lookup)
   if (run.estimate or run.not_after) == forecast.now then
     local start = next(context.set) and "Apply the settings and run" or "Run"

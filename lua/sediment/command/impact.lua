@@ -1,6 +1,7 @@
 -- Describes what a change destroys. Nothing here fails: a corrupt topic must remain deletable.
 local call = require "sediment.admin.call"
 local offsets = require "sediment.local.offsets"
+local retention_groups = require "sediment.base.retention_groups"
 local text = require "sediment.command.text"
 local tiering = require "sediment.admin.tiering"
 
@@ -80,6 +81,18 @@ function impact.deleted_since(store, before)
   end
   table.sort(lines)
   return total, lines
+end
+
+--- A line for each group of retention.groups that has lost unread records.
+---@param lost? sediment.unread_loss[]
+---@return string[]
+function impact.lost(lost)
+  local lines = {}
+  for i, loss in ipairs(lost or {}) do
+    lines[i] = ("%s-%d: group '%s' lost %s"):format(loss.topic, loss.partition,
+      text.escaped(loss.group), text.count(loss.records, "unread record"))
+  end
+  return lines
 end
 
 --- "2 committed offsets: t-0@30, t-1@7"
@@ -167,9 +180,16 @@ local function losses(topic, old, new)
     local lowered = has(old, policy) and (old[name] < 0 or new[name] < old[name])
     local enabled = policy == "delete" and not has(old, policy)
     if has(new, policy) and new[name] >= 0 and (lowered or enabled) then
-      local count = name == "retention.ms" and older_than(topic, new[name])
+      local waits = retention_groups.of(new)[1]
+      local count = name == "retention.ms" and not waits and older_than(topic, new[name])
       list[#list + 1] = ("%s %s deletes %s%s"):format(name, text.value(new[name]), bound[3],
         count and " (" .. records(count, old) .. " now)" or "")
+    end
+  end
+  for _, group in ipairs(retention_groups.of(old)) do
+    if not retention_groups.has(new, group) then
+      list[#list + 1] = ("retention no longer waits for group '%s', and may delete records that "
+        .. "it has not read"):format(text.escaped(group))
     end
   end
   if new["policy.script"] ~= old["policy.script"] then
@@ -197,7 +217,7 @@ end
 
 -- For a bound, the cleanup policy under which it applies.
 ---@type table<string, true|"compact"|"delete">
-local DECIDES = { ["cleanup.policy"] = true, ["policy.script"] = true }
+local DECIDES = { ["cleanup.policy"] = true, ["policy.script"] = true, ["retention.groups"] = true }
 for _, bound in ipairs(BOUNDS) do DECIDES[bound[2]] = bound[1] end
 
 ---@param store sediment.store

@@ -38,6 +38,7 @@ function maintain.execute(given)
     local deleted, deletions = impact.deleted_since(store, starts)
     report.deleted_records = deleted > 0 and deleted or nil
     if given.json then json.print(report) else tell(report, deletions) end
+    for _, line in ipairs(impact.lost(report.lost)) do text.complain("sediment maintain", "warning: " .. line .. " to retention.bytes") end
     local versioned = before and tiering.versioning_warning((store:tier()))
     if versioned then text.complain("sediment maintain", versioned) end
     local evicted = report.remote and report.remote.evicted_segments or 0

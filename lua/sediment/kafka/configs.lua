@@ -8,6 +8,7 @@ local configs = {}
 -- What stores in a folder have alone.
 local NOT_THERE = {
   ["policy.script"] = "a cluster has no policy scripts: cleanup.policy and retention.* control retention; leave it out",
+  ["retention.groups"] = "a cluster's retention does not wait for consumer groups; leave it out",
   ["policy.interval.ms"] = "a cluster has no policy scripts; leave it out",
 }
 

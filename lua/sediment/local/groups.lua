@@ -2,11 +2,12 @@
 --
 -- Kafka's rule: what a group has committed expires offsets.retention.minutes after its last member has left. A member that is killed
 -- leaves no note; so the first look that finds a group without members and without a note writes one, and the time runs from there.
--- The commits of `sediment run` are exempt: a job may run once a month.
+-- The commits of `sediment run` are exempt: a job may run once a month. So are those of a group that a topic names in retention.groups.
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local group = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
+local retention_groups = require "sediment.base.retention_groups"
 
 local groups = {}
 
@@ -144,16 +145,31 @@ local function may_be_due(g, now, keep_ms)
   return (not g.empty_since or g.empty_since + keep_ms <= now) and not offsets.has_permanent(g.topics)
 end
 
+-- Whether a topic that the group has committed to names it in retention.groups. nil, message, code.
+local function is_awaited(store, name, g)
+  for topic_name in pairs(g.topics) do
+    local topic, message, code = core.peek_topic(store, topic_name)
+    local config
+    if topic then config, message, code = topic:config() end
+    if not config and code ~= "unknown_topic" then return nil, message, code end
+    if config and retention_groups.has(config, name) then return true end
+  end
+  return false
+end
+
 -- How many offsets of one group went.
 local function expire_group(store, name, g, now, keep_ms)
   if name == core.life(store).permanent_group or not may_be_due(g, now, keep_ms) then return 0 end
+  local awaited, why, what = is_awaited(store, name, g)
+  if awaited == nil then return nil, why, what end
+  if awaited and not next(g.stale) then return 0 end
   return group.alone(store, name, function(members)
     if members > 0 and not next(g.stale) then return 0 end
     local commits = offsets.of_group(store, name)
     local done, message, code = commits:forget(g.stale)
     if not done then return nil, message, code end
     local gone, more = count(g.stale), 0
-    if members == 0 then more, message, code = expire_commits(commits, now, keep_ms) end
+    if members == 0 and not awaited then more, message, code = expire_commits(commits, now, keep_ms) end
     return more and gone + more, message, code
   end)
 end

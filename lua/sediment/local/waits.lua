@@ -127,12 +127,21 @@ end
 --- topic:flush: it first completes what append_async has begun.
 waits.flush_all = pending.flushing(core.life, waits.flush)
 
+local function with_losses(lost, start, ...)
+  if start then return start, lost end
+  return start, ...
+end
+
 -- The flushing thread deletes the records. The plain call then only returns the result.
 function waits.delete_records(topic, before, p)
   local offset, partition = check.position(before), p == nil and 0 or check.position(p)
   if scheduler_of(topic):can_yield() and check.whole(offset) and check.whole(partition) then
     local latest = c_latest(topic, partition)
-    if latest and offset <= latest then waits.flush(topic, partition, offset) end
+    if latest and offset <= latest then
+      local lost = core.unread_before(topic, partition, offset)
+      waits.flush(topic, partition, offset)
+      if lost then return with_losses(lost, c_delete(topic, before, p)) end
+    end
   end
   return c_delete(topic, before, p)
 end

@@ -13,6 +13,7 @@
 ---@field action "delete"|"compact"|"purge"|"evict"
 ---@field tier? "local"|"both"|"remote" in a tiered topic
 ---@field rule string
+---@field groups? string[] those of retention.groups that have not read the run
 ---@field from integer
 ---@field to integer exclusive
 ---@field segments? integer
@@ -33,12 +34,19 @@
 ---@field bytes? integer
 ---@field groups { group: string, records: integer }[]
 
+---@class sediment.explained_partition
+---@field partition integer
+---@field runs sediment.run[]
+---@field segments table[]
+---@field groups? { group: string, offset: integer? }[] those of retention.groups, and their commits
+---@field unread_deleted? integer records that retention.bytes has taken from them
+
 ---@class sediment.explanation
 ---@field expires? integer the deadline of `key`
 ---@field topic string
 ---@field now integer
 ---@field maintenance { running: boolean, last_ms: integer?, warning: string? }
----@field partitions { partition: integer, runs: sediment.run[], segments: table[] }[]
+---@field partitions sediment.explained_partition[]
 ---@field tier? { url: string, role: string, warning: string? } for a tiered topic
 ---@field loss? sediment.loss with the option `set`
 
@@ -49,6 +57,8 @@
 ---@field checkpoints integer script checkpoints removed
 ---@field kept_checkpoints string[] groups whose checkpoints remain and may hold the keys
 ---@field horizon? integer when the tombstones have expired
+---@field lost? sediment.unread_loss[]
+---@field held_by? string[] groups of retention.groups that have yet to read the tombstones
 ---@field absent string[] keys without any record
 ---@field other_topics string[] topics that have the same keys or could not be read
 ---@field other_directories string[] directories of no topic that hold segments with the keys

@@ -1,6 +1,12 @@
 ---@meta
 -- Annotations (LuaCATS): what store:maintain, topic:compact, topic:stats and store:verify report. Nothing requires this file.
 
+---@class sediment.unread_loss records that were deleted before a group of retention.groups had read them
+---@field group string
+---@field topic string
+---@field partition integer
+---@field records integer
+
 ---@class sediment.maintain_report
 ---@field rolled integer segments rolled by age
 ---@field sealed integer stages written to their segments
@@ -15,6 +21,7 @@
 ---@field flushed integer partitions made durable
 ---@field failed integer partitions on which something failed
 ---@field offsets_expired integer commits of consumer groups that nobody uses any more, and of topics that are gone
+---@field lost? sediment.unread_loss[]
 ---@field reason? string what failed last
 ---@field code? sediment.code the code of that failure
 

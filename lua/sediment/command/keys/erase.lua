@@ -1,6 +1,7 @@
 -- sediment erase
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
@@ -43,9 +44,15 @@ local function show(report)
   for _, key in ipairs(report.absent) do
     print(("key '%s' has no records"):format(text.escaped(key)))
   end
+  for _, line in ipairs(impact.lost(report.lost)) do
+    print(line)
+  end
   print "What remains:"
   if report.horizon then
     print("  each key in its tombstone, until the delete horizon " .. units.time(report.horizon))
+  end
+  for _, group in ipairs(report.held_by or {}) do
+    print(("  each key in its tombstone, until group '%s' has read it"):format(text.escaped(group)))
   end
   print "  each key in table snapshots, until their tables write them again"
   print "  the values in open tables, and in snapshots that they write before their next update"

@@ -89,6 +89,11 @@ local function show(result, key)
       any = true
       print_run(("%s-%d"):format(result.topic, partition.partition), run)
     end
+    if (partition.unread_deleted or 0) > 0 then
+      local note = "%s-%d: retention.bytes has deleted %s that a named group had not read."
+      local count = text.count(partition.unread_deleted, "record")
+      print_wrapped("Note:", note:format(result.topic, partition.partition, count))
+    end
   end
   if result.partitions and not any then
     print(

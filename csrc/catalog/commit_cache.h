@@ -1,0 +1,40 @@
+/* The last record of each key in each partition of __consumer_offsets, as far as it was read. */
+#ifndef SDM_CATALOG_COMMIT_CACHE_H
+#define SDM_CATALOG_COMMIT_CACHE_H
+
+#include "cleaner/offset_map.h"
+#include "format/checkpoint.h"
+#include "log/log.h"
+
+typedef struct sdm_group_commit {
+  int64_t record_offset, timestamp;
+  int64_t committed; /* -1 for a tombstone, or a value that is not understood */
+  sdm_uuid topic_id; /* zero if the commit has none */
+  int32_t partition; /* of __consumer_offsets */
+  bool is_tombstone;
+} sdm_group_commit;
+
+typedef struct sdm_commit_cursor {
+  int64_t position, purge_floor;
+} sdm_commit_cursor;
+
+typedef struct sdm_commit_cache {
+  sdm_uuid source_id;
+  sdm_commit_cursor *cursors; /* by partition */
+  int32_t partitions;
+  sdm_offset_map index; /* into `commits` */
+  sdm_group_commit *commits;
+  size_t count, capacity, tombstones;
+} sdm_commit_cache; /* zeroed is empty */
+
+/* Reads what is new in `logs`, the partitions of the topic with that id. */
+int sdm_commit_cache_update(sdm_commit_cache *c, const sdm_uuid *id, sdm_log *const *logs,
+                            int32_t count);
+
+/* The group's commit for the partition `of`, or NULL. Call it after an update with these logs. */
+const sdm_group_commit *sdm_commit_cache_find(const sdm_commit_cache *c, sdm_log *const *logs,
+                                              const char *group, const sdm_log *of);
+
+void sdm_commit_cache_clear(sdm_commit_cache *c);
+
+#endif

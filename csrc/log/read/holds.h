@@ -1,0 +1,40 @@
+/* How far the groups of retention.groups have read one partition. */
+#ifndef SDM_LOG_READ_HOLDS_H
+#define SDM_LOG_READ_HOLDS_H
+
+#include "log/log.h"
+
+typedef struct sdm_hold {
+  size_t name_at;    /* in `names` */
+  int64_t committed; /* -1 if no commit counts */
+  int64_t lost;      /* unread records that were deleted */
+} sdm_hold;
+
+typedef struct sdm_holds {
+  int64_t from;       /* the first offset that some group has not read; INT64_MAX without groups */
+  int64_t counted_to; /* `lost` includes the records before this offset */
+  size_t count;
+  sdm_hold of[SDM_GROUPS_MAX];
+  char names[SDM_GROUPS_TEXT_MAX + 1];
+} sdm_holds;
+
+static inline const char *sdm_hold_group(const sdm_holds *h, size_t i) {
+  return h->names + h->of[i].name_at;
+}
+
+/* Records from this offset on must not expire, and their tombstones must not be purged. Everything
+** is held if the commits were not looked up. */
+static inline int64_t sdm_held_from(const sdm_log_config *cfg) {
+  if (cfg->holds) return cfg->holds->from;
+  return cfg->has_groups ? 0 : INT64_MAX;
+}
+
+/* Counts the records before `to` that each group has not read. It cannot fail, since deletion must
+** not: where a segment cannot be read, the result is an upper bound. */
+void sdm_holds_count_unread(const sdm_holds *h, sdm_log *l, int64_t to,
+                            int64_t out[SDM_GROUPS_MAX]);
+
+/* Call when the records before `to` were deleted, with their earlier count. */
+void sdm_holds_add_lost(sdm_holds *h, sdm_log *l, int64_t to, const int64_t unread[SDM_GROUPS_MAX]);
+
+#endif

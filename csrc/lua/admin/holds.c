@@ -1,0 +1,70 @@
+/* The groups of retention.groups: their commits, and what they lose. */
+#include "store/groups/holds.h"
+
+#include "base/mem.h"
+#include "lua/local.h"
+#include "store/topic.h"
+
+int sdml_push_losses(lua_State *L, sdml_held *held, sdm_losses *lost) {
+  held->memory = lost->items;
+  if (lost->count > 0) lua_createtable(L, (int)lost->count, 0);
+  for (size_t i = 0; i < lost->count; i++) {
+    const sdm_loss *loss = &lost->items[i];
+    lua_createtable(L, 0, 4);
+    lua_pushstring(L, loss->group);
+    lua_setfield(L, -2, "group");
+    lua_pushstring(L, loss->topic);
+    lua_setfield(L, -2, "topic");
+    sdml_set_int(L, "partition", loss->partition);
+    sdml_set_int(L, "records", loss->records);
+    lua_rawseti(L, -2, (int)i + 1);
+  }
+  sdml_drop(held);
+  return lost->count > 0;
+}
+
+void sdml_push_holds(lua_State *L, const sdm_holds *h) {
+  lua_createtable(L, (int)h->count, 0);
+  for (size_t i = 0; i < h->count; i++) {
+    lua_createtable(L, 0, 2);
+    lua_pushstring(L, sdm_hold_group(h, i));
+    lua_setfield(L, -2, "group");
+    if (h->of[i].committed >= 0) sdml_set_int(L, "offset", h->of[i].committed);
+    lua_rawseti(L, -2, (int)i + 1);
+  }
+}
+
+/* core.holds(topic, partition) -> { { group =, offset = } }; an unreadable commit has no offset */
+static int holds(lua_State *L) {
+  int32_t partition = (int32_t)sdml_int(L, 2, 2, "partition");
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int64_t now = sdml_last_now(t->store);
+  sdm_log *log = NULL;
+  sdm_holds h;
+  int rc = sdm_topic_log(t->topic, partition, now, &log);
+  if (rc != 0) return sdml_fail(L, rc);
+  sdm_holds_peek(t->topic->store, log, NULL, now, &h);
+  sdml_push_holds(L, &h);
+  return 1;
+}
+
+/* core.unread_before(topic, partition, offset) -> the losses of deleting up to there, or nothing */
+static int unread_before(lua_State *L) {
+  int32_t partition = (int32_t)sdml_int(L, 2, 2, "partition");
+  int64_t before = sdml_int(L, 3, 3, "offset");
+  sdm_losses lost = {0};
+  sdml_held *held = sdml_hold(L, sdm_free);
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int rc = sdm_losses_predict(t->topic, partition, before, sdml_last_now(t->store), &lost);
+  if (rc < 0) sdm_free(lost.items);
+  return rc < 0 ? sdml_fail(L, rc) : sdml_push_losses(L, held, &lost);
+}
+
+void sdml_add_holds(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"holds", holds},
+      {"unread_before", unread_before},
+      {NULL, NULL},
+  };
+  sdml_functions(L, functions);
+}
