@@ -97,6 +97,13 @@ static const char *reason_of(rd_kafka_resp_err_t err, const char *given) {
   return given && *given && strcmp(given, rd_kafka_err2str(err)) != 0 ? given : words_of(err);
 }
 
+/* A controller has one code for too few brokers and for none that is active. Only the first
+** lasts. The second text is that of clusters with ZooKeeper. */
+static bool has_no_active_broker(rd_kafka_resp_err_t err, const char *reason) {
+  return err == E(INVALID_REPLICATION_FACTOR) &&
+         (strstr(reason, "currently fenced") || strstr(reason, "available brokers: 0"));
+}
+
 /* By what the client has noted. */
 static int fail_explained(sdk_client *c, int code, const char *what, const char *text) {
   if (c->note.code == SDM_UNAUTHORIZED) code = SDM_UNAUTHORIZED;
@@ -113,6 +120,7 @@ int sdk_fail(sdk_client *c, rd_kafka_resp_err_t err, const char *reason, const c
   va_end(args);
   int code = sdk_code(err);
   const char *text = reason_of(err, reason);
+  if (has_no_active_broker(err, text)) return sdm_fail(SDM_UNAVAILABLE, "%s: %s", what, text);
   if (code != SDM_TIMEOUT && code != SDM_UNAVAILABLE) return sdm_fail(code, "%s: %s", what, text);
   return fail_explained(c, code, what, text);
 }

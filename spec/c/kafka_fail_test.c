@@ -62,6 +62,14 @@ TEST(member_epoch_errors_are_fenced) {
   CHECK(mock_says("member epoch"));
 }
 
+TEST(fenced_brokers_are_unavailable_and_too_few_are_policy) {
+  rd_kafka_resp_err_t err = ERR(INVALID_REPLICATION_FACTOR);
+  CHECK_INT(sdk_fail(NULL, err, "All brokers are currently fenced.", "create"), SDM_UNAVAILABLE);
+  CHECK_INT(sdk_fail(NULL, err, "larger than available brokers: 0.", "create"), SDM_UNAVAILABLE);
+  CHECK_INT(sdk_fail(NULL, err, "only 1 broker(s) are registered", "create"), SDM_POLICY);
+  CHECK_INT(sdk_fail(NULL, err, NULL, "create"), SDM_POLICY);
+}
+
 TEST(every_error_has_a_code) {
   static const struct { rd_kafka_resp_err_t err; int code; } cases[] = {
     { ERR(NO_ERROR), 0 }, { ERR(_TRANSPORT), SDM_UNAVAILABLE }, { ERR(_ALL_BROKERS_DOWN), SDM_UNAVAILABLE }, { ERR(NOT_LEADER_FOR_PARTITION), SDM_UNAVAILABLE },

@@ -8,6 +8,35 @@ local objects = require "sediment.kafka.objects"
 
 local topics = {}
 
+local RETRY_MS = 100
+
+-- Repeats a request that places replicas, which the controller rejects while all brokers are
+-- fenced. The fourth result says that it was repeated: an earlier attempt may have succeeded.
+local function place_replicas(store, request, ...)
+  local until_ms, repeated = core.patience(store), false
+  local done, message, code = request(...)
+  while code == "unavailable" and core.monotonic_ms() + RETRY_MS < until_ms do
+    local reason = message
+    core.idle(store, RETRY_MS)
+    repeated, done, message, code = true, request(...)
+    if code == "timeout" then return nil, reason, "unavailable" end
+  end
+  return done, message, code, repeated
+end
+
+local function create_topic(store, name, set, partitions, replication, dry)
+  local done, message, code = place_replicas(store, core.create_topic,
+    store, name, partitions or 1, replication or -1, configs.texts(set), dry)
+  return done, message, code
+end
+
+local function grow_topic(topic, partitions, dry)
+  local done, message, code, repeated =
+    place_replicas(core.store_of(topic), core.grow_topic, topic, partitions, dry)
+  if repeated and code == "policy" and topic:partitions() == partitions then return true end
+  return done, message, code
+end
+
 -- ------------------------------------------------------------------------------------------------------------------------------ configs
 
 local function describe(topic)
@@ -95,12 +124,12 @@ local function change(topic, set, reset, partitions, dry)
   local done = true
   if differs then done, message, code = (dry and core.set_configs or set_configs)(topic, texts, dry) end
   if not done or not partitions or partitions == count then return done, message, code end
-  return (dry and core.grow_topic or topics.grow)(topic, partitions, dry)
+  return (dry and grow_topic or topics.grow)(topic, partitions, dry)
 end
 
 --- Gives a topic more partitions, and waits until they can be used.
 function topics.grow(topic, partitions)
-  local done, message, code = core.grow_topic(topic, partitions)
+  local done, message, code = grow_topic(topic, partitions)
   if not done then return nil, message, code end
   local until_ms = core.patience(core.store_of(topic))
   while true do
@@ -153,15 +182,13 @@ end
 function topics.check(store, name, config, reset)
   local set, partitions, replication = configs.read(config)
   local topic, message, code = core.topic_of(store, name)
-  if code == "unknown_topic" then
-    return core.create_topic(store, name, partitions or 1, replication or -1, configs.texts(set), true)
-  end
+  if code == "unknown_topic" then return create_topic(store, name, set, partitions, replication, true) end
   if not topic then return nil, message, code end
   return change(topic, set, reset or {}, partitions, true)
 end
 
 local function create(store, name, set, partitions, replication)
-  local made, message, code = core.create_topic(store, name, partitions or 1, replication or -1, configs.texts(set))
+  local made, message, code = create_topic(store, name, set, partitions, replication)
   if not made and code ~= "exists" then return nil, message, code end
   local topic
   topic, message, code = core.topic_of(store, name, "fresh")
