@@ -3,7 +3,7 @@ local sediment = require "sediment"
 local support = require "support"
 
 local CLUSTER = os.getenv "SEDIMENT_CONTRACT"
-local PATIENCE_S = 30
+local PATIENCE_S = 60
 
 local contract = { kind = CLUSTER and "cluster" or "folder" }
 
@@ -32,7 +32,7 @@ end
 
 --- Opens it, again and again if need be.
 function contract.open(options)
-  local given = CLUSTER and { timeout_ms = 15000 } or { background = false }
+  local given = CLUSTER and {} or { background = false }
   for name, value in pairs(options or {}) do given[name] = value end
   local store = assert(sediment.open(contract.location(), given))
   stores[#stores + 1] = store
@@ -59,12 +59,19 @@ function contract.topic(config, options)
   return assert(store:topic(name, config or {})), store, name
 end
 
+--- A broker shows a deletion or a new config before it applies it to the log. It applies changes in
+--- order, so once it shows a later one, the earlier ones are in effect.
+function contract.settle(store)
+  if tostring(store):find "kafka://" then assert(store:topic(contract.fresh "settle", {})) end
+end
+
 -- What processes begin with. A cluster finds out that a member died when it has not been heard of for session.timeout.ms.
 local PREAMBLE = [[
 local location, name, more = ...
 io.stdout:setvbuf "line"
 local sediment = require "sediment"
-local options = location:find "^kafka:" and { options = { ["session.timeout.ms"] = 6000 } } or { background = false }
+local options = location:find "^kafka:" and { options = { ["session.timeout.ms"] = 6000, ["heartbeat.interval.ms"] = 500 } }
+  or { background = false }
 local store = assert(sediment.open(location, options))
 ]]
 

@@ -65,6 +65,7 @@ it("answer unknown_topic when they are deleted", function()
   local topic, store, name = contract.topic()
   topic:append("k", "v")
   assert.is_true(store:delete_topic(name))
+  contract.settle(store)
   local calls = {
     append = { "k", "v" }, append_batch = { { { key = "k" } } }, earliest = {}, latest = {}, offset_for_time = { 0 },
     delete_records = { 0 }, config = {}, describe = {}, alter = { { retention_ms = 5 } }, stats = {}, partitions = {},

@@ -22,12 +22,9 @@ end() {
 trap end EXIT
 trap 'exit 130' INT TERM HUP
 
-# The first request about a group creates the offsets topic, which can outlast a spec's timeout.
-await_coordinator() {
-    "$1" -e 'local store = require("sediment").open("kafka://" .. os.getenv "SEDIMENT_CLUSTER")
-        for _ = 1, store and 20 or 0 do
-          if select(3, store:group "none") == "not_found" then break end
-        end'
+# The first request to a coordinator creates its topic, which can outlast a spec's timeout.
+await_service() {
+    LUA_PATH="$root/spec/?.lua;$root/spec/support/?.lua;$LUA_PATH" "$1" -e 'require("kafka.real").await_service()'
 }
 
 against() {
@@ -38,7 +35,7 @@ against() {
     export SEDIMENT_CLUSTER SEDIMENT_CLASSPATH
     for lua in ${*:-lua5.4 luajit}; do
         eval "$(sh "$root/tools/env.sh" "$lua")"
-        await_coordinator "$lua"
+        await_service "$lua" || exit 1
         (cd "$root" && SEDIMENT_LUA=$lua LUA_PATH="$root/spec/?.lua;$root/spec/support/?.lua;$LUA_PATH" \
             timeout 1400 busted --lua="$lua" --output=plainTerminal $specs) > "$work/out" 2>&1
         status=$?

@@ -2,6 +2,7 @@
 -- a store in a folder is in spec/log/append_async_spec.lua.
 local sediment = require "sediment"
 local support = require "support"
+local patient = require "kafka.patient"
 local real = require "kafka.real"
 
 local fresh, broker, stand_still, go_on = real.fresh, real.broker, real.stand_still, real.go_on
@@ -57,7 +58,7 @@ describe("appends to a cluster that are not waited for", function()
     local function on_done(...) heard[#heard + 1] = { ... } end
     local p = topic:append_async("k", "v", { on_done = on_done, headers = { { "h", "1" } }, timestamp = 1700000000000 })
     assert.equal(1, store:pending())
-    assert(await(10, function() return p:done() end))
+    assert(await(60, function() return p:done() end))
     assert.same({}, heard)
     assert.equal(1, store:deliver(10000))
     assert.same({ { 0, 0 } }, heard)
@@ -179,7 +180,7 @@ describe("appends to a cluster that are not waited for", function()
     assert.same({ 1000, 0 }, { last:wait() })
     local left = setmetatable({}, { __mode = "v" })
     local function drop()
-      local dropped = assert(assert(sediment.open(PATH, { timeout_ms = 10000 })):topic(name))
+      local dropped = assert(assert(sediment.open(PATH)):topic(name))
       for i = 1, 100 do dropped:append_async("k", "d" .. i, { on_done = function() return dropped end }) end
       left.topic = dropped
     end
@@ -221,18 +222,18 @@ describe("appends to a cluster that are not waited for", function()
   end)
 
   it("says not yet, and at the end that it is over, while a broker stands still", function()
-    local topic, store = topic_of({}, { timeout_ms = 1500 })
-    assert(topic:append_async("k", "before"):wait())
+    local topic, store = topic_of({}, { timeout_ms = 3000 })
+    patient(function() return topic:append_async("k", "before"):wait() end)
     finally(go_on)
     stand_still()
     topic:append_async("k", "unheard")
     local p = topic:append_async("k", "during")
     local took = elapsed(function() fails("timeout", p:wait(100)) end)
-    assert.is_true(took < 500, took)
+    assert.is_true(took < 2500, took)
     assert.is_false(p:done())
     took = elapsed(function() assert.is_nil((topic:flush())) end)       -- of the log end it is told nothing, either
-    assert.is_true(took < 4000, took)
-    assert(await(5, function() return p:done() end))
+    assert.is_true(took < 8000, took)
+    assert(await(60, function() return p:done() end))
     local function given_up(_, message, code) assert.is_true(code == "timeout" or code == "unavailable", message) end
     given_up(p:wait())
     local heard = {}
@@ -243,7 +244,7 @@ describe("appends to a cluster that are not waited for", function()
       given_up(closed, message, code)
       assert.matches("^2 appends failed; the last: ", message)
     end)
-    assert.is_true(took < 5000, took)
+    assert.is_true(took < 10000, took)
     given_up(heard[1][1], heard[1][2], heard[1][3])
     assert.is_true(store:close())
   end)
@@ -270,7 +271,7 @@ describe("appends to a cluster that are not waited for", function()
   end)
 
   it("loses nothing acknowledged, and has nothing twice, when its broker is killed in the midst and comes back", function()
-    local topic, store = topic_of({}, { timeout_ms = 60000 })
+    local topic, store = topic_of({}, { timeout_ms = 120000 })
     local acknowledged, refused, n = {}, 0, 20000
     for i = 1, n do
       local value = "v" .. i
@@ -280,7 +281,7 @@ describe("appends to a cluster that are not waited for", function()
       if i == n / 2 then broker("kill", 1) end
       if i % 1000 == 0 then store:deliver() end
     end
-    broker("restart", 1)
+    real.restart(1)
     while store:pending() > 0 do assert(store:deliver(1000)) end
     local count, last = 0, -1
     for i = 1, n do

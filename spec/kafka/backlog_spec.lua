@@ -53,7 +53,7 @@ describe("a backlog in a cluster", function()
       for offset = 0, 2000 do assert.equal(offset, (iterators[p]())) end
     end
     assert(store:close())
-    assert.is_true(real.await(10, function() return threads() <= before end))
+    assert.is_true(real.await(60, function() return threads() <= before end))
     assert.error_matches(iterators[0], "use after close")
   end)
 
@@ -78,7 +78,7 @@ describe("a backlog in a cluster", function()
       local count = 0
       while count < COUNT do count = count + #assert(consumer:poll()) end
       assert(consumer:close() and store:close())
-      assert.is_true(real.await(10, function() return threads() <= before end))
+      assert.is_true(real.await(60, function() return threads() <= before end))
     end)
   end
 end)

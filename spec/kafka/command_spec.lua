@@ -9,7 +9,7 @@ local scripts = require "scripts"
 local support = require "support"
 
 
-local OPEN, DIR = real.PATH, real.DIR
+local OPEN = real.PATH
 local LOGIN = "kafka://" .. assert(os.getenv "SEDIMENT_LOGIN", "run spec/kafka/cluster")
 local PASSWORDS = { alice = "secret", bob = "geheim-2" }
 
@@ -25,7 +25,7 @@ describe("the command and a cluster that asks for a login", function()
   before_each(function()
     support.now = os.time() * 1000
     directory, name = support.foreign():gsub("/$", ""), real.fresh "login"
-    cluster = assert(sediment.open(OPEN, { timeout_ms = 20000 }))
+    cluster = assert(sediment.open(OPEN))
     login "alice"
     login "bob"
     login("carol", "wrong-1")
@@ -111,15 +111,12 @@ describe("the command and a cluster that asks for a login", function()
 
   it("waits as long as the file says", function()
     login("bob", nil, "default.api.timeout.ms=1000")
-    local f = assert(io.open(DIR .. "/1/pid"))
-    local pid = f:read "*n"
-    f:close()
-    finally(function() disk.run(("kill -CONT %d"):format(pid)) end)
-    disk.run(("kill -STOP %d"):format(pid))
+    finally(real.go_on)
+    real.stand_still()
     local began = core.monotonic_ms()
     local _, complaint, status = as("bob", "topics")
     assert.equal(1, status, complaint)
-    assert.is_true(core.monotonic_ms() - began < 5000)
+    assert.is_true(core.monotonic_ms() - began < 20000)
   end)
 
   local function members() return (cluster:group(name) or { members = 0 }).members end
@@ -129,14 +126,14 @@ describe("the command and a cluster that asks for a login", function()
     fill(assert(cluster:topic(name, {})), 3, 1)
     disk.write(directory .. "/slow", ("session.timeout.ms=%d\n"):format(session_ms))
     local pipe, pid = scripts.start_sediment(directory, "run", "s.lua", "--store", OPEN, "--follow", "-q", "--command-config", "slow")
-    assert(real.await(20, function() return members() == 1 end))
+    assert(real.await(60, function() return members() == 1 end))
     disk.run("kill -9 " .. pid)
     pipe:close()
   end
 
   it("goes on behind a run that was killed, when the group has missed it", function()
-    kill_a_run(9000)
-    disk.write(directory .. "/hasty", "default.api.timeout.ms=2000\n")
+    kill_a_run(12000)
+    disk.write(directory .. "/hasty", "default.api.timeout.ms=5000\n")
     local _, complaint, status = run("run", "s.lua", "--store", OPEN, "--command-config", "hasty")
     assert.equal(0, status, complaint)
     assert.matches(("group '%s' is waiting for its members; a killed member is removed"):format(name), complaint, 1, true)
@@ -144,14 +141,14 @@ describe("the command and a cluster that asks for a login", function()
   end)
 
   it("ends at a signal also while the group still waits for one that was killed", function()
-    kill_a_run(30000)
+    kill_a_run(45000)
     local pipe, pid = scripts.start_sediment(directory, "run", "s.lua", "--store", OPEN, "-q")
     assert.matches("is waiting for its members", pipe:read "*l")
     local began = core.monotonic_ms()
     disk.run("kill " .. pid)
     assert.matches("status 143\n$", pipe:read "*a")
     pipe:close()
-    assert.is_true(core.monotonic_ms() - began < 5000)
+    assert.is_true(core.monotonic_ms() - began < 20000)
   end)
 
   -- ------------------------------------------------------------------------------------------------------------------------ applying

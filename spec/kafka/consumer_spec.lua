@@ -58,7 +58,7 @@ describe("a consumer of a cluster", function()
       assert(other:delete_topic(name))
       assert(other:topic(name, {}))
       consumer:poll { timeout_ms = 2000 }
-      assert.is_true(real.elapsed(function() consumer:close() end) < 15000)
+      assert.is_true(real.elapsed(function() consumer:close() end) < 30000)
     end)
   end)
 

@@ -23,7 +23,7 @@ describe("sediment copy and a cluster", function()
   end)
 
   local function cluster()
-    local store = assert(sediment.open(PATH, { timeout_ms = 20000 }))
+    local store = assert(sediment.open(PATH))
     stores[#stores + 1] = store
     return store
   end
@@ -87,11 +87,8 @@ describe("sediment copy and a cluster", function()
 
   it("copies what a transaction has committed, and knows offsets across its markers", function()
     local store = cluster()
-    assert(store:topic(name, {}))
-    local run = ("java -cp '%s' '%s/Transactions.java' %s %s commit:5 abort:4 commit:3"):format(
-      os.getenv "SEDIMENT_CLASSPATH", scripts.root .. "/spec/kafka", os.getenv "SEDIMENT_CLUSTER", name)
-    assert.equal(0, disk.run(run .. " > /dev/null 2>&1"))
-    local topic = store:topic(name)
+    local topic = assert(store:topic(name, {}))
+    real.transact(topic, name, "commit:5", "abort:4", "commit:3")
     local offsets = {}
     for offset in topic:records() do offsets[#offsets + 1] = offset end
     assert.is_true(#offsets < topic:latest())
@@ -304,7 +301,7 @@ describe("sediment copy and a cluster", function()
     local there = cluster():topic(name)
     topic:append("last", "v", { timestamp = T + 2 * 400 * 1000 })            -- begins another segment, so that the first can be cleaned
     copies("a", PATH)
-    for _ = 1, 300 do
+    for _ = 1, 1200 do
       if #contents(there, 0) < 300 then break end
       disk.run "sleep 0.1"
     end
@@ -357,10 +354,9 @@ describe("sediment copy and a cluster", function()
       if copied and copied:latest() > 0 then break end
       disk.run "sleep 0.02"
     end
-    local function broker(command) real.broker(command, 1) end
-    broker "kill"
+    real.broker("kill", 1)
     disk.run "sleep 1"
-    broker "restart"
+    real.restart(1)
     pipe:read "*a"
     pipe:close()
     copies("a", PATH)

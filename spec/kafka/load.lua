@@ -4,11 +4,12 @@
 -- offset, key, the record's mark; "-" is what is not known.
 local sediment = require "sediment"
 local core = require "sediment.kafka.core"
+local patient = require "kafka.patient"
 
 local role, path, name, topic_name, timeout_ms, folder = (unpack or table.unpack)(arg)
 local PAUSE_MS, KEYS, BATCH = 10, 7, 5
 
-local store = assert(sediment.open(path, { timeout_ms = tonumber(timeout_ms) }))
+local store = patient(sediment.open, path, { timeout_ms = tonumber(timeout_ms) })
 local ledger = assert(io.open(folder .. "/" .. name, "a"))
 ledger:setvbuf "line"
 
@@ -35,7 +36,7 @@ end
 local roles = {}
 
 function roles.append()
-  local topic, n = assert(store:topic(topic_name)), 0
+  local topic, n = patient(store.topic, store, topic_name), 0
   return function()
     n = n + 1
     local r = record_of(n)
@@ -47,7 +48,7 @@ end
 
 -- One partition's only batches: which offsets its records have is the log's to tell, between first and last.
 function roles.batch()
-  local topic, n = assert(store:topic(topic_name)), 0
+  local topic, n = patient(store.topic, store, topic_name), 0
   return function()
     local list = {}
     for i = 1, BATCH do
@@ -63,10 +64,7 @@ function roles.batch()
 end
 
 function roles.read()
-  local consumer, message, code
-  repeat consumer, message, code = store:consumer { topics = { topic_name }, group = "group-" .. topic_name }
-  until consumer or code ~= "timeout" and code ~= "unavailable"
-  assert(consumer, message)
+  local consumer = patient(store.consumer, store, { topics = { topic_name }, group = "group-" .. topic_name })
   return function()
     local ms, list, why, what = timed(consumer.poll, consumer, { timeout_ms = 200 })
     if not list then

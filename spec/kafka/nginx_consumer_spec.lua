@@ -174,7 +174,7 @@ describe("a consumer of resty.sediment over a cluster", function()
       local consumer, keys, threads = assert(store:consumer { topics = { topic.name } }), {}, {}
       for i = 1, 3 do
         threads[i] = ngx.thread.spawn(function()
-          for _, record in ipairs(assert(consumer:poll { max = 1, timeout_ms = 1000 })) do keys[#keys + 1] = record.key end
+          for _, record in ipairs(assert(consumer:poll { max = 1, timeout_ms = 30000 })) do keys[#keys + 1] = record.key end
         end)
       end
       for i = 1, 3 do ngx.thread.wait(threads[i]) end
@@ -205,9 +205,12 @@ describe("a consumer of resty.sediment over a cluster", function()
     local threads = tonumber(disk.read("/proc/" .. nginx.pids[1] .. "/status"):match "Threads:%s*(%d+)")
     assert.is_true(threads < 150, threads .. " threads")
     for _ = 1, 20 do
-      local p = begin "/never"
+      local curl = "echo $$; exec curl -s -N --max-time 60 --unix-socket '%s' http://nginx/never"
+      local p = assert(io.popen(curl:format(nginx.socket)))
+      local pid = p:read "*l"
       assert.equal("waits", p:read "*l")
-      disk.run(("pkill -KILL -f '%s.*never'"):format(nginx.socket))
+      disk.run("kill -9 " .. pid)
+      p:close()
     end
     local all = {}
     for n = 1, 10 do all[n] = begin("/mixed?n=" .. n) end

@@ -1,4 +1,5 @@
 -- resty.sediment over a Kafka cluster, in a real nginx, against a real broker; spec/kafka/nginx starts one and runs this.
+local contract = require "contract.store"
 local real = require "kafka.real"
 local server = require "nginx.server"
 local workers = require "kafka.workers"
@@ -183,14 +184,14 @@ describe("resty.sediment over a cluster", function()
 
     it("for no longer than timeout_ms", function()
       start { timeout_ms = 1500 }
-      run [[ topic:append("a", "1") ]]
+      run [[ patient(topic.append, topic, "a", "1") patient(topic.latest, topic) ]]
       standing_still(function()
         assert.equal("timeout", run [[ return (select(3, topic:append("a", "2"))) ]])
         assert.equal("timeout", run [[ return (select(3, topic:latest())) ]])
       end)
     end)
 
-    -- The time of each counts from when it asks; there are four agents.
+    -- The time of each counts from when it asks; there are four agents. In turn they would take 22 s.
     it("for no longer than timeout_ms, however many ask at once", function()
       start { timeout_ms = 1500, server = [[
         location /many { content_by_lua_block {
@@ -207,18 +208,18 @@ describe("resty.sediment over a cluster", function()
             codes[code] = (codes[code] or 0) + 1
           end
           local all = (codes.timeout or 0) + (codes.unavailable or 0)      -- an agent that begins then finds no broker
-          ngx.say(all, " ", slowest < 2.5 and "in time" or slowest)
+          ngx.say(all, " ", slowest < 10 and "in time" or slowest)
         } }
       ]] }
-      run [[ topic:latest() ]]
+      run [[ patient(topic.latest, topic) ]]
       standing_still(function() assert.equal("60 in time\n", nginx:get "/many") end)
-      assert.equal("0", run [[ return (topic:latest()) ]])
+      assert.equal("0", run [[ return patient(topic.latest, topic) ]])
     end)
 
     it("for no longer than timeout_ms where too much is under way, and whatever waits for an on_done", function()
-      start { timeout_ms = 1500, init_worker = [[
-        small = assert(sediment.open(store.path, { timeout_ms = 1500, options = { ["queue.buffering.max.messages"] = 10 } }))
-        small = assert(small:topic(topic.name))
+      start { init_worker = [[
+        small = patient(sediment.open, store.path, { timeout_ms = 2000, options = { ["queue.buffering.max.messages"] = 10 } })
+        small = patient(small.topic, small, topic.name)
       ]] }
       assert.equal("0", run [[
         for _ = 1, 100000 do topic:append_async(nil, "", { timestamp = 0, on_done = print }) end
@@ -229,11 +230,11 @@ describe("resty.sediment over a cluster", function()
           local began = ngx.now()
           for _ = 1, 10 do small:append_async(nil, "x") end
           local _, _, code = small:append("k", "v")
-          return code .. " " .. (ngx.now() - began < 1.9 and "in time" or ngx.now() - began) ]])
+          return code .. " " .. (ngx.now() - began < 3.9 and "in time" or ngx.now() - began) ]])
       end)
     end)
 
-    -- Then all who wait look for themselves.
+    -- Then all who wait look for themselves. A missed wake-up would cost the 30 s of timeout_ms.
     it("when nginx has no timer left", function()
       start { http = "lua_max_pending_timers 3;", init_worker = "for _ = 1, 3 do assert(ngx.timer.at(3600, function() end)) end" }
       assert.equal("0 1 2 in time", run [[
@@ -241,7 +242,7 @@ describe("resty.sediment over a cluster", function()
         assert(not ngx.timer.at(0, function() end))
         local first, second, log_end = topic:append("a", "1"), topic:append("b", "2"), topic:latest()
         for _ in topic:records() do end
-        return ("%d %d %d %s"):format(first, second, log_end, ngx.now() - began < 1 and "in time" or ngx.now() - began) ]])
+        return ("%d %d %d %s"):format(first, second, log_end, ngx.now() - began < 15 and "in time" or ngx.now() - began) ]])
       local p = begin "/follow?to=3"
       assert.equal("following", p:read "*l")
       assert(topic:append("c", "3"))
@@ -257,7 +258,7 @@ describe("resty.sediment over a cluster", function()
         assert.equal("pong\n", nginx:get "/ping")
         assert.equal("unavailable", run(([[ return (select(3, sediment.open("%s"))) ]]):format(PATH)))
       end)
-      broker("restart", "1")
+      real.restart(1)
       assert(ok, raised)
       assert.equal("while-down 0\n", said:read "*a")
     end)
@@ -286,7 +287,7 @@ describe("resty.sediment over a cluster", function()
         ngx.timer.every(0.02, function() store:deliver() end)
       ]], server = [[ location /told { content_by_lua_block { ngx.say(ngx.worker.pid(), " ", told) } } ]] }
       for i = 1, 500 do assert.equal("taken\n", nginx:get("/log?key=" .. i)) end
-      assert(topic:wait(499, 10000))
+      assert(topic:wait(499, 60000))
       assert.equal(500, count_records(topic))
       local by_worker = {}
       local function told_by_all()
@@ -374,7 +375,7 @@ describe("resty.sediment over a cluster", function()
         assert.equal("unavailable", run [[ return (select(3, topic:latest())) ]])
         assert.equal("pong\n", nginx:get "/ping")
       end)
-      broker("restart", "1")
+      real.restart(1)
       assert(ok, raised)
       assert.equal("0", awaits_told())
       assert.equal("1", run "return topic:latest()")
@@ -430,15 +431,15 @@ describe("resty.sediment over a cluster", function()
         assert(topic:alter { partitions = 5 })
         local o, p = topic:append("k", "v", { partition = 4 })
         return o .. " " .. p ]])
-      assert.equal("unknown_topic", run [[
-        assert(store:delete_topic(topic.name))
-        return (select(3, topic:append("k", "v"))) ]])
+      assert.equal("true", run [[ return (store:delete_topic(topic.name)) ]])
+      contract.settle(workers.store)
+      assert.equal("unknown_topic", run [[ return (select(3, topic:append("k", "v"))) ]])
     end)
 
     it("where the login is refused", function()
       start()
       assert.equal("unauthorized", run(([[
-        return (select(3, sediment.open("kafka://%s", { timeout_ms = 8000, options = {
+        return (select(3, sediment.open("kafka://%s", { options = {
           ["security.protocol"] = "sasl_plaintext", ["sasl.mechanism"] = "PLAIN", ["sasl.username"] = "alice", ["sasl.password"] = "wrong",
         } }))) ]]):format(os.getenv "SEDIMENT_LOGIN")))
       assert.equal("pong\n", nginx:get "/ping")
@@ -446,16 +447,18 @@ describe("resty.sediment over a cluster", function()
   end)
 
   it("ends with its worker while the broker stands still", function()
-    start { init_worker = [[
+    start { timeout_ms = 10000, init_worker = [[
       ngx.timer.at(0, function() assert(store:consumer { topics = { topic.name } }):poll { timeout_ms = 60000 } end)
-    ]] }
+    ]], server = [[ location /opening { content_by_lua_block {
+      ngx.say "opening"
+      ngx.flush(true)
+      for _ in topic:records { from = "latest", follow = true } do end
+    } } ]] }
+    finally(real.go_on)
     real.stand_still()
     run [[ ngx.timer.at(0, function() topic:latest() end) ngx.timer.at(0, function() topic:describe() end) ]]
-    local p = begin "/follow?to=50"
-    p:read "*l"
-    local ok, raised = pcall(nginx.stop, nginx)
-    real.go_on()
-    assert(ok, raised)
+    assert.equal("opening", begin "/opening":read "*l")
+    nginx:stop()
     assert.falsy(nginx:log():find "signal 11")
     assert.falsy(nginx:log():find "%[alert%]")
   end)
@@ -480,7 +483,12 @@ describe("resty.sediment over a cluster", function()
           if ngx.get_phase() == "content" then ngx.sleep(0.001) end
           changes[#changes + 1] = key .. "=" .. tostring(new)
         end }))
-      ]], server = [[ location /wait { content_by_lua_block { ngx.say("waits") ngx.flush(true) ngx.say((state:wait(30000))) } } ]] }
+      ]], server = [[ location /wait { content_by_lua_block {
+        ngx.say "waits"
+        ngx.flush(true)
+        local count = assert(state:wait(30000))
+        ngx.say(count == 1 and 1 + assert(state:wait(30000)) or count)      -- A batch can arrive in parts.
+      } } ]] }
       local p = begin "/wait"
       assert.equal("waits", p:read "*l")
       assert(topic:append_batch { { key = "a", value = "1" }, { key = "a" } })

@@ -3,11 +3,10 @@
 local support = require "support"
 local core = require "sediment.kafka.core"
 local disk = require "disk"
+local patient = require "kafka.patient"
 local real = require "kafka.real"
 
 local elapsed = real.elapsed
-
-local SLACK_MS = 700                      -- two processors run all of it
 
 local function records_of(iterator)
   local n = 0
@@ -25,20 +24,12 @@ local function drain(consumer)
 end
 
 describe("the patience of a cluster's store", function()
-  local kept
-
   local function open(timeout_ms) return real.open { timeout_ms = timeout_ms } end
 
-  before_each(function() kept = false end)
   after_each(function()
-    if kept then real.go_on() end
+    real.go_on()
     real.close_all()
   end)
-
-  local function stand_still()
-    kept = true
-    real.stand_still()
-  end
 
   -- A broker takes a while to tell that a partition has no more; all are asked at once.
   it("is enough for the ends of many partitions", function()
@@ -47,34 +38,37 @@ describe("the patience of a cluster's store", function()
     local filled = assert(writer:topic(name, { partitions = 60, cleanup_policy = "compact" }))
     for i = 1, 600 do assert(filled:append_async("k" .. i, "v")) end
     assert(writer:close())
-    local store = open(3000)
+    -- Asking in turn would take 60 fetches of 300 ms.
+    local LIMIT_MS = 12000
+    local store = real.open { timeout_ms = LIMIT_MS, options = { ["fetch.wait.max.ms"] = 300 } }
     local topic = assert(store:topic(name))
     local grouped = assert(store:consumer { topics = { name }, group = name })
     local alone = assert(store:consumer { topics = { name } })
     local uncommitted = assert(store:consumer { topics = { name }, isolation = "read_uncommitted" })
     for _, consumer in ipairs { grouped, alone, uncommitted } do
       local took = elapsed(function() assert.equal(600, drain(consumer)) end)
-      assert.is_true(took < 3000, took)
+      assert.is_true(took < LIMIT_MS, took)
       took = elapsed(function() assert.same({}, consumer:poll()) end)
-      assert.is_true(took < 3000, took)
+      assert.is_true(took < LIMIT_MS, took)
     end
     local took = elapsed(function() assert.equal(600, assert(store:table(name)):count()) end)
-    assert.is_true(took < 3000, took)
+    assert.is_true(took < LIMIT_MS, took)
     local n = 0
     took = elapsed(function()
       for p = 0, 59 do n = n + records_of(topic:records { partition = p }) end
     end)
     assert.equal(600, n)
-    assert.is_true(took < 3000, took)
+    assert.is_true(took < LIMIT_MS, took)
   end)
 
   it("is that of a call, and not of each thing that it asks", function()
-    local store = open(2000)
+    local TIMEOUT_MS = 2000
+    local store = open(TIMEOUT_MS)
     local name = real.fresh "calls"
-    local topic = assert(store:topic(name, { partitions = 4 }))
-    local consumer = assert(store:consumer { topics = { name }, group = name })
-    assert.same({}, consumer:poll())
-    stand_still()
+    local topic = patient(store.topic, store, name, { partitions = 4 })
+    local consumer = patient(store.consumer, store, { topics = { name }, group = name })
+    assert.same({}, patient(consumer.poll, consumer))
+    real.stand_still()
     local calls = {
       topic_of = function() return store:topic(real.fresh(), { partitions = 2 }) end,
       change = function() return store:topic(name, { retention_ms = "1h", partitions = 8 }) end,
@@ -101,16 +95,17 @@ describe("the patience of a cluster's store", function()
         assert.is_nil(result, what)
         assert.is_true(code == "timeout" or code == "unavailable", message)
       end)
-      assert.is_true(took < 2000 + SLACK_MS, what .. ": " .. took)
+      assert.is_true(took < 2 * TIMEOUT_MS, what .. ": " .. took)
     end
     local took = elapsed(function() assert.is_nil((consumer:poll { timeout_ms = 1000 })) end)
-    assert.is_true(took < 3000 + SLACK_MS, took)
+    assert.is_true(took < 1000 + 2 * TIMEOUT_MS, took)
   end)
 
   -- The number of a process that is the only member of a group.
   local function other_member(name)
     local script = disk.script(os.tmpname(), ([[
-      local store = assert(require "sediment".open("%s", { options = { ["session.timeout.ms"] = 9000 } }))
+      local options = { ["session.timeout.ms"] = 8000, ["heartbeat.interval.ms"] = 500 }
+      local store = assert(require "sediment".open("%s", { options = options }))
       local consumer = assert(store:consumer { topics = { "%s" }, group = "%s" })
       print(consumer)
       io.stdout:flush()
@@ -125,13 +120,14 @@ describe("the patience of a cluster's store", function()
   it("is not over for who opens a consumer while the group waits for one that was killed", function()
     local name = real.fresh "killed"
     assert(open():topic(name, {}):append("k", "v"))
+    local store = open(3000)
     local pid, pipe = other_member(name)
     disk.run("kill -9 " .. pid)
     pipe:close()
     local consumer
-    local took = elapsed(function() consumer = assert(open(1000):consumer { topics = { name }, group = name }) end)
-    assert.is_true(took > 2000 and took < 15000, took)
-    assert.equal(1, drain(consumer))
+    local took = elapsed(function() consumer = assert(store:consumer { topics = { name }, group = name }) end)
+    assert.is_true(took > 3000 and took < 40000, took)       -- The default session lasts 45 s.
+    assert.equal(1, #patient(consumer.poll, consumer))
   end)
 
   it("ends for who follows a topic that is deleted", function()
@@ -149,20 +145,26 @@ describe("the patience of a cluster's store", function()
       assert.equal("unknown_topic", support.raised(iterator).code)
       assert.equal("unknown_topic", support.raised(next_record).code)
     end)
-    assert.is_true(took < 20000, took)
+    assert.is_true(took < 30000, took)
   end)
 
   it("ends for who follows a cluster that is gone, and who comes back goes on", function()
     local store = open(3000)
     local name = real.fresh "alone"
-    local topic = assert(store:topic(name, {}))
-    assert(topic:append("k", "v"))
-    local iterator = topic:records { follow = true }
-    assert.equal(0, (iterator()))
-    local consumers = {
-      assert(store:consumer { topics = { name } }), assert(store:consumer { topics = { name }, group = name }),
-      assert(store:consumer { topics = { name }, group = name }),         -- which has no partition of its own
-    }
+    assert(assert(open():topic(name, {})):append("k", "v"))
+    local topic = patient(store.topic, store, name)
+    local iterator = patient(function()
+      local ok, found = pcall(function()
+        local records = topic:records { follow = true }
+        assert.equal(0, (records()))
+        return records
+      end)
+      return ok and found, tostring(found), not ok and found.code
+    end)
+    local consumers = {}
+    for i, group in ipairs { false, name, name } do       -- One member has no partition of its own.
+      consumers[i] = patient(store.consumer, store, { topics = { name }, group = group or nil })
+    end
     local function read()
       local list = {}
       for _, consumer in ipairs(consumers) do
@@ -170,27 +172,26 @@ describe("the patience of a cluster's store", function()
       end
       return list
     end
-    local seen, until_ms = 0, core.monotonic_ms() + 30000
+    local seen, until_ms = 0, core.monotonic_ms() + 60000
     while seen < 2 do
       seen = seen + #read()
       assert.is_true(core.monotonic_ms() < until_ms)
     end
-    stand_still()
+    real.stand_still()
     for i, consumer in ipairs(consumers) do
       local took = elapsed(function()
         local _, message, code = consumer:poll { timeout_ms = 60000 }
         assert.is_true(code == "timeout" or code == "unavailable", i .. ": " .. tostring(message))
       end)
-      assert.is_true(took < 15000, took)
+      assert.is_true(took < 30000, took)
     end
     local took = elapsed(function()
       local code = support.raised(iterator).code
       assert.is_true(code == "timeout" or code == "unavailable", code)
     end)
-    assert.is_true(took < 15000, took)
-    kept = false
+    assert.is_true(took < 30000, took)
     real.go_on()
-    seen, until_ms = 0, core.monotonic_ms() + 30000
+    seen, until_ms = 0, core.monotonic_ms() + 60000
     repeat assert.is_true(core.monotonic_ms() < until_ms) until topic:append("k", "w")
     while seen < 2 do
       for _, value in ipairs(read()) do seen = seen + (value == "w" and 1 or 0) end

@@ -1,6 +1,7 @@
 -- The real brokers that specs run against (spec/kafka/against.sh starts them), and names that nobody has used.
 local core = require "sediment.core"
 local disk = require "disk"
+local patient = require "kafka.patient"
 local sediment = require "sediment"
 
 local assert = require "luassert"
@@ -29,6 +30,29 @@ function real.broker(command, ...)
   assert(real.run(line), line .. " failed")
 end
 
+--- Returns once the cluster creates topics and commits a transaction, and its group coordinator
+--- has loaded. A broker that was away answers before that, and is fenced at first.
+function real.await_service()
+  local name = real.fresh "probe"
+  local store = patient(sediment.open, real.PATH, { transactional_id = name })
+  local topic = patient(store.topic, store, name, {})
+  patient(store.transaction, store, function(tx) tx:append(topic, "k", "v") end)
+  patient(function()
+    local _, message, code = store:group(name)
+    return code == "not_found", message, code
+  end)
+  patient(store.delete_topic, store, name, { if_exists = true })
+  store:close()
+end
+
+--- Restarts nodes that were killed, and waits until the cluster serves again.
+function real.restart(...)
+  for _, node in ipairs { ... } do real.broker("restart", node) end
+  real.await_service()
+end
+
+local is_stopped = false
+
 local function signal(name)
   local file = assert(io.open(real.DIR .. "/1/pid"))
   local pid = file:read "*n"
@@ -39,13 +63,32 @@ end
 
 --- Node 1 stands still from now on: each of its threads stops at its own time.
 function real.stand_still()
-  local pid, until_ms = signal "STOP", core.monotonic_ms() + 10000
+  local pid, until_ms = signal "STOP", core.monotonic_ms() + 60000
+  is_stopped = true
   while real.run(("grep -q '^State:.*[RSD] ' /proc/%d/task/*/status"):format(pid)) do
     assert(core.monotonic_ms() < until_ms, "the broker does not stop")
   end
 end
 
-function real.go_on() signal "CONT" end
+--- Resumes node 1 if it stands still, and waits until it serves again.
+function real.go_on()
+  if not is_stopped then return end
+  is_stopped = false
+  signal "CONT"
+  real.await_service()
+end
+
+--- Runs the steps of Transactions.java. A transaction's marker is written after its producer has
+--- had the answer, so this waits for the last one.
+function real.transact(topic, name, ...)
+  local log_end, file = assert(topic:latest()), real.BROKER:gsub("broker$", "Transactions.java")
+  for _, step in ipairs { ... } do
+    log_end = log_end + tonumber(step:match "%d+") + (step:find "^open" and 0 or 1)
+  end
+  local command = [[java -XX:TieredStopAtLevel=1 -cp "$SEDIMENT_CLASSPATH" '%s' '%s' '%s' %s]]
+  assert(real.run(command:format(file, real.SERVERS, name, table.concat({ ... }, " "))))
+  assert.equal(log_end, topic:wait(log_end - 1, 60000))
+end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- stores
 
@@ -53,9 +96,7 @@ local stores = {}
 
 --- A store on the cluster, with those options; closed by close_all.
 function real.open(options)
-  local given = { timeout_ms = 10000 }
-  for name, value in pairs(options or {}) do given[name] = value end
-  local store = assert(sediment.open(real.PATH, given))
+  local store = patient(sediment.open, real.PATH, options)
   stores[#stores + 1] = store
   return store
 end
@@ -64,7 +105,7 @@ end
 function real.topic_of(config, options)
   local store = real.open(options)
   local name = real.fresh()
-  return assert(store:topic(name, config or {})), store, name
+  return patient(store.topic, store, name, config or {}), store, name
 end
 
 --- For after_each.
@@ -81,6 +122,7 @@ function real.await(seconds, f)
   repeat
     local found = f()
     if found and not (type(found) == "table" and next(found) == nil) then return found end
+    core.sleep_ms(2)                      -- The broker needs the processor too.
   until core.monotonic_ms() > until_ms
 end
 

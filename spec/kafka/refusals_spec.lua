@@ -1,4 +1,5 @@
 -- What a store on a Kafka cluster refuses, and how it says so, against a real broker; spec/kafka/cluster starts one and runs this.
+local contract = require "contract.store"
 local sediment = require "sediment"
 local real = require "kafka.real"
 local support = require "support"
@@ -10,7 +11,7 @@ describe("a store on a Kafka cluster refuses", function()
 
   before_each(function()
     name = real.fresh "r"
-    store = assert(sediment.open(real.PATH, { timeout_ms = 10000 }))
+    store = assert(sediment.open(real.PATH))
     topic = assert(store:topic(name, {}))
   end)
   after_each(function()
@@ -78,7 +79,8 @@ describe("a store on a Kafka cluster refuses", function()
     local consumer = assert(store:consumer { group = name, topics = { name } })
     fails("it has members; close them before deleting the group", "busy", store:delete_group(name))
     consumer:close()
-    store:topic(name, { cleanup_policy = "compact" })
+    assert(store:topic(name, { cleanup_policy = "compact" }))
+    contract.settle(store)
     fails("are deleted by tombstones only; add delete to the policy", "policy", topic:delete_records(0))
   end)
 
@@ -98,7 +100,7 @@ describe("a store on a Kafka cluster refuses", function()
   end)
 
   it("TLS that a listener does not speak, and says which setting that is", function()
-    local tls = { timeout_ms = 5000, options = { ["security.protocol"] = "ssl" } }
+    local tls = { options = { ["security.protocol"] = "ssl" } }
     local nothing, message = sediment.open(real.PATH, tls)
     assert.is_nil(nothing)
     assert.matches("the listener may not use TLS: verify security.protocol", message, 1, true)

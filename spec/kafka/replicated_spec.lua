@@ -3,14 +3,17 @@
 local sediment = require "sediment"
 local core = require "sediment.kafka.core"
 local disk = require "disk"
+local patient = require "kafka.patient"
 local real = require "kafka.real"
 local scripts = require "scripts"
 
 local PATH, fresh, broker = real.PATH, real.fresh, real.broker
 assert(real.run "command -v kcat", "kcat is missing: sh tools/install-deps.sh kafka")
 
+local unpack = table.unpack or unpack
+
 local NODES, KILLS = 3, 4
-local SLACK_MS = 2000                     -- a call ends within its store's timeout_ms and this; two processors run all of it
+local SLACK_MS = 2900                     -- A call ends within timeout_ms and this, which is less than the shortest timeout_ms.
 
 local function await(seconds, what, f)
   local until_ms = core.monotonic_ms() + 1000 * seconds
@@ -33,6 +36,14 @@ local function places(topic)
   return list
 end
 
+-- A partition has no leader during an election, and kcat may reach no broker.
+local function leader_of(topic, p)
+  return await(60, topic .. " has a leader", function()
+    local place = places(topic)[p]
+    return place and place.leader > 0 and place.leader
+  end)
+end
+
 local function whole(...)
   for _, topic in ipairs { ... } do
     await(60, topic .. " is whole again", function()
@@ -44,13 +55,13 @@ local function whole(...)
 end
 
 local function kill(node) broker("kill", node) end
-local function restart(node) broker("restart", node) end
+local restart = real.restart
 
-local function open(timeout_ms) return assert(sediment.open(PATH, { timeout_ms = timeout_ms })) end
+local function open(timeout_ms) return patient(sediment.open, PATH, { timeout_ms = timeout_ms }) end
 
 local function topic_of(store, name, config)
   config.replication, config["min.insync.replicas"] = NODES, config["min.insync.replicas"] or 2
-  return assert(store:topic(name, config))
+  return patient(store.topic, store, name, config)
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------- processes
@@ -104,7 +115,7 @@ end
 local function go_on(...)
   local before = {}
   for _, name in ipairs { ... } do before[name] = done(name) end
-  for name, n in pairs(before) do await(40, name .. " goes on", function() return done(name) > n end) end
+  for name, n in pairs(before) do await(90, name .. " goes on", function() return done(name) > n end) end
 end
 
 -- That its calls ended in time, each with one of these outcomes, and that it ended when it was told to.
@@ -185,14 +196,17 @@ describe("three brokers", function()
   before_each(function() folder, running = scripts.directory(), {} end)
   after_each(function()
     for name in pairs(running) do stop(name) end
+    local down = {}
     for node = 1, NODES do
-      if disk.exists(real.DIR .. "/" .. node .. "/killed") then restart(node) end
+      if disk.exists(real.DIR .. "/" .. node .. "/killed") then down[#down + 1] = node end
     end
+    if down[1] then restart(unpack(down)) end
+    real.close_all()
     scripts.remove(folder)
   end)
 
   it("whose leaders are killed lose nothing acknowledged and have nothing twice", function()
-    local store = open(20000)
+    local store = open(60000)
     finally(function() store:close() end)
     local name, changes = fresh "ledger", fresh "changes"
     local topic = topic_of(store, name, { partitions = 2 })
@@ -207,7 +221,7 @@ describe("three brokers", function()
     go_on("patient", "hasty", "batches", "changer")
 
     for i = 1, KILLS do
-      local node = places(i % 3 == 0 and changes or name)[i % 2].leader
+      local node = leader_of(i % 3 == 0 and changes or name, i % 2)
       kill(node)
       go_on("patient", "hasty", "batches", "changer")
       assert(state:update())
@@ -243,7 +257,7 @@ describe("three brokers", function()
   it("whose leaders are killed lose nothing that workers of nginx have acknowledged", function()
     local server, ledger = require "nginx.server", require "nginx.ledger"
     if server.missing then return pending(server.missing) end
-    local store, name = open(20000), fresh "nginx"
+    local store, name = open(60000), fresh "nginx"
     local topic = topic_of(store, name, {})
     local nginx = server.start {
       workers = 2,
@@ -268,15 +282,15 @@ describe("three brokers", function()
     local finish = nginx:load("/append?key=", 16)
     local function goes_on()
       local before
-      await(40, "appends go on", function() before = topic:latest() return before end)
-      await(40, "appends go on", function()
+      await(90, "appends go on", function() before = topic:latest() return before end)
+      await(90, "appends go on", function()
         assert.equal("pong\n", nginx:get "/ping")
         return (topic:latest() or 0) > before
       end)
     end
     for _ = 1, 2 do
       goes_on()
-      local node = places(name)[0].leader
+      local node = leader_of(name, 0)
       kill(node)
       goes_on()
       restart(node)
@@ -297,9 +311,10 @@ describe("three brokers", function()
       local name = fresh "few"
       local topic = topic_of(store, name, {})
       whole(name)                         -- brokers that have just come back may be late, also with their first answer to a producer
-      await(40, "appends begin", function() return (topic:append("k", "first")) end)
-      assert(topic:append("k", "before"))
-      local leader, down = places(name)[0].leader, {}
+      await(90, "appends begin", function() return (topic:append("k", "first")) end)
+      local reliable = assert(real.open():topic(name))
+      assert(reliable:append("k", "before"))
+      local leader, down = leader_of(name, 0), {}
       for i = 0, NODES - 1 do
         local node = (leader - 1 + i) % NODES + 1
         if #down < 2 and (node ~= leader) == stays or #down == 1 then down[#down + 1] = node end
@@ -315,10 +330,10 @@ describe("three brokers", function()
         assert.is_true(code == "unavailable" or code == "timeout", message)
         assert.is_true(core.monotonic_ms() - began <= TIMEOUT_MS + SLACK_MS)
       end
-      for _, node in ipairs(down) do restart(node) end
-      await(40, "appends go on", function() return (topic:append("k", "after")) end)
+      restart(unpack(down))
+      await(90, "appends go on", function() return (topic:append("k", "after")) end)
       local count = {}
-      for _, _, value in topic:records() do count[value] = (count[value] or 0) + 1 end
+      for _, _, value in reliable:records() do count[value] = (count[value] or 0) + 1 end
       assert.equal(1, count.before)
       assert.is_true(count.after >= 1)
       for i = 1, 4 do assert.is_true((count["during " .. i] or 0) <= 1) end
@@ -349,14 +364,14 @@ describe("three brokers", function()
     local topic = topic_of(store, name, { ["min.insync.replicas"] = 3 })
     whole(name)
     assert.equal(0, (topic:append("k", "before")))
-    local node = places(name)[0].leader % NODES + 1
+    local node = leader_of(name, 0) % NODES + 1
     kill(node)
-    await(60, "it is out of sync", function() return places(name)[0].in_sync == 2 end)
+    await(60, "it is out of sync", function() return (places(name)[0] or {}).in_sync == 2 end)
     local offset, message, code = topic:append("k", "during")
     assert.is_nil(offset)
     assert.equal("unavailable", code, message)
     assert.equal("k=before", require "support".words(topic:records()))
     restart(node)
-    await(40, "appends go on", function() return (topic:append("k", "after")) end)
+    await(90, "appends go on", function() return (topic:append("k", "after")) end)
   end)
 end)

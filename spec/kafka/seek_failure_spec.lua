@@ -50,7 +50,7 @@ describe("a consumer of a cluster", function()
       append(topic, 2)
       failing = "seek"
       for _ = 1, 3 do
-        assert.matches("injected", real.fails("timeout", consumer:poll { timeout_ms = 8000 }))
+        assert.matches("injected", real.fails("timeout", consumer:poll { timeout_ms = 30000 }))
       end
       assert.equal(2, consumer:position(name))
       failing = nil

@@ -48,7 +48,7 @@ describe("on a cluster", function()
     -- Waiting for each record makes the result independent of how much has been prefetched.
     local source = consumer.backend.feed.source
     consumer.backend.feed.source = {
-      next = function() return source:next(5000) end,
+      next = function() return source:next(60000) end,
       fill = function(_, ...) return source:fill(...) end,
     }
     local records = consumer:poll()

@@ -14,7 +14,7 @@ describe("a snapshot of a cluster's table", function()
   local dir, store, topic, name, now, told, decoded
 
   local function open(options)
-    local given = { timeout_ms = 10000, state_dir = dir, clock = function() return now end }
+    local given = { state_dir = dir, clock = function() return now end }
     for key, value in pairs(options or {}) do given[key] = value end
     store = assert(sediment.open(PATH, given))
   end

@@ -8,8 +8,9 @@ local workers = {}
 
 local OPEN = [[
   sediment = require "resty.sediment"
-  store = assert(sediment.open("%s", { timeout_ms = %d }))
-  topic = assert(store:topic "%s")
+  patient = require "kafka.patient"
+  store = patient(sediment.open, "%s", { timeout_ms = %d })
+  topic = patient(store.topic, store, "%s")
 ]]
 
 local SERVER = [[
@@ -37,9 +38,10 @@ local SERVER = [[
   }
   location /follow {
     content_by_lua_block {
+      local records = topic:records { from = "latest", follow = true, to = tonumber(ngx.var.arg_to) }
       ngx.say "following"
       ngx.flush(true)
-      for offset, key in topic:records { from = "latest", follow = true, to = tonumber(ngx.var.arg_to) } do
+      for offset, key in records do
         ngx.say(offset, " ", key)
         ngx.flush(true)
       end
@@ -75,10 +77,10 @@ function workers.serve(conf)
   return workers.nginx
 end
 
---- The same, with timeout_ms besides; there `sediment`, `store` and `topic` are globals.
+--- The same, with timeout_ms besides; there `sediment`, `patient`, `store` and `topic` are globals.
 function workers.start(conf)
   conf = conf or {}
-  conf.init_worker = OPEN:format(real.PATH, conf.timeout_ms or 10000, workers.name) .. (conf.init_worker or "")
+  conf.init_worker = OPEN:format(real.PATH, conf.timeout_ms or 30000, workers.name) .. (conf.init_worker or "")
   return workers.serve(conf)
 end
 
