@@ -355,15 +355,18 @@ local NOT_JOINED = "group '%s': not joined in %d s: an unresponsive member block
 -- than the store's timeout_ms.
 local function join(self)
   local last, until_ms = core.monotonic_ms() + Feed.JOIN_MS, core.patience(self.store)
+  local ask_ms = math.min(until_ms, core.monotonic_ms() + ASK_MS)
   while not self.joined do
     local now = core.monotonic_ms()
     if now >= last then return nil, NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout" end
-    if now >= until_ms then
+    if now >= ask_ms then
       local well, why, what = answers(self)
-      if not well then return nil, why, what end
-      until_ms = now + ASK_MS
+      if not well and now >= until_ms then return nil, why, what end
+      now = core.monotonic_ms()
+      if well then until_ms = now + core.timeout_ms(self.store, true) end
+      ask_ms = math.min(until_ms, now + ASK_MS)
     end
-    local came, message, code = wait(self, until_ms - now)
+    local came, message, code = wait(self, math.max(0, ask_ms - now))
     if came == nil then return nil, message, code end
     message, code = self:failure()
     if message and code ~= "offset_out_of_range" then return nil, message, code end
