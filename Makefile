@@ -294,6 +294,7 @@ kills:  ## kill and stop processes that share a store (SECONDS=60 or KILLS=n, SE
 	@$(O)/table_steps || [ $$? = 77 ]
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/tables.lua 300 $(SEED)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/counters.lua 300 $(SEED)
+	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/mirrors.lua 500 $(SEED)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/bank.lua 1000 $(SEED)
 	@eval "$$(sh tools/env.sh '$(LUA)')"; '$(LUA)' spec/kills/checkpoints.lua 100 $(SEED)
 	@! command -v musl-gcc > /dev/null || $(MAKE) $(PARALLEL) musl-kills

@@ -135,6 +135,8 @@ for lua in $lua54 $luajit; do
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/tables.lua 45"
     part "processes/counters_${lua##*/}" faults '' '' \
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/counters.lua 40"
+    part "processes/mirrors_${lua##*/}" faults '' '' \
+        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/mirrors.lua 40"
     part "processes/bank_${lua##*/}" faults '' '' \
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/bank.lua 60"
 done

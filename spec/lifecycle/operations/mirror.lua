@@ -1,0 +1,79 @@
+-- A mirror of each topic to a store of its own. Unlike a copy, it outlives a recreated source.
+local draw = require "lifecycle.draw"
+local fault = require "lifecycle.fault"
+local model = require "lifecycle.model"
+
+local steps = {}
+
+local function content(r)
+  return ("%d %s=%s at %.0f"):format(r.partition, r.key, r.value or "null", r.timestamp)
+end
+
+local function has_future_records(world, mirror, topic)
+  for _, r in ipairs(mirror.any_timestamp and {} or topic.records) do
+    if r.timestamp > world:time() + model.HOUR then return true end
+  end
+end
+
+--- The target has each of the source's values once, in their order.
+local function compare_records(topic, log)
+  local offsets, counts, before = {}, {}, {}
+  for _, r in ipairs(log.records) do
+    offsets[content(r)], counts[content(r)] = r.offset, (counts[content(r)] or 0) + 1
+  end
+  for _, r in ipairs(topic.records) do counts[content(r)] = (counts[content(r)] or 0) - 1 end
+  for _, r in ipairs(topic.removed) do
+    counts[content(r)] = math.max(0, (counts[content(r)] or 0) - 1)
+  end
+  for _, r in ipairs(topic.records) do
+    local offset = offsets[content(r)]
+    if not offset then fault("the mirror succeeded but lacks %s", r.label) end
+    if r.value and counts[content(r)] > 0 then fault("the mirror has repeated %s", r.label) end
+    if r.value and offset < (before[r.partition] or 0) then
+      fault("the mirror has moved %s", r.label)
+    end
+    if r.value then before[r.partition] = offset end
+  end
+end
+
+--- Each partition of the target has the source's latest values. It may keep what has expired.
+local function compare_keys(topic, log)
+  local ours, theirs = model.latest(topic.records), model.latest(log.records)
+  for p, partition in pairs(ours) do
+    for key, r in pairs(partition) do
+      if ((theirs[p] or {})[key] or {}).value ~= r.value then
+        fault("the mirror lacks %s", r.label)
+      end
+    end
+  end
+  for p, partition in pairs(topic.delete and {} or theirs) do
+    for key, r in pairs(partition) do
+      if r.value and not (ours[p] or {})[key] then fault("the mirror has kept %s", content(r)) end
+    end
+  end
+end
+
+steps.mirror = {
+  weight = 4,
+  draw = function(r) return draw.reader(r, {}) end,
+  run = function(world, step, topic)
+    if not world:has_release "0.3.0" then return "skipped" end
+    local path = "mirror-" .. topic.name
+    local mirror = world.outside[path]
+      or { restores = world.restores, any_timestamp = topic.any_timestamp }
+    world.outside[path] = mirror
+    local justified = mirror.restores ~= world.restores and not topic.compact
+      or has_future_records(world, mirror, topic)
+    local arguments = { "copy", "--source-id", "lifecycle", "store", topic.name, path }
+    local done, why = world:finish_command(world:start_reader(arguments, step), justified)
+    if done then
+      local log = world:read_store(path)[topic.name]
+      if topic.compact then compare_keys(topic, log) else compare_records(topic, log) end
+    elseif why == "failed" then
+      world:remove(path)
+      world.outside[path] = nil
+    end
+  end,
+}
+
+return { steps = steps }
