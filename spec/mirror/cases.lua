@@ -190,6 +190,15 @@ return function(from_kind, to_kind, fresh)
     assert.same({ d = true, e = true, f = true }, lost)
   end)
 
+  it("shows a recreated source's value that is older than a deletion in the old one", function()
+    local config, now = { cleanup_policy = "compact", partitions = 2 }, sediment.now()
+    put(assert(from:topic(name, config)), "a=1 a-", { partition = 1, timestamp = now })
+    once()
+    put(recreate(config), "a=2", { partition = 0, timestamp = now - 5000 })
+    once()
+    assert.equal("a=2", state_of(to, copy))
+  end)
+
   it("starts again if the target was deleted", function()
     put(assert(from:topic(name, {})), "a=1 b=2")
     once()
@@ -199,7 +208,25 @@ return function(from_kind, to_kind, fresh)
     assert.equal("a=1 b=2", words(target()))
   end)
 
-  if from_kind.is_cluster then return end
+  if from_kind.is_cluster then
+    return it("deletes a key whose tombstone the broker has removed", function()
+      local source = assert(from:topic(name, {
+        cleanup_policy = "compact", delete_retention_ms = 0, segment_ms = 1,
+        min_cleanable_dirty_ratio = 0,
+      }))
+      put(source, "gone=1 kept=1")
+      once()
+      put(source, "gone-")
+      eventually(function()
+        put(source, "tick=1")
+        source:wait(source:latest(), 200)
+        return not words(source):find "gone"
+      end)
+      once()
+      assert.equal("kept=1 tick=1", state_of(to, copy))
+      assert.matches("gone%-$", words(target()))
+    end)
+  end
 
   it("deletes the keys whose tombstones it has missed, but not those of other sources", function()
     local config = { cleanup_policy = "compact", delete_retention_ms = 0 }

@@ -60,6 +60,7 @@ describe("a mirror", function()
       ["unknown option 'id'"] = { id = "x" },
       ["source_id: 1 to 200"] = { topic = "t", source_id = "a/b" },
       ["not a topic name"] = { topic = "a b" },
+      ["is internal"] = { topic = "__sediment_mirrors" },
       ["linger_ms: an integer"] = { topic = "t", linger_ms = -1 },
       ["dead_letter: it must differ"] = { topic = "t", dead_letter = "t" },
       ["scheduler: "] = { source = from, target = to, topic = "t", scheduler = "uv" },
@@ -105,6 +106,40 @@ describe("a mirror", function()
     second:close()
     assert.equal("k=1 k=2 k=3 k=4", words())
     assert.equal("closed", select(3, second:wait()))
+  end)
+
+  it("keeps its locks through maintenance, an erasure and a backup", function()
+    local first = new { source_id = "edge" }
+    assert(first:wait(60000))
+    for _, store in ipairs { from, to } do
+      local other = assert(store:topic("other", { cleanup_policy = "compact" }))
+      assert(other:append("k", "v") and other:erase "k")
+      assert(store:maintain() and store:backup(support.path()))
+      assert.same({}, assert(store:verify()).problems)
+    end
+    for name, state in pairs { edge = "standby", other = "retrying" } do
+      local second = new { source_id = "edge", name = name }
+      assert(second:run(0))
+      assert.equal(state, second:stats().state)
+      second:close()
+    end
+    first:close()
+  end)
+
+  it("lets a source with retention.groups forget only what is mirrored", function()
+    assert(source:alter { retention_ms = 0, retention_groups = "edge" })
+    local function earliest()
+      support.now = support.now + 1000
+      assert(from:maintain())
+      return source:earliest()
+    end
+    local cut_off = new { source_id = "edge", target = to_path .. "/no/such/place" }
+    assert(cut_off:run(0) and cut_off:close())
+    assert.equal(0, earliest())
+    assert(once { source_id = "edge" })
+    assert.equal(3, earliest())
+    assert(to:maintain())
+    assert.equal("k=1 k=2 k=3", words())
   end)
 
   it("reads a source that it cannot write", function()

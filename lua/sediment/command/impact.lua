@@ -44,6 +44,9 @@ function impact.topic(store, name)
   local remote = tiering.totals(stats)
   parts[#parts + 1] = remote and text.size(remote.size) .. " in the remote tier"
   if name == offsets.TOPIC then parts[#parts + 1] = "the offsets of every consumer group" end
+  if name == "__sediment_mirrors" then
+    parts[#parts + 1] = "the progress of every mirror to this store"
+  end
   return ("topic '%s' (%s)"):format(name, table.concat(parts, ", ")), count == 0
 end
 

@@ -172,8 +172,10 @@ end
 
 -- A chunk must get through a slow link within the timeout, and must not hold up an event loop.
 local function tune(self, bytes, took_ms)
-  local most = self.scheduler ~= Scheduler.blocking and MIB
-    or self.session.target.is_cluster and 32 * MIB or 8 * MIB
+  local most = self.session.target.is_cluster and 32 * MIB or 8 * MIB
+  -- Without an fsync for each, small chunks are faster: they stay in the processor's cache.
+  local is_unsynced = self.source.is_cluster and not self.session.target.is_cluster
+  if is_unsynced or self.scheduler ~= Scheduler.blocking then most = MIB end
   if took_ms > 2 * FAST_MS then
     self.chunk_bytes = math.max(64 * KIB, math.floor(self.chunk_bytes / 2))
   end

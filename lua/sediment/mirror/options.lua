@@ -9,6 +9,7 @@ local opened = require "sediment.api.opened"
 local options = {}
 
 local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 100, 60000, 200
+local INTERNAL = { __consumer_offsets = true, __sediment_mirrors = true }
 local KNOWN = {
   source = true, target = true, topic = "string", target_topic = "string", source_id = "string",
   name = "string", dead_letter = "string", config = "table", linger_ms = "number",
@@ -42,6 +43,9 @@ local function check_values(given)
     if given[name] and not core.check_topic_name(given[name]) then
       reject("%s: %s is not a topic name", name, check.shown(given[name]))
     end
+  end
+  for _, name in ipairs { given.target_topic or given.topic, given.dead_letter } do
+    if INTERNAL[name] then reject("the target's topic %s is internal", check.shown(name)) end
   end
   for _, name in ipairs { "source_id", "name" } do
     local problem = given[name] and options.name_error(given[name])

@@ -9,7 +9,7 @@ local record_size = require "sediment.base.record_size"
 local must = call.must
 
 local ROUNDS = 8
-local FOREIGN, UNREAD, NONE = 0, 1, {}
+local FOREIGN, UNREAD, DELETED, NONE = 0, 1, 2, {}
 
 local function source_of(headers)
   for i = #(headers or NONE), 1, -1 do
@@ -18,16 +18,17 @@ local function source_of(headers)
 end
 
 local function fingerprint(value, compares)
-  return value and (not compares or core.digest("", { { value = value } }))
+  return value ~= nil and (not compares or core.digest("", { { value = value } }))
 end
 
-local function target_keys(session, p, compares)
+local function target_keys(session, p, compares, after_ms)
   local keys, target = {}, session.target
-  local is_whole = target:scan(p, function(_, key, value, _, headers)
+  local is_whole = target:scan(p, function(_, key, value, timestamp, headers)
     session.pace(record_size(key, value, headers))
     if not key then return end
     local is_ours = not target.source_id or source_of(headers) == target.source_id
-    if is_ours then keys[key] = fingerprint(value, compares) else keys[key] = FOREIGN end
+    keys[key] = not is_ours and FOREIGN or fingerprint(value, compares)
+      or timestamp > after_ms and DELETED or nil
   end, session.sleep)
   if is_whole then return keys end
   call.fail("busy", "an open transaction hides records of topic '%s' in the target", target.name)
@@ -54,22 +55,23 @@ end
 ---@param session sediment.mirror.session
 ---@param p integer
 ---@param compares boolean whether to compare values
+---@param after_ms number a later tombstone that the source lacks must be replaced too
 ---@return string[], boolean
-return function(session, p, compares)
-  local theirs = target_keys(session, p, compares)
+return function(session, p, compares, after_ms)
+  local theirs = target_keys(session, p, compares, after_ms)
   local ours = p < session.source.count and source_keys(session, p, compares) or NONE
   local stale, differs = {}, false
   for key, held in pairs(theirs) do
     session.pace(0)
-    if held ~= FOREIGN and not ours[key] then stale[#stale + 1] = key end
+    local is_stale = ours[key] == nil or not ours[key] and held ~= DELETED
+    if held ~= FOREIGN and is_stale then stale[#stale + 1] = key end
   end
   local keeps_all = session.target.config["cleanup.policy"] == "compact"
   for key, wanted in pairs(compares and ours or NONE) do
-    local held = theirs[key]
+    local held = theirs[key] ~= DELETED and theirs[key]
     session.pace(0)
-    if wanted ~= UNREAD and held ~= FOREIGN and held ~= wanted and (held or keeps_all) then
-      differs = true
-    end
+    local is_comparable = wanted and wanted ~= UNREAD and held ~= FOREIGN and (held or keeps_all)
+    differs = differs or is_comparable and held ~= wanted
   end
-  return stale, differs
+  return stale, differs == true
 end

@@ -35,6 +35,7 @@ local REJECTIONS = {
 ---@field piece any the record buffer that is read into
 ---@field is_changed? boolean the state must be saved even without records
 ---@field is_unseen? boolean readers may not see the last commit yet
+---@field is_unsynced? boolean nor is it durable
 ---@field notify fun(message: string)
 ---@field sleep fun(ms: integer)
 ---@field pace fun(bytes: integer)
@@ -45,7 +46,10 @@ Session.__index = Session
 local function save(self)
   local text = progress.encode(self.state)
   self.target:put(self.chunk, "", text)
-  local done, message, code, is_unknown = self.target:commit(self.chunk, self.is_awaited)
+  -- A local source deletes what is mirrored. A cluster keeps it, so the end of the pass can sync.
+  local may_lose = self.source.is_cluster and self.cursor ~= nil and self.cursor < #self.ends
+  local done, message, code, is_unknown = self.target:commit(self.chunk, self.is_awaited, may_lose)
+  self.is_unsynced = may_lose
   self.chunk:clear()
   if not done then return nil, message, code, is_unknown end
   self.saved, self.saved_ms, self.is_changed = text, core.monotonic_ms(), false
@@ -196,9 +200,12 @@ local function converge(self)
   local state, source, deleted = self.state, self.source, 0
   -- A rejected record is missing from the target for a reason.
   local compares = state.reconcile == "values" and state.rejected == 0
+  -- A tombstone of the old source could hide a value that the new one has in another partition.
+  local is_spread = state.recreated_ms and must(self.target.log:count()) > 1
+  local after_ms = is_spread and tombstone_time(self) or math.huge
   for p = 0, source.is_compacted and must(self.target.log:count()) - 1 or -1 do
     local checked = state.places[p] and resume.new_place(source, p, 0).checked
-    local stale, differs = reconcile(self, p, compares)
+    local stale, differs = reconcile(self, p, compares, after_ms)
     if differs then
       self.notify "the target differs from the source; mirroring the source from its start"
       self.state = resume.from_start(self, state)
@@ -263,7 +270,7 @@ function Session:step(bytes_most)
   local is_old = source.is_cluster and source.is_compacted
     and core.monotonic_ms() - self.saved_ms >= save_ms
   -- A transaction begins only once readers can see the one before it.
-  local must_show = self.is_awaited and self.is_unseen
+  local must_show = self.is_awaited and self.is_unseen or self.is_unsynced
   if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
   if count > 0 then self.moved_ms = core.wall_ms() end
   if self.cursor < #self.ends then return bytes, false end

@@ -148,7 +148,7 @@ function Target:put(chunk, suffix, value)
   chunk:add(PROGRESS, 0, { key = self.key .. suffix, value = value, timestamp = self:now() })
 end
 
-local function commit_locally(self, chunk)
+local function commit_locally(self, chunk, may_lose)
   local spans = chunk.spans
   return self.store:transaction(function(tx)
     for i = 1, #spans, 4 do
@@ -156,15 +156,16 @@ local function commit_locally(self, chunk)
       transaction.append_span(tx, self.topics[spans[i]], spans[i + 1], chunk.buffer, first,
         spans[i + 2])
     end
-  end, { sync = true })
+  end, { sync = not may_lose })
 end
 
 --- Returns true, or nil, message, code and whether it may have committed.
 ---@param chunk sediment.mirror.chunk
 ---@param waits? boolean until readers can see it
+---@param may_lose? boolean a power failure may undo it
 ---@return any, string?, string?, any
-function Target:commit(chunk, waits)
-  if not self.is_cluster then return commit_locally(self, chunk) end
+function Target:commit(chunk, waits, may_lose)
+  if not self.is_cluster then return commit_locally(self, chunk, may_lose) end
   local id = "sediment-mirror." .. self.key
   local written, message, code, is_unknown =
     kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)

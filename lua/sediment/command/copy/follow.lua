@@ -1,6 +1,5 @@
 -- `sediment copy` with --follow or --source-id: it runs the library's mirror engine.
 local Engine = require "sediment.mirror.engine"
-local address = require "sediment.base.address"
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
 local options = require "sediment.mirror.options"
@@ -41,7 +40,8 @@ local function job_of(given, configs)
     source = given.source, target = given.target, topic = given.topic, name = given.name,
     target_topic = given.target_topic, source_id = given.source_id, dead_letter = given.dead_letter,
     config = { replication = given.replication },
-    source_options = not address.is_cluster(given.source) and { background = false } or nil,
+    -- A target that only this command has open needs its maintenance.
+    source_options = { background = false }, target_options = { background = given.follow == true },
   })
   if not ok then
     return nil, (tostring(job):match "%((.*)%)$" or job):gsub("^dead_letter", "--dead-letter")
