@@ -111,6 +111,50 @@ groups:
         annotations:
           summary: "retention.bytes deleted unread records of {{ $labels.topic }}"
 
+      - alert: SedimentMirrorFailed
+        expr: sediment_mirror_failed == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} has failed"
+
+      # A mirror that is killed cannot change its state, so this looks at its last success.
+      - alert: SedimentMirrorStalled
+        expr: >-
+          (sediment_export_timestamp_seconds - ignoring (group, topic) group_right ()
+            sediment_mirror_success_timestamp_seconds) > 300
+          unless sediment_mirror_failed == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} makes no progress"
+
+      - alert: SedimentMirrorBehind
+        expr: sediment_mirror_oldest_unsent_age_seconds > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} is over 15 minutes behind"
+
+      - alert: SedimentMirrorErrors
+        expr: increase(sediment_mirror_errors_total[15m]) > 10
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} has frequent errors"
+
+      - alert: SedimentMirrorLoss
+        expr: increase(sediment_mirror_lost_records_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Mirror {{ $labels.group }} has missed records of {{ $labels.topic }}"
+
+      - alert: SedimentMirrorDeadLetters
+        expr: increase(sediment_mirror_dead_letters_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} has new dead letters"
+
       - alert: SedimentTierFailed
         expr: sediment_remote_failed == 1
         for: 5m

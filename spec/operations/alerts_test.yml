@@ -234,3 +234,72 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations: { summary: "The metrics are missing" }
+
+  # After 10 minutes, mirror a is killed and b fails. Mirror c stays healthy.
+  - interval: 1m
+    input_series:
+      - series: sediment_export_timestamp_seconds{store="s"}
+        values: 0+60x40
+      - series: sediment_mirror_success_timestamp_seconds{store="s",group="a",topic="t"}
+        values: 0+60x10 600+0x29
+      - series: sediment_mirror_success_timestamp_seconds{store="s",group="b",topic="t"}
+        values: 0+60x10 600+0x29
+      - series: sediment_mirror_success_timestamp_seconds{store="s",group="c",topic="t"}
+        values: 0+60x40
+      - series: sediment_mirror_failed{store="s",group="a",topic="t"}
+        values: 0+0x40
+      - series: sediment_mirror_failed{store="s",group="b",topic="t"}
+        values: 0+0x10 1+0x29
+      - series: sediment_mirror_oldest_unsent_age_seconds{store="s",group="a",topic="t"}
+        values: 0+0x10 60+60x29
+    alert_rule_test:
+      - { alertname: SedimentMirrorFailed, eval_time: 10m }
+      - alertname: SedimentMirrorFailed
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: critical, store: s, group: b, topic: t }
+            exp_annotations: { summary: "Mirror b of t has failed" }
+      - { alertname: SedimentMirrorStalled, eval_time: 20m }
+      - alertname: SedimentMirrorStalled
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: critical, store: s, group: a, topic: t }
+            exp_annotations: { summary: "Mirror a of t makes no progress" }
+      - { alertname: SedimentMirrorBehind, eval_time: 30m }
+      - alertname: SedimentMirrorBehind
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: { severity: warning, store: s, group: a, topic: t }
+            exp_annotations: { summary: "Mirror a of t is over 15 minutes behind" }
+
+  # Mirror a keeps having errors; those of b end with a short outage.
+  - interval: 1m
+    input_series:
+      - series: sediment_mirror_errors_total{store="s",group="a",topic="t"}
+        values: 0+2x90
+      - series: sediment_mirror_errors_total{store="s",group="b",topic="t"}
+        values: 0+20x5 100+0x84
+      - series: sediment_mirror_lost_records_total{store="s",group="a",topic="t"}
+        values: 0+0x9 5+0x80
+      - series: sediment_mirror_dead_letters_total{store="s",group="a",topic="t"}
+        values: 0+0x9 1+0x80
+    alert_rule_test:
+      - { alertname: SedimentMirrorErrors, eval_time: 30m }
+      - alertname: SedimentMirrorErrors
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, store: s, group: a, topic: t }
+            exp_annotations: { summary: "Mirror a of t has frequent errors" }
+      - { alertname: SedimentMirrorLoss, eval_time: 9m }
+      - alertname: SedimentMirrorLoss
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, store: s, group: a, topic: t }
+            exp_annotations: { summary: "Mirror a has missed records of t" }
+      - { alertname: SedimentMirrorLoss, eval_time: 80m }
+      - { alertname: SedimentMirrorDeadLetters, eval_time: 9m }
+      - alertname: SedimentMirrorDeadLetters
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, store: s, group: a, topic: t }
+            exp_annotations: { summary: "Mirror a of t has new dead letters" }

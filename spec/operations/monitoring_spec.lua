@@ -1,6 +1,7 @@
 local disk = require "disk"
 local manual = require "manual"
 local scripts = require "scripts"
+local sediment = require "sediment"
 local server = require "nginx.server"
 local support = require "support"
 
@@ -30,9 +31,12 @@ describe("monitoring", function()
     )
   end
 
-  local function with_tier()
+  local function all_metrics()
     support.open(path, { options = { remote_storage_url = "file://" .. support.foreign() } })
     assert(store:topic("tiered", { remote_storage_enable = true }))
+    local source = assert(store:topic("mirrored", { retention_ms = -1 }))
+    local mirror = assert(sediment.mirror { source = store, target = support.path(), topic = "mirrored" })
+    assert(source:append("k", "v") and mirror:wait(60000) and mirror:close())
     return store:metrics()
   end
 
@@ -110,7 +114,7 @@ describe("monitoring", function()
 
   it("documents every metric, and alerts only on metrics that exist", function()
     assert.not_matches("remote", store:metrics())
-    local text = with_tier()
+    local text = all_metrics()
     for name in text:gmatch "# TYPE sediment_(%S+)" do
       assert.truthy(manual.read("docs/monitoring.md"):find("`" .. name .. "`"), name)
     end
@@ -121,7 +125,7 @@ describe("monitoring", function()
 
   it("passes promtool", function()
     if scripts.shell "command -v promtool" == "" then return pending "promtool is not installed" end
-    disk.write(path .. ".prom", with_tier())
+    disk.write(path .. ".prom", all_metrics())
     assert.equal("", scripts.shell("promtool check metrics 2>&1 < " .. path .. ".prom"))
     assert.matches(
       "SUCCESS",

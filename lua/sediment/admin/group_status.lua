@@ -3,6 +3,7 @@
 local core = require "sediment.core"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
+local mirror_status = require "sediment.admin.mirror_status"
 local retention_groups = require "sediment.base.retention_groups"
 
 local group_status = {}
@@ -11,10 +12,27 @@ local group_status = {}
 ---@field members integer
 ---@field offsets table<string, table<integer, { offset: integer }>> by topic and partition
 ---@field subscribed? table<string, true> the topics of the live members
+---@field mirrors? table<string, sediment.mirror_status> by topic, in a local store
 
 ---@param store sediment.store
 ---@return boolean
 local function is_local(store) return getmetatable(store).__name == "sediment.store" end
+
+-- In its target, a mirror commits only to carry its status, so those commits are no position.
+---@param topics table
+---@return sediment.group_status
+local function of_commits(topics)
+  local status = { members = 0, offsets = topics, subscribed = {} }
+  for name, commits in pairs(topics) do
+    local mirror = commits[0] and mirror_status.decode(commits[0].metadata)
+    if mirror then
+      status.mirrors = status.mirrors or {}
+      status.mirrors[name] = mirror
+      if mirror.role == "target" then topics[name] = nil end
+    end
+  end
+  return status
+end
 
 ---@param store sediment.store
 ---@return table<string, sediment.group_status>? groups, string? message, string? code
@@ -26,7 +44,7 @@ local function of_local_store(store)
   if not texts then return nil, message, code end
   local all = {}
   for name, g in pairs(found) do
-    if next(g.topics) then all[name] = { members = 0, offsets = g.topics, subscribed = {} } end
+    if next(g.topics) then all[name] = of_commits(g.topics) end
   end
   for _, text in ipairs(texts) do
     local name, members = group.parse(text)

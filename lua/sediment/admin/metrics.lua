@@ -6,6 +6,7 @@ local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local group_status = require "sediment.admin.group_status"
+local mirrors = require "sediment.admin.mirrors"
 local positions = require "sediment.admin.positions"
 local tiering = require "sediment.admin.tiering"
 local unicode = require "sediment.base.unicode"
@@ -140,6 +141,17 @@ local function add_retention_used(lines, list)
   end
 end
 
+local function add_mirrors(lines, list, now)
+  for _, metric in ipairs(list[1] and mirrors.METRICS or {}) do
+    head(lines, metric[1], metric[2], metric[3])
+    for _, mirror in ipairs(list) do
+      local value = metric[4](mirror, now)
+      local labels = ('{group=%s,topic="%s"}'):format(quoted(mirror.group), mirror.topic)
+      if value then lines[#lines + 1] = ("sediment_%s%s %s"):format(metric[1], labels, number(value)) end
+    end
+  end
+end
+
 local function add_status(lines, status, now)
   gauge(lines, "disk_free_bytes", "Free space on the store's file system.", status.free_bytes)
   gauge(lines, "disk_size_bytes", "Used plus free space on the store's file system.", status.total_bytes)
@@ -206,9 +218,12 @@ end
 
 local function text_of(store, labels)
   local stats, limited, found, now = { topics = {} }, {}, call.must(group_status.all(store)), core.now(store)
+  local mirrored = {}
   call.each_topic(store, function(name, topic)
     stats.topics[name] = measure(topic, now)
-    for _, at in ipairs(positions.of_topic(found, name, topic, stats.topics[name], now)) do
+    local readers = positions.of_topic(found, name, topic, stats.topics[name], now)
+    mirrors.collect(mirrored, found, name, readers)
+    for _, at in ipairs(readers) do
       if at.retention_used then limited[#limited + 1] = at end
     end
   end)
@@ -226,6 +241,7 @@ local function text_of(store, labels)
   end
   add_groups(lines, found, stats.topics)
   add_retention_used(lines, limited)
+  add_mirrors(lines, mirrored, now)
   add_status(lines, call.must(core.store_status(store)), now)
   gauge(lines, "topics", "Topics.", topics)
   gauge(lines, "partitions", "Partitions.", #list)

@@ -172,6 +172,9 @@ function positions.seek(store, group, to, options)
   end
   local moves, commits = {}, {}
   for _, name in ipairs(options.topics) do
+    if status.mirrors and status.mirrors[name] then
+      call.fail("unsupported", "group '%s' belongs to a mirror, whose position is in its target", group)
+    end
     commits[name] = {}
   end
   for _, name in ipairs(call.sorted_keys(commits)) do

@@ -6,6 +6,7 @@ local seek = require "sediment.command.group_seek"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 local group_status = require "sediment.admin.group_status"
+local mirrors = require "sediment.admin.mirrors"
 
 local groups = { summary = "List, describe, move or delete consumer groups." }
 
@@ -48,6 +49,17 @@ local function each_partition(store, group, f)
   return true
 end
 
+-- The statuses of the group's mirrors, or nil without any, and a line for each.
+local function mirrors_of(group)
+  local statuses, lines = {}, {}
+  for i, topic in ipairs(sorted(group.mirrors or {})) do
+    local mirror = group.mirrors[topic]
+    mirror.topic = topic
+    statuses[i], lines[i] = mirror, ("%s %s (%s)"):format(topic, mirrors.route(mirror), mirror.state)
+  end
+  return statuses[1] and statuses, lines
+end
+
 local function list(store, as_json)
   local all, message, code = group_status.all(store)
   if not all then return nil, message, code end
@@ -57,8 +69,11 @@ local function list(store, as_json)
     local done
     done, message, code = each_partition(store, group, function(_, _, _, _, lag) total = total + lag end)
     if not done then return nil, message, code end
-    if as_json then json.print { group = name, members = group.members, lag = total }
-    else rows[#rows + 1] = { name, text.grouped(group.members), text.grouped(total) } end
+    local statuses, lines = mirrors_of(group)
+    local lag = statuses and not next(group.offsets) and "-" or text.grouped(total)
+    if statuses then rows[1][4] = "mirror of" end
+    if as_json then json.print { group = name, members = group.members, lag = total, mirrors = statuses }
+    else rows[#rows + 1] = { name, text.grouped(group.members), lag, table.concat(lines, ", ") } end
   end
   if #rows > 1 then text.print_rows(rows, { false, true, true }) end
   return 0
@@ -74,16 +89,26 @@ local function describe(store, name, as_json)
     commit = commit or {}
     partitions[#partitions + 1] = { topic = topic, partition = p, committed = commit.offset, log_end_offset = log_end, lag = lag,
                                     timestamp = commit.timestamp, metadata = commit.metadata }
+    local metadata = not (group.mirrors and group.mirrors[topic]) and commit.metadata
     local committed = commit.offset and text.grouped(commit.offset) or "-"
     rows[#rows + 1] = { topic, ("%d"):format(p), committed, text.grouped(log_end), text.grouped(lag),
-                        text.time(commit.timestamp or -1), commit.metadata or "" }             -- a cluster does not tell when
+                        text.time(commit.timestamp or -1), metadata or "" }                    -- a cluster does not tell when
   end)
   if not done then return nil, message, code end
+  local statuses, lines = mirrors_of(group)
   if as_json then
-    json.print { group = name, members = group.members, members_estimated = group.members_estimated, partitions = partitions }
+    json.print { group = name, members = group.members, members_estimated = group.members_estimated, partitions = partitions,
+                 mirrors = statuses }
     return 0
   end
   print((group.members_estimated and "at least " or "") .. text.count(group.members, "member"))
+  for i, mirror in ipairs(statuses or {}) do
+    print(text.escaped("mirror of " .. lines[i]))
+    print(("  %s mirrored, %s lost, %s, %s; last success: %s"):format(text.grouped(mirror.records), text.grouped(mirror.lost),
+      text.count(mirror.rejected, "dead letter"), text.count(mirror.errors, "error"),
+      mirror.success_ms and text.time(mirror.success_ms) or "never"))
+    if mirror.error then print("  " .. text.escaped(mirror.error)) end
+  end
   if #rows > 1 then text.print_rows(rows, { false, true, true, true, true }) end
   return 0
 end

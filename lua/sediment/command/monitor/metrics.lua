@@ -23,7 +23,8 @@ local function parse_sample(line)
   local sample = { name = line:match "^[%w_]+", value = tonumber(line:match " ([^ ]+)$") }
   local topic, partition = line:match 'topic="([^"]*)",partition="(%d+)"} %S+$'
   local group = line:match '^[%w_]+{group="(.*)",topic="'
-  sample.topic, sample.partition = topic, partition and tonumber(partition)
+  sample.topic = topic or line:match 'topic="([^"]*)"} %S+$'
+  sample.partition = partition and tonumber(partition)
   sample.group = group and group:gsub("\\(.)", { n = "\n", ['"'] = '"', ["\\"] = "\\" })
   return sample
 end

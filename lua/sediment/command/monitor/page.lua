@@ -1,5 +1,6 @@
 -- The page of `sediment report`. It has no scripts; long lists are folded into <details>.
 local html = require "sediment.command.monitor.html"
+local mirrors = require "sediment.command.monitor.mirrors"
 local plan_command = require "sediment.command.storage.plan"
 local text = require "sediment.command.text"
 local timeline = require "sediment.command.monitor.timeline"
@@ -204,6 +205,7 @@ end
 function page.render(path, plan)
   local write, parts = html.writer()
   local alerts, risks, rows = alerts_of(plan), plan_command.risks(plan.groups_at_risk), 0
+  mirrors.add_problems(risks, plan)
   local function rank(t) return t.topic:find "^__" and -1 or t.actual or 0 end
   table.sort(plan.topics, function(a, b)
     if rank(a) == rank(b) then return a.topic < b.topic end
@@ -228,6 +230,7 @@ function page.render(path, plan)
     end
     write "</section>"
   end
+  mirrors.write(write, plan)
   write_disk(write, plan)
   if plan.tier then write_tier(write, plan) end
   write '<p class="legend"><small>Segments by partition and record time:'

@@ -3,7 +3,9 @@ local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local capacity = require "sediment.admin.capacity"
 local core = require "sediment.core"
+local group_status = require "sediment.admin.group_status"
 local meter = require "sediment.command.meter"
+local mirrors = require "sediment.admin.mirrors"
 local page = require "sediment.command.monitor.page"
 local stores = require "sediment.command.stores"
 
@@ -11,8 +13,8 @@ local report = { summary = "Write an HTML report of the store." }
 
 report.description = [[
 Writes one self-contained page with each partition's segments on a time axis, the retention
-boundary, consumer positions, disk use against the plan, and the explanations. It contains no keys
-or values.]]
+boundary, consumer positions, mirrors, disk use against the plan, and the explanations. It contains
+no keys or values.]]
 
 local must = call.must
 
@@ -57,10 +59,13 @@ local function gather(store, advance)
   end
   local plan, positions = capacity.plan(store)
   plan.now, plan.groups_at_risk = core.now(store), without_internal_groups(plan.groups_at_risk)
+  local groups = must(group_status.all(store))
+  plan.mirrors = {}
   for i, t in ipairs(plan.topics) do
     local topic = must(store:topic(t.topic))
     local function on_progress(done, total) advance(i - 1 + done / total, #plan.topics) end
     t.config, t.positions = must(topic:config()), without_internal_groups(positions[t.topic])
+    mirrors.collect(plan.mirrors, groups, t.topic, positions[t.topic])
     t.explanation, t.failure = topic:explain { now = plan.now, on_progress = on_progress }
     redact(t)
   end
