@@ -296,6 +296,7 @@ int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *stor
   out->min_cleanable_dirty_ratio = value_of(topic, store, MIN_CLEANABLE_DIRTY_RATIO).number;
   snprintf(out->policy_script, sizeof out->policy_script, "%s", value_of(topic, store, POLICY_SCRIPT).text);
   out->has_groups = topic && *topic->retention_groups;
+  if (out->has_groups) out->groups_hash = sdm_group_names_hash(topic->retention_groups);
   return 0;
 }
 

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/xxh.h"
 
 #define PREFIX "config 'retention.groups': "
 
@@ -34,6 +35,8 @@ bool sdm_group_names_has(const char *list, const char *name, size_t size) {
   }
   return false;
 }
+
+uint64_t sdm_group_names_hash(const char *list) { return sdm_hash64(list, strlen(list)); }
 
 static int add_name(char *list, int *count, span name) {
   size_t used = strlen(list), size = (size_t)(name.to - name.from);

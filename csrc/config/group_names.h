@@ -13,4 +13,6 @@ int sdm_group_names_parse(const char *text, char out[SDM_GROUPS_TEXT_MAX + 1]);
 /* Whether such a list has the name. */
 bool sdm_group_names_has(const char *list, const char *name, size_t size);
 
+uint64_t sdm_group_names_hash(const char *list);
+
 #endif

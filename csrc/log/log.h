@@ -29,6 +29,7 @@ typedef struct sdm_deferred {              /* write/deferred.h; zeroed is valid 
   sdm_log *first, *last;                   /* each queued log holds a reference */
 } sdm_deferred;
 
+#define SDM_OFFSETS_TOPIC "__consumer_offsets"
 #define SDM_CLEAN_SHUTDOWN_NAME ".kafka_cleanshutdown"
 
 /* What the logs of a store have in common. */

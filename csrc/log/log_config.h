@@ -29,6 +29,7 @@ typedef struct sdm_log_config {
   bool remote_enable, remote_copy_disable, remote_delete_on_disable;
   int64_t local_retention_ms, local_retention_bytes;
   bool has_groups;                                            /* retention.groups names some */
+  uint64_t groups_hash;                                       /* of that list */
   struct sdm_holds *holds;                                    /* read/holds.h; set only in the copy for one cleanup */
 } sdm_log_config;
 

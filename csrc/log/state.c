@@ -1,7 +1,10 @@
 /* What must be durable beyond the log's bytes: reserved offsets, the purge floor, the mark of an orderly close. */
 #include "log/state.h"
 
+#include <string.h>
+
 #include "base/mem.h"
+#include "log/reserve.h"
 
 enum { FIRST_STEP = 65536 };
 
@@ -88,7 +91,12 @@ static int reserve(sdm_log *l, int64_t end, int64_t growth) {
   int64_t step = c->reserve_step ? c->reserve_step * growth : FIRST_STEP;
   if (step > SDM_RESERVE_STEP_MAX) step = SDM_RESERVE_STEP_MAX;
   if (end > INT64_MAX - step) step = INT64_MAX - end;
+  sdm_file *loan;
   int rc = write_slot(l, end + step, false);
+  /* A commit can free a full disk (retention.groups), and Btrfs needs space even to overwrite. */
+  if (rc == SDM_DISK_FULL && strcmp(l->topic, SDM_OFFSETS_TOPIC) == 0 && sdm_reserve_borrow(l->env, rc, &loan)) {
+    rc = sdm_reserve_repay(l->env, loan, write_slot(l, end + step, false));
+  }
   if (rc < 0) return rc;
   c->reserve_step = step;
   atomic_store(&c->reserved_end, end + step);

@@ -13,7 +13,7 @@ local FILE_SYSTEMS = {
   { name = "tmpfs" },
 }
 
-local WAYS = { "delete_records", "one_segment", "retention", "delete_topic", "compaction", "queue" }
+local WAYS = { "delete_records", "one_segment", "retention", "delete_topic", "compaction" }
 
 -- Options of spec/full_disk/case.lua. The two Luas share the combinations between them.
 local VARIANTS = rawget(_G, "jit")
@@ -50,5 +50,13 @@ for _, fs in ipairs(FILE_SYSTEMS) do
         end
       end)
     end
+
+    it("is freed by a commit of a group in retention.groups", function()
+      if mountable == nil then mountable = run(fs, "true") == 0 end
+      if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+      local variant = rawget(_G, "jit") and "command foreign" or "plain"
+      local _, output = run(fs, ("%s spec/full_disk/case.lua queue '%s'"):format(LUA, variant))
+      assert.equal("queue freed the disk\n", output)
+    end)
   end)
 end

@@ -124,6 +124,16 @@ describe("retention.groups", function()
     assert.same({ "", 7 * DAY }, { config["retention.groups"], config["retention.ms"] })
   end)
 
+  it("waits for a mirror", function()
+    begin { retention_ms = 0, retention_groups = "web-1" }
+    fill(2)
+    assert.equal(0, topic:retain().segments)
+    local target = support.path()
+    support.succeeded(scripts.sediment(".", "copy", "--source-id", "web-1", path, "t", target))
+    fill(1)
+    assert.same({ 2, 20 }, { topic:retain().segments, topic:earliest() })
+  end)
+
   it("is rejected for a cluster", function()
     local read = require("sediment.kafka.configs").read
     assert.matches("cluster's retention does not wait",

@@ -6,11 +6,10 @@
 #include "base/mem.h"
 #include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
+#include "config/group_names.h"
 #include "log/reserve.h"
 #include "log/write/write.h"
 #include "store/topic.h"
-
-#define OFFSETS_TOPIC "__consumer_offsets"
 
 /* ---- looking up ---- */
 
@@ -106,7 +105,7 @@ static int look_up(lookup *q, const char *names, sdm_holds *h) {
   hold_everything(h, names ? names : q->topic.config.retention_groups);
   if (rc < 0 || !is_listed) {
     h->from = 0;
-  } else if (h->count > 0 && copy_entry(q->store, OFFSETS_TOPIC, &q->source)) {
+  } else if (h->count > 0 && copy_entry(q->store, SDM_OFFSETS_TOPIC, &q->source)) {
     rc = read_commits(q, h);
   }
   if (rc >= 0) return 0;
@@ -162,6 +161,8 @@ static void prepare(held *h, sdm_store *s, sdm_log *l, const sdm_log_config *cfg
   h->cfg.holds = &h->holds;
   h->failure.code = 0;
   sdm_failure_note(&h->failure, look_up(&q, NULL, &h->holds));
+  /* The config has just changed, and the old limits must not apply under the new groups. */
+  if (sdm_group_names_hash(q.topic.config.retention_groups) != cfg->groups_hash) h->holds.from = 0;
 }
 
 int sdm_clean_held(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o,
