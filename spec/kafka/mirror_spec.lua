@@ -12,6 +12,13 @@ end
 
 function cluster.open() return real.open { timeout_ms = 60000 }, real.PATH end
 
+it("rejects a client's settings when the mirror is created", function()
+  assert.matches("acks", support.raised(require "sediment".mirror, {
+    source = real.PATH, source_options = { options = { acks = 0 } }, target = real.PATH,
+    topic = "t",
+  }))
+end)
+
 for title, kinds in pairs { to = { here, cluster }, from = { cluster, here } } do
   describe("a mirror " .. title .. " a cluster", function()
     cases(kinds[1], kinds[2], real.fresh)

@@ -61,6 +61,7 @@ describe("a mirror", function()
       ["source_id: 1 to 200"] = { topic = "t", source_id = "a/b" },
       ["not a topic name"] = { topic = "a b" },
       ["is internal"] = { topic = "__sediment_mirrors" },
+      ["config: .*retention"] = { topic = "t", config = { retention_ms = "soon" } },
       ["linger_ms: an integer"] = { topic = "t", linger_ms = -1 },
       ["dead_letter: it must differ"] = { topic = "t", dead_letter = "t" },
       ["scheduler: "] = { source = from, target = to, topic = "t", scheduler = "uv" },
@@ -68,7 +69,7 @@ describe("a mirror", function()
       assert.matches("^bad argument #1 to 'mirror' %(.*" .. pattern,
         support.raised(sediment.mirror, options):match "bad argument.*")
     end
-    assert.equal("usage", select(3, once { target = from_path }))
+    assert.equal("policy", select(3, once { target = from_path }))
   end)
 
   it("commits its position and status as a group of the source", function()

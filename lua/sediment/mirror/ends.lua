@@ -209,6 +209,7 @@ local function make_topic(store, name, source, path, wants)
   -- A source that waits for its readers may forget at once what they have read. The target would forget it unread.
   if (configs["retention.groups"] or "") ~= "" then configs["retention.ms"], configs["retention.bytes"] = nil, nil end
   configs["retention.groups"] = nil
+  for config, value in pairs(wants.inherited or {}) do configs[config] = value or nil end
   local given = fitting(configs, source, store, path, wants.tell)
   given.partitions, given.replication = count, wants.replication
   for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end

@@ -223,7 +223,8 @@ local function fail(self, raised)
     code == "resync" and self.failures <= 2 or code == "closed" and self.is_stopping
   if not is_routine then
     self.stats.errors = self.stats.errors + 1
-    set_state(self, is_fatal and "failed" or "retrying", message, code)
+    set_state(self, is_fatal and "failed" or "retrying", message, code == "usage" and "policy"
+      or code)
   end
   -- The token spreads the retries of many machines.
   local delay_ms = math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ^ math.min(self.failures - 1, 10))

@@ -15,7 +15,7 @@ local options = require "sediment.mirror.options"
 ---@field package scheduler sediment.scheduler
 ---@field package last sediment.mirror.step
 ---@field package stores table[] the handles that it was given, with which it ends
----@field package waiters integer
+---@field package goal integer the pass that a caller waits for
 ---@field package is_running? boolean in the background
 ---@field package is_closed? boolean
 ---@field package owns_scheduler boolean
@@ -27,12 +27,13 @@ local SLICE_MS = 100
 
 local function note(self, step)
   if not step then return end
+  local is_news = self.last.completed < self.goal or step.stats.state ~= self.last.stats.state
   self.last, self.due_ms = step, core.monotonic_ms() + step.delay_ms
   for _, notice in ipairs(step.notices) do
     local job = self.job
     self.scheduler:log(("sediment: mirror '%s' of %s: %s"):format(job.name, job.topic, notice))
   end
-  if self.waiters > 0 then self.scheduler:notify() end
+  if is_news then self.scheduler:notify() end
 end
 
 local function is_orphaned(self)
@@ -48,7 +49,7 @@ end
 
 local function run_steps(self)
   while not is_over(self) do
-    note(self, self.engine:step(self.waiters > 0))
+    note(self, self.engine:step(self.last.completed < self.goal))
     self.scheduler:await(function(arm)
       arm()
       return is_over(self)
@@ -83,7 +84,7 @@ local function wait_until(self, method, is_done, timeout_ms)
   end
   while self.scheduler == Scheduler.blocking and not has_ended() do
     local now = core.monotonic_ms()
-    if now >= self.due_ms then note(self, self.engine:step(self.waiters > 0)) end
+    if now >= self.due_ms then note(self, self.engine:step(self.last.completed < self.goal)) end
     if core.monotonic_ms() >= until_ms then break end
     if now < self.due_ms then
       core.sleep_ms(math.min(self.due_ms, until_ms, now + SLICE_MS) - now)
@@ -104,11 +105,9 @@ function Mirror:wait(timeout_ms)
   check.timeout("wait", 1, timeout_ms, 2)
   -- A step that is under way may have begun another pass.
   local goal = self.last.passes + (self.is_running and 2 or 1)
-  self.waiters = self.waiters + 1
-  local ok, done, message, code =
-    pcall(wait_until, self, "wait", function() return self.last.completed >= goal end, timeout_ms)
-  self.waiters = self.waiters - 1
-  if not ok then error(check.bare(done), 2) end
+  self.goal = goal
+  local function is_done() return self.last.completed >= goal end
+  local done, message, code = wait_until(self, "wait", is_done, timeout_ms)
   if done ~= false then return done, message, code end
   local stats = self.last.stats
   local why = stats.error or stats.state == "standby" and "another process runs the mirror"
@@ -154,9 +153,12 @@ function Mirror:__tostring() return ("sediment.mirror (%s)"):format(self.job.top
 local function new(given, host_scheduler)
   local job, runtime = options.take(given, host_scheduler)
   local scheduler = runtime.scheduler
-  local cluster = address.is_cluster(job.source.path) and job.source or job.target
-  if address.is_cluster(cluster.path) and not pcall(require, "sediment.kafka.core") then
-    return new_open()(cluster.path) -- It says what to install.
+  for _, side in ipairs { job.source, job.target } do
+    if address.is_cluster(side.path) then
+      -- Without the module, `open` says what to install.
+      if not pcall(require, "sediment.kafka.core") then return new_open()(side.path) end
+      require("sediment.kafka.backend").check(side.path, side.options)
+    end
   end
   local engine, message, code ---@type any, string?, string?
   if runtime.is_threaded then
@@ -167,7 +169,7 @@ local function new(given, host_scheduler)
   if not engine then return nil, message, code end
   local stats = { state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 }
   local self = setmetatable({
-    job = job, engine = engine, scheduler = scheduler or Scheduler.blocking, waiters = 0,
+    job = job, engine = engine, scheduler = scheduler or Scheduler.blocking, goal = 0,
     due_ms = 0,
     stores = runtime.handles, owns_scheduler = runtime.is_owned, is_running = scheduler ~= nil,
     last = { stats = stats, passes = 0, completed = 0, delay_ms = 0 },

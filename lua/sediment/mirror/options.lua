@@ -2,6 +2,7 @@
 local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
+local cluster_configs = require "sediment.base.cluster_configs"
 local core = require "sediment.core"
 local guard = require "sediment.scheduler.guard"
 local opened = require "sediment.api.opened"
@@ -48,9 +49,11 @@ local function check_values(given)
     if INTERNAL[name] then reject("the target's topic %s is internal", check.shown(name)) end
   end
   for _, name in ipairs { "source_id", "name" } do
-    local problem = given[name] and options.name_error(given[name])
-    if problem then reject("%s: %s", name, problem) end
+    local why = given[name] and options.name_error(given[name])
+    if why then reject("%s: %s", name, why) end
   end
+  local is_valid, problem = pcall(cluster_configs.read_locally, given.config or {})
+  if not is_valid then reject("config: %s", check.bare(problem)) end
   local ms = given.linger_ms or LINGER_MS
   if not (check.whole(ms) and ms >= 0 and ms <= LINGER_MAX_MS) then
     reject("linger_ms: an integer from 0 to %d expected, got %s", LINGER_MAX_MS, check.shown(ms))

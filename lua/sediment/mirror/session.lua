@@ -96,12 +96,14 @@ end
 -- Returns whether the partition is read to the end of the pass.
 local function read_piece(self, p, bytes_left)
   local state, chunk, piece, source = self.state, self.chunk, self.piece, self.source
+  local before = state.places[p].position
   piece:clear()
   local bytes, is_over, has_missed = source:read(p, state.places[p], self.ends[p + 1], piece,
     math.min(self.room - chunk.count, ANY_COUNT), math.min(bytes_left, PIECE_BYTES))
   if not bytes then return skip_lost(self, p, is_over) end
   if source.is_unverified then state.reconcile, source.is_unverified = "values", false end
-  if has_missed and not state.reconcile then state.reconcile, self.is_changed = "keys", true end
+  state.reconcile = state.reconcile or has_missed and "keys" or nil
+  self.is_changed = self.is_changed or state.places[p].position > before
   if #piece == 0 then return is_over end
   if chunk.count == 0 then
     self.head = piece:record(1, source.log.name, p)

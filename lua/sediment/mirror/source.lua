@@ -174,7 +174,7 @@ local function may_have_missed_deletion(self, p, place)
   if not self.is_compacted then return false end
   local floor = self.log:purge_floor(p)
   if floor then return floor >= math.max(place.position, place.checked) end
-  return core.wall_ms() - place.read_ms >= SHARE * self.config["delete.retention.ms"]
+  return math.abs(core.wall_ms() - place.read_ms) >= SHARE * self.config["delete.retention.ms"]
 end
 
 local function note_records(place, records)

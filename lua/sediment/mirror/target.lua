@@ -68,7 +68,10 @@ function Target.open(store, source, job, notify)
     local function tell(config)
       notify(("the target does not accept the source's %s"):format(config))
     end
-    local wants = { tell = tell, configs = job.config }
+    -- The policy may be a broker's default, and a limit in bytes is for one source's disk.
+    local inherited = { ["cleanup.policy"] = source.config["cleanup.policy"] }
+    if job.source_id then inherited["retention.bytes"] = false end
+    local wants = { tell = tell, inherited = inherited, configs = job.config }
     topic, message, code = ends.make_topic(store, name, source.log, path, wants)
   end
   local log = ends.stored(store, must(topic, message, code), name, path)
