@@ -44,14 +44,20 @@ void sdm_transaction_free(sdm_transaction *tx) {
   sdm_free(tx);
 }
 
-/* Returns the topic's index, or an error. Several handles of one topic share it. */
+const sdm_used_topic *sdm_transaction_find_topic(const sdm_transaction *tx, const sdm_topic *t) {
+  for (size_t i = 0; i < SDM_COUNT(sdm_used_topic, tx->topics); i++) {
+    const sdm_used_topic *u = &SDM_ITEMS(sdm_used_topic, tx->topics)[i];
+    if (memcmp(&u->topic->entry.id, &t->entry.id, sizeof t->entry.id) == 0) return u;
+  }
+  return NULL;
+}
+
+/* Returns the topic's index, or an error. */
 static ptrdiff_t use_topic(sdm_transaction *tx, sdm_topic *t) {
   size_t count = SDM_COUNT(sdm_used_topic, tx->topics);
   if (t->store != tx->store) return sdm_fail(SDM_MISUSE, "the topic belongs to another store");
-  for (size_t i = 0; i < count; i++) {
-    const sdm_topic *used = SDM_ITEMS(sdm_used_topic, tx->topics)[i].topic;
-    if (memcmp(&used->entry.id, &t->entry.id, sizeof t->entry.id) == 0) return (ptrdiff_t)i;
-  }
+  const sdm_used_topic *used = sdm_transaction_find_topic(tx, t);
+  if (used) return used - SDM_ITEMS(sdm_used_topic, tx->topics);
   int rc = sdm_buf_append(&tx->topics, &(sdm_used_topic){.topic = t}, sizeof(sdm_used_topic));
   if (rc < 0) return rc;
   t->borrowers++;

@@ -57,4 +57,7 @@ sdm_record sdm_transaction_record(const sdm_transaction *tx, const sdm_buffered_
 bool sdm_transaction_conflicts(const sdm_transaction *tx, uint32_t topic, int32_t partition,
                                const sdm_record *r);
 
+/* Several handles of one topic share an entry. Returns NULL if it has none. */
+const sdm_used_topic *sdm_transaction_find_topic(const sdm_transaction *tx, const sdm_topic *t);
+
 #endif

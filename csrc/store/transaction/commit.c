@@ -50,10 +50,10 @@ static int list_places(sdm_transaction *tx) {
   int rc = resize(&tx->places, count, sizeof(place));
   for (size_t i = 0; rc == 0 && i < topic_count(tx); i++) {
     const sdm_used_topic *u = topic_at(tx, i);
+    place *places = SDM_ITEMS(place, tx->places) + u->places;
     for (int32_t p = 0; p < u->partitions; p++) {
       int64_t *since = u->has_reads ? SDM_ITEMS(int64_t, tx->since) + u->since + p : NULL;
-      SDM_ITEMS(place, tx->places)
-      [u->places + (size_t) p] = (place){tx, (uint32_t)i, p, 0, 0, since};
+      places[p] = (place){tx, (uint32_t)i, p, 0, 0, since};
     }
   }
   return rc;
@@ -205,17 +205,9 @@ int sdm_transaction_cut(sdm_transaction *tx, int64_t now) {
   return rc < 0 ? rc : rc == 0;
 }
 
-static const sdm_used_topic *find_topic(const sdm_transaction *tx, const sdm_topic *t) {
-  for (size_t i = 0; i < topic_count(tx); i++) {
-    const sdm_used_topic *u = topic_at(tx, i);
-    if (memcmp(&u->topic->entry.id, &t->entry.id, sizeof t->entry.id) == 0) return u;
-  }
-  return NULL;
-}
-
 int32_t sdm_transaction_positions(const sdm_transaction *tx, const sdm_topic *t,
                                   const int64_t **out) {
-  const sdm_used_topic *u = find_topic(tx, t);
+  const sdm_used_topic *u = sdm_transaction_find_topic(tx, t);
   if (!u || u->read_count == 0) return 0;
   *out = SDM_ITEMS(int64_t, tx->since) + u->since;
   return u->read_count;
@@ -249,7 +241,7 @@ int sdm_transaction_commit(sdm_transaction *tx, int64_t now) {
 
 size_t sdm_transaction_records(const sdm_transaction *tx, const sdm_topic *t,
                                const sdm_record **records, const int32_t **partitions) {
-  const sdm_used_topic *u = find_topic(tx, t);
+  const sdm_used_topic *u = sdm_transaction_find_topic(tx, t);
   if (!u || tx->commit.count == 0) return 0;
   *records = SDM_ITEMS(sdm_record, tx->records) + u->first;
   *partitions = SDM_ITEMS(int32_t, tx->partitions) + u->first;
