@@ -216,7 +216,7 @@ describe("a file of a client's settings", function()
     assert.same({ "b" }, settings(nil, b))
     assert.same({ nil, "c" }, settings(nil, nil, c))
     local configs = read_both(a)
-    assert.equal(configs.source, configs.target)                   -- read once: it may be a pipe
+    assert.equal(configs.source.settings, configs.target.settings)              -- read once: it may be a pipe
     configs = assert(clients.read { source = directory, target = NOBODY, command_config = a })
     assert.same({ nil, "a" }, { configs.source, configs.target.settings["client.id"] })
   end)

@@ -27,10 +27,10 @@ end
 
 --- For the command: starts counting when it first opens a store.
 function crash.after_open(calls, signal)
-  local sediment = require "sediment"
-  local open = sediment.open
-  function sediment.open(...)
-    sediment.open = open
+  local api = require "sediment.api.local"
+  local open = api.open
+  function api.open(...)
+    api.open = open
     crash.after(calls, signal)
     return open(...)
   end

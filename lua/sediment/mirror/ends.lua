@@ -199,6 +199,8 @@ local function fitting(configs, source, store, path, tell)
   return given
 end
 
+local WEEK_MS = 7 * 24 * 3600 * 1000      -- the default retention.ms
+
 local function make_topic(store, name, source, path, wants)
   local configs, message, code = source:configs()
   local count
@@ -207,7 +209,10 @@ local function make_topic(store, name, source, path, wants)
   if address.is_cluster(path) then configs.partitioner = nil end          -- init.lua warns.
   configs["key.expiry"] = nil             -- The source's tombstones are copied; others would end the copy.
   -- A source that waits for its readers may forget at once what they have read. The target would forget it unread.
-  if (configs["retention.groups"] or "") ~= "" then configs["retention.ms"], configs["retention.bytes"] = nil, nil end
+  for _, limit in ipairs((configs["retention.groups"] or "") ~= "" and { "retention.ms", "retention.bytes" } or {}) do
+    local is_long = limit == "retention.ms" and (configs[limit] or 0) > WEEK_MS
+    if configs[limit] ~= -1 and not is_long then configs[limit] = nil end
+  end
   configs["retention.groups"] = nil
   for config, value in pairs(wants.inherited or {}) do configs[config] = value or nil end
   local given = fitting(configs, source, store, path, wants.tell)
