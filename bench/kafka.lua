@@ -8,6 +8,7 @@ local SERVERS = os.getenv "SEDIMENT_CLUSTER"
 local RECORDS, FIGURES = folder .. "/records", folder .. "/figures"
 local VALUE = ("v"):rep(92)
 local BATCH = 1000
+local TARGETS = { ["async LuaJIT"] = 0.9, ["async Lua 5.4"] = 0.7, ["batch LuaJIT"] = 0.8 }
 
 local function key(i) return ("k%07d"):format(i) end
 
@@ -61,6 +62,9 @@ local function turn()
   local store = assert(sediment.open("kafka://" .. SERVERS, { timeout_ms = 120000 }))
   local topic = fresh_topic(store)
   assert(topic:append("k", "v", { partition = 0 }))          -- the topic has a leader, and the producer's number is given out
+  if what == "batch" then assert(topic:append_batch { { value = "v" } }) end         -- each method has a producer of its own
+  if what == "async" then assert(topic:append_async("k", "v"):wait()) end
+  local before = topic:latest()
   local name = tostring(topic):match "%((.*)%)"
   local ways = {
     kcat = function() return kcat(name) end,
@@ -68,7 +72,7 @@ local function turn()
     batch = function() append_batches(topic) end,
   }
   local ms, cpu = timed(ways[what])
-  assert(topic:latest() == count + 1, "records are missing")
+  assert(topic:latest() == before + count, "records are missing")
   assert(store:delete_topic(name))
   store:close()
   local who = what == "kcat" and what or what .. " " .. (rawget(_G, "jit") and "LuaJIT" or _VERSION)
@@ -91,9 +95,11 @@ local function ratios()
     table.insert(of[who].ms, base.ms / now.ms)
     table.insert(of[who].cpu, base.cpu / now.cpu)
   end
-  print "\nmedians           thousand/s    of kcat    of kcat by processor time"
+  print "\nmedians           thousand/s    of kcat     target    of kcat by processor time"
   for _, who in ipairs(order) do
-    print(("%-16s %11.0f %10.2f %10.2f"):format(who, median(of[who].rate), median(of[who].ms), median(of[who].cpu)))
+    local ratio, target = median(of[who].ms), TARGETS[who]
+    print(("%-16s %11.0f %10.2f %10s %10.2f%s"):format(who, median(of[who].rate), ratio, target and ("%.2f"):format(target) or "",
+      median(of[who].cpu), target and ratio < target and "    below its target" or ""))
   end
 end
 

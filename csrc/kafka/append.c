@@ -10,10 +10,14 @@
 #include "base/mem.h"
 #include "kafka/inner.h"
 
+enum { LINGER_MS = 5 };
+
 struct sdk_append {
   sdk_client *client;
   rd_kafka_t *producer;
-  int codec;
+  rd_kafka_topic_t *handle;               /* between sdk_append_begin_many and sdk_append_end_many */
+  int kind;                               /* of its producer */
+  bool lingers;                           /* records wait for a flush */
   bool held;                              /* by the caller */
   int64_t until;                          /* the caller's patience */
   size_t under_way, delivered;
@@ -64,9 +68,9 @@ static void get_acquainted(sdk_client *c, rd_kafka_t *producer, const char *topi
   rd_kafka_poll(producer, 0);
 }
 
-int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out) {
+static int new_append(sdk_client *c, const char *topic, int kind, sdk_append **out) {
   rd_kafka_t *producer;
-  int rc = sdk_producer(c, codec, &producer);
+  int rc = sdk_producer(c, kind, &producer);
   if (rc < 0) return rc;
   if (c->never_resends) get_acquainted(c, producer, topic);
   size_t size = strlen(topic) + 1;
@@ -75,12 +79,34 @@ int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out
   memcpy(a->topic, topic, size);
   a->client = c;
   a->producer = producer;
-  a->codec = codec;
+  a->kind = kind;
   a->held = true;
   a->until = sdm_monotonic_ms() + c->timeout_ms;
   sdk_client_hold(c);
   *out = a;
   return 0;
+}
+
+int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out) { return new_append(c, topic, codec, out); }
+
+/* A flush would delay the reaction to a lost connection, on which sdk_never_resend depends. */
+int sdk_append_new_batch(sdk_client *c, const char *topic, int codec, sdk_append **out) {
+  return new_append(c, topic, c->never_resends ? codec : SDK_CODECS + codec, out);
+}
+
+/* Without a handle, each record looks the topic up under the producer's write lock. That still works if this fails. */
+void sdk_append_begin_many(sdk_append *a) { a->handle = rd_kafka_topic_new(a->producer, a->topic, NULL); }
+
+void sdk_append_end_many(sdk_append *a) {
+  if (a->handle) rd_kafka_topic_destroy(a->handle);
+  a->handle = NULL;
+}
+
+/* Only a flush ends the lingering. It also waits for the records of other appends, so it lasts no longer than lingering would. */
+static void serve(sdk_append *a, int wait_ms) {
+  if (a->lingers && wait_ms > 0) rd_kafka_flush(a->producer, wait_ms < LINGER_MS ? wait_ms : LINGER_MS);
+  else rd_kafka_poll(a->producer, wait_ms);
+  a->lingers = false;
 }
 
 rd_kafka_resp_err_t sdk_produce(rd_kafka_t *producer, const char *topic, rd_kafka_topic_t *handle, const sdk_record *r, void *opaque) {
@@ -99,7 +125,7 @@ rd_kafka_resp_err_t sdk_produce(rd_kafka_t *producer, const char *topic, rd_kafk
   return sdk_taken(rd_kafka_produceva(producer, vus, sizeof vus / sizeof *vus - (headers ? 0 : 1)));
 }
 
-static rd_kafka_resp_err_t produce(sdk_append *a, const sdk_record *r) { return sdk_produce(a->producer, a->topic, NULL, r, a); }
+static rd_kafka_resp_err_t produce(sdk_append *a, const sdk_record *r) { return sdk_produce(a->producer, a->topic, a->handle, r, a); }
 
 bool sdk_may_be_dated(rd_kafka_resp_err_t err) {
   int code = sdk_code(err);
@@ -125,7 +151,7 @@ enum { LOOK_MS = 1000 };                  /* for what is missing */
 /* One that could not go on was replaced meanwhile, and has reported all that it had under way. */
 static int refresh_producer(sdk_append *a) {
   if (a->client->closed) return sdm_fail(SDM_CLOSED, "the store is closed");
-  a->producer = a->client->producers[a->codec];
+  a->producer = a->client->producers[a->kind];
   return 0;
 }
 
@@ -145,11 +171,12 @@ int sdk_append_add(sdk_append *a, const sdk_record *record) {
   }
   rd_kafka_resp_err_t err = produce_known(a, record);
   while (err == RD_KAFKA_RESP_ERR__QUEUE_FULL && sdm_monotonic_ms() < a->until) {
-    rd_kafka_poll(a->producer, TURN_MS);
+    serve(a, TURN_MS);
     err = produce(a, record);
   }
   if (!err) {
     a->under_way++;
+    a->lingers = a->kind >= SDK_CODECS;
     return 0;
   }
   sdk_headers_free(record->headers);
@@ -184,7 +211,7 @@ static int failure(sdk_append *a) {
 
 /* The producer goes: its sequence numbers have a gap. */
 static int fail_cut_short(sdk_append *a) {
-  rd_kafka_t **producer = &a->client->producers[a->codec];
+  rd_kafka_t **producer = &a->client->producers[a->kind];
   if (*producer) sdk_producer_stop(*producer);
   *producer = NULL;
   a->client->acquainted = false;
@@ -202,7 +229,7 @@ static int verdict(sdk_append *a, sdk_appended *out) {
 /* What is on its way is waited for: its answer tells, or it comes back to the queue. */
 static void take_reports(sdk_append *a, int wait_ms) {
   unsigned troubles = a->client->troubles;
-  rd_kafka_poll(a->producer, wait_ms);
+  serve(a, wait_ms);
   a->cut_short = a->cut_short || (a->client->never_resends && a->client->troubles != troubles);
   if (a->cut_short) rd_kafka_purge(a->producer, RD_KAFKA_PURGE_F_QUEUE);
 }
@@ -223,17 +250,18 @@ void sdk_append_free(sdk_append *a) {
   end_if_over(a);
 }
 
-/* An idempotent producer that met what it cannot go on from, such as a log that was cut, is replaced by another. None of these lingers: while
-** the caller waits no other record can come. */
-int sdk_producer(sdk_client *c, int codec, rd_kafka_t **out) {
+/* An idempotent producer that met what it cannot go on from, such as a log that was cut, is replaced by another. While the caller waits no
+** other record can come, so only those for batches linger, until the batch is complete: else its first records would each take a request. */
+int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out) {
   static const sdk_setting at_once[] = { { "linger.ms", "0" }, { NULL, NULL } };
+  static const sdk_setting lingering[] = { { "linger.ms", "5" }, { NULL, NULL } };   /* LINGER_MS */
   char text[8];
-  rd_kafka_t *rk = c->producers[codec];
+  rd_kafka_t *rk = c->producers[kind];
   if (rk && rd_kafka_fatal_error(rk, text, sizeof text)) {
     sdk_producer_stop(rk);
-    c->producers[codec] = rk = NULL;
+    c->producers[kind] = rk = NULL;
   }
-  int rc = rk ? 0 : sdk_producer_new(c, codec, sdk_reported, at_once, &c->producers[codec]);
-  if (rc == 0) *out = c->producers[codec];
+  int rc = rk ? 0 : sdk_producer_new(c, kind % SDK_CODECS, sdk_reported, kind < SDK_CODECS ? at_once : lingering, &c->producers[kind]);
+  if (rc == 0) *out = c->producers[kind];
   return rc;
 }

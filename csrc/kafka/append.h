@@ -27,6 +27,13 @@ void sdk_never_resend(sdk_client *c);
 /* codec: 1 to 4, gzip snappy lz4 zstd; 0: as the settings say. SDM_UNSUPPORTED: one that librdkafka was built without. */
 int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out);
 
+/* The same for many records, which are sent together by sdk_append_poll. */
+int sdk_append_new_batch(sdk_client *c, const char *topic, int codec, sdk_append **out);
+
+/* Make the calls of sdk_append_add between them faster. From the append's creation until the second, nothing else may use the client's producers. */
+void sdk_append_begin_many(sdk_append *a);
+void sdk_append_end_many(sdk_append *a);
+
 /* SDM_UNSUPPORTED (0, which librdkafka takes for now), SDM_INVALID_TIMESTAMP: what sdk_append_add would say. */
 int sdk_check_timestamp(int64_t ms);
 

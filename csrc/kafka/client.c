@@ -325,7 +325,7 @@ static int left_until(int64_t until) { return (int)within(0, until - sdm_monoton
 
 void sdk_refresh_topic(sdk_client *c, const char *topic) {
   int64_t until = sdm_monotonic_ms() + (c->never_waits ? 0 : within(0, c->timeout_ms / 3, 2000));
-  for (int i = 0; i < SDK_CODECS; i++) sdk_refresh(c->producers[i], topic, left_until(until));
+  for (int i = 0; i < SDK_PRODUCERS; i++) sdk_refresh(c->producers[i], topic, left_until(until));
   sdk_refresh(c->pipeline_producer, topic, left_until(until));
   sdk_refresh(c->transactional_producer, topic, left_until(until));
 }

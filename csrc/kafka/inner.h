@@ -15,7 +15,7 @@ typedef struct sdk_note {
   char text[400];
 } sdk_note;
 
-enum { SDK_CODECS = 5, SDK_IDLE_MAX = 4, SDK_READERS = 4 };
+enum { SDK_CODECS = 5, SDK_PRODUCERS = 2 * SDK_CODECS, SDK_IDLE_MAX = 4, SDK_READERS = 4 };
 
 typedef struct sdk_pipeline sdk_pipeline;
 typedef struct sdk_transactor sdk_transactor;
@@ -32,7 +32,7 @@ struct sdk_client {
   rd_kafka_conf_t *conf;                  /* what all handles have in common */
   rd_kafka_t *asking;                     /* for metadata, look-ups and administration; never a producer, which would make topics by asking */
   rd_kafka_t *asking_stable;              /* for where committed records end, made when it is first needed */
-  rd_kafka_t *producers[SDK_CODECS];      /* by codec, made when they are first needed */
+  rd_kafka_t *producers[SDK_PRODUCERS];   /* by codec, then again for batches; made when they are first needed */
   rd_kafka_t *idle[SDK_READERS][SDK_IDLE_MAX];      /* handles that readers have left, by their flags */
   sdk_pipeline *pipeline;                 /* made when it is first needed */
   rd_kafka_t *pipeline_producer;
@@ -93,8 +93,8 @@ static inline void sdk_count_brokers(sdk_client *c, const struct rd_kafka_metada
   if (m->broker_cnt > c->brokers) c->brokers = m->broker_cnt;
 }
 
-/* A producer, with records compressed by the codec. SDM_UNSUPPORTED: librdkafka was built without it. */
-int sdk_producer(sdk_client *c, int codec, rd_kafka_t **out);
+/* A producer, of a kind that is its index in `producers`. SDM_UNSUPPORTED: librdkafka was built without it. */
+int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out);
 
 /* One more, for who stops it himself. `more` settings may be NULL. Stopping reports what is under way as given up. */
 typedef void sdk_on_report(rd_kafka_t *rk, const rd_kafka_message_t *message, void *client);

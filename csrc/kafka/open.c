@@ -12,7 +12,7 @@ void sdk_client_close(sdk_client *c) {
   c->closed = true;
   sdk_pipeline_end(c);
   sdk_transactor_end(c);
-  for (int i = 0; i < SDK_CODECS; i++) {
+  for (int i = 0; i < SDK_PRODUCERS; i++) {
     if (c->producers[i]) sdk_producer_stop(c->producers[i]);
     c->producers[i] = NULL;
   }

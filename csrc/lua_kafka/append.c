@@ -80,10 +80,10 @@ static int wait_for_reports(lua_State *L, sdkl_store *s, sdkl_append *a, sdk_app
   return rc;
 }
 
-static int begin(sdkl_topic *t, sdkl_append *a, int codec) {
+static int begin(sdkl_topic *t, sdkl_append *a, int codec, bool is_batch) {
   int rc = sdkl_writable(t->store);
   a->until = sdkl_patience(t->store);
-  return rc < 0 ? rc : sdk_append_new(t->store->client, t->name, codec, &a->append);
+  return rc < 0 ? rc : (is_batch ? sdk_append_new_batch : sdk_append_new)(t->store->client, t->name, codec, &a->append);
 }
 
 /* The results of a failure, if it is one: taken before the append goes, which may fail in its turn. */
@@ -108,7 +108,7 @@ int sdkl_topic_append(lua_State *L) {
   sdkl_topic *t = sdkl_topic_self(L);
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = sdkl_size_limit, .target = t };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
-  if (rc == 0) rc = begin(t, a, 0);
+  if (rc == 0) rc = begin(t, a, 0, false);
   if (rc == 0) rc = add(t, a->append, &r, o.partition);
   if (rc == 0) rc = wait_for_reports(L, t->store, a, &done);
   int pushed = end(L, a, rc);
@@ -165,10 +165,12 @@ static int check_sizes(sdkl_topic *t, size_t count, sdm_codec codec) {
 static int add_all(sdkl_topic *t, sdkl_append *a, size_t count, int32_t partition) {
   int rc = check_all(t, count);
   if (rc == 0 && partition == SDM_ANY_PARTITION) rc = choose(t, count, &partition);
+  if (rc == 0) sdk_append_begin_many(a->append);
   for (size_t i = 0; rc == 0 && i < count; i++) {
     rc = add(t, a->append, &t->gathered.records[i], partition);
-    if (rc < 0 && i > 0) return sdk_fail_uncertain(rc);     /* earlier records are in flight */
+    if (rc < 0 && i > 0) sdk_fail_uncertain(rc);            /* earlier records are in flight */
   }
+  sdk_append_end_many(a->append);
   return rc;
 }
 
@@ -185,7 +187,7 @@ static int append_batch(lua_State *L) {
   sdml_append_options o = { .partition = SDM_ANY_PARTITION };
   int rc = sdml_gather_batch(L, &t->gathered, now, &count, &o);
   if (rc == 0 && count == 0) rc = empty_batch();
-  if (rc == 0) rc = begin(t, a, (int)o.codec);
+  if (rc == 0) rc = begin(t, a, (int)o.codec, true);
   if (rc == 0) rc = check_sizes(t, count, o.codec);
   if (rc == 0) rc = add_all(t, a, count, o.partition);
   sdml_gathered_trim(&t->gathered);

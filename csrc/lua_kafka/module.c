@@ -1,5 +1,5 @@
 /* require "sediment.kafka.core": the C half of sediment.kafka. lua/sediment/kafka/init.lua is the half that sediment.open calls. */
-#include "lua_kafka/sdkl.h"
+#include "lua_kafka/sheet.h"
 
 /* core.check_open(store): raises use after close */
 static int core_check_open(lua_State *L) {
@@ -61,7 +61,7 @@ static void add_functions(lua_State *L) {
     { "describe", sdkl_describe }, { "groups", sdkl_groups }, { "group", sdkl_group }, { "delete_group", sdkl_delete_group },
     { "check_settings", core_check_settings }, { "group_is_active", sdkl_group_is_active }, { "size_limit", core_size_limit },
     { "begin", sdkl_begin }, { "reports", sdkl_reports }, { "give_up", sdkl_give_up }, { "pack_record", sdkl_pack_record }, { "transact", sdkl_transact },
-    { "transact_spans", sdkl_transact_spans },
+    { "transact_spans", sdkl_transact_spans }, { "begin_in_sheet", sdkl_begin_in_sheet },
     { "agent", sdkl_agent_start }, { "ask", sdkl_ask }, { "answered", sdkl_answered }, { "answer", sdkl_answer }, { "load", sdkl_agent_load }, { "stop", sdkl_agent_stop },
     { "source", sdkl_source_open }, { "reader", sdkl_reader_open }, { "idle", core_idle }, { "limit", sdkl_limit }, { "patience", sdkl_store_patience }, { "timeout_ms", core_timeout_ms }, { "monotonic_ms", sdml_monotonic_ms }, { NULL, NULL },
   };
@@ -88,6 +88,7 @@ int luaopen_sediment_kafka_core(lua_State *L) {
   sdkl_open_agent(L);
   lua_pop(L, 6);
   add_functions(L);
+  sdkl_open_sheet(L);
   lua_pushliteral(L, SDM_VERSION);
   lua_setfield(L, -2, "_VERSION");
   return 1;

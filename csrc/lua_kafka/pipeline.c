@@ -1,23 +1,45 @@
 /* Appends that are not waited for: what lua/sediment/kafka/append_async.lua is made of. */
-#include "kafka/pipeline.h"
-#include "lua_kafka/sdkl.h"
+#include "lua_kafka/sheet.h"
+
+static int hand_over(lua_State *L, sdkl_topic *t, int64_t now, uint32_t number) {
+  sdm_record r;
+  sdk_record record;
+  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = true, .size_limit = sdkl_size_limit, .target = t };
+  int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
+  if (rc == 0) rc = sdkl_writable(t->store);
+  if (rc == 0) rc = sdkl_record_of(t, &r, o.partition, &record);
+  return rc == 0 ? sdk_pipeline_add(t->store->client, t->name, &record, number) : rc;
+}
 
 /* core.begin(topic, key, value, options, number) -> how many reports are there to be taken | nil, message, code. The arguments are append's, and on_done among
 ** the options; the number is what the report will have. */
 int sdkl_begin(lua_State *L) {
   int64_t now;
-  sdm_record r;
-  sdk_record record;
   uint32_t number = (uint32_t)lua_tointeger(L, 5);
   lua_settop(L, 4);
   sdkl_topic *t = sdkl_timed_topic(L, &now);
-  sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = true, .size_limit = sdkl_size_limit, .target = t };
-  int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
-  if (rc == 0) rc = sdkl_writable(t->store);
-  if (rc == 0) rc = sdkl_record_of(t, &r, o.partition, &record);
-  if (rc == 0) rc = sdk_pipeline_add(t->store->client, t->name, &record, number);
+  int rc = number < SDKL_SHEET_BASE ? hand_over(L, t, now, number) : sdm_fail(SDM_BUSY, "append_async: too many appends are in flight");
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushinteger(L, (lua_Integer)sdk_pipeline_reports(t->store->client));
+  return 1;
+}
+
+static bool has_room(const sdkl_sheet *s) { return s && s->used < SDKL_SHEET_SLOTS; }
+
+/* core.begin_in_sheet(topic, key, value, options, sheet or false) -> slot | nil, message, code; or, if the sheet has no room, false and as core.begin */
+int sdkl_begin_in_sheet(lua_State *L) {
+  int64_t now = 0;
+  sdkl_sheet *s = lua_toboolean(L, 5) ? sdkl_sheet_check(L, 5) : NULL;
+  sdkl_topic *t = has_room(s) ? sdkl_timed_topic(L, &now) : sdkl_topic_self(L);
+  if (!has_room(s)) {                     /* The clock may have filled it. */
+    lua_pushboolean(L, 0);
+    lua_pushinteger(L, sdkl_is_here(t->store) ? (lua_Integer)sdk_pipeline_reports(t->store->client) : 0);
+    return 2;
+  }
+  int slot = s->used, rc = hand_over(L, t, now, (uint32_t)(SDKL_SHEET_BASE + s->id * SDKL_SHEET_SLOTS + slot));
+  if (rc < 0) return sdml_fail(L, rc);
+  s->partitions[s->used++] = SDKL_IN_FLIGHT;
+  lua_pushinteger(L, slot);
   return 1;
 }
 
@@ -58,18 +80,24 @@ static void push_result(lua_State *L, const sdk_report *r, const failure *f) {
 ** the next. What sets the fields of the list, which are there, runs nothing. */
 static int push_reports(lua_State *L, sdkl_store *s) {
   sdk_report r;
-  int n = 0;
+  int n = 0, in_sheets = 0;
+  sdkl_sheets sheets = { .all = 5, .current = 8 };
   bool more;
-  failure f = { .message = 5, .code = 6 };
-  lua_settop(L, 6);
+  failure f = { .message = 6, .code = 7 };
+  lua_settop(L, 8);
   while ((more = s->client && sdk_pipeline_peek(s->client, &r)) && n < FIELDS * AT_ONCE) {
     if (!is_known(&f, &r)) {
-      if (n > 0) break;
+      if (n + in_sheets > 0) break;
       ask_about(L, s->client, &r, &f);
       continue;
     }
     sdk_pipeline_next(s->client, &r);
-    lua_pushinteger(L, r.err && r.maybe ? -(lua_Integer)r.number : (lua_Integer)r.number);
+    if (r.err || r.number < SDKL_SHEET_BASE) {
+      lua_pushinteger(L, r.err && r.maybe ? -(lua_Integer)r.number : (lua_Integer)r.number);
+    } else if (!sdkl_sheet_settle(L, &sheets, &r)) {
+      in_sheets++;
+      continue;
+    }
     lua_rawseti(L, 2, n + 1);
     push_result(L, &r, &f);
     lua_rawseti(L, 2, n + 3);
@@ -78,15 +106,17 @@ static int push_reports(lua_State *L, sdkl_store *s) {
   }
   lua_pushinteger(L, n);
   lua_pushboolean(L, more);
-  return 2;
+  lua_pushinteger(L, in_sheets);
+  return 3;
 }
 
-/* core.reports(store, list, ms, hurry) -> how many fields of the list were set, whether there are more | nil, message, code. Of each report three: its number;
-** offset and partition, or message and code. The number is negated if a failed record may be in the log.
+/* core.reports(store, list, ms, hurry, sheets) -> how many fields of the list were set, whether there are more, how many successes went only to their sheets | nil, message, code. Of each report three: its number;
+** offset and partition, or message and code. In its place, a success in a sheet has its on_done. The number is negated if a failed record may be in the log.
 ** The list has 3072 fields. Waits so long at most if there is none, or with hurry until nothing is under way. */
 int sdkl_reports(lua_State *L) {
   sdkl_store *s = sdkl_store_check(L, 1);
   luaL_checktype(L, 2, LUA_TTABLE);
+  luaL_checktype(L, 5, LUA_TTABLE);
   int ms = (int)sdml_int(L, 3, 3, "ms"), rc = sdkl_usable(s);
   if (rc < 0) return sdml_fail(L, rc);
   sdk_pipeline_poll(s->client, ms, lua_toboolean(L, 4) != 0);

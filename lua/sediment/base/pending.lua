@@ -25,6 +25,9 @@ local CONFIRM_ROUNDS = 1000               -- on_done may append again, but not w
 -- The references are strong, so that a store is not collected with appends in flight.
 local watched
 
+pending.DUE_MAX = DUE_MAX
+pending.is_watched = false               -- pending.is_watching(), for hot paths
+
 -- ------------------------------------------------------------------------------------------------------------------------------- reports
 
 local Reports = {}
@@ -40,7 +43,8 @@ local function new_reports(store, pull, scheduler)
     fresh = 0,                            -- reports that no deliver has counted
     untold = 0, failure = nil,            -- how many failures nobody has heard of, and what the last one answers
     unhandled = 0,                        -- failures whose on_done has raised
-    due = {}, first = 1, last = 0,        -- whose on_done is to be called
+    due = {}, first = 1, last = 0,        -- whose on_done is to be called: three fields each
+    base = 0,                             -- how many were before the start of `due`, which keeps it an array
   }, Reports)
 end
 
@@ -95,6 +99,18 @@ local function tell(self, p)
   p.untold, self.untold = false, self.untold - 1
 end
 
+--- Queues a call of on_done: with an offset and a partition, or with false and the pending object that has failed.
+function Reports:call_later(on_done, offset, second)
+  local first, last, due = self.first, self.last, self.due
+  local spent, waiting = first - 1 - self.base, last + 1 - first
+  if spent > waiting then                 -- Callbacks that append can keep it from ever being empty.
+    for i = 1, 3 * waiting do due[i], due[3 * spent + i] = due[3 * spent + i], false end
+    self.base = first - 1
+  end
+  local i = 3 * (last - self.base)
+  due[i + 1], due[i + 2], due[i + 3], self.last = on_done, offset, second, last + 1
+end
+
 --- The result of a pending object: offset, partition, or nil, message, code.
 function Reports:settle(p, result, second, code)
   if p.place then self:leave(p) end
@@ -103,7 +119,7 @@ function Reports:settle(p, result, second, code)
   if watched then watched[self] = true end
   self.fresh = self.fresh + 1
   if not result then note_failure(self, p) end
-  if p.on_done then self.last = self.last + 1 self.due[self.last] = p end
+  if p.on_done then self:call_later(p.on_done, result or false, result and second or p) end
 end
 
 --- Of one that is done, what append would have answered.
@@ -119,12 +135,16 @@ local function call_due(self, last)
   if not self:is_here() then return end
   last = last or self.last
   while self.first <= last do
-    local p = self.due[self.first]
-    self.due[self.first], self.first = nil, self.first + 1
-    local failed = p[1] and 0 or 1        -- A callback that raises has not dealt with the failure.
-    self.unhandled = self.unhandled + failed
-    p.on_done(result_of(p))
-    self.unhandled = self.unhandled - failed
+    local due, i = self.due, 3 * (self.first - self.base)
+    local on_done, offset, second = due[i - 2], due[i - 1], due[i]
+    due[i - 2], due[i], self.first = false, false, self.first + 1
+    if offset then
+      on_done(offset, second)
+    else
+      self.unhandled = self.unhandled + 1 -- A callback that raises has not dealt with the failure.
+      on_done(result_of(second))
+      self.unhandled = self.unhandled - 1
+    end
   end
 end
 
@@ -145,7 +165,7 @@ end
 local function until_of(timeout_ms) return timeout_ms and core.monotonic_ms() + timeout_ms or FOREVER end
 
 local function open_ones(self)
-  local list = {}
+  local list = self.barriers and self:barriers() or {}
   for place = 1, #self.places do
     local p = self.places[place]
     if type(p) == "table" and p.under_way then list[#list + 1] = p end
@@ -174,20 +194,29 @@ function pending.new(reports, options, quiet)
   return setmetatable({ false, false, reports = reports, is_done = false, under_way = false, on_done = on_done, quiet = quiet }, Pending)
 end
 
+--- The metatable of a short form, { sheet, slot }, whose result is in a sheet (kafka/sheets.lua).
+pending.class = Pending
+
+local function is_done(p)
+  if not p.reports then p.reports, p.sheet, p.slot, p.is_done = p[1].reports, p[1], p[2], false end
+  if p.sheet and not p.is_done then p.sheet:update(p, p.slot) end
+  return p.is_done
+end
+
 function Pending:done()
   check.receiver(self, Pending, "done", 2)
-  if not self.is_done then fetch(self.reports, 0) end
-  return self.is_done
+  if not is_done(self) then fetch(self.reports, 0) end
+  return is_done(self)
 end
 
 function Pending:wait(timeout_ms)
   check.receiver(self, Pending, "wait", 2)
   check.timeout("wait", 1, timeout_ms, 2)
   local until_ms, more, message, code = until_of(timeout_ms), true, nil, nil
-  if not self.is_done and timeout_ms ~= 0 then self.reports.scheduler:mode("wait", "wait", 2) end
-  while not self.is_done and more do more, message, code = step(self.reports, until_ms) end
+  if not is_done(self) and timeout_ms ~= 0 then self.reports.scheduler:mode("wait", "wait", 2) end
+  while not is_done(self) and more do more, message, code = step(self.reports, until_ms) end
   call_due(self.reports)
-  if self.is_done then
+  if is_done(self) then
     tell(self.reports, self)
     return result_of(self)
   end
@@ -195,7 +224,7 @@ function Pending:wait(timeout_ms)
 end
 
 function Pending:__tostring()
-  local state = not self.is_done and "in flight" or self[1] and ("offset %.0f, partition %d"):format(self[1], self[2]) or self[2]
+  local state = not is_done(self) and "in flight" or self[1] and ("offset %.0f, partition %d"):format(self[1], self[2]) or self[2]
   return ("%s (%s)"):format(Pending.__name, state)
 end
 
@@ -230,7 +259,7 @@ function pending.flush(reports, timeout_ms)
 end
 
 --- Starts tracking the appends to all stores and clusters, for pending.confirm_all.
-function pending.watch_all() watched = watched or {} end
+function pending.watch_all() watched, pending.is_watched = watched or {}, true end
 
 function pending.is_watching() return watched ~= nil end
 
@@ -288,7 +317,7 @@ local function end_all(self, timeout_ms, give_up)
     if pending.count(self) == 0 or not self:is_here() then break end
   end
   if self.open > 0 and self:is_here() then give_up(self) end
-  self.due, self.first = {}, self.last + 1
+  self.due, self.first, self.base = {}, self.last + 1, self.last
   return raised
 end
 

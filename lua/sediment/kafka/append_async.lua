@@ -4,6 +4,7 @@ local Scheduler = require "sediment.scheduler"
 local core = require "sediment.kafka.core"
 local check = require "sediment.base.check"
 local pending = require "sediment.base.pending"
+local sheets = require "sediment.kafka.sheets"
 
 local async = {}
 
@@ -11,21 +12,40 @@ local async = {}
 local jit = package.loaded.jit
 if jit then jit.off(true, true) end
 
-local relay_to = check.relay_to
+local relay_to, begin_in_sheet = check.relay_to, core.begin_in_sheet
+local pcall, setmetatable, type = pcall, setmetatable, type
+local Pending, DUE_MAX, SHEET_BASE = pending.class, pending.DUE_MAX, core.SHEET_BASE
 
 local FIELDS, LIST_MAX = 3, 3 * 1024      -- of core.reports
 local ROOM_MS = 200
 local FETCH_AT = 1000                     -- reports: what was acknowledged does not pile up, even if nobody asks
 
+local function settle(reports, list, number, first, second)
+  local place = math.abs(number)
+  local p = reports.places[place]
+  if place >= SHEET_BASE then
+    p, list.spare = list.spare, false
+    return sheets.fail(reports, place, p, first, second)
+  end
+  if number < 0 then p.maybe_written = true end
+  if type(first) == "number" then reports:settle(p, first, second)
+  else reports:settle(p, nil, first, second) end
+end
+
 -- What is in the list and not settled is between its `first` and its `last`: whoever comes next goes on with that.
 local function settle_all(reports, list)
   while list.first <= list.last do
     local i = list.first
-    list.first = i + FIELDS
-    local p, first, second = reports.places[math.abs(list[i])], list[i + 1], list[i + 2]
-    if p and list[i] < 0 then p.maybe_written = true end
-    if type(first) == "number" then reports:settle(p, first, second)
-    else reports:settle(p, nil, first, second) end
+    local whose = list[i]
+    if type(whose) == "function" then
+      list.first, list[i], reports.open, reports.fresh = i + FIELDS, false, reports.open - 1, reports.fresh + 1
+      reports:call_later(whose, list[i + 1], list[i + 2])
+    elseif list.spare then
+      list.first = i + FIELDS
+      settle(reports, list, whose, list[i + 1], list[i + 2])
+    else
+      list.spare = pending.new(reports)   -- for a failure in a sheet; a finalizer may go on with the list meanwhile
+    end
   end
 end
 
@@ -33,9 +53,10 @@ local function fetch(reports, ms, hurry)
   local list = reports.list
   settle_all(reports, list)
   repeat
-    local n, more, code = core.reports(reports.store, list, ms, hurry)
-    if not n then return nil, more, code end
-    list.first, list.last, list.total = 1, n, list.total + n
+    local n, more, in_sheets = core.reports(reports.store, list, ms, hurry, reports.sheets)
+    if not n then return nil, more, in_sheets end
+    list.first, list.last, list.total = 1, n, list.total + n + in_sheets
+    reports.open, reports.fresh = reports.open - in_sheets, reports.fresh + in_sheets
     settle_all(reports, list)
     ms = 0
   until not more
@@ -52,7 +73,7 @@ end
 
 -- With room for all that core.reports gives, so that it takes no memory then.
 local function new_list()
-  local list = { first = 1, last = 0, total = 0 }
+  local list = { first = 1, last = 0, total = 0, spare = false }
   for i = 1, LIST_MAX do list[i] = false end
   return list
 end
@@ -63,6 +84,7 @@ function async.reports(store)
   local reports = pending.reports_of(life)
   if reports then return reports end
   reports = pending.reports_of(life, store, pull, Scheduler.of(life))
+  sheets.prepare(reports)
   reports.list = new_list()
   return reports
 end
@@ -83,8 +105,8 @@ local function begin(reports, p, method, topic, key, value, options)
   return relay_to(4, method, began, unread, message, code)
 end
 
---- topic:append_async; `quiet`: somebody waits for the result. What is no topic is told by core.begin.
-function async.append(topic, key, value, options, quiet)
+-- With a pending object of its own. `quiet`: somebody waits for the result. What is no topic is told by core.begin.
+local function append(topic, key, value, options, quiet)
   local there, reports = true, known[topic]
   if not reports then there, reports = pcall(reports_of, topic) end
   local method = quiet and "append" or "append_async"
@@ -98,13 +120,43 @@ function async.append(topic, key, value, options, quiet)
   unread, message, code = begin(reports, p, method, topic, key, value, options)
   -- `sediment run` would commit a record whose script ignores `busy`, so it waits for room instead.
   if code == "busy" and pending.is_watching() and reports.open > 0 and reports:pull(ROOM_MS, true) then
-    return async.append(topic, key, value, options, quiet)
+    return append(topic, key, value, options, quiet)
   end
   if code == "busy" then return nil, message, code end
   if unread then reports:enter(p) else reports:settle(p, nil, message, code) end
   if unread and unread >= FETCH_AT then reports:pull(0) end
   return p
 end
+
+async.append = append
+
+--- topic:append_async
+local function append_async(topic, key, value, options)
+  local reports = known[topic]
+  local on_done = options and type(options) == "table" and options.on_done
+  local is_plain = not on_done or type(on_done) == "function"
+  if not (reports and is_plain) or pending.is_watched or reports.last - reports.first + 1 >= DUE_MAX then
+    return append(topic, key, value, options)
+  end
+  local sheet = reports.sheet
+  local began, slot, message, code = pcall(begin_in_sheet, topic, key, value, options, sheet and sheet[1])
+  if not began then check.raise_to(2, "append_async", 1, slot) end
+  if slot then
+    reports.open = reports.open + 1
+    if on_done then sheet[slot + 2] = on_done end
+    return (setmetatable({ sheet, slot }, Pending))
+  elseif slot == false then
+    sheets.turn(reports, sheet)
+    if message >= FETCH_AT then reports:pull(0) end
+    return append_async(topic, key, value, options)
+  end
+  if code == "busy" then return nil, message, code end
+  local p = pending.new(reports, options)
+  reports:settle(p, nil, message, code)
+  return p
+end
+
+async.append_async = append_async
 
 function async.pending(store)
   return pending.count(pending.reports_of(core.life(store)))

@@ -71,7 +71,7 @@ end
 
 local Topic = {
   wait = method("wait", topics.wait), records = all_partitions.records(core.topic.records),
-  append_async = function(topic, key, value, options) return append_async.append(topic, key, value, options) end,
+  append_async = append_async.append_async,
 }
 for name, f in pairs { describe = topics.describe, config = topics.config, alter = topics.alter, stats = topics.stats,
                        delete_records = core.topic.delete_records,

@@ -107,7 +107,7 @@ end, "append_async works in every phase")
 function Topic:append_async(key, value, options)
   local writer, message, code = writer_of(self, "append_async")
   if not writer then return nil, message, code end
-  return append_async.append(writer, key, value, options)
+  return append_async.append_async(writer, key, value, options)
 end
 
 -- An agent has no clock but the machine's.
