@@ -87,9 +87,9 @@ local function open_core(path, given, writes)
   if defaults then return nil, "defaults: not supported on a Kafka cluster; pass the configs to store:topic", "unsupported" end
   local offline = given and given.offline
   if state_dir then
-    local usable, has_offline_table, code = snapshots.check_dir(state_dir, readonly, mode, path)
-    if not usable then return nil, has_offline_table, code end
-    if offline == nil then offline = has_offline_table end
+    local found, message, code = snapshots.check_dir(state_dir, readonly, mode, path)
+    if not found then return nil, message, code end
+    if offline == nil then offline = found.has_offline_table end
   end
   timeout_ms = timeout_ms or TIMEOUT_MS
   local offline_ms = offline and outage.first_patience_ms(timeout_ms)

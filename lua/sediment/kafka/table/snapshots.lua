@@ -46,15 +46,15 @@ end
 snapshots.state_store = state_store
 
 --- Makes the folder where it is missing, and sees whether it can be used: what is wrong is told when the cluster's store is opened, and not
---- by the first table that is closed. true, and whether it has an offline table of that address; or nil, message, code.
+--- by the first table that is closed. { has_offline_table = } of that address, or nil, message, code.
 function snapshots.check_dir(dir, readonly, mode, path)
   local store, message, code = open_dir(dir, readonly, mode)
   if store then
-    local has_offline_table = identity.has_offline_table(store, path)
+    local found = { has_offline_table = identity.has_offline_table(store, path) }
     store, message, code = store:close()
-    if store then return true, has_offline_table end
+    if store then return found end
   end
-  if readonly and code == "not_found" then return true end                  -- there are none yet
+  if readonly and code == "not_found" then return {} end                    -- there are none yet
   return nil, message, code
 end
 
