@@ -56,6 +56,7 @@ with_brokers() {
         part "nginx, $lua" spec/kafka/nginx "$lua"
         part "replicated, $lua" spec/kafka/replicated "$lua"
     done
+    part "edge servers" env EDGE_FULL=1 spec/kafka/edge "${luas##* }"
 }
 
 echo 'kafka: each part prints its result when it ends'

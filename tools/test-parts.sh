@@ -78,6 +78,7 @@ suite=full
 for lua in $lua54 $luajit; do on_broker cluster "$lua"; done
 on_broker cluster "$lua54" cluster_newest_librdkafka "$newest librdkafka"
 on_broker replicated "$luajit"
+on_broker edge "$luajit"
 on_broker copying "$lua54"
 on_broker nginx "$luajit"
 on_broker mirroring "$luajit"
