@@ -68,8 +68,8 @@ describe("monitoring a mirror", function()
 
   it("shows a status in the target, but not as a consumer", function()
     leave_status("m.status", {
-      role = "target", state = "retrying", lag = 7, oldest_ms = support.now, records = 9, errors = 3,
-      lost = 2, rejected = 1, error = "no broker",
+      role = "target", state = "retrying", lag = 7, oldest_ms = support.now, records = 9,
+      errors = 3, lost = 2, rejected = 1, error = "no broker",
     })
     support.now = support.now + 120 * MINUTE
     assert.same({
@@ -89,7 +89,8 @@ describe("monitoring a mirror", function()
   end)
 
   it("reports a killed mirror as stalled", function()
-    leave_status("m", { role = "source", state = "running", success_ms = sediment.now() - 60 * MINUTE, lost = 5 })
+    local success_ms = sediment.now() - 60 * MINUTE
+    leave_status("m", { role = "source", state = "running", success_ms = success_ms, lost = 5 })
     local html = run("report", "-o", "-")
     assert.matches('"state">stalled%s<td class="n">3%s', html)
     assert.matches("Needs attention.*of t has not succeeded for 1h.*has missed 5 records", html)
@@ -106,7 +107,8 @@ describe("monitoring a mirror", function()
 
   it("does not let a seek overwrite the status", function()
     leave_status("m", { role = "source", state = "stopped" })
-    local _, message, status = scripts.sediment(path, "groups", "m", "--seek", "latest", "--topic", "t")
+    local _, message, status =
+      scripts.sediment(path, "groups", "m", "--seek", "latest", "--topic", "t")
     assert.equal(1, status)
     assert.matches("belongs to a mirror", message)
     assert.equal(3, samples().lag)

@@ -35,7 +35,8 @@ describe("monitoring", function()
     support.open(path, { options = { remote_storage_url = "file://" .. support.foreign() } })
     assert(store:topic("tiered", { remote_storage_enable = true }))
     local source = assert(store:topic("mirrored", { retention_ms = -1 }))
-    local mirror = assert(sediment.mirror { source = store, target = support.path(), topic = "mirrored" })
+    local options = { source = store, target = support.path(), topic = "mirrored" }
+    local mirror = assert(sediment.mirror(options))
     assert(source:append("k", "v") and mirror:wait(60000) and mirror:close())
     return store:metrics()
   end

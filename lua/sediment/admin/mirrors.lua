@@ -49,7 +49,9 @@ end
 --- "to kafka://b:9092 requests"
 ---@param mirror sediment.mirror_status
 ---@return string
-function mirrors.route(mirror) return (mirror.role == "source" and "to " or "from ") .. mirror.peer end
+function mirrors.route(mirror)
+  return (mirror.role == "source" and "to " or "from ") .. mirror.peer
+end
 
 local function field(name) return function(mirror) return mirror[name] end end
 
@@ -74,7 +76,7 @@ mirrors.METRICS = {
     "Offsets that the source deleted before they were mirrored.", field "lost" },
   { "mirror_dead_letters_total", "counter", "Records sent to the dead-letter topic.",
     field "rejected" },
-  { "mirror_running", "gauge", "1 if the mirror last reported that it is running.", is_in "running" },
+  { "mirror_running", "gauge", "1 if the mirror last reported that it runs.", is_in "running" },
   { "mirror_retrying", "gauge", "1 if the mirror is retrying after an error.", is_in "retrying" },
   { "mirror_failed", "gauge", "1 if an error has stopped the mirror.", is_in "failed" },
 }

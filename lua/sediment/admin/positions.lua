@@ -173,7 +173,7 @@ function positions.seek(store, group, to, options)
   local moves, commits = {}, {}
   for _, name in ipairs(options.topics) do
     if status.mirrors and status.mirrors[name] then
-      call.fail("unsupported", "group '%s' belongs to a mirror, whose position is in its target", group)
+      call.fail("unsupported", "group '%s' belongs to a mirror and cannot be moved", group)
     end
     commits[name] = {}
   end

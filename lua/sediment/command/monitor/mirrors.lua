@@ -49,7 +49,8 @@ end
 
 local function write_row(write, mirror, now)
   local unsent_ms = mirrors.unsent_ms(mirror, now)
-  write("<tr><td><b>%s</b><br><small>%s %s</small>", mirror.name, mirror.topic, mirrors.route(mirror))
+  write("<tr><td><b>%s</b><br>", mirror.name)
+  write("<small>%s %s</small>", mirror.topic, mirrors.route(mirror))
   write('<td class="state">%s', state_of(mirror, now))
   write('<td class="n">%s', mirror.lag and text.grouped(mirror.lag) or "unknown")
   write('<td class="n">%s', mirror.lag == 0 and "none" or unsent_ms and age(unsent_ms) or "unknown")
@@ -58,7 +59,8 @@ local function write_row(write, mirror, now)
   for _, name in ipairs { "records", "errors", "lost", "rejected" } do
     write('<td class="n">%s', text.grouped(mirror[name]))
   end
-  if mirror.error then write('<tr><td class="error" colspan="9"><small>%s</small>', mirror.error) end
+  if not mirror.error then return end
+  write('<tr><td class="error" colspan="9"><small>%s</small>', mirror.error)
 end
 
 ---@param write sediment.html_writer
