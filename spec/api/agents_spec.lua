@@ -167,8 +167,8 @@ describe("an agent", function()
 
   -- What the thread does, done here, with a consumer that is made up.
   describe("that has a consumer", function()
-    local sediment = require "sediment"
-    local open, tasks, consumer = sediment.open, nil, nil
+    local OPEN = "sediment.api.open"
+    local open, tasks, consumer = require(OPEN), nil, nil
 
     before_each(function()
       consumer = { positions = { [0] = 0, [1] = 5 }, asked = {} }
@@ -183,12 +183,13 @@ describe("an agent", function()
       function consumer:seek(_, p, offset) self.positions[p] = offset return true end
       function consumer:commit() self.committed = { [0] = self.positions[0], self.positions[1] } return true end
       function consumer.close() return true end
-      sediment.open = function() return { consumer = function() return consumer end } end
+      local store = { consumer = function() return consumer end }
+      package.loaded[OPEN] = function() return function() return store end end
       package.loaded["sediment.api.agent"] = nil
       tasks = require "sediment.api.agent"
       assert(tasks("consumer", 1, {}))
     end)
-    after_each(function() sediment.open, package.loaded["sediment.api.agent"] = open, nil end)
+    after_each(function() package.loaded[OPEN], package.loaded["sediment.api.agent"] = open, nil end)
 
     local function poll(call, had)
       local list = {}
