@@ -1,5 +1,6 @@
 -- What a mirror does between any two kinds of store. A `kind` has `is_cluster`, and `open()`, which
 -- returns a store and its path.
+local Target = require "sediment.mirror.target"
 local busted = require "busted"
 local sediment = require "sediment"
 local support = require "support"
@@ -32,7 +33,7 @@ end
 
 return function(from_kind, to_kind, fresh)
   local from, to, to_path, name, copy, mirrors, logged
-  local stderr = io.stderr
+  local stderr, commit = io.stderr, Target.commit
 
   before_each(function()
     support.now = sediment.now()
@@ -44,6 +45,7 @@ return function(from_kind, to_kind, fresh)
 
   after_each(function()
     rawset(io, "stderr", stderr)
+    Target.commit = commit
     for _, mirror in ipairs(mirrors) do mirror:close() end
   end)
 
@@ -152,6 +154,29 @@ return function(from_kind, to_kind, fresh)
     local letters = support.collect(assert(to:topic(dead)):records())
     assert.same({ 2, "keyless", "large" }, { #letters, letters[1].value, letters[2].key })
     assert.same({ "__connect.errors.offset", "3" }, letters[2].headers[3])
+  end)
+
+  it("finds rejected records in a backlog with few attempts", function()
+    local source, dead = assert(from:topic(name, {})), fresh()
+    assert(to:topic(copy, { cleanup_policy = "compact", max_message_bytes = 50000 }))
+    for i = 0, 5 do
+      local batch = {}
+      for j = 1, 999 do batch[j] = { key = "k" .. i * 999 + j, value = "v" } end
+      assert(source:append_batch(batch))
+      assert(source:append(i < 3 and "large" or nil, ("x"):rep(i < 3 and 60000 or 1)))
+    end
+    local failures = 0
+    function Target.commit(...)
+      local done, message, code, is_unknown = commit(...)
+      failures = failures + (done and 0 or 1)
+      return done, message, code, is_unknown
+    end
+    local stats = once { dead_letter = dead }
+    assert.same({ 6 * 999, 6 }, { stats.records, stats.rejected })
+    for i, record in ipairs(support.collect(target():records())) do
+      assert.equal("k" .. i, record.key)
+    end
+    assert.is_true(failures >= 6 and failures <= 12, failures)
   end)
 
   it("counts the records that expired before they were mirrored", function()

@@ -85,6 +85,13 @@ local function session_fields(self)
   return fields
 end
 
+local function end_session(self)
+  if self.source then pcall(self.source.close, self.source) end
+  if self.session then self.session:close() end
+  self.session, self.source = nil, nil
+  self.connections:disconnect()
+end
+
 local function open_session(self)
   local job, connections, fields = self.job, self.connections, session_fields(self)
   local source = Source.open(connections:store "source", job.source.path, job.topic)
@@ -95,10 +102,11 @@ local function open_session(self)
     and core.real_path(job.source.path) == core.real_path(job.target.path)
   if is_same then call.fail("usage", "the source and the target are the same topic") end
   -- A broker applies max.message.bytes to whole batches.
-  local limit = target.is_cluster and target.config["max.message.bytes"] or BATCH_BYTES
+  local limit = target.is_cluster and math.max(1, target.config["max.message.bytes"]) or BATCH_BYTES
   if limit < (connections.batch_size or BATCH_BYTES) then
-    connections.batch_size = math.max(1, limit)
-    call.fail("resync", "the target's batches must be smaller")
+    connections.batch_size = limit
+    end_session(self)
+    return open_session(self)
   end
   self.is_fenced = self.has_claimed and target:has_other_owner(self.token)
   if self.is_fenced then call.fail("fenced", TAKEN_OVER, target.name) end
@@ -106,13 +114,6 @@ local function open_session(self)
   self.has_claimed = true
   fields.source, fields.target = source, target
   return Session.new(fields)
-end
-
-local function end_session(self)
-  if self.source then pcall(self.source.close, self.source) end
-  if self.session then self.session:close() end
-  self.session, self.source = nil, nil
-  self.connections:disconnect()
 end
 
 -- Returns whether this process runs the mirror.

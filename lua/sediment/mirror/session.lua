@@ -9,10 +9,11 @@ local core = require "sediment.core"
 local progress = require "sediment.mirror.progress"
 local reconcile = require "sediment.mirror.reconcile"
 local resume = require "sediment.mirror.resume"
+local suspect = require "sediment.mirror.suspect"
 
 local must = call.must
 
-local PIECE_BYTES, ANY_COUNT, TOMBSTONES = 256 * 1024, 2 ^ 30, 5000
+local PIECE_BYTES, LEAST_ROOM, ANY_COUNT, TOMBSTONES = 256 * 1024, 1024, 2 ^ 30, 5000
 local REFRESH_MS, SAVE_MS = 2000, 60000
 -- A recreated source gets time to be filled again before the keys that it lacks are deleted.
 local QUIET_MS, EMPTY_MS, REFILL_MS = 3000, 10000, 60000
@@ -32,6 +33,8 @@ local REJECTIONS = {
 ---@field ends? integer[] of the current or last pass
 ---@field cursor? integer the partition that the pass has reached
 ---@field room integer how many records a chunk may have, which narrows down a rejected one
+---@field next_room? integer its value once the chunk has been narrowed down to a suspect
+---@field rejection? string the code of the last rejected chunk
 ---@field piece any the record buffer that is read into
 ---@field is_changed? boolean the state must be saved even without records
 ---@field is_unseen? boolean readers may not see the last commit yet
@@ -151,21 +154,32 @@ local function send_dead_letter(self, message, code)
   call.fail(code, "the target rejected %s: %s", where, message)
 end
 
--- The target does not say which record it has rejected, so the chunk is halved until it is one.
+local function read_again(self, cursor, room)
+  self.source:stop_reading()
+  self.chunk:clear()
+  self.state, self.notices = progress.decode(self.saved), {}
+  self.cursor, self.room = cursor, room
+end
+
+-- A rejected chunk is halved until it is one record. Each attempt costs a transaction, so a suspect
+-- is sent alone at once.
 local function commit_chunk(self, cursor)
-  local count = self.chunk.count
+  local count, next_room = self.chunk.count, self.next_room
+  local index = count > 1 and suspect(self.chunk, self.target, self.rejection)
+  self.next_room = index and math.max(2 * index, LEAST_ROOM) or nil
+  if index then return read_again(self, cursor, math.max(1, index - 1)) end
   local done, message, code, is_unknown = save(self)
   if done then
-    self.room = count >= self.room and math.min(2 * count, ANY_COUNT) or self.room
+    if count == 1 and next_room then self.rejection = nil end -- The guess may have been wrong.
   elseif is_unknown or count == 0 or not REJECTIONS[code] then
     must(nil, message, code)
   elseif count == 1 then
     send_dead_letter(self, message, code)
   else
-    self.source:stop_reading()
-    self.state, self.notices = progress.decode(self.saved), {}
-    self.cursor, self.room = cursor, math.floor(count / 2)
+    self.rejection = code
+    return read_again(self, cursor, math.floor(count / 2))
   end
+  self.room = next_room or count >= self.room and math.min(2 * count, ANY_COUNT) or self.room
 end
 
 -- ---- missed deletions ----
