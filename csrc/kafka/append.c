@@ -135,9 +135,9 @@ bool sdk_may_be_dated(rd_kafka_resp_err_t err) {
 /* A topic that was made, or grew, or may be written to, since the producer asked for it is asked for again: once, and as long as brokers may differ. */
 static rd_kafka_resp_err_t produce_known(sdk_append *a, const sdk_record *r) {
   enum { TURN_MS = 20 };
-  int64_t since = sdm_monotonic_ms();
   rd_kafka_resp_err_t err = produce(a, r);
   if (!sdk_may_be_dated(err)) return err;
+  int64_t since = sdm_monotonic_ms();
   while (true) {
     sdk_refresh_topic(a->client, a->topic);
     err = produce(a, r);

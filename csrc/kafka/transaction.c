@@ -18,6 +18,8 @@ typedef enum phase { INITIALIZING, READY, UNCOMMITTED, COMMITTING, FENCED } phas
 
 enum { SLICE_MS = 200, PAUSE_MS = 20, LOOKUP_MS = 1000, VISIBLE_MS = 2000, INTERRUPTED = -1000 };
 
+enum { REPORTS_EVERY = 1024 };
+
 typedef struct failure {
   rd_kafka_resp_err_t err;
   int32_t partition;
@@ -296,7 +298,11 @@ static int send_all(sdk_client *c, const sdk_transaction *t) {
   sdk_transactor *x = c->transactor;
   x->phase = UNCOMMITTED;
   int rc = note_error(x, rd_kafka_begin_transaction(c->transactional_producer));
-  for (size_t i = 0; rc == 0 && i < t->record_count; i++) rc = send_record(c, t, i);
+  for (size_t i = 0; rc == 0 && i < t->record_count; i++) {
+    rc = send_record(c, t, i);
+    /* Taking the reports frees their records while that memory is still cached. */
+    if (i % REPORTS_EVERY == REPORTS_EVERY - 1) rd_kafka_poll(c->transactional_producer, 0);
+  }
   if (rc == 0) rc = flush(c, t);
   for (size_t i = 0; rc == 0 && i < t->offsets_count; i++) rc = send_offsets(c, t, &t->offsets[i]);
   return rc;

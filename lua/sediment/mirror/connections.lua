@@ -13,8 +13,9 @@ local must, plain_open = call.must, new_open()
 
 local TIMEOUT_MS = 10000
 -- The transaction of a machine that has failed hides later records from readers until it times out.
+-- A commit ends the lingering, so a long one only makes the batches full.
 local SETTINGS = {
-  ["transaction.timeout.ms"] = 30000, ["session.timeout.ms"] = 6000,
+  ["transaction.timeout.ms"] = 30000, ["session.timeout.ms"] = 6000, ["linger.ms"] = 100,
   ["reconnect.backoff.max.ms"] = 1000, ["queued.max.messages.kbytes"] = 16384,
 }
 

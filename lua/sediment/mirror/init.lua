@@ -83,10 +83,12 @@ local function wait_until(self, method, is_done, timeout_ms)
     self.scheduler:await(function(arm) return arm() or has_ended() end, timeout_ms)
   end
   while self.scheduler == Scheduler.blocking and not has_ended() do
+    if core.monotonic_ms() >= self.due_ms then
+      note(self, self.engine:step(self.last.completed < self.goal))
+    end
     local now = core.monotonic_ms()
-    if now >= self.due_ms then note(self, self.engine:step(self.last.completed < self.goal)) end
-    if core.monotonic_ms() >= until_ms then break end
-    if now < self.due_ms then
+    if now >= until_ms then break end
+    if now < self.due_ms and not has_ended() then
       core.sleep_ms(math.min(self.due_ms, until_ms, now + SLICE_MS) - now)
     end
   end

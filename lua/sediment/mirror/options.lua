@@ -9,7 +9,7 @@ local opened = require "sediment.api.opened"
 
 local options = {}
 
-local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 100, 60000, 200
+local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 250, 60000, 200
 local INTERNAL = { __consumer_offsets = true, __sediment_mirrors = true }
 local KNOWN = {
   source = true, target = true, topic = "string", target_topic = "string", source_id = "string",
