@@ -6,6 +6,8 @@ local sediment = require "sediment"
 
 local SERVERS = os.getenv "SEDIMENT_CLUSTER"
 local CLUSTER = "kafka://" .. SERVERS
+-- kcat pauses when librdkafka's queue fills up, unless the queue can hold the topic.
+local LARGE_QUEUE = "-X queued.min.messages=10000000 -X queued.max.messages.kbytes=2000000"
 local TARGET_RATIO, TARGET_MB = 0.8, 100
 
 if arg[1] == "drain" then
@@ -58,12 +60,13 @@ local function round(turns)
     mirror = drain(directory .. "/source", "t", CLUSTER, ours, "edge"),
   })
   table.insert(turns["from a cluster"], {
-    kcat = run("kcat -C -b %s -t %s -K: -e -q -X fetch.wait.max.ms=100 > %s/read",
-      SERVERS, ours, directory),
+    kcat = run("kcat -C -b %s -t %s -c %d -q -f %%k:%%s%%h. -X check.crcs=true %s > %s/read",
+      SERVERS, ours, count, LARGE_QUEUE, directory),
     mirror = drain(CLUSTER, ours, directory .. "/target", "t"),
   })
   assert(cluster:topic(theirs):latest() == count)
-  assert(io.open(directory .. "/read"):seek "end" == io.open(directory .. "/lines"):seek "end")
+  local function size(name) return io.open(directory .. "/" .. name):seek "end" end
+  assert(size "read" == size "lines" + count * #"sediment.source=edge")
   assert(cluster:delete_topic(ours) and cluster:delete_topic(theirs))
   os.execute(("rm -r '%s/target' '%s/read'"):format(directory, directory))
 end
