@@ -1,4 +1,19 @@
-/* How a process joins and leaves the writers of a store: lock files and the root control page. */
+/* How a process joins and leaves the writers of a store: lock files and the root control page.
+**
+** Processes hold OFD locks on these bytes of sediment.lock:
+**   0           shared by all writers; one that gets it exclusively is the first or last
+**   1           exclusive while opening, recovering, or closing as the last writer
+**   2           shared by read-only processes with an event loop; appends probe it every 250 ms
+**   from 1024   shared by the processes that have one partition open
+**   from 2^61   exclusive: one random byte per process, its ticket
+**
+** A partition's byte is 1024 + h * 2^20 + partition, where h is the high half of the XXH3-64 of the
+** topic name. The kernel searches locks in a list, so in a store with 128 or more topics, a writer
+** that has opened 128 partitions locks all 2^52 of these bytes at once if `recovered` is set.
+**
+** Each writer also shares a lock on the store's directory, at byte 1 + (inode of sediment.lock mod
+** (2^62 - 1)). A lock on any other byte shows that the lock file was replaced.
+*/
 #ifndef SDM_CATALOG_MEMBERSHIP_H
 #define SDM_CATALOG_MEMBERSHIP_H
 

@@ -1,4 +1,16 @@
-/* Recovery from a power failure, before any partition is opened. */
+/* Recovery from a power failure, before any partition is opened.
+**
+** 1. Read records up to the first invalid one. The file is corrupt, and nothing is changed, if a
+**    later record says that this position was durable, or if a recovery point lies beyond its mark.
+** 2. Add the records in the shared buffer, and marks at the ends that the partitions' pages name
+**    (salvage.h). Do so only if all batches and append buffers are intact up to there, no page has
+**    published a commit that the journal lacks, and the next step then redoes every commit.
+** 3. Go through the commits, and skip parts that lie below their partition's last mark or whose
+**    topic was deleted. Stop at the first commit with a part that does not continue its partition.
+** 4. Truncate each enlisted partition to its last mark, and empty its append buffer. Write the
+**    batches of the remaining commits to a segment that begins at the mark.
+** 5. Remove the journal. Ordinary recovery follows.
+*/
 #ifndef SDM_JOURNAL_REPLAY_H
 #define SDM_JOURNAL_REPLAY_H
 

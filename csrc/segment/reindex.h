@@ -1,4 +1,13 @@
-/* Checks and rebuilds a segment's indexes. */
+/* Checks and rebuilds a segment's indexes.
+**
+** Opening a log rebuilds an index if:
+** - it is missing, or its size is not a multiple of the entry size;
+** - its first entry precedes the base offset;
+** - its last entry is zero padding, does not follow the first, reaches the next segment, or points
+**   outside the .log; or
+** - it is empty in a closed segment whose first batch has a timestamp (time index) or is followed
+**   by at least 1 MiB (offset index).
+*/
 #ifndef SDM_SEGMENT_REINDEX_H
 #define SDM_SEGMENT_REINDEX_H
 

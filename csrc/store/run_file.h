@@ -1,5 +1,8 @@
 /* Checkpoints of `sediment run`: the files `sediment.run-<hash of the name>` in the store's root.
-** Only the holder of a checkpoint's lock replaces or removes it. */
+** Only the holder of a checkpoint's lock replaces or removes it.
+**
+** A run locks bytes 0 and 1 of `sediment.run-<hash>.lock`, and removal needs byte 1. An
+** exactly-once commit waits while a backup shares a lock on byte 2. */
 #ifndef SDM_STORE_RUN_FILE_H
 #define SDM_STORE_RUN_FILE_H
 
