@@ -21,7 +21,7 @@
 ** matches, or the page continues the files exactly. In a closed segment, 61 or more trailing zeros
 ** are padding. It is corrupt if:
 ** - its only segment has no valid batch, and is not empty, all zeros or the start of a batch;
-** - after the first segment, a nonempty index has no .log, and no deletion or swap explains that; or
+** - after the first segment, a nonempty index lacks its .log without a deletion or swap; or
 ** - a closed segment's last offset or time entry is beyond its end in both of its fields.
 */
 #ifndef SDM_LOG_OPEN_OPEN_H
