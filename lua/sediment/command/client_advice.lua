@@ -28,7 +28,7 @@ local ADVICE = {
 
   ["group.id"] = "the command's --group, or the script, names the group; leave it out",
   ["auto.offset.reset"] = "the command's --from says where to begin; leave it out",
-  ["transactional.id"] = "transactions are not supported; leave it out",
+  ["transactional.id"] = "Sediment chooses the ids of its own transactions; leave it out",
   ["max.request.size"] = "the topic's max.message.bytes is the limit; leave it out",
   ["message.max.bytes"] = "the topic's max.message.bytes is the limit; leave it out",
   ["compression.type"] = "the topic's compression.type selects the codec; leave it out",
