@@ -465,6 +465,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-peers
 	@$(MAKE) bench-stalls
 	@build/bench/processes
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/writers.lua build/bench/data
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-tables

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/spin.h"
 #include "os/thread.h"
 
 /* Tickets lie in [2^61, 2^62), above every other byte of the lock file that has a meaning. */
@@ -112,9 +113,28 @@ int sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bo
   }
 }
 
+typedef struct attempt {
+  sdm_shared_mutex *mutex;
+  sdm_lock_owner *owner;
+} attempt;
+
+static int try_free(void *context) {
+  const attempt *a = context;
+  return acquire(a->mutex, a->owner, 0, 0);
+}
+
+static int spin(sdm_shared_mutex *m, sdm_lock_owner *owner) {
+  return sdm_spin(try_free, &(attempt){m, owner});
+}
+
+int sdm_shared_mutex_spin(sdm_shared_mutex *m, sdm_lock_owner *owner) {
+  int rc = acquire(m, owner, 0, 0);
+  return rc != 0 ? rc : spin(m, owner);
+}
+
 __attribute__((noinline)) static int lock_contended(sdm_shared_mutex *m, sdm_lock_owner *owner,
                                                     bool *owner_died) {
-  int rc = 0;
+  int rc = spin(m, owner);
   while (rc == 0) rc = sdm_shared_mutex_wait(m, owner, POLL_MS, owner_died);
   return rc;
 }

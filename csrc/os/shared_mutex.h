@@ -50,7 +50,10 @@ int sdm_shared_mutex_lock(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owne
 /* Returns 1 if it locked the mutex, 0 if a live process holds it, or an error. */
 int sdm_shared_mutex_try(sdm_shared_mutex *m, sdm_lock_owner *owner, bool *owner_died);
 
-/* The same, after sleeping once for at most `ms`. It may return 0 earlier. */
+/* Tries for some microseconds without a system call, and so never takes over from a crash. */
+int sdm_shared_mutex_spin(sdm_shared_mutex *m, sdm_lock_owner *owner);
+
+/* As sdm_shared_mutex_try, after sleeping once for at most `ms`. It may return 0 earlier. */
 int sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bool *owner_died);
 void sdm_shared_mutex_unlock(sdm_shared_mutex *m);
 bool sdm_shared_mutex_has_waiters(const sdm_shared_mutex *m);
@@ -68,6 +71,12 @@ static inline int sdm_ranked_wait(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_l
                                   int ms, bool *owner_died) {
   SDM_ASSERT(sdm_lock_order_allows(rank));
   int rc = sdm_shared_mutex_wait(m, owner, ms, owner_died);
+  if (SDM_ASSERTING && rc == 1) sdm_lock_acquired(m, rank);
+  return rc;
+}
+
+static inline int sdm_ranked_spin(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_lock_owner *owner) {
+  int rc = sdm_shared_mutex_spin(m, owner);
   if (SDM_ASSERTING && rc == 1) sdm_lock_acquired(m, rank);
   return rc;
 }

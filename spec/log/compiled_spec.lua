@@ -33,6 +33,34 @@ describe("a store on the system clock", function()
     assert.equal(1000, count)
   end)
 
+  it("appends as the general path does", function()
+    local config = { segment_bytes = 200000, max_message_bytes = 5000, partitions = 2 }
+    local short = assert(store:topic("short", config))
+    config.flush_messages = 2 ^ 40 -- Only the general path counts the records between flushes.
+    local general, seed = assert(store:topic("general", config)), 36
+    local function random(n)
+      seed = seed * 48271 % 2147483647
+      return seed % n
+    end
+    for _ = 1, 20000 do
+      local key, size = ("k"):rep(random(70)), random(200) == 0 and random(9000) or random(140)
+      local value = random(20) > 0 and ("v"):rep(size) or nil
+      local offset, p, code = short:append(key, value)
+      local its_offset, its_p, its_code = general:append(key, value)
+      assert(offset == its_offset and code == its_code and (not offset or p == its_p))
+    end
+    for p = 0, 1 do
+      local read = general:records { partition = p }
+      for offset, key, value, timestamp in short:records { partition = p } do
+        local its_offset, its_key, its_value, its_timestamp = read()
+        assert(offset == its_offset and key == its_key and value == its_value)
+        assert(math.abs(timestamp - its_timestamp) < 600000)
+      end
+      assert.is_nil(read())
+      assert.is_true(short:latest(p) > 5000)
+    end
+  end)
+
   it("reports failures, and usage errors at the caller's line", function()
     local small = assert(store:topic("s", { cleanup_policy = "compact", max_message_bytes = 200 }))
     assert(small:append("k", "v"))
