@@ -24,7 +24,7 @@ local BESIDE = {
   -- The binding reaches the storage engine through sediment.h and these headers only.
   lua = {
     base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
-    table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true,
+    table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true, ["store/table/counter.h"] = true,
     ["config/config.h"] = true, ["config/config_names.h"] = true,
     ["store/roster.h"] = true, ["store/snapshot/snapshot.h"] = true, ["store/run_file.h"] = true,
     ["store/groups/holds.h"] = true,

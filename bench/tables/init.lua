@@ -104,5 +104,6 @@ end
 
 beside_lmdb()
 print(scripts.shell(("%s bench/tables/ordered.lua %d"):format(arg[-1], KEYS)))
+print(scripts.shell(("%s bench/tables/one_worker.lua"):format(arg[-1])))
 beside_dict()
 support.cleanup()

@@ -105,6 +105,7 @@ static inline void sdm_catch_up_enable(sdm_store *s, int64_t now) {
 typedef struct sdm_table_lock {
   sdm_shared_mutex mutex;
   _Atomic uint32_t steps;                  /* stands still while the holder is suspended */
+  _Atomic uint32_t turn;                   /* of the writers; see base/spin.h */
 } sdm_table_lock;
 
 static inline sdm_table_lock *sdm_store_table_lock(const sdm_store *s, unsigned hash) {

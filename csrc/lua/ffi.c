@@ -11,6 +11,8 @@ static const struct {
 } FUNCTIONS[] = {
     {"append", (any_function *)sdml_ffi_append},
     {"map_get", (any_function *)sdml_ffi_map_get},
+    {"map_incr", (any_function *)sdml_ffi_map_incr},
+    {"map_put", (any_function *)sdml_ffi_map_put},
     {"map_next", (any_function *)sdml_ffi_map_next},
     {"step", (any_function *)sdml_ffi_step},
     {"caught_signal", (any_function *)sdm_caught_signal},

@@ -332,6 +332,8 @@ int sdm_table_set_entry(sdm_table_file *f, const sdm_table_entry *e, bool *was_l
   s->slot_index = index;
   s->slot = seal_slot(index, (hash & 0xff) << TAG_SHIFT | (s->heap_used + 1));
   s->heap_used += size;
+  /* The next entry's checksum waits for its stores, so their cache lines are fetched now. */
+  for (int line = 1; line <= 3; line++) __builtin_prefetch(f->heap + s->heap_used + 64 * line, 1);
   s->slots_used += !found;
   s->keys = s->keys + is_live - was_live;
   s->extended = s->extended + e->is_extended - (found && old.is_extended);

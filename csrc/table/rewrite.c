@@ -3,7 +3,7 @@
 #include "table/span.h"
 #include "table/tree.h"
 
-enum { SLOTS_MIN = 128, HEAP_MIN = 1 << 20, WASTE_MIN = 256 << 10 };
+enum { SLOTS_MIN = 128, WASTE_MIN = 256 << 10, WASTE_HOT = 4 << 20 };
 enum { GROWTH_STEP = 8, GROWTH_MAX = 10 }; /* The margin absorbs changes in the estimate. */
 
 /* A table that is being built grows faster, since nobody reads it yet. */
@@ -12,9 +12,13 @@ static uint64_t slots_for(const sdm_table_state *s) {
   return SLOTS_MIN + (s->ready ? keys * 5 / 4 : keys * 2) * 2;
 }
 
+/* A small table that is overwritten all the time would spend more on creating files than on its
+** writes. */
+static uint64_t spare_bytes(const sdm_table_state *s) { return s->is_hot ? WASTE_HOT : WASTE_MIN; }
+
 void sdm_table_choose_size(const sdm_table_state *s, uint64_t extra_bytes, sdm_table_header *h) {
   h->slot_count = slots_for(s);
-  h->heap_limit = HEAP_MIN + 4 * (s->live_bytes + extra_bytes);
+  h->heap_limit = 4 * (spare_bytes(s) + s->live_bytes + extra_bytes);
 }
 
 /* The later records may all repeat keys, so one rewrite makes room for only a multiple of the keys
@@ -41,7 +45,7 @@ bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s
   uint64_t size = slots * 8 + s->heap_used, needed = slots_for(s) * 8 + s->live_bytes;
   return s->next_seed != 0 || s->tree.order == SDM_TABLE_CONVERTING ||
          s->slots_used > h->slot_count / 10 * 7 || s->heap_used > h->heap_limit / 4 * 3 ||
-         size > needed / 20 * 29 + WASTE_MIN;
+         (size > needed / 20 * 29 + WASTE_MIN && size > needed + spare_bytes(s));
 }
 
 /* The copy has a span of its own from where the open span of `from` begins. */
@@ -99,6 +103,7 @@ static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
   to->state.ready = from->state.ready;
   to->state.expiring = from->state.expiring;
   to->state.was_extended = from->state.was_extended;
+  to->state.is_hot = from->state.is_hot;
   to->state.forgotten_ms = from->state.forgotten_ms;
   to->state.erased = from->state.erased;
   to->page->lease = from->page->lease;

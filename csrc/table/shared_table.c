@@ -15,7 +15,7 @@
 #include "table/span.h"
 #include "table/versions.h"
 
-enum { DISCARDS_MAX = 100, LOCK_TRIES = 20, RETRY_MS = 1000, LEASE_MS = 5000 };
+enum { DISCARDS_MAX = 100, RETRY_MS = 1000, LEASE_MS = 5000, HOT_WRITES = 50000 };
 
 static sdm_uuid topic_uuid(const sdm_table *t) {
   sdm_uuid id;
@@ -183,6 +183,7 @@ int sdm_table_force_rewrite(sdm_table *t) {
 static int start_rewrite(sdm_table *t) {
   sdm_table_header h = t->file->header;
   if (h.partitions < t->identity.partitions) h.partitions = t->identity.partitions;
+  if (t->writes >= HOT_WRITES) t->file->state.is_hot = 1;
   sdm_table_choose_size(&t->file->state, t->file->rejected_bytes, &h);
   bool presized = !t->short_of_space && sdm_table_presize(&t->file->state, t->fraction_read, &h);
   assign(&t->next, NULL);
@@ -256,6 +257,12 @@ static sdm_table_lock *lock_of(const sdm_table *t) {
   return sdm_store_table_lock(t->store, t->identity.topic_id[15]);
 }
 
+_Atomic uint32_t *sdm_table_take_turn(sdm_table *t) {
+  if (sdm_store_check_writable(t->store) != 0) return NULL;
+  sdm_turn_take(&lock_of(t)->turn);
+  return &lock_of(t)->turn;
+}
+
 static void unlock(sdm_table *t) {
   sdm_table_lock *l = lock_of(t);
   uint32_t steps = atomic_load_explicit(&l->steps, memory_order_relaxed);
@@ -279,9 +286,8 @@ static int lock(sdm_table *t, int wait_ms) {
   sdm_store *s = t->store;
   bool died;
   int rc = sdm_store_check_writable(s);
-  for (int i = 0; rc == 0 && i < LOCK_TRIES; i++) {
-    rc = sdm_ranked_try(&lock_of(t)->mutex, SDM_RANK_TABLE, s->env.owner, &died);
-  }
+  if (rc == 0) rc = sdm_ranked_spin(&lock_of(t)->mutex, SDM_RANK_TABLE, s->env.owner);
+  if (rc == 0) rc = sdm_ranked_try(&lock_of(t)->mutex, SDM_RANK_TABLE, s->env.owner, &died);
   if (rc == 0 && wait_ms > 0) {
     rc = sdm_ranked_wait(&lock_of(t)->mutex, SDM_RANK_TABLE, s->env.owner, wait_ms, &died);
   }

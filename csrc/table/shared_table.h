@@ -6,6 +6,7 @@
 #ifndef SDM_TABLE_SHARED_TABLE_H
 #define SDM_TABLE_SHARED_TABLE_H
 
+#include "base/spin.h"
 #include "sediment.h"
 #include "table/hash_table.h"
 
@@ -33,6 +34,7 @@ typedef struct sdm_table { /* for one thread at a time */
   bool short_of_space;       /* this handle no longer presizes files */
   int64_t stalled_since_ms;  /* monotonic, or 0 */
   uint32_t stalled_at;       /* the lock's step count at that time */
+  uint64_t writes;           /* that this handle has appended */
   int discards;              /* rebuilds since the table was last current */
   bool built;                /* this handle has taken part in a build */
   sdm_failure note;          /* why it last discarded a file */
@@ -65,6 +67,9 @@ static inline sdm_table_file *sdm_table_view(sdm_table *t) {
 ** sdm_table_status or an error. It waits at most `wait_ms` for the lock. */
 typedef int sdm_table_change(sdm_table *t, void *context);
 int sdm_table_step(sdm_table *t, int wait_ms, sdm_table_change *change, void *context);
+
+/* Takes and returns the writers' turn (base/spin.h), or NULL if the store rejects writes. */
+_Atomic uint32_t *sdm_table_take_turn(sdm_table *t);
 
 /* Takes the lock and removes the files. Returns as sdm_table_step does. */
 int sdm_table_remove(sdm_table *t, int wait_ms);

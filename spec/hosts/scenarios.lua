@@ -271,6 +271,18 @@ function scenarios.large_table()
   assert(updated())
 end
 
+-- A rewrite of the file goes on in the background.
+function scenarios.busy_table()
+  local state, count = assert(store:table(name, { shared = true })), 0
+  while not state.deferred do
+    count = count + 1
+    assert(state:put(count, ("v"):rep(100)))
+  end
+  equal(0.5, state:incr("sum", 0.5, { init = 0 }))
+  assert(state:expire("sum", "1d"))
+  equal(count + 1, state:count())
+end
+
 function scenarios.readonly()
   local reader = open { readonly = true }
   for offset = 0, 3 do

@@ -5,8 +5,9 @@ local support = require "support"
 
 local SCENARIOS = {
   "tail", "durable", "other_process", "crowd", "consumer", "follow", "changed_topic",
-  "large_table", "readonly", "tier", "ended", "unyielding", "backlog", "shared_commits",
-  "raising_callback", "closed_during_sync", "watch", "recreated_feed", "transaction", "mirror",
+  "large_table", "busy_table", "readonly", "tier", "ended", "unyielding", "backlog",
+  "shared_commits", "raising_callback", "closed_during_sync", "watch", "recreated_feed",
+  "transaction", "mirror",
 }
 
 local function run(lua, words)

@@ -31,7 +31,7 @@ for _ = 1, 1e6 do
 end]]
 
 local path, store, topic = support.begin {
-  cleanup_policy = "compact", partitions = 2, segment_bytes = 100000, delete_retention_ms = "1h",
+  cleanup_policy = "compact", segment_bytes = 100000, delete_retention_ms = "1h",
   file_delete_delay_ms = 0,
 }
 local seen, noted, started, kills = {}, 0, 0, 0
@@ -65,6 +65,8 @@ local writers = {}
 for i = 1, PROCESSES do writers[i] = start() end
 while kills + PROCESSES < wanted do
   core.sleep_ms(math.random(40))
+  -- With one partition, incr takes its short path.
+  if kills == math.floor(wanted / 3) then assert(topic:alter { partitions = 2 }) end
   local i = math.random(PROCESSES)
   kill(writers[i])
   writers[i] = start()

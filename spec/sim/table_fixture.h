@@ -79,8 +79,10 @@ static inline int fixture_write(fixture *f, uint8_t key, uint32_t value, bool ap
     w.record.headers_size = sdm_deadline_encode(header, fixture_deadline(value));
     w.record.header_count = 1;
   }
-  REQUIRE(sdm_table_append(f->topic, &w, f->now) == 1);
-  return apply ? sdm_table_appended(f->table, f->topic, key % PARTITIONS, &w.record, f->now) : 0;
+  int status = 0;
+  REQUIRE((apply ? sdm_table_put(f->table, f->topic, &w, f->now, &status)
+                 : sdm_table_append(f->topic, &w, f->now)) == 1);
+  return status;
 }
 
 static inline uint32_t fixture_value(const sdm_table_entry *e) {

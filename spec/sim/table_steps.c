@@ -43,7 +43,7 @@ static _Noreturn void write_traced(const char *root, work kind) {
   r.offset--;
   if (ptrace(PTRACE_TRACEME, 0, NULL, NULL) != 0) _exit(77);
   raise(SIGSTOP);
-  if (kind == PUT) _exit(sdm_table_appended(f.table, f.topic, 1, &r, NOW));
+  if (kind == PUT) _exit(sdm_table_committed(f.table, f.topic, &r, &(int32_t){1}, 1, NOW));
   _exit(kind == REWRITE ? sdm_table_step(f.table, true, force_rewrite, NULL) : fixture_update(&f));
 }
 

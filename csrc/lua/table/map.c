@@ -132,16 +132,29 @@ static int map_position(lua_State *L) {
   return 8;
 }
 
+static uint64_t count_up_to(sdml_map *m, const sdm_table_file *f, uint64_t changes) {
+  /* A rebuild counts as a change, since it may have dropped keys. */
+  uint64_t count = m->build == f->header.build ? changes - m->changes : changes + !!m->build;
+  m->build = f->header.build;
+  m->changes = changes;
+  m->total_changes += count;
+  return count;
+}
+
 uint64_t sdml_map_count_changes(sdml_map *m) {
   sdm_table_file *f = sdm_table_view(m->table);
   sdm_table_state s;
-  if (!f || sdm_table_published_state(f, &s) != 0) return 0;
-  /* A rebuild counts as a change, since it may have dropped keys. */
-  uint64_t count = m->build == f->header.build ? s.changes - m->changes : s.changes + !!m->build;
-  m->build = f->header.build;
-  m->changes = s.changes;
-  m->total_changes += count;
-  return count;
+  return f && sdm_table_published_state(f, &s) == 0 ? count_up_to(m, f, s.changes) : 0;
+}
+
+/* The step has left the state that it committed in the working copy. */
+void sdml_map_count_own(sdml_map *m, int status) {
+  const sdm_table_file *f = m->table->file;
+  if (status == SDM_TABLE_DONE && f && f == m->table->view && !f->state.span.is_open) {
+    count_up_to(m, f, f->state.changes);
+  } else {
+    sdml_map_count_changes(m);
+  }
 }
 
 /* map:changes() -> those that any process has applied since the last call or put */

@@ -23,6 +23,7 @@ typedef struct sdml_map {
 void sdml_open_map(lua_State *L); /* adds to the module, and pushes the table of methods */
 sdml_map *sdml_map_check(lua_State *L, int arg);
 uint64_t sdml_map_count_changes(sdml_map *m);
+void sdml_map_count_own(sdml_map *m, int status); /* the same after sdm_table_put */
 
 /* Creating a string can run a finalizer that closes the table, or raise an error. So the reference
 ** that keeps the bytes mapped is stored where __gc finds it. Pass the result to sdml_map_unpin. */
@@ -35,6 +36,18 @@ static inline int sdml_map_wait_ms(lua_State *L, int arg) {
 
 /* Returns the value's size, -1 if there is none, or -2 if the caller must use map:entry. */
 int sdml_ffi_map_get(sdml_map *m, const char *key, int key_size, char *value, int capacity);
+
+/* direct.c. The calls return 1 if they appended, 0 if they decline, or an error. */
+typedef struct sdml_written {
+  double offset, sum;
+  int partition, partitions, status;
+} sdml_written;
+
+int sdml_ffi_map_put(sdml_map *m, const char *key, int key_size, const char *value, int value_size,
+                     sdml_written *out);
+int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, double init,
+                      double ttl_ms, sdml_written *out);
+void sdml_open_direct(lua_State *L); /* adds its function to the module */
 
 /* These add their methods to the table on top. */
 void sdml_open_feed(lua_State *L);

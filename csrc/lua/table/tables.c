@@ -53,7 +53,10 @@ static int table_append(lua_State *L) {
   }
   w.partition = o.partition;
   w.flags = o.flags;
-  if ((rc = sdm_table_append(t->topic, &w, now)) < 0) return sdml_fail(L, rc);
+  int status = 0;
+  rc =
+      m ? sdm_table_put(m->table, t->topic, &w, now, &status) : sdm_table_append(t->topic, &w, now);
+  if (rc < 0) return sdml_fail(L, rc);
   if (rc == 0) {
     lua_pushboolean(L, 0);
     return 1;
@@ -67,8 +70,8 @@ static int table_append(lua_State *L) {
     sdml_push_deadline(L, deadline);
     return 6;
   }
-  sdml_pushint(L, sdm_table_appended(m->table, t->topic, (uint32_t)w.partition, &w.record, now));
-  sdml_map_count_changes(m);
+  sdml_pushint(L, status);
+  sdml_map_count_own(m, status);
   return 4;
 }
 
@@ -169,6 +172,7 @@ void sdml_open_tables(lua_State *L) {
                                        {NULL, NULL}};
   sdml_functions(L, functions);
   sdml_open_rules(L);
+  sdml_open_direct(L);
   sdml_open_map(L);
   sdml_open_keys(L);
   sdml_open_range(L);

@@ -73,12 +73,10 @@ static int expire(sweep *w, const sdm_table_entry *e, int64_t now) {
   write.repeat_in = write.since + write.partitions;
   int rc = prepare(w, &write, now);
   bool has_expired = rc == 1;
-  if (has_expired) rc = sdm_table_append(w->topic, &write, now);
+  int status = SDM_TABLE_DONE;
+  if (has_expired) rc = sdm_table_put(w->table, w->topic, &write, now, &status);
   sdm_free(write.since);
-  if (rc == 1) {
-    rc = sdm_table_appended(w->table, w->topic, (uint32_t)write.partition, &write.record, now);
-    return rc == SDM_TABLE_REWRITING ? SDM_TABLE_DONE : rc;
-  }
+  if (rc == 1) return status == SDM_TABLE_REWRITING ? SDM_TABLE_DONE : status;
   if (e->deadline < w->earliest) w->earliest = e->deadline;
   return rc == 0 && has_expired ? SDM_TABLE_MORE : rc;
 }

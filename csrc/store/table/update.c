@@ -61,6 +61,20 @@ static bool is_current(sdm_table *t, const update *u) {
          !sdm_table_must_convert(t, &state) && !sdm_table_needs_rewrite(&f->header, &state);
 }
 
+bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end) {
+  sdm_table_file *f = sdm_table_view(t);
+  sdm_table_state state;
+  sdm_table_partition p;
+  sdm_log *log;
+  if (!f || f != t->file || f->corrupt || sdm_table_file_is_retired(f) ||
+      sdm_topic_partitions(topic) != 1 || sdm_topic_log(topic, 0, now, &log) != 0 ||
+      sdm_table_read_partition(f, 0, &p) != 0 || !lags_by(log, &p, 0)) {
+    return false;
+  }
+  *end = p.position;
+  return sdm_table_read_state(f, &state) == 0 && !state.expiring && !state.span.is_open;
+}
+
 /* While the store was closed, the log may have lost its tail or been restored from a copy. */
 bool sdm_table_has_last_record(sdm_log *log, const sdm_log_bounds *b,
                                const sdm_table_partition *p) {
@@ -327,12 +341,25 @@ int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *pr
   return step(t, &(update){.topic = topic, .progress = progress, .now = now}, wait_ms);
 }
 
-int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
-                       int64_t now) {
+int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now,
+                          int *status) {
   sdm_table_progress progress = {0};
-  int32_t index = (int32_t)partition;
-  update u = {topic, &progress, now, .own = r, .own_partitions = &index, .own_count = 1};
-  return step(t, &u, 0);
+  update u = {topic, &progress, now, .own = &w->record, .own_partitions = &w->partition};
+  u.own_count = 1;
+  int rc = sdm_table_append(topic, w, now);
+  if (rc != 1) return rc;
+  t->writes++;
+  *status = step(t, &u, 0);
+  return 1;
+}
+
+/* A writer that finds another's record unapplied must read the log, so they take turns. Those that
+** wait for the disk do not, since they share one flush. */
+int sdm_table_put(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now, int *status) {
+  _Atomic uint32_t *turn = w->flags & SDM_SYNC ? NULL : sdm_table_take_turn(t);
+  int rc = sdm_table_put_in_turn(t, topic, w, now, status);
+  if (turn) sdm_turn_leave(turn);
+  return rc;
 }
 
 int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *records,

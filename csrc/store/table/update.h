@@ -2,6 +2,7 @@
 #ifndef SDM_STORE_TABLE_UPDATE_H
 #define SDM_STORE_TABLE_UPDATE_H
 
+#include "store/table/append.h"
 #include "table/shared_table.h"
 
 /* How far one update has come; zero it to start. The caller keeps it, so that an update ends
@@ -19,11 +20,18 @@ int sdm_table_open(sdm_topic *topic, sdm_table **out);
 int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, int wait_ms,
                           int64_t now);
 
-/* The first step after an append. It applies the record without reading it back, if it is next. */
-int sdm_table_appended(sdm_table *t, sdm_topic *topic, uint32_t partition, const sdm_record *r,
-                       int64_t now);
+/* Appends, and returns as sdm_table_append. After an append, `status` receives the result of a step
+** that applies the record without reading it back, if it is next. */
+int sdm_table_put(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now, int *status);
 
-/* The same after a commit, for its records of this topic. They have their offsets, and are grouped
+/* The same for a caller that has the turn. */
+int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now,
+                          int *status);
+
+/* Whether the topic has one partition, and t->view shows all of it. Needs no lock. */
+bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end);
+
+/* That step after a commit, for its records of this topic. They have their offsets, and are grouped
 ** by partition in offset order. */
 int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *records,
                         const int32_t *partitions, size_t count, int64_t now);

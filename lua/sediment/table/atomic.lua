@@ -14,6 +14,7 @@ local atomic = {}
 local HEADER = "sediment.expires"
 local EXACT = 2 ^ 53
 local INCR_OPTIONS = { init = "number", ttl = true, sync = "boolean" }
+local FROM_START = {} -- Partitions that were added after an append have only newer records.
 local EXPIRE_OPTIONS = { sync = "boolean" }
 local number_type, to_integer = rawget(math, "type"), rawget(math, "tointeger")
 
@@ -56,7 +57,7 @@ end
 function atomic.modify(self, key, decide, sync, method)
   method = method or "modify"
   if not self.is_local then return write.unsupported(method) end
-  if self.deferred then return self.deferred(self, key, decide) end -- See command/job/tables.lua.
+  if self.in_job then return self.in_job(self, key, decide) end -- See command/job/tables.lua.
   local message, code = self.before_write(self, key)
   if message then return nil, message, code end
   for _ = 1, write.TRIES do
@@ -112,20 +113,8 @@ end
 
 local function missing(key) return nil, "there is no key " .. shown_key(key), "not_found" end
 
----@param self table
----@param key string
----@param step? number
----@param options? { init?: number, ttl?: sediment.ttl, sync?: boolean }
----@return number?, string?, string?
-function atomic.incr(self, key, step, options)
-  local init, ms, sync, old, sum
-  if step == nil then step = 1 end
-  check_number(2, "step", step)
-  if options ~= nil then
-    check_options("incr", 3, options, INCR_OPTIONS)
-    init, ms, sync = options.init, ttl_ms("incr", 3, options.ttl), options.sync
-    if init then check_number(3, "init", init) end
-  end
+local function add(self, key, step, init, ms, sync)
+  local old, sum
   local offset, message, code = atomic.modify(self, key, function(text, deadline, now)
     old = init
     if text then old = parse(text) or false else deadline = ms and now + ms end
@@ -139,6 +128,30 @@ function atomic.incr(self, key, step, options)
     return nil, "the value of key " .. shown_key(key) .. " is not a number", "invalid_record"
   end
   return nil, "the sum for key " .. shown_key(key) .. " is too large to be exact", "too_large"
+end
+
+---@param self table
+---@param key string
+---@param step? number
+---@param options? { init?: number, ttl?: sediment.ttl, sync?: boolean }
+---@return number?, string?, string?
+function atomic.incr(self, key, step, options)
+  local init, ms, sync
+  if step == nil then step = 1 end
+  check_number(2, "step", step)
+  if options ~= nil then
+    check_options("incr", 3, options, INCR_OPTIONS)
+    init, sync = options.init, options.sync
+    if options.ttl ~= nil then ms = ttl_ms("incr", 3, options.ttl) end
+    if init then check_number(3, "init", init) end
+  end
+  if sync or not self.direct then return add(self, key, step, init, ms, sync) end
+  local offset, p, partitions, status, sum = self.direct.incr(self, key, step, init, ms)
+  if offset == false then return add(self, key, step, init, ms) end
+  local done, message, code =
+    write.finish(self, "incr", key, sum, nil, FROM_START, offset, p, partitions, status)
+  if done then return sum end
+  return nil, message, code
 end
 
 ---@param self table

@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
+local direct = require "sediment.table.shared.direct"
 local iterator = require "sediment.table.shared.iterator"
 local on_change = require "sediment.table.shared.on_change"
 local scheduling = require "sediment.table.scheduling"
@@ -331,7 +332,7 @@ function open(self, options)
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
   self.verified, self.verified_ms, self.kept = {}, core.monotonic_ms(), false -- on a cluster
   self.iterate, self.catch_up, self.find = iterate, repair, entry
-  self.forgotten_in, self.stored = forgotten_in, stored
+  self.forgotten_in, self.stored, self.direct = forgotten_in, stored, direct
   self.locate, self.versions_of, self.switch_topic = locate, versions_of, switch_topic
   self.before_write, self.read_on, self.apply_own = before_write, read_on, apply_own
   self.refresh, self.new_cursor = refresh, new_cursor

@@ -8,6 +8,7 @@
 --   locate(self, key)              returns the winning partition, and whether there may be others
 --   versions_of(self, key)
 --   forgotten_in(self, key, p, timestamp)
+--   direct                         optional short paths; see shared/direct.lua
 --
 -- A write goes to the partition that holds the key, which keeps the key's records in order. It is
 -- also written wherever a record of the key would still win, or would after a tombstone expires.
@@ -197,6 +198,24 @@ function write.unsupported(name)
   return nil, name .. ": a Kafka cluster has no conditional append", "unsupported"
 end
 
+--- Updates the table after a conditional append, whose results follow `since`. Returns as put.
+---@param self table
+---@param method string
+---@param key string
+---@param value? string|number
+---@param options? table
+---@param since table
+---@return any, any, string?
+function write.finish(self, method, key, value, options, since, offset, where, ...)
+  local done, message, code = supersede(self, key, value, options, since, nil,
+    catch_up(self, key, value, offset, where, ...))
+  -- A caller would retry after `busy`, and these calls must not take effect twice.
+  if offset and code == "busy" and method ~= "put" and method ~= "delete" then
+    return offset, where
+  end
+  return done, message, code
+end
+
 --- Writes unless the log may have a record of the key from `since` on. Returns as put, or RETRY.
 ---@param self table
 ---@param method string
@@ -212,13 +231,8 @@ function write.if_unchanged(self, method, key, value, options, since)
   local offset, where, partitions, result, start, deadline =
     checked(4, method, pcall(append, self, key, value, options, since, p))
   if offset == false then return write.RETRY end
-  local done, message, code = supersede(self, key, value, options, since, nil,
-    catch_up(self, key, value, offset, where, partitions, result, start, deadline))
-  -- A caller would retry after `busy`, and these calls must not take effect twice.
-  if offset and code == "busy" and method ~= "put" and method ~= "delete" then
-    return offset, where
-  end
-  return done, message, code
+  return write.finish(self, method, key, value, options, since,
+    offset, where, partitions, result, start, deadline)
 end
 
 --- Checks and returns `if_offset` and `if_partition`.
@@ -305,6 +319,13 @@ function write.record(self, method, key, value, options)
   if method == "add" then options = copy_with(options or {}, "if_offset", false) end
   if options and (options.if_offset ~= nil or options.if_partition ~= nil) then
     return write_if(self, method, key, value, options)
+  end
+  if self.direct and options == nil and type(value) == "string" then
+    local offset, p, partitions, status = self.direct.put(self, key, value)
+    if offset ~= false then
+      return supersede(self, key, value, nil, nil, nil,
+        catch_up(self, key, value, offset, p, partitions, status))
+    end
   end
   local is_free = options == nil or options.partition == nil
   local raised, holder, is_extended, written

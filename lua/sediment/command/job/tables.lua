@@ -234,13 +234,13 @@ local function modify(operation, key, decide)
 end
 
 function Table:incr(key, step, options)
-  local operation = { table = self, is_local = self.real.is_local, deferred = modify }
+  local operation = { table = self, is_local = self.real.is_local, in_job = modify }
   return atomic.incr(operation, class.to_key(key, "incr"), step, options)
 end
 
 function Table:expire(key, ttl, options)
   local operation =
-    { table = self, is_local = self.real.is_local, deferred = modify, keeps_headers = true }
+    { table = self, is_local = self.real.is_local, in_job = modify, keeps_headers = true }
   return atomic.expire(operation, class.to_key(key, "expire"), ttl, options)
 end
 

@@ -1,0 +1,46 @@
+-- The short paths of put and incr, for a shared table that is read from its file and has one
+-- partition. They return as core.table_append, or false to leave the call to the general path.
+local compiled = require "sediment.base.compiled"
+local core = require "sediment.core"
+
+local direct = {}
+
+local ffi, failure, table_incr = compiled.ffi, core.failure, core.table_incr
+local put = ffi and compiled.bind("map_put", "int",
+  "void *, const char *, int, const char *, int, void *")
+local incr = ffi and compiled.bind("map_incr", "int",
+  "void *, const char *, int, double, double, double, void *")
+-- sdml_written
+local out = ffi and ffi.new "struct { double offset, sum; int partition, partitions, status; }"
+local NO_INIT = 0 / 0
+
+local function applies(state)
+  return state.is_local and state.writable and state.partitions == 1 and state.source == state.map
+end
+
+---@param state table
+---@param key string
+---@param value string
+---@return integer|false|nil offset, any partition, any partitions, integer? status
+function direct.put(state, key, value)
+  local rc = put and applies(state) and put(state.map, key, #key, value, #value, out) or 0
+  if rc < 0 then return failure(rc) end
+  if rc == 1 then return out.offset, out.partition, out.partitions, out.status end
+  return false
+end
+
+---@param state table
+---@param key string
+---@param step number
+---@param init? number
+---@param ttl_ms? integer
+---@return integer|false|nil offset, any partition, any partitions, integer? status, integer? sum
+function direct.incr(state, key, step, init, ttl_ms)
+  if state.decode or not applies(state) then return false end
+  local rc = incr and incr(state.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out) or 0
+  if rc < 0 then return failure(rc) end
+  if rc == 1 then return out.offset, out.partition, out.partitions, out.status, out.sum end
+  return table_incr(state.topic, key, step, init, ttl_ms, state.map)
+end
+
+return direct

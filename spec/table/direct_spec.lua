@@ -1,0 +1,115 @@
+-- The short paths of a shared table's put and incr, on the system clock, which they need on LuaJIT.
+-- A table in memory has no short paths, so it is the oracle.
+local of = require "state"
+local sediment = require "sediment"
+local support = require "support"
+
+local function generator(seed)
+  return function(n)
+    seed = seed * 48271 % 2147483647
+    return seed % n + 1
+  end
+end
+
+local VALUES = {
+  "0", "-0", "007", "-12", "-", "", "1.5", "1e3", "five", "999999999999999", "-999999999999999",
+  "9007199254740990", ("x"):rep(300), ("x"):rep(20000),
+}
+local STEPS = { 1, 1, 1, -3, 0, 2.0, 0.5, 999999999999999, 1e15, 2 ^ 53 }
+local OPTIONS = { {}, { init = 0 }, { init = -7, ttl = "1d" }, { init = 0.5 }, { init = 1e15 } }
+
+local function headers_of(topic)
+  local counts = {}
+  for _, _, _, _, headers in topic:records() do counts[#counts + 1] = headers and #headers or 0 end
+  return counts
+end
+
+describe("a shared table on the system clock", function()
+  local path, store, topic, state
+
+  before_each(function()
+    path = support.path()
+    store = assert(sediment.open(path, { background = false }))
+    topic = assert(store:topic("t", { cleanup_policy = "compact" }))
+    state = assert(store:table("t", { shared = true }))
+  end)
+  after_each(function()
+    store:close()
+    support.cleanup()
+  end)
+
+  it("returns and logs what a table in memory does", function()
+    local twin = assert(store:topic("twin", { cleanup_policy = "compact" }))
+    local oracle, random = assert(store:table "twin"), generator(36)
+    for _ = 1, 6000 do
+      local key, value, choice = "k" .. random(12), VALUES[random(#VALUES)], random(10)
+      local step, options = STEPS[random(#STEPS)], OPTIONS[random(#OPTIONS + 1)]
+      local function call(each, its_topic)
+        if choice <= 2 then return each:put(key, value) end
+        if choice == 3 then return each:delete(key) end
+        if choice == 4 then return its_topic:append(key, value) end
+        local sum, _, code = each:incr(key, step, options)
+        return tostring(sum), code, each:get(key), each:ttl(key) == math.huge
+      end
+      assert.same({ call(oracle, twin) }, { call(state, topic) })
+    end
+    assert(state:update() and oracle:update())
+    assert.equal(support.words(twin:records()), support.words(topic:records()))
+    assert.same(headers_of(twin), headers_of(topic))
+    assert.equal(of.contents(oracle), of.contents(state))
+    assert.equal(topic:latest(), state:stats().changes)
+  end)
+
+  it("follows partitions that another handle has added", function()
+    for i = 1, 200 do assert(state:put("k" .. i, "1")) end
+    assert(assert(store:topic "t"):alter { partitions = 3 })
+    for i = 1, 400 do
+      assert.equal(i <= 200 and 2 or 1, state:incr("k" .. i, 1, { init = 0 }))
+      assert(state:put("p" .. i, "v"))
+    end
+    assert.is_true(topic:latest(2) > 0)
+    assert.equal(of.contents(assert(store:table "t")), of.contents(state))
+  end)
+
+  it("reports failures as the general path does", function()
+    assert(topic:alter { max_message_bytes = 200 })
+    assert(state:put("k", "1"))
+    assert.equal("too_large", select(3, state:put("k", ("v"):rep(200))))
+    assert.equal("too_large", select(3, state:incr(("k"):rep(200), 1, { init = 0 })))
+    assert.same({ "1", 1 }, { state:get "k", topic:latest() })
+    assert(store:delete_topic "t")
+    assert(store:topic("t", { cleanup_policy = "compact" }))
+    assert.equal("unknown_topic", select(3, state:put("k", "2")))
+    assert.equal("unknown_topic", select(3, state:incr "k"))
+    assert.equal(0, store:topic("t"):latest())
+  end)
+
+  it("loses no write of processes that contend", function()
+    local WRITER = [[
+      local store = assert(require("sediment").open(arg[1]))
+      local state = assert(store:table("t", { shared = true }))
+      for i = 1, 5000 do
+        assert(state:put(arg[2], tostring(i)) and state:get(arg[2]) == tostring(i))
+        assert(state:incr("sum", 1, { init = 0 }))
+      end
+      store:close()]]
+    local pipes = {}
+    for i = 1, 3 do pipes[i] = support.launch(path .. i .. ".lua", WRITER, path, "w" .. i) end
+    for _, pipe in ipairs(pipes) do
+      assert.matches("status 0", pipe:read "*a")
+      pipe:close()
+    end
+    assert(state:update())
+    assert.equal("sum=15000 w1=5000 w2=5000 w3=5000", of.contents(state))
+  end)
+
+  it("bounds the file of a small table that is overwritten all the time", function()
+    local value, largest = ("v"):rep(100), 0
+    for i = 1, 400000 do
+      state:put("k" .. i % 100, value)
+      if i % 1000 == 0 then largest = math.max(largest, state:stats().file_bytes) end
+    end
+    assert.equal(400000, topic:latest())
+    assert.is_true(largest > 1e6 and largest < 4.5e6, largest)
+  end)
+end)
