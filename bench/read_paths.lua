@@ -68,6 +68,14 @@ end
 
 local function baseline() assert(drain(topic:records()) == count) end
 
+-- LuaJIT does not create the values that a loop over topic:records ignores. These loops use them.
+local used = {}
+
+local function baseline_used()
+  for _, key, value in topic:records() do used.key, used.value = key, value end
+  assert(used.value)
+end
+
 local WAYS = {
   { "topic:records", baseline },
   { "consumer:poll", consuming(function(consumer)
@@ -76,6 +84,15 @@ local WAYS = {
     return n
   end) },
   { "consumer:records", consuming(function(consumer) return drain(consumer:records()) end) },
+  { "records, reuse",
+    consuming(function(consumer) return drain(consumer:records { reuse = true }) end) },
+  { "records, reuse, used", base = baseline_used, consuming(function(consumer)
+    local n = 0
+    for record in consumer:records { reuse = true } do
+      n, used.key, used.value = n + 1, record.key, record.value
+    end
+    return n
+  end) },
   { "run", command "run -q --group FRESH DIR/count.lua" },
   { "run, checkpoint", command "run -q --group FRESH DIR/count.lua checkpoint" },
   { "cat", command "cat text" },
@@ -101,17 +118,17 @@ local function median(list)
   return list[math.ceil(#list / 2)]
 end
 
-print(("\n%-20s %10s %22s"):format(arg[-1], "ns/record", "time / topic:records"))
+print(("\n%-24s %10s %22s"):format(arg[-1], "ns/record", "time / topic:records"))
 for _, way in ipairs(WAYS) do
   local times, ratios = {}, {}
   for round = 1, way[1]:find(pattern) and ROUNDS or 0 do
-    local base = timed(baseline)
+    local base = timed(way.base or baseline)
     times[round] = way[2] == baseline and base or timed(way[2])
     ratios[round] = times[round] / base
     os.execute(("rm -rf '%s/copy'"):format(directory))
   end
   if times[1] then
-    print(("%-20s %10.0f %22.2f"):format(way[1], median(times) * 1e6 / count, median(ratios)))
+    print(("%-24s %10.0f %22.2f"):format(way[1], median(times) * 1e6 / count, median(ratios)))
   end
 end
 store:close()

@@ -15,6 +15,7 @@ static const struct {
     {"map_put", (any_function *)sdml_ffi_map_put},
     {"map_next", (any_function *)sdml_ffi_map_next},
     {"step", (any_function *)sdml_ffi_step},
+    {"lease_step", (any_function *)sdml_ffi_lease_step},
     {"caught_signal", (any_function *)sdm_caught_signal},
     {"transaction_add", (any_function *)sdml_ffi_transaction_add},
     {"transaction_apply", (any_function *)sdml_ffi_transaction_apply},

@@ -156,6 +156,11 @@ void sdml_add_checkpoints(lua_State *L);
 void sdml_add_json(lua_State *L);
 void sdml_add_buffer(lua_State *L);
 void sdml_add_polling(lua_State *L);
+void sdml_add_lease(lua_State *L);
+
+/* Returns 1 with the next record in the lease's reader, which is then busy, or 0. */
+typedef struct sdml_lease sdml_lease;
+int sdml_ffi_lease_step(sdml_lease *l);
 void sdml_add_printer(lua_State *L);
 
 /* Adds the key on top of the stack to the array at `rows` (lua/sediment/table/origins.lua). */

@@ -146,6 +146,7 @@ static void add_functions(lua_State *L) {
   sdml_add_json(L);
   sdml_add_buffer(L);
   sdml_add_polling(L);
+  sdml_add_lease(L);
   sdml_add_printer(L);
   sdml_push_append_batch(L, true);
   lua_setfield(L, -2, "append_batch");

@@ -250,8 +250,8 @@ local consumer = {} -- luacheck: ignore 241
 function consumer:poll(options) end
 
 ---Iterates over records, one at a time; positions are those of the record in hand. Raises what poll answers, as an error object.
----@param options? { follow?: boolean, timeout_ms?: integer, commit_every?: integer } follow: waits at the end, so long, or for ever;
----commit_every: commits when so many have been handled, and at the end
+---@param options? { follow?: boolean, timeout_ms?: integer, commit_every?: integer, reuse?: boolean } follow: waits at the end, so long,
+---or for ever; commit_every: commits when so many have been handled, and at the end; reuse: refills one record table
 ---@return fun(): sediment.record?
 function consumer:records(options) end
 

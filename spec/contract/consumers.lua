@@ -299,6 +299,81 @@ describe("with a group", function()
   end)
 end)
 
+describe("that reuse one record table", function()
+  -- Neighbors differ in which of key, value and headers they have.
+  local function record_at(name, p, offset)
+    return {
+      topic = name, partition = p, offset = offset, timestamp = 1000 + offset,
+      key = offset % 3 > 0 and ("k"):rep(offset % 4) or nil,
+      value = offset % 5 > 0 and "v" .. offset or nil,
+      headers = offset % 7 == 0 and { { "h", tostring(offset) } } or nil,
+    }
+  end
+
+  local function varied(count)
+    local topic, store, name = contract.topic { partitions = 2, retention_ms = -1 }
+    for p = 0, 1 do
+      local batch = {}
+      for offset = 0, count - 1 do
+        local r = record_at(name, p, offset)
+        batch[offset + 1] = { key = r.key, value = r.value, headers = r.headers, timestamp = r.timestamp }
+      end
+      assert(topic:append_batch(batch, { partition = p }))
+    end
+    return assert(store:consumer { topics = { name }, group = contract.fresh "g" }), name
+  end
+
+  it("leave no field of the previous record, even one that the loop has changed", function()
+    local consumer, name = varied(700)
+    local at, first = { [0] = 0, 0 }, nil
+    for record in consumer:records { reuse = true, commit_every = 300 } do
+      local p = record.partition
+      first = first or record
+      assert(rawequal(first, record))
+      assert.same(record_at(name, p, at[p]), record)
+      at[p] = at[p] + 1
+      if at[p] == 650 then assert.equal(0, ((consumer:committed(name, 0) or 0) + (consumer:committed(name, 1) or 0)) % 300) end
+      if at[p] % 11 == 0 then
+        for _, field in ipairs { "topic", "partition", "offset", "timestamp", "key", "value", "headers" } do record[field] = false end
+      end
+    end
+    assert.same({ 700, 700 }, { consumer:committed(name, 0), (consumer:committed(name, 1)) })
+    assert.matches("reuse: boolean expected", raised(consumer.records, consumer, { reuse = 1 }))
+    consumer:close()
+  end)
+
+  it("commit, seek, pause and poll from the record in hand", function()
+    local consumer, name = varied(2500)
+    local at, paused, count = { [0] = 0, 0 }, nil, 0
+    local function take(record)
+      assert(record.offset == at[record.partition] and record.partition ~= paused)
+      at[record.partition] = record.offset + 1
+    end
+    local steps = {
+      function(p) assert.equal(at[p], consumer:position(name, p)) end,
+      function(p) assert.same({ true, at[p] }, { consumer:commit(), (consumer:committed(name, p)) }) end,
+      function(p, record) assert.same({ true, at[p] }, { consumer:commit(record), (consumer:committed(name, p)) }) end,
+      function(p)
+        at[p] = math.max(0, at[p] - 5)
+        assert(consumer:seek(name, p, at[p]))
+      end,
+      function() for _, record in ipairs(assert(consumer:poll { max = 3 })) do take(record) end end,
+      function() take(consumer:records { reuse = true }()) end,
+      function(p) paused = assert(consumer:pause(name, p)) and p end,
+    }
+    repeat
+      if paused then paused = assert(consumer:resume(name, paused)) and nil end
+      for record in consumer:records { reuse = true } do
+        take(record)
+        count = count + 1
+        if count % 173 == 0 and count <= 173 * #steps then steps[math.floor(count / 173)](record.partition, record) end
+      end
+    until not paused
+    assert.same({ [0] = 2500, 2500 }, at)
+    consumer:close()
+  end)
+end)
+
 it("are told mistakes with the same words", function()
   local _, store, name = filled(1, 1)
   fails("unknown_topic", store:consumer { topics = { contract.fresh() } })

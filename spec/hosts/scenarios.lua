@@ -358,6 +358,25 @@ function scenarios.shared_commits()
   equal(1, consumer:records { commit_every = 1 }().offset)
 end
 
+function scenarios.reused_record()
+  local batch, count = {}, 0
+  for i = 1, 2000 do batch[i] = { value = i % 2 == 0 and tostring(i) or nil, key = "k" } end
+  local consumer = assert(store:consumer { group = name, topics = { name } })
+  local handled = start(function()
+    local first
+    for record in consumer:records { reuse = true, follow = true, commit_every = 700 } do
+      count, first = count + 1, first or record
+      equal(first, record)
+      equal(batch[count].value, record.value)
+      if count == #batch then break end
+    end
+  end)
+  assert(topic:append_batch(batch))
+  handled()
+  equal(2000, consumer:position(name))
+  assert(consumer:committed(name) >= 1300)
+end
+
 function scenarios.raising_callback()
   local state = assert(store:table(name, { follow = true, on_change = function(key)
     assert(key == "good")

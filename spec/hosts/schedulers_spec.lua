@@ -8,6 +8,7 @@ local SCENARIOS = {
   "large_table", "busy_table", "readonly", "tier", "ended", "unyielding", "backlog",
   "shared_commits", "raising_callback", "closed_during_sync", "watch", "recreated_feed",
   "transaction", "mirror",
+  "reused_record",
 }
 
 local function run(lua, words)

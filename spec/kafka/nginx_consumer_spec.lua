@@ -47,11 +47,17 @@ describe("a consumer of resty.sediment over a cluster", function()
       local consumer = assert(own:consumer { topics = { topic.name }, group = topic.name })
       for record in consumer:records() do pause() ngx.say(record.value) end
       ngx.say "done"
+      assert(consumer:seek(topic.name, 0, 0))
+      local first
+      for record in consumer:records { reuse = true } do
+        first = first or record
+        ngx.print(record == first and record.value, ";")
+      end
     } }]]):format(rebalance.pause(directory), real.PATH, rebalance.OPTIONS) }
     finally(real.close_all)
     local response
     rebalance.stall(name, directory, function() response = begin "/read" end)
-    assert.matches("value 3\ndone", response:read "*a")
+    assert.matches("value 3\ndone\n.*value 1;.*value 2;.*value 3;", response:read "*a")
   end)
 
   it("of a group divide the partitions among workers, and take over from one that ends", function()

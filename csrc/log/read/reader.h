@@ -12,6 +12,8 @@ int sdm_log_find_time(sdm_log *l, int64_t ms, unsigned flags, int64_t *offset); 
 /* Returns 1 and the first timestamp of the offset's segment if that is only in the remote tier, otherwise 0 or an error. */
 int sdm_log_is_remote_at(sdm_log *l, int64_t offset, int64_t *timestamp);
 
+sdm_log *sdm_reader_log(const sdm_reader *r);
+
 /* Releases the file and the buffers. The next call finds its position again by offset. */
 void sdm_reader_release(sdm_reader *r);
 

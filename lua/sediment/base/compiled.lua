@@ -51,18 +51,20 @@ local function new_append()
   end
 end
 
+--- A pointer to the start of sdml_reader.
+---@type any
+compiled.Reader = compiled.ffi and compiled.ffi.typeof [[struct {
+  const char *class_name;
+  int64_t offset, timestamp;
+  const char *key, *value, *headers;
+  int32_t key_size, value_size, header_count, headers_size;
+  bool busy;
+} *]]
+
 local function new_iterator_wrapper()
   local cast, string_at = compiled.ffi.cast, compiled.ffi.string
   local step = compiled.bind("step", "int", "void *")
-  -- The start of sdml_reader.
-  local View = compiled.ffi.typeof [[struct {
-    const char *class_name;
-    int64_t offset, timestamp;
-    const char *key, *value, *headers;
-    int32_t key_size, value_size, header_count, headers_size;
-    bool busy;
-  } *]]
-  local tonumber = tonumber
+  local View, tonumber = compiled.Reader, tonumber
 
   -- `plain` keeps the reader alive.
   local function wrap(plain, reader)

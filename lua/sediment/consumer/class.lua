@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local consumer_options = require "sediment.consumer.options"
 local iterator = require "sediment.consumer.iterator"
+local reuse = require "sediment.consumer.reuse"
 
 --- An assigned partition. Backends add their own fields.
 ---@class sediment.consumer.place
@@ -23,7 +24,9 @@ local iterator = require "sediment.consumer.iterator"
 ---@field topic fun(self, name: string): ...
 ---@field bounds fun(self, place: sediment.consumer.place): ... the log start and end offsets
 ---@field poll fun(self, max: integer, timeout_ms: number): ...
----@field read_ahead fun(self, max: integer, timeout_ms: number): ... see consumer/iterator.lua
+---@field read_ahead fun(self, max: integer, timeout_ms: number, leases?: boolean): ... see
+--- consumer/iterator.lua
+---@field count_leased? fun(self, count: integer)
 ---@field await_rebalance? fun(self): ... whether an empty poll may be due to a rebalance
 ---@field read_into fun(self, buffer: userdata) polls then return spans; see command/source.lua
 ---@field position fun(self, place: sediment.consumer.place): ...
@@ -92,19 +95,21 @@ function Consumer:poll(options)
   return backend:call("poll", timeout_ms, backend.poll, given.max or MAX_RECORDS, timeout_ms)
 end
 
----@param options? { follow?: boolean, timeout_ms?: integer, commit_every?: integer }
+---@param options? { follow?: boolean, timeout_ms?: integer, commit_every?: integer,
+--- reuse?: boolean }
 function Consumer:records(options)
   local backend = backend_of(self, "records")
   local every, timeout_ms = consumer_options.iteration(options, backend.group)
   if timeout_ms > 0 then backend.scheduler:mode("records{follow=true}", "wait", 2) end
-  local iterate = iterator(every, timeout_ms, {
+  local iterate = (options and options.reuse and reuse or iterator)(every, timeout_ms, {
     life = backend.life,
     follows = options and options.follow,
     check_open = function() backend_of(self, "records", 4) end,
-    read = function(wait_ms, max)
+    read = function(wait_ms, max, leases)
       pace(backend, timeout_ms)
-      return backend:read_ahead(max, wait_ms)
+      return backend:read_ahead(max, wait_ms, leases)
     end,
+    count_leased = function(count) backend:count_leased(count) end,
     commit = function() return backend:commit(backend:moved()) end,
     refresh = function() return backend:refresh() end,
     await_rebalance = backend.await_rebalance and function() return backend:await_rebalance() end,

@@ -11,9 +11,11 @@ local NO_PLACE = {} -- absorbs the position when the backend has already advance
 ---@class sediment.consumer.iteration
 ---@field life { closed: boolean } the state of the store
 ---@field check_open fun() raises after the consumer or the store was closed
----@field read fun(wait_ms: number, max: integer): ... returns one record in a list. It may instead
---- return up to `max` and their place, whose position the iterator then advances. Returned records
---- become false in the list, and the backend empties the list to take the rest back.
+---@field read fun(wait_ms: number, max: integer, leases?: boolean): ... returns one record in a
+--- list. It may instead return up to `max` and their place, whose position the iterator then
+--- advances. Returned records become false in the list, and the backend empties the list to take
+--- the rest back. With `leases`, it may return one record, and `list.lease` for the rest.
+---@field count_leased? fun(count: integer) reports the records that a lease has returned
 ---@field commit fun(): ...
 ---@field refresh fun(): ...
 ---@field follows? boolean
@@ -33,6 +35,7 @@ end
 ---@param timeout_ms number
 ---@param of sediment.consumer.iteration
 ---@return fun(): table?
+---@return fun(count: integer) count_returned adds records that followed the list by a lease
 return function(every, timeout_ms, of)
   local life, list, returned, size = of.life, {}, 0, 0
   local place ---@type table
@@ -80,5 +83,5 @@ return function(every, timeout_ms, of)
     records[i] = false -- The collector treats a list in an upvalue as old, with all that it holds.
     place.position = record.offset + 1
     return record
-  end
+  end, function(count) returned, size = returned + count, size + count end
 end

@@ -136,7 +136,7 @@ end
 
 -- -------------------------------------------------------------------------------------------------------------------------- iterating
 
-local RECORDS = { follow = "boolean", timeout_ms = "count", commit_every = "count" }
+local RECORDS = { follow = "boolean", timeout_ms = "count", commit_every = "count", reuse = "boolean" }
 
 --- The options of consumer:records: commit_every, and how long to wait at the end.
 function consumer_options.iteration(options, has_group)

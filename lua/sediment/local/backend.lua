@@ -21,7 +21,7 @@ local Backend = {}
 Backend.__index = Backend
 
 local MAX_BYTES = 50 * 1024 * 1024                       -- Kafka's fetch.max.bytes
-local TURN_BYTES = 48 * 1024
+local TURN_BYTES, RECORD_BYTES = 48 * 1024, 100           -- the least that a record counts for
 local SLICE, LONE_SLICE = 50, 500                        -- milliseconds between looks for members; for new partitions alone
 
 -- Local calls need no deadline.
@@ -208,8 +208,24 @@ function Backend:poll(max, timeout_ms) return remote.call(self.store, read, self
 
 function Backend:read_into(buffer) self.buffer = buffer end
 
+-- One record, and a lease for those that follow it. If there is none to be had, the next call reads ahead instead.
+local function read_and_lease(self, max, timeout_ms)
+  local list, message, code = remote.call(self.store, read, self, 1, timeout_ms, true)
+  if not list or not list[1] then return list, message, code end
+  local share = self.by_topic[list[1].topic][list[1].partition]
+  list.lease = share.reader and core.lease(share.reader, max - 1, share.floor)
+  self.lacks_lease = not list.lease
+  if not list.lease then return list end
+  share.lease, self.ahead = list.lease, share
+  return list, share
+end
+
+function Backend:count_leased(count) self.last_count, self.turn = self.last_count + count, self.turn + count * RECORD_BYTES end
+
 -- For consumer/iterator.lua: records of one share, whose position stays before them.
-function Backend:read_ahead(max, timeout_ms)
+function Backend:read_ahead(max, timeout_ms, leases)
+  if leases and max > 1 and not self.lacks_lease then return read_and_lease(self, max, timeout_ms) end
+  self.lacks_lease = false
   local list, message, code = remote.call(self.store, read, self, max, timeout_ms, true)
   if not list or not list[2] then return list, message, code end
   local share = self.by_topic[list[1].topic][list[1].partition]

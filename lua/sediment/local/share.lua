@@ -38,13 +38,15 @@ end
 function Share.drop_reader(share)
   if share.reader then share.reader:close() end
   for i = #(share.ahead or ""), 1, -1 do share.ahead[i] = nil end
-  share.reader, share.ahead = nil, nil
+  if share.lease then share.lease:stop() end
+  share.reader, share.ahead, share.lease = nil, nil, nil
 end
 
 --- Takes back the records that an iterator has read ahead and not returned yet.
 function Share.take_back(share)
   if share.ahead and share.position < share.ahead_end then Share.drop_reader(share) end
-  share.ahead = nil
+  if share.lease and select(2, share.lease:stop()) then Share.drop_reader(share) end
+  share.ahead, share.lease = nil, nil
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------- where to begin

@@ -4,6 +4,7 @@ local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local consumer_options = require "sediment.consumer.options"
 local iterator = require "sediment.consumer.iterator"
+local reuse = require "sediment.consumer.reuse"
 local Feed = require "sediment.kafka.consumer.feed"
 local core = require "sediment.core"
 local kafka_core = require "sediment.kafka.core"
@@ -98,12 +99,13 @@ end)
 -- Positions move as the loop is given records: an iterator asks for one at a time.
 local function records(self, options)
   local every, timeout_ms = consumer_options.iteration(options, self.grouped)
-  return iterator(every, timeout_ms, {
+  local iterate = (options and options.reuse and reuse or iterator)(every, timeout_ms, {
     life = {}, check_open = function() check_open(self) end, read = function(wait_ms) return poll(self, 1, wait_ms) end,
     commit = function() return ask(self, "commit") end, refresh = function() return ask(self, "assignment") end,
     follows = options and options.follow,
     await_rebalance = function() return ask(self, "await_rebalance") end,
   })
+  return iterate
 end
 
 Consumer.records = checked("records", records)
