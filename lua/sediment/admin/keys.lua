@@ -95,15 +95,19 @@ end
 ---@param key string
 ---@param options sediment.lookup_options
 ---@return table? record
----@return integer[] partitions those that have the key
+---@return integer[] partitions those whose last record of the key counts
 function keys.latest(topic, key, options)
   local last, list = {}, {}
   keys.history(topic, key, options, function(record) last[record.partition] = record end)
-  local partitions = call.sorted_keys(last)
-  for i, p in ipairs(partitions) do
+  for i, p in ipairs(call.sorted_keys(last)) do
     list[i] = last[p]
   end
-  return keys.winner(list, list[2] and keys.purge_floors(topic) or {}), partitions
+  local floors, partitions = list[2] and keys.purge_floors(topic) or {}, {}
+  for _, version in ipairs(list) do
+    local p = version.partition
+    if not versions.is_expired(version, 0, floors[p] or -1) then partitions[#partitions + 1] = p end
+  end
+  return keys.winner(list, floors), partitions
 end
 
 return keys

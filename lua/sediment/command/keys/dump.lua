@@ -3,6 +3,7 @@ local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local json = require "sediment.command.json"
+local lookup = require "sediment.command.keys.lookup"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
 local stores = require "sediment.command.stores"
@@ -45,7 +46,8 @@ end
 ---@return string[] keys
 ---@return fun(key: string): string?, integer?, integer?, integer?, integer? entry as a table's find
 local function load(store, given)
-  local keys, found = {}, survivors.read(store, given)
+  local topic = given.prefix and not given.at and store:topic(given.topic)
+  local found = topic and lookup.range(topic, given.prefix) or survivors.read(store, given)
   if found then
     return call.sorted_keys(found), function(key)
       local v = found[key]
@@ -54,6 +56,7 @@ local function load(store, given)
     end
   end
   local state = call.must(store:table(given.topic, { at = given.at, prefix = given.prefix }))
+  local keys = {}
   for key in state:pairs() do
     keys[#keys + 1] = key
   end

@@ -4,6 +4,7 @@ local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local json = require "sediment.command.json"
 local keys = require "sediment.admin.keys"
+local lookup = require "sediment.command.keys.lookup"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
@@ -12,7 +13,8 @@ local get = { summary = "Print the value of a key." }
 
 get.description = [[
 Prints the latest value of KEY and a newline. On a terminal, control characters are escaped. Exits
-with status 1 if the key is absent, deleted or expired. Reads the whole topic, in constant memory.]]
+with status 1 if the key is absent, deleted or expired. Uses the topic's shared table if it can, and
+otherwise reads the whole topic, in constant memory.]]
 
 ---@param command table
 function get.define(command)
@@ -46,7 +48,7 @@ end
 ---@param topic sediment.topic
 ---@param given table
 local function look_up(topic, given)
-  local record, partitions = nil, {}
+  local record, partitions = nil, {} ---@type any, any
   given.quiet = given.quiet or given.history and core.is_terminal(io.stdout)
   meter.run(given, function(advance)
     local options = { partition = given.partition, on_progress = advance }
@@ -56,7 +58,8 @@ local function look_up(topic, given)
         show(given, found)
       end)
     else
-      record, partitions = keys.latest(topic, given.key, options)
+      record, partitions = lookup.latest(topic, given.key, given.partition)
+      if record == nil then record, partitions = keys.latest(topic, given.key, options) end
     end
   end)
   if not record then return nil, ("topic '%s' has no key '%s'"):format(given.topic, given.key) end
