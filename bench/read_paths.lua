@@ -131,5 +131,43 @@ for _, way in ipairs(WAYS) do
     print(("%-24s %10.0f %22.2f"):format(way[1], median(times) * 1e6 / count, median(ratios)))
   end
 end
+
+local LOOKUPS = {
+  { "get", "get -q keys 000000000050" }, { "dump --prefix", "dump -q keys --prefix 0000000000" },
+}
+
+---@param words string
+---@return number ms
+local function command_ms(words)
+  local times = {}
+  for round = 1, ROUNDS do times[round] = timed(command(words)) end
+  return median(times)
+end
+
+-- With an ordered table, these must take the same time at ten times the keys.
+local function measure_lookups()
+  local keyed, few = assert(store:topic("keys", { cleanup_policy = "compact" })), {}
+  local tenth = math.max(100, math.floor(count / 10))
+  local function add_keys(first, last)
+    for i = first, last do assert(keyed:append(("%012d"):format(i), ("x"):rep(100))) end
+  end
+  add_keys(1, tenth)
+  local scans = {}
+  for i, lookup in ipairs(LOOKUPS) do scans[i] = command_ms(lookup[2]) end
+  local state = assert(store:table("keys", { shared = true, ordered = true }))
+  for i, lookup in ipairs(LOOKUPS) do few[i] = command_ms(lookup[2]) end
+  add_keys(tenth + 1, 10 * tenth)
+  assert(state:update())
+  print(("\n%-24s %16s %16s %16s %7s"):format("ms, by number of keys",
+    ("no table, %d"):format(tenth), ("table, %d"):format(tenth), ("table, %d"):format(10 * tenth),
+    "growth"))
+  for i, lookup in ipairs(LOOKUPS) do
+    local many = command_ms(lookup[2])
+    print(("%-24s %16.0f %16.0f %16.0f %7.2f"):format(
+      lookup[1], scans[i], few[i], many, many / few[i]))
+  end
+end
+
+if ("get, dump"):find(pattern) then measure_lookups() end
 store:close()
 os.execute(("rm -rf '%s'"):format(directory))

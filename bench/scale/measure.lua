@@ -22,4 +22,5 @@ local peak = assert(io.open "/proc/self/status"):read("*a"):match "VmHWM:%s*(%d+
 local result = assert(io.open("result", "w"))
 result:write(ms, " ", peak)
 result:close()
+if world.mirror then world.mirror:close() end
 if world.store then world.store:close() end

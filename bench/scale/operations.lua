@@ -29,6 +29,28 @@ end
 
 local function state(options) return function(w) return assert(w.store:table("t", options)) end end
 local function with_state(w) w.state = state { shared = true }(w) end
+local function with_order(w) w.state = state { shared = true, ordered = true }(w) end
+
+local function transfer(w, i)
+  return w.store:transaction(function(tx)
+    tx:put(w.state, "from", tonumber(tx:get(w.state, "from") or "0") - 1)
+    tx:put(w.state, "to", i)
+    tx:append(w.topic, "event", "v")
+  end)
+end
+
+local function with_expiring(w)
+  with_state(w)
+  for i = 1, 1000 do assert(w.state:put("expiring" .. i, "v", { ttl = 1 })) end
+  w.count = w.state:count()
+end
+
+local function mirror(w)
+  w.mirror = assert(sediment.mirror {
+    source = w.store, target = "replica", topic = "t", linger_ms = 0,
+  })
+  return assert(w.mirror:wait())
+end
 
 local function readonly(f)
   return function() return f(assert(sediment.open("store", { readonly = true }))) end
@@ -59,6 +81,7 @@ return {
   { "cat t", "tpsk", closed = true },
   { "cat t --last 1", "tps", closed = true },
   { "cat --partition store/t-0", "sk", closed = true },
+  { "get t k19000", "tpsk", closed = true }, -- There is no table yet.
   { "groups", "tpsg", closed = true },
   { "metrics", "tpsg", closed = true },
 
@@ -114,7 +137,7 @@ return {
 
   { "topics t", "tps" },
   { "groups g1", "tpsg" },
-  { "get t k19000", "tpsk" },
+  { "get t k19000", "tps" },
   { "dump t", "tpsk" },
   { "segments t", "tpsk" },
   { "explain t", "tpsk" },
@@ -136,6 +159,27 @@ return {
   -- A write also brings the table up to date, in every partition.
   { "table:put, delete x1k", "p", setup = with_state,
     repeated(1000, function(w) return w.state:put("key", "v") and w.state:delete "key" end) },
+  { "ordered table, conversion", "pk", state { shared = true, ordered = true } },
+  { "range of 100 keys x100", "", setup = with_order, repeated(100, function(w, i)
+    return drain(w.state:range { from = "k" .. 100 + i, limit = 100, reverse = i > 50 }) == 100
+  end) },
+  { "floor, ceiling x10k", "", setup = with_order, repeated(10000, function(w, i)
+    return w.state:floor("k" .. i .. "z") and w.state:ceiling("k" .. i)
+  end) },
+  { "ordered put, delete x1k", "p", setup = with_order, repeated(1000, function(w, i)
+    return w.state:put("k" .. i .. "z", "v") and w.state:delete("k" .. i .. "z")
+  end) },
+  { "dump t --prefix k19000", "tps" },
+  { "first transaction", "p", setup = with_state, repeated(1, transfer) },
+  { "transaction x1k", "p", repeated(1000, transfer), setup = function(w)
+    with_state(w)
+    assert(transfer(w, 0))
+  end },
+  { "mirror, first run", "psk", mirror },
+  { "mirror, restart", "ps", mirror },
+  { "append and mirror x100", "p", setup = mirror,
+    repeated(100, function(w) return w.topic:append("key", "v") and w.mirror:wait() end) },
+  { "idle mirror, 1 s", "p", setup = mirror, function(w) return w.mirror:run(1000) end },
   { "append, batch, async x1k", "", repeated(1000, function(w)
     return w.topic:append("key", "v") and w.topic:append_batch { { key = "key", value = "v" } } and
       w.topic:append_async("key", "v")
@@ -170,6 +214,16 @@ return {
   { "compact t --roll", "tpsk" },
   { "maintain", "tpsgk" },
   { "store:maintain, nothing due", "tpsg", function(w) return w.store:maintain() end },
+  { "put with ttl, expire, ttl, incr x1k", "p", setup = with_state, repeated(1000, function(w)
+    local s = w.state
+    return s:put("key", "v", { ttl = "1d" }) and s:expire("key", "2d") and s:ttl "key" and
+      s:incr("counter", 1, { init = 0, ttl = "1d" })
+  end) },
+  -- Unlike background work, each call scans the table for deadlines.
+  { "store:maintain, 1k keys expired", "tpsgk", setup = with_expiring, function(w)
+    return w.store:maintain { now = (os.time() + 5) * 1000 } and w.state:update() and
+      w.state:count() == w.count - 1000
+  end },
   { "erase t k19000", "tpsk" },
   { "topic:delete_records", "tps",
     function(w) return w.topic:delete_records(w.topic:latest()) end },
