@@ -92,6 +92,22 @@ static double compact_all(bench *b) {
   return t;
 }
 
+/* As the background cleaner does it, on one thread. */
+static double maintain_all(bench *b) {
+  sdm_maintain_report report;
+  int64_t base, durable;
+  open_topic(b);
+  append_all(b);
+  check(sdm_log_roll(b->log, NOW, &base));
+  check(sdm_log_flush(b->log, NOW, &durable));
+  double t = bench_now();
+  check(sdm_store_maintain(b->store, NOW + 1, &report));
+  t = bench_now() - t;
+  if (report.cleaned != 1) bench_die("maintenance did not compact");
+  close_topic(b);
+  return t;
+}
+
 static void print(const char *what, const char *unit, double amount, double *ours, double *floor, const char *floor_name) {
   double a = amount / bench_median(ours, ROUNDS), f = amount / bench_median(floor, ROUNDS);
   printf("%-28s %10.2f %-8s %-12s %10.2f   ratio %.2f\n", what, a, unit, floor_name, f, a / f);
@@ -100,7 +116,7 @@ static void print(const char *what, const char *unit, double amount, double *our
 int main(int argc, char **argv) {
   bench b;
   char log_path[512];
-  double ours[3][ROUNDS], floors[5][ROUNDS];
+  double ours[4][ROUNDS], floors[5][ROUNDS];
   const char *referee = getenv("REFEREE");
   const char *name = argc > 1 ? argv[1] : "W1";
   snprintf(b.dir, sizeof b.dir, "%s", argc > 2 ? argv[2] : "build/bench/data");
@@ -118,6 +134,7 @@ int main(int argc, char **argv) {
     floors[2][i] = floor_clean(b.dir, &b.w, &floors[3][i]);
     ours[2][i] = compact_all(&b);
     close_topic(&b);
+    ours[3][i] = maintain_all(&b);
     if (referee) floors[4][i] = kafka_cleaner_seconds(&b.w);
   }
   if (referee) kafka_cleaner_stop();
@@ -128,6 +145,8 @@ int main(int argc, char **argv) {
   print("compaction (durable)", "MB/s in", (double)bytes / 1e6, ours[2], floors[2], "cleaner_fast");
   print("", "MB/s in", (double)bytes / 1e6, ours[2], floors[3], "with a sync");
   if (referee) print("", "MB/s in", (double)bytes / 1e6, ours[2], floors[4], "Kafka");
+  print("background compaction", "MB/s in", (double)bytes / 1e6, ours[3], floors[3], "with a sync");
+  if (referee) print("", "MB/s in", (double)bytes / 1e6, ours[3], floors[4], "Kafka");
   workload_free(&b.w);
   return 0;
 }
