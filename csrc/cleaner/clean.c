@@ -149,7 +149,6 @@ static int rewrite_all(sdm_pass *p, int64_t end, bool purge) {
   size_t count = 0;
   int rc = 0;
   p->merge_below = merge_limit(p);
-  p->output.syncs_early = p->two_threads;
   while (count < p->count && p->segments[count]->base_offset < end) count++;
   for (size_t i = 0, n; rc == 0 && i < count; i += n) {
     bool held = is_held(p, i);
@@ -198,7 +197,7 @@ static int run_purge(sdm_pass *p, int64_t erase_below) {
 
 static sdm_pass new_pass(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t from, int64_t bound, int64_t now, sdm_compact_report *report) {
   return (sdm_pass){.log = l, .cfg = cfg, .throttle = o->throttle, .report = report, .from = from, .bound = bound, .now = now,
-                    .two_threads = o->two_threads && !o->throttle && l->fs->descriptor};
+                    .output.syncs_early = o->syncs_early && !o->throttle && l->fs->descriptor};
 }
 
 /* Tombstones past their horizon go without new dirty data. The log may start in the active segment: that one stays as it is all the same. */

@@ -2,7 +2,6 @@
 
 #include "format/batch_records.h"
 #include "format/short_record.h"
-#include "os/thread.h"
 
 enum { GROUP = 64 };
 
@@ -57,12 +56,11 @@ static int map_batch(mapper *m, const uint8_t *bytes, const sdm_batch *b) {
   return 0;
 }
 
-/* Maps the batches that start at or before the byte `last`. */
-static int map_batches(mapper *m, int64_t last) {
+static int map_batches(mapper *m) {
   sdm_pass *p = m->pass;
   sdm_batch b;
   const uint8_t *bytes;
-  while (!m->full && p->scan.position <= last) {
+  while (!m->full) {
     int rc = sdm_pass_next(p, &b, &bytes);
     if (rc != 1) return rc;
     if (sdm_batch_last_offset(&b) < m->end) continue;
@@ -73,69 +71,10 @@ static int map_batches(mapper *m, int64_t last) {
   return 0;
 }
 
-/* The second half of a segment, mapped on another thread into a map of its own. */
-typedef struct half {
-  sdm_pass pass;
-  mapper mapper;
-  sdm_compact_report report;
-  int64_t start; /* the position of its first batch */
-  bool complete;
-} half;
-
-static void *map_second_half(void *argument) {
-  half *h = argument;
-  if (!sdm_pass_skip_boundary(&h->pass)) return NULL;
-  h->start = h->pass.scan.position;
-  sdm_offset_map_expect(&h->pass.map, h->pass.scan.digest->next_offset - h->pass.expected);
-  h->complete = map_batches(&h->mapper, INT64_MAX) == 0 && !h->mapper.full;
-  return NULL;
-}
-
-/* The position of a batch near the middle, or 0 if a second thread would not help. Two maps
-** have to share the budget. */
-static int64_t split_position(const sdm_pass *p) {
-  const sdm_digest *d = p->scan.digest;
-  bool helps = sdm_pass_may_split(p) && p->map.bytes < p->map.budget / 2;
-  return helps && d->count > 1 ? d->entries[d->count / 2].position : 0;
-}
-
-static int map_beside(mapper *m, half *h, int64_t middle) {
-  sdm_pass *p = m->pass;
-  sdm_thread thread;
-  if (sdm_thread_start(&thread, map_second_half, h) < 0) return 0;
-  int rc = map_batches(m, middle);
-  sdm_thread_join(&thread);
-  if (rc < 0 || m->full || !h->complete || p->scan.position != h->start) return rc;
-  if (!sdm_offset_map_merge(&p->map, &h->pass.map)) return 0;
-  p->keyless |= h->pass.keyless;
-  p->scan.position = h->pass.scan.position;
-  return 1;
-}
-
-/* Returns 1 if the whole segment was mapped. If a map ran full or the second half failed, it
-** returns 0. One thread then continues from m->end with the whole budget, and reports any error. */
-static int map_in_halves(mapper *m, int64_t middle) {
-  sdm_pass *p = m->pass;
-  size_t budget = p->map.budget;
-  half h = {.pass = {.log = p->log, .scanned = p->scanned, .dense = p->dense, .report = &h.report},
-            .mapper = {.pass = &h.pass, .end = m->end}};
-  if (sdm_offset_map_init(&h.pass.map, budget / 2, p->map.load) < 0) return 0;
-  sdm_scanner_start(&h.pass.scan, p->scan.file, middle, p->scan.limit);
-  h.pass.scan.digest = p->scan.digest;
-  p->map.budget = budget / 2;
-  int rc = map_beside(m, &h, middle);
-  p->map.budget = budget;
-  m->full = false;
-  sdm_pass_end(&h.pass);
-  return rc;
-}
-
 static int map_segment(mapper *m, sdm_segment *s) {
   sdm_pass *p = m->pass;
   int rc = sdm_pass_scan(p, s);
-  int64_t middle = rc == 0 ? split_position(p) : 0;
-  if (middle > 0 && (rc = map_in_halves(m, middle)) == 0) rc = sdm_pass_scan(p, s);
-  if (rc == 0) rc = map_batches(m, INT64_MAX);
+  if (rc == 0) rc = map_batches(m);
   p->report->bytes_read += p->scan.position;
   return rc < 0 ? rc : 0;
 }

@@ -64,23 +64,6 @@ bool sdm_offset_map_grow(sdm_offset_map *m) {
   return true;
 }
 
-/* It grows first: keys that arrive in the order of their slots would pile up in a map that is too small. */
-bool sdm_offset_map_merge(sdm_offset_map *m, const sdm_offset_map *later) {
-  uint64_t count = m->count;
-  const sdm_offset_slot *end = later->slots + later->capacity;
-  for (const sdm_offset_slot *s = later->slots; s < end; s++) {
-    if (s->offset) count += sdm_offset_map_get(m, (struct sdm_hash128){s->lo, s->hi}) < 0;
-  }
-  while (count >= m->limit) {
-    if (!resize(m, 2 * m->bytes)) return false;
-  }
-  for (const sdm_offset_slot *s = later->slots; s < end; s++) {
-    if (s->offset) sdm_offset_map_set(m, *s);
-  }
-  m->count = count;
-  return true;
-}
-
 /* Many records may share few keys, so this stops at three huge pages. */
 void sdm_offset_map_expect(sdm_offset_map *m, int64_t keys) {
   enum { FEW = 10000, MANY = 50000 };

@@ -82,9 +82,6 @@ static inline bool sdm_offset_map_put(sdm_offset_map *m, struct sdm_hash128 h, i
   return true;
 }
 
-/* Puts all keys of `later`, whose offsets are higher. Returns false, with the keys unchanged, if they would fill the map. */
-bool sdm_offset_map_merge(sdm_offset_map *m, const sdm_offset_map *later);
-
 /* -1: not there */
 static inline int64_t sdm_offset_map_get(const sdm_offset_map *m, struct sdm_hash128 h) {
   const sdm_offset_slot *s = sdm_offset_map_find(m, h);

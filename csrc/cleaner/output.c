@@ -37,7 +37,6 @@ static int write_out(sdm_output *o, size_t size) {
 
 /* Aligned writes let the kernel use large folios, and touch no page that is under writeback. */
 int sdm_output_added(sdm_output *o, const sdm_batch *b) {
-  if (o->in_memory) return 0;
   int rc = o->dry ? 0 : sdm_index_builder_add(&o->indexes, b, o->size);
   o->size += b->size;
   o->records += b->count;

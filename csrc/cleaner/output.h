@@ -21,7 +21,6 @@ typedef struct sdm_output {
   sdm_index_builder indexes;
   sdm_buf aborted;                       /* entries of .txnindex */
   bool dry;                              /* it has no files and only counts */
-  bool in_memory;                        /* it has no files, and the batches stay in `pending` */
   bool cold;                             /* the pending bytes come from outside the page cache, and are to stay out of it */
   sdm_cache_guard cache;
   bool syncs_early;                      /* a second thread syncs while the rest is written */

@@ -58,24 +58,11 @@ int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes) {
   return rc;
 }
 
-bool sdm_pass_may_split(const sdm_pass *p) {
-  enum { BYTES_MIN = 16 << 20 };
-  return p->two_threads && p->cached && p->scan.limit >= BYTES_MIN && p->scan.digest && !p->transactions.known;
-}
-
-bool sdm_pass_skip_boundary(sdm_pass *p) {
-  sdm_batch b;
-  if (sdm_scan_header(&p->scan, &b) != 1) return false;
-  p->expected = sdm_batch_last_offset(&b) + 1;
-  return true;
-}
-
-/* Rewrites the batches that start at or before the byte `last`. */
-static int rewrite_batches(sdm_pass *p, int64_t last, sdm_output *out) {
+static int rewrite_batches(sdm_pass *p, sdm_output *out) {
   sdm_batch b;
   const uint8_t *bytes;
   int rc = 0;
-  while (rc == 0 && p->scan.position <= last && !(out->dry && p->rewrite.changed) && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
+  while (rc == 0 && !(out->dry && p->rewrite.changed) && (rc = sdm_pass_next(p, &b, &bytes)) == 1) {
     int64_t size = out->size;
     out->cold = sdm_cache_was_cold(&p->scan.cache, p->scan.position - b.size / 2);
     p->rewrite.modified_ms = p->scanned->modified_ms;
@@ -86,71 +73,10 @@ static int rewrite_batches(sdm_pass *p, int64_t last, sdm_output *out) {
   return rc;
 }
 
-/* A slice of the segment that a second thread rewrites into memory, while the first rewrites the slice before it. */
-enum { SLICE_BYTES = 4 << 20 };
-
-typedef struct slice {
-  sdm_pass pass;
-  sdm_compact_report report;
-  int64_t start;                         /* the position of its first batch */
-  bool complete;
-} slice;
-
-static void *rewrite_slice(void *argument) {
-  slice *h = argument;
-  sdm_pass *p = &h->pass;
-  if (!sdm_pass_skip_boundary(p)) return NULL;
-  h->start = p->scan.position;
-  h->complete = rewrite_batches(p, h->start + SLICE_BYTES, &p->output) == 0;
-  return NULL;
-}
-
-static int adopt_slice(sdm_pass *p, slice *h, sdm_output *out) {
-  const sdm_buf *batches = &h->pass.output.pending;
-  sdm_batch b;
-  int rc = 0;
-  for (size_t at = 0; rc == 0 && at < batches->size; at += (size_t)b.size) {
-    if ((rc = sdm_batch_decode(batches->data + at, batches->size - at, &b)) < 0) return rc;
-    rc = sdm_output_add(out, batches->data + at, &b);
-  }
-  sdm_rewrite_collect(&p->rewrite, &h->pass.rewrite);
-  p->scan.position = h->pass.scan.position;
-  p->expected = h->pass.expected;
-  return rc;
-}
-
-/* Returns 1 if both slices were rewritten. If the second failed, it returns 0; the first thread then continues alone, and reports any error. */
-static int rewrite_two_slices(sdm_pass *p, slice *h, int64_t boundary, sdm_output *out) {
-  sdm_thread thread;
-  h->complete = false;
-  sdm_buf_clear(&h->pass.output.pending);
-  sdm_scanner_start(&h->pass.scan, p->scan.file, boundary, p->scan.limit);
-  h->pass.scan.digest = p->scan.digest;
-  if (sdm_thread_start(&thread, rewrite_slice, h) < 0) return 0;
-  int rc = rewrite_batches(p, boundary, out);
-  sdm_thread_join(&thread);
-  if (rc < 0 || !h->complete || p->scan.position != h->start) return rc;
-  return (rc = adopt_slice(p, h, out)) < 0 ? rc : 1;
-}
-
-static int rewrite_in_slices(sdm_pass *p, sdm_output *out) {
-  const sdm_digest *d = p->scan.digest;
-  slice h = {.pass = {.log = p->log, .scanned = p->scanned, .dense = p->dense, .report = &h.report, .rewrite = sdm_rewrite_like(&p->rewrite),
-                      .output = {.in_memory = true}}};
-  int rc = 1;
-  for (size_t i = 0; rc == 1 && i < d->count; i++) {
-    if (d->entries[i].position >= p->scan.position + SLICE_BYTES) rc = rewrite_two_slices(p, &h, d->entries[i].position, out);
-  }
-  sdm_pass_end(&h.pass);
-  return rc < 0 ? rc : 0;
-}
-
-/* Versions are counted in the order of the log, so a policy script leaves no work for a second thread. */
 int sdm_pass_rewrite(sdm_pass *p, sdm_segment *s, sdm_output *out) {
   p->rewrite.dry = out->dry;
   int rc = sdm_pass_scan(p, s);
-  if (rc == 0 && !out->dry && !p->rewrite.versions && sdm_pass_may_split(p)) rc = rewrite_in_slices(p, out);
-  if (rc == 0) rc = rewrite_batches(p, INT64_MAX, out);
+  if (rc == 0) rc = rewrite_batches(p, out);
   sdm_segment_rest(s);
   return rc;
 }

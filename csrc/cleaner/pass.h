@@ -11,7 +11,6 @@ typedef struct sdm_pass {
   const sdm_log_config *cfg;
   sdm_compact_report *report;
   sdm_throttle *throttle;
-  bool two_threads;                      /* never with a throttle or on a simulated disk */
   int64_t moved;                         /* bytes read and written since the last rest */
   sdm_segment **segments;                /* those below `bound`, ascending */
   size_t count;
@@ -43,13 +42,6 @@ int sdm_pass_scan(sdm_pass *p, sdm_segment *s);
 /* 1: the next batch of it, as of sdm_scan_batch, in its place; 0: the end. SDM_CORRUPT is counted in the report. *bytes is NULL where
 ** sdm_rewrite_drops says so. */
 int sdm_pass_next(sdm_pass *p, sdm_batch *b, const uint8_t **bytes);
-
-/* Whether a second thread would help with the segment being scanned. A cold one is limited by the disk. */
-bool sdm_pass_may_split(const sdm_pass *p);
-
-/* Starts a second thread's scan. It leaves the batch at the boundary to the first thread, so that the offsets are checked across it. Returns false if
-** that batch cannot be read. */
-bool sdm_pass_skip_boundary(sdm_pass *p);
 
 /* Writes what stays of the segment. A dry run stops at the first change. */
 int sdm_pass_rewrite(sdm_pass *p, sdm_segment *s, sdm_output *out);

@@ -24,21 +24,6 @@ void sdm_rewrite_free(sdm_rewrite *w) {
   sdm_buf_free(&w->plain);
 }
 
-sdm_rewrite sdm_rewrite_like(const sdm_rewrite *w) {
-  return (sdm_rewrite){.cfg = w->cfg, .map = w->map, .transactions = w->transactions, .mapped_end = w->mapped_end, .bound = w->bound,
-                       .erase_below = w->erase_below, .now = w->now, .floor = -1};
-}
-
-void sdm_rewrite_collect(sdm_rewrite *w, sdm_rewrite *other) {
-  w->records_read += other->records_read;
-  w->records_written += other->records_written;
-  w->tombstones_removed += other->tombstones_removed;
-  w->keyless_dropped += other->keyless_dropped;
-  if (other->floor > w->floor) w->floor = other->floor;
-  w->changed = w->changed || other->changed;
-  other->records_read = other->records_written = other->tombstones_removed = other->keyless_dropped = 0;
-}
-
 static int make_room(sdm_rewrite *w, size_t count) {
   if (count <= w->capacity) return 0;
   free_records(w);

@@ -38,10 +38,6 @@ static inline bool sdm_is_erasable(const sdm_batch *b, const sdm_record *r, int6
 
 void sdm_rewrite_free(sdm_rewrite *w);
 
-/* For a second thread: the same rules, with buffers and counts of its own. Collecting moves its counts to `w`. */
-sdm_rewrite sdm_rewrite_like(const sdm_rewrite *w);
-void sdm_rewrite_collect(sdm_rewrite *w, sdm_rewrite *other);
-
 /* Whether the header shows that nothing of the batch stays. The mapping has verified such a batch, and sdm_rewrite_batch does not need its bytes. */
 bool sdm_rewrite_drops(const sdm_rewrite *w, const sdm_batch *b);
 

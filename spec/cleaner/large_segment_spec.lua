@@ -1,4 +1,4 @@
--- topic:compact maps and rewrites a large segment on two threads.
+-- topic:compact on a segment that is large enough to be synced while it is written.
 local disk = require "disk"
 local support = require "support"
 
@@ -33,28 +33,21 @@ local function cycling(keys) return function(offset) return "k" .. offset * 7919
 describe("compacting a large segment", function()
   after_each(support.cleanup)
 
-  it("keeps the latest record of keys in either half or in both", function()
+  it("keeps the latest record of each key", function()
     local report = assert_compacts_to(filled(cycling(12000)))
     assert.same({ RECORDS, 12000 }, { report.records_read, report.records_written })
   end)
 
-  it("counts a record without a key in the second half", function()
+  it("counts a record without a key", function()
     local topic, latest = filled(function(offset) return offset ~= 15000 and "k" or nil end)
     assert.equal(1, assert_compacts_to(topic, latest).keyless_dropped)
   end)
 
-  -- Half of this buffer holds 7,500 keys.
-  for name, key_of in pairs {
-    ["the first half"] = function(offset) return "k" .. (offset < 8500 and offset or 0) end,
-    ["the second half"] = function(offset) return "k" .. (offset > 9500 and offset or 0) end,
-    ["both halves together"] = function(offset) return "k" .. math.floor(offset / 2) end,
-  } do
-    it("needs one pass if the keys of " .. name .. " fit only the whole buffer", function()
-      local topic, latest = filled(key_of, 400000)
-      assert(topic:compact { force = true }.records_read == RECORDS)
-      assert_compacts_to(topic, latest)
-    end)
-  end
+  it("needs one pass if the keys fit the buffer", function()
+    local topic, latest = filled(function(offset) return "k" .. math.floor(offset / 2) end, 400000)
+    assert(topic:compact { force = true }.records_read == RECORDS)
+    assert_compacts_to(topic, latest)
+  end)
 
   it("takes several passes if the keys exceed the buffer", function()
     assert.is_true(assert_compacts_to(filled(cycling(17000), 400000)).records_read > RECORDS)
