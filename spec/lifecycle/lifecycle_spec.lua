@@ -3,7 +3,7 @@ local history = require "lifecycle.history"
 local operations = require "lifecycle.operations"
 
 local FIRST = jit and 101 or 1 -- The two Luas run different histories.
-local FEWEST, MOST = 8, 100
+local FEWEST, MOST = 8, 200
 
 local function uncovered(counts)
   for name in pairs(operations.steps) do
