@@ -2,6 +2,8 @@
 
 #include "base/clock.h"
 
+enum { ROUNDS_MAX = 4000 }; /* in case the clock stands still, as under libfaketime */
+
 /* Moving the guarded cache lines to another core costs several appends. So a thread that keeps
 ** losing leaves the winner alone for a while, and the threads alternate in bursts. */
 int sdm_spin(int (*attempt)(void *), void *context) {
@@ -9,7 +11,7 @@ int sdm_spin(int (*attempt)(void *), void *context) {
   static _Thread_local double won_at;
   double now = sdm_monotonic_seconds(), from = now - won_at < RECENT ? now + BURST : now;
   int rc = 0;
-  while (rc == 0 && now < from + SPIN) {
+  for (int i = 0; rc == 0 && now < from + SPIN && i < ROUNDS_MAX; i++) {
     if (now >= from) rc = attempt(context);
     now = sdm_monotonic_seconds();
   }
