@@ -31,23 +31,23 @@ local function build(keys)
   for i = 1, keys do assert(topic:append(key(i), "value")) end
   assert(assert(store:table("t", { shared = true })):count() == keys)
   assert(store:close())
-  return { path = path, keys = keys, {}, {}, {}, {} }
+  return { path = path, keys = keys, samples = { {}, {}, {}, {} } }
 end
 
 if arg[3] then return measure(arg[1], tonumber(arg[2])) end
-local sizes = { build(MILLION), build(tonumber(arg[2] or 100 * MILLION)) }
+local sizes = { build(MILLION), build(tonumber(arg[2]) or (100 * MILLION)) }
 for round = 1, ROUNDS do
   for _, size in ipairs(sizes) do
     local command = ("%s %s '%s' %d measure"):format(arg[-1], arg[0], size.path, size.keys)
     local child = assert(io.popen(command))
-    for _, samples in ipairs(size) do samples[round] = assert(child:read "*n") end
+    for _, samples in ipairs(size.samples) do samples[round] = assert(child:read "*n") end
     child:close()
   end
 end
 print "     keys   open, ms   get, first pass, us   second pass, us   private MB"
 for _, size in ipairs(sizes) do
   local medians = {}
-  for i, samples in ipairs(size) do
+  for i, samples in ipairs(size.samples) do
     table.sort(samples)
     medians[i] = samples[math.ceil(ROUNDS / 2)]
   end

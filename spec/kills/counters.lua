@@ -65,12 +65,12 @@ local writers = {}
 for i = 1, PROCESSES do writers[i] = start() end
 while kills + PROCESSES < wanted do
   core.sleep_ms(math.random(40))
-  -- With one partition, incr takes its short path.
-  if kills == math.floor(wanted / 3) then assert(topic:alter { partitions = 2 }) end
   local i = math.random(PROCESSES)
   kill(writers[i])
   writers[i] = start()
-  if kills % 25 == 10 then assert(topic:alter { partitions = topic:partitions() + 1 }) end
+  -- The first third has one partition, where incr takes its short path.
+  local grows = kills > wanted / 3 and kills % 25 == 15
+  if grows then assert(topic:alter { partitions = topic:partitions() + 1 }) end
 end
 for _, writer in ipairs(writers) do kill(writer) end
 
