@@ -47,32 +47,32 @@ static bool lags_by(sdm_log *log, const sdm_table_partition *p, int64_t records)
          p->verified == log->incarnation && sdm_log_check_page(log) == 0;
 }
 
-static bool is_current(sdm_table *t, const update *u) {
+/* Whether t->view shows all of the first `count` partitions. `last` receives the last of them. */
+static bool shows_all(sdm_table *t, sdm_topic *topic, uint32_t count, int64_t now,
+                      sdm_table_partition *last, sdm_table_state *state) {
   sdm_table_file *f = sdm_table_view(t);
-  sdm_table_state state;
-  if (!f || f != t->file || f->corrupt || t->full || sdm_table_file_is_retired(f)) return false;
-  for (uint32_t i = 0; i < t->identity.partitions; i++) {
-    sdm_table_partition p;
+  if (!f || f != t->file || f->corrupt || sdm_table_file_is_retired(f)) return false;
+  for (uint32_t i = 0; i < count; i++) {
     sdm_log *log;
-    if (sdm_topic_log(u->topic, (int32_t)i, u->now, &log) != 0) return false;
-    if (sdm_table_read_partition(f, i, &p) != 0 || !lags_by(log, &p, 0)) return false;
+    if (sdm_topic_log(topic, (int32_t)i, now, &log) != 0) return false;
+    if (sdm_table_read_partition(f, i, last) != 0 || !lags_by(log, last, 0)) return false;
   }
-  return sdm_table_read_state(f, &state) == 0 && !state.expiring && !state.span.is_open &&
-         !sdm_table_must_convert(t, &state) && !sdm_table_needs_rewrite(&f->header, &state);
+  return sdm_table_read_state(f, state) == 0 && !state->expiring && !state->span.is_open;
+}
+
+static bool is_current(sdm_table *t, const update *u) {
+  sdm_table_partition last;
+  sdm_table_state state;
+  return shows_all(t, u->topic, t->identity.partitions, u->now, &last, &state) && !t->full &&
+         !sdm_table_must_convert(t, &state) && !sdm_table_needs_rewrite(&t->view->header, &state);
 }
 
 bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end) {
-  sdm_table_file *f = sdm_table_view(t);
-  sdm_table_state state;
   sdm_table_partition p;
-  sdm_log *log;
-  if (!f || f != t->file || f->corrupt || sdm_table_file_is_retired(f) ||
-      sdm_topic_partitions(topic) != 1 || sdm_topic_log(topic, 0, now, &log) != 0 ||
-      sdm_table_read_partition(f, 0, &p) != 0 || !lags_by(log, &p, 0)) {
-    return false;
-  }
+  sdm_table_state state;
+  if (sdm_topic_partitions(topic) != 1 || !shows_all(t, topic, 1, now, &p, &state)) return false;
   *end = p.position;
-  return sdm_table_read_state(f, &state) == 0 && !state.expiring && !state.span.is_open;
+  return true;
 }
 
 /* While the store was closed, the log may have lost its tail or been restored from a copy. */

@@ -31,8 +31,8 @@ int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, in
 /* Whether the topic has one partition, and t->view shows all of it. Needs no lock. */
 bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end);
 
-/* That step after a commit, for its records of this topic. They have their offsets, and are grouped
-** by partition in offset order. */
+/* The step of sdm_table_put, for a commit's records of this topic. They have their offsets, and
+** are grouped by partition in offset order. */
 int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *records,
                         const int32_t *partitions, size_t count, int64_t now);
 
