@@ -1,4 +1,5 @@
 -- The short paths for appending and iterating. An injected clock bypasses the one for appends.
+local Random = require "lifecycle.random"
 local sediment = require "sediment"
 local support = require "support"
 
@@ -37,11 +38,8 @@ describe("a store on the system clock", function()
     local config = { segment_bytes = 200000, max_message_bytes = 5000, partitions = 2 }
     local short = assert(store:topic("short", config))
     config.flush_messages = 2 ^ 40 -- Only the general path counts the records between flushes.
-    local general, seed = assert(store:topic("general", config)), 36
-    local function random(n)
-      seed = seed * 48271 % 2147483647
-      return seed % n
-    end
+    local general, numbers = assert(store:topic("general", config)), Random.new(36)
+    local function random(n) return numbers:int(0, n - 1) end
     for _ = 1, 20000 do
       local key, size = ("k"):rep(random(70)), random(200) == 0 and random(9000) or random(140)
       local value = random(20) > 0 and ("v"):rep(size) or nil

@@ -1,15 +1,9 @@
 -- The short paths of a shared table's put and incr, on the system clock, which they need on LuaJIT.
 -- A table in memory has no short paths, so it is the oracle.
+local Random = require "lifecycle.random"
 local of = require "state"
 local sediment = require "sediment"
 local support = require "support"
-
-local function generator(seed)
-  return function(n)
-    seed = seed * 48271 % 2147483647
-    return seed % n + 1
-  end
-end
 
 local VALUES = {
   "0", "-0", "007", "-12", "-", "", "1.5", "1e3", "five", "999999999999999", "-999999999999999",
@@ -40,10 +34,10 @@ describe("a shared table on the system clock", function()
 
   it("returns and logs what a table in memory does", function()
     local twin = assert(store:topic("twin", { cleanup_policy = "compact" }))
-    local oracle, random = assert(store:table "twin"), generator(36)
+    local oracle, random = assert(store:table "twin"), Random.new(36)
     for _ = 1, 6000 do
-      local key, value, choice = "k" .. random(12), VALUES[random(#VALUES)], random(10)
-      local step, options = STEPS[random(#STEPS)], OPTIONS[random(#OPTIONS + 1)]
+      local key, value, choice = "k" .. random:int(1, 12), random:pick(VALUES), random:int(1, 10)
+      local step, options = random:pick(STEPS), OPTIONS[random:int(1, #OPTIONS + 1)]
       local function call(each, its_topic)
         if choice <= 2 then return each:put(key, value) end
         if choice == 3 then return each:delete(key) end
