@@ -82,11 +82,12 @@ describe("the manual's examples", function()
   ]]
 
   local function layout_section(n)
-    return manual.read("docs/format.md"):match("\n### 10%." .. n .. " (.-)\n#")
+    local heading = ({ "Root page", "Partition page", "Log end slot" })[n]
+    return manual.read("csrc/log/FORMAT.md"):match("\n### " .. heading .. "\n(.-)\n#")
   end
 
   for n, struct in ipairs { "sdm_store_control", "sdm_control", "sdm_end" } do
-    it("format.md: the layout of " .. struct, function()
+    it("FORMAT.md: the layout of " .. struct, function()
       local lines, at = { LAYOUT }, 0
       for position, bytes, names in layout_section(n):gmatch "\n| (%d+) | (%d+) | ([^|]+)" do
         assert.is_true(tonumber(position) == at or tonumber(position) == at + at % 8, names)
@@ -101,7 +102,7 @@ describe("the manual's examples", function()
     end)
   end
 
-  it("format.md: the versions and sizes of the control pages", function()
+  it("FORMAT.md: the versions and sizes of the control pages", function()
     run(SETUP)
     for n, path in ipairs { "/data", "/data/prices-0" } do
       local page = disk.read(directory .. path .. "/sediment.control")

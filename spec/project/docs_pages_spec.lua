@@ -45,7 +45,7 @@ describe("the manual", function()
   end)
 
   it("wraps prose at 100 columns", function()
-    for page in scripts.shell("ls *.md docs/*.md"):gmatch "[^\n]+" do
+    for page in scripts.shell("ls *.md csrc/*/*.md docs/*.md lua/*/*/*.md"):gmatch "[^\n]+" do
       for line in manual.prose(page):gmatch "[^\n]+" do
         local columns = #line:gsub("[\128-\191]", "")
         assert.is_true(columns <= 100 or line:sub(1, 1) == "|", page .. ": " .. line)

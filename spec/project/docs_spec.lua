@@ -101,7 +101,9 @@ end)
 
 describe("docs/format.md", function()
   local golden = {}
-  for name, body in disk.read(scripts.root .. "/docs/format.md"):gmatch "```golden (%u)\n(.-)```" do
+  local pages = disk.read(scripts.root .. "/docs/format.md")
+    .. disk.read(scripts.root .. "/csrc/table/FORMAT.md")
+  for name, body in pages:gmatch "```golden (%u)\n(.-)```" do
     local bytes = {}
     for line in body:gmatch "[^\n]+" do
       local hex = line:match "^([%x ]-)%s%s" or line
