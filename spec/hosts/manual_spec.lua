@@ -12,6 +12,21 @@ local function example(heading, language)
   error("no example under " .. heading)
 end
 
+-- The page shows only how to open the store in Tarantool.
+local FIBERS = [[
+local orders = assert(store:topic("orders", {}))
+
+local reader = fiber.create(function()
+  for offset, key in orders:records { follow = true, to = 2 } do print(offset, key) end
+end)
+reader:set_joinable(true)
+
+assert(orders:append("tea", "2", { sync = true }))
+assert(orders:append("milk", "1", { sync = true }))
+assert(reader:join())
+assert(store:close())
+]]
+
 local MODULES = "/usr/lib/apache2/modules"
 local APACHE = [[
 ServerName localhost
@@ -45,13 +60,13 @@ describe("the example of docs/hosts.md", function()
   for heading, case in pairs {
     Hosts = { "lua5.4", "lua5.4 -l luv" },
     cqueues = { "lua5.3", "lua5.3 -l cqueues" },
-    ["Tarantool and other schedulers"] = { "luajit", "tarantool" },
+    ["Tarantool and other schedulers"] = { "luajit", "tarantool", FIBERS },
     ["Any other loop"] = { "luajit", "luajit -l luv" },
   } do
     it("under " .. heading, function()
       local lua, command = case[1], case[2]
       if run(lua, command .. " -e 'os.exit(0)'") ~= "" then return pending("needs " .. command) end
-      disk.write(directory .. "/example.lua", example(heading))
+      disk.write(directory .. "/example.lua", example(heading) .. (case[3] or ""))
       assert.equal("0\ttea\n1\tmilk\n", run(lua, command .. " example.lua"))
     end)
   end

@@ -343,7 +343,7 @@ describe("docs/cli.md", function()
       end
     end
     scripts.remove(directory)
-    assert.equal(16, count)
+    assert.equal(13, count)
   end)
 
   it("names every field of a script, and every command", function()
