@@ -19,8 +19,8 @@ typedef struct opening {
   int companion;                          /* stack index of the store's companion table */
 } opening;
 
-enum { CLOCK = 3, DEFAULTS, OPTIONS, MODE, TIMEOUT_MS, STATE_DIR, TRANSACTIONAL_ID, OFFLINE };   /* which: places in OPEN_NAMES; before them the flags */
-static const char *const OPEN_NAMES[] = { "readonly", "create", "background", "clock", "defaults", "options", "mode", "timeout_ms", "state_dir", "transactional_id", "offline", NULL };
+enum { CLOCK = 3, DEFAULTS, OPTIONS, MODE, TIMEOUT_MS, STATE_DIR, TRANSACTIONAL_ID, OFFLINE, ATOMIC_TABLES };   /* which: places in OPEN_NAMES; before them the flags */
+static const char *const OPEN_NAMES[] = { "readonly", "create", "background", "clock", "defaults", "options", "mode", "timeout_ms", "state_dir", "transactional_id", "offline", "atomic_tables", NULL };
 
 /* Lua has no octal literals. A mode mistakenly written in decimal, such as 750, has invalid bits and is rejected. */
 static int take_mode(lua_State *L, int arg, unsigned *out) {
@@ -36,7 +36,7 @@ static int take_mode(lua_State *L, int arg, unsigned *out) {
   return 0;
 }
 
-/* The last four are for clusters, and taken so that a program may be given either kind of store. */
+/* The last five are for clusters, and taken so that a program may be given either kind of store. */
 static int take_open(lua_State *L, int arg, int which, void *into) {
   opening *o = into;
   bool *flags[] = { &o->options.readonly, &o->options.create, &o->options.background };
@@ -44,8 +44,8 @@ static int take_open(lua_State *L, int arg, int which, void *into) {
     *flags[which] = sdml_bool(L, arg, -1, OPEN_NAMES[which]);
   } else if (which == MODE) {
     return take_mode(L, arg, &o->mode);
-  } else if (which == OFFLINE) {
-    sdml_bool(L, arg, -1, "offline");
+  } else if (which >= OFFLINE) {
+    sdml_bool(L, arg, -1, OPEN_NAMES[which]);
   } else if (which == TIMEOUT_MS) {
     sdml_int(L, arg, -1, "timeout_ms");
   } else if (which == STATE_DIR || which == TRANSACTIONAL_ID) {

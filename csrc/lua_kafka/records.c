@@ -320,12 +320,13 @@ static sdkl_reader *new_reader(lua_State *L, sdkl_topic *t, const sdml_range *ra
 
 /* ---- for state tables ---- */
 
-/* core.reader(topic, partition, from) -> reader | nil, message, code */
+/* core.reader(topic, partition, from [, to]) -> reader | nil, message, code */
 int sdkl_reader_open(lua_State *L) {
   sdml_range range = { .kind = SDML_FROM_OFFSET, .to = SDM_TO_END, .timeout_ms = SDML_NO_TIMEOUT };
   sdkl_topic_check(L, 1);
   range.partition = (int32_t)sdml_int(L, 2, 2, "partition");
   range.from = sdml_int(L, 3, 3, "from");
+  if (lua_toboolean(L, 4)) range.to = sdml_int(L, 4, 4, "to");
   lua_settop(L, 1);
   sdkl_reader *r = new_reader(L, sdkl_topic_check(L, 1), &range);
   int rc = locate(L, sdkl_topic_check(L, 1), &range, r);

@@ -105,6 +105,7 @@ int sdkl_partitioner(lua_State *L);
 int sdkl_replicas(lua_State *L);
 int sdkl_store_of(lua_State *L);
 int sdkl_bounds(lua_State *L);
+int sdkl_ends(lua_State *L);
 int sdkl_topic_append(lua_State *L);
 void sdkl_push_append_batch(lua_State *L);
 sdkl_topic *sdkl_timed_topic(lua_State *L, int64_t *now);      /* argument 1 as it is once the clock, which is the caller's function, was asked */

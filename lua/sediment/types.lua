@@ -34,6 +34,7 @@
 ---@field scheduler? "luv"|"cqueues"|"haproxy"|table the event loop that calls yield to while they wait; see docs/hosts.md
 ---@field timeout_ms? integer how long a call may wait for a Kafka cluster, default 30000; there, `options` are librdkafka's settings
 ---@field offline? boolean open a Kafka cluster even if no broker is reachable
+---@field atomic_tables? boolean a cluster's tables return `busy` rather than show part of a transaction
 ---@field transactional_id? string enables transactions on a Kafka cluster
 ---@field state_dir? string of a Kafka cluster alone: a local folder for the snapshots of its state tables, made when missing. The same
 

@@ -1,5 +1,6 @@
 -- store:transaction on a real broker. schedulers_spec.lua and nginx_spec.lua have the threaded
 -- variant, and spec/c/kafka_transaction_test.c has lost responses.
+local producers = require "kafka.producers"
 local real = require "kafka.real"
 local sediment = require "sediment"
 local support = require "support"
@@ -197,35 +198,13 @@ describe("a transaction on a cluster", function()
     assert.equal(1, consumer:committed(name))
   end)
 
-  local function leave_open(topic, topic_name)
-    local program = support.path() .. ".lua"
-    local file = assert(io.open(program, "w"))
-    -- The record for a deleted topic keeps the transaction open while librdkafka looks for it.
-    file:write(([[
-      local store = assert(require("sediment").open(%q, { transactional_id = %q,
-        options = { ["topic.metadata.propagation.max.ms"] = 60000 } }))
-      local events, deleted = assert(store:topic(%q)), assert(store:topic(%q, {}))
-      assert(store:delete_topic(%q))
-      os.execute "sleep 0.3; echo $PPID"
-      store:transaction(function(tx)
-        tx:append(events, "k", "lost")
-        tx:append(deleted, "k", "lost")
-      end)]]):format(real.PATH, id, topic_name, id, id))
-    file:close()
-    local child = assert(io.popen(("exec %s %s"):format(os.getenv "SEDIMENT_LUA", program)))
-    local pid = assert(child:read "*n")
-    assert(real.await(60, function() return topic:latest() > 0 end))
-    assert(real.run("kill -9 " .. pid))
-    child:close()
-  end
-
   it("is stale while another producer's open transaction hides it from its table", function()
     local its_name = real.fresh()
     local other = real.open { transactional_id = real.fresh "id", timeout_ms = 8000 }
     local topic = assert(store:topic(its_name, { cleanup_policy = "compact" }))
     assert(real.await(60, function() return other:transaction(function() end) end))
     local state = assert(other:table(its_name))
-    leave_open(topic, its_name)
+    producers.leave_open(topic, its_name, id)
     local done, message, code, outcome = other:transaction(function(tx) tx:put(state, "a", "1") end)
     assert.same({ nil, "stale", "committed" }, { done, code, outcome }, message)
     assert(append "aborts the open one")
@@ -233,7 +212,7 @@ describe("a transaction on a cluster", function()
   end)
 
   it("is aborted by the successor of a client that was killed in the middle", function()
-    leave_open(events, name)
+    producers.leave_open(events, name, id)
     assert(append "kept")
     assert.equal("kept", values())
     assert.equal("lost kept", values(events, { isolation = "read_uncommitted" }))

@@ -3,8 +3,9 @@
 ** Each method takes (wait, build, ...) and returns a status and the current build. It changes
 ** nothing if that is not the given build, because the caller's positions are then obsolete.
 **
-** The records of one fetch are a span, since a fetch ends between two batches. A partition's goal
-** is 1 while its fetch is incomplete, and the span ends when no partition has one.
+** The records of one update are a span. It ends when the table is exactly at a cut that no
+** transaction straddles. An update without a cut ends it between two batches: a partition's goal is
+** 1 while its fetch is incomplete.
 */
 #include <string.h>
 
@@ -21,6 +22,8 @@ typedef struct request {
   sdm_record record;
   const char *reason;
   bool keeps_previous;
+  const int64_t *cut;
+  uint32_t cut_size;
 } request;
 
 static int dispatch(sdm_table *t, void *context) {
@@ -107,9 +110,8 @@ static int advance(sdm_table *t, const request *r) {
   p.verified = (uint64_t)r->read_ms;
   bool is_fetched = r->position > 0 && r->position == p.position;
   rc = sdm_table_set_bounds(t->file, r->partition, &p, r->start, -1);
-  if (rc != 0 || !is_fetched) return rc;
-  t->file->goals[r->partition] = 0;
-  return is_fetching(t->file) ? 0 : sdm_table_end_span(t->file);
+  if (rc == 0 && is_fetched) t->file->goals[r->partition] = 0;
+  return rc;
 }
 
 /* map:advance(wait, build, partition, start, position, read time) */
@@ -118,15 +120,44 @@ static int map_advance(lua_State *L) {
                            .position = integer(L, 6), .read_ms = integer(L, 7)});
 }
 
+/* Returns 1 if the open span may end, 0 if not, or an error. */
+static int is_complete(sdm_table_file *f, const request *r) {
+  for (uint32_t i = 0; i < r->cut_size; i++) {
+    sdm_table_partition p;
+    int rc = sdm_table_read_partition(f, i, &p);
+    if (rc != 0) return rc;
+    if (p.position != r->cut[i]) return 0;
+  }
+  if (r->cut_size == 0) return !is_fetching(f);
+  /* Another process may have begun to read a partition that was added since. */
+  for (uint32_t i = r->cut_size; i < f->header.partitions; i++) {
+    if (f->goals[i] != 0) return 0;
+  }
+  return 1;
+}
+
 static int publish(sdm_table *t, const request *r) {
-  (void)r;
   bool was_ready = t->file->state.ready;
-  int rc = sdm_table_publish(t, !is_fetching(t->file));
+  int ends_span = t->file->state.span.is_open ? is_complete(t->file, r) : 1;
+  if (ends_span < 0) return ends_span;
+  if (!ends_span && !was_ready) return SDM_TABLE_DONE;
+  int rc = sdm_table_publish(t, ends_span);
   if (rc == SDM_TABLE_DONE && !was_ready) sdm_table_drop_previous(t);
   return rc;
 }
 
-static int map_publish(lua_State *L) { return run(L, &(request){.change = publish}); }
+/* map:publish(wait, build, cut) */
+static int map_publish(lua_State *L) {
+  luaL_checktype(L, 4, LUA_TTABLE);
+  uint32_t size = (uint32_t)lua_rawlen(L, 4);
+  int64_t *cut = lua_newuserdata(L, size * sizeof *cut);
+  for (uint32_t i = 0; i < size; i++) {
+    lua_rawgeti(L, 4, (int)i + 1);
+    cut[i] = sdml_int(L, 4, -1, "cut");
+    lua_pop(L, 1);
+  }
+  return run(L, &(request){publish, .cut = cut, .cut_size = size});
+}
 
 static int discard(sdm_table *t, const request *r) {
   if (r->keeps_previous) sdm_table_keep_previous(t);

@@ -130,6 +130,12 @@ function tasks.bounds(name, p)
   return core.bounds(topic, p)
 end
 
+function tasks.boundary(name, ...)
+  local topic, message, code = topic_of(name)
+  if not topic then return nil, message, code end
+  return cluster_log.boundary(topic, ...)
+end
+
 function tasks.cluster_id()
   local opened, message, code = the_store()
   if not opened then return nil, message, code end
@@ -182,10 +188,10 @@ function tasks.records(number, name, its_options, is_exact)
 end
 
 --- For a state table.
-function tasks.log_reader(number, name, p, from, latest)
+function tasks.log_reader(number, name, ...)
   local topic, message, code = topic_of(name)
   local reader
-  if topic then reader, message, code = cluster_log.reader(topic, p, from, latest) end
+  if topic then reader, message, code = cluster_log.reader(topic, ...) end
   return keep(number, reader and log_reader_of(reader), message, code)
 end
 

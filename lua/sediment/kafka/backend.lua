@@ -100,6 +100,7 @@ local function open_core(path, given, writes)
   life.path, life.offline_ms = path, offline_ms
   life.state_dir, life.clock, life.readonly, life.mode = state_dir, clock, readonly, mode
   life.transactional_id = given and given.transactional_id
+  life.atomic_tables = given and given.atomic_tables or false
   return store
 end
 

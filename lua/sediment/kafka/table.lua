@@ -3,6 +3,7 @@
 -- A cluster keeps no purge floor; when a tombstone may have gone unseen is known by the time (deletions.lua), and the table starts over
 -- then.
 local Scheduler = require "sediment.scheduler"
+local boundary = require "sediment.kafka.table.boundary"
 local core = require "sediment.kafka.core"
 local deadline_in = require("sediment.core").deadline
 local deletions = require "sediment.kafka.table.deletions"
@@ -16,7 +17,7 @@ local table_options = require "sediment.table.options"
 local log = {
   life = core.life, partitioner = core.partitioner,
   snapshot_open = snapshots.open, snapshot_begin = snapshots.begin, seal = snapshots.seal, unseal = snapshots.unseal,
-  overtaken = snapshots.overtaken,
+  overtaken = snapshots.overtaken, boundary = boundary.find,
   now = snapshots.wall_ms, map_open = snapshots.map_open, update_shared = shared.update, read_at = shared.read_at,
 }
 
@@ -35,6 +36,8 @@ function log.open_topic(store, name) return with_partitioner(store, name, store:
 function log.handle(store, name) return with_partitioner(store, name, core.topic_of(store, name, "known")) end
 
 function log.writer(store) return store end
+
+function log.is_atomic(store) return core.life(store).atomic_tables end
 
 local function within(store, ms, f, ...)
   if not ms then return f(...) end
@@ -92,8 +95,8 @@ function Latest:position() return self.inner:position() end
 function Latest:close() return self.inner:close() end
 
 --- With `latest`, of each key only the last record comes.
-function log.reader(topic, p, from, latest)
-  local inner, message, code = core.reader(topic, p, from)
+function log.reader(topic, p, from, latest, to)
+  local inner, message, code = core.reader(topic, p, from, to)
   if not inner then return nil, message, code end
   if not latest then return inner end
   return setmetatable({ inner = inner, i = 0, headers = {} }, Latest)

@@ -57,7 +57,7 @@ function sync.next(state, p, place, reads)
   return action, { start = start, log_end = log_end, purge_floor = floor, checked = checked }
 end
 
----@param job table its `state` is the table
+---@param job table its `state` is the table, and its `cut` where a cluster's table stops
 ---@param p integer
 ---@param follower sediment.table.follower
 ---@return boolean?, string?, string?
@@ -68,6 +68,11 @@ function sync.partition(job, p, follower)
     if not place then return false end
     local action, bounds, code = sync.next(job.state, p, place, reads)
     if not action then return nil, bounds, code end
+    local goal = job.cut and job.cut[p + 1]
+    if goal and bounds.log_end > goal and (reads > 0 or bounds.start > (place.start or -1)) then
+      job.may_lack_successors = true -- cut.lua
+    end
+    if goal and action == "read" and place.position >= goal then action = "finish" end
     local done, message
     if action == "read" or action == "finish" then
       done, message, code = follower.advance(job, p, bounds)

@@ -1,8 +1,10 @@
 -- Updates a shared table from a cluster. Every process asks for the log ends, but only the holder
--- of a lease fetches records. The lease only saves traffic: a record that arrives twice is skipped.
+-- of a lease fetches records, up to its cut. The lease only saves traffic: a record that arrives
+-- twice is skipped.
 --
 -- Functions return true, false if the table is being rebuilt, or nil, message, code.
 local core = require "sediment.core"
+local cuts = require "sediment.table.cut"
 local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.sync"
@@ -75,24 +77,22 @@ end
 local function fetch(job, p, bounds)
   local state = job.state
   local position, message, code = change(job, "lease", job.id, true)
+  local goal = job.cut[p + 1]
+  job.has_fetched[p] = true
   local _, start, last, hash, published
   if position then position, _, start, last, hash, _, _, published = state.map:position(p, true) end
-  if position and (position < bounds.log_end or published < position) then
+  if position and (position < (goal or bounds.log_end) or not goal and published < position) then
     local from = last >= math.max(start, 0) and last or position
     local reader
-    reader, message, code = state.log.reader(state.topic, p, from, false)
+    reader, message, code = state.log.reader(state.topic, p, from, false, goal)
     position = nil
     if reader then
       position, message, code = apply_all(job, p, reader, last, hash)
       reader:close()
     end
   end
-  local done = position
-  if done then
-    done, message, code = change(job, "advance", p, bounds.start, position, job.began_ms)
-  end
-  if not state.closed then state.map:lease(true, job.build, job.id, false) end
-  return done, message, code
+  if not position then return position, message, code end
+  return change(job, "advance", p, bounds.start, position, job.began_ms)
 end
 
 -- When this handle first saw the current build with tombstones or several versions of a key.
@@ -105,6 +105,8 @@ local function kept_since(job)
   end
   return state.kept.since
 end
+
+local function published_in(job, p) return select(8, job.state.map:position(p, true)) or -1 end
 
 local follower = {}
 
@@ -141,8 +143,9 @@ follower.read = fetch
 function follower.finish(job, p, bounds)
   local position, _, _, _, _, _, _, published = job.state.map:position(p, true)
   if not position then return false end
-  job.needed[p] = math.min(position, bounds.log_end)
-  if published < job.needed[p] then -- Another process is fetching, or was killed doing so.
+  job.needed[p] = job.cut[p + 1] or math.min(position, bounds.log_end)
+  -- Another process is fetching, or was killed doing so.
+  if published < job.needed[p] and not job.has_fetched[p] then
     local done, message, code = fetch(job, p, bounds)
     if not done then return done, message, code end
   end
@@ -152,7 +155,7 @@ end
 -- An incomplete fetch of one partition hides the later ones of all others.
 local function is_published(job, count)
   for p = 0, count - 1 do
-    if (select(8, job.state.map:position(p, true)) or -1) < job.needed[p] then return false end
+    if published_in(job, p) < job.needed[p] then return false end
   end
   return true
 end
@@ -166,15 +169,18 @@ local function update(job, count, finish)
   if (extra_start or -1) >= 0 or state.was_deleted == job.build then
     return change(job, "discard", RECREATED)
   end
+  job.began_ms = state.log.now(state.store)
+  job.cut, message, code = cuts.take(state, count, function(p) return published_in(job, p) end)
+  if not job.cut then return nil, message, code end
   for p = 0, count - 1 do
-    job.began_ms = state.log.now(state.store)
     done, message, code = sync.partition(job, p, follower)
     if not done then return done, message, code end
   end
-  if not is_published(job, count) then return false end
+  if cuts.must_renew(job) then return false end
   repeat
-    done, message, code = change(job, "publish")
+    done, message, code = change(job, "publish", job.cut)
   until not (done and finish and job.rewriting)
+  if done and not is_published(job, count) then return false end
   if done and job.rewriting then scheduling.defer(state) end
   return done, message, code
 end
@@ -188,7 +194,11 @@ function shared.update(state, finish)
   local count, message, code = state.topic:partitions()
   for _ = 1, sync.TRIES do
     local done
+    job.has_fetched = {}
     if count then done, message, code = update(job, count, finish) end
+    if next(job.has_fetched) and not state.closed then
+      state.map:lease(true, job.build, job.id, false)
+    end
     if code == "unknown_topic" then state.was_deleted = select(3, state.map:count()) or false end
     if done ~= false then return done, message, code end
   end

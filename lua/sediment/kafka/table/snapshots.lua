@@ -61,6 +61,8 @@ end
 local function stand_in_named(store, id, topic_name)
   local there, message, code = state_store(store)
   if not there then return nil, message, code end
+  -- Other programs may leave part of a transaction in their files.
+  if kafka_core.life(store).atomic_tables then id = id .. "-atomic" end
   local name = ("%s.%s"):format(id:gsub("[^%w_-]", "_"), topic_name)
   if #name > NAME_MAX then return nil, "state_dir: the topic's name is too long to keep snapshots of it", "unsupported" end
   if kafka_core.life(store).readonly then return there:topic(name) end

@@ -70,7 +70,7 @@ end
 function reading.of_topic(store, name, options, is_exact) return open(store, "records", name, options, is_exact) end
 
 --- For state tables: with `latest`, of each key only the last record comes.
-function reading.of_log(store, name, p, from, latest) return open(store, "log_reader", name, p, from, latest) end
+function reading.of_log(store, name, ...) return open(store, "log_reader", name, ...) end
 
 --- An iterator, as topic:records gives one, over a reader.
 function reading.iterator(reader)

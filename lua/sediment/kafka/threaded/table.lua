@@ -50,7 +50,11 @@ function log.bounds(topic, p, read_at)
   return deletions.bounds(topic, read_at, topic.store.agents:ask("bounds", topic.name, p))
 end
 
-function log.reader(topic, p, from, latest) return reading.of_log(topic.store, topic.name, p, from, latest) end
+function log.reader(topic, ...) return reading.of_log(topic.store, topic.name, ...) end
+
+function log.boundary(topic, ...) return topic.store.agents:ask("boundary", topic.name, ...) end
+
+function log.is_atomic(store) return store.options and store.options.atomic_tables or false end
 
 function log.wait_any(list, timeout_ms, state)
   local topic, first, sum = list[1], nil, 0

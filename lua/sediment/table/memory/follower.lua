@@ -5,6 +5,7 @@
 -- reads after it have not seen. `starts[p]` is nil while a partition needs a mark.
 local contents = require "sediment.table.memory.contents"
 local core = require "sediment.core"
+local cuts = require "sediment.table.cut"
 local origins = require "sediment.table.origins"
 local published = require "sediment.table.memory.published"
 local record_size = require "sediment.base.record_size"
@@ -16,6 +17,7 @@ local versions = require "sediment.table.versions"
 local follower = {}
 
 local VERIFY_MS = 1000
+local NO_CUT = { log_ends = {} }
 
 local function interrupted() return nil, turn.TAKEN, "busy" end
 
@@ -81,7 +83,7 @@ end
 
 local function read(job, p, from, is_mark, consume)
   local self = job.state
-  local reader, message, code = self.log.reader(self.topic, p, from, is_mark)
+  local reader, message, code = self.log.reader(self.topic, p, from, is_mark, job.cut[p + 1])
   if not reader then return nil, message, code end
   job.reader, job.stopped_at = reader, nil
   local done, position
@@ -238,7 +240,8 @@ function follower.finish(job, p, bounds, began_ms)
     if not done then return done, message, code end
   end
   -- What lies past the position, such as an open transaction, is not to be waited for.
-  self.ends[p], self.read_at[p] = math.max(self.positions[p], job.log_end), began_ms
+  self.ends[p] = math.max(self.positions[p], job.cut.log_ends[p + 1] or job.log_end)
+  self.read_at[p] = job.cut.taken_ms or began_ms
   if self.seen[p] then sweep(job, p) end
   local has_moved = job.start > self.starts[p] or bounds.purge_floor ~= self.floors[p]
   local done = job.is_over or not has_moved or expire(job, p, job.start, bounds.purge_floor)
@@ -260,6 +263,19 @@ local function forget_topic(job, count)
   self.home, self.forgotten_ms, self.was_deleted = true, -math.huge, false
 end
 
+-- A local table stops itself at `job.limit`, and the readers of a cluster stop at `job.cut`.
+local function take_cut(job, count)
+  local self = job.state
+  job.cut = NO_CUT
+  if self.is_local and count == 1 then return NO_CUT end
+  if self.is_local then return core.cut(self.topic, count) end
+  local shown = (self.before or self).positions
+  local cut, message, code = cuts.take(self, count, function(p) return shown[p] end)
+  if job.is_over then return interrupted() end
+  job.cut = cut
+  return cut, message, code
+end
+
 local function update_once(job)
   local self = job.state
   local count, message, code = self.topic:partitions()
@@ -273,20 +289,19 @@ local function update_once(job)
   end
   self.partitions, job.unread = count, nil
   local cut
-  if self.is_local and count > 1 then
-    cut, message, code = core.cut(self.topic, count)
-    if not cut then return cut, message, code end
-  end
+  cut, message, code = take_cut(job, count)
+  if not cut then return cut, message, code end
   local first = job.first or 0
   for i = first, first + count - 1 do
     local done
-    job.start, job.log_end, job.limit = nil, 0, cut and cut[i % count + 1]
+    job.start, job.log_end, job.limit = nil, 0, self.is_local and cut[i % count + 1] or nil
     done, message, code = sync.partition(job, i % count, follower)
     if not done then return done, message, code end
   end
-  for i, offset in ipairs(cut or {}) do
+  for i, offset in ipairs(cut) do
     if self.positions[i - 1] > offset then return false end -- It may have part of a transaction.
   end
+  if cuts.must_renew(job) then return false end
   if not next(self.unsettled) then return true end
   local done
   done, message, code = contents.settle(job)
@@ -311,10 +326,12 @@ local function update(job)
   local before, summary = self.changes, self.is_local and core.bounds_sum(self.topic) or false
   if summary and summary == self.summary then return 0 end
   self.summary = false
-  published.retain(self, has_callbacks(self) or self.pace ~= false)
+  published.retain(self, has_callbacks(self) or self.pace ~= false or not self.is_local)
   local ok, done, message, code = pcall(catch_up, job)
   if not job.is_over and ok and done then self.before = false end
-  if not job.is_over then published.after_failure(self) end
+  -- A cluster's table cannot tell whether it has stopped inside a transaction.
+  local may_show = self.is_local or not (ok or cuts.is_required(self))
+  if not job.is_over and may_show then published.after_failure(self) end
   if not ok then error(done, 0) end
   if done then self.summary = summary end
   if done and table_snapshot.is_due(self) then table_snapshot.save(self) end

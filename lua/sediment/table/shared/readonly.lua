@@ -2,10 +2,11 @@
 -- true, false if the overlay is unusable, or a failure.
 --
 -- A round reads each partition to its goal, and then publishes all that it has read. It is kept in
--- the overlay, so that any coroutine can continue it. On a cluster it has no goals, and ends when
--- no read has stopped within a batch.
+-- the overlay, so that any coroutine can continue it. A round on a cluster that has no goals ends
+-- when no read has stopped within a batch.
 local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
+local cuts = require "sediment.table.cut"
 local record_size = require "sediment.base.record_size"
 local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.sync"
@@ -113,15 +114,23 @@ function follower.finish(job, p, bounds, began_ms)
   return true
 end
 
+local function take_cut(state, overlay, count)
+  if state.is_local then return core.cut(state.topic, count) end
+  return cuts.take(state, count, function(p)
+    return overlay.partitions[p] and overlay.partitions[p].position
+  end)
+end
+
 local function join_round(job, count)
   local state, overlay = job.state, job.overlay
   if not overlay.round or overlay.round.count ~= count then
-    local round, message, code = {}, nil, nil ---@type any, string?, string?
-    if state.is_local then round, message, code = core.cut(state.topic, count) end
+    local rounds = overlay.rounds
+    local round, message, code = take_cut(state, overlay, count)
     if not round then return round, message, code end
-    overlay.round, overlay.rounds, round.count = round, overlay.rounds + 1, count
+    if overlay.rounds ~= rounds then return join_round(job, count) end -- Another coroutine's.
+    overlay.round, overlay.rounds, round.count = round, rounds + 1, count
   end
-  job.round = overlay.round
+  job.round, job.cut = overlay.round, not state.is_local and overlay.round
   return true
 end
 
@@ -139,8 +148,9 @@ local function finish_round(job, count)
     if not done then return done, message, code end
   end
   for p = 0, job.state.is_local and -1 or count - 1 do
-    if overlay.reading[p].is_partial then return true end
+    if overlay.reading[p].is_partial and not job.round[p + 1] then return true end
   end
+  if cuts.must_renew(job) then return not abandon_round(job) end
   overlay:publish()
   overlay.round, overlay.published_round = false, overlay.rounds
   return true
