@@ -1,7 +1,7 @@
 /* Several processes on one store: durable appends that share a flush, and the way of a record to who waits for it in another process.
 **     processes [DIR]
 **
-** Durable rate: records per second that `sync` appends reach, by one writer and by 32 (4 processes of 8 threads), in turns, the median of three.
+** Durable rate: records per second that `sync` appends reach, by one writer and by 32 (4 processes of 8 threads), in turns, the median of five.
 ** Wake-up: from before an append to after the wait for it in another process, there and back, halved.
 */
 #include <pthread.h>
@@ -18,7 +18,7 @@
 #include "floors.h"
 #include "sediment.h"
 
-enum { PROCESSES = 4, THREADS = 8, ROUNDS = 3, SECONDS = 2, PINGS = 5000, WARM_UP = 200 };
+enum { PROCESSES = 4, THREADS = 8, ROUNDS = 5, SECONDS = 2, PINGS = 5000, WARM_UP = 200 };
 
 static char root[300];
 

@@ -15,15 +15,19 @@ static MDB_txn *begin(unsigned flags) {
   return txn;
 }
 
-/* With a writable map, a commit that is not synced needs no system call. */
-static void open_store(const char *dir, bool durable) {
+static void open_with(const char *dir, bool durable, unsigned flags) {
   must(mdb_env_create(&env));
   must(mdb_env_set_mapsize(env, (size_t)1 << 30));
-  must(mdb_env_open(env, dir, durable ? 0 : MDB_NOSYNC | MDB_WRITEMAP, 0644));
+  must(mdb_env_open(env, dir, flags | (durable ? 0 : MDB_NOSYNC), 0644));
   MDB_txn *txn = begin(0);
   must(mdb_dbi_open(txn, NULL, MDB_INTEGERKEY, &dbi));
   must(mdb_txn_commit(txn));
 }
+
+static void open_store(const char *dir, bool durable) { open_with(dir, durable, 0); }
+
+/* With a writable map, a commit that is not synced needs no system call. */
+static void open_mapped(const char *dir, bool durable) { open_with(dir, durable, MDB_WRITEMAP); }
 
 static void append(const workload *w, uint32_t first, uint32_t count) {
   char payload[PAYLOAD_MAX];
@@ -62,3 +66,4 @@ static uint64_t get(uint32_t offset) {
 static void close_store(void) { mdb_env_close(env); }
 
 const peer LMDB = {"LMDB", open_store, append, scan, get, close_store};
+const peer LMDB_WRITEMAP = {"LMDB, writable map", open_mapped, append, scan, get, close_store};

@@ -8,10 +8,11 @@
 
 #define DIR "build/bench/data/peer"
 
-enum { ROUNDS = 5, PEERS = 5, GETS = 10000 };
+enum { ROUNDS = 5, PEERS = 6, GETS = 10000 };
 enum { SINGLE, BATCHED, SINGLE_SYNCED, BATCHED_SYNCED, SCAN, GET, ROWS };
 
-static const peer *const peers[PEERS] = {&SEDIMENT, &LMDB, &LEVELDB, &ROCKSDB, &SQLITE};
+static const peer *const peers[PEERS] = {&SEDIMENT, &LMDB,    &LMDB_WRITEMAP,
+                                         &LEVELDB,  &ROCKSDB, &SQLITE};
 
 static const struct {
   const char *name;
@@ -79,7 +80,7 @@ int main(void) {
   if (workload_make(&w, "W1") < 0) bench_die("W1");
   printf("| Thousand records/s |");
   for (int i = 0; i < PEERS; i++) printf(" %s |", peers[i]->name);
-  printf("\n|---|---|---|---|---|---|\n");
+  printf("\n|---|---|---|---|---|---|---|\n");
   for (int row = 0; row < ROWS; row++) {
     for (int n = 0; row < SCAN && n < ROUNDS * PEERS; n++) measure(row, n % PEERS, n / PEERS);
     printf("| %s |", rows[row].name);

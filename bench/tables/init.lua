@@ -43,7 +43,7 @@ local function run_process(system, step)
 end
 
 local function beside_lmdb()
-  local systems = { "lmdb", "shared", KEYS <= 2000000 and "snapshot" or nil }
+  local systems = { "lmdb", "writemap", "shared", KEYS <= 2000000 and "snapshot" or nil }
   print(("State caches: %d keys, 100-byte values, LuaJIT"):format(KEYS))
   for _, system in ipairs(systems) do run_process(system, "load") end
   compare(systems, {

@@ -19,7 +19,7 @@ int mdb_cursor_renew(void *txn, void *cursor);
 int mdb_cursor_get(void *cursor, MDB_val *key, MDB_val *value, int operation);
 ]]
 
-local MDB_NOSYNC, MDB_RDONLY, MDB_NOTLS = 0x10000, 0x20000, 0x200000
+local MDB_NOSYNC, MDB_RDONLY, MDB_WRITEMAP, MDB_NOTLS = 0x10000, 0x20000, 0x80000, 0x200000
 local MDB_NEXT, MDB_PREV, MDB_SET_RANGE = 8, 12, 17
 
 local function check(rc) assert(rc == 0, rc) end
@@ -63,14 +63,18 @@ end
 
 ---@param directory string
 ---@param load? fun(put: function) runs in one transaction
+---@param has_writemap? boolean
 ---@return table
-return function(directory, load)
+return function(directory, load, has_writemap)
+  local flags = MDB_NOSYNC + MDB_NOTLS + (has_writemap and MDB_WRITEMAP or 0)
+  directory = directory .. (has_writemap and "/writemap" or "/lmdb")
+  if load then assert(require("lfs").mkdir(directory)) end
   local C, handles = ffi.load "lmdb", ffi.new "void *[4]"
   local dbi, pair = ffi.new "unsigned[1]", ffi.new "MDB_val[2]"
   local key, value = pair + 0, pair + 1
   check(C.mdb_env_create(handles))
   check(C.mdb_env_set_mapsize(handles[0], 2 ^ 34))
-  check(C.mdb_env_open(handles[0], directory, MDB_NOSYNC + MDB_NOTLS, tonumber("600", 8)))
+  check(C.mdb_env_open(handles[0], directory, flags, tonumber("600", 8)))
   check(C.mdb_txn_begin(handles[0], nil, MDB_RDONLY, handles + 1))
   check(C.mdb_dbi_open(handles[1], nil, 0, dbi))
   check(C.mdb_cursor_open(handles[1], dbi[0], handles + 3))

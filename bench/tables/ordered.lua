@@ -1,5 +1,5 @@
 -- An ordered table beside LMDB and an unordered one, in one process. Short rounds alternate, so
--- that all three meet the same load on the machine.
+-- that all of them meet the same load on the machine.
 --     luajit bench/tables/ordered.lua [KEYS]
 local bit = require "bit"
 local lfs = require "lfs"
@@ -68,9 +68,14 @@ local function shared(name, ordered)
   return system(state, state:stats().file_bytes, ordered)
 end
 
-local lmdb = open_lmdb(directory, fill)
+local function lmdb(has_writemap)
+  local cache = open_lmdb(directory, fill, has_writemap)
+  -- A writable map makes the file sparse, with the same pages in use.
+  return system(cache, lfs.attributes(directory .. "/lmdb/data.mdb", "size"), true)
+end
+
 local systems = {
-  system(lmdb, lfs.attributes(directory .. "/data.mdb", "size"), true),
+  lmdb(false), lmdb(true),
   shared("ordered", true), shared("unordered", false),
 }
 
@@ -90,9 +95,9 @@ local function means(row)
 end
 
 print(("%d random keys, 100-byte values, LuaJIT, CPU time; the ratios are rates"):format(KEYS))
-print(("%-26s%10s%18s%18s"):format("", "lmdb", "ordered", "unordered"))
-print(("%-26s%10.1f%18.1f%18.1f"):format("file, bytes per key", systems[1].bytes / KEYS,
-  systems[2].bytes / KEYS, systems[3].bytes / KEYS))
+print(("%-26s%10s%18s%18s%18s"):format("", "lmdb", "writemap", "ordered", "unordered"))
+print(("%-26s%10.1f%36.1f%18.1f"):format("file, bytes per key", systems[1].bytes / KEYS,
+  systems[3].bytes / KEYS, systems[4].bytes / KEYS))
 for row, name in ipairs(ROWS) do
   local us = means(row)
   io.write(("%-26s%10.2f"):format(name .. ", us", us[1]))

@@ -1,5 +1,5 @@
 -- One round of bench/tables/init.lua, in a process of its own.
---     luajit process.lua DIRECTORY KEYS lmdb|shared|snapshot [load]
+--     luajit process.lua DIRECTORY KEYS lmdb|writemap|shared|snapshot [load]
 local ffi = require "ffi" ---@type any
 local open_lmdb = require "tables.lmdb"
 local sediment = require "sediment"
@@ -30,8 +30,8 @@ end
 
 local store, cache ---@type any, any
 local open = timed(function()
-  if system == "lmdb" then
-    cache = open_lmdb(directory, loading and load)
+  if system == "lmdb" or system == "writemap" then
+    cache = open_lmdb(directory, loading and load, system == "writemap")
   else
     store = assert(sediment.open(directory .. "/" .. system))
     local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
