@@ -54,6 +54,24 @@ describe("a shared table on the system clock", function()
     assert.equal(topic:latest(), state:stats().changes)
   end)
 
+  it("tries the short path of incr once, also with an injected clock", function()
+    local core, has_ffi = require "sediment.core", require("sediment.base.compiled").ffi
+    local table_incr, calls = core.table_incr, 0
+    core.table_incr = function(...)
+      calls = calls + 1
+      return table_incr(...)
+    end
+    local counting = dofile "lua/sediment/table/shared/direct.lua"
+    core.table_incr = table_incr
+    state.direct = counting
+    assert.equal(0.5, state:incr("k", 0.5, { init = 0 }))
+    assert.equal(has_ffi and 0 or 1, calls)
+    local clocked = assert(select(2, support.begin {}):table("t", { shared = true }))
+    clocked.direct, calls = counting, 0
+    assert.equal(1, clocked:incr("k", 1, { init = 0 }))
+    assert.equal(1, calls)
+  end)
+
   it("follows partitions that another handle has added", function()
     for i = 1, 200 do assert(state:put("k" .. i, "1")) end
     assert(assert(store:topic "t"):alter { partitions = 3 })

@@ -7,6 +7,7 @@
 #include "store/topic.h"
 
 enum { PLAIN_BYTES_MAX = 1 << 20 };
+enum { USE_BINDING = 2 }; /* a result: nothing was tried, so call table_incr */
 
 /* The FFI must not call back into Lua, as an injected clock would. */
 static bool takes_ffi_calls(const sdml_map *m) {
@@ -44,7 +45,7 @@ static int increment(sdml_map *m, sdm_table_increment *c, int64_t now) {
 
 int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, double init,
                       double ttl_ms, sdml_written *out) {
-  if (!takes_ffi_calls(m)) return 0;
+  if (!takes_ffi_calls(m)) return USE_BINDING;
   sdm_table_increment c = {key, (size_t)key_size, step, init, .ttl_ms = ttl_ms};
   int rc = increment(m, &c, sdm_wall_ms());
   *out = (sdml_written){(double)c.offset, (double)c.sum, 0, m->topic->topic->entry.partitions,

@@ -13,6 +13,7 @@ local incr = ffi and compiled.bind("map_incr", "int",
 -- sdml_written
 local out = ffi and ffi.new "struct { double offset, sum; int partition, partitions, status; }"
 local NO_INIT = 0 / 0
+local USE_BINDING = 2 -- csrc/lua/table/direct.c
 
 local function applies(state)
   return state.is_local and state.writable and state.partitions == 1 and state.source == state.map
@@ -37,9 +38,11 @@ end
 ---@return integer|false|nil offset, any partition, any partitions, integer? status, integer? sum
 function direct.incr(state, key, step, init, ttl_ms)
   if state.decode or not applies(state) then return false end
-  local rc = incr and incr(state.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out) or 0
-  if rc < 0 then return failure(rc) end
+  local rc = incr and incr(state.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out)
+    or USE_BINDING
   if rc == 1 then return out.offset, out.partition, out.partitions, out.status, out.sum end
+  if rc < 0 then return failure(rc) end
+  if rc ~= USE_BINDING then return false end
   return table_incr(state.topic, key, step, init, ttl_ms, state.map)
 end
 
