@@ -4,13 +4,18 @@ local operations = require "lifecycle.operations"
 
 local FIRST = jit and 101 or 1 -- The two Luas run different histories.
 local FEWEST, MOST = 8, 200
+local EVENTS = {
+  "records removed by retention", "records removed by compaction",
+  "records removed by tombstone expiry", "get answered by a table", "dump answered by a table",
+  "consumers with a lease",
+}
 
 local function uncovered(counts)
   for name in pairs(operations.steps) do
     if not (counts[name] or {}).answered then return name end
   end
-  for _, cause in ipairs { "retention", "compaction", "tombstone expiry" } do
-    if not (counts.events or {})["records removed by " .. cause] then return cause end
+  for _, event in ipairs(EVENTS) do
+    if not (counts.events or {})[event] then return event end
   end
 end
 
