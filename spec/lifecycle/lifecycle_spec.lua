@@ -3,33 +3,51 @@ local history = require "lifecycle.history"
 local operations = require "lifecycle.operations"
 
 local FIRST = jit and 101 or 1 -- The two Luas run different histories.
-local FEWEST, MOST = 8, 200
-local EVENTS = {
-  "records removed by retention", "records removed by compaction",
-  "records removed by tombstone expiry", "get answered by a table", "dump answered by a table",
-  "consumers with a lease",
+local FEWEST, MOST, CANDIDATES = 8, 200, 50
+local EVENTS = { -- and an operation that can cause each
+  ["records removed by retention"] = "expire_records",
+  ["records removed by compaction"] = "compact",
+  ["records removed by tombstone expiry"] = "expire_tombstones",
+  ["get answered by a table"] = "get_from_table",
+  ["dump answered by a table"] = "dump_prefix",
+  ["consumers with a lease"] = "consume",
 }
 
+--- The set of operations that have not been answered, or whose event has not occurred.
 local function uncovered(counts)
-  for name in pairs(operations.steps) do
-    if not (counts[name] or {}).answered then return name end
+  local names = {}
+  for name in pairs(operations.steps) do names[name] = not (counts[name] or {}).answered or nil end
+  for event, name in pairs(EVENTS) do
+    if not (counts.events or {})[event] then names[name] = true end
   end
-  for _, event in ipairs(EVENTS) do
-    if not (counts.events or {})[event] then return event end
+  return names
+end
+
+--- Of the seeds that follow `last`, the one that tries the wanted operations most often. Waiting
+--- for a rare operation to turn up would take minutes.
+local function best_seed(last, wanted)
+  local best, most = nil, -1
+  for seed = last + 1, last + CANDIDATES do
+    local count = 0
+    for _, step in ipairs(history.generate(seed)) do
+      if wanted[step.op] then count = count + 1 end
+    end
+    if count > most then best, most = seed, count end
   end
+  return best
 end
 
 describe("random histories", function()
   it("return the model's answers, in every operation", function()
-    local options = { counts = {} }
+    local options, seed = { counts = {} }, FIRST - 1
     for i = 1, MOST do
-      local seed = FIRST + i - 1
+      seed = i <= FEWEST and seed + 1 or best_seed(seed, uncovered(options.counts))
       local steps = history.generate(seed)
       local fault = history.run(steps, options)
       if fault then error(history.report(seed, history.shrink(steps, fault, options)), 0) end
-      if i >= FEWEST and not uncovered(options.counts) then break end
+      if i >= FEWEST and not next(uncovered(options.counts)) then break end
     end
-    assert.is_nil(uncovered(options.counts))
+    assert.same({}, uncovered(options.counts))
     local answered, failed = 0, 0
     for _, counts in pairs(options.counts) do
       answered, failed = answered + (counts.answered or 0), failed + (counts.failed or 0)
