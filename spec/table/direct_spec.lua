@@ -83,6 +83,16 @@ describe("a shared table on the system clock", function()
     assert.equal(of.contents(assert(store:table "t")), of.contents(state))
   end)
 
+  it("keeps a key in its partition if put is the first to meet added ones", function()
+    local twin = assert(store:topic("twin", { partitions = 3 }))
+    local key = 0
+    repeat key = key + 1 until select(2, assert(twin:append("k" .. key, ""))) > 0
+    assert(state:put("k" .. key, "old"))
+    assert(assert(store:topic "t"):alter { partitions = 3 })
+    assert.same({ 1, 0 }, { state:put("k" .. key, "new") })
+    assert.same({ 2, 0, 0 }, { topic:latest(0), topic:latest(1), topic:latest(2) })
+  end)
+
   it("reports failures as the general path does", function()
     assert(topic:alter { max_message_bytes = 200 })
     assert(state:put("k", "1"))
