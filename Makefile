@@ -584,7 +584,7 @@ install: build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MO
 	install -D -m 644 build/libsediment.a '$(at)/lib/libsediment.a'; \
 	for f in $(wildcard bin/*); do install -D -m 755 "$$f" "$(at)/$$f"; \
 	  sed -i 's|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$(INSTALL_LUA)|' "$(at)/$$f"; done
-	@for f in LICENSE *.md docs/* examples/prometheus/*; do \
+	@for f in LICENSE *.md docs/* examples/prometheus/* $(wildcard csrc/*/FORMAT.md lua/*/*/FORMAT.md); do \
 	  install -D -m 644 "$$f" "$(at)/share/doc/sediment/$$f" || exit 1; done
 	@generate() { file='$(at)'/$$1; shift; \
 	  text=$$(SEDIMENT_LUA='$(INSTALL_LUA)' bin/sediment "$$@") || { echo "skipped $$file"; return; }; \

@@ -247,10 +247,10 @@ describe("docs/testing.md", function()
 
   local coverage = disk.read(root .. "spec/data/field-failures.txt")
 
-  -- The rows of its table: { number, what covers it } each.
+  -- The failures that it refers to: { number, what covers it } each.
   local function rows()
     local list = {}
-    for number in disk.read(root .. "docs/testing.md"):gmatch "\n| (%d+) |" do
+    for number in coverage:gmatch "\n(%d+) " do
       list[#list + 1] = { number, (coverage .. "\n"):match("\n" .. number .. " (.-)\n\n") or "" }
     end
     return list
