@@ -167,6 +167,16 @@ describe("a command that can use a shared table", function()
     assert.is_false(uses_table { prefix = "a", at = { time = support.now } })
   end)
 
+  it("finds that a key is absent from a large topic with deletions", function()
+    for i = 1, 50001 do assert(topic:append(i, "v")) end
+    assert(store:table("t", ORDERED):delete "7")
+    for _, key in ipairs { "7", "never" } do
+      assert.same({ ("topic 't' has no key '%s'"):format(key), true }, { run({ key = key }, true) })
+    end
+    assert(topic:append("7", "again"))
+    assert.same({ "stdoutagain\n0", true }, { run({ key = "7" }, true) })
+  end)
+
   it("ignores a file that is corrupt, truncated, copied, or of a deleted topic", function()
     assert(store:table("t", ORDERED):put("a", "first value") and store:close())
     local name = file()

@@ -15,6 +15,7 @@ local lookup = {}
 local must = call.must
 local INCLUSIVE, UNLIMITED = 1, 1000000 -- csrc/table/cursor.h
 local EARLIEST_MS = -2 ^ 62
+local SMALL_OFFSETS = 50000 -- A scan of these takes less time than starting the command.
 
 -- Limits the records that the file lacks, because only what is printed must fit in memory.
 local BUDGET_BYTES, BYTES_PER_KEY = 8 * 1024 * 1024, 256
@@ -139,7 +140,14 @@ local function record_of(self, key, version)
   }
 end
 
---- As keys.latest, but the record is false if the key has none.
+local function is_small(self)
+  local offsets = 0
+  for _, place in pairs(self.places) do offsets = offsets + place.position - place.start end
+  return offsets <= SMALL_OFFSETS
+end
+
+--- As keys.latest, but the record is false if the key has none. In a large topic that includes a
+--- deleted key, since only a scan would find its tombstone.
 ---@param topic sediment.topic
 ---@param key string
 ---@param partition? integer
@@ -156,6 +164,7 @@ function lookup.latest(topic, key, partition)
         list[#list + 1], by_partition[version.partition] = version, version
       end
     end
+    if not list[1] and not is_small(self) then return false, {} end
     -- `get` reports tombstones, but the file forgets those at the key's home and below the floor.
     local has_forgotten, home = self.map:may_have_forgotten(key, self.count, EARLIEST_MS)
     require_that(not has_forgotten or by_partition[home] or home and (partition or home) ~= home)
