@@ -95,7 +95,7 @@ describe("a store on a Kafka cluster refuses", function()
     says("unknown option 'replication'; it is a topic config", { replication = 2 })
     says("unknown option 'group_id'; cannot be changed, because", { group_id = "x" })
     says("options 'timeout_ms': it belongs next to options, not inside it", { options = { timeout_ms = 5000 } })
-    says("unknown option 'bad'; there are background, ", { bad = 1 })
+    says("unknown option 'bad'; there are atomic_tables, background, ", { bad = 1 })
     says("option 'bad': unknown librdkafka setting", { options = { bad = 1 } })
   end)
 

@@ -125,6 +125,32 @@ describe("a table on a cluster", function()
     end
   end)
 
+  it("reads the partitions that were added before its cut", function()
+    commit "1"
+    local log = require("sediment.kafka.table").log
+    local find = log.boundary
+    finally(function() log.boundary = find end)
+    for i, kind in ipairs(KINDS) do
+      local state, added = open(kind, true), PARTITIONS + i - 1
+      function log.boundary(...)
+        log.boundary = find
+        assert(topic:alter { partitions = added + 1 })
+        assert(real.await(60, function()
+          return store:transaction(function(tx)
+            tx:append(topic, "old " .. kind, "v", { partition = 0 })
+            tx:append(topic, "new " .. kind, "v", { partition = added })
+          end)
+        end))
+        return find(...)
+      end
+      assert(real.await(60, function()
+        state:update()
+        assert.equal(state:get("old " .. kind), state:get("new " .. kind))
+        return state:get("new " .. kind)
+      end))
+    end
+  end)
+
   it("keeps up with plain appends that never pause", function()
     commit "1"
     spawn([[

@@ -69,9 +69,8 @@ function sync.partition(job, p, follower)
     local action, bounds, code = sync.next(job.state, p, place, reads)
     if not action then return nil, bounds, code end
     local goal = job.cut and job.cut[p + 1]
-    if goal and bounds.log_end > goal and (reads > 0 or bounds.start > (place.start or -1)) then
-      job.may_lack_successors = true -- cut.lua
-    end
+    local may_lack_records = job.gap_in == p or bounds.start > (place.start or -1)
+    if goal and may_lack_records and bounds.log_end > goal then job.may_lack_successors = true end
     if goal and action == "read" and place.position >= goal then action = "finish" end
     local done, message
     if action == "read" or action == "finish" then

@@ -74,7 +74,8 @@ function boundary.find(topic, positions, patience_ms)
   local ends, message, code = core.ends(topic, #positions, true)
   if not ends then return nil, message, code end
   if covers(positions, ends) then return ends, ends end
-  local tries, found = 0, nil
+  local tries = 0
+  local found
   repeat
     core.idle(store, math.min(math.floor(tries / 8), PAUSE_MAX_MS))
     tries = tries + 1

@@ -84,7 +84,7 @@ local function fetch(job, p, bounds)
   if position and (position < (goal or bounds.log_end) or not goal and published < position) then
     local from = last >= math.max(start, 0) and last or position
     local reader
-    reader, message, code = state.log.reader(state.topic, p, from, false, goal)
+    reader, message, code = cuts.reader(job, p, from)
     position = nil
     if reader then
       position, message, code = apply_all(job, p, reader, last, hash)
@@ -171,7 +171,7 @@ local function update(job, count, finish)
   end
   job.began_ms = state.log.now(state.store)
   job.cut, message, code = cuts.take(state, count, function(p) return published_in(job, p) end)
-  if not job.cut then return nil, message, code end
+  if not job.cut then return job.cut, message, code end
   for p = 0, count - 1 do
     done, message, code = sync.partition(job, p, follower)
     if not done then return done, message, code end
@@ -191,8 +191,8 @@ end
 function shared.update(state, finish)
   jobs = jobs + 1
   local job = { state = state, id = jobs, build = 0, steps = 0, needed = {} }
-  local count, message, code = state.topic:partitions()
   for _ = 1, sync.TRIES do
+    local count, message, code = state.topic:partitions()
     local done
     job.has_fetched = {}
     if count then done, message, code = update(job, count, finish) end

@@ -83,7 +83,7 @@ end
 
 local function read(job, p, from, is_mark, consume)
   local self = job.state
-  local reader, message, code = self.log.reader(self.topic, p, from, is_mark, job.cut[p + 1])
+  local reader, message, code = cuts.reader(job, p, from, is_mark)
   if not reader then return nil, message, code end
   job.reader, job.stopped_at = reader, nil
   local done, position

@@ -27,7 +27,7 @@ function follower.read(job, p)
   if job.has_read and own.position >= goal then return abandon_round(job) end
   job.has_read = true
   if own.position >= goal then return true end
-  local reader, message, code = state.log.reader(state.topic, p, own.position, false)
+  local reader, message, code = cuts.reader(job, p, own.position)
   if not reader then return nil, message, code end
   while not code do
     local offset, key, value, timestamp, headers = reader:next()
