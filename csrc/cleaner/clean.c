@@ -196,8 +196,7 @@ static int run_purge(sdm_pass *p, int64_t erase_below) {
 }
 
 static sdm_pass new_pass(sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o, int64_t from, int64_t bound, int64_t now, sdm_compact_report *report) {
-  return (sdm_pass){.log = l, .cfg = cfg, .throttle = o->throttle, .report = report, .from = from, .bound = bound, .now = now,
-                    .output.syncs_early = o->syncs_early && !o->throttle && l->fs->descriptor};
+  return (sdm_pass){.log = l, .cfg = cfg, .throttle = o->throttle, .report = report, .from = from, .bound = bound, .now = now};
 }
 
 /* Tombstones past their horizon go without new dirty data. The log may start in the active segment: that one stays as it is all the same. */

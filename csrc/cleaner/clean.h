@@ -10,7 +10,6 @@ typedef struct sdm_clean_options {
   double load_factor;
   sdm_throttle *throttle;                /* NULL: as fast as it can */
   bool force;                            /* whatever the dirty ratio */
-  bool syncs_early;                      /* the caller waits, so a second thread may sync the output as it grows */
   bool unless_busy;                      /* does nothing if the partition is being maintained */
   bool once;                             /* one pass only, as Kafka's cleaner thread does; else until nothing is left to clean */
 } sdm_clean_options;

@@ -41,9 +41,7 @@ int sdm_output_added(sdm_output *o, const sdm_batch *b) {
   o->size += b->size;
   o->records += b->count;
   if (o->dry) sdm_buf_clear(&o->pending);
-  if (rc < 0 || o->pending.size < WRITE_BYTES) return rc;
-  rc = write_out(o, o->pending.size / WRITE_BYTES * WRITE_BYTES);
-  return rc == 0 && o->syncs_early ? sdm_early_sync_start(&o->sync, o->file) : rc;
+  return rc == 0 ? write_out(o, o->pending.size / WRITE_BYTES * WRITE_BYTES) : rc;
 }
 
 int sdm_output_add(sdm_output *o, const uint8_t *bytes, const sdm_batch *b) {
@@ -81,7 +79,6 @@ static int write_digest(sdm_output *o) {
 }
 
 static void close_log(sdm_output *o) {
-  sdm_early_sync_wait(&o->sync);
   sdm_cache_guard_end(&o->cache);
   if (o->file) o->log->fs->close(o->file);
   o->file = NULL;
@@ -94,7 +91,6 @@ int sdm_output_finish(sdm_output *o, int64_t modified_ms) {
   if (rc == 0) rc = write_index(o, SDM_FILE_TIMEINDEX, &o->indexes.timeindex);
   if (rc == 0 && o->aborted.size > 0) rc = write_index(o, SDM_FILE_TXNINDEX, &o->aborted);
   if (rc == 0) rc = write_digest(o);
-  if (rc == 0) rc = sdm_early_sync_wait(&o->sync);
   if (rc == 0) rc = o->log->fs->set_modified(o->file, modified_ms);
   if (rc == 0) rc = o->log->fs->sync(o->file);
   close_log(o);

@@ -5,7 +5,6 @@
 #include "base/buf.h"
 #include "format/txn_index.h"
 #include "log/log.h"
-#include "os/early_sync.h"
 #include "os/page_cache.h"
 #include "segment/index_builder.h"
 
@@ -23,8 +22,6 @@ typedef struct sdm_output {
   bool dry;                              /* it has no files and only counts */
   bool cold;                             /* the pending bytes come from outside the page cache, and are to stay out of it */
   sdm_cache_guard cache;
-  bool syncs_early;                      /* a second thread syncs while the rest is written */
-  sdm_early_sync sync;
 } sdm_output;
 
 int sdm_output_open(sdm_output *o, sdm_log *l, int64_t base_offset, const sdm_log_config *cfg);

@@ -58,7 +58,6 @@ int sdm_topic_compact(sdm_topic *t, bool force, int64_t now, sdm_compact_report 
     return sdm_fail(SDM_POLICY, "topic '%s' is not compacted; add compact to its cleanup.policy", t->entry.name);
   }
   sdm_clean_options o = sdm_store_clean_options(t->store, force);
-  o.syncs_early = true;
   for (int32_t p = 0; rc == 0 && p < t->entry.partitions; p++) {
     sdm_log *l;
     rc = sdm_topic_log(t, p, now, &l);
