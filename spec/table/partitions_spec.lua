@@ -249,6 +249,19 @@ describe("a key in several partitions", function()
         assert.same({ "conflict", "first" }, { code, open():get "k2" })
       end)
 
+      it("loses a conditional write to a record that reaches another partition first", function()
+        assert(topic:alter { partitions = 3 })
+        local state = open()
+        local find = state.find
+        function state.find(...) -- The rival comes between the check and the append.
+          state.find = find
+          assert(topic:append("k", "rival", { partition = 2 }))
+          return find(...)
+        end
+        local _, _, code = state:put("k", "mine", { if_offset = false, partition = 1 })
+        assert.same({ "conflict", "rival" }, { code, open():get "k" })
+      end)
+
       it("counts exactly in processes that write to different partitions", function()
         assert(topic:alter { partitions = 3 })
         local path, pipes = tostring(store):match "%((.*)%)", {}
