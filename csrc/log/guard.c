@@ -21,11 +21,19 @@ static uint32_t gone(const sdm_log *l) {
 
 bool sdm_log_is_replaced(const sdm_log *l) { return l->control && gone(l) == SDM_GONE_REPLACED; }
 
+/* A page that claims to be replaced must have left the partition's directory. */
+static bool has_corrupt_flag(const sdm_log *l) {
+  uint32_t flag = atomic_load(&l->control->deleted);
+  return flag > SDM_GONE_REPLACING || (flag == SDM_GONE_REPLACED && sdm_log_in_place(l) == 1);
+}
+
 static int check_deleted(const sdm_log *l) {
   switch (gone(l)) {
     case SDM_GONE_NOT: return 0;
     case SDM_GONE_DELETED: return sdm_log_topic_deleted(l);
-    default: return sdm_fail(SDM_BUSY, "partition %s-%d was empty and has just been replaced by an import; try again", l->topic, l->partition);
+    default:
+      if (has_corrupt_flag(l)) return sdm_fail(SDM_CORRUPT, "%s/%s is corrupt", l->dir, SDM_CONTROL_NAME);
+      return sdm_fail(SDM_BUSY, "partition %s-%d was empty and has just been replaced by an import; try again", l->topic, l->partition);
   }
 }
 

@@ -27,6 +27,20 @@ describe("verifying", function()
     return store, topic
   end
 
+  it("reports a corrupt flag in a control page", function()
+    local store = make()
+    local function set_deleted(flag)
+      local file = assert(io.open(folder .. "sediment.control", "r+b"))
+      assert(file:seek("set", 332) and file:write(string.char(flag)) and file:close())
+    end
+    for _, flag in ipairs { 2, 64 } do
+      set_deleted(flag)
+      local report, message = store:verify()
+      set_deleted(0)
+      assert.matches("sediment.control is corrupt", assert(report, message).problems[1].message)
+    end
+  end)
+
   -- The control pages are memory that is shared.
   local function fingerprint(dir) return disk.fingerprint(dir, "sediment.control") end
 
