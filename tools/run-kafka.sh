@@ -11,6 +11,7 @@ luas=${LUA:-$lua54 $luajit}
 [ -n "${TMPDIR:-}" ] || [ ! -w /dev/shm ] || TMPDIR=/dev/shm
 TMPDIR=$(mktemp -d "${TMPDIR:-/tmp}/sediment-kafka.XXXXXX") || exit 1
 export TMPDIR
+chmod 755 "$TMPDIR"                       # Some specs run as another user.
 trap 'rm -rf "$TMPDIR"' EXIT
 : > "$TMPDIR/results"
 
