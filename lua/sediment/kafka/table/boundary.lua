@@ -42,7 +42,7 @@ local function is_followed_by_plain_records(topic, ends)
   if stable then last, message, code = core.ends(topic, #ends, true) end
   if not last then return nil, message, code end
   for i, from in ipairs(ends) do
-    local is_plain = last[i] <= from
+    local is_plain = last[i] <= from ---@type boolean?
     if not is_plain then is_plain, message, code = has_no_marker(topic, i - 1, from, last[i]) end
     if not is_plain then return is_plain, message, code end
   end
@@ -56,7 +56,7 @@ local function try(topic, positions, earlier)
   local ends
   ends, message, code = core.ends(topic, #positions, true)
   if not ends then return nil, message, code end
-  local is_found = covers(stable, ends)
+  local is_found = covers(stable, ends) ---@type boolean?
   if not is_found then is_found, message, code = is_followed_by_plain_records(topic, ends) end
   if is_found == nil then return nil, message, code end
   return is_found and ends, ends

@@ -171,7 +171,8 @@ local function update(job, count, finish)
   end
   job.began_ms = state.log.now(state.store)
   job.cut, message, code = cuts.take(state, count, function(p) return published_in(job, p) end)
-  if not job.cut then return job.cut, message, code end
+  if job.cut == false then return false end
+  if not job.cut then return nil, message, code end
   for p = 0, count - 1 do
     done, message, code = sync.partition(job, p, follower)
     if not done then return done, message, code end
