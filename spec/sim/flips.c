@@ -54,6 +54,7 @@ __attribute__((format(printf, 2, 3))) static void wrong(flips *f, const char *fo
 static void take_failure(flips *f, int rc, const char *doing) {
   bool others = rc == SDM_EXISTS && strstr(f->path, "partition.metadata");         /* another topic's id */
   others = others || (rc == SDM_POLICY && strstr(f->path, SDM_POLICY_PREFIX));      /* a damaged script decides nothing */
+  others = others || (rc == SDM_UNKNOWN_TOPIC && f->readonly && strstr(f->path, "sediment.control"));     /* its deletion flag has no checksum */
   if (rc != SDM_CORRUPT && rc != SDM_OFFSET_OUT_OF_RANGE && !others) wrong(f, "%s fails with %s: %s", doing, sdm_code_name(rc), sdm_errmsg());
   else if (rc == SDM_CORRUPT && !strstr(sdm_errmsg(), SIM_ROOT)) wrong(f, "%s does not say where: %s", doing, sdm_errmsg());
   f->said = true;
@@ -191,7 +192,9 @@ static void check_log(flips *f, sdm_store *s, int i) {
     take_failure(f, rc, "opening the topic");
     return;
   }
-  if ((rc = sdm_topic_log(topic, 0, f->w.now, &log)) < 0) {
+  rc = sdm_topic_log(topic, 0, f->w.now, &log);
+  if (rc == 0 && f->readonly && strstr(f->path, "sediment.control")) rc = sdm_log_check(log);      /* only a writer resets the page */
+  if (rc < 0) {
     take_failure(f, rc, "opening the partition");
   } else {
     read_all(f, t, log);
