@@ -38,9 +38,13 @@ describe("a table on a cluster", function()
   end
 
   local function commit(value)
+    local log_ends = {}
+    for p = 0, PARTITIONS - 1 do log_ends[p] = assert(topic:latest(p)) end
     assert(real.await(60, function()
       return store:transaction(function(tx) set(tx, value) end)
     end))
+    -- The markers follow the commit, and a table cannot open until they are written.
+    for p = 0, PARTITIONS - 1 do assert(topic:wait(log_ends[p] + 1, 60000, p)) end
   end
 
   local function shown(state)
