@@ -95,13 +95,6 @@ static int map_apply(lua_State *L) {
   return run(L, &r);
 }
 
-static bool is_fetching(const sdm_table_file *f) {
-  for (uint32_t i = 0; f->state.span.is_open && i < f->header.partitions; i++) {
-    if (f->goals[i] != 0) return true;
-  }
-  return false;
-}
-
 static int advance(sdm_table *t, const request *r) {
   sdm_table_partition p;
   int rc = sdm_table_read_partition(t->file, r->partition, &p);
@@ -128,8 +121,7 @@ static int is_complete(sdm_table_file *f, const request *r) {
     if (rc != 0) return rc;
     if (p.position != r->cut[i]) return 0;
   }
-  if (r->cut_size == 0) return !is_fetching(f);
-  /* Another process may have begun to read a partition that was added since. */
+  /* The cut may be empty, or lack a partition that another process has begun to read. */
   for (uint32_t i = r->cut_size; i < f->header.partitions; i++) {
     if (f->goals[i] != 0) return 0;
   }
