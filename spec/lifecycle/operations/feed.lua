@@ -2,6 +2,7 @@
 local disk = require "disk"
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
+local kept = require "lifecycle.kept"
 local model = require "lifecycle.model"
 
 local steps, remote = {}, {}
@@ -20,13 +21,7 @@ end
 
 --- With `polls`, the watcher stops after that many changes, and nothing is returned.
 function remote.feed(worker, step)
-  local name = ("feed %s %s"):format(step.topic, tostring(step.readonly))
-  local handle = worker.tables[name]
-  if not handle or handle.topic_id ~= step.topic_id then
-    if handle then worker.must(handle.state:close()) end
-    handle = open(worker, step)
-    worker.tables[name] = handle
-  end
+  local handle = kept(worker, "feed", step, open)
   for _ = 1, step.polls or math.huge do
     local key, text, code = handle.watcher:poll(0)
     if not key and text then worker.must(nil, text, code) end

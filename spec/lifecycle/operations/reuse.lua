@@ -2,6 +2,7 @@
 -- the other steps change the topic while it holds a lease.
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
+local kept = require "lifecycle.kept"
 local model = require "lifecycle.model"
 
 local steps, remote = {}, {}
@@ -47,13 +48,7 @@ end
 
 --- Returns all that the consumer has read since it was opened. A failure closes it.
 function remote.consume(worker, step)
-  local name = ("reuse %s %s"):format(step.topic, tostring(step.readonly))
-  local handle = worker.tables[name]
-  if not handle or handle.topic_id ~= step.topic_id then
-    if handle then worker.must(handle.state:close()) end
-    handle = open(worker, step)
-    worker.tables[name] = handle
-  end
+  local handle, name = kept(worker, "reuse", step, open)
   local core, leases = require "sediment.core", 0
   local lease = core.lease
   function core.lease(...)
