@@ -4,9 +4,6 @@
 
 #include "catalog/store.h"
 
-#define SDM_DELETED_MARK "sediment.deleted"      /* its file time says when the folder may go, its text how long after its deletion that is; who is
-                                                    filling the folder holds a lock on it */
-
 char *sdm_folder_path(sdm_store *s, const char *topic, int32_t partition);                               /* fresh strings; NULL: memory is short */
 char *sdm_folder_deleted_path(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition);
 int sdm_folder_write_metadata(sdm_store *s, const char *dir, const sdm_uuid *id);

@@ -23,6 +23,8 @@
 #include "os/thread.h"
 
 #define SDM_CONTROL_NAME "sediment.control"
+#define SDM_DELETED_MARK "sediment.deleted"      /* its file time says when the folder may go, its text how long after its deletion that is; who is
+                                                    filling the folder holds a lock on it */
 #define SDM_STAGE_BYTES 65536            /* the stage with room for a batch header: the largest batch.size */
 #define SDM_CONTROL_BYTES (4096 + SDM_STAGE_BYTES)
 

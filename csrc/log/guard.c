@@ -21,20 +21,22 @@ static uint32_t gone(const sdm_log *l) {
 
 bool sdm_log_is_replaced(const sdm_log *l) { return l->control && gone(l) == SDM_GONE_REPLACED; }
 
-/* A page that claims to be replaced must have left the partition's directory. */
-static bool has_corrupt_flag(const sdm_log *l) {
-  uint32_t flag = atomic_load(&l->control->deleted);
-  return flag > SDM_GONE_REPLACING || (flag == SDM_GONE_REPLACED && sdm_log_in_place(l) == 1);
+/* A page that claims to be replaced must have left the partition's directory. One that claims to be
+** deleted may still be there, but then beside the mark that a deletion writes first. */
+static bool has_corrupt_flag(const sdm_log *l, uint32_t flag) {
+  if (flag == SDM_GONE_NOT || flag == SDM_GONE_REPLACING) return false;
+  if (flag > SDM_GONE_REPLACING) return true;
+  bool may_be_marked = flag == SDM_GONE_DELETED &&
+                       sdm_fs_info_in(l->fs, l->dir, SDM_DELETED_MARK, &(sdm_file_info){0}) != SDM_NOT_FOUND;
+  return !may_be_marked && sdm_log_in_place(l) == 1;
 }
 
 static int check_deleted(const sdm_log *l) {
-  switch (gone(l)) {
-    case SDM_GONE_NOT: return 0;
-    case SDM_GONE_DELETED: return sdm_log_topic_deleted(l);
-    default:
-      if (has_corrupt_flag(l)) return sdm_fail(SDM_CORRUPT, "%s/%s is corrupt", l->dir, SDM_CONTROL_NAME);
-      return sdm_fail(SDM_BUSY, "partition %s-%d was empty and has just been replaced by an import; try again", l->topic, l->partition);
-  }
+  if (gone(l) == SDM_GONE_NOT) return 0;
+  uint32_t flag = atomic_load(&l->control->deleted);
+  if (has_corrupt_flag(l, flag)) return sdm_fail(SDM_CORRUPT, "%s/%s is corrupt", l->dir, SDM_CONTROL_NAME);
+  if (flag == SDM_GONE_DELETED) return sdm_log_topic_deleted(l);
+  return sdm_fail(SDM_BUSY, "partition %s-%d was empty and has just been replaced by an import; try again", l->topic, l->partition);
 }
 
 /* Under the lock: who was replacing the folder has died. The topic may be deleted at any moment. */

@@ -38,6 +38,14 @@ static void start(waiter *w) {
   while (atomic_load(&w->log->control->awaited) == 0) {}
 }
 
+/* Does what the deletion of a topic does before it renames the directory. */
+static void begin_deletion(sdm_log *l) {
+  sdm_file *mark;
+  if (CHECK_INT(sdm_fs_open_in(l->fs, l->dir, SDM_DELETED_MARK, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &mark), 0)) l->fs->close(mark);
+  atomic_store(&l->control->deleted, SDM_GONE_DELETED);
+  sdm_log_wake(&l->control->news, &l->control->awaited);
+}
+
 TEST(tells_what_is_there_and_what_is_not) {
   fixture f;
   fixture_begin(&f);
@@ -81,8 +89,7 @@ TEST(who_waits_is_told_that_the_store_is_closed_or_the_topic_gone) {
   fixture_open(&f);
   waiter w = {.f = &f, .log = f.log};
   start(&w);
-  atomic_store(&f.log->control->deleted, SDM_GONE_DELETED);
-  sdm_log_wake(&f.log->control->news, &f.log->control->awaited);
+  begin_deletion(f.log);
   pthread_join(w.thread, NULL);
   CHECK_INT(w.result, SDM_UNKNOWN_TOPIC);
   atomic_store(&f.log->control->deleted, SDM_GONE_NOT);
@@ -147,8 +154,7 @@ TEST(what_befalls_any_of_several_logs_ends_the_wait_for_them) {
   }
   any_waiter w = {.of = {{f[0].log, 0}, {f[1].log, 0}}, .count = 2};
   pthread_t thread = start_any(&w);
-  atomic_store(&f[1].log->control->deleted, SDM_GONE_DELETED);
-  sdm_log_wake(&f[1].log->control->news, &f[1].log->control->awaited);
+  begin_deletion(f[1].log);
   pthread_join(thread, NULL);
   CHECK_INT(w.result, SDM_UNKNOWN_TOPIC);
   atomic_store(&f[1].log->control->deleted, SDM_GONE_NOT);

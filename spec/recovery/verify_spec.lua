@@ -33,7 +33,7 @@ describe("verifying", function()
       local file = assert(io.open(folder .. "sediment.control", "r+b"))
       assert(file:seek("set", 332) and file:write(string.char(flag)) and file:close())
     end
-    for _, flag in ipairs { 2, 64 } do
+    for _, flag in ipairs { 1, 2, 64 } do
       set_deleted(flag)
       local report, message = store:verify()
       set_deleted(0)
