@@ -222,9 +222,6 @@ static inline void sdm_log_probe_observers(sdm_log *l, int64_t now) {
 /* Wakes those who wait on `word`, or are about to. */
 void sdm_log_wake(_Atomic uint32_t *word, _Atomic uint32_t *awaited);
 
-/* Waits on `word` until it is woken, unless it has moved from what it was before `done` was asked and denied. false: a signal handler ran. */
-bool sdm_log_sleep(sdm_log *l, _Atomic uint32_t *word, _Atomic uint32_t *awaited, bool (*done)(sdm_log *l, int64_t offset), int64_t offset, int64_t timeout_ms);
-
 /* ---- state.c, segment_list.c ---- */
 
 /* Makes sure that offsets up to `end` are durably reserved and sediment.state says "in use"; holding control->lock. */

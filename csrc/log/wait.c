@@ -1,4 +1,4 @@
-/* Waiting: for records, and for a flush that somebody else does.
+/* Waiting: for records.
 **
 ** Who waits says so in the page, looks once more whether what he waits for has come, and sleeps on a word of the page, which moves with it. Who brings it asks
 ** whether anybody has said so: one load, and nothing else where nobody has. A process that dies as it waits costs one wake-up; one that dies between what it
@@ -9,12 +9,6 @@
 
 enum { SLICE_MS = 50 };                    /* the longest sleep */
 enum { POLL_MS = 5, BARE_POLL_MS = 50 };   /* of those who cannot say that they wait: their page is mapped to be read, or there is none */
-
-bool sdm_log_sleep(sdm_log *l, _Atomic uint32_t *word, _Atomic uint32_t *awaited, bool (*done)(sdm_log *l, int64_t offset), int64_t offset, int64_t timeout_ms) {
-  uint32_t seen = atomic_load(word);
-  atomic_store(awaited, SDM_AWAITED_READER);
-  return done(l, offset) || sdm_futex_wait((uint32_t *)word, seen, timeout_ms < SLICE_MS ? timeout_ms : SLICE_MS);
-}
 
 /* 1: one of them has; 0: none; or a failure. */
 static int has_more(const sdm_awaited *of, size_t count) {

@@ -164,3 +164,5 @@ void sdm_shared_mutex_drain(sdm_shared_mutex *m, const sdm_lock_owner *owner) {
 bool sdm_shared_mutex_has_waiters(const sdm_shared_mutex *m) {
   return atomic_load(&m->word) & WAITERS;
 }
+
+bool sdm_shared_mutex_is_free(const sdm_shared_mutex *m) { return atomic_load(&m->word) == 0; }

@@ -57,6 +57,7 @@ int sdm_shared_mutex_spin(sdm_shared_mutex *m, sdm_lock_owner *owner);
 int sdm_shared_mutex_wait(sdm_shared_mutex *m, sdm_lock_owner *owner, int ms, bool *owner_died);
 void sdm_shared_mutex_unlock(sdm_shared_mutex *m);
 bool sdm_shared_mutex_has_waiters(const sdm_shared_mutex *m);
+bool sdm_shared_mutex_is_free(const sdm_shared_mutex *m);
 
 /* The same, within the lock order. The rank is a parameter because shared pages are untrusted. */
 static inline int sdm_ranked_lock(sdm_shared_mutex *m, sdm_lock_rank rank, sdm_lock_owner *owner,

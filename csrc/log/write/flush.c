@@ -8,6 +8,7 @@
 #include "log/state.h"
 #include "log/write/deferred.h"
 #include "log/write/file_check.h"
+#include "log/write/flush_waiters.h"
 #include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
 
@@ -109,13 +110,14 @@ int sdm_log_sync_files(sdm_log *l, int64_t target) {
   return sdm_log_explain(l, sync_everything(l, &cfg, target));
 }
 
-/* With `syncing` held. What the others have appended by now becomes durable as well. */
-static int lead(sdm_log *l, const sdm_log_config *cfg, int64_t target) {
+/* What the others have appended by now becomes durable as well. It releases `syncing` if the caller holds it. */
+static int lead(sdm_log *l, const sdm_log_config *cfg, int64_t target, bool holds_syncing) {
   sdm_control *c = l->control;
+  int64_t from = atomic_load(&c->durable_end);
   int rc = sync_everything(l, cfg, target);
-  sdm_shared_mutex_unlock(&c->syncing);
-  atomic_thread_fence(memory_order_seq_cst);
-  if (atomic_load(&c->sync_awaited) != 0) sdm_log_wake(&c->synced, &c->sync_awaited);
+  int64_t to = rc == 0 ? atomic_load(&c->durable_end) : from;
+  if (holds_syncing) sdm_shared_mutex_unlock(&c->syncing);
+  sdm_flush_waiters_wake(c, from, to);
   return rc;
 }
 
@@ -130,9 +132,8 @@ static int flush_up_to(sdm_log *l, const sdm_log_config *cfg, int64_t target) {
     bool died;
     int got = sdm_ranked_try(&c->syncing, SDM_RANK_SYNCING, l->owner, &died);
     atomic_store(&l->flusher_stuck, got == 0 && (atomic_load(&l->flusher_stuck) || sdm_monotonic_ms() > until));
-    if (got != 0) return got < 0 ? got : lead(l, cfg, target);
-    if (sdm_monotonic_ms() > until) return sync_everything(l, cfg, target);
-    sdm_log_sleep(l, &c->synced, &c->sync_awaited, is_durable, target, LOOK_AGAIN_MS);
+    if (got != 0 || sdm_monotonic_ms() > until) return got < 0 ? got : lead(l, cfg, target, got == 1);
+    sdm_flush_waiters_sleep(c, target, LOOK_AGAIN_MS);
     rc = sdm_log_check_writable(l);
   }
   return rc;
