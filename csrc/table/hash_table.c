@@ -230,6 +230,17 @@ int sdm_table_is_newest(sdm_table_file *f, const sdm_table_entry *e) {
   return sdm_table_file_corrupt(f);
 }
 
+int sdm_table_oldest_position(sdm_table_file *f, uint64_t *out) {
+  uint64_t oldest = f->state.heap_used;
+  for (uint64_t index = 0; index < f->header.slot_count; index++) {
+    uint64_t slot = atomic_load_explicit(&f->slots[index], memory_order_relaxed);
+    if (slot_parity(index, slot) != 0) return sdm_table_file_corrupt(f);
+    if (slot_position(slot) < oldest) oldest = slot_position(slot);
+  }
+  *out = oldest;
+  return 0;
+}
+
 const void *sdm_table_home(const sdm_table_file *f, const void *key, size_t size) {
   return (const void *)&f->slots[home_slot(f, hash_key(f, key, size))];
 }

@@ -117,9 +117,17 @@ static int copy_progress(sdm_table_file *from, sdm_table_file *to) {
   return 1;
 }
 
+/* The heap of a small hot table is mostly superseded, and its slots can be read in one step. An
+** open span still needs superseded entries. */
+static int skip_superseded(sdm_table_file *from, sdm_table_file *to) {
+  bool is_small = from->header.slot_count <= SDM_TABLE_STEP / sizeof *from->slots;
+  if (to->state.copied > 0 || !is_small || from->state.span.is_open) return 0;
+  return sdm_table_oldest_position(from, &to->state.copied);
+}
+
 int sdm_table_rewrite_step(sdm_table_file *from, sdm_table_file *to) {
   int rc = sdm_table_clear_slots(to);
-  if (rc != 1) return rc;
+  if (rc != 1 || (rc = skip_superseded(from, to)) != 0) return rc;
   for (uint64_t work = 0; to->state.copied < from->state.heap_used;) {
     if (work >= sdm_table_step_size(to)) return sdm_table_commit(to);
     if ((rc = copy_group(from, to, &work)) != 0) return rc;

@@ -119,8 +119,21 @@ static int finish_change(sdm_table_file *f) {
   return 0;
 }
 
+/* Whether the latest state equals the working copy, apart from the change that it has finished. */
+static bool is_loaded(const sdm_table_file *f) {
+  enum {
+    HEAD = offsetof(sdm_table_state, slot_index),
+    TAIL = offsetof(sdm_table_state, partition)
+  };
+  const char *ours = (const char *)&f->state;
+  const char *latest = (const char *)&f->page->states[f->state.sequence & 1];
+  return sdm_table_is_latest(f, &f->state) && memcmp(ours, latest, HEAD) == 0 &&
+         memcmp(ours + TAIL, latest + TAIL, sizeof f->state - TAIL) == 0;
+}
+
 int sdm_table_load(sdm_table_file *f) {
-  int rc = f->corrupt ? sdm_table_file_corrupt(f) : sdm_table_read_state(f, &f->state);
+  if (f->corrupt) return sdm_table_file_corrupt(f);
+  int rc = is_loaded(f) ? 0 : sdm_table_read_state(f, &f->state);
   return rc < 0 ? rc : finish_change(f);
 }
 
@@ -143,9 +156,11 @@ int sdm_table_commit_partition(sdm_table_file *f, uint32_t index, const sdm_tabl
 
 /* Blocks are reserved before they are touched, so a full disk is an error and not a fault. */
 int sdm_table_allocate(sdm_table_file *f, uint64_t heap_bytes) {
-  enum { DOUBLE_UP_TO = 64 << 10, STEP_MAX = 4 << 20 };
+  enum { DOUBLE_UP_TO = 64 << 10, STEP_HOT = 1 << 20, STEP_MAX = 4 << 20 };
   if (heap_bytes <= f->state.heap_allocated) return 0;
   uint64_t step = (heap_bytes < DOUBLE_UP_TO ? heap_bytes : DOUBLE_UP_TO) + heap_bytes / 32;
+  /* The kernel creates pages in larger groups if the file ends further ahead. */
+  if (f->state.is_hot && step < STEP_HOT) step = STEP_HOT;
   uint64_t size = heap_bytes + (step < STEP_MAX ? step : STEP_MAX);
   if (size > f->header.heap_limit) size = f->header.heap_limit;
   int64_t heap = (int64_t)heap_start(&f->header), from = heap + (int64_t)f->state.heap_allocated;

@@ -65,6 +65,31 @@ describe("building a shared table", function()
     end)
   end
 
+  -- A key that is never written again keeps each rewrite from skipping the start of the heap.
+  for _, first in ipairs { 0, 1 } do
+    it(("bounds the file of a busy table with %d idle keys"):format(first), function()
+      local state, largest, seeds = assert(store:table("t", { shared = true })), 0, {}
+      local files, padding = 0, ("v"):rep(200)
+      assert(state:put("k0", "0" .. padding))
+      for i = 1, 100000 do
+        assert(state:put("k" .. first + i % (1000 - first), i .. padding))
+        if i % 500 == 0 then
+          local seed, size = inspect()
+          if i > 60000 and not seeds[seed] then files = files + 1 end
+          largest, seeds[seed] = math.max(largest, size), true
+        end
+      end
+      assert.is_true(files >= 1 and files <= 3)
+      assert.is_true(largest < 1.5 * 1000 * 247 + 350000 + 5500000)
+      assert.equal(1000, state:count())
+      assert.equal((first == 1 and 0 or 100000) .. padding, state:get "k0")
+      for i = 99500, 100000 do
+        assert.equal(i .. padding, state:get("k" .. first + i % (1000 - first)))
+      end
+      assert.is_nil(state:stats().note)
+    end)
+  end
+
   it("reserves disk space a little at a time", function()
     fill(200000, 200000)
     local map, used = assert(core.map_open(topic)), 0
