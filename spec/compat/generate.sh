@@ -19,12 +19,18 @@ if [ "${writes:-$((version < 4 ? version : 3))}" != "$version" ]; then
     exit 1
 fi
 
+# A killed store names its boot, and must not be taken for one of the machine that runs the tests.
+in_another_boot() {
+    cat /proc/sys/kernel/random/uuid > "$work/id"
+    unshare -rm sh -c 'mount -B "$0" /proc/sys/kernel/random/boot_id && exec "$@"' "$work/id" "$@"
+}
+
 generate() {                              # generate NAME WRITER ENDING
     archive=$here/data/$1.tar.gz
     if [ -e "$archive" ]; then echo "$1 exists; remove it to write it again"; return; fi
     mkdir "$work/$1" && cd "$work/$1"
     status=0
-    "$lua" "$here/$2.lua" "$PWD" "$3" || status=$?
+    in_another_boot "$lua" "$here/$2.lua" "$PWD" "$3" || status=$?
     [ "$status" = "$([ "$3" = killed ] && echo 137 || echo 0)" ]
     [ "$2" != write_tiered ] || sediment run count.lua --store store
     # The POSIX format keeps the fractions of modification times, which delayed deletion uses.
@@ -36,11 +42,4 @@ for ending in closed killed; do
     [ "$version" -lt 3 ] || generate "state-$version-$ending" write_state "$ending"
 done
 [ "$version" -lt 3 ] || generate "tiered-$version" write_tiered closed
-# A journal names its boot, and must not be taken for one of the machine that runs the tests.
-in_another_boot() {
-    cat /proc/sys/kernel/random/uuid > "$work/id"
-    unshare -rm sh -c 'mount -B "$0" /proc/sys/kernel/random/boot_id && exec "$@"' \
-        "$work/id" "$interpreter" "$@"
-}
-interpreter=$lua lua=in_another_boot
 [ "$version" -lt 4 ] || generate "journal-$version" write_journal killed

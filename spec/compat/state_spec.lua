@@ -29,10 +29,14 @@ local function describe_fixture(archive)
 
   it("has all of its contents after maintenance", function()
     local store = open()
+    local function contents() return table.concat(dump(store), "\n") .. "\n" end
+    -- A killed store rolls in another boot, so compaction can remove a deleted key's values.
+    local function live(text) return (text:gsub("record grown 1 [06] k1 [^\n]*\n", "")) end
+    local written = disk.read(directory .. "contents"):gsub("file://%S+", url)
     assert(store:claim_tier())
+    assert.equal(written, contents())
     assert.equal(0, store:maintain().failed)
-    local contents = table.concat(dump(store), "\n") .. "\n"
-    assert.equal((disk.read(directory .. "contents"):gsub("file://%S+", url)), contents)
+    assert.equal(live(written), live(contents()))
     assert.same({}, store:verify().problems)
   end)
 
