@@ -65,6 +65,15 @@ describe("building a shared table", function()
     end)
   end
 
+  it("bounds the file of an ordered table with small values", function()
+    local state, largest = assert(store:table("t", { shared = true, ordered = true })), 0
+    for i = 1, 30000 do
+      assert(state:put(("k%04d"):format(i % 3000), "12345678"))
+      if i % 50 == 0 then largest = math.max(largest, (select(2, inspect()))) end
+    end
+    assert.is_true(largest < 1.5 * 3000 * (13 + 80) + 350000)
+  end)
+
   -- A key that is never written again keeps each rewrite from skipping the start of the heap.
   for _, first in ipairs { 0, 1 } do
     it(("bounds the file of a busy table with %d idle keys"):format(first), function()
