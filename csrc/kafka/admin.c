@@ -1,4 +1,4 @@
-/* Requests, and those about topics and their configs. */
+/* Requests about topics and their configs. */
 #include "kafka/admin.h"
 
 #include <stdio.h>
@@ -7,71 +7,6 @@
 #include "kafka/request.h"
 
 enum { TEXT = 300 };
-
-/* ---- requests ---- */
-
-int sdk_request_new(sdk_client *c, rd_kafka_admin_op_t op, int (*judge)(sdk_request *), const char *what, const char *of, sdk_request **out) {
-  char text[TEXT];
-  sdk_request *r = sdm_calloc(1, sizeof *r);
-  if (!r) return sdm_no_memory();
-  sdk_client_hold(c);
-  r->client = c;
-  r->next = c->requests;
-  if (r->next) r->next->previous = r;
-  c->requests = r;
-  r->judge = judge;
-  snprintf(r->what, sizeof r->what, "%s '%.250s'", what, of);
-  r->queue = rd_kafka_queue_new(c->asking);
-  r->options = rd_kafka_AdminOptions_new(c->asking, op);
-  if (r->queue && r->options) {
-    rd_kafka_AdminOptions_set_request_timeout(r->options, (int)c->timeout_ms, text, sizeof text);
-    *out = r;
-    return 0;
-  }
-  sdk_request_free(r);
-  return sdm_no_memory();
-}
-
-int sdk_request_poll(sdk_request *r, int slice_ms) {
-  if (!r->queue) return sdm_fail(SDM_CLOSED, "the store is closed");
-  if (!r->event) r->event = rd_kafka_queue_poll(r->queue, slice_ms);
-  rd_kafka_poll(r->client->asking, 0);
-  if (!r->event) return 0;
-  rd_kafka_resp_err_t err = rd_kafka_event_error(r->event);
-  if (err) return sdk_fail(r->client, err, rd_kafka_event_error_string(r->event), "%s", r->what);
-  sdk_well(r->client);
-  int rc = r->judge(r);
-  return rc < 0 ? rc : 1;
-}
-
-int sdk_request_give_up(sdk_request *r) { return sdk_fail(r->client, RD_KAFKA_RESP_ERR__TIMED_OUT, NULL, "%s", r->what); }
-
-static void end(sdk_request *r) {
-  if (r->event) rd_kafka_event_destroy(r->event);
-  if (r->options) rd_kafka_AdminOptions_destroy(r->options);
-  if (r->queue) rd_kafka_queue_destroy(r->queue);
-  r->event = NULL;
-  r->options = NULL;
-  r->queue = NULL;
-}
-
-void sdk_requests_end(sdk_client *c) {
-  for (sdk_request *r = c->requests; r; r = r->next) end(r);
-}
-
-void sdk_request_free(sdk_request *r) {
-  if (!r) return;
-  end(r);
-  if (r->previous) r->previous->next = r->next;
-  else r->client->requests = r->next;
-  if (r->next) r->next->previous = r->previous;
-  sdk_client_release(r->client);
-  sdm_free(r);
-}
-
-int sdk_judge_error(sdk_request *r, const rd_kafka_error_t *error) {
-  return error ? sdk_fail(r->client, rd_kafka_error_code(error), rd_kafka_error_string(error), "%s", r->what) : 0;
-}
 
 static void only_check(sdk_request *r, bool dry) {
   char text[TEXT];

@@ -50,7 +50,7 @@ static int judge_description(sdk_request *r) {
 
 int sdk_describe_group(sdk_client *c, const char *group, sdk_request **out) {
   int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DESCRIBECONSUMERGROUPS, judge_description, "describe group", group, out);
-  if (rc == 0) rd_kafka_DescribeConsumerGroups(c->asking, &group, 1, (*out)->options, (*out)->queue);
+  if (rc == 0) rd_kafka_DescribeConsumerGroups((*out)->handle, &group, 1, (*out)->options, (*out)->queue);
   return rc;
 }
 
@@ -82,7 +82,7 @@ int sdk_group_commits(sdk_client *c, const char *group, sdk_request **out) {
   int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPOFFSETS, judge_commits, "commits of group", group, out);
   if (rc < 0) return rc;
   rd_kafka_ListConsumerGroupOffsets_t *of = rd_kafka_ListConsumerGroupOffsets_new(group, NULL);
-  rd_kafka_ListConsumerGroupOffsets(c->asking, &of, 1, (*out)->options, (*out)->queue);
+  rd_kafka_ListConsumerGroupOffsets((*out)->handle, &of, 1, (*out)->options, (*out)->queue);
   rd_kafka_ListConsumerGroupOffsets_destroy(of);
   return 0;
 }
@@ -107,7 +107,7 @@ int sdk_delete_group(sdk_client *c, const char *group, sdk_request **out) {
   int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DELETEGROUPS, judge_deletion, "delete group", group, out);
   if (rc < 0) return rc;
   rd_kafka_DeleteGroup_t *unwanted = rd_kafka_DeleteGroup_new(group);
-  rd_kafka_DeleteGroups(c->asking, &unwanted, 1, (*out)->options, (*out)->queue);
+  rd_kafka_DeleteGroups((*out)->handle, &unwanted, 1, (*out)->options, (*out)->queue);
   rd_kafka_DeleteGroup_destroy(unwanted);
   return 0;
 }

@@ -31,6 +31,7 @@ struct sdk_client {
   int strangers;                          /* answers in a row that were no broker's, of sdk_client_probe */
   rd_kafka_conf_t *conf;                  /* what all handles have in common */
   rd_kafka_t *asking;                     /* for metadata, look-ups and administration; never a producer, which would make topics by asking */
+  rd_kafka_t *asking_groups;              /* for requests to a group's coordinator, created on demand */
   rd_kafka_t *asking_stable;              /* for where committed records end, made when it is first needed */
   rd_kafka_t *producers[SDK_PRODUCERS];   /* by codec, then again for batches; made when they are first needed */
   rd_kafka_t *idle[SDK_READERS][SDK_IDLE_MAX];      /* handles that readers have left, by their flags */

@@ -20,6 +20,7 @@ void sdk_client_close(sdk_client *c) {
     end_handle(&c->idle[i / SDK_IDLE_MAX][i % SDK_IDLE_MAX]);
   sdk_requests_end(c);
   end_handle(&c->asking);
+  end_handle(&c->asking_groups);
   end_handle(&c->asking_stable);
   sdk_client_release(c);
 }

@@ -1,4 +1,4 @@
-/* Requests of the admin API: what admin.c and groups.c share. */
+/* Requests of the admin API: what request.c, admin.c and groups.c share. */
 #ifndef SDM_KAFKA_REQUEST_H
 #define SDM_KAFKA_REQUEST_H
 
@@ -8,6 +8,7 @@
 struct sdk_request {
   sdk_client *client;
   sdk_request *previous, *next;           /* of the client's */
+  rd_kafka_t *handle;                     /* that sends it; its last request ends one that the client has replaced */
   rd_kafka_queue_t *queue;                /* NULL once the client is closed */
   rd_kafka_AdminOptions_t *options;
   rd_kafka_event_t *event;                /* the answer; what is told of it points into it */

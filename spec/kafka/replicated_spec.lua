@@ -340,6 +340,32 @@ describe("three brokers", function()
     end)
   end
 
+  it("answer about a group whose coordinator has moved between running brokers", function()
+    local OFFSETS = "__consumer_offsets"
+    local function elect()
+      return real.run(("java -cp '%s' org.apache.kafka.tools.LeaderElectionCommand --bootstrap-server %s"
+        .. " --election-type preferred --topic %s --partition 0"):format(
+        os.getenv "SEDIMENT_CLASSPATH", real.SERVERS, OFFSETS))
+    end
+    local store, group = open(30000), fresh "moved"
+    finally(function() store:close() end)
+    local function code_of(method) return (select(3, store[method](store, group))) end
+    whole(OFFSETS)
+    local listing = scripts.shell(("kcat -b %s -L -t %s -m 10"):format(real.SERVERS, OFFSETS))
+    local preferred = tonumber(listing:match "replicas: (%d+)")
+    kill(preferred)
+    await(60, "another broker coordinates", function() return leader_of(OFFSETS, 0) ~= preferred end)
+    restart(preferred)
+    whole(OFFSETS)
+    assert.equal("not_found", code_of "group")
+    await(90, "the coordinator moves back", function()
+      return elect() and leader_of(OFFSETS, 0) == preferred
+    end)
+    real.await_service()
+    assert.equal("not_found", code_of "group")
+    assert.equal("not_found", code_of "delete_group")
+  end)
+
   it("have what is copied to them as often as sediment copy is told", function()
     local here, name = assert(sediment.open(folder .. "/a")), fresh "copy"
     assert(here:topic(name, { partitions = 2, retention_ms = -1 })):append("k", "v", { partition = 1 })
