@@ -1,8 +1,10 @@
 #include "remote/file_backend.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/xxh.h"
 #include "os/page_cache.h"
 
 enum { CHUNK = 64 << 10 };
@@ -54,11 +56,24 @@ static int each_parent(sdm_fs *fs, char *path, size_t root_size, bool create) {
   return rc;
 }
 
+/* Every store may replace the marker, so each text of it has a temporary file of its own. A store
+** that retries after a crash reuses that file. */
+static int name_temporary(const char *path, sdm_object_request *r, uint8_t *buffer, char **out) {
+  size_t size = chunk_size(r->size);
+  bool is_marker = strcmp(r->key, SDM_TIER_MARKER) == 0;
+  int rc = is_marker ? r->source(r->context, buffer, size, 0) : 0;
+  if (rc != 0) return rc;
+  *out = is_marker ? sdm_format("%s.%016" PRIx64 ".tmp", path, sdm_hash64(buffer, size))
+                   : sdm_format("%s.tmp", path);
+  return *out ? 0 : sdm_no_memory();
+}
+
 static int put(sdm_fs *fs, char *path, size_t root_size, sdm_object_request *r, uint8_t *buffer) {
   sdm_failure failure = {0};
-  char *temporary = sdm_format("%s.tmp", path);
-  if (!temporary) return sdm_no_memory();
-  int rc = each_parent(fs, path, root_size, true);
+  char *temporary = NULL;
+  int rc = name_temporary(path, r, buffer, &temporary);
+  if (rc != 0) return rc;
+  rc = each_parent(fs, path, root_size, true);
   if (rc == 0) rc = write_file(fs, temporary, r, buffer);
   if (rc == 0) rc = fs->rename(fs, temporary, path);
   if (rc == 0) rc = each_parent(fs, path, root_size, false);
