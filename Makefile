@@ -218,6 +218,7 @@ $(SIM_MAINS:%=$(O)/%): $(O)/%: $(O)/spec/sim/%.o $(SIM_OBJ) $(O)/spec/command.o 
 	$(LINK) $(SIM_FLAGS) -o $@ $^ $(LDLIBS)
 
 $(O)/transactions: SIM_FLAGS := -Wl,--wrap=getrandom,--wrap=clock_gettime
+$(O)/owners: SIM_FLAGS := -Wl,--wrap=getrandom
 $(O)/syscalls: SIM_FLAGS := $(SYSCALLS:%=-Wl,--wrap=%)
 
 CHECK_NUMBERS = sh tools/check-numbers.sh SECONDS '$(SECONDS)' SEED '$(SEED)'

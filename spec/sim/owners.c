@@ -43,6 +43,17 @@ typedef struct history {
 
 static uint64_t checks;
 
+/* Writers' ids break ties, so the seed must decide them too. */
+static unsigned short id_state[3];
+
+ssize_t __wrap_getrandom(void *bytes, size_t size, unsigned flags);
+
+ssize_t __wrap_getrandom(void *bytes, size_t size, unsigned flags) {
+  (void)flags;
+  for (size_t i = 0; i < size; i++) ((uint8_t *)bytes)[i] = (uint8_t)(nrand48(id_state) >> 16);
+  return (ssize_t)size;
+}
+
 static void open_rival(sim_disk *disk, const char *root, rival *r) {
   REQUIRE(sdm_store_open_on(sim_fs(disk), root, &(sdm_store_options){0}, NOW, &r->store) == 0);
   REQUIRE(sdm_topic_open(r->store, "t", NULL, NOW, &r->topic) == 0);
@@ -195,6 +206,7 @@ static void run_history(uint64_t seed) {
   static history h;
   h = (history){.disk = sim_new()};
   srand48((long)seed);
+  for (int i = 0; i < 3; i++) id_state[i] = (unsigned short)(seed >> 16 * (2 - i));
   create(&h, seed % 2);
   for (int step = 0; step < STEPS; step++) {
     h.running = (int)(lrand48() % 2);

@@ -112,6 +112,11 @@ int __wrap_fcntl(int fd, int command, ...);
 int __wrap_fcntl(int fd, int command, ...) {
   va_list more;
   va_start(more, command);
+  if (command == F_DUPFD_CLOEXEC) {        /* for a segment that is not in the page cache */
+    int lowest = va_arg(more, int);
+    va_end(more);
+    return __real_fcntl(fd, command, lowest);
+  }
   struct flock *lock = va_arg(more, struct flock *);           /* the product asks for nothing else */
   va_end(more);
   return lock->l_type != F_UNLCK && hits(LOCK, "fcntl") ? -1 : __real_fcntl(fd, command, lock);
