@@ -198,6 +198,7 @@ $(O)/spec/kafka_reclaimer_thread_test: TEST_WRAP := -Wl,--wrap=rd_kafka_message_
 $(O)/spec/power_loss_test $(O)/spec/backup_test $(O)/spec/snapshot_test: $(O)/spec/sim/disk.o $(O)/spec/sim/disk_crash.o
 
 $(O)/spec/flush_wait_thread_test: TEST_WRAP := -Wl,--wrap=pthread_cond_timedwait
+$(O)/spec/sweep_test: TEST_WRAP := -Wl,--wrap=sdm_table_allocate
 $(O)/spec/flush_waiters_thread_test: TEST_WRAP := -Wl,--wrap=sdm_futex_wait_bits
 
 # ---- crashes on a simulated disk ----
