@@ -297,21 +297,11 @@ void sdm_tier_partition_close(sdm_tier_partition *p) {
   sdm_manifest_free(&p->manifest);
 }
 
-/* A new owner deletes this store's uploads, which looks like a faulty tier. */
-static int explain_by_claim(sdm_tier_session *t, int rc) {
-  sdm_failure failure = {0};
-  if (rc != SDM_CORRUPT && rc != SDM_IO && rc != SDM_NOT_FOUND) return rc;
-  sdm_failure_note(&failure, rc);
-  bool writes = t->record.role == SDM_ROLE_OWNER || t->record.role == SDM_ROLE_SUCCESSOR;
-  if (writes && sdm_tier_authorize(t, SDM_TIER_UPDATE) == SDM_FENCED) return SDM_FENCED;
-  return sdm_failure_tell(&failure);
-}
-
 int sdm_tier_sync_partition(sdm_tier_session *t, const sdm_topic_entry *topic, sdm_log *l) {
   sdm_tier_partition p;
   sdm_shared_counters *counters = &l->control->counters;
   int rc = sdm_tier_partition_open(&p, t, topic, l);
-  if (rc == 0) rc = sdm_log_explain(l, explain_by_claim(t, sync_if_needed(&p)));
+  if (rc == 0) rc = sdm_log_explain(l, sdm_tier_explain_by_claim(t, sync_if_needed(&p)));
   sdm_tier_partition_close(&p);
   if (rc == SDM_CLOSED || rc == 1) return rc;
   if (rc < 0) ++*(p.deleting ? &counters->remote_delete_errors : &counters->remote_copy_errors);

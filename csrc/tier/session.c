@@ -138,3 +138,12 @@ int sdm_tier_authorize(sdm_tier_session *t, sdm_tier_access access) {
   if (t->outage.code == 0) sdm_failure_note(&t->outage, check_not_fenced(t));
   return sdm_failure_tell(&t->outage);
 }
+
+int sdm_tier_explain_by_claim(sdm_tier_session *t, int rc) {
+  sdm_failure failure = {0};
+  if (rc != SDM_CORRUPT && rc != SDM_IO && rc != SDM_NOT_FOUND) return rc;
+  sdm_failure_note(&failure, rc);
+  bool writes = t->record.role == SDM_ROLE_OWNER || t->record.role == SDM_ROLE_SUCCESSOR;
+  if (writes && sdm_tier_authorize(t, SDM_TIER_UPDATE) == SDM_FENCED) return SDM_FENCED;
+  return sdm_failure_tell(&failure);
+}

@@ -49,6 +49,10 @@ typedef enum sdm_tier_access { SDM_TIER_UPDATE, SDM_TIER_UPLOAD, SDM_TIER_DELETE
 /* Checks the role, and that no claim has come. Call it before each series of changes. */
 int sdm_tier_authorize(sdm_tier_session *t, sdm_tier_access access);
 
+/* A new owner deletes this store's uploads, which looks like a faulty tier. Returns SDM_FENCED in
+** that case, and otherwise `rc`. */
+int sdm_tier_explain_by_claim(sdm_tier_session *t, int rc);
+
 static inline bool sdm_topic_is_tiered(const sdm_topic_entry *e) {
   return e->state == SDM_TOPIC_LIVE && sdm_config_is_tiered(&e->config);
 }

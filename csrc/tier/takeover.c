@@ -195,7 +195,7 @@ int sdm_tier_take_over(sdm_tier_session *t) {
   if (rc == 0) rc = sdm_writer_set_ready(&t->objects, r->epoch, r->owner);
   if (rc == 0) rc = sdm_tier_authorize(t, SDM_TIER_UPDATE);
   if (rc == 0) rc = sdm_tier_sweep_descriptions(t);
-  if (rc != 0) return rc;
+  if (rc != 0) return sdm_tier_explain_by_claim(t, rc);
   r->taking_over = false;
   return sdm_tier_save_record(t);
 }
