@@ -198,6 +198,38 @@ function scenarios.follow()
   end
 end
 
+-- On a cluster a call yields many times, and another coroutine closes the table meanwhile.
+function scenarios.close_table()
+  local calls = {
+    update = function(state) return state:update() end,
+    wait = function(state) return state:wait(1) end,
+    poll = function(state) return state:watch():poll(1) end,
+    put = function(state) return state:put("k", "v") end,
+  }
+  local function close_during(call, shared, turns)
+    local state, has_begun, result = assert(store:table(name, { shared = shared })), false, nil
+    assert(topic:append("k", "v"))
+    loop.spawn(function()
+      has_begun = true
+      result = { pcall(calls[call], state) }
+    end)
+    repeat loop.sleep(0) until has_begun
+    for _ = 1, turns do
+      if not result then loop.sleep(0) end
+    end
+    assert(state:close())
+    eventually(function() return result end)
+    assert(result[1], ("%s after %d turns: %s"):format(call, turns, tostring(result[2])))
+    if result[2] == nil and result[3] then equal("closed", result[4]) end
+  end
+  for call in pairs(calls) do
+    for turns = 0, 12 do
+      close_during(call, true, 2 ^ turns - 1)
+      close_during(call, false, 2 ^ turns - 1)
+    end
+  end
+end
+
 function scenarios.watch()
   local seen, polls = {}, {}
   local state = assert(store:table(name, {

@@ -51,6 +51,24 @@ function class.await(self, deadline)
   return came, message, code
 end
 
+local function finish_call(self, ok, ...)
+  if ok then return ... end
+  if (self.closed or self.life.closed) and tostring((...)):find "use after close" then
+    return nil, "the table was closed during the update", "closed"
+  end
+  error(..., 0)
+end
+
+--- Calls `f(self, ...)`. On a cluster that yields for each request, and if another coroutine closes
+--- the table meanwhile, its next use of the table raises an error. That becomes the code `closed`.
+---@param self table
+---@param f function
+---@return any ...
+function class.unless_closed(self, f, ...)
+  if self.is_local then return f(self, ...) end
+  return finish_call(self, pcall(f, self, ...))
+end
+
 local function reject_field(self, key)
   error("the table " .. self.name .. " has no field '" .. tostring(key)
     .. "' to set; use topic:append to write a key", 2)

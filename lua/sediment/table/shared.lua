@@ -38,16 +38,16 @@ local function read_from_file(self)
   self.buffer = is_plain and ffi.new("char[?]", BUFFER_BYTES) or false
 end
 
+local function drive(self, finish)
+  if self.offline then return self.offline:update(self, finish) end
+  return self.driver(self, finish)
+end
+
 -- On a full disk, or while a suspended process holds the lock, a writer keeps the records that it
 -- cannot apply in memory, as a read-only user does.
 local function catch_up(self, finish)
   if not self.is_local and not self.scheduler:allows "wait" then return steps.postpone(self) end
-  local done, message, code
-  if self.offline then
-    done, message, code = self.offline:update(self, finish)
-  else
-    done, message, code = self.driver(self, finish)
-  end
+  local done, message, code = class.unless_closed(self, drive, finish)
   if not self.writable then return done, message, code end
   if done and self.source ~= self.map then
     read_from_file(self)
@@ -206,7 +206,7 @@ function Table:wait(timeout_ms)
   check_open(self, "wait")
   local deadline = class.deadline(self, timeout_ms)
   while true do
-    local result, message, code = poll(self)
+    local result, message, code = class.unless_closed(self, poll)
     if result ~= 0 or core.monotonic_ms() >= deadline then return result, message, code end
     local came, why, its_code = class.await(self, deadline)
     if came == nil then return nil, why, its_code end
