@@ -464,7 +464,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built $(BENCHES)
 	@mkdir -p build/bench/data
-	@$(MAKE) bench-core
+	@for workload in $(if $(ARGS),'$(ARGS)',W1 W2 W3); do $(MAKE) bench-core ARGS="$$workload" || exit 1; done
 	@$(MAKE) bench-peers
 	@$(MAKE) bench-stalls
 	@build/bench/processes
