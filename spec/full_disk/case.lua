@@ -197,6 +197,10 @@ local other = assert(store:topic "other")
 if has "background" then
   local used = ("$(du -sk '%s' 2> /dev/null | cut -f 1)"):format(path)
   shell("until [ " .. used .. " -lt 6500 ]; do sleep 0.1; done")
+  -- The files shrink before the pass repays the reserve. `retain` waits for the end of that pass.
+  if way ~= "delete_topic" then
+    assert(assert(topic:retain()).segments == 0, "background work left segments to delete")
+  end
 end
 for i = 1, 500 do assert(append(other), "still full after " .. i .. " appends") end
 assert(other:flush())
