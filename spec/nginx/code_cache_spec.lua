@@ -91,7 +91,8 @@ describe("resty.sediment with lua_code_cache off", function()
   it("leaves no VM, timer, descriptor or thread behind", function()
     assert.equal("done\n", nginx:get "/off?consumer")
     eventually(1, closed)
-    assert.equal("0", nginx:get "/timers")
+    -- curl then returns only when nginx has closed the connection, which must not be counted.
+    assert.equal("0", nginx:get("/timers", "--http1.0 --ignore-content-length"))
     local before = resources()
     for _, action in ipairs { "memory", "shared", "wait", "consumer" } do
       assert.equal("done\n", nginx:get("/off?" .. action))
