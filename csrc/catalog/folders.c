@@ -77,13 +77,30 @@ static int put_aside(sdm_store *s, const char *dir, char **gone) {
   return named && rc == 0 ? s->env.fs->sync_dir(s->env.fs, s->env.root, NULL) : rc;
 }
 
+/* A process that resolved the old path before the rename can still create a file here. */
+static int remove_dir_and_late_files(sdm_fs *fs, const char *dir) {
+  enum { TRIES = 100 };
+  int rc = fs->remove_dir(fs, dir);
+  for (int i = 0; rc == SDM_IO && i < TRIES; i++) {
+    sdm_names late = {0};
+    sdm_failure why = {0};
+    sdm_failure_note(&why, rc);
+    if (fs->list(fs, dir, &late) < 0 || late.count == 0) return sdm_failure_tell(&why);
+    rc = remove_files(fs, dir, &late);
+    sdm_names_clear(&late);
+    if (rc < 0) return rc;
+    rc = fs->remove_dir(fs, dir);
+  }
+  return rc;
+}
+
 /* Who dies here leaves an empty folder without a mark: under a partition's name it would pass for somebody's, under a deleted one's it goes (remove_if_empty). */
 static int remove_emptied(sdm_store *s, const char *dir) {
   sdm_fs *fs = s->env.fs;
   char *gone = NULL, *mark = NULL;
   int rc = put_aside(s, dir, &gone);
   if (rc == 0) rc = (mark = sdm_format("%s/%s", gone, SDM_DELETED_MARK)) ? fs->unlink(fs, mark) : sdm_no_memory();
-  if (rc == 0) rc = fs->remove_dir(fs, gone);
+  if (rc == 0) rc = remove_dir_and_late_files(fs, gone);
   sdm_free(gone);
   sdm_free(mark);
   return rc;
