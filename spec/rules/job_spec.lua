@@ -152,7 +152,56 @@ describe("a job's table", function()
       local objects = assert(job:table("t", { format = "json", shared = shared }))
       objects:get("k").n, objects:entry("k").n, objects:record("k").value.n = 2, 3, 4
       for _, value in objects:pairs() do value.n = 5 end
+      assert.same({ 2, 1 }, { objects:get("k").n, objects:entry("k").n })
+      outbox.loans:end_call()
       assert.same({ n = 1 }, objects:get "k")
+    end
+  end)
+
+  it("reads the record that will win among several partitions", function()
+    local appended = assert(job:topic("u", { partitions = 3 }))
+    local tables, seed = { assert(job:table "u"), assert(job:table("u", ORDERED)) }, 7
+    local function draw(n)
+      seed = seed * 16807 % 2147483647
+      return seed % n
+    end
+    for i = 1, 200 do
+      local key, read = "k" .. math.floor(i / 4), tables[i % 2 + 1]
+      for j = 0, draw(3) do
+        local value, timestamp = i .. "." .. j, draw(4) > 0 and support.now - draw(5) or nil
+        if draw(5) == 0 and j == 0 then
+          assert(read:put(key, value, { timestamp = timestamp }))
+        else
+          local options = { timestamp = timestamp, partition = draw(4) > 0 and draw(3) or nil }
+          assert(appended:append(key, draw(5) > 0 and value or nil, options))
+        end
+      end
+      local before = { read:count(), (read:get(key)) }
+      assert(commit() == true and tables[1]:update() and tables[2]:update())
+      assert.same({ read:count(), (read:get(key)) }, before, i)
+    end
+  end)
+
+  it("notes an if_offset that may name an earlier uncommitted write", function()
+    assert(state:put("k", 1) and state:put("k", 2, { if_offset = -1 }))
+    assert(state:put("k", 3, { if_offset = select(2, state:entry "k") }))
+    assert.is_nil(outbox.targets.t.has_vague_condition)
+    assert(state:put("k", 4, { if_offset = -1 }))
+    assert.is_true(outbox.targets.t.has_vague_condition)
+  end)
+
+  it("does not commit what on_change has derived from an aborted write", function()
+    local counts = assert(job:topic("counts", {}) and job:table "counts")
+    for read, expected in pairs { n = "conflict", m = true } do
+      local watched = assert(job:table("t", { on_change = function(key)
+        if key == read then counts:put("copy", counts:get(read) or 0) end
+      end }))
+      assert(other:put(read, 1))
+      job:transaction(function(tx)
+        tx:put(counts, "n", 5)
+        tx:abort(watched:update() and "no")
+      end)
+      assert.equal(expected, commit())
     end
   end)
 

@@ -289,7 +289,7 @@ end
 --- Wraps `on_record`, to stop before a record when the outbox is full. With `key`, what `init`
 --- writes counts only for a key's first state.
 function Once:handler(script, states)
-  local outbox = self.outbox
+  local outbox, loans = self.outbox, self.outbox.loans
   local function init(state, store, name)
     local length, bytes = outbox.length, outbox.bytes
     script.init(state, store, name)
@@ -303,6 +303,7 @@ function Once:handler(script, states)
     if bytes >= self.full or self.retry_at then stop_for_commit(self) end
     self.length, self.bytes = outbox.length, bytes
     if self.is_done and not outbox.is_muted then self.is_done = false end
+    if loans.short then loans:end_call() end
     on_record(record, state)
   end, upgrade
 end

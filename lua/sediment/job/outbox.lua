@@ -1,6 +1,7 @@
 -- What an exactly-once job has written since its last commit. The writes stay in Lua until then, so
 -- that those of a failed record can be taken back. Each is checked when it is made: a record that
 -- the commit rejected would stop the job for good.
+local Loans = require "sediment.job.loans"
 local Target = require "sediment.job.target"
 local check = require "sediment.base.check"
 local conditions = require "sediment.job.conditions"
@@ -19,7 +20,7 @@ local COMMIT_MS = 10000 -- more than sending takes
 local IN_REPLAY = "exactly_once: a replay cannot both read and write topic '%s'"
 local DURING_COMMIT = "exactly_once: on_change cannot write while the job commits to its table; "
   .. "write where the script changes the key instead"
-local ENTANGLED = "on_change has written a key of table %s after a write that was taken back; "
+local ENTANGLED = "on_change has used a key of table %s after a write that was taken back; "
   .. "update its table before the record writes"
 
 ---@class sediment.job.version: sediment.table.own
@@ -27,13 +28,18 @@ local ENTANGLED = "on_change has written a key of table %s after a write that wa
 ---@field options? table
 ---@field written_at? integer if the previous version has a deadline
 ---@field previous? sediment.job.version
+---@field last? table<integer, sediment.job.version> see winner.lua
+---@field is_read? boolean `entry` or `record` has returned its offset
+---@field is_dropped? boolean it was taken back
 
 ---@class sediment.job.outbox
 ---@field store sediment.store
 ---@field writes any[] four items each: target, key, value, and a timestamp, a version or false
 ---@field conditions sediment.job.condition[]
 ---@field reactions sediment.job.reaction[]
+---@field observed? table<sediment.job.version, sediment.job.target> by the one that is running
 ---@field entangled? string a table in which one may be based on a write that was taken back
+---@field loans sediment.job.loans
 ---@field now fun(): integer the store's clock
 ---@field is_local boolean
 ---@field is_sending boolean
@@ -55,7 +61,7 @@ function Outbox.new(store)
   return setmetatable({
     store = store, writes = {}, length = 0, bytes = 0, targets = {}, callbacks = {}, failures = {},
     conditions = {}, reactions = {}, is_muted = false, is_sending = false, is_local = is_local,
-    now = is_local and function() return core.now(store) end or core.wall_ms,
+    now = is_local and function() return core.now(store) end or core.wall_ms, loans = Loans.new(),
   }, Outbox)
 end
 
@@ -123,7 +129,7 @@ end
 
 local function show(target, key, version)
   version.previous, target.versions[key] = target.versions[key], version
-  target.touched[#target.touched + 1] = key
+  target.touched[#target.touched + 1], version.is_dropped = key, nil
 end
 
 ---@param target sediment.job.target
@@ -229,9 +235,10 @@ function Outbox:truncate(length, bytes)
     if key and target.has_table then
       assert(target.versions[key] == writes[i + 3], "writes are taken back in reverse order")
       target.versions[key], target.touched[#target.touched + 1] = writes[i + 3].previous, key
+      writes[i + 3].is_dropped = true
     end
   end
-  for _, target in pairs(self.targets) do target:evict_lent() end
+  self.loans:abort()
   reactions.keep(self, length, bytes)
   for i = length + 1, self.length, 4 do
     local target, key, version = writes[i], writes[i + 1], writes[i + 3]
@@ -240,12 +247,14 @@ function Outbox:truncate(length, bytes)
       show(target, key, version)
     end
   end
+  self.entangled = self.entangled or reactions.entangled(self, length)
 end
 
 -- ---- committing ----
 
 function Outbox:clear()
   for _, target in pairs(self.targets) do target:clear() end
+  self.loans:commit()
   local writes = self.writes
   for i = 1, self.length do writes[i] = false end
   self.length, self.bytes, self.conditions, self.is_sending = 0, 0, {}, false

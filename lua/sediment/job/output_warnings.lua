@@ -1,10 +1,12 @@
--- Warns once about each output topic of an exactly-once job that is likely to get duplicates.
+-- Warns once about each output topic of an exactly-once job that is likely to be wrong.
 local check = require "sediment.base.check"
 
 local IS_INPUT = "warning: the job writes to topic '%s', which it also reads; " ..
   "list its input topics in the script's `from`"
 local HAS_RECORDS = "warning: group '%s' has no commits of this job, but its output topic '%s' " ..
   "already has records; if the job has run before, it may now repeat them"
+local IS_VAGUE = "warning: if_offset = -1 cannot tell apart the uncommitted writes of a key in " ..
+  "table '%s'; read the key's entry before each conditional write, and compare its value"
 
 -- On a cluster, aborted transactions take up offsets too.
 local function has_records(topic, is_cluster)
@@ -22,10 +24,14 @@ end
 ---@param run sediment.job.once
 ---@return fun()
 return function(run)
-  local checked, is_default_input = {}, {}
+  local checked, is_default_input, is_vague = {}, {}, {}
   for _, name in ipairs(run.script.reads) do is_default_input[name] = not run.script.from end
   return function()
     for name, target in pairs(run.outbox.targets) do
+      if target.has_vague_condition and not is_vague[name] then
+        is_vague[name] = true
+        run.notify(IS_VAGUE:format(name))
+      end
       if target.has_output and not checked[name] then
         checked[name] = true
         if is_default_input[name] then run.notify(IS_INPUT:format(name)) end

@@ -7,17 +7,27 @@ local reactions = {}
 ---@field from integer the outbox's length before it
 ---@field length integer and after it
 ---@field bytes integer
+---@field observed table<sediment.job.version, sediment.job.target> uncommitted writes that it read
 
 ---@param outbox sediment.job.outbox
 ---@param on_change function
 ---@param ... any
 function reactions.call(outbox, on_change, ...)
   local list, from, bytes = outbox.reactions, outbox.length, outbox.bytes
-  on_change(...)
+  local outer = outbox.observed
+  local observed = outer or {}
+  outbox.observed = observed
+  local ok, failure = pcall(on_change, ...)
+  outbox.observed = outer
+  if not ok then error(failure, 0) end
   if list ~= outbox.reactions then list, from, bytes = outbox.reactions, 0, 0 end -- A commit.
   if outbox.length == from then return end
+  for version in pairs(observed) do
+    if version.is_dropped then observed[version] = nil end -- Its own transaction has aborted.
+  end
   while list[1] and list[#list].from >= from do list[#list] = nil end -- Those nested in this one.
-  list[#list + 1] = { from = from, length = outbox.length, bytes = outbox.bytes - bytes }
+  list[#list + 1] =
+    { from = from, length = outbox.length, bytes = outbox.bytes - bytes, observed = observed }
 end
 
 local function first_after(list, length)
@@ -54,6 +64,19 @@ function reactions.keep(outbox, length, bytes)
   renumber(outbox.callbacks, length, moved)
   renumber(outbox.conditions, length, moved)
   outbox.length, outbox.bytes = to, bytes
+end
+
+--- The name of a table in which a call after `length` has read a write that was dropped since.
+---@param outbox sediment.job.outbox
+---@param length integer
+---@return string?
+function reactions.entangled(outbox, length)
+  local list = outbox.reactions
+  for r = first_after(list, length), #list do
+    for version, target in pairs(list[r].observed) do
+      if version.is_dropped then return target.name end
+    end
+  end
 end
 
 return reactions

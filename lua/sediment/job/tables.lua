@@ -30,12 +30,16 @@ Table.__index = Table
 
 -- ---- reading ----
 
-function Own:get(key) return (self.view:get(to_key(key, "get"))) end
+function Own:get(key) return (self.view:get(to_key(key, "get"), true)) end
 
 local function find(self, key)
   local value, offset, timestamp, p = self.view:find(key)
   if value == nil then return nil end
-  if offset ~= UNCOMMITTED then offsets.remember(self.real.returned, key, offset, p) end
+  if offset == UNCOMMITTED then
+    self.view:own(key).is_read = true
+  else
+    offsets.remember(self.real.returned, key, offset, p)
+  end
   return value, offset, timestamp or deadlines.now(self.real), p
 end
 
@@ -118,6 +122,9 @@ function tables.modify(self, state, key, change, instant)
   if message then return nil, message, code end
   local done, text, options, offset, p, deadline = changes.resolve(change, state, key, own, instant)
   if not done then return done, text, options end
+  if change.if_offset and own and own.previous and not own.is_read then
+    self.target.has_vague_condition = true
+  end
   local written, where, why = tables.write(self, change.method, key, text, options)
   if not written then return nil, where, why end
   if since then
@@ -190,8 +197,8 @@ function tables.new(real, outbox)
   local target = outbox:target(real.name, real.topic)
   outbox:index(target)
   return setmetatable({
-    name = real.name, real = real, view = View.new(real, target), outbox = outbox, target = target,
-    unreported = 0,
+    name = real.name, real = real, view = View.new(real, target, outbox), outbox = outbox,
+    target = target, unreported = 0,
   }, Table)
 end
 

@@ -22,7 +22,7 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field has_table? boolean the script has opened one, so the next two are kept
 ---@field versions table<string, sediment.job.version> the uncommitted writes
 ---@field touched string[] each key whose entry there has changed, in order
----@field lent table<table, table<string, true>> by table: cached values that the script has had
+---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
 ---@field writer? table a table that the commit in flight writes through
 ---@field updated? table that of the last commit, which shows it
 ---@field is_written? boolean a commit of this run may need its tables
@@ -39,7 +39,6 @@ Target.__index = Target
 function Target.new(store, name, now, is_local)
   return setmetatable({
     store = store, name = name, now = now, is_local = is_local, versions = {}, touched = {},
-    lent = {},
   }, Target)
 end
 
@@ -60,15 +59,7 @@ end
 --- After a commit, or when its writes are discarded.
 function Target:clear()
   if self.touched[1] then self.versions, self.touched, self.updated = {}, {}, self.writer end
-  self.writer, self.is_count_old, self.lent = nil, true, {}
-end
-
---- After a failure, which may have left those values edited.
-function Target:evict_lent()
-  for state, keys in pairs(self.lent) do
-    for key in pairs(keys) do state.before_write(state, key) end
-    self.lent[state] = nil
-  end
+  self.writer, self.is_count_old = nil, true
 end
 
 --- For choosing a key's partition. A cluster is asked once per commit.

@@ -24,7 +24,7 @@ local function start_reading(use, state)
   use.of_job.target.is_read = true
   local is_checked = state.log.has_conditional_append and not state.time
   if use.since or not is_checked then return true end
-  if not (state.is_inside and state:is_inside()) then
+  if not state:is_inside() then
     local count, message, code = state.read_on(state)
     if not count then return nil, message, code end
     use.of_job.unreported = use.of_job.unreported + count

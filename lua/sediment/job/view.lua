@@ -5,9 +5,11 @@ local Uncommitted = require "sediment.table.uncommitted"
 local access = require "sediment.table.access"
 local check = require "sediment.base.check"
 local table_index = require "sediment.table.index"
+local winner = require "sediment.job.winner"
 
 ---@class sediment.job.view
 ---@field state table
+---@field outbox sediment.job.outbox
 ---@field target sediment.job.target
 ---@field touched string[] the target's list, which a commit replaces
 ---@field seen integer how many of those have been noted
@@ -21,8 +23,6 @@ local table_index = require "sediment.table.index"
 ---@field is_disturbed boolean another writer has changed an uncommitted key
 local View = {}
 View.__index = View
-
-local LARGE_BYTES = 1024
 
 local function new_indexes(state)
   local functions = {}
@@ -40,10 +40,12 @@ end
 
 ---@param state table
 ---@param target sediment.job.target
+---@param outbox sediment.job.outbox
 ---@return sediment.job.view
-function View.new(state, target)
+function View.new(state, target, outbox)
   local self = setmetatable({
     state = state, target = target, touched = target.touched, uncommitted = Uncommitted.new(state),
+    outbox = outbox,
   }, View)
   forget(self)
   return self
@@ -54,7 +56,7 @@ local function follow_commit(self)
   local state = self.state
   forget(self)
   local is_current = self.target.updated == state
-  local is_callback = state.is_inside and state:is_inside()
+  local is_callback = state:is_inside()
   if not (is_current or is_callback or state.time) then check.or_throw(state.read_on(state)) end
   self.touched = self.target.touched
 end
@@ -66,25 +68,17 @@ function View:own(key)
   local target = self.target
   if self.touched ~= target.touched then follow_commit(self) end
   local version = target.versions[key]
-  return version and access.covers(self.state, key) and version or nil
-end
-
--- Decoding a price list for each record would dominate a job. So a large value of a topic that the
--- job does not write comes from the table's cache, which forgets it when a record fails.
-local function is_lent(self, key)
-  local _, _, text = self.state.holds(self.state, key)
-  if not text or #text < LARGE_BYTES then return false end
-  local lent = self.target.lent
-  lent[self.state] = lent[self.state] or {}
-  lent[self.state][key] = true
-  return true
+  if not (version and access.covers(self.state, key)) then return nil end
+  if self.outbox.observed then self.outbox.observed[version] = target end
+  return winner(self.state, key, version)
 end
 
 ---@param key string
+---@param is_get? boolean two gets in one call return the same value, as outside a job
 ---@return any
-function View:get(key)
-  local own, state = self:own(key), self.state
-  if state.decode and not self.target.has_output and is_lent(self, key) then
+function View:get(key, is_get)
+  local own, state, is_read_only = self:own(key), self.state, not self.target.has_output
+  if state.decode and not own and self.outbox.loans:grant(state, key, is_read_only, is_get) then
     return (state:get(key))
   end
   if not own then return (access.private_value(self.state, key)) end
@@ -146,6 +140,7 @@ function View:refresh()
   if self.touched ~= self.target.touched then follow_commit(self) end
   local state, touched, cursor = self.state, self.touched, self.cursor
   if not touched[1] then return end
+  self:own(touched[#touched]) -- A count in on_change depends on every write.
   if cursor then
     local ok, is_complete = pcall(Uncommitted.drain, cursor, note, self)
     if not (ok and is_complete) then forget(self) end

@@ -6,6 +6,7 @@
 --   holds(self, key)                       returns whether `count` includes it, its deadline, and
 --                                          its bytes if they are at hand
 --   before_write(self, key)                returns a message and code if it cannot be written now
+--   is_inside(self)                        returns whether the caller runs within an update
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"

@@ -60,8 +60,7 @@ function class.await(self, deadline)
 end
 
 local function update_for_read(self)
-  local is_callback = self.is_inside and self:is_inside()
-  if not (is_callback or self.scheduler:stopping()) then check.or_throw(self:update()) end
+  if not (self:is_inside() or self.scheduler:stopping()) then check.or_throw(self:update()) end
 end
 
 local function open_check_for(Table)

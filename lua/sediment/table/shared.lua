@@ -308,12 +308,15 @@ local function apply_own(self, key, value, offset, p, partitions, status, timest
   return true
 end
 
+-- Its callbacks run between updates, so they can use every method.
+local function is_inside() return false end
+
 local function new_cursor(self, prefix) return Cursor.new(self, prefix, true) end
 
 class.complete(Table, {
   iterate = iterate, find = entry, stored = stored, locate = locate, versions_of = versions_of,
   forgotten_in = forgotten_in, before_write = before_write, apply_own = apply_own,
-  read_on = read_on, refresh = refresh, catch_up = repair, driver = driver,
+  read_on = read_on, refresh = refresh, catch_up = repair, driver = driver, is_inside = is_inside,
   switch_topic = switch_topic, new_cursor = new_cursor, holds = holds, get_private = get_uncached,
 })
 

@@ -1,0 +1,54 @@
+-- The cached values that a job's script has got from its tables. It may have edited them, so the
+-- tables forget them after the call, and an edit reaches neither a later record nor a retry.
+--
+-- Decoding a price list for each record would dominate a job. So a large value of a topic that the
+-- job does not write is forgotten only after a failure.
+
+---@class sediment.job.loans
+---@field short table<table, table<string, true>>|false the keys of each table
+---@field long table<table, table<string, true>>|false
+local Loans = {}
+Loans.__index = Loans
+
+local LARGE_BYTES = 1024
+
+---@return sediment.job.loans
+function Loans.new() return setmetatable({ short = false, long = false }, Loans) end
+
+--- Returns whether the script gets the table's cached value.
+---@param state table
+---@param key string
+---@param is_read_only boolean
+---@param is_get? boolean an iteration borrows only large values
+---@return boolean
+function Loans:grant(state, key, is_read_only, is_get)
+  local _, _, text = state.holds(state, key)
+  local term = text and (is_read_only and #text >= LARGE_BYTES and "long" or is_get and "short")
+  if not term then return false end
+  local tables = self[term] or {}
+  self[term], tables[state] = tables, tables[state] or {}
+  tables[state][key] = true
+  return true
+end
+
+local function evict(self, term)
+  if not self[term] then return end
+  for state, keys in pairs(self[term]) do
+    for key in pairs(keys) do state.before_write(state, key) end
+  end
+  self[term] = false
+end
+
+function Loans:end_call() evict(self, "short") end
+
+function Loans:commit()
+  evict(self, "short")
+  self.long = false
+end
+
+function Loans:abort()
+  evict(self, "short")
+  evict(self, "long")
+end
+
+return Loans
