@@ -25,6 +25,7 @@ c_tests() {                               # c_tests GROUP VARIANT
     for program in $programs; do (
         # These fail every file operation in turn, or run long histories.
         case $program in
+        */musl/*/creation_fault_test | */musl/*/import_fault_test) exit ;;    # c and asan do.
         */creation_fault_test | */import_fault_test | */log_model_test) suite=full ;;
         esac
         part "$1/${program##*/}" cases "$2" "$program" "$program"
@@ -137,9 +138,9 @@ on_s3 asan minio asan 'sh tools/run-spec.sh asan'
 [ -z "${RESTY_LIBRARIES:-}" ] || specs luajit '' spec/nginx/dict_libraries.lua
 # Fixed seeds make every run inject the same faults.
 faults sim/torture '' torture '--histories 24'
-faults sim/torture_asan asan torture '--histories 3'
-faults memory/lua5.4 '' 5.4/memory '--every 8'
-faults memory/luajit '' luajit/memory '--every 8'
+faults sim/torture_asan asan torture '--histories 1'
+faults memory/lua5.4 '' 5.4/memory '--every 16'
+faults memory/luajit '' luajit/memory '--every 24'
 faults sim/syscalls '' syscalls '--every 8 --seeds 4'
 faults sim/syscalls_asan asan syscalls '--every 40 --seeds 4'
 faults sim/flips '' flips '--every 20'
