@@ -155,6 +155,9 @@ describe("a job's table", function()
       assert.same({ 2, 1 }, { objects:get("k").n, objects:entry("k").n })
       outbox.loans:end_call()
       assert.same({ n = 1 }, objects:get "k")
+      objects:get("k").n = 6
+      job:transaction(function(tx) tx:abort() end)
+      assert.same({ n = 1 }, objects:get "k")
     end
   end)
 
