@@ -241,6 +241,53 @@ describe("an exactly-once job", function()
     end)
   end)
 
+  describe("whose own table was recreated", function()
+    local TALLY = "out:append(nil, assert(view:incr('n', 1, { init = 0 })))"
+    local RECREATE = [[function(_, store)
+      assert(store:delete_topic "view" and store:topic("view", { cleanup_policy = "compact" }))
+      view = store:table "view"
+    end]]
+    before_each(function()
+      start(TALLY)
+      assert(store:delete_topic "view" and store:topic("view", { cleanup_policy = "compact" }))
+      input:append("new", 1)
+    end)
+
+    it("stops if it opens the table late, until --from starts it again", function()
+      write(TALLY, "key = function(r) return r.key end")
+      run "--from=earliest"
+      assert(store:delete_topic "view" and store:topic("view", { cleanup_policy = "compact" }))
+      input:append("new", 2)
+      stops "topic 'view'"
+      run "--from=latest"
+      input:append("new", 3)
+      continues "1 2 3 1 2 3 4 1"
+    end)
+
+    it("calls on_reset once, which may recreate it again", function()
+      write(TALLY, "on_reset = " .. RECREATE)
+      for _ = 1, 2 do continues "1 2 3 1 2 3 4" end
+    end)
+
+    it("stops despite on_reset if some of its input was deleted", function()
+      write(TALLY, "on_reset = function() end")
+      input:delete_records(1)
+      stops "topic 'view'.*cannot rebuild"
+    end)
+
+    it("continues if the script has done that itself", function()
+      write(TALLY, "on_done = " .. RECREATE)
+      run "--keep-state"
+      input:append("new", 2)
+      continues "1 2 3 1 1"
+    end)
+
+    it("continues if the script no longer opens it", function()
+      write("out:append(nil, 'x')", "init = function(_, store) out = store:topic 'out' end")
+      continues "1 2 3 x"
+    end)
+  end)
+
   it("keeps through maintenance a checkpoint that no replay rebuilds", function()
     start(UNIQUE)
     input:append "k1"

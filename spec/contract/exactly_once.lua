@@ -202,3 +202,52 @@ it("commits more than max.message.bytes to one topic", function()
   assert.same({ "", "", 0 }, { run() })
   assert.equal(100 * 500 - 1, #values "small")
 end)
+
+describe("after a topic was recreated, a job that counts in its table", function()
+  local COUNT = [[on_record = function(r)
+      if arg[1] == r.value then
+        print "waiting"
+        while not io.open "go" do os.execute "sleep 0.02" end
+        view:update()
+      end
+      if arg[1] and r.value == "6" then os.exit(0) end
+      local n = (view:get "n" or 0) + 1
+      assert(view:put("n", n) and out:append(nil, n))
+    end,]]
+  local STOP = "was deleted or recreated.*choose one.*%-%-keep%-state.*%-%-from earliest"
+  local function recreate(name, config)
+    assert(store:delete_topic(names[name]))
+    assert(store:topic(names[name], config or { cleanup_policy = "compact" }))
+  end
+
+  it("stops, with or without its checkpoint, unless it never reads that topic", function()
+    write(COUNT)
+    support.succeeded(run())
+    recreate("out", {})
+    assert(input:append("k", 7))
+    support.succeeded(run())
+    recreate "view"
+    assert(input:append("k", 8) and store:topic(names.view):append("other", 1))
+    for _, state_dir in ipairs { "state", "elsewhere" } do
+      local _, message, status = scripts.sediment(arguments(state_dir))
+      assert.matches(STOP, message)
+      assert.same({ 1, "7" }, { status, values "out" })
+      if contract.kind ~= "cluster" then core.checkpoint_remove(store, group) end
+    end
+    support.succeeded(run "--keep-state")
+    support.succeeded(run())
+    assert.equal("7 1", values "out")
+  end)
+
+  it("stops while it follows", function()
+    write(COUNT .. "commit_every = 2")
+    local pipe = scripts.start_sediment(arguments("state", "--follow", "3"))
+    assert.equal("waiting", pipe:read "*l")
+    recreate "view"
+    disk.write(directory .. "go", "")
+    local said = pipe:read "*a"
+    pipe:close()
+    assert.matches(STOP .. ".*status 1", said)
+    assert.equal("1 2", values "out")
+  end)
+end)

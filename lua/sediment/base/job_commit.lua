@@ -18,11 +18,12 @@ job_commit.MOVED = "moved job"
 ---@field script? string the fingerprint of the script's schema and other settings
 ---@field state? string that of the state
 ---@field outputs? string the output topics with commas
+---@field own? string those that it also reads, with their marks (see job/own_topics.lua)
 ---@field first? integer the state is not empty, and counts the partition's records from here on
 ---@field start? integer the same for a state that is empty
 
 local FLAGS = { "ticked", "done", "feedback", "tracked", "erased", "pruned", "altered", "flushed" }
-local TEXTS = { "script", "state", "outputs" }
+local TEXTS = { "script", "state", "outputs", "own" }
 local OFFSETS = { "first", "start" }
 
 ---@param metadata? string

@@ -27,6 +27,8 @@ local RESTORE = "restore the checkpoint; if it still exists, undo the change or 
 local READS_OUTPUT = "it has read its own output, topic '%s', so a replay cannot rebuild its state"
 local ACCEPT = "restore the checkpoint; if it still exists, undo the change\n" ..
   "    --keep-state     continues from the checkpoint, or else accepts the rebuilt state"
+local GO_ON = "restore the store from a backup\n" ..
+  "    --keep-state     continues with what the topic holds now"
 local REMOVE = "erase the value from the output yourself, and then use --from"
 
 ---@param reason? string|false nothing happens without one
@@ -37,6 +39,10 @@ history.stop = stop
 --- Raises because a replay has ended with the wrong state.
 ---@param reason string
 function history.reject(reason) must(nil, STOP:format(reason, ACCEPT), "policy") end
+
+--- Raises because a topic that holds some of the job's state is gone.
+---@param reason string
+function history.reject_topic(reason) must(nil, STOP:format(reason, GO_ON), "policy") end
 
 ---@param tracked boolean
 ---@return sediment.job.history

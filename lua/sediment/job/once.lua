@@ -10,6 +10,7 @@ local job_commit = require "sediment.base.job_commit"
 local new_store = require "sediment.job.store"
 local Outbox = require "sediment.job.outbox"
 local output_warnings = require "sediment.job.output_warnings"
+local OwnTopics = require "sediment.job.own_topics"
 local proposal = require "sediment.job.checkpoint.proposal"
 local Replay = require "sediment.job.replay"
 local resume = require "sediment.job.checkpoint.resume"
@@ -21,6 +22,7 @@ local FULL = 12 * 1024 * 1024
 
 local UNVERIFIED = "1" -- the token of a checkpoint that an unfinished replay has saved
 local PROBE_PAUSE = 20 -- Comparing the state around ticks takes at most 1/20 of the time.
+local TABLE_FAILURES = { script = true, unknown_topic = true, conflict = true, stale = true }
 
 local UNCHECKED = "warning: release 0.3.0 made the last commit, so the rebuilt state cannot be " ..
   "compared with it; check it if it depends on hooks, tables or compacted records"
@@ -30,6 +32,7 @@ local REPLAY = "the state is older than the committed output; " ..
 ---@class sediment.job.once: sediment.checkpoint
 ---@field outbox sediment.job.outbox
 ---@field history sediment.job.history
+---@field own sediment.job.own_topics
 ---@field cluster? table commits the offsets on a cluster
 ---@field commits table<string, table<integer, table>> the group's, for the input partitions
 ---@field lacks_commits boolean the run began without knowing how far the output goes
@@ -56,6 +59,13 @@ function Once:open()
   self.outbox, self.script_store, self.warn = outbox, new_store(outbox), output_warnings(self)
   self.length, self.bytes, self.stopped, self.full = 0, 0, false, FULL
   function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end
+  self.own = OwnTopics.new(outbox)
+  function self.script_store.delete_topic(_, name, ...)
+    local done, message, code = outbox.store:delete_topic(name, ...)
+    if not done then return nil, message, code end
+    if self.own.marks[name] then self.own.deleted[name] = true end
+    return done
+  end
   Checkpoint.open(self)
   self.identity = must(self.file:fingerprint { resume.settings(self.script) })
 end
@@ -78,6 +88,22 @@ end
 local function discard(self)
   self.outbox:clear()
   self.outbox.is_muted, self.outbox.callbacks, self.bytes = false, {}, 0
+end
+
+-- A job that has lost one of its own topics starts again if it has `on_reset`, and otherwise stops.
+local function check_topics(self, past)
+  local marks, reason = self.own:check(past)
+  if reason and not self.script.on_reset then history.reject_topic(reason) end
+  must(nil, reason, "resync")
+  return marks
+end
+
+local function resume_topics(self)
+  if not self.options.keep_state then return check_topics(self) end
+  local marks, reason = self.own:check(nil, true)
+  if not reason then return end
+  self.own.marks, self.unsaved = marks, true
+  self.notify("warning: " .. reason .. "; keeping the state")
 end
 
 -- ---- replays ----
@@ -131,6 +157,7 @@ local function resume_partition(self, input, committed, saved, is_outdated)
     self.replay:add(input, commit, offset, saved)
   end
   history.merge(self.history, commit)
+  if is_outdated then self.own:merge(commit.own) end
   self.unsaved = self.unsaved or saved and not commit.state -- 0.3.0 has left no fingerprint.
   self.is_done, self.lacks_commits = self.is_done or commit.done or false, false
   set(self.commits, input.topic, input.partition, committed)
@@ -143,6 +170,7 @@ function Once:resume(saved)
   self.history = saved and saved.history or history.new(not saved)
   self.history.outputs = (self.previous and self.previous.history or self.history).outputs
   self.replay, self.is_done, self.commits = nil, false, {}
+  self.own.marks = not starts_again and saved and saved.own or {}
   for topic, partitions in pairs(self.from ~= nil and must(self.source:positions()) or {}) do
     for p, offset in pairs(partitions) do self:position(topic, p).first = offset end
   end
@@ -157,6 +185,7 @@ function Once:resume(saved)
   -- `init` runs in every run, but its output belongs to the first.
   local replay = self.replay
   if saved or next(self.commits) then discard(self) end
+  resume_topics(self)
   if not replay then return end
   self.outbox.is_muted, self.history.unproven = true, not self.history.tracked or nil
   -- A replay that may prove inexact must not have replaced a checkpoint by then.
@@ -202,10 +231,10 @@ local function send(self, consumer, commits)
   self.length, self.bytes, self.full = 0, 0, math.max(self.full, Outbox.FULL)
 end
 
-local function commits_of(self, token)
+local function commits_of(self, token, marks)
   local past, commits, has_state = self.history, {}, not is_empty(self.roots[1])
   local commit = {
-    token = token, done = self.is_done, script = self.identity,
+    token = token, done = self.is_done, script = self.identity, own = OwnTopics.format(marks),
     ticked = past.ticked, feedback = past.feedback, tracked = past.tracked,
     altered = past.altered, flushed = past.flushed, outputs = history.output_names(past),
   }
@@ -225,21 +254,22 @@ end
 function Once:save(_, has_moved)
   must(nil, self.retry_at and "the output does not fit into one transaction", "too_large")
   collect(self)
-  self.unsaved = self.unsaved or has_moved
+  self.unsaved = self.unsaved or has_moved or next(self.own.deleted) ~= nil
   if self.outbox.length == 0 and not self.unsaved then return end
   local consumer = self.cluster or assert(self.group_offsets).consumer
   local restartable = self.script.on_reset ~= nil or history.is_replayable(self.history)
   local extra = { history = self.history, restartable = restartable, token = UNVERIFIED }
   extra.needs_replay = not (self.script.on_reset or is_empty(self.roots[1]))
+  extra.own = self.resetting and {} or check_topics(self, self.history)
   if self.replay then
     if self.saves_replay then self:write(extra) end
     return
   end
   proposal.commit(self, extra, function(token)
-    local commits = commits_of(self, token)
+    local commits = commits_of(self, token, extra.own)
     if not self.cluster then must(consumer:assignment()) end -- It learns of added partitions.
     send(self, consumer, commits)
-    self.commits = commits
+    self.commits, self.own.marks, self.own.deleted = commits, extra.own, {}
   end)
 end
 
@@ -253,10 +283,11 @@ function Once:must_commit()
   return self.outbox.bytes >= self.full or self.retry_at ~= nil
 end
 
-function Once:has_output()
-  local outbox = self.outbox
+local function has_writes(outbox)
   return outbox.length > 0 or outbox.callbacks[1] ~= nil and not outbox.is_muted
 end
+
+function Once:has_output() return has_writes(self.outbox) or next(self.own.deleted) ~= nil end
 
 --- If a call's output did not fit because of earlier output, the run resumes from its checkpoint,
 --- and then commits before that call.
@@ -265,6 +296,13 @@ function Once:recover(message, code)
   self.full, self.retry_at, self.interruption = size or self.full, nil, nil
   discard(self)
   forget_reads(self)
+  -- A table of a deleted topic may fail before the commit has checked it.
+  if TABLE_FAILURES[code] then
+    local _, reason, outcome = check.catch(check_topics, self)
+    if outcome == "policy" then must(nil, reason, outcome) end
+    if outcome == "resync" then message, code, size = reason, outcome, nil end
+  end
+  self.own.marks = {}
   return size ~= nil or Checkpoint.recover(self, message, code)
 end
 
@@ -354,7 +392,7 @@ function Once:finish(hook, is_interrupted)
   hook()
   outbox.is_muted = self.is_done or is_interrupted or self.replay ~= nil
   if outbox.is_muted then outbox:clear() end
-  if not self:has_output() then return end
+  if not has_writes(outbox) then return end
   self.is_done, self.unsaved, self.history.flushed = true, true, true
   if before and before ~= self:fingerprint() then self.history.altered = true end
 end
