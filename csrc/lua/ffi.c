@@ -12,6 +12,7 @@ static const struct {
     {"append", (any_function *)sdml_ffi_append},
     {"map_get", (any_function *)sdml_ffi_map_get},
     {"map_incr", (any_function *)sdml_ffi_map_incr},
+    {"map_is_current", (any_function *)sdml_ffi_map_is_current},
     {"map_put", (any_function *)sdml_ffi_map_put},
     {"map_next", (any_function *)sdml_ffi_map_next},
     {"step", (any_function *)sdml_ffi_step},

@@ -20,7 +20,7 @@ function state_table.open(log, scheduler, store, name, options)
   local topic, message, code = options.topic, nil, nil
   if not topic then topic, message, code = log.open_topic(store, name) end
   if code == "unknown_topic" then
-    message = "there is no topic '" .. name .. "'; create it with store:topic(name, {})"
+    message = "there is no topic '" .. name .. "'; store:kv(name) creates one that keeps its keys"
   end
   if not topic then return nil, message, code end
   local codec = { decode = false, encode = false } ---@type table?
@@ -29,6 +29,8 @@ function state_table.open(log, scheduler, store, name, options)
   local common = fields.new({ log = log, scheduler = scheduler, store = store, name = name }, topic)
   common.decode, common.encode = codec.decode, codec.encode
   common.pace = scheduler:pacer(options.follow or options.time) or false
+  local asks = options.is_fresh and not (options.follow and log.waits_on_network)
+  common.is_current = asks and log.is_current or false
   local open = options.shared and open_shared or open_in_memory ---@type function
   local state
   state, message, code = open(common, options)

@@ -180,6 +180,22 @@ function store:verify(options) end
 ---@return sediment.code? code `unknown_topic`, `busy`, `corrupt`, `io`, `unsupported`
 function store:table(topic_name, options) end
 
+---@class sediment.kv_options
+---@field format? "json"
+---@field decode? fun(value: string, key: string): any
+---@field on_change? fun(key: string?, new: any)
+---@field follow? boolean
+---@field offline? boolean
+---@field ordered? boolean the default is true
+
+---Opens a shared, ordered table whose reads see every acknowledged write. Creates a missing topic.
+---@param name string
+---@param options? sediment.kv_options
+---@return sediment.table? table
+---@return string? message
+---@return sediment.code? code `policy` if retention can delete live keys
+function store:kv(name, options) end
+
 ---How many appends of append_async are under way: their result is not there, or was not told to their on_done yet.
 ---@return integer
 function store:pending() end

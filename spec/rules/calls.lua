@@ -18,6 +18,18 @@ calls.KINDS = {
 -- RELEASED=1 leaves out what 0.3.0 lacks, so that the test can run against it.
 local is_released = os.getenv "RELEASED" ~= nil
 
+-- Only store:kv takes `ordered` without `shared`.
+if not is_released then
+  table.insert(calls.KINDS, { ordered = true, format = "json" })
+  table.insert(calls.KINDS, { ordered = true })
+end
+
+function calls.is_kv(kind) return kind.ordered and not kind.shared end
+
+function calls.open(store, kind)
+  return assert(store[calls.is_kv(kind) and "kv" or "table"](store, "view", kind))
+end
+
 local METHODS = {
   "get", "get", "put", "put", "edit", "delete", "add", "incr", "expire", "range", "entry", "ttl",
   "count", "pairs", "floor", "ceiling", "lookup", "count_index",

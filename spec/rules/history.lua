@@ -20,7 +20,7 @@ end
 --- `other` is the second writer's store.
 function History:open(store, other)
   assert(other:topic("view", self.config))
-  self.store, self.state = store, assert(store:table("view", self.kind))
+  self.store, self.state = store, calls.open(store, self.kind)
   self.other, self.others = other, assert(other:table("view", { format = self.kind.format }))
 end
 

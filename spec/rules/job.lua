@@ -28,7 +28,7 @@ end
 
 local function run_step(history, step)
   history:disturb(step)
-  assert(history.state:update())
+  assert(calls.is_kv(history.kind) or history.state:update())
   local before = history.oracle:copy()
   if step.is_nested then
     history:in_transaction(step, function(i)

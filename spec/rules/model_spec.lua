@@ -13,7 +13,7 @@ for seed = 1, tonumber(os.getenv "SEEDS") or 2 * #calls.KINDS do
     after_each(support.cleanup)
 
     local function check_log(path, expected)
-      local fresh = assert(support.open(path, history.options):table("view", history.kind))
+      local fresh = calls.open(support.open(path, history.options), history.kind)
       expect("the log", expected, calls.listed(fresh:pairs(), true))
     end
 
@@ -30,7 +30,7 @@ for seed = 1, tonumber(os.getenv "SEEDS") or 2 * #calls.KINDS do
     it("are right on a table", function()
       each_step(function(step)
         history:disturb(step)
-        assert(history.state:update())
+        assert(calls.is_kv(history.kind) or history.state:update())
         history:directly(step)
       end)
     end)

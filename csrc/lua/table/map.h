@@ -15,6 +15,7 @@ typedef struct sdml_map {
   sdm_table_file *pinned;  /* while a value is being pushed */
   uint64_t build, changes; /* the file's, when this handle last counted */
   uint64_t total_changes;
+  uint64_t current_sum; /* of the bounds of the logs, when it last showed all of them */
   sdm_table_copy *copy; /* while the durable copy is being written */
   bool keeps_previous;
 } sdml_map;
@@ -49,6 +50,10 @@ int sdml_ffi_map_put(sdml_map *m, const char *key, int key_size, const char *val
 int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, double init,
                       double ttl_ms, sdml_written *out);
 void sdml_open_direct(lua_State *L); /* adds its function to the module */
+
+/* freshness.c */
+int sdml_ffi_map_is_current(sdml_map *m);
+void sdml_open_freshness(lua_State *L); /* adds its functions to the module */
 
 /* These add their methods to the table on top. */
 void sdml_open_feed(lua_State *L);

@@ -187,6 +187,7 @@ void sdml_open_tables(lua_State *L) {
   sdml_functions(L, functions);
   sdml_open_rules(L);
   sdml_open_direct(L);
+  sdml_open_freshness(L);
   sdml_open_map(L);
   sdml_open_keys(L);
   sdml_open_range(L);

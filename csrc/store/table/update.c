@@ -67,6 +67,28 @@ static bool is_current(sdm_table *t, const update *u) {
          !sdm_table_must_convert(t, &state) && !sdm_table_needs_rewrite(&t->view->header, &state);
 }
 
+static __attribute__((noinline)) bool shows_open_logs(sdm_table *t, sdm_topic *topic) {
+  sdm_table_partition last;
+  sdm_table_state state;
+  uint32_t count = (uint32_t)topic->entry.partitions;
+  int64_t now = atomic_load(&topic->store->last_now);
+  return count == t->identity.partitions && shows_all(t, topic, count, now, &last, &state);
+}
+
+/* No bound ever falls, so an equal sum means that nothing has happened. */
+bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic, uint64_t *known) {
+  if (sdm_topic_check(topic) != 0) return false;
+  uint64_t sum = 0;
+  for (int32_t p = 0; p < topic->entry.partitions; p++) {
+    sdm_log *log = topic->logs[p];
+    if (!log || !log->writable) return false;
+    sum += (uint64_t)sdm_log_visible_end(log) + (uint64_t)atomic_load(&log->control->log_start) +
+           (uint64_t)(atomic_load(&log->control->purge_floor) + 2);
+  }
+  if (sum != *known && shows_open_logs(t, topic)) *known = sum;
+  return sum == *known;
+}
+
 bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end) {
   sdm_table_partition p;
   sdm_table_state state;

@@ -28,6 +28,10 @@ int sdm_table_put(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t no
 int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now,
                           int *status);
 
+/* Whether t->view is known to show all of the topic. It takes no lock and opens no partition.
+** `known` starts at 0, and makes the next call cheap. */
+bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic, uint64_t *known);
+
 /* Whether the topic has one partition, and t->view shows all of it. Needs no lock. */
 bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end);
 

@@ -6,19 +6,23 @@
 --   scheduled     replaces it under a scheduler, when the call waits
 --   only_if       given the arguments, returns how to name the call if it waits with them
 --   opens_topics  it finds topics by name, so those that were declared before a fork come first
+--   defer         returns its result instead, in a host that has not forked yet
 --   runs_function it calls the program's function, whose errors must pass through unchanged
 --   is_iterator   it raises its failures
 --   cluster       why a cluster does not support it. Otherwise kafka/backend.lua or the cluster's
 --                 C module has a function of that name.
+local Scheduler = require "sediment.scheduler"
 local all_partitions = require "sediment.base.all_partitions"
 local async = require "sediment.local.append_async"
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local compiled = require "sediment.base.compiled"
 local consumer = require "sediment.local.backend"
 local core = require "sediment.core"
 local erase = require "sediment.admin.erase"
 local explain = require "sediment.admin.explain"
 local groups = require "sediment.local.groups"
+local kv = require "sediment.table.kv"
 local metrics = require "sediment.admin.metrics"
 local new_events = require "sediment.local.events"
 local open_table = require "sediment.local.table"
@@ -40,6 +44,11 @@ local function follows(options)
     and "records{follow=true}"
 end
 
+local function open_kv(store, name, options)
+  check.store(store, "kv")
+  return kv.open(store, name, options, Scheduler.of(core.life(store)))
+end
+
 local FILES, TIER = "the brokers manage the files", "the brokers manage tiered storage"
 local POLICIES = "the brokers control retention and compaction"
 local DEFAULTS = "topic defaults are broker configs"
@@ -49,6 +58,7 @@ return {
   { "store", "topics", cost = "short" },
   { "store", "delete_topic", cost = "short" },
   { "store", "table", cost = "short", call = open_table, opens_topics = true },
+  { "store", "kv", cost = "short", call = open_kv, opens_topics = true, defer = kv.defer },
   { "store", "consumer", cost = "short", call = consumer.open, opens_topics = true },
   { "store", "transaction", cost = "wait", call = transaction,
     only_if = syncs("transaction", 2), runs_function = true },

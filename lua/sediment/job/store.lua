@@ -134,7 +134,7 @@ function Store:topic(name, ...)
   return setmetatable(topic, TopicClass)
 end
 
-function Store:table(name, options)
+local function open_table(self, method, name, options)
   local on_change, state = type(options) == "table" and options.on_change, nil
   if type(on_change) == "function" then
     options = check.copy_with(options, "on_change", function(...)
@@ -142,12 +142,15 @@ function Store:table(name, options)
       return reactions.call(self.outbox, on_change, ...)
     end)
   end
-  local real, message, code = self.real:table(name, options)
+  local real, message, code = self.real[method](self.real, name, options)
   if not real then return nil, message, code end
   state = tables.new(real, self.outbox)
   if on_change then state.target.is_read = true end
   return state
 end
+
+function Store:table(name, options) return open_table(self, "table", name, options) end
+function Store:kv(name, options) return open_table(self, "kv", name, options) end
 
 function Store:consumer(options)
   local consumer, message, code = self.real:consumer(options)

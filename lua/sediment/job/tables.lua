@@ -7,9 +7,11 @@ local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local deadlines = require "sediment.table.deadlines"
 local expiry = require "sediment.table.expiry"
+local freshness = require "sediment.table.freshness"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
+local retention = require "sediment.table.retention"
 local usage = require "sediment.base.usage"
 local write = require "sediment.table.write"
 
@@ -51,8 +53,8 @@ function Own:record(key)
 end
 
 function Own:ttl(key)
-  local value, _, _, _, deadline = self.view:find(to_key(key, "ttl"))
-  return value ~= nil and deadlines.left(self.real, deadline) or nil
+  local value, _, timestamp, _, deadline = self.view:find(to_key(key, "ttl"))
+  return value ~= nil and retention.time_left(self.real, deadline, timestamp) or nil
 end
 
 function Own:count(name, place) return self.view:count(name, place) end
@@ -183,6 +185,7 @@ for name, row in pairs(methods.ROWS) do
     if getmetatable(self) ~= Table then check.bad_receiver(self, Table.__name, name, 2) end
     if needs_open and self.real.closed then error("use after close: the table is closed", 2) end
     if reads then self.target.is_read = true end
+    if row.raises and self.real.is_current then freshness.before_read(self.real, name) end
     return call(self, a, b, c)
   end
 end

@@ -2,6 +2,7 @@
 -- which then depends on each key that it has both read and written, and on the ranges that it has
 -- read in a table that it has written.
 local access = require "sediment.table.access"
+local freshness = require "sediment.table.freshness"
 local ranges = require "sediment.transaction.ranges"
 local tables = require "sediment.job.tables"
 local transaction = require "sediment.transaction"
@@ -23,6 +24,7 @@ end
 local function start_reading(use, state)
   use.of_job.target.is_read = true
   local is_checked = state.log.has_conditional_append and not state.time
+  if state.is_current and not is_checked then return freshness.update(state) end
   if use.since or not is_checked then return true end
   if not state:is_inside() then
     local count, message, code = state.read_on(state)

@@ -8,6 +8,7 @@ local consumer = require "sediment.kafka.consumer"
 local Feed = require "sediment.kafka.consumer.feed"
 local groups = require "sediment.kafka.groups"
 local pending = require "sediment.base.pending"
+local kv = require "sediment.table.kv"
 local objects = require "sediment.kafka.objects"
 local open_options = require "sediment.kafka.options"
 local outage = require "sediment.kafka.outage"
@@ -63,6 +64,10 @@ local Store = {
   close = pending.closing(core.life, close, core.timeout_ms, append_async.give_up),
   pending = of_store("pending", append_async.pending), deliver = of_store("deliver", append_async.deliver),
   consumer = method("consumer", consumer.open), table = method("table", state_table.open),
+  kv = method("kv", function(store, name, options)
+    objects.store(store, "kv")
+    return kv.open(store, name, options)
+  end),
   transaction = transaction.method(begin),
 }
 for name, f in pairs { topic = topics.open, delete_topic = topics.delete, stats = topics.all_stats, groups = groups.names,

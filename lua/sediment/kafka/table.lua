@@ -20,7 +20,7 @@ local client = {
 }
 local log = new_log(client)
 
-local requests = { bounds = core.bounds, boundary = boundary.find }
+local requests = { bounds = core.bounds, ends = core.ends, boundary = boundary.find }
 
 function requests.cluster_id(topic) return core.cluster_id(core.store_of(topic)) end
 

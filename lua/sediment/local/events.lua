@@ -1,6 +1,7 @@
 -- store:events: a descriptor for event loops that have no scheduler.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local deferred = require "sediment.table.deferred"
 
 ---@class sediment.events
 ---@field package signal any the C module's object
@@ -36,6 +37,9 @@ end
 ---@return true?, string?, string?
 function Events:watch(object)
   signal_of(self, "watch")
+  local why, its_code
+  object, why, its_code = deferred.resolve(object, "watch")
+  if not object and why then return nil, why, its_code end
   local topics = topics_of(object)
   if not topics then
     check.refuse("watch", 1, "a local topic, table or consumer expected, got " .. type(object), 1)

@@ -28,7 +28,16 @@ local function plain_topic(self, call)
   local store, message, code = plain_store(self.store, call)
   if not store then return nil, message, code end
   self.plain, message, code = open_topic(store, self.name, self.given)
+  local config = code == "unknown_topic" and deferred.config_if_missing(self.store, self.name)
+  if config then self.plain, message, code = open_topic(store, self.name, config) end
   return self.plain, message, code
+end
+
+-- A failure to create the topic of a deferred store:kv is reported when that table is used.
+local function open_declared(topic, call)
+  if not topic.if_missing then return plain_topic(topic, call) end
+  pcall(plain_topic, topic, call)
+  return true
 end
 
 --- The method for a row of api/methods.lua, whose plain method is `plain`.
@@ -38,10 +47,12 @@ end
 function handles.forward(row, plain)
   local name, resolve = row[2], row[1] == "store" and plain_store or plain_topic
   return function(self, ...)
+    local stand_in = row.defer and row.defer(self, ...)
+    if stand_in then return stand_in end
     local object, message, code = resolve(self, name)
     if object and row.opens_topics then
       local done
-      done, message, code = deferred.drain(self, plain_topic, "topic")
+      done, message, code = deferred.drain(self, open_declared, "topic")
       object = done and object
     end
     if not object and row.is_iterator then check.or_throw(nil, message, code) end

@@ -1,6 +1,7 @@
 -- State tables of a local store: what sediment/table.lua reads and writes the log through.
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
+local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 local direct = require "sediment.table.shared.direct"
 local remote = require "sediment.local.remote"
@@ -21,6 +22,24 @@ local log = {
 local NO_CUT = {}
 
 function log.open_topic(store, name) return store:topic(name) end
+
+local is_current = compiled.ffi and compiled.bind("map_is_current", "int", "void *")
+log.is_current = is_current and function(map) return is_current(map) == 1 end or core.map_is_current
+
+function log.ends(topic, count)
+  local ends = {}
+  for p = 0, count - 1 do
+    local log_end, message, code = topic:latest(p)
+    if not log_end then return nil, message, code end
+    ends[p + 1] = log_end
+  end
+  return ends
+end
+
+function log.changed_config(topic, known)
+  local version = core.config_version(topic)
+  if version ~= known then return topic:config(), version end
+end
 
 -- The end of one partition is never inside a transaction.
 function log.cut(state, count, _, may_omit)

@@ -11,7 +11,8 @@ local guard = {}
 -- Each call restarts the hook's count, so a loop of calls would otherwise never be preempted.
 local CALLS_PER_SLICE = 256
 
-local TAKES_CALLBACKS = { table = 2, consumer = 1, append_async = 3 } -- the position of the options
+-- The position of the options.
+local TAKES_CALLBACKS = { table = 2, kv = 2, consumer = 1, append_async = 3 }
 local TARGET = {}
 
 local calls, proxy_classes = 0, {}

@@ -10,6 +10,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
+local retention = require "sediment.table.retention"
 local usage = require "sediment.base.usage"
 
 local access = { UNCOMMITTED = -1 } -- the offset and partition of a buffered record
@@ -121,7 +122,7 @@ local function encode(signature, state, method, value)
   return text
 end
 
-local function separate(signature, method, text, options)
+local function separate(signature, state, method, text, options)
   local argument = signature.shift > 0 and (method == "delete" and 3 or 4) or nil
   usage.check_options(method, argument, options, signature.options[method])
   access.ttl_ms(method, nil, options.ttl)
@@ -133,7 +134,10 @@ local function separate(signature, method, text, options)
   end
   options = next(options) and options
   if method == "add" then offset = false end
-  if offset == nil and not keeps_ttl then return true, text, options end
+  if offset == nil and not keeps_ttl then
+    if text and state.unchecked < 0 then retention.check_write(state, options) end
+    return true, text, options
+  end
   return true, text, options, {
     method = method, text = text, options = options, if_offset = offset, if_partition = p,
     keeps_ttl = keeps_ttl,
@@ -155,8 +159,12 @@ function access.prepare(signature, state, method, key, value, options)
   if (state.encode or value == nil) and method ~= "delete" then
     value = encode(signature, state, method, value)
   end
-  if options == nil and method ~= "add" then return true, value end
-  return separate(signature, method, value, options == nil and {} or options)
+  state.unchecked = state.unchecked - 1
+  if options ~= nil or method == "add" then
+    return separate(signature, state, method, value, options == nil and {} or options)
+  end
+  if state.unchecked < 0 and value then retention.check_write(state) end
+  return true, value
 end
 
 return access

@@ -22,6 +22,10 @@ local backend = {}
 ---@field bounds fun(topic: any, p: integer, read_at?: number): ...
 --- A number that changes with any bound, or false if there is no cheap one.
 ---@field bounds_sum fun(topic: any): integer|false
+---@field is_current fun(map: any): boolean false unless a cheap check shows that it lacks nothing
+---@field ends fun(topic: any, count: integer): ... the log ends, with open transactions
+--- The configs and their version, unless that is the given one. It makes no request.
+---@field changed_config fun(topic: any, version: any): table?, any
 --- Returns false if the number of partitions has changed. `shown(p)` is the published position.
 --- With `may_omit`, the cut is empty if reading to the end is just as atomic.
 ---@field cut fun(state: table, count: integer, shown: function, may_omit?: boolean): ...
@@ -46,7 +50,8 @@ local CAPABILITIES = {
 }
 local FUNCTIONS = {
   "life", "now", "open_topic", "partitioner", "bounds", "bounds_sum", "cut", "hides_partial_round",
-  "reader", "append", "wait_any", "map_open", "update_shared",
+  "reader", "append", "wait_any", "map_open", "update_shared", "is_current", "ends",
+  "changed_config",
 }
 
 local function expect(log, names, kind)

@@ -10,6 +10,7 @@ local check = require "sediment.base.check"
 local deadlines = require "sediment.table.deadlines"
 local lookahead = require "sediment.table.memory.lookahead"
 local offsets = require "sediment.table.offsets"
+local retention = require "sediment.table.retention"
 local shown_key = require "sediment.table.shown_key"
 
 local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
@@ -120,6 +121,8 @@ function changes.resolve(change, state, key, own, instant)
   for _ = 1, changes.TRIES do
     local result, text, options, offset, p, deadline = resolve(change, state, key, own, instant)
     if result ~= "again" then
+      state.unchecked = state.unchecked - 1
+      if result and text and state.unchecked < 0 then retention.check_write(state, options) end
       return result --[[@as boolean?]], text, options, offset, p, deadline
     end
     local updated, message, code = state.read_on(state)

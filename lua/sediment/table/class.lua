@@ -3,10 +3,11 @@ local access = require "sediment.table.access"
 local atomic = require "sediment.table.atomic"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local deadlines = require "sediment.table.deadlines"
+local freshness = require "sediment.table.freshness"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
+local retention = require "sediment.table.retention"
 local usage = require "sediment.base.usage"
 local write = require "sediment.table.write"
 
@@ -17,6 +18,8 @@ local KEY_READS = {
   get = true, entry = true, record = true, ttl = true, pairs = true, lookup = true, count = true,
   range = true, floor = true, ceiling = true,
 }
+local FRESH_READS = check.copy_with(KEY_READS, "get") -- That has a faster check of its own.
+FRESH_READS.watch = true
 local PARTITIONS_MS = 500 -- A wait that blocks does not notice added partitions.
 
 --- Converts a number as append does.
@@ -70,6 +73,7 @@ local function open_check_for(Table)
     if self.closed then error("use after close: the table is closed", level) end
     if self.life.closed then error("use after close: the store is closed", level) end
     if self.updates_on_read and KEY_READS[method] then update_for_read(self) end
+    if self.is_current and FRESH_READS[method] then freshness.before_read(self, method) end
   end
 end
 
@@ -84,8 +88,9 @@ end
 
 local function close(self) return self:close() end
 
+-- Programs write this value back, so it must not have the edits of a cached one.
 local function find(self, key)
-  local value, offset, timestamp, p = self.find(self, key)
+  local value, offset, timestamp, p = self.find(self, key, self.encode)
   if value ~= nil then offsets.remember(self.returned, key, offset, p) end
   return value, offset, timestamp, p
 end
@@ -131,8 +136,10 @@ local function add_expiry_methods(Table, check_open)
     check_open(self, "incr")
     key = class.to_key(key, "incr")
     local by, init, ms, sync = atomic.incr_arguments(access.TABLE, step, options)
+    self.unchecked = self.unchecked - 1
     if self.direct and not sync then
       local sum, message, code = write.incr(self, key, by, init, ms)
+      if sum and self.unchecked < 0 then retention.check_key(self, key) end
       if sum then return sum end
       if sum == nil then return nil, message, code end
     end
@@ -155,8 +162,8 @@ local function add_expiry_methods(Table, check_open)
   ---@return number?
   function Table:ttl(key)
     check_open(self, "ttl")
-    local value, _, _, _, deadline = self.find(self, class.to_key(key, "ttl"))
-    return value ~= nil and deadlines.left(self, deadline) or nil
+    local value, _, timestamp, _, deadline = self.find(self, class.to_key(key, "ttl"))
+    return value ~= nil and retention.time_left(self, deadline, timestamp) or nil
   end
 end
 

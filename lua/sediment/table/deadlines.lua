@@ -37,15 +37,6 @@ function deadlines.has_passed(state, deadline, instant)
   return false
 end
 
---- The result of table:ttl for a key that has a value.
----@param state table
----@param deadline? integer
----@return number?
-function deadlines.left(state, deadline)
-  local left = deadline and deadline - deadlines.now(state) or math.huge
-  return left > 0 and left or nil
-end
-
 -- Returns the pairs that append makes of the option `headers`, or nil if it would reject that.
 local function header_list(headers)
   if type(headers) ~= "table" then return nil end

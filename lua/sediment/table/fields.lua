@@ -28,6 +28,12 @@ local fields = {}
 ---@field changes integer
 ---@field was_deleted boolean|integer of a shared table, the build that has the deleted topic
 ---@field verified_ms number when a record was last compared with the log
+--- freshness.lua:
+---@field is_current function|false of store:kv; false unless the map surely has every record
+---@field current_sum integer|false log.bounds_sum before its last update
+--- retention.lua:
+---@field retention sediment.table.retention|false
+---@field unchecked integer how many more writes need no check
 --- offsets.lua:
 ---@field returned sediment.table.offsets
 --- scheduling.lua:
@@ -120,7 +126,8 @@ function fields.new(from, topic)
     life = from.log.life(from.store), topic = topic, decode = false, encode = false, pace = false,
     closed = false, map = false, note = false, note_code = false,
     partitions = 1, positions = {}, ends = {}, changes = 0, was_deleted = false,
-    verified_ms = core.monotonic_ms(),
+    verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
+    retention = false, unchecked = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false,
   }
 end

@@ -20,6 +20,7 @@ local lending = require "sediment.table.memory.lending"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local published = require "sediment.table.memory.published"
+local retention = require "sediment.table.retention"
 local table_index = require "sediment.table.index"
 local table_snapshot = require "sediment.table.snapshot"
 local turn = require "sediment.table.memory.turn"
@@ -245,6 +246,7 @@ end
 ---@field age_ms? number of an offline table: the time since it was last known to be current
 ---@field durable_age_ms? number the same for its durable copy
 ---@field note_code? sediment.code `resync`, `corrupt`, `unsupported`, `io`
+---@field warning? string retention can delete a key that this handle has written
 ---@field snapshot_failure? string why the last snapshot was not written
 
 ---@return sediment.table_stats
@@ -253,7 +255,7 @@ function Table:stats()
   return {
     keys = (published.view(self) or self).live, changes = self.changes,
     origin = self.origin, note = self.note or nil, note_code = self.note_code or nil,
-    snapshot_failure = self.failure or nil,
+    snapshot_failure = self.failure or nil, warning = retention.warning(self),
   }
 end
 

@@ -3,21 +3,22 @@
 --   job     "own": the job has its own, which sees its uncommitted writes;
 --           "forward": it is about the log, and so about committed records only
 --   reads   its result depends on what the topic holds
+--   raises  it raises its failures instead of returning them
 local methods = {}
 
----@type table<string, { job: "own"|"forward", reads?: true }>
+---@type table<string, { job: "own"|"forward", reads?: true, raises?: true }>
 methods.ROWS = {
-  get = { job = "own", reads = true },
-  entry = { job = "own", reads = true },
-  record = { job = "own", reads = true },
-  ttl = { job = "own", reads = true },
-  pairs = { job = "own", reads = true },
-  range = { job = "own", reads = true },
-  floor = { job = "own", reads = true },
-  ceiling = { job = "own", reads = true },
-  lookup = { job = "own", reads = true },
-  count = { job = "own", reads = true },
-  stats = { job = "own", reads = true },
+  get = { job = "own", reads = true, raises = true },
+  entry = { job = "own", reads = true, raises = true },
+  record = { job = "own", reads = true, raises = true },
+  ttl = { job = "own", reads = true, raises = true },
+  pairs = { job = "own", reads = true, raises = true },
+  range = { job = "own", reads = true, raises = true },
+  floor = { job = "own", reads = true, raises = true },
+  ceiling = { job = "own", reads = true, raises = true },
+  lookup = { job = "own", reads = true, raises = true },
+  count = { job = "own", reads = true, raises = true },
+  stats = { job = "own", reads = true, raises = true },
   put = { job = "own" },
   delete = { job = "own" },
   add = { job = "own", reads = true },
@@ -28,7 +29,7 @@ methods.ROWS = {
   wait = { job = "own" },
   snapshot = { job = "forward" },
   offset = { job = "forward", reads = true },
-  watch = { job = "forward", reads = true },
+  watch = { job = "forward", reads = true, raises = true },
 }
 
 --- Raises unless the class has exactly these methods. Each class calls it when it is loaded.

@@ -3,6 +3,9 @@ local all = require "sediment.base.check"
 
 local table_options = {}
 
+--- The metatable of the options that store:kv passes, whose reads update the table.
+table_options.FRESH = {}
+
 local SNAPSHOT_EVERY = 100000             -- records applied
 local CACHE_BYTES = 1024 * 1024
 local SCHEMA_MAX, NAME_MAX, NAME = 1000, 64, "^[a-zA-Z0-9_-]+$"
@@ -93,6 +96,10 @@ local function problem(given, scheduler)
   if not given.snapshot and (given.schema or given.snapshot_every) then return "schema and snapshot_every require the snapshot option" end
 end
 
+table_options.problem = problem
+
+function table_options.has(name) return CHECKS[name] ~= nil end
+
 --- The options, checked, and with what was left out. What is wrong is raised at the caller of the caller.
 function table_options.take(given, scheduler)
   given = given == nil and {} or given
@@ -101,7 +108,7 @@ function table_options.take(given, scheduler)
   return {
     decode = given.decode, on_change = given.on_change, index = given.index,
     shared = given.shared, follow = given.follow, format = all.keyword(given.format), cache_bytes = given.cache_bytes or CACHE_BYTES,
-    ordered = given.ordered, offline = given.offline,
+    ordered = given.ordered, offline = given.offline, is_fresh = getmetatable(given) == table_options.FRESH,
     prefix = given.prefix ~= "" and given.prefix or nil,
     time = given.at and all.position(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,

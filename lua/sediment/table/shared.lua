@@ -8,9 +8,11 @@ local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local fields = require "sediment.table.fields"
+local freshness = require "sediment.table.freshness"
 local iterator = require "sediment.table.shared.iterator"
 local on_change = require "sediment.table.shared.on_change"
 local overflow = require "sediment.table.shared.overflow"
+local retention = require "sediment.table.retention"
 local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
 local update_readonly = require "sediment.table.shared.readonly"
@@ -140,6 +142,9 @@ end
 function Table:get(key)
   check_open(self, "get")
   if type(key) ~= "string" then key = class.to_key(key, "get") end
+  if self.is_current and not (self.source == self.map and self.is_current(self.map)) then
+    freshness.before_read(self, "get")
+  end
   local buffer = self.buffer
   if buffer then
     local size = copy_value(self.map, key, #key, buffer, BUFFER_BYTES, false)
@@ -233,6 +238,7 @@ end
 
 function Table:stats()
   check_open(self, "stats")
+  freshness.before_read(self, "stats")
   local keys, bytes = read(self, "count")
   local stats = { keys = keys, file_bytes = bytes, changes = self.changes, origin = "shared" }
   if self.writable then
@@ -245,6 +251,7 @@ function Table:stats()
     stats.note = "the table is in private memory until a writer builds the shared file"
   end
   if self.offline then self.offline:add_stats(self, stats) end
+  stats.warning = retention.warning(self)
   return stats
 end
 
@@ -286,7 +293,7 @@ local function switch_topic(self, topic)
   local old = self.closed and fresh.map or self.map
   if not self.closed then
     self.topic, self.map, self.source, self.overlay = topic, fresh.map, fresh.source, fresh.overlay
-    self.buffer, self.ends = self.source == self.map and self.buffer, {}
+    self.buffer, self.ends, self.current_sum = self.source == self.map and self.buffer, {}, false
   end
   fresh.closed = true
   if old then old:close() end

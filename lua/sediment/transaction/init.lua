@@ -4,6 +4,7 @@ local atomic = require "sediment.table.atomic"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local consumer_options = require "sediment.consumer.options"
+local deferred = require "sediment.table.deferred"
 local ordered = require "sediment.table.ordered"
 local usage = require "sediment.base.usage"
 
@@ -61,11 +62,16 @@ local function must(self, done, result, code)
   error(self.failure, 0)
 end
 
-local function state_of(attempt, method, given)
+local function state_of(self, attempt, method, given)
   if attempt.tables[given] ~= nil and not given.closed then return given end
   local kind = getmetatable(given)
   if type(kind) ~= "table" or kind.__name ~= "sediment.table" then
     usage.reject(method, 1, "sediment.table expected, got " .. check.shown(given))
+  end
+  if not given.log then
+    self.calls = self.calls + 1
+    local state, message, code = deferred.resolve(given, method)
+    given = must(self, state, state or message, code)
   end
   if given.closed then usage.raise "use after close: the table is closed" end
   return (attempt:enlist(method, given))
@@ -76,7 +82,7 @@ end
 ---@return any value
 function Tx:get(state, key)
   local attempt = attempt_of(self, "get")
-  state = state_of(attempt, "get", state)
+  state = state_of(self, attempt, "get", state)
   if type(key) ~= "string" then key = class.to_key(key, "get") end
   return (must(self, attempt:get(state, key)))
 end
@@ -87,7 +93,7 @@ end
 ---@return fun(): string?, any
 function Tx:range(state, options)
   local attempt = attempt_of(self, "range")
-  local real = state_of(attempt, "range", state)
+  local real = state_of(self, attempt, "range", state)
   if not real.log.has_conditional_append then must(self, transaction.unsupported "range") end
   local function get(key) return self:get(state, key) end
   local iterate = must(self, attempt:range(real, ordered.options(real, 2, options), get))
@@ -99,8 +105,8 @@ function Tx:range(state, options)
   end
 end
 
-local function write(attempt, method, state, key, value, given)
-  state = state_of(attempt, method, state)
+local function write(self, attempt, method, state, key, value, given)
+  state = state_of(self, attempt, method, state)
   if type(key) ~= "string" then key = class.to_key(key, method) end
   local done, text, options, change =
     access.prepare(attempt.signature, state, method, key, value, given)
@@ -116,7 +122,7 @@ end
 ---@param options? sediment.put_options
 ---@return true
 function Tx:put(state, key, value, options)
-  must(self, write(attempt_of(self, "put"), "put", state, key, value, options))
+  must(self, write(self, attempt_of(self, "put"), "put", state, key, value, options))
   return true
 end
 
@@ -127,7 +133,7 @@ end
 ---@param options? sediment.put_options
 ---@return true
 function Tx:add(state, key, value, options)
-  must(self, write(attempt_of(self, "add"), "add", state, key, value, options))
+  must(self, write(self, attempt_of(self, "add"), "add", state, key, value, options))
   return true
 end
 
@@ -136,7 +142,7 @@ end
 ---@param options? sediment.put_options
 ---@return true
 function Tx:delete(state, key, options)
-  must(self, write(attempt_of(self, "delete"), "delete", state, key, nil, options))
+  must(self, write(self, attempt_of(self, "delete"), "delete", state, key, nil, options))
   return true
 end
 
@@ -147,7 +153,8 @@ end
 ---@return number sum
 function Tx:incr(state, key, step, options)
   local attempt = attempt_of(self, "incr")
-  local sum, message, code = atomic.incr(attempt.modify, attempt, state_of(attempt, "incr", state),
+  state = state_of(self, attempt, "incr", state)
+  local sum, message, code = atomic.incr(attempt.modify, attempt, state,
     class.to_key(key, "incr"), atomic.incr_arguments(attempt.signature, step, options))
   return (must(self, sum, sum or message, code))
 end
@@ -159,7 +166,7 @@ end
 ---@return true
 function Tx:expire(state, key, ttl, options)
   local attempt = attempt_of(self, "expire")
-  must(self, atomic.expire(attempt.modify, attempt, state_of(attempt, "expire", state),
+  must(self, atomic.expire(attempt.modify, attempt, state_of(self, attempt, "expire", state),
     class.to_key(key, "expire"), atomic.expiry(attempt.signature, ttl, options)))
   return true
 end

@@ -5,13 +5,10 @@
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local kv = require "sediment.table.kv"
 
 local storage = {}
 
-local TOPIC_CONFIG = {
-  cleanup_policy = "compact", segment_bytes = "64MiB", max_message_bytes = "16MiB",
-  max_compaction_lag_ms = "1h", delete_retention_ms = "1h", flush_ms = "1s",
-}
 local TABLE_OPTIONS = { shared = true }
 
 ---@class resty.sediment.dict.settings
@@ -44,7 +41,7 @@ local function open_table(store, name)
   local state, message, code = store:table(name, TABLE_OPTIONS, Scheduler.blocking)
   if code ~= "unknown_topic" then return state, message, code end
   local topic
-  topic, message, code = store:topic(name, TOPIC_CONFIG)
+  topic, message, code = store:topic(name, kv.TOPIC_CONFIG)
   if not topic then return nil, message, code end
   return store:table(name, TABLE_OPTIONS, Scheduler.blocking)
 end

@@ -11,6 +11,9 @@ local DEFAULT_MS = 24 * 3600 * 1000       -- Kafka's, for who may not ask
 
 local known = setmetatable({}, { __mode = "k" })      -- topic -> { limit =, asked = }
 
+--- By topic, the configs that a table has last fetched.
+deletions.configs = setmetatable({}, { __mode = "k" })
+
 -- How long after a reading nothing can have been missed. nil, message, code.
 local function limit_of(topic)
   local config, message, code = topic:config()
@@ -18,6 +21,7 @@ local function limit_of(topic)
     if code == "unauthorized" then return SHARE * DEFAULT_MS end
     return nil, message, code
   end
+  deletions.configs[topic] = config
   if not tostring(config["cleanup.policy"]):find "compact" then return math.huge end
   return SHARE * config["delete.retention.ms"]
 end

@@ -22,13 +22,18 @@ local function append(state, key, value, options, _, preferred)
   return offset, p, not offset and code or nil
 end
 
+local function changed_config(topic, known)
+  local config = deletions.configs[topic]
+  if config ~= known then return config, config end
+end
+
 ---@param client sediment.kafka.table_client
 ---@return table log
 return function(client)
   local log = setmetatable({
     has_conditional_append = false, waits_on_network = true,
     knows_topic_ids = false, reports_compaction = false,
-    append = append, cut = cut.take, direct = false,
+    append = append, cut = cut.take, direct = false, changed_config = changed_config,
     update_shared = shared.update, read_at = shared.read_at,
   }, { __index = client })
 
@@ -37,7 +42,11 @@ return function(client)
     return topic, message, code
   end
 
-  function log.open_topic(store, name) return with_partitioner(store, name, store:topic(name)) end
+  function log.open_topic(store, name)
+    local topic, message, code = with_partitioner(store, name, store:topic(name))
+    if topic then deletions.configs[topic] = topic:config() end
+    return topic, message, code
+  end
 
   function log.handle(store, name)
     return with_partitioner(store, name, client.known_topic(store, name))
@@ -50,6 +59,10 @@ return function(client)
   end
 
   function log.bounds_sum() return false end
+
+  function log.is_current() return false end
+
+  function log.ends(topic, count) return client.request(topic, "ends", count, true) end
 
   function log.boundary(topic, ...) return client.request(topic, "boundary", ...) end
 

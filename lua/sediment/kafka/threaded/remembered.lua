@@ -36,6 +36,9 @@ end
 -- true; nil, message, code: it cannot be now, or what the cluster has against it. A mistake is raised when the topic is used.
 local function open_one(errand, store, topic)
   local ok, partitions, message, code = pcall(errand.ask, errand, "open_topic", topic.name, topic.given)
+  if code == "unknown_topic" and topic.if_missing then
+    ok, partitions, message, code = pcall(errand.ask, errand, "open_topic", topic.name, topic.if_missing)
+  end
   if ok and not partitions and PASSES[code] then return nil, message, code end
   if ok and partitions then
     topic.is_owed = false

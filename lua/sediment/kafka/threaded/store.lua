@@ -9,6 +9,7 @@ local append_async = require "sediment.kafka.append_async"
 local connection = require "sediment.kafka.threaded.connection"
 local consumer = require "sediment.kafka.threaded.consumer"
 local kafka_core = require "sediment.kafka.core"
+local kv = require "sediment.table.kv"
 local outage = require "sediment.kafka.outage"
 local remembered = require "sediment.kafka.threaded.remembered"
 local state_table = require "sediment.kafka.threaded.table"
@@ -55,6 +56,12 @@ function Store:table(name, options)
   local ready, message, code = (is_offline and connection.usable or connection.reachable)(self, "table")
   if not ready then return nil, message, code end
   return state_table.open(self, name, options)
+end
+
+function Store:kv(name, options)
+  local state = kv.defer(self, name, options)
+  if state then return state end
+  return kv.open(self, name, options, self.scheduler)
 end
 
 Store.transaction = transaction.method(begin_transaction)

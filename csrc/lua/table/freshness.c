@@ -1,0 +1,41 @@
+/* Cheap checks of whether a topic has changed (lua/sediment/table/{freshness,retention}.lua). */
+#include "lua/table/map.h"
+#include "store/topic.h"
+
+int sdml_ffi_map_is_current(sdml_map *m) {
+  return m->table && m->topic->topic &&
+         sdm_table_shows_all(m->table, m->topic->topic, &m->current_sum);
+}
+
+/* core.map_is_current(map) -> whether it is known to show every record of its local topic */
+static int map_is_current(lua_State *L) {
+  lua_pushboolean(L, sdml_ffi_map_is_current(sdml_map_check(L, 1)));
+  return 1;
+}
+
+/* core.config_version(topic) -> a number that changes with its configs | nil, message, code */
+static int config_version(lua_State *L) {
+  sdm_topic *topic = sdml_topic_check(L, 1)->topic;
+  int rc = sdm_topic_check(topic);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, topic->generation % ((uint64_t)1 << 52));
+  return 1;
+}
+
+/* core.policy_skips_segments(script) -> whether it is known to have no function `segment` */
+static int policy_skips_segments(lua_State *L) {
+  size_t size;
+  unsigned asks = 0;
+  const char *text = luaL_checklstring(L, 1, &size);
+  int rc = sdm_store_policy_check("script", text, size, &asks);
+  lua_pushboolean(L, rc == 0 && !(asks & SDM_POLICY_ASKS_SEGMENTS));
+  return 1;
+}
+
+void sdml_open_freshness(lua_State *L) {
+  static const luaL_Reg functions[] = {{"map_is_current", map_is_current},
+                                       {"config_version", config_version},
+                                       {"policy_skips_segments", policy_skips_segments},
+                                       {NULL, NULL}};
+  sdml_functions(L, functions);
+}

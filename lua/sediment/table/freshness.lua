@@ -1,0 +1,92 @@
+-- Brings a table of store:kv up to date before a read. It calls no on_change, so a read never runs
+-- the program's callbacks, and `update` still reports every change.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local offsets = require "sediment.table.offsets"
+local retention = require "sediment.table.retention"
+
+local freshness = {}
+
+local PATIENCE_MS, PAUSE_MS = 5000, 10
+local BLOCKED = "the table %s cannot be read: an open transaction in partition %d may hide "
+  .. "later writes"
+
+local function is_closed(state) return state.closed or state.life.closed end
+
+local function unless_closed(state, ...)
+  if is_closed(state) then return nil, "the table was closed during the read", "closed" end
+  return ...
+end
+
+--- Continues with a new topic of the same name, if it is fit for store:kv.
+---@param state table
+---@return true?, string?, string?
+function freshness.reopen(state)
+  local topic, message, code = state.log.open_topic(state.store, state.name)
+  local done = topic
+  if done then done, message, code = retention.require_none(state.store, state.name, topic) end
+  if done then done, message, code = state.switch_topic(state, topic) end
+  if done then offsets.invalidate(state.returned) end
+  return unless_closed(state, done, message, code)
+end
+
+local function catch_up(state)
+  local done, message, code = unless_closed(state, state.catch_up(state))
+  if code ~= "unknown_topic" or not state.log.knows_topic_ids then return done, message, code end
+  done, message, code = freshness.reopen(state)
+  if not done then return nil, message, code end
+  return unless_closed(state, state.catch_up(state))
+end
+
+local function first_behind(state, ends)
+  for i, log_end in ipairs(ends) do
+    if (state:offset(i - 1) or log_end) < log_end then return i - 1 end
+  end
+end
+
+-- An update stops at an open transaction. On a cluster, one that was acknowledged stays open until
+-- its markers are written.
+local function reach_ends(state)
+  local ends, message, code = unless_closed(state, state.log.ends(state.topic, state.partitions))
+  if not ends then return nil, message, code end
+  local until_ms = core.monotonic_ms() + (state.log.waits_on_network and PATIENCE_MS or 0)
+  local p = first_behind(state, ends)
+  while p do
+    local done, why, its_code = catch_up(state)
+    if not done then return nil, why, its_code end
+    p = first_behind(state, ends)
+    if not p then break end
+    if core.monotonic_ms() >= until_ms then return nil, BLOCKED:format(state.name, p), "busy" end
+    local scheduler = state.scheduler
+    if scheduler:can_yield() then scheduler:sleep(PAUSE_MS) else core.sleep_ms(PAUSE_MS) end
+    if is_closed(state) then return unless_closed(state) end
+  end
+  return true
+end
+
+--- For a table that has `is_current`.
+---@param state table
+---@return true?, string?, string?
+function freshness.update(state)
+  if state.source == state.map and state.is_current(state.map) then return true end
+  local topic = state.topic
+  local sum = state.log.bounds_sum(topic)
+  if sum and sum == state.current_sum then return true end
+  local done, message, code = catch_up(state)
+  if done then done, message, code = reach_ends(state) end
+  state.current_sum = done and state.topic == topic and sum or false
+  return done, message, code
+end
+
+--- Raises a failure, because nil would mean that the key is absent.
+---@param state table any table
+---@param method string
+function freshness.before_read(state, method)
+  if not state.is_current then return end
+  if state.log.waits_on_network then
+    state.scheduler:mode(method, "wait", nil, "open the table with follow = true")
+  end
+  check.or_throw(freshness.update(state))
+end
+
+return freshness

@@ -1,0 +1,94 @@
+-- store:kv, which is store:table with the defaults of a key-value store.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local deferred = require "sediment.base.deferred"
+local deferred_table = require "sediment.table.deferred"
+local retention = require "sediment.table.retention"
+local table_options = require "sediment.table.options"
+local usage = require "sediment.base.usage"
+
+local kv = {}
+
+--- Keys stay, and the log stays small. A dict's topic has the same configs.
+kv.TOPIC_CONFIG = {
+  cleanup_policy = "compact", segment_bytes = "64MiB", max_message_bytes = "16MiB",
+  max_compaction_lag_ms = "1h", delete_retention_ms = "1h", flush_ms = "1s",
+}
+
+local OPTIONS = {
+  format = true, decode = true, on_change = true, follow = true, ordered = true, offline = true,
+  shared = true,
+}
+
+local function problem_of(given)
+  for name in pairs(given) do
+    if not OPTIONS[name] then
+      return table_options.has(name) and name .. ": use store:table for this option"
+        or check.unknown_option(name, OPTIONS)
+    end
+  end
+  if given.shared ~= nil and given.shared ~= true then return "shared: it is always shared" end
+  return given.offline and not given.follow and "offline requires the follow option"
+end
+
+-- A usage error must come before the topic is created.
+local function take(name, given, scheduler)
+  if type(name) ~= "string" then
+    usage.reject("kv", 1, "name: string expected, got " .. type(name))
+  elseif given ~= nil and type(given) ~= "table" then
+    usage.reject("kv", 2, "table of options expected, got " .. type(given))
+  end
+  local options = setmetatable(check.copy_with(given or {}, "shared", true), table_options.FRESH)
+  options.cache_bytes = 0
+  if options.ordered == nil then options.ordered = true end
+  local problem = problem_of(given or {}) or table_options.problem(options, scheduler)
+  if problem then usage.reject("kv", 2, problem) end
+  return options
+end
+
+local function prepare_topic(store, name)
+  local topic, message, code = usage.relay("kv", pcall(store.topic, store, name))
+  if topic then return retention.require_none(store, name, topic) end
+  if code ~= "unknown_topic" then return nil, message, code end
+  local created, why, its_code = store:topic(name, kv.TOPIC_CONFIG)
+  if its_code == "readonly" then return nil, "there is no topic '" .. name .. "'", code end
+  return created, why, its_code
+end
+
+local function open(store, name, options)
+  local state, message, code, done
+  if options.offline then -- It must open while the brokers cannot be asked.
+    state, message, code = store:table(name, options)
+    if not state and code ~= "unknown_topic" then return nil, message, code end
+    if state and state.offline and state.offline.is_away then return state end
+  end
+  done, message, code = prepare_topic(store, name)
+  if state and not done then state:close() end
+  if not done then return nil, message, code end
+  if state then return state end
+  return store:table(name, options)
+end
+
+---@param store table of either backend
+---@param name string
+---@param given? sediment.kv_options
+---@param scheduler? sediment.scheduler
+---@return sediment.table?, string?, string?
+function kv.open(store, name, given, scheduler)
+  return open(store, name, take(name, given, scheduler or Scheduler.blocking))
+end
+
+--- For a store under a scheduler, whose host may not have forked yet.
+---@param handle table
+---@param name string
+---@param given? sediment.kv_options
+---@return table?
+function kv.defer(handle, name, given)
+  if not handle.scheduler:before_fork "kv" then return nil end
+  take(name, given, handle.scheduler)
+  given = check.copy_with(given or {}, "shared")
+  deferred.add(handle, { store = handle, name = name, if_missing = kv.TOPIC_CONFIG })
+  return deferred_table.new(name, handle.scheduler, function() return handle:kv(name, given) end)
+end
+
+return kv
