@@ -590,7 +590,16 @@ INCLUDES = $(filter csrc/%,$(shell $(CC) -MM -Icsrc csrc/sediment.h))
 at = $(DESTDIR)$(PREFIX)
 abi = $(if $(filter luajit,$(1)),5.1,$(1))
 
-install: build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES) $(S3_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
+MANUAL = $(wildcard LICENSE *.md docs/* csrc/*/FORMAT.md lua/*/*/FORMAT.md examples/*.* examples/hand_over \
+  examples/data/*.* examples/nginx/*.* examples/nginx/start examples/prometheus/*)
+
+.PHONY: install-manual
+install-manual:
+	@for f in $(MANUAL); do mode=644; [ ! -x "$$f" ] || mode=755; \
+	  install -D -m $$mode "$$f" "$(at)/share/doc/sediment/$$f" || exit 1; done
+	@$(firstword $(INSTALL_LUA)) tools/manual-links.lua '$(at)/share/doc/sediment' $(MANUAL)
+
+install: install-manual build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES) $(S3_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
 	@set -e; $(foreach v,$(INSTALL_FOR), \
 	  (cd lua && find . -name '*.lua') | while read -r f; do install -D -m 644 "lua/$$f" "$(at)/share/lua/$(call abi,$(v))/$$f"; done; \
 	  install -D -m 755 build/$(v)/sediment/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/core.so'; \
@@ -601,8 +610,6 @@ install: build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MO
 	install -D -m 644 build/libsediment.a '$(at)/lib/libsediment.a'; \
 	for f in $(wildcard bin/*); do install -D -m 755 "$$f" "$(at)/$$f"; \
 	  sed -i 's|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$(INSTALL_LUA)|' "$(at)/$$f"; done
-	@for f in LICENSE *.md docs/* examples/prometheus/* $(wildcard csrc/*/FORMAT.md lua/*/*/FORMAT.md); do \
-	  install -D -m 644 "$$f" "$(at)/share/doc/sediment/$$f" || exit 1; done
 	@generate() { file='$(at)'/$$1; shift; \
 	  text=$$(SEDIMENT_LUA='$(INSTALL_LUA)' bin/sediment "$$@") || { echo "skipped $$file"; return; }; \
 	  install -D -m 644 /dev/null "$$file" && printf '%s\n' "$$text" > "$$file"; }; \

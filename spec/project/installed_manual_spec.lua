@@ -1,0 +1,18 @@
+local disk = require "disk"
+local scripts = require "scripts"
+
+it("the installed manual has no dead link", function()
+  local prefix, quote = scripts.directory(), scripts.quote
+  finally(function() scripts.remove(prefix) end)
+  local make = "MAKEFLAGS= make -s -C %s install-manual DESTDIR= PREFIX=%s 2>&1 && echo done"
+  assert.matches("done\n$", scripts.shell(make:format(quote(scripts.root), quote(prefix))))
+  local links = 0
+  for page in scripts.shell("find " .. quote(prefix) .. " -name '*.md'"):gmatch "[^\n]+" do
+    for target in disk.read(page):gsub("```.-```", ""):gmatch "%]%(([^)#: ]+)[)#]" do
+      assert(io.open(page:match "^.*/" .. target)):close()
+      links = links + 1
+    end
+  end
+  assert.is_true(links > 100)
+  assert.truthy(disk.exists(prefix .. "/share/doc/sediment/examples/nginx/login.lua"))
+end)
