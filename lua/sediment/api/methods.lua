@@ -28,6 +28,7 @@ local new_events = require "sediment.local.events"
 local open_table = require "sediment.local.table"
 local partitioning = require "sediment.admin.partitioning"
 local pending = require "sediment.base.pending"
+local policy = require "sediment.admin.policy"
 local remote = require "sediment.local.remote"
 local transaction = require "sediment.local.transaction"
 local waits = require "sediment.local.waits"
@@ -71,7 +72,7 @@ return {
   { "store", "events", cost = "short", call = new_events, cluster = "open it with a scheduler" },
   { "store", "metrics", cost = "short", call = metrics.of, cluster =
     "the brokers export their own metrics; store:stats() and consumer:lag() return the offsets" },
-  { "store", "policy", cost = "short", cluster = POLICIES },
+  { "store", "policy", cost = "short", call = policy.method, cluster = POLICIES },
   { "store", "policies", cost = "short", cluster = POLICIES },
   { "store", "defaults", cost = "short", cluster = DEFAULTS .. "; see topic:describe()" },
   { "store", "set_defaults", cost = "short", cluster = DEFAULTS },

@@ -5,6 +5,7 @@ local notices = require "sediment.command.notices"
 local output = require "sediment.command.output"
 local plan = require "sediment.command.plan"
 local script = require "sediment.command.script"
+local policy = require "sediment.admin.policy"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -58,6 +59,9 @@ local function go_through(store, steps, dry)
     local done, message, code = output.flush()
     if not done then return nil, message, code end
     for _, warning in ipairs(impact.step(store, step)) do text.complain("sediment apply", "warning: " .. warning) end
+    for _, warning in ipairs(dry and step.text and policy.warnings(step.name, step.text) or {}) do
+      text.complain("sediment apply", "warning: " .. warning)
+    end
     if not dry then done, message, code = plan.perform(store, step) end
     if not done then return nil, message, code end
     if DONE[step.kind] or SCRIPTS[step.kind] then counts[step.kind] = (counts[step.kind] or 0) + 1 end

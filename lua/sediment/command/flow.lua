@@ -1,5 +1,7 @@
 -- Follows a name through valid Lua source, to the places in the chunk's result that get its value.
 -- It tracks variables, fields, arguments and return values by name, without regard to scope.
+local lua_source = require "sediment.base.lua_source"
+
 local flow = {}
 
 ---@alias sediment.flow.path string[] a variable and its fields; "*" is computed, "#" a list item
@@ -11,36 +13,13 @@ local flow = {}
 local RESULT = "return"
 local PATHS_MAX = 2000 -- Tables that are stored in each other have endless paths.
 
----@param words string
----@return table<string, true>
-local function set(words)
-  local members = {}
-  for word in words:gmatch "%S+" do members[word] = true end
-  return members
-end
+local literal_end, set = lua_source.literal_end, lua_source.set
 
 local KEYWORDS = set [[and break do else elseif end for function goto if in local not or repeat
   return then until while]]
 local OPENS, CLOSES = set "{ ( [ function do if repeat", set "} ) ] end until"
 local BEFORE_TEST, AFTER_TEST = set "if elseif while until not == ~=", set "and then do == ~="
 local CONTINUES = set "and or in"
-
---- The last position of the comment or string that starts at `at`, if one does.
----@param source string
----@param at integer
----@return integer?
-local function literal_end(source, at)
-  local comment = source:find("^%-%-", at)
-  local level = source:match("^%[(=*)%[", comment and at + 2 or at)
-  if level then return (select(2, source:find("]" .. level .. "]", at, true))) end
-  if comment then return source:find("[\r\n]", at) or #source end
-  local quote = source:match("^['\"]", at)
-  while quote do
-    at = assert(source:find("[\\" .. quote .. "]", at + 1))
-    if source:sub(at, at) == quote then return at end
-    at = at + 1
-  end
-end
 
 --- A dotted name is one token, and a string is a quote followed by its text.
 ---@param source string
