@@ -141,6 +141,40 @@ describe("sediment produce", function()
     assert.equal("", (select(2, produce("a.csv", down, "--timestamp=t"))))
   end)
 
+  it("says how it has read a number without a unit", function()
+    reports(0, "milliseconds, so keys expire after 3.6 s", "a", "v", "-kk", "--ttl=3600")
+    loads("k=v", "a", "v", "-kk", "--ttl=3600ms")
+    reports(0, "so the key expired at 1970", "a", "v", "-kk", "-Hsediment.expires=1800000000")
+    reports(0, "which is 1970-", "a.csv", "t\n17000000000", "--timestamp=t")
+    reports(0, "a time in 1970", "a.csv", "t\n0\n2024\n45413", "--timestamp=t")
+  end)
+
+  it("rejects a number that is no time in milliseconds", function()
+    for number, reason in pairs {
+      ["45413.5"] = "a day number", ["2024"] = "a year", ["202405"] = "a month",
+      ["17000000000000"] = "in milliseconds is 2508-",
+    } do
+      assert.equal("", reports(1, reason, "a.json", '{"t":' .. number .. "}", "--timestamp=t"))
+    end
+    loads("nil=45413", "a.csv", "t\n45413", "--timestamp=t", "--value=t", "--timestamp-unit=ms")
+    reports(2, "pass a duration", "a", "v", "-kk", "--ttl=" .. os.time() .. "001")
+    local event = '{"op":"c","after":{"id":1},"source":{"ts_ms":1700000000}}'
+    reports(1, "--timestamp source.ts_ms --timestamp-unit s", "a", event, "-kid",
+      "--changelog=debezium")
+    produce("a", event, "-kid", "--changelog=debezium", "--timestamp=source.ts_ms",
+      "--timestamp-unit=s")
+    assert.equal(1700000000000, last().timestamp)
+  end)
+
+  it("does not advise loading a row twice", function()
+    local _, stderr = produce("a.csv", "k,t\na,2025-01-02\na,2025-01-01\n", "-kk")
+    assert.matches("every row was appended", stderr)
+    assert.not_matches("again", stderr)
+    reports(0, "only for new rows or an empty topic", "a.csv", "a|b\n1|2\n")
+    reports(1, "leave their rows out", "a.csv", "t\n2025-01-02\n1700000000", "--timestamp=t")
+    assert.not_matches("note", (select(2, produce("a.csv", "t\n1700000000", "--timestamp=t"))))
+  end)
+
   describe("--changelog", function()
     before_each(function() assert(topic:alter { cleanup_policy = "compact" }) end)
 

@@ -14,6 +14,7 @@ local text = require "sediment.command.text"
 ---@field old? string that of the columns before an update; it may lack some
 ---@field path string[] the table's name, after those of its database and schema
 ---@field time? number
+---@field time_field? string where the time comes from, if it was read as milliseconds
 
 local DEBEZIUM = { c = "put", r = "put", u = "put", d = "delete", t = "truncate", m = false }
 local MAXWELL = {
@@ -103,6 +104,7 @@ function READERS.debezium(sink, event)
     old = op == "u" and event.before or nil,
     path = path_of(sink, source.db, source.schema, source.table),
     time = time and math.floor(time),
+    time_field = positive(source.ts_ms) and "source.ts_ms" or "ts_ms",
   } or nil
 end
 
@@ -118,6 +120,7 @@ function READERS.maxwell(sink, event)
     path = path_of(sink, event.database, event.table),
     -- Rows have seconds, and schema changes have milliseconds.
     time = seconds and math.floor(seconds < 1e11 and seconds * 1000 or seconds),
+    time_field = seconds and seconds >= 1e11 and "ts" or nil,
   } or nil
 end
 
@@ -181,6 +184,11 @@ end
 ---@return number?
 local function time_of(sink, change, event)
   local path = sink.given.timestamp
+  local unit = not path and change.time_field and fields.other_unit(change.time or 0)
+  if unit then
+    local problem = "%.0f does not look like milliseconds; pass --timestamp %s --timestamp-unit %s"
+    sink.reject(problem, change.time, change.time_field, unit)
+  end
   if not path then return change.time end
   local outer = path:match "^[^.]*"
   if not event[outer] and change.action ~= "put" then return change.time end
@@ -203,7 +211,7 @@ local function apply_to_row(sink, change, event)
   if not key then sink.reject("the key column '%s' is null", null_column) end
   if key == "" and not is_put then
     -- PostgreSQL fills the other columns of a deleted row with placeholders.
-    sink:warn "the deleted row has an empty key; check that --key names the primary key"
+    sink:advise "the deleted row has an empty key; check that --key names the primary key"
   end
   local time, old_key, value = time_of(sink, change, event), nil, nil
   if is_put then
@@ -240,7 +248,7 @@ local function check_order(sink, load, change)
   if time < (is_truncation and load.newest or load.truncated_at or 0) then
     local problem = is_truncation and "this truncation also deletes rows that are newer than it"
       or "this row is older than the truncation before it"
-    sink:warn("%s; sort the events by source.ts_ms", problem)
+    sink:advise("%s; sort the events by source.ts_ms", problem)
   end
   load.newest = math.max(load.newest or 0, time)
   if is_truncation then load.truncated_at = time end

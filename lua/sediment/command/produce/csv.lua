@@ -46,7 +46,7 @@ local function layout_of(sink, header)
       end
     end
   end
-  if piped then sink:warn("the header is read as one field%s", advice) end
+  if piped then sink:advise("the header is read as one field%s", advice) end
   for i, name in ipairs(given.value and {} or header) do
     if seen[name] and name ~= "" then sink.reject("several fields are named '%s'", name) end
     if tonumber(name) then
@@ -87,7 +87,7 @@ local function warn_if_rows_are_joined(sink, layout, row)
   local is_regular = #layout.header > 1 and like_rows == lines and lines > 2
   if is_regular or like_rows > 1 and layout.delimiter == "\t" then
     local warning = "a quoted field spans %d lines that look like rows; if they are, pass %s"
-    sink:warn(warning, lines, "--quote none")
+    sink:advise(warning, lines, "--quote none")
   end
 end
 
@@ -114,7 +114,7 @@ local function append_row(sink, layout, row)
   warn_if_rows_are_joined(sink, layout, row)
   -- A space after a comma is usually padding. Next to a tab, it is usually data.
   if row.trimmed and layout.delimiter == "\t" then
-    sink:warn "spaces around fields are removed; to keep them, pass --no-trim"
+    sink:advise "spaces around fields are removed; to keep them, pass --no-trim"
   end
   if row[1]:find "^[Tt][Oo][Tt][Aa][Ll]:?$" then
     sink:warn "this row looks like a total, but is read as data"
@@ -144,7 +144,7 @@ local function is_tsv(source, sink)
   local line, name = head:match "[^\r\n]+" or "", given.key or given.value or given.timestamp
   if head:find "\t" or name and fields.find({ line }, name) then return true end
   if not line:find(name and "[,;]" or "[,;]%S") then return true end
-  sink:warn "the file has no tabs, so it is read as CSV; for a single column, pass --format tsv"
+  sink:advise "the file has no tabs, so it is read as CSV; for a single column, pass --format tsv"
   return false
 end
 
@@ -176,12 +176,12 @@ return function(source, sink)
   layout.delimiter, layout.slack = reader.delimiter, is_short and 2 or 1
   warn_if_rows_are_joined(sink, layout, header)
   if index > 1 then
-    sink:warn "using this line as the header and skipping the title; see --header-line"
+    sink:advise "using this line as the header and skipping the title; see --header-line"
   end
   if headers.is_likely(rows, index + 1) then
     sink.line = rows[index + 1].line
     local warning = "this row is read as data; if it is the header, pass --header-line %d"
-    sink:warn(warning, sink.line)
+    sink:advise(warning, sink.line)
   end
   for i = index + 1, #rows do
     append_row(sink, layout, rows[i])

@@ -59,24 +59,58 @@ local function to_ms(number, unit)
   return tonumber("0" .. digits) --[[@as number]]
 end
 
+local FIRST_HOURS_MS, YEAR_1973_MS, YEAR_2100_MS, YEAR_2286_MS = 1e8, 1e11, 4102444800000, 1e13
+
+--- The unit in which a number is a plausible time, if that is not milliseconds.
+---@param n number
+---@return string?
+function fields.other_unit(n)
+  return n >= 1e8 and n < 1e10 and "s" or n >= 1e17 and "ns" or n >= 1e14 and "us" or nil
+end
+
+--- Small numbers may count from the start of a recording, unless they are a kind of date.
+---@param n number
+---@return string? kind
+---@return string? remedy
+local function as_calendar_number(n)
+  local year, month = math.floor(n / 100), n % 100
+  if n >= 1900 and n <= 2100 then return "a year", "pass --timestamp-format %Y" end
+  if year >= 1970 and year <= 2100 and month >= 1 and month <= 12 then
+    return "a month", "pass --timestamp-format %Y%m"
+  end
+  -- Databases count days from 1970, and spreadsheets from 1900.
+  if n > 10000 and n < 55000 then
+    return "a day number of a spreadsheet or database", "export dates as 2026-10-30"
+  end
+end
+
 --- Checks that a number without a unit is plausible as milliseconds.
 ---@param sink sediment.sink
 ---@param number string
 local function check_milliseconds(sink, number)
   local n, is_first = tonumber(number) or 0, not sink.has_milliseconds
   local pattern, is_likely = time_format.of_compact_date(number, is_first)
-  local unit = n >= 1e8 and n < 1e10 and "s" or n >= 1e17 and "ns" or n >= 1e14 and "us"
+  local unit, kind, remedy = fields.other_unit(n), as_calendar_number(n)
   if pattern and is_likely and is_first then
     local problem = "timestamp %s looks like a date; pass --timestamp-format %s or %s"
     sink.reject(problem, number, pattern, "--timestamp-unit " .. (unit or "ms"))
   elseif unit then
     local problem = "timestamp %s does not look like milliseconds; pass --timestamp-unit %s"
     sink.reject(problem, number, unit)
-  elseif n < 1e8 then
+  elseif kind and not sink.counts_from_zero then
+    local problem = "timestamp %s looks like %s, not milliseconds; %s, or pass --timestamp-unit ms"
+    sink.reject(problem, number, kind, remedy)
+  elseif n >= YEAR_2286_MS then
+    local problem = "timestamp %s in milliseconds is %s; see --timestamp-format or --timestamp-unit"
+    sink.reject(problem, number, text.time(math.floor(n)))
+  elseif n < FIRST_HOURS_MS then
+    sink.counts_from_zero = true
     sink:warn("timestamp %s is read as milliseconds, which is a time in 1970", number)
   elseif pattern then
     local warning = "timestamp %s is read as milliseconds, which is %s; for a date, pass %s"
-    sink:warn(warning, number, text.time(math.floor(n)), "--timestamp-format " .. pattern)
+    sink:advise(warning, number, text.time(math.floor(n)), "--timestamp-format " .. pattern)
+  elseif n < YEAR_1973_MS or n >= YEAR_2100_MS then
+    sink:warn("timestamp %s is read as milliseconds, which is %s", number, text.time(math.floor(n)))
   end
   sink.has_milliseconds = true
 end

@@ -10,6 +10,7 @@ local Source = require "sediment.command.produce.source"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 local time_format = require "sediment.command.time_format"
+local ttl = require "sediment.command.ttl"
 
 local produce = { summary = "Append records from lines, CSV, TSV or JSON." }
 
@@ -36,13 +37,6 @@ local APPLIES_TO = {
 ---@param word string
 local function delimiter(word)
   return arguments.name((word == "\\t" or word == "tab") and "\t" or word)
-end
-
----@param word string
-local function ttl_ms(word)
-  local ms, problem = core.ttl_ms(word)
-  if ms then return ms end
-  return nil, ("--ttl '%s': %s"):format(text.escaped(word), problem:gsub("; false.*", ""))
 end
 
 ---@param command table
@@ -76,8 +70,7 @@ function produce.define(command)
   local header_line = "For CSV and TSV: the line with the field names."
   option("--header-line", "N", header_line):convert(arguments.whole)
   option("-H --header", "NAME=VALUE", "Add a record header."):count("*"):convert(arguments.pair)
-  local ttl = "Let each key expire this long after it is appended, such as 30m."
-  option("--ttl", "DURATION", ttl):convert(ttl_ms)
+  ttl.define(command, "Let each key expire this long after it is appended, such as 30m.")
   command:flag("-Z --tombstones", "Append empty values as tombstones.")
   arguments.partition_number(command, "The target partition. Default: by key.")
   arguments.quiet(command)
@@ -112,6 +105,7 @@ local function run(store, given, file)
   end
   local sink = Sink.new(store, call.must(topic, message, code), given)
   local metered = { command = "produce", quiet = given.quiet or core.is_terminal(file) }
+  ttl.explain(given)
   core.catch_signals()
   local _, problem = check.catch(
     meter.run,
@@ -126,6 +120,12 @@ local function run(store, given, file)
   if disorder then text.complain("sediment produce", "warning: " .. disorder) end
   notices.expired("sediment produce", sink.config, sink.oldest)
   local summary = ("%s appended to %s"):format(text.count(sink.count, "record"), given.topic)
+  if sink.count > 0 and (problem or sink.has_advised) then
+    local advice = problem and "leave their rows out when you load the rest"
+      or "the advice above is only for new rows or an empty topic"
+    text.complain("sediment produce", "note: the appended records stay in the topic; to avoid "
+      .. "duplicates, " .. advice)
+  end
   if not problem then return summary end
   local place = (given.file or "stdin") .. (sink.line and ", line " .. sink.line or "")
   if sink.failure and sink.count > 0 then summary = summary .. ", possibly including later rows" end
@@ -179,7 +179,7 @@ function produce.execute(given)
   -- Success is reported only after the store is closed, which makes the records durable.
   local summary, problem, code = stores.with(
     given,
-    {},
+    { appends_to = { given.topic } },
     function(store) return run(store, given, file) end
   )
   local signal = core.caught_signal()

@@ -33,7 +33,7 @@ local function appender(sink, first)
   local is_named = given.key or given.value or given.timestamp
   local origin = not is_named and dumps.origin(first)
   if not (is_named or origin) and first.payload and first.tstype then
-    sink:warn "this is not quite a `kcat -J` record, so it is stored whole; see --key and --value"
+    sink:advise "this is not quite a `kcat -J` record, so it is stored whole; see --key and --value"
   end
   return function(raw, names, values)
     -- kcat prints binary keys and values as they are.

@@ -57,7 +57,7 @@ local function warn_if_key_is_field(sink, head)
   end
   if not (is_json or names[2]) or not fields.find(names, sink.given.key) then return end
   local warning = "every line gets the key '%s'; to use the field of that name, pass --format %s"
-  sink:warn(warning, sink.given.key, is_json and "json" or "csv")
+  sink:advise(warning, sink.given.key, is_json and "json" or "csv")
 end
 
 ---@param source sediment.input
@@ -73,7 +73,7 @@ return function(source, sink)
     warn_if_key_is_field(sink, chunk:sub(1, 4096))
   end
   if chunk and sink.given.default_format and chunk:find(DUMP) then
-    sink:warn "each line is stored whole; to load the records of this dump, pass --format json"
+    sink:advise "each line is stored whole; to load the records of this dump, pass --format json"
   end
   while chunk do
     if classic_mac then chunk = chunk:gsub("\r", "\n") end

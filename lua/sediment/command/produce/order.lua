@@ -79,10 +79,9 @@ function Order:warning()
   -- A date that nobody named may be any attribute, so it counts only if it never increases.
   if not key or self.column and self.rises then return nil end
   local by = self.column and (" by the field '%s'"):format(text.escaped(self.name)) or ""
-  return ("rows of the key %s run from newest to oldest%s, so an older value wins; "):format(
-    check.shown(key),
-    by
-  ) .. "sort the rows oldest first and load them again"
+  local warning = "rows of the key %s run from newest to oldest%s; every row was appended, but "
+    .. "in tables and compaction the last one wins, which is an older value"
+  return warning:format(check.shown(key), by)
 end
 
 return Order

@@ -16,6 +16,8 @@ local text = require "sediment.command.text"
 ---@field oldest? integer timestamp
 ---@field order sediment.row_order
 ---@field has_milliseconds? boolean a timestamp was read as such
+---@field counts_from_zero? boolean one was in the first hours of 1970
+---@field has_advised? boolean a warning has said how to load such input
 ---@field has_deadlines? integer a record had one in its headers
 ---@field other_table? string one whose change events were skipped
 ---@field failure? table the first failed asynchronous append
@@ -25,6 +27,7 @@ local Sink = {}
 Sink.__index = Sink
 
 local must = call.must
+local EARLY_DEADLINE_MS = 1e11 -- Any time in seconds is below this.
 local IN_FLIGHT_RECORDS, IN_FLIGHT_BYTES = 20000, 32 * 1024 * 1024
 
 ---@param store sediment.store
@@ -65,6 +68,14 @@ function Sink:warn(format, ...)
     "sediment produce",
     ("warning: line %d: "):format(self.line or 1) .. format:format(...)
   )
+end
+
+--- A warning whose remedy must not be applied to the rows that are already appended.
+---@param format string
+---@param ... any
+function Sink:advise(format, ...)
+  self.has_advised = true
+  self:warn(format, ...)
 end
 
 --- Collects the cluster's responses, and raises the first failure.
@@ -126,6 +137,11 @@ function Sink:append(key, value, timestamp, headers)
   for _, header in ipairs(given.header) do
     headers = headers or {}
     headers[#headers + 1] = header
+  end
+  local deadline = headers and core.deadline(headers)
+  if deadline and deadline < EARLY_DEADLINE_MS then
+    local warning = "the deadline header %.0f is read as milliseconds, so the key expired at %s"
+    self:warn(warning, deadline, text.time(deadline))
   end
   if headers and self.is_local and not self.has_deadlines then enable_expiry(self, headers) end
   options.timestamp, options.headers, options.ttl = timestamp, headers, value and given.ttl
