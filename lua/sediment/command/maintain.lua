@@ -30,7 +30,7 @@ local function tell(r, deletions)
 end
 
 function maintain.execute(given)
-  return stores.with(given, {}, function(store)
+  return stores.with(given, { appends_to = "all" }, function(store)
     local before, starts = transfers.snapshot(store), impact.starts(store)
     local report, message, code = meter.on_terminal(given, store.maintain, store)
     if not report then return nil, message, code end

@@ -21,6 +21,9 @@ local PRINT_FLUSHES = not rawget(_G, "jit")
 ---@type string? the first failure
 output.failure = nil
 
+---@type function? called if a script ends the process
+output.before_exit = nil
+
 ---@type table<file*, true> files that may have buffered data
 local unflushed = setmetatable({}, { __mode = "k" })
 
@@ -139,6 +142,7 @@ function output.install()
   end
   -- --help, --version and scripts exit without returning to the command.
   function os.exit(status, ...)
+    if output.before_exit then output.before_exit() end
     if (status == nil or status == true or status == 0) and not output.flush() then
       stderr:write("sediment: ", output.failure, "\n")
       status = 1

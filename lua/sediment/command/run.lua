@@ -148,7 +148,7 @@ function run.execute(given)
   core.catch_signals()
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end
-  local options = { on_readonly = given.no_commit and not self.script.dead_letter and on_readonly }
+  local options = { appends_to = "all", on_readonly = given.no_commit and not self.script.dead_letter and on_readonly }
   if self.script.exactly_once then options.transactional_id = "sediment.run." .. (given.group or self.script.group) end
   return stores.with(given, options, function(store) return over_store(self, store, given) end)
 end

@@ -5,6 +5,8 @@ local sediment = require "sediment"
 local address = require "sediment.base.address"
 local core = require "sediment.core"
 local client = require "sediment.command.client"
+local output = require "sediment.command.output"
+local shared_tables = require "sediment.command.shared_tables"
 
 local stores = {}
 
@@ -107,10 +109,19 @@ local function finish(store, ok, result, message, code)
 end
 
 --- Opens the store, and closes it when body(store) is done: what that returned. nil, message, code.
+--- `options.appends_to` lists the topics whose shared tables are then updated, or is "all".
 function stores.with(given, options, body)
   local store, message, code = stores.open(given, options)
   if not store then return nil, message, code end
-  return finish(store, pcall(body, store))
+  local function update_tables()
+    output.before_exit = nil
+    if options.appends_to then shared_tables.update(given.command, store, options.appends_to) end
+  end
+  output.before_exit = update_tables
+  local ok, result, why, what = pcall(body, store)
+  local is_updated, failure = pcall(update_tables)
+  if ok and not is_updated then return finish(store, false, failure) end
+  return finish(store, ok, result, why, what)
 end
 
 return stores

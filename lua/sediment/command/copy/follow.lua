@@ -3,6 +3,7 @@ local Engine = require "sediment.mirror.engine"
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
 local options = require "sediment.mirror.options"
+local shared_tables = require "sediment.command.shared_tables"
 local text = require "sediment.command.text"
 
 local follow = {}
@@ -96,6 +97,8 @@ function follow.execute(given, configs)
   if not job then return nil, problem, "usage" end
   local engine = Engine.new(job)
   local message, code = run(engine, given)
+  local target = engine.connections.stores.target
+  if target then shared_tables.update("copy", target, { job.target_topic, job.dead_letter }) end
   local stats = engine:close().stats
   if message then return nil, message, code end
   if not given.quiet then

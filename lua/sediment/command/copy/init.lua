@@ -11,6 +11,7 @@ local Journal = require "sediment.mirror.journal"
 local Partition = require "sediment.mirror.partition"
 local partitioning = require "sediment.admin.partitioning"
 local Progress = require "sediment.command.progress"
+local shared_tables = require "sediment.command.shared_tables"
 local text = require "sediment.command.text"
 
 local copy = { summary = "Copy a topic to another store, or to a Kafka cluster and back." }
@@ -324,6 +325,12 @@ local function with_target(self, given, target)
   return with_journal(self, function() return begin_and_work(self, given) end)
 end
 
+local function then_update_table(target, ok, ...)
+  shared_tables.update("copy", target.store, { target.name })
+  if not ok then error(..., 0) end
+  return ...
+end
+
 function copy.execute(given)
   local self = { partitions = {}, groups = given.group, quiet = given.quiet }
   local configs, message, code = clients.read(given)
@@ -342,7 +349,7 @@ function copy.execute(given)
     function wants.waits(...) if not given.quiet then tell_wait(...) end end
     local target, why, what = ends.target(given.target, given.target_topic or given.topic, source, wants)
     if not target then return nil, why, what end
-    return using(target, function() return with_target(self, given, target) end)
+    return using(target, function() return then_update_table(target, pcall(with_target, self, given, target)) end)
   end)
 end
 

@@ -77,7 +77,7 @@ end
 
 ---@param given table
 function erase.execute(given)
-  return stores.with(given, {}, function(store)
+  return stores.with(given, { appends_to = { given.topic } }, function(store)
     local report = meter.run(given, function(advance)
       local topic = call.must(store:topic(given.topic))
       return call.must(topic:erase(given.keys, { on_progress = advance }))

@@ -53,7 +53,7 @@ end
 
 ---@param given table
 function compact.execute(given)
-  return stores.with(given, {}, function(store)
+  return stores.with(given, { appends_to = { given.topic } }, function(store)
     local topic = must(store:topic(given.topic))
     local config = must(topic:config())
     -- These calls fail with the reason, before anything is rolled.

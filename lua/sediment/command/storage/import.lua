@@ -35,7 +35,8 @@ end
 function import.execute(given)
   if not stores.exists(given.directory) then return nil, "cannot open " .. given.directory end
   local p = given.partition or tonumber(given.directory:match "%-(%d%d?%d?%d?)/*$" or "0", 10)
-  return stores.with(given, { create = not stores.exist(given) }, function(store)
+  local access = { create = not stores.exist(given), appends_to = { given.topic } }
+  return stores.with(given, access, function(store)
     local existing = store:topic(given.topic)
     local before = existing and must(existing:config()).partitioner or "murmur2"
     local log_end, skipped, code = meter.run(given, function()

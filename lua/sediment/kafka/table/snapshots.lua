@@ -58,12 +58,34 @@ function snapshots.check_dir(dir, readonly, mode, path)
   return nil, message, code
 end
 
+local function prefix_of(store, id)
+  -- Other programs may leave part of a transaction in their files.
+  return id:gsub("[^%w_-]", "_") .. (kafka_core.life(store).atomic_tables and "-atomic." or ".")
+end
+
+--- The names of the topics, of any cluster, that have files in the directory. Creates nothing.
+function snapshots.saved_topics(store)
+  local dir, names = kafka_core.life(store).state_dir or usual_dir(true), {}
+  local there = dir and open_dir(dir, true)
+  for _, name in ipairs(there and there:topics() or {}) do
+    name = name:match "%.(.+)"
+    if name and not names[name] then names[#names + 1], names[name] = name, true end
+  end
+  if there then there:close() end
+  return names
+end
+
+--- The local topic that has the files of a cluster's topic, if there is one.
+function snapshots.find_stand_in(store, topic_name)
+  local id = snapshots.saved_topics(store)[topic_name] and kafka_core.cluster_id(store)
+  local there = id and state_store(store)
+  return there and there:topic(prefix_of(store, id) .. topic_name)
+end
+
 local function stand_in_named(store, id, topic_name)
   local there, message, code = state_store(store)
   if not there then return nil, message, code end
-  -- Other programs may leave part of a transaction in their files.
-  if kafka_core.life(store).atomic_tables then id = id .. "-atomic" end
-  local name = ("%s.%s"):format(id:gsub("[^%w_-]", "_"), topic_name)
+  local name = prefix_of(store, id) .. topic_name
   if #name > NAME_MAX then return nil, "state_dir: the topic's name is too long to keep snapshots of it", "unsupported" end
   if kafka_core.life(store).readonly then return there:topic(name) end
   return there:topic(name, {})
