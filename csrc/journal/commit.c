@@ -126,8 +126,9 @@ static int enlist(sdm_env *env, sdm_commit *c, int64_t now) {
     page->slots[p->slot].used_ms = monotonic_ms;
     is_ready = is_ready && page->slots[p->slot].enlisted_at <= atomic_load(&page->synced);
   }
-  if (page->end - page->base > FILE_MAX) atomic_store(&page->must_checkpoint, 1);
-  if (atomic_load(&page->must_checkpoint)) return SDM_COMMIT_FLUSH;
+  if (page->end - page->base > FILE_MAX)
+    atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_REQUIRED);
+  if (atomic_load(&page->must_checkpoint) == SDM_CHECKPOINT_REQUIRED) return SDM_COMMIT_FLUSH;
   if (is_ready) return SDM_COMMIT_DONE;
   uint8_t empty[SDM_JOURNAL_RECORD];
   int rc = sdm_journal_write(env, SDM_JOURNAL_MARKS, empty, sizeof empty);

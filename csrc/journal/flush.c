@@ -8,16 +8,19 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/mem.h"
+#include "journal/next_file.h"
 #include "journal/writer.h"
 #include "log/journal/parts.h"
 #include "log/reserve.h"
+#include "log/state.h"
 #include "log/write/write.h"
 
-enum { AGAIN = 1, POLL_MS = 10, PATIENCE_MS = 500 };
+enum { AGAIN = 1, OVERTAKEN, POLL_MS = 10, PATIENCE_MS = 500 };
 
 typedef struct marked_log {
   sdm_log *log; /* a reference */
   sdm_journal_mark mark;
+  int64_t enlisted_at; /* of its slot, when the mark was taken */
   bool is_released;
 } marked_log;
 
@@ -80,7 +83,7 @@ static int take_mark(flush *f, uint32_t index) {
   marked_log *logs = sdm_grown(f->logs, f->count, &f->capacity, sizeof *logs);
   if (!logs) return sdm_no_memory();
   f->logs = logs;
-  logs[f->count++] = (marked_log){sdm_log_ref(l), mark, false};
+  logs[f->count++] = (marked_log){sdm_log_ref(l), mark, slot->enlisted_at, false};
   return 0;
 }
 
@@ -89,9 +92,16 @@ static bool has_gap(const sdm_journal_slot *slot) {
          (slot->gap_end > slot->marked || slot->enlisted_at == INT64_MAX);
 }
 
+/* A partition's first commit would otherwise reserve its offsets under the journal's lock. It
+** still does if that fails here. */
 static int sync_logs(const flush *f) {
   for (size_t i = 0; i < f->count; i++) {
-    int rc = sdm_log_sync_files(f->logs[i].log, f->logs[i].mark.end);
+    const marked_log *m = &f->logs[i];
+    int rc = sdm_log_sync_files(m->log, m->mark.end);
+    if (rc == 0 && m->enlisted_at == INT64_MAX && !m->is_released && m->mark.end < INT64_MAX &&
+        sdm_log_check_writable(m->log) == 0) {
+      sdm_log_reserve_locked(m->log, m->mark.end + 1);
+    }
     if (rc < 0 && rc != SDM_UNKNOWN_TOPIC) return rc;
   }
   return 0;
@@ -110,14 +120,14 @@ static int encode_marks(const flush *f, size_t room, sdm_buf *out) {
   return 0;
 }
 
-static void note_marks(const flush *f) {
+static void note_marks(const flush *f, int64_t position) {
   SDM_ASSERT(sdm_lock_is_held(&f->page->lock));
   for (size_t i = 0; i < f->count; i++) {
     const sdm_journal_mark *mark = &f->logs[i].mark;
     sdm_journal_slot *slot = &f->page->slots[mark->slot];
     if (slot->marked < mark->end) slot->marked = mark->end;
     if (slot->covered < mark->end) slot->covered = mark->end;
-    if (slot->enlisted_at == INT64_MAX) slot->enlisted_at = f->page->end;
+    if (slot->enlisted_at == INT64_MAX) slot->enlisted_at = position;
   }
   bool has_gaps = false;
   for (uint32_t i = 0; i < f->page->slot_count; i++) has_gaps |= has_gap(&f->page->slots[i]);
@@ -128,74 +138,16 @@ static void note_durable(const flush *f) {
   for (size_t i = 0; i < f->count; i++) sdm_log_raise_durable(f->logs[i].log, f->logs[i].mark.end);
 }
 
-/* ---- checkpoints ---- */
-
-static int replace_file(flush *f) {
-  SDM_ASSERT(sdm_lock_is_held(&f->page->lock));
-  sdm_journal_page *page = f->page;
-  sdm_journal_header header = {.decided = page->decided};
-  sdm_buf file = SDM_BUF_INIT;
-  memcpy(header.boot_id, f->env->boot_id, SDM_BOOT_ID);
-  int rc = sdm_random(&header.seed, sizeof header.seed);
-  if (rc == 0) rc = encode_marks(f, SDM_JOURNAL_HEADER, &file);
-  if (rc == 0) {
-    sdm_journal_record r = {SDM_JOURNAL_MARKS, file.size - SDM_JOURNAL_HEADER, 0};
-    sdm_journal_header_encode(file.data, &header);
-    sdm_journal_record_seal(file.data + SDM_JOURNAL_HEADER, &r, header.seed, SDM_JOURNAL_HEADER);
-    atomic_store(&page->must_checkpoint, 1);
-    rc = sdm_reserve_replace(f->env, f->env->root, SDM_JOURNAL_NAME, file.data, file.size);
-  }
-  if (rc == 0) {
-    int64_t end = page->end + (int64_t)file.size;
-    atomic_store(&page->base, atomic_load(&page->end));
-    atomic_store(&page->buffered, end);
-    atomic_store(&page->end, end);
-    page->zeroed = end;
-    atomic_thread_fence(memory_order_seq_cst); /* Recovery believes a page with the file's seed. */
-    page->seed = header.seed;
-    memset(page->buffer, 0, sizeof page->buffer); /* It may hold values that were deleted since. */
-  }
-  sdm_buf_free(&file);
-  return rc;
+static void release_syncing(sdm_journal_page *page) {
+  sdm_shared_mutex_unlock(&page->syncing);
+  atomic_fetch_add(&page->flushes, 1);
+  if (atomic_exchange(&page->awaited, 0)) sdm_futex_wake_all((uint32_t *)&page->flushes);
 }
 
-static void release_slots(const flush *f) {
-  size_t next = 0;
-  atomic_store(&f->page->has_slots, 0);
-  for (uint32_t i = 0; i < f->page->slot_count; i++) {
-    const marked_log *m = next < f->count && f->logs[next].mark.slot == i ? &f->logs[next++] : NULL;
-    if (m && !m->is_released) {
-      atomic_store(&f->page->has_slots, 1);
-      continue;
-    }
-    atomic_store(&f->page->slots[i].is_used, 0);
-    if (m) atomic_store(&sdm_parts_of(m->log->control)->is_enlisted, 0);
-    sdm_journal_remember(f->env, i, NULL);
-  }
-}
-
-static int checkpoint_locked(flush *f, int64_t idle_ms) {
-  sdm_journal_page *page = f->page;
-  int64_t now = sdm_monotonic_ms();
-  int rc = 0;
-  for (uint32_t i = 0; rc == 0 && i < page->slot_count; i++) rc = take_mark(f, i);
-  if (rc == 0) rc = sync_logs(f);
-  for (size_t i = 0; i < f->count; i++) {
-    int64_t idle = now - page->slots[f->logs[i].mark.slot].used_ms;
-    f->logs[i].is_released = idle >= idle_ms || idle_ms == 0;
-  }
-  if (rc == 0) rc = replace_file(f);
-  if (rc != 0) return rc;
-  release_slots(f);
-  note_marks(f);
-  note_durable(f);
-  atomic_store(&page->synced, atomic_load(&page->end));
-  atomic_store(&page->durable, atomic_load(&page->end));
-  atomic_store(&page->checkpoint_end, atomic_load(&page->end));
-  atomic_store(&page->checkpoint_ms, now);
-  atomic_store(&page->must_checkpoint, 0);
-  return 0;
-}
+/* ---- checkpoints ----
+**
+** Commits continue during a checkpoint, but flushes wait for it. So no record after its marks is
+** promised to be durable, and a power failure may leave either file. */
 
 static int lock_within(sdm_env *env, int wait_ms) {
   int64_t began = sdm_monotonic_ms();
@@ -205,36 +157,175 @@ static int lock_within(sdm_env *env, int wait_ms) {
   return sdm_fail(SDM_BUSY, "a suspended process has locked the journal of %s", env->root);
 }
 
-/* Commits wait for a checkpoint, so most of the data is synced before it. */
+static bool change_state(sdm_journal_page *page, uint32_t from, uint32_t to) {
+  return atomic_compare_exchange_strong(&page->must_checkpoint, &from, to);
+}
+
+/* The new file has no mark for an idle partition, so a commit there must enlist it again. */
+static void withdraw_idle(flush *f, int64_t idle_ms) {
+  int64_t now = sdm_monotonic_ms();
+  for (size_t i = 0; i < f->count; i++) {
+    sdm_journal_slot *slot = &f->page->slots[f->logs[i].mark.slot];
+    if (idle_ms != 0 && now - slot->used_ms < idle_ms) continue;
+    f->logs[i].is_released = true;
+    f->page->has_gaps = 1;
+    slot->enlisted_at = INT64_MAX;
+  }
+}
+
+/* One partition that cannot be synced must not stop the flushes of the others. */
+static int abandon(const flush *f, int rc, int wait_ms) {
+  sdm_failure why = {0};
+  sdm_failure_note(&why, rc);
+  if (lock_within(f->env, wait_ms) < 0) return sdm_failure_tell(&why);
+  bool is_ours = change_state(f->page, SDM_CHECKPOINT_BEGUN, 0);
+  for (size_t i = 0; is_ours && i < f->count; i++) {
+    f->page->slots[f->logs[i].mark.slot].enlisted_at = f->logs[i].enlisted_at;
+  }
+  sdm_journal_unlock(f->env);
+  return sdm_failure_tell(&why);
+}
+
+/* A slot without a mark belongs to a deleted topic, or was added during the checkpoint. */
+static void release_slots(const flush *f) {
+  size_t next = 0;
+  atomic_store(&f->page->has_slots, 0);
+  for (uint32_t i = 0; i < f->page->slot_count; i++) {
+    const marked_log *m = next < f->count && f->logs[next].mark.slot == i ? &f->logs[next++] : NULL;
+    sdm_log *added = NULL;
+    bool is_new = !m && f->page->slots[i].enlisted_at == INT64_MAX &&
+                  (sdm_journal_slot_log(f->env, i, &added) < 0 || added);
+    if (is_new || (m && !m->is_released)) {
+      atomic_store(&f->page->has_slots, 1);
+      continue;
+    }
+    atomic_store(&f->page->slots[i].is_used, 0);
+    if (m) atomic_store(&sdm_parts_of(m->log->control)->is_enlisted, 0);
+    sdm_journal_remember(f->env, i, NULL);
+  }
+}
+
+/* Takes the lock, unless a process of 0.3.0 has replaced the file that has this seed. */
+static int resume(const flush *f, uint64_t seed, int wait_ms) {
+  int rc = lock_within(f->env, wait_ms);
+  if (rc < 0 || f->page->seed == seed) return rc;
+  sdm_journal_unlock(f->env);
+  return OVERTAKEN;
+}
+
+static int replace_file(const flush *f, sdm_next_file *next, int wait_ms) {
+  sdm_buf marks = SDM_BUF_INIT;
+  int rc = encode_marks(f, SDM_JOURNAL_HEADER, &marks);
+  if (rc == 0) rc = sdm_next_file_write(next, &marks);
+  sdm_buf_free(&marks);
+  if (rc == 0) rc = resume(f, next->old_seed, wait_ms);
+  if (rc != 0) return rc;
+  rc = sdm_next_file_install(next);
+  sdm_journal_unlock(f->env);
+  return rc == 0 ? f->env->fs->sync_dir(f->env->fs, f->env->root, NULL) : rc < 0 ? rc : AGAIN;
+}
+
+static int conclude(const flush *f, const sdm_next_file *next, int wait_ms) {
+  sdm_journal_page *page = f->page;
+  int rc = resume(f, next->seed, wait_ms);
+  if (rc != 0) return rc;
+  if ((rc = sdm_next_file_is_current(next)) == 1) {
+    rc = 0;
+    release_slots(f);
+    note_marks(f, next->marked);
+    note_durable(f);
+    raise_to(&page->synced, next->marked);
+    raise_to(&page->durable, next->marked);
+    atomic_store(&page->checkpoint_end, next->marked);
+    atomic_store(&page->checkpoint_ms, sdm_monotonic_ms());
+    atomic_store(&page->must_checkpoint, 0);
+  } else {
+    atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_REQUIRED);
+    if (rc == 0) rc = AGAIN;
+  }
+  sdm_journal_unlock(f->env);
+  return rc;
+}
+
+/* Keeps the lock if it succeeds. */
+static int mark_all(flush *f, int wait_ms) {
+  int rc = lock_within(f->env, wait_ms);
+  if (rc < 0) return rc;
+  for (uint32_t i = 0; rc == 0 && i < f->page->slot_count; i++) rc = take_mark(f, i);
+  if (rc != 0) sdm_journal_unlock(f->env);
+  return rc;
+}
+
+static int checkpoint_once(flush *f, int64_t idle_ms, int wait_ms) {
+  int rc = mark_all(f, wait_ms);
+  if (rc != 0) return rc;
+  bool is_optional = change_state(f->page, 0, SDM_CHECKPOINT_BEGUN);
+  sdm_next_file next = sdm_next_file_begin(f->env);
+  withdraw_idle(f, idle_ms);
+  sdm_journal_unlock(f->env);
+  rc = sync_logs(f);
+  if (rc == 0) rc = replace_file(f, &next, wait_ms);
+  if (rc == 0) rc = conclude(f, &next, wait_ms);
+  if (rc < 0 && is_optional && !next.is_installed) rc = abandon(f, rc, wait_ms);
+  if (rc == OVERTAKEN) rc = idle_ms == 0 || f->page->must_checkpoint ? AGAIN : 0;
+  return sdm_next_file_end(&next, rc);
+}
+
+/* Flushes wait for a checkpoint, so most of the data is synced before it. */
 static int sync_ahead(sdm_env *env, int wait_ms) {
   flush f = {.env = env, .page = env->journal_page};
-  int rc = lock_within(env, wait_ms);
-  if (rc < 0) return rc;
-  for (uint32_t i = 0; rc == 0 && i < f.page->slot_count; i++) rc = take_mark(&f, i);
-  sdm_journal_unlock(env);
+  int rc = mark_all(&f, wait_ms);
+  if (rc == 0) sdm_journal_unlock(env);
   return end_flush(&f, rc == 0 ? sync_logs(&f) : rc, wait_ms);
 }
 
+/* Holding `syncing` only lets flushes sleep, instead of starting a checkpoint of their own. */
 static int checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
   enum { WORTH_SYNCING_AHEAD = 1 << 20 };
-  const sdm_journal_page *page = env->journal_page;
+  sdm_journal_page *page = env->journal_page;
   int rc = page->end - page->checkpoint_end > WORTH_SYNCING_AHEAD ? sync_ahead(env, wait_ms) : 0;
   for (rc = rc < 0 ? rc : AGAIN; rc == AGAIN;) {
-    flush f = {.env = env, .page = env->journal_page};
-    if ((rc = lock_within(env, wait_ms)) < 0) break;
-    rc = checkpoint_locked(&f, idle_ms);
-    sdm_journal_unlock(env);
+    flush f = {.env = env, .page = page};
+    bool leads = sdm_ranked_try(&page->syncing, SDM_RANK_SYNCING, env->owner, &(bool){0}) == 1;
+    rc = checkpoint_once(&f, idle_ms, wait_ms);
+    if (leads) release_syncing(page);
     rc = end_flush(&f, rc, wait_ms);
   }
   return rc;
 }
 
+/* One checkpoint runs at a time. The page has no room for another mutex, so its file is locked.
+** A flush waits only for as long as it needs a checkpoint. Returns 1 with the lock. */
+static int take_turn(sdm_env *env, sdm_file *turn, bool is_for_flush, int wait_ms) {
+  for (int64_t began = sdm_monotonic_ms();; sdm_sleep(0.001)) {
+    int rc = env->fs->lock(turn, 0, SDM_LOCK_EXCLUSIVE, false);
+    if (is_for_flush && !atomic_load(&env->journal_page->must_checkpoint)) return 0;
+    if (rc != SDM_LOCKED) return rc < 0 ? rc : 1;
+    if (is_for_flush && sdm_monotonic_ms() - began >= POLL_MS) return 0;
+    if (wait_ms != SDM_JOURNAL_WAIT && sdm_monotonic_ms() - began >= wait_ms) {
+      return sdm_fail(SDM_BUSY, "a slow or suspended process is emptying the journal of %s",
+                      env->root);
+    }
+  }
+}
+
 /* It frees the journal's space, so it may borrow the reserve for the append buffers. */
+static int checkpoint_in_turn(sdm_env *env, bool is_for_flush, int64_t idle_ms, int wait_ms) {
+  sdm_file *turn, *loan;
+  int flags = SDM_OPEN_WRITE | SDM_OPEN_CREATE | SDM_OPEN_LOCKS;
+  int rc = sdm_fs_open_in(env->fs, env->root, SDM_JOURNAL_PAGE_NAME, flags, &turn);
+  if (rc < 0) return rc;
+  if ((rc = take_turn(env, turn, is_for_flush, wait_ms)) == 1)
+    rc = checkpoint(env, idle_ms, wait_ms);
+  if (sdm_reserve_borrow(env, rc, &loan)) {
+    rc = sdm_reserve_repay(env, loan, checkpoint(env, idle_ms, wait_ms));
+  }
+  env->fs->close(turn);
+  return rc;
+}
+
 int sdm_journal_checkpoint(sdm_env *env, int64_t idle_ms, int wait_ms) {
-  sdm_file *loan;
-  int rc = checkpoint(env, idle_ms, wait_ms);
-  if (!sdm_reserve_borrow(env, rc, &loan)) return rc;
-  return sdm_reserve_repay(env, loan, checkpoint(env, idle_ms, wait_ms));
+  return checkpoint_in_turn(env, false, idle_ms, wait_ms);
 }
 
 /* ---- flushes ---- */
@@ -270,7 +361,7 @@ static int append_marks(flush *f) {
   sdm_buf_free(&record);
   if (rc < 0) return rc;
   sdm_journal_advance(f->page);
-  note_marks(f);
+  note_marks(f, f->page->end);
   return 0;
 }
 
@@ -278,7 +369,7 @@ static int append_marks(flush *f) {
 static int sync_file(flush *f, sdm_file *file) {
   int rc = f->env->fs->sync(file);
   f->env->fs->close(file);
-  if (rc < 0) atomic_store(&f->page->must_checkpoint, 1);
+  if (rc < 0) atomic_store(&f->page->must_checkpoint, SDM_CHECKPOINT_REQUIRED);
   return rc == 0 && atomic_load(&f->page->must_checkpoint) ? AGAIN : rc;
 }
 
@@ -303,7 +394,7 @@ static int flush_once(flush *f, sdm_log *wanted) {
   if (rc == 0) rc = sdm_journal_write_out(env, true);
   if (rc == 0) rc = sdm_fs_open_in(env->fs, env->root, SDM_JOURNAL_NAME, SDM_OPEN_WRITE, &file);
   if (rc == SDM_NOT_FOUND || rc == SDM_DISK_FULL) { /* A checkpoint may use the reserve. */
-    atomic_store(&page->must_checkpoint, 1);
+    atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_REQUIRED);
     rc = AGAIN;
   }
   sdm_journal_unlock(env);
@@ -322,7 +413,9 @@ typedef struct goal {
 } goal;
 
 static bool is_reached(const sdm_journal_page *page, goal g) {
-  if (!g.log) return atomic_load(&page->durable) >= g.target && !page->must_checkpoint;
+  if (!g.log)
+    return atomic_load(&page->durable) >= g.target &&
+           page->must_checkpoint != SDM_CHECKPOINT_REQUIRED;
   return atomic_load(&g.log->control->durable_end) >= g.target || !sdm_log_is_enlisted(g.log);
 }
 
@@ -330,7 +423,7 @@ static int lead(sdm_env *env, goal g) {
   flush f = {.env = env, .page = env->journal_page};
   if (is_reached(f.page, g)) return 0;
   if (atomic_load(&f.page->must_checkpoint)) {
-    return sdm_journal_checkpoint(env, SDM_JOURNAL_IDLE_MS, SDM_JOURNAL_WAIT);
+    return checkpoint_in_turn(env, true, SDM_JOURNAL_IDLE_MS, SDM_JOURNAL_WAIT);
   }
   return end_flush(&f, flush_once(&f, g.log), SDM_JOURNAL_WAIT);
 }
@@ -347,9 +440,7 @@ static int flush_until(sdm_env *env, goal g) {
     rc = sdm_ranked_try(&page->syncing, SDM_RANK_SYNCING, env->owner, &(bool){0});
     if (rc == 1) {
       rc = lead(env, g);
-      sdm_shared_mutex_unlock(&page->syncing);
-      atomic_fetch_add(&page->flushes, 1);
-      if (atomic_exchange(&page->awaited, 0)) sdm_futex_wake_all((uint32_t *)&page->flushes);
+      release_syncing(page);
     } else if (rc == 0 && sdm_monotonic_ms() - began > PATIENCE_MS) {
       rc = lead(env, g);
     } else if (rc == 0) {

@@ -40,16 +40,21 @@ void sdm_journal_record_seal(uint8_t *bytes, const sdm_journal_record *r, uint64
 }
 
 /* The tag beside the type makes it cheap to search for a record. */
-bool sdm_journal_record_decode(const uint8_t *file, size_t size, uint64_t seed, size_t position,
-                               sdm_journal_record *out) {
-  if (position > size || size - position < SDM_JOURNAL_RECORD) return false;
-  const uint8_t *bytes = file + position;
+bool sdm_journal_record_check(const uint8_t *bytes, size_t size, uint64_t seed, int64_t position,
+                              sdm_journal_record *out) {
+  if (size < SDM_JOURNAL_RECORD) return false;
   uint32_t type = sdm_get32(bytes + 12) ^ (uint32_t)seed << 8;
   if (type != SDM_JOURNAL_COMMIT && type != SDM_JOURNAL_MARKS) return false;
   *out = (sdm_journal_record){(sdm_journal_type)type, sdm_get32(bytes + 8),
                               (int64_t)sdm_get64(bytes + 16)};
-  return out->size >= SDM_JOURNAL_RECORD && out->size <= size - position &&
-         sdm_get64(bytes) == checksum(bytes, out->size, seed, position);
+  return out->size >= SDM_JOURNAL_RECORD && out->size <= size &&
+         sdm_get64(bytes) == checksum(bytes, out->size, seed, (uint64_t)position);
+}
+
+bool sdm_journal_record_decode(const uint8_t *file, size_t size, uint64_t seed, size_t position,
+                               sdm_journal_record *out) {
+  return position <= size &&
+         sdm_journal_record_check(file + position, size - position, seed, (int64_t)position, out);
 }
 
 void sdm_journal_part_encode(uint8_t *out, const sdm_journal_part *p) {

@@ -48,6 +48,10 @@ void sdm_journal_record_seal(uint8_t *bytes, const sdm_journal_record *r, uint64
 bool sdm_journal_record_decode(const uint8_t *file, size_t size, uint64_t seed, size_t position,
                                sdm_journal_record *out);
 
+/* The same for `size` bytes that were read from that position. */
+bool sdm_journal_record_check(const uint8_t *bytes, size_t size, uint64_t seed, int64_t position,
+                              sdm_journal_record *out);
+
 void sdm_journal_part_encode(uint8_t *out, const sdm_journal_part *p);
 sdm_journal_part sdm_journal_part_decode(const uint8_t *bytes);
 void sdm_journal_mark_encode(uint8_t *out, const sdm_journal_mark *m);

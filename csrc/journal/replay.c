@@ -66,6 +66,7 @@ static int read_marks(replay *r) {
   int rc = 0;
   for (; rc == 0 && sdm_journal_record_decode(r->file, r->size, r->seed, at, &record);
        at += record.size) {
+    if (record.type == SDM_JOURNAL_COMMIT) r->decided++;
     if (record.type == SDM_JOURNAL_MARKS) rc = take_marks(r, at, at + record.size);
   }
   if (rc == 0) rc = at == SDM_JOURNAL_HEADER ? corrupt(r, at) : check_tail(r, at);

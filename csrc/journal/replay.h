@@ -29,7 +29,8 @@ typedef struct sdm_replay {
   sdm_store *store;
   const uint8_t *file;
   size_t size;                 /* of its intact records, once they are known */
-  uint64_t seed, decided;      /* from its header */
+  uint64_t seed;               /* from its header */
+  uint64_t decided;            /* it lacks no commit up to this number */
   bool is_complete;            /* every commit continues its partitions */
   sdm_replay_partition *slots; /* SDM_JOURNAL_SLOTS of them */
 } sdm_replay;

@@ -30,7 +30,7 @@ static int read_page(sdm_fs *fs, const char *dir, const char *name, void *out, s
   return rc < 0 ? rc : got == size ? 0 : UNPROVEN;
 }
 
-/* A page with another seed is older than the file. */
+/* A page with another seed describes an earlier or a later file. */
 static int add_buffer(salvage *v, const sdm_replay *r) {
   const sdm_journal_page *page = v->page;
   v->decided = r->decided;

@@ -129,7 +129,7 @@ static int write_at(sdm_env *env, const void *bytes, size_t size, int64_t positi
     env->journal_file = NULL;
     int rc =
         sdm_fs_open_in(env->fs, env->root, SDM_JOURNAL_NAME, SDM_OPEN_WRITE, &env->journal_file);
-    if (rc == SDM_NOT_FOUND) atomic_store(&page->must_checkpoint, 1);
+    if (rc == SDM_NOT_FOUND) atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_REQUIRED);
     if (rc < 0) return rc == SDM_NOT_FOUND ? SDM_IO : rc;
     env->journal_seed = page->seed;
   }
@@ -160,8 +160,8 @@ int sdm_journal_write_out(sdm_env *env, bool pads) {
 /* Flushes raise `synced` and then `durable` without the lock, so they are loaded in reverse. */
 static bool positions_are_ordered(const sdm_journal_page *page) {
   int64_t durable = page->durable, synced = page->synced;
-  return page->base <= durable && durable <= synced && synced <= page->buffered &&
-         page->buffered <= page->end;
+  return (page->base <= durable || page->must_checkpoint) && durable <= synced &&
+         synced <= page->buffered && page->buffered <= page->end;
 }
 
 int sdm_journal_write(sdm_env *env, sdm_journal_type type, uint8_t *bytes, size_t size) {
@@ -175,7 +175,8 @@ int sdm_journal_write(sdm_env *env, sdm_journal_type type, uint8_t *bytes, size_
   bool fits = end - page->buffered + (int64_t)size <= SDM_JOURNAL_BUFFER;
   int rc = fits ? 0 : sdm_journal_write_out(env, false);
   if (rc < 0) return rc;
-  sdm_journal_record r = {type, size, page->synced - page->base};
+  int64_t synced = page->synced - page->base;
+  sdm_journal_record r = {type, size, synced > 0 ? synced : 0};
   sdm_journal_record_seal(bytes, &r, page->seed, end - page->base);
   page->next_end = end + (int64_t)size;
   if (size > SDM_JOURNAL_BUFFER) return write_at(env, bytes, size, end);

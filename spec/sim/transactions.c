@@ -19,7 +19,7 @@ typedef struct history {
   ledger ledger;
   int64_t balances[HOLDERS];
   uint64_t mark;
-  bool injects, has_failed, is_backing_up, is_nested;
+  bool injects, has_failed, is_backing_up, is_nested, is_trimming, is_overlapping;
   int backups;
 } history;
 
@@ -166,15 +166,17 @@ static void pay(history *h) {
   add(h, tx, EVENTS, t.from, (entry){serial, t.note}, (int32_t)(serial % 2));
   if (below(40) == 0) add_bulk(h, tx, (int32_t)(serial % 2));
   int rc = t.note > 0 ? read_note(h, tx) : 0;
-  while (rc >= 0 && (rc = sdm_transaction_commit(tx, h->bank.now)) == SDM_COMMIT_FLUSH) {
+  while (rc >= 0 && (rc = sdm_transaction_commit(tx, h->bank.now)) == SDM_COMMIT_FLUSH &&
+         !h->is_overlapping) {
     rc = sdm_journal_flush(h->bank.store);
   }
-  if (went(h, rc)) {
+  if (went(h, rc) && rc != SDM_COMMIT_FLUSH) {
     REQUIRE(rc == SDM_COMMIT_DONE);
     l->committed = serial;
     h->balances[t.from] -= t.amount;
     h->balances[t.to] += t.amount;
-    if (below(3) == 0 && went(h, sdm_transaction_sync(tx))) l->durable = serial;
+    if (!h->is_overlapping && below(3) == 0 && went(h, sdm_transaction_sync(tx)))
+      l->durable = serial;
   }
   l->begun = l->committed;
   sdm_transaction_free(tx);
@@ -192,7 +194,8 @@ static void append_plain(history *h, int topic) {
   sdm_log *log;
   if (!went(h, sdm_topic_append(t, &r, 0, 0, h->bank.now, &offset, &(int32_t){0}))) {
     --*count;
-  } else if (below(3) == 0 && went(h, sdm_topic_log(t, 0, h->bank.now, &log)) &&
+  } else if (!h->is_overlapping && below(3) == 0 &&
+             went(h, sdm_topic_log(t, 0, h->bank.now, &log)) &&
              went(h, sdm_log_flush(log, h->bank.now, &offset))) {
     *(topic == NOTES ? &l->durable_notes : &l->durable_plain) = *count;
   }
@@ -240,6 +243,22 @@ static void back_up(history *h) {
   backups++;
 }
 
+static void trim(history *h, sdm_journal_trim how) {
+  h->is_trimming = true;
+  went(h, sdm_journal_maintain(h->bank.store, how));
+  h->is_trimming = false;
+}
+
+/* Other writers continue while a checkpoint waits for the disk, except that they cannot flush. */
+static void overlap(history *h) {
+  int token = sdm_lock_order_suspend();
+  h->is_overlapping = true;
+  if (below(3) == 0) append_plain(h, below(2) ? NOTES : EVENTS);
+  if (h->ledger.committed < BUSY_TRANSFERS) pay(h);
+  h->is_overlapping = false;
+  sdm_lock_order_resume(token);
+}
+
 static int before_call(void *context, sim_call call, const char *path, size_t *partial) {
   history *h = context;
   if (h->is_nested || !changes_something(call)) return 0;
@@ -255,6 +274,9 @@ static int before_call(void *context, sim_call call, const char *path, size_t *p
     sdm_lock_order_resume(token);
     return 0;
   }
+  bool syncs_journal = call == SIM_SYNC ? strstr(path, "journal") != NULL
+                                        : call == SIM_SYNC_DIR && strcmp(path, ROOT) == 0;
+  if (h->is_trimming && !h->is_overlapping && syncs_journal) overlap(h);
   if (sim_changed(h->disk, &h->mark)) crash(h);
   if (!h->injects || below(60) != 0) return 0;
   h->has_failed = true;
@@ -302,9 +324,9 @@ static void step(history *h) {
   else if (choice < 84)
     clean(h);
   else if (choice < 88)
-    went(h, sdm_journal_maintain(h->bank.store, SDM_TRIM_NOW));
+    trim(h, SDM_TRIM_NOW);
   else if (choice < 91)
-    went(h, sdm_journal_maintain(h->bank.store, SDM_TRIM_RELEASE));
+    trim(h, SDM_TRIM_RELEASE);
   else if (choice < 92)
     add_partition(h);
   else if (choice < 95)

@@ -11,6 +11,12 @@
 
 enum { SDM_JOURNAL_BUFFER = 65536, SDM_JOURNAL_SLOTS = 4096 };
 
+/* Nothing becomes durable in either state. Release 0.3.0 takes both for the first. */
+enum {
+  SDM_CHECKPOINT_REQUIRED = 1, /* the file is missing, full or in doubt, so commits wait */
+  SDM_CHECKPOINT_BEGUN         /* commits continue; its process may have been killed */
+};
+
 /* A partition that transactions use. After a power failure it is cut back to its last mark. */
 typedef struct sdm_journal_slot {
   _Atomic uint32_t is_used;
@@ -37,7 +43,7 @@ typedef struct sdm_journal_page {
   uint64_t issued;                   /* the last number given to a commit */
   _Atomic uint64_t open;             /* the commit that may have prepared parts, or 0 */
   uint64_t seed;                     /* of the file's checksums; identifies its generation */
-  _Atomic uint32_t must_checkpoint;  /* the file is missing, was being replaced, or failed a sync */
+  _Atomic uint32_t must_checkpoint;  /* 0 or SDM_CHECKPOINT_* */
   uint32_t has_gaps;                 /* any slot may need a mark before a commit is durable */
   _Atomic uint32_t flushes, awaited; /* a futex, and whether anybody sleeps on it */
   _Atomic int64_t base;              /* of the file's first byte */

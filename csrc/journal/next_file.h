@@ -1,0 +1,35 @@
+/* The file that replaces the journal at a checkpoint: the marks, and then a copy of the records
+** that were written since the marks were taken. Those keep their positions. */
+#ifndef SDM_JOURNAL_NEXT_FILE_H
+#define SDM_JOURNAL_NEXT_FILE_H
+
+#include "log/log.h"
+
+#define SDM_NEXT_JOURNAL_NAME SDM_SCRATCH_PREFIX "journal"
+
+typedef struct sdm_next_file {
+  sdm_env *env;
+  sdm_file *old, *file;
+  uint64_t old_seed, seed, decided;
+  int64_t old_base, base;
+  int64_t marked, copied; /* journal positions: of the marks, and after the last copied record */
+  bool is_installed;
+} sdm_next_file;
+
+/* Call with the journal's lock, when the marks are taken. */
+sdm_next_file sdm_next_file_begin(sdm_env *env);
+
+/* Writes and syncs the marks, without the lock. They follow room for a header and a record's head. */
+int sdm_next_file_write(sdm_next_file *n, sdm_buf *marks);
+
+/* Copies the remaining records and renames the file, with the lock and without a sync. Returns 1 if
+** they cannot be copied. Commits then wait, so that the next attempt has none to copy. */
+int sdm_next_file_install(sdm_next_file *n);
+
+/* Returns 1 if the installed file is still the journal, 0 if not, or an error. */
+int sdm_next_file_is_current(const sdm_next_file *n);
+
+/* Call without the lock, since freeing a file can wait for the disk. Returns `rc`. */
+int sdm_next_file_end(sdm_next_file *n, int rc);
+
+#endif
