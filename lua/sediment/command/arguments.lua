@@ -107,6 +107,15 @@ end
 --- TOPIC
 function arguments.topic(command) command:argument("topic", "The topic."):argname "TOPIC" end
 
+--- TOPIC, checked before a store is created for it.
+function arguments.writable_topic(command)
+  command:argument("topic", "The topic."):argname("TOPIC"):convert(function(name)
+    if name == "__consumer_offsets" then return nil, name .. " is reserved for internal use" end
+    local is_valid, message = core.check_topic_name(name)
+    return is_valid and name, message
+  end)
+end
+
 --- -p N
 function arguments.partition_number(command, description)
   command:option("-p --partition", description or "This partition only."):argname("N"):convert(function(word)

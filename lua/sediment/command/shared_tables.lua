@@ -13,20 +13,34 @@ local must = call.must
 -- On a busy machine, a lock's holder can seem suspended for a moment.
 local LOCKED_MS, RETRY_MS = 2000, 10
 
---- The file of a local topic's table, if it has one. It may be in the middle of a rebuild.
----@param topic? sediment.topic
+--- The file of a topic's table, if it has one. It may be in the middle of a rebuild.
+---@param store sediment.store
+---@param name string
 ---@return any map
-local function existing_map(topic)
+---@return sediment.topic? topic the local one that owns the file
+local function existing_map(store, name)
+  local find = call.is_local(store) and core.peek_topic
+    or require("sediment.kafka.table.snapshots").find_stand_in
+  local topic = find(store, name)
   local map = topic and core.map_open(topic)
-  if not map or map:count() or map:position(0, true) then return map end
+  if not map or map:count() or map:position(0, true) then return map, topic end
   map:close()
+end
+
+--- As store:kv, but an existing table is not converted, since its programs have chosen its kind.
+---@param store sediment.store
+---@param name string
+---@return sediment.table
+function shared_tables.open_kv(store, name)
+  local map = existing_map(store, name)
+  if map then map:close() end
+  return must(store:kv(name, { ordered = not map }))
 end
 
 ---@param store sediment.store
 ---@param name string
 local function update_local(store, name)
-  local topic = core.peek_topic(store, name)
-  local map = existing_map(topic)
+  local map, topic = existing_map(store, name)
   if not map then return end
   local state = {
     name = name, topic = topic, map = map, scheduler = Scheduler.blocking, life = core.life(store),
@@ -43,7 +57,7 @@ end
 ---@param store sediment.store
 ---@param name string
 local function update_cluster(store, name)
-  local map = existing_map(require("sediment.kafka.table.snapshots").find_stand_in(store, name))
+  local map = existing_map(store, name)
   if not map then return end
   map:close()
   while store:pending() > 0 do must(store:deliver(100)) end

@@ -38,6 +38,12 @@ function stores.exist(given)
   return path ~= nil and stores.exists(path) and not core.is_empty_directory(path)
 end
 
+--- Whether the store is local and has yet to be created.
+function stores.is_missing(given)
+  local path = stores.path(given)
+  return path ~= nil and not address.is_cluster(path) and not stores.exist(given)
+end
+
 -- In doubt this is true, so that the store rejects a config instead of the command ignoring it.
 local function has_tier(path)
   if not stores.exists(path .. "/sediment.topics") then return false end

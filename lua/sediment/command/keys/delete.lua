@@ -1,0 +1,44 @@
+-- sediment delete
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
+local shared_tables = require "sediment.command.shared_tables"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+
+local delete = { summary = "Delete keys." }
+
+delete.description = [[
+Deletes each KEY, as store:kv does. An absent key is reported, but is not an error. Old values stay
+on disk until compaction; `erase` removes them at once.]]
+
+---@param command table
+function delete.define(command)
+  arguments.writable_topic(command)
+  command:argument("keys", "The keys."):argname("KEY"):args "+"
+  arguments.any_store(command)
+end
+
+---@param given table
+function delete.execute(given)
+  return stores.with(given, {}, function(store)
+    call.must(store:topic(given.topic))
+    local state, count = shared_tables.open_kv(store, given.topic), 0
+    local function summary()
+      return ("deleted %s from %s"):format(text.count(count, "key"), given.topic)
+    end
+    for _, key in ipairs(given.keys) do
+      local is_live = state:get(key) ~= nil
+      local offset, message, code = state:delete(key)
+      if not offset then
+        return nil, ("key %s: %s (%s)"):format(check.shown(key), message, summary()), code
+      end
+      if is_live then count = count + 1
+      else text.complain("sediment delete", ("key %s was absent"):format(check.shown(key))) end
+    end
+    text.complain("sediment delete", summary())
+    return 0
+  end)
+end
+
+return delete

@@ -1,0 +1,77 @@
+-- sediment put
+local arguments = require "sediment.command.arguments"
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local kv = require "sediment.table.kv"
+local shared_tables = require "sediment.command.shared_tables"
+local stores = require "sediment.command.stores"
+local text = require "sediment.command.text"
+local ttl = require "sediment.command.ttl"
+
+local put = { summary = "Set the value of a key." }
+
+put.description = [[
+Sets KEY to VALUE, as store:kv does, and creates a missing store and topic. Rejects a topic whose
+retention can delete live keys. Write -- before a key or value that starts with a dash.]]
+
+local must = call.must
+local CHUNK_BYTES = 65536
+local FRAMING_BYTES = 128 -- at most, for a batch of one record with a deadline
+
+---@param command table
+function put.define(command)
+  arguments.writable_topic(command)
+  command:argument("key", "The key."):argname "KEY"
+  command:argument("value", "The value; - reads all of stdin, unchanged."):argname "VALUE"
+  arguments.any_store(command)
+  ttl.define(command, "Let the key expire after this time, such as 30m.")
+end
+
+--- Stops once it has more than `limit` bytes, because the input may be endless.
+---@param limit number
+---@return string
+local function read_stdin(limit)
+  local chunks, size = {}, 0
+  repeat
+    local chunk, message = io.stdin:read(CHUNK_BYTES)
+    if message then call.fail("io", "stdin: %s", message) end
+    chunks[#chunks + 1], size = chunk, size + #(chunk or "")
+  until not chunk or size > limit
+  return table.concat(chunks)
+end
+
+--- Called before anything is created, so that a rejected value leaves nothing behind.
+---@param given table
+---@param topic? sediment.topic
+---@return string
+local function value_of(given, topic)
+  local config = topic and must(topic:config()) or core.configs(kv.TOPIC_CONFIG)
+  local max = config["max.message.bytes"]
+  local limit = max - #given.key - (topic and 0 or FRAMING_BYTES)
+  local value = given.value == "-" and read_stdin(limit) or given.value
+  if #value > limit then
+    call.fail("too_large", "the record is too large: max.message.bytes is %.0f", max)
+  end
+  return value
+end
+
+---@param given table
+function put.execute(given)
+  local is_new = stores.is_missing(given)
+  local value = is_new and value_of(given)
+  return stores.with(given, { create = is_new }, function(store)
+    if is_new then text.complain("sediment put", "created the store " .. stores.path(given)) end
+    local topic, message, code = store:topic(given.topic)
+    if code ~= "unknown_topic" then must(topic, message, code) end
+    value = value or value_of(given, topic)
+    local state = shared_tables.open_kv(store, given.topic)
+    if not topic then
+      text.complain("sediment put", ("created the compacted topic '%s'"):format(given.topic))
+    end
+    must(state:put(given.key, value, { ttl = given.ttl }))
+    ttl.explain(given)
+    return 0
+  end)
+end
+
+return put

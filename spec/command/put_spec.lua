@@ -1,0 +1,59 @@
+-- What only local stores show of `put` and `delete`; spec/contract/command.lua has the rest.
+local commands = require "commands"
+local core = require "sediment.core"
+local disk = require "disk"
+local scripts = require "scripts"
+local support = require "support"
+
+describe("sediment put and delete", function()
+  local directory, store
+
+  before_each(function() directory, store = commands.begin() end)
+  after_each(support.cleanup)
+
+  local function sediment(...) return scripts.sediment(directory, ...) end
+  local function put_from(file, ...)
+    return scripts.shell(scripts.sediment_command(directory, "put", ...) .. " - 2>&1 < " .. file)
+  end
+
+  it("say what they create, once", function()
+    local _, errors = support.succeeded(sediment("put", "t", "k", "v", "--store=new"))
+    assert.matches("created the store new\n.*created the compacted topic 't'", errors)
+    assert.same({ "", "", 0 }, { sediment("put", "--store=new", "--", "t", "k", "-1") })
+    assert.equal("-1\n", (sediment("get", "t", "k", "--store=new")))
+  end)
+
+  it("store stdin byte for byte", function()
+    local state = assert(store:kv "t")
+    for _, value in ipairs { "", "-", ("é\0\255\r\n"):rep(20000) } do
+      commands.write(value, "value")
+      assert.equal("", put_from("value", "t", "k", "--store=store"))
+      assert.equal(value, state:get "k")
+    end
+  end)
+
+  it("create nothing if they are rejected", function()
+    for _, place in ipairs { "--store=new", "--store=store" } do
+      assert.equal(2, select(3, sediment("put", "a/b", "k", "v", place)))
+      assert.equal(2, select(3, sediment("put", "__consumer_offsets", "k", "v", place)))
+      assert.equal(2, select(3, sediment("put", "t", "k", "v", "--ttl=0", place)))
+      assert.equal(1, select(3, sediment("delete", "t", "k", place)))
+      assert.matches("too large", put_from("/dev/zero", "t", "k", place))
+      assert.matches("stdin: ", put_from(".", "t", "k", place))
+    end
+    assert.falsy(disk.exists(directory .. "/new"))
+    assert.same({}, store:topics())
+  end)
+
+  it("update a shared table, and leave it ordered or unordered", function()
+    for name, ordered in pairs { a = true, b = false } do
+      local topic = assert(store:topic(name, { cleanup_policy = "compact" }))
+      local state = assert(store:table(name, { shared = true, ordered = ordered }))
+      support.succeeded(sediment("put", name, "k", "v", "--store=store"))
+      assert.equal("v", state:get "k")
+      support.succeeded(sediment("delete", name, "k", "--store=store"))
+      assert.is_nil(state:get "k")
+      assert.equal(ordered, core.map_open(topic):is_ordered())
+    end
+  end)
+end)
