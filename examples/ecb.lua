@@ -16,7 +16,7 @@ end
 function ecb.day_of(ms) return os.date("!%Y-%m-%d", math.floor(ms / 1000)) end
 
 local MONTHS = { jan = 1, feb = 2, mar = 3, apr = 4, may = 5, jun = 6, jul = 7, aug = 8, sep = 9, oct = 10, nov = 11, dec = 12 }
-local NO_RATE = { [""] = true, ["-"] = true, ["NA"] = true, ["N/A"] = true, ["#N/A"] = true }
+local NO_RATE = { [""] = true, ["-"] = true, ["NA"] = true, ["N/A"] = true, ["#N/A"] = true, NULL = true, ["\\N"] = true }
 
 local function fail(format, ...) error(format:format(...), 0) end
 
@@ -119,6 +119,18 @@ function ecb.days(path, last_ms)
   local ok, days, currencies = pcall(read_days, path, last_ms)
   if not ok then return nil, ("cannot read %s: %s"):format(path, days) end
   return days, currencies
+end
+
+--- As `days`, but those that the topic lacks, so a day that was published late is included.
+function ecb.missing_days(path, topic)
+  local known, oldest, missing = {}, math.huge, {}
+  for _, _, _, ms in topic:records() do known[ms], oldest = true, math.min(oldest, ms) end
+  -- The days that retention has deleted are not missing.
+  local days, currencies = ecb.days(path, topic:earliest() > 0 and next(known) and oldest or -1)
+  for _, day in ipairs(days or {}) do
+    if not known[day.ms] then missing[#missing + 1] = day end
+  end
+  return days and missing, currencies
 end
 
 return ecb

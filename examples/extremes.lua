@@ -19,9 +19,7 @@ end
 
 -- One day is one batch, there whole or not at all.
 local function fill(history)
-  local last_ms = -1
-  for _, segment in ipairs(assert(history:segments())) do last_ms = math.max(last_ms, segment.max_timestamp) end
-  local days, currencies = assert(ecb.days(csv, last_ms))
+  local days, currencies = assert(ecb.missing_days(csv, history))
   for _, day in ipairs(days) do assert(history:append_batch(records_of(day, currencies))) end
 end
 
@@ -44,10 +42,12 @@ return {
   end,
 
   on_record = function(record, state)
-    local day, rate = ecb.day_of(record.timestamp), record.value
+    local day, rate = ecb.day_of(record.timestamp), (record.value or ""):match "^%s*(.-)%s*$"
+    if not (record.key and tonumber(rate)) then return end
     local e = state[record.key] or { high = rate, high_day = day, low = rate, low_day = day }
-    if tonumber(rate) > tonumber(e.high) then e.high, e.high_day = rate, day end
-    if tonumber(rate) < tonumber(e.low) then e.low, e.low_day = rate, day end
+    local above, below = tonumber(rate) - tonumber(e.high), tonumber(e.low) - tonumber(rate)
+    if above > 0 or above == 0 and day < e.high_day then e.high, e.high_day = rate, day end
+    if below > 0 or below == 0 and day < e.low_day then e.low, e.low_day = rate, day end
     state[record.key] = e
   end,
 

@@ -31,7 +31,7 @@ local last_ms = -1
 for _, segment in ipairs(assert(history:segments())) do last_ms = math.max(last_ms, segment.max_timestamp) end
 
 -- A day is a batch in each topic; a currency that has no rate any more gets a tombstone in the first.
-local days, currencies = ecb.days(csv, last_ms)
+local days, currencies = ecb.missing_days(csv, history)
 if not days then
   io.stderr:write(currencies, "\n")
   store:close()
@@ -45,7 +45,7 @@ local function append_day(day)
     if rate then all[#all + 1] = { key = currency, value = rate, timestamp = day.ms } end
     if cache:get(currency) ~= rate then now[#now + 1] = { key = currency, value = rate, timestamp = day.ms } end
   end
-  if #now > 0 then assert(latest:append_batch(now)) end
+  if #now > 0 and day.ms > last_ms then assert(latest:append_batch(now)) end -- A late day is only history.
   assert(history:append_batch(all))
   assert(cache:update())
 end
@@ -111,16 +111,12 @@ end
 -- The last rate of a currency up to that day: there is none on weekends.
 local function rate_on(text, currency)
   local day = ecb.day_ms(text)
-  for back = 0, 6 do
-    local ms = day - back * 86400000
-    local offset = history:offset_for_time(ms)
-    if offset then
-      for _, key, rate, timestamp in history:records { from = offset } do
-        if timestamp > ms then break end
-        if key == currency then return rate, ecb.day_of(ms) end
-      end
-    end
+  local found, found_ms = nil, day - 6 * 86400000
+  -- A late day can be anywhere after that offset.
+  for _, key, rate, ms in history:records { from = history:offset_for_time(found_ms) or "latest" } do
+    if key == currency and rate and ms >= found_ms and ms <= day then found, found_ms = rate, ms end
   end
+  return found, ecb.day_of(found_ms)
 end
 
 local newest = 0

@@ -14,7 +14,7 @@ local readings = assert(store:topic("readings", { retention_ms = "1d", segment_m
 local latest = assert(store:topic("latest", { cleanup_policy = "compact", delete_retention_ms = "1h" }))
 local positions = assert(store:topic("positions", { cleanup_policy = "compact" }))
 
--- Hands each record that `name` has not seen to `handle`, then notes how far it came. What a crash interrupts is handled again.
+-- Hands each reading that `name` has not seen to `handle`, then notes how far it came. What a crash interrupts is handled again.
 local function consume(name, topic, handle)
   local noted = assert(store:table "positions")
   local from = tonumber(noted:get(name)) or 0
@@ -22,7 +22,7 @@ local function consume(name, topic, handle)
   from = math.max(from, topic:earliest())             -- retention may have overtaken a consumer that was away
   print(("%s: from offset %.0f"):format(name, from))
   for offset, key, value, timestamp in topic:records { from = from } do
-    handle(key, value, timestamp)
+    if key and tonumber(value or "") then handle(key, value, timestamp) end
     from = offset + 1
   end
   assert(positions:append(name, ("%.0f"):format(from)))
@@ -39,9 +39,12 @@ end
 print(("readings: offsets %.0f to %.0f in %d segments"):format(readings:earliest(), readings:latest(), #readings:segments()))
 
 -- One consumer keeps `latest` current, another counts alarms.
+local newest = assert(store:table "latest")
 consume("follower", readings, function(sensor, celsius, timestamp)
-  assert(latest:append(sensor, celsius, { timestamp = timestamp }))
+  local _, _, known = newest:entry(sensor)            -- a late reading must not replace a newer one
+  if timestamp >= (known or 0) then assert(newest:put(sensor, celsius, { timestamp = timestamp })) end
 end)
+newest:close()
 local alarms = 0
 consume("alarm", readings, function(_, celsius)
   if tonumber(celsius) > 54 then alarms = alarms + 1 end

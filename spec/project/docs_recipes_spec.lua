@@ -5,6 +5,9 @@ local scripts = require "scripts"
 local server = require "nginx.server"
 local support = require "support"
 
+-- As doubles, these are equal.
+local ID, NEXT_ID = "9223372036854775806", "9223372036854775807"
+
 describe("docs/recipes.md", function()
   local directory, nginx
   local blocks = manual.blocks("docs/recipes.md", "lua")
@@ -31,11 +34,62 @@ describe("docs/recipes.md", function()
   local function open(name) return support.open(directory .. "/" .. name) end
   local function records(store, name) return support.words(store:topic(name):records()) end
 
-  it("has programs of at most 30 lines", function()
-    assert.equal(5, #blocks)
-    for _, block in ipairs(blocks) do
-      assert.is_true(select(2, block.code:gsub("\n", "")) <= 30, block.heading)
+  it("has programs of at most 20 lines, and jobs of at most 30", function()
+    assert.equal(7, #blocks)
+    for i, block in ipairs(blocks) do
+      assert.is_true(select(2, block.code:gsub("\n", "")) <= (i <= 4 and 20 or 30), block.heading)
     end
+  end)
+
+  local function prints(expected, ...)
+    assert.same({ expected .. "\n", 0 }, { scripts.run(directory, ...) })
+  end
+  local function fails(expected, ...)
+    local output, status = scripts.run(directory, ...)
+    assert.matches(expected, output)
+    assert.equal(1, status)
+  end
+
+  it("a unique e-mail address", function()
+    prints("nobody", "email.lua", "zoë@例.jp")
+    for _ = 1, 2 do prints(ID, "email.lua", "Zoë@例.jp", ID) end
+    fails("is taken", "email.lua", "zoë@例.JP", NEXT_ID)
+    prints(ID, "email.lua", "zoë@例.jp")
+    prints(ID, "email.lua", "null@example.org", ID)
+    prints(NEXT_ID, "email.lua", "zoë@例.jp", NEXT_ID)
+    assert.equal(2, open("site"):kv("owners"):count())
+  end)
+
+  it("an event-sourced cart", function()
+    local history = "1: 茶 +3, now 3\n2: 茶 -1, now 2"
+    prints("1: 茶 +3, now 3", "cart.lua", ID, "0", "茶", "3")
+    prints(history, "cart.lua", ID, "1", "茶", "-1")
+    fails("has changed", "cart.lua", ID, "1", "late", "1")
+    fails("no such version", "cart.lua", ID, "3", "early", "1")
+    fails("assertion failed", "cart.lua", ID, "2", "tea", "NULL")
+    for _, other in ipairs { NEXT_ID, ID .. "/0" } do
+      prints("1: " .. ID .. " +1, now 1", "cart.lua", other, "0", ID, "1")
+    end
+    prints(history, "cart.lua", ID)
+  end)
+
+  it("a transfer with 64-bit ids, non-ASCII names, large and missing amounts", function()
+    sediment("put", "accounts", ID, "9007199254740991", "--store=bank")
+    prints("paid", "transfer.lua", ID, NEXT_ID, "1234567890123456")
+    prints("paid", "transfer.lua", NEXT_ID, "Zoë", "6.0")
+    prints("insufficient funds", "transfer.lua", "NULL", ID, "1")
+    fails("invalid transfer", "transfer.lua", ID, "Zoë", "NULL")
+    assert.equal(("%s\t7772631364617535\n%s\t1234567890123450\nZoë\t6\n"):format(ID, NEXT_ID),
+      sediment("dump", "accounts", "--store=bank"))
+    assert.equal(("%s=1234567890123456 to %s %s=6 to Zoë"):format(ID, NEXT_ID, NEXT_ID),
+      records(open "bank", "transfers"))
+  end)
+
+  it("state with an event, with awkward ids and a deleted order", function()
+    for _, id in ipairs { ID, NEXT_ID, "注文", "" } do prints("placed", "advance.lua", id) end
+    sediment("delete", "orders", ID, "--store=shop")
+    prints("placed", "advance.lua", ID)
+    prints("paid", "advance.lua", NEXT_ID)
   end)
 
   it("a transfer", function()
@@ -131,6 +185,9 @@ describe("docs/recipes.md", function()
     assert.equal("1|O'Hara\n2|Bob\n", mirror())
     assert(customers:append("1", nil) and customers:append("2", "Rob"))
     assert.equal("2|Rob\n", mirror())
+    assert(customers:append(ID, '{"name":null}') and customers:append(NEXT_ID, "Zoë"))
+    assert(customers:append("2", "", { timestamp = 1 }) and customers:append("absent", nil))
+    assert.equal(('2|\n%s|{"name":null}\n%s|Zoë\n'):format(ID, NEXT_ID), mirror())
     assert.equal("", mirror("--from", "latest"))
   end)
 end)
