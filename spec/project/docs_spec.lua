@@ -180,7 +180,7 @@ describe("docs/state-tables.md", function()
   after_each(support.cleanup)
 
   it("has an example that does what it says", function()
-    local text = disk.read(scripts.root .. "/docs/state-tables.md"):match "```lua\n(.-)```"
+    local text = disk.read(scripts.root .. "/docs/state-tables.md"):match "## Other tables.-```lua\n(.-)```"
     local path, said = support.path(), {}
     local plain_print = print
     finally(function() rawset(_G, "print", plain_print) end)

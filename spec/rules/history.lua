@@ -38,14 +38,14 @@ function History.expect(what, expected, found)
   error(("FAULT %s: '%s' instead of '%s'"):format(what, tostring(found), expected), 0)
 end
 
--- The second writer leaves a job's uncommitted keys alone; job.lua tests that conflict.
+-- The second writer leaves a job's uncommitted keys and ranges alone; job.lua tests that conflict.
 function History:disturb(step)
   local entry = self.oracle.entries[step.key]
   if step.event == "time" or step.event == "sweep" then self.now = self.now + 10000 end
   if step.event == "sweep" then
     assert(self.other:maintain())
     self.oracle:sweep(self.now)
-  elseif step.event == "writer" and not (entry and entry.is_uncommitted) then
+  elseif step.event == "writer" and not (entry and entry.is_uncommitted or self.has_range) then
     local n = step[1].n % 4 > 0 and 1000 + step[1].n or nil
     assert(n and self.others:put(step.key, n) or self.others:delete(step.key))
     self.oracle.entries[step.key] = { n = n }
@@ -77,11 +77,14 @@ function History:in_transaction(step, during, is_in_job)
     if step.aborts then error(ABORT) end
   end)
   if not ok and done ~= ABORT then error(done, 0) end
+  -- Such a run fails whatever it has read, so it is not repeated.
+  if code == "readonly" then made = { made[#made] } end
   local after, is_complete = self.oracle:copy(), true
   after.run = made
   for _, entry in ipairs(made) do
     local expected = after:answer(entry.call, is_in_job and began or self.now, entry.at)
     History.expect("tx:" .. entry.call.method, expected, entry.answer or code)
+    self.has_range = self.has_range or is_in_job and entry.call.range
     is_complete = entry.answer ~= nil
   end
   History.expect("commit", tostring(is_complete and not step.aborts), tostring(done == true))

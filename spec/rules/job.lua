@@ -51,7 +51,10 @@ return function(seed)
     end,
     on_record = function(record)
       if record.value == "race" then return race(history, seed) end
-      if history.other:topic("steps"):latest() == done then history.oracle:commit() end
+      if history.other:topic("steps"):latest() == done then
+        history.oracle:commit()
+        history.has_range = false
+      end
       local step = history:draw()
       local ok, fault = pcall(run_step, history, step)
       if not ok then
