@@ -25,11 +25,11 @@ describe("README.md", function()
     local directory = scripts.directory()
     disk.write(directory .. "/program.lua", program)
     scripts.run(directory, "program.lua")
-    scripts.shell("cp -r '" .. directory .. "/price-store/prices-0' '" .. directory .. "'")
+    scripts.shell("cp -r '" .. directory .. "/app-store/users-0' '" .. directory .. "/prices-0'")
     disk.write(directory .. "/partition.lua", require("manual").blocks("docs/migration.md", "lua")[1].code)
     local said, status = scripts.run(directory, "partition.lua")
     scripts.remove(directory)
-    assert.equal("2\tEUR/USD\t1.0851\n3\tEUR/JPY\tnil\n", said)
+    assert.equal('0\tu1\tAna\n1\tu2\tBo\n2\tu2\tnil\n', said)
     assert.equal(0, status)
   end)
 
@@ -46,9 +46,10 @@ describe("README.md", function()
       said[words[1]] = out
     end
     scripts.remove(directory)
-    assert.matches("\tEUR/USD\t1.0851\n", said.cat)
-    assert.matches("\nprices +1 ", said.topics)
-    assert.matches("\n +0 +2 ", said.copy)
+    assert.matches('\tu1\tAna\n', said.cat)
+    assert.equal('Ana\n', said.get)
+    assert.matches("\nusers +1 ", said.topics)
+    assert.matches("\n +0 +3 ", said.copy)
   end)
 
   -- The headings "object:method" and "object.function".
