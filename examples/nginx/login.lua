@@ -5,8 +5,7 @@ local IDLE_MS, RENEW_AFTER_MS = 30 * 60000, 60000
 local COOKIE = "session=%s; Path=/; HttpOnly; SameSite=Strict%s" -- Add Secure when you use HTTPS.
 
 local store = assert(require("resty.sediment").open(ngx.config.prefix() .. "store"))
-assert(store:topic("logins", { cleanup_policy = "compact", max_compaction_lag_ms = "1h" }))
-local logins = assert(store:table("logins", { shared = true }))
+local logins = assert(store:kv "logins")
 
 -- A stand-in for your user database.
 local function is_valid(user, password) return user == "ann" and password == "secret" end

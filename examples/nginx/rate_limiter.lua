@@ -2,8 +2,7 @@
 local LIMIT, WINDOW = 20, "1m"
 
 local store = assert(require("resty.sediment").open(ngx.config.prefix() .. "store"))
-assert(store:topic("counters", { cleanup_policy = "compact", max_compaction_lag_ms = "1h" }))
-local counters = assert(store:table("counters", { shared = true }))
+local counters = assert(store:kv "counters")
 
 return function(client)
   local count, message = counters:incr(client, 1, { init = 0, ttl = WINDOW })

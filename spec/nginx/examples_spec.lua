@@ -154,6 +154,12 @@ describe("an example for nginx", function()
     ask("-X DELETE", "/flags/new-checkout")
     assert.same({ old = 100 }, checkouts())
     assert.equal("404", ask("-o /dev/null -w '%{http_code}'", "/flags/new-checkout"))
+    for _, value in ipairs { "9223372036854775807", "null", "日本語", "" } do
+      ask("-X PUT -d '" .. value .. "'", "/flags/gr%C3%B6%C3%9Fe")
+      assert.equal("größe = " .. value .. "\nlimit = 7", ask("", "/flags"))
+    end
+    assert(support.open(folder .. "/store"):topic("flags"):append("limit", "late"))
+    assert.equal("late", ask("", "/flags/limit"))
     disk.write(folder .. "/large", ("x"):rep(40000))
     assert.equal("204", ask("-o /dev/null -w '%{http_code}' -X PUT --data-binary @" .. folder .. "/large", "/flags/large"))
     assert.equal(40000, #ask("", "/flags/large"))
@@ -172,6 +178,9 @@ describe("an example for nginx", function()
     end
     assert.same({ 20, 40 }, { statuses(60, "ann") })
     assert.same({ 5, 0 }, { statuses(5, "bob") })
+    for _, client in ipairs { "9007199254740992", "9007199254740993", "zo%C3%AB", "" } do
+      assert.same({ 20, 1 }, { statuses(21, client) })
+    end
     local seconds = tonumber(ask("-i", "/?client=ann"):match "Retry%-After: (%d+)")
     assert.truthy(seconds >= 1 and seconds <= 60, seconds)
     stop()
@@ -189,6 +198,8 @@ describe("an example for nginx", function()
     local function log_in() return ask(jar .. "-d 'user=ann&password=secret'", "/login") end
     assert.matches("401", ask("", "/"))
     assert.matches("401", ask("-d 'user=ann&password=wrong'", "/login"))
+    assert.matches("401", ask("-d 'user=zoë&password'", "/login"))
+    assert.matches("401", ask("-b session=日本語", "/"))
     assert.equal("welcome, ann", log_in())
     stop()
     start "login"
