@@ -534,6 +534,8 @@ bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=10000
 	@sh tools/install-deps.sh bench
 	@$(MAKE) $(PARALLEL) built
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;spec/?.lua;spec/support/?.lua;;" '$(LUAJIT)' bench/tables/init.lua $(KEYS)
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (echo "$$lua"; eval "$$(sh tools/env.sh "$$lua")"; \
+	  "$$lua" bench/tables/kv.lua) || exit 1; done
 
 .PHONY: bench-transactions
 bench-transactions:  ## compare transactions with SQLite and LMDB
