@@ -146,3 +146,43 @@ it("and examples/rates.lua rebuild the same state", function()
   assert.equal(expected, second)
   assert.matches("found store: " .. contract.location() .. ": 29 currencies up to 2026-10-30\n", said, 1, true)
 end)
+
+it("put and delete write keys as store:kv does", function()
+  local _, store, expiring = contract.topic { retention_ms = "1d" }
+  local name, at = contract.fresh "kv", "--store=" .. contract.location()
+  local _, errors = support.succeeded(sediment("put", name, "Zoë", "1", "--ttl=1h", at))
+  assert.matches("created the compacted topic", errors)
+  support.succeeded(sediment("put", name, "9223372036854775807", "2", at))
+  _, errors = support.succeeded(sediment("delete", name, "9223372036854775807", "none", at))
+  assert.matches("none. was absent\n.*deleted 1 key ", errors)
+  assert.equal("Zoë\t1\n", (sediment("dump", name, at)))
+  assert.is_true(assert(store:kv(name)):ttl "Zoë" < math.huge)
+  assert.matches("retention", (select(2, sediment("put", expiring, "k", "v", at))))
+  assert.equal(0, store:topic(expiring):latest())
+end)
+
+it("produce, copy and run update the shared table of a program that only reads it", function()
+  local _, _, name = contract.topic { cleanup_policy = "compact" }
+  local store = assert(require("sediment").open(contract.location(), { background = false }))
+  finally(function() store:close() end)
+  local state = assert(store:table(name, { shared = true }))
+  write "k:v"
+  support.succeeded(sediment("produce", name, "s.lua", "-K:", "--store", contract.location()))
+  assert.equal("v", state:get "k")
+  for i, flag in ipairs { "--quiet", "--source-id=x" } do
+    local _, _, target = contract.topic { cleanup_policy = "compact" }
+    local copy = assert(store:table(target, { shared = true }))
+    support.succeeded(sediment("put", target, "k", "v", "--store=source" .. i))
+    support.succeeded(sediment("copy", "source" .. i, target, contract.location(), flag))
+    assert.equal("v", copy:get "k")
+  end
+  local _, _, input = filled()
+  for key, fields in pairs {
+    signal = "on_done = function() io.popen 'kill -TERM $PPID':close() end", once = "exactly_once = true",
+  } do
+    write(([[local out return { topics = { %q }, group = %q, init = function(_, store) out = store:topic %q end,
+      on_record = function(r) assert(out:append(%q, r.value)) end, %s }]]):format(input, contract.fresh "g", name, key, fields))
+    local _, errors = run()
+    assert.equal("5", state:get(key), key .. ": " .. errors)
+  end
+end)

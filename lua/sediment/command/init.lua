@@ -5,7 +5,8 @@
 -- signal ended a run in order. Data go to stdout, all else to stderr.
 local COMMANDS = {
   "topics", "defaults", "apply", "policy", "produce", "cat", "get", "put", "delete", "dump", "run", "groups", "segments", "explain",
-  "plan", "maintain", "compact", "erase", "verify", "metrics", "report", "backup", "tier", "restore", "import", "copy", "help", "completion",
+  "plan", "maintain", "compact", "erase", "verify", "metrics", "report", "backup", "tier", "restore", "import", "copy",
+  "help", "completion",
 }
 local DIRECTORIES = {
   get = "keys.", dump = "keys.", erase = "keys.", segments = "storage.", explain = "storage.", plan = "storage.", compact = "storage.",

@@ -1,0 +1,70 @@
+-- `sediment put`, `delete` and `produce`, beside a shared table that is read without an update.
+local draw = require "lifecycle.draw"
+local fault = require "lifecycle.fault"
+local handles = require "lifecycle.handles"
+local model = require "lifecycle.model"
+
+local steps, remote = {}, {}
+
+function remote.get_without_update(worker, step)
+  return { value = handles.decode(handles.open(worker, step):get(step.key)) }
+end
+
+local function has_commands(world)
+  local file = io.open(world.tree .. "/lua/sediment/command/keys/put.lua")
+  return file and file:close()
+end
+
+local function open_reader(world, step, topic)
+  world:perform { op = "read", topic = topic.name, process = step.process, table = "shared" }
+  return { topic = topic.name, process = step.process, table = "shared", key = step.key }
+end
+
+local function check_reader(world, reader, topic)
+  local result = handles.call(world, reader, topic, "get_without_update")
+  if result then model.check_key(topic, "a table after a command", reader.key, result.value) end
+end
+
+local function write(world, step, topic, value)
+  local reader, old = open_reader(world, step, topic), model.values(topic)[step.key]
+  local words = { value and "put" or "delete", "--store=store", topic.name, step.key }
+  words[5] = model.encode(value)
+  local done, outcome, errors = world:command(words, true, step.crash)
+  if outcome == "failed" then
+    if not errors:find "retention" then fault("sediment %s failed: %s", words[1], errors) end
+    return
+  end
+  local writer = { topic = topic.name, process = "command", table = "kv", key = step.key }
+  world:observe(topic, handles.allow(world, writer, value))
+  if done then
+    model.promise(topic, step.key, value)
+    return check_reader(world, reader, topic)
+  end
+  local left = model.values(topic)[step.key]
+  if left ~= old and left ~= value then fault("a killed write of %s left %s", value, left) end
+end
+
+local function draw_step(r)
+  return draw.keyed(r, { tombstone = r:chance(0.4) or nil, crash = draw.crash(r, 10) })
+end
+
+steps.write_by_command = {
+  weight = 2, draw = draw_step,
+  run = function(world, step, topic)
+    if not has_commands(world) then return "skipped" end
+    write(world, step, topic, not step.tombstone and world:new_value() or nil)
+  end,
+}
+
+steps.produce_beside_reader = {
+  weight = 1,
+  draw = function(r) return draw.keyed(r, { tombstone = r:chance(0.4) or nil }) end,
+  run = function(world, step, topic)
+    if not has_commands(world) then return "skipped" end
+    local reader = open_reader(world, step, topic)
+    world:perform { op = "produce", topic = topic.name, key = step.key, tombstone = step.tombstone }
+    check_reader(world, reader, topic)
+  end,
+}
+
+return { steps = steps, remote = remote }
