@@ -6,8 +6,9 @@ it("creates a topic that keeps its keys, and leaves an existing one as it is", f
   local topic, store, name = contract.topic { retention_ms = -1 }
   assert(store:kv(name))
   assert.equal("delete", topic:config()["cleanup.policy"])
-  assert(store:kv(name .. "-new"):put("k", "v"))
-  local config = store:topic(name .. "-new"):config()
+  name = contract.fresh()
+  assert(store:kv(name):put("k", "v"))
+  local config = store:topic(name):config()
   assert.same({ "compact", 3600000 }, { config["cleanup.policy"], config["max.compaction.lag.ms"] })
 end)
 
@@ -22,7 +23,8 @@ it("rejects a topic whose retention can delete live keys", function()
 end)
 
 it("sees every append and transaction in each kind of read, without an update", function()
-  local topic, store, name = contract.topic { cleanup_policy = "compact", partitions = 2 }
+  local topic, store, name = contract.topic({ cleanup_policy = "compact", partitions = 2 },
+    { transactional_id = contract.fresh "id" })
   local kv = assert(store:kv(name))
   for i, has in ipairs {
     function() return kv:get "k" end,

@@ -72,6 +72,7 @@ function freshness.update(state)
   local topic = state.topic
   local sum = state.log.bounds_sum(topic)
   if sum and sum == state.current_sum then return true end
+  state.verified_ms = -math.huge -- Without topic ids, only a record shows a recreated topic.
   local done, message, code = catch_up(state)
   if done then done, message, code = reach_ends(state) end
   state.current_sum = done and state.topic == topic and sum or false
