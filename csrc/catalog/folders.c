@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
+#include "catalog/creation_intent.h"
 #include "catalog/folders.h"
 #include "format/epochs.h"
 #include "log/offsets.h"
@@ -128,6 +129,7 @@ static int find_unlisted(sdm_store *s, const char *dir, bool clear) {
   sdm_file_info info;
   char *mark = sdm_format("%s/%s", dir, SDM_DELETED_MARK);
   int rc = mark ? s->env.fs->path_info(s->env.fs, mark, &info) : sdm_no_memory();
+  if (rc == SDM_NOT_FOUND) rc = sdm_creation_intent_find(&s->env, dir);
   if (rc == 0 && clear) rc = sdm_folder_remove(s, dir, mark);
   sdm_free(mark);
   return rc;
@@ -154,12 +156,29 @@ int sdm_folder_write_metadata(sdm_store *s, const char *dir, const sdm_uuid *id)
   return rc;
 }
 
-int sdm_folder_write_small_files(sdm_store *s, const char *dir, const sdm_uuid *id) {
+/* A link to a synced file is either missing or intact after a power failure, and needs no sync of its own. */
+static int add_small_file(sdm_store *s, const char *dir, const char *sibling, const char *name, const sdm_buf *text) {
+  sdm_fs *fs = s->env.fs;
+  int rc = SDM_UNSUPPORTED;
+  if (sibling) {
+    char *from = sdm_format("%s/%s", sibling, name), *to = sdm_format("%s/%s", dir, name);
+    rc = from && to ? fs->link(fs, from, to) : sdm_no_memory();
+    sdm_free(from);
+    sdm_free(to);
+  }
+  if (rc == SDM_UNSUPPORTED) rc = sdm_fs_create_synced(fs, dir, name, text->data, text->size);
+  return rc == SDM_DISK_FULL ? sdm_reserve_replace(&s->env, dir, name, text->data, text->size) : rc;
+}
+
+int sdm_folder_write_small_files(sdm_store *s, const char *dir, const char *sibling, const sdm_uuid *id) {
   sdm_buf text = SDM_BUF_INIT;
   int rc = sdm_epochs_encode(&(sdm_epochs){.entries = &(sdm_epoch){0, 0}, .count = 1}, &text);
-  if (rc == 0) rc = sdm_reserve_replace(&s->env, dir, SDM_EPOCHS_NAME, text.data, text.size);
+  if (rc == 0) rc = add_small_file(s, dir, sibling, SDM_EPOCHS_NAME, &text);
+  sdm_buf_clear(&text);
+  if (rc == 0) rc = sdm_metadata_encode(&text, id);
+  if (rc == 0) rc = add_small_file(s, dir, sibling, METADATA, &text);
   sdm_buf_free(&text);
-  return rc == 0 ? sdm_folder_write_metadata(s, dir, id) : rc;
+  return rc;
 }
 
 static int check_id(const char *path, const char *text, size_t size, const sdm_uuid *id) {
@@ -216,7 +235,8 @@ static int make_folder(sdm_store *s, const char *dir, const char *topic, const s
   int rc = s->env.fs->path_info(s->env.fs, dir, &info);
   if (rc == SDM_NOT_FOUND && (rc = check_never_made(s, topic, partition)) == 0) rc = s->env.fs->make_dir(s->env.fs, dir);
   if (rc == 0) rc = s->env.fs->sync_dir(s->env.fs, s->env.root, NULL);
-  return rc == 0 ? sdm_folder_write_small_files(s, dir, id) : rc;
+  if (rc == 0) rc = sdm_folder_write_small_files(s, dir, NULL, id);
+  return rc == 0 ? s->env.fs->sync_dir(s->env.fs, dir, NULL) : rc;
 }
 
 static int ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition) {
@@ -229,6 +249,9 @@ static int ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t p
     if (rc == 0 && s->env.writable) rc = sdm_folder_unmark(s, dir);
   } else if (rc == SDM_NOT_FOUND && s->env.writable) {
     rc = make_folder(s, dir, topic, id, partition);
+  } else if (rc == SDM_NOT_FOUND) {
+    rc = sdm_folder_check_unused(fs, dir);
+    if (rc == SDM_NOT_FOUND) rc = sdm_folder_check_id(fs, dir, id);
   }
   sdm_free(text);
   sdm_free(path);
@@ -468,7 +491,13 @@ static int drop_unlisted(sdm_store *s, const char *dir) {
   return 0;
 }
 
-int sdm_folders_drop_unlisted(sdm_store *s) { return each_unlisted(s, drop_unlisted); }
+static int check_not_intended(sdm_store *s, const char *dir) { return sdm_creation_intent_find(&s->env, dir) != SDM_NOT_FOUND; }
+
+int sdm_folders_drop_unlisted(sdm_store *s) {
+  int rc = each_unlisted(s, drop_unlisted);
+  if (rc == 0 && sdm_creation_intent_exists(&s->env) && each_unlisted(s, check_not_intended) == 0) sdm_creation_intent_remove(&s->env);
+  return rc;
+}
 
 static int refuse(sdm_store *s, const char *dir) {
   (void)s;

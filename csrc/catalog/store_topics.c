@@ -139,10 +139,12 @@ int sdm_store_explain(const sdm_store *s, int rc) {
   return rc == SDM_NOT_FOUND ? sdm_fail_within(SDM_IO, "a file of the open store %s is missing: ", s->env.root) : rc;
 }
 
-int sdm_store_topics_save(sdm_store *s) {
+static int save(sdm_store *s, bool unlocks) {
   sdm_buf text = SDM_BUF_INIT;
   int rc = sdm_topics_encode(&s->topics, &text);
+  if (unlocks) sdm_mutex_unlock(&s->lock);
   if (rc == 0) rc = sdm_reserve_replace(&s->env, s->env.root, SDM_TOPICS_NAME, text.data, text.size);
+  if (unlocks) sdm_mutex_lock(&s->lock);
   if (rc == 0) atomic_store(&s->topics_file_size, text.size);
   sdm_buf_free(&text);
   if (rc < 0) {
@@ -155,6 +157,9 @@ int sdm_store_topics_save(sdm_store *s) {
   sdm_changes_wake(s->env.changes, SDM_ALL_CHANNELS);
   return 0;
 }
+
+int sdm_store_topics_save(sdm_store *s) { return save(s, false); }
+int sdm_store_topics_save_unlocking(sdm_store *s) { return save(s, true); }
 
 int sdm_store_topic_deleted(const char *name) { return sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted; reopen it", name); }
 

@@ -9,6 +9,7 @@
 #include "log/reserve.h"
 #include "log/state.h"
 #include "log/write/deferred.h"
+#include "log/write/writers.h"
 
 enum { WAIT_MS = 1, LOCK_TRIES = 20, FILE_MAX = 64 << 20, BULK = 256 << 10 };
 
@@ -35,6 +36,7 @@ int sdm_journal_encode(sdm_commit *c, int64_t now) {
     if (rc == 0) rc = sdm_buf_reserve(record, SDM_JOURNAL_PART);
     if (rc < 0 || part->count == 0) continue;
     if (!is_large) record->size += SDM_JOURNAL_PART;
+    sdm_writers_join(part->log);
     sdm_log_probe_observers(part->log, now);
     rc = sdm_part_encode(part, &c->scratch, now, is_large ? &c->bulk : record);
     if (rc < 0) sdm_fail_within(rc, "topic '%s': ", part->log->topic);

@@ -22,7 +22,7 @@ static int list_journal(sdm_store *s, bool has_journal) {
   if (rc < 0) return rc;
   if (s->topics.has_journal != has_journal) {
     s->topics.has_journal = has_journal;
-    rc = sdm_store_topics_save(s);
+    rc = sdm_store_topics_save_unlocking(s);
   }
   if (rc == 0 && has_journal) rc = sdm_journal_map(&s->env, true);
   sdm_store_topics_unlock(s);

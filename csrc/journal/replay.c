@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "catalog/creation_intent.h"
 #include "log/journal/page.h"
 #include "log/offsets.h"
 
@@ -212,6 +213,7 @@ static int restore(const replay *r, const partition *p) {
   const sdm_env *env = &r->store->env;
   char *dir = sdm_format("%s/%s-%d", env->root, p->topic->name, p->mark.partition);
   int rc = dir ? sdm_folder_check_id(env->fs, dir, &p->mark.topic_id) : sdm_no_memory();
+  if (rc == SDM_NOT_FOUND && p->end == 0) rc = sdm_folder_check_unused(env->fs, dir);
   if (rc == 0) rc = restore_in(env->fs, dir, p);
   sdm_free(dir);
   if (rc == 0) return 0;

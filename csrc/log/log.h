@@ -83,6 +83,7 @@ struct sdm_log {
   bool writable;
   uint32_t fork_count;
   atomic_bool closed;                      /* the store was closed: readers stop */
+  atomic_bool has_appended;                /* write/writers.h */
   sdm_file *control_file;
   sdm_control *control;                    /* NULL: bare */
   uint64_t control_inode;                  /* of the page's file */

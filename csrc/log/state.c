@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "log/reserve.h"
 
-enum { FIRST_STEP = 65536 };
+enum { FIRST_STEP = SDM_IMPLIED_RESERVATION / 2 };
 
 static int open_state(sdm_fs *fs, const char *dir, int flags, sdm_file **out) {
   char *path = sdm_format("%s/%s", dir, SDM_STATE_NAME);
@@ -26,7 +26,7 @@ int sdm_log_state_read(sdm_fs *fs, const char *dir, sdm_state_file *out) {
   }
   if (rc < 0 && rc != SDM_NOT_FOUND) return rc;
   sdm_state_decode(bytes, got, out);
-  out->damaged = out->damaged || (rc == 0 && got == 0);
+  out->damaged = out->damaged || (rc == 0 && out->sequence == 0);
   return 0;
 }
 
@@ -57,6 +57,7 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
                       .log_start = atomic_load(&c->log_start), .foreign_end = atomic_load(&c->foreign_end)};
   bool first = c->state_sequence == 0;
   bool created = first && sdm_fs_info_in(l->fs, l->dir, SDM_STATE_NAME, &(sdm_file_info){0}) == SDM_NOT_FOUND;
+  bool is_implied = created && !clean && sdm_end_offset(e) == 0 && s.purge_floor < 0 && reserved_end <= SDM_IMPLIED_RESERVATION;
   int rc = sdm_log_check_page(l);
   if (rc == 0) rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE | SDM_OPEN_CREATE, &f);
   if (rc < 0) return rc;
@@ -64,13 +65,23 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   c->clean_end = -1;                       /* a write that fails may have reached the disk all the same */
   rc = l->fs->write(f, slot, sizeof slot, (int64_t)(s.sequence % 2) * SDM_STATE_SLOT);
   if (rc == SDM_DISK_FULL && created) rc = remove_unwritten(l, f, rc);
-  if (rc == 0) rc = l->fs->sync(f);
+  if (rc == 0 && !is_implied) rc = l->fs->sync(f);
   l->fs->close(f);
   if (rc == 0 && first) rc = l->fs->sync_dir(l->fs, l->dir, NULL);
   if (rc < 0) return rc;
   c->state_sequence = s.sequence;
   c->clean_end = clean ? s.end : -1;
   return 0;
+}
+
+int sdm_log_state_sync_first(sdm_log *l, bool *lost) {
+  sdm_file *f;
+  if (l->control->state_sequence != 1 || atomic_load(&l->control->durable_end) > 0) return 0;
+  int rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE, &f);
+  if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
+  *lost = (rc = l->fs->sync(f)) < 0;
+  l->fs->close(f);
+  return rc;
 }
 
 /* Another thread may have reserved more since the caller chose `reserved_end`. */

@@ -5,6 +5,10 @@
 #include "format/state_file.h"
 #include "log/log.h"
 
+/* The mere existence of the file reserves these offsets, so a new partition's first append syncs only the directory. The first flush syncs the file. */
+enum { SDM_IMPLIED_RESERVATION = 131072 };
+int sdm_log_state_sync_first(sdm_log *l, bool *lost);      /* `lost` is as in sdm_fs.sync_dir */
+
 enum { SDM_RESERVE_STEP_MAX = 16777216 };        /* offsets that are reserved at once, at most */
 
 /* A missing or damaged file reads as nothing written. */

@@ -77,7 +77,7 @@ static int write_synced(sdm_fs *fs, const char *path, const void *bytes, size_t 
   return rc;
 }
 
-int sdm_fs_replace(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size) {
+int sdm_fs_create_synced(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size) {
   char *path = sdm_format("%s/%s", dir, name);
   char *fresh = sdm_format("%s/%s.tmp", dir, name);
   int rc = path && fresh ? write_synced(fs, fresh, bytes, size) : sdm_no_memory();
@@ -88,10 +88,14 @@ int sdm_fs_replace(sdm_fs *fs, const char *dir, const char *name, const void *by
     fs->unlink(fs, fresh);
     rc = sdm_failure_tell(&why);
   }
-  if (rc == 0) rc = fs->sync_dir(fs, dir, NULL);
   sdm_free(path);
   sdm_free(fresh);
   return rc;
+}
+
+int sdm_fs_replace(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size) {
+  int rc = sdm_fs_create_synced(fs, dir, name, bytes, size);
+  return rc == 0 ? fs->sync_dir(fs, dir, NULL) : rc;
 }
 
 int sdm_fs_sync_parent(sdm_fs *fs, const char *path) {

@@ -111,6 +111,7 @@ int sdm_fs_info_in(sdm_fs *fs, const char *dir, const char *name, sdm_file_info 
 int64_t sdm_fs_skip_hole(sdm_file *f, int64_t position);
 int sdm_fs_read_all(sdm_fs *fs, const char *path, size_t limit, char **bytes, size_t *size);   /* NUL added; SDM_CORRUPT over limit */
 int sdm_fs_replace(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size);  /* tmp, sync, rename, sync dir */
+int sdm_fs_create_synced(sdm_fs *fs, const char *dir, const char *name, const void *bytes, size_t size);  /* the same without the directory's sync */
 int sdm_fs_sync_parent(sdm_fs *fs, const char *path);      /* so that the absolute path lasts; where its folder cannot be opened to sync it, nothing can be done */
 void sdm_names_clear(sdm_names *n);
 int sdm_names_add(sdm_names *n, const char *name);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "catalog/creation_intent.h"
 #include "catalog/store.h"
 #include "log/admin/backup_cut.h"
 #include "log/offsets.h"
@@ -221,7 +222,7 @@ static int fill(backup *b, const sdm_topic_entry *topic, int32_t partition, cons
   rc = sdm_fs_restrict_like(b->fs, c.log->dir);
   if (rc == 0 || rc == SDM_NOT_FOUND) rc = b->fs->make_dir(b->fs, dir);      /* The copy reports why a directory is missing. */
   if (rc == 0) rc = sdm_backup_log(c.log, b->fs, dir, b->now, &c.done);
-  if (rc == 0) rc = sdm_folder_check_id(b->fs, dir, &topic->id);
+  if (rc == 0 && (rc = sdm_folder_check_id(b->fs, dir, &topic->id)) == SDM_NOT_FOUND) rc = sdm_folder_check_unused(b->fs, dir);
   if (rc == SDM_EXISTS) rc = sdm_fail(SDM_UNKNOWN_TOPIC, "topic '%s' was deleted during the backup", topic->name);
   if (rc == 0 && !(c.dir = sdm_strdup(dir))) rc = sdm_no_memory();
   if (rc == 0) copies[b->count++] = c;

@@ -71,7 +71,11 @@ static void doubt_state(recovery *r) {
 static void settle_doubt(recovery *r) {
   int64_t end = r->end.sealed_end;
   r->state.cleaned_end = r->state.foreign_end = end;
-  if (end == 0 && r->state.sequence == 0) return;
+  if (r->state.sequence == 0) r->unsaved = true;
+  if (end == 0 && r->state.sequence == 0) {
+    r->state.reserved_end = SDM_IMPLIED_RESERVATION;
+    return;
+  }
   r->corrupt++;
   r->state.reserved_end = sdm_add_sat(r->state.reserved_end, 2 * (int64_t)SDM_RESERVE_STEP_MAX);
 }
@@ -452,6 +456,7 @@ static int recover_segments(recovery *r) {
   if (r->count == 0) {
     count_missing(r);
     r->fresh = r->state.sequence == 0;
+    if (r->fresh && r->doubtful) settle_doubt(r);
     sdm_free(r->bases);
     r->bases = sdm_malloc(sizeof *r->bases);
     return r->bases ? start_empty(r, next_free_offset(r, 0)) : sdm_no_memory();
@@ -503,7 +508,7 @@ static void publish(recovery *r) {
   atomic_store(&c->clean_offset, r->clean_offset);
   atomic_store(&c->reserved_end, r->state.clean || r->unsaved || r->state.damaged ? 0 : r->state.reserved_end);
   c->least_end = next_free_offset(r, r->end.sealed_end);
-  c->state_sequence = r->unsaved ? r->before->state_sequence : r->state.sequence;
+  c->state_sequence = r->unsaved && r->state.sequence > 0 ? r->before->state_sequence : r->state.sequence;
   c->clean_end = r->state.clean && !r->unsaved ? r->state.end : -1;
   sdm_control_publish(c, &r->end);
 }

@@ -12,6 +12,7 @@
 #include "log/state.h"
 #include "log/write/deferred.h"
 #include "log/write/write.h"
+#include "log/write/writers.h"
 
 /* ---- checks, in Kafka's order: size of the batch, then timestamps before keys, then the size of a segment ---- */
 
@@ -264,6 +265,7 @@ int sdm_log_append(sdm_log *l, const sdm_log_config *cfg, const sdm_append *a, i
   if (a->count == 0) return sdm_fail(SDM_INVALID_RECORD, "an empty batch; give at least one record");
   sdm_codec codec = sdm_log_codec_for(cfg, a->codec);
   if (codec != SDM_CODEC_NONE && (rc = sdm_codec_check(codec)) < 0) return rc;
+  sdm_writers_join(l);
   sdm_log_probe_observers(l, now);
   int64_t most = a->own_batch ? 0 : sdm_record_most_bytes(a->records);
   if (a->own_batch || !stages(l, cfg, a->records, most)) rc = append_batch(l, cfg, a, now, first, last);

@@ -11,6 +11,7 @@
 #include "log/write/flush_waiters.h"
 #include "log/write/producer_snapshot.h"
 #include "log/write/write.h"
+#include "log/write/writers.h"
 
 /* What there is to sync, collected under the lock and synced without it. */
 typedef struct sync_job {
@@ -55,7 +56,7 @@ static size_t first_to_sync(const sync_job *job, int64_t durable) {
 ** say so: the partition takes no more appends. */
 static int sync_all(sdm_log *l, const sync_job *job) {
   bool lost = false;
-  int rc = 0;
+  int rc = sdm_log_state_sync_first(l, &lost);
   for (size_t i = first_to_sync(job, atomic_load(&l->control->durable_end)); rc == 0 && i < job->count; i++) {
     bool last = i + 1 == job->count;
     rc = sync_segment(job->segments[i], !(last && job->active), &lost);
@@ -167,10 +168,11 @@ int sdm_log_flush_closed(sdm_log *l, int64_t below) {
 
 int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   int64_t durable;
+  bool has_writers = sdm_log_check_writable(l) == 0 && sdm_writers_leave(l);
   while (sdm_log_finish_segment(l) == 1) {}
   int rc = sdm_log_flush_to_disk(l, cfg, now, &durable);
   if (rc == 0) rc = sdm_producer_snapshot_write(l, durable);
-  if (rc < 0) return rc;
+  if (rc < 0 || has_writers) return rc;
   if ((rc = sdm_log_lock(l)) < 0) return rc;
   sdm_control *c = l->control;
   int64_t end = sdm_control_end(c)->sealed_end;

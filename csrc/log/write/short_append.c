@@ -5,6 +5,7 @@
 #include "format/short_record.h"
 #include "log/stage.h"
 #include "log/write/write.h"
+#include "log/write/writers.h"
 #include "os/mapping.h"
 
 #define LOAD(field) atomic_load_explicit(&(field), memory_order_relaxed)
@@ -21,6 +22,7 @@ bool sdm_appender_prepare(sdm_appender *a, sdm_log *l, const sdm_log_config *cfg
     return false;
   }
   *a = (sdm_appender){.log = l, .cfg = cfg, .timestamp = timestamp, .now = now};
+  sdm_writers_join(l);
   sdm_log_probe_observers(l, now);
   return true;
 }
