@@ -57,5 +57,6 @@ int sdm_creation_intent_find(const sdm_env *env, const char *dir) {
   env->fs->close(f);
   if (rc < 0) return rc;
   if (sdm_fs_info_in(env->fs, dir, SDM_STATE_NAME, &(sdm_file_info){0}) == 0) return SDM_NOT_FOUND;
-  return covers(text, strrchr(dir, '/') + 1) ? sdm_folder_check_unused(env->fs, dir) : SDM_NOT_FOUND;
+  return covers(text, strrchr(dir, '/') + 1) ? sdm_folder_check_unused(env->fs, dir)
+                                             : SDM_NOT_FOUND;
 }

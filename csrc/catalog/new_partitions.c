@@ -38,12 +38,14 @@ int sdm_new_partitions_make(sdm_store *s, const sdm_topic_entry *topic, int32_t 
   if (rc == 0) rc = drop_leftovers(s);
   if (rc == 0) rc = sdm_folder_check_free(s, topic->name, first, end, true);
   if (rc == 0 && !(out->logs = sdm_malloc((size_t)(end - first) * sizeof(*out->logs)))) rc = sdm_no_memory();
+  sdm_mutex_unlock(&s->lock);              /* The topics lock keeps the list unchanged. */
   if (rc == 0) rc = sdm_creation_intent_write(&s->env, topic->name, end);
   for (int32_t p = first; rc == 0 && p < end; p++) {
     rc = make_one(s, topic, p, p > first ? out->logs[out->count - 1]->dir : NULL, &cfg, now, &out->logs[out->count]);
     out->count += rc == 0;
   }
   if (rc == 0) rc = s->env.fs->sync_dir(s->env.fs, s->env.root, NULL);
+  sdm_mutex_lock(&s->lock);
   return rc == 0 ? 0 : sdm_new_partitions_undo(s, out, sdm_store_explain(s, rc));
 }
 

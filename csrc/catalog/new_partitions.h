@@ -1,6 +1,6 @@
 /* Partitions are made before the list of topics names them: their folders, with all that an opening needs, so that what is listed can be opened. Until they
 ** are listed they bear a deleted folder's mark and are nobody's: what somebody leaves who dies goes at the next opening, or when somebody wants the name.
-** All under the topics lock and store->lock.
+** All under the topics lock and store->lock, which is released during the syncs.
 */
 #ifndef SDM_CATALOG_NEW_PARTITIONS_H
 #define SDM_CATALOG_NEW_PARTITIONS_H

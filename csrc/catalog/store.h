@@ -124,6 +124,7 @@ int sdm_store_topics_lock(sdm_store *s);                   /* the same, and then
 void sdm_store_topics_unlock(sdm_store *s);
 int sdm_store_explain(const sdm_store *s, int rc);         /* SDM_NOT_FOUND, where nothing should be missing, is SDM_IO */
 int sdm_store_topics_save(sdm_store *s);                   /* under both; others see the change */
+int sdm_store_topics_save_entry(sdm_store *s, const sdm_topic_entry *entry);     /* adds or replaces it once it is saved; releases store->lock meanwhile */
 int sdm_store_topics_save_unlocking(sdm_store *s);         /* releases store->lock while it syncs, so other threads see the change early */
 int sdm_store_topic_deleted(const char *name);             /* SDM_UNKNOWN_TOPIC, with its message */
 int sdm_store_still_lists(sdm_store *s, const char *name, const sdm_uuid *id);         /* 1, 0: the topic was deleted, though there may be another of its name */

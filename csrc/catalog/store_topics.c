@@ -139,9 +139,8 @@ int sdm_store_explain(const sdm_store *s, int rc) {
   return rc == SDM_NOT_FOUND ? sdm_fail_within(SDM_IO, "a file of the open store %s is missing: ", s->env.root) : rc;
 }
 
-static int save(sdm_store *s, bool unlocks) {
-  sdm_buf text = SDM_BUF_INIT;
-  int rc = sdm_topics_encode(&s->topics, &text);
+/* Frees the text. `rc` is the result of encoding it. */
+static int save_text(sdm_store *s, int rc, sdm_buf text, bool unlocks) {
   if (unlocks) sdm_mutex_unlock(&s->lock);
   if (rc == 0) rc = sdm_reserve_replace(&s->env, s->env.root, SDM_TOPICS_NAME, text.data, text.size);
   if (unlocks) sdm_mutex_lock(&s->lock);
@@ -155,6 +154,28 @@ static int save(sdm_store *s, bool unlocks) {
   atomic_store(&s->control->topics_doubtful, 0);
   s->topics_generation = atomic_fetch_add(&s->control->topics_generation, 1) + 1;
   sdm_changes_wake(s->env.changes, SDM_ALL_CHANNELS);
+  return 0;
+}
+
+static int save(sdm_store *s, bool unlocks) {
+  sdm_buf text = SDM_BUF_INIT;
+  int rc = sdm_topics_encode(&s->topics, &text);
+  return save_text(s, rc, text, unlocks);
+}
+
+/* Other threads must not act on an entry that may yet fail to be saved, so it is taken back meanwhile. */
+int sdm_store_topics_save_entry(sdm_store *s, const sdm_topic_entry *entry) {
+  sdm_buf text = SDM_BUF_INIT;
+  sdm_topic_entry *listed = sdm_topics_find(&s->topics, entry->name), before = listed ? *listed : *entry;
+  int rc = listed ? 0 : sdm_topics_add(&s->topics, entry);
+  if (rc < 0) return rc;
+  if (listed) *listed = *entry;
+  rc = sdm_topics_encode(&s->topics, &text);
+  if (listed) *listed = before;
+  else sdm_topics_remove(&s->topics, sdm_topics_find(&s->topics, entry->name));
+  if ((rc = save_text(s, rc, text, true)) < 0) return rc;
+  if (listed) *listed = *entry;
+  else if (sdm_topics_add(&s->topics, entry) < 0) s->topics_generation = UINT64_MAX;      /* The file is read again. */
   return 0;
 }
 

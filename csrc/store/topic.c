@@ -206,7 +206,7 @@ int sdm_topic_entry_make(sdm_store *s, const char *name, const sdm_settings *con
   sdm_topic_entry e = {.partitions = 1, .state = SDM_TOPIC_LIVE};
   int rc = finish_deletions_locked(s, name, atomic_load_explicit(&s->last_now, memory_order_relaxed));
   if (rc == 0) rc = change_config(s, name, &e.config, config, NULL, 0, &e.partitions, passed);
-  if (rc == 0 && s->topics.count == 0) rc = sdm_store_topics_save(s);
+  if (rc == 0 && s->topics.count == 0) rc = sdm_store_topics_save_unlocking(s);
   if (rc == 0) rc = sdm_random(e.id.bytes, sizeof e.id.bytes);
   if (rc < 0) return rc;
   e.id.bytes[6] = (uint8_t)((e.id.bytes[6] & 0x0f) | 0x40);       /* a version 4 UUID, as Kafka draws them; never all zero, */
@@ -225,25 +225,9 @@ static int unsaved(sdm_store *s, sdm_new_partitions *made, int rc) {
   return sdm_new_partitions_undo(s, made, sdm_failure_tell(&why));
 }
 
-static int list_new(sdm_store *s, const sdm_topic_entry *e, sdm_new_partitions *made) {
-  int rc = sdm_topics_add(&s->topics, e);
-  if (rc < 0) return sdm_new_partitions_undo(s, made, rc);
-  if ((rc = sdm_store_topics_save(s)) < 0) {
-    sdm_topics_remove(&s->topics, sdm_topics_find(&s->topics, e->name));
-    return unsaved(s, made, rc);
-  }
-  sdm_new_partitions_listed(s, &e->id, made);
-  return 0;
-}
-
-static int list_changed(sdm_store *s, sdm_topic_entry *e, const sdm_topic_entry *changed, sdm_new_partitions *made) {
-  sdm_topic_entry before = *e;
-  *e = *changed;
-  int rc = sdm_store_topics_save(s);
-  if (rc < 0) {
-    *e = before;
-    return unsaved(s, made, rc);
-  }
+static int list_entry(sdm_store *s, const sdm_topic_entry *e, sdm_new_partitions *made) {
+  int rc = sdm_store_topics_save_entry(s, e);
+  if (rc < 0) return unsaved(s, made, rc);
   sdm_new_partitions_listed(s, &e->id, made);
   return 0;
 }
@@ -256,7 +240,7 @@ static int create_locked(sdm_topic *t, const char *name, const sdm_settings *con
   int rc = sdm_topic_entry_make(s, name, config, &t->passed_defaults, &e);
   if (rc == 0) rc = take_entry(t, &e);
   if (rc == 0) rc = sdm_new_partitions_make(s, &e, 0, e.partitions, now, &made);
-  if (rc == 0) rc = list_new(s, &e, &made);
+  if (rc == 0) rc = list_entry(s, &e, &made);
   t->generation = s->topics_generation;
   return rc;
 }
@@ -294,7 +278,7 @@ static int change_locked(sdm_topic *t, sdm_topic_entry *e, const sdm_settings *g
   remember_partitioning(t, e, &changed);
   rc = grow_logs(t, changed.partitions);
   if (rc == 0) rc = sdm_new_partitions_make(s, &changed, e->partitions, changed.partitions, now, &made);
-  if (rc == 0) rc = list_changed(s, e, &changed, &made);
+  if (rc == 0) rc = list_entry(s, &changed, &made);
   return rc == 0 ? take_entry(t, e) : rc;
 }
 

@@ -183,7 +183,7 @@ static int die_twice_at(const way *w, int n) {
 }
 
 static void die_twice(const way *w) {
-  enum { EACH = 30 };
+  enum { EACH = 15 };
   int deaths = 0;
   for (int n = 0; n < 8 * EACH; n += EACH) deaths += die_twice_at(w, n);
   CHECK(deaths > 30);

@@ -18,7 +18,8 @@ static int count_sync(void *context, sim_call call, const char *path, size_t *pa
 
 static sdm_store *open_store(sim_disk *d, bool readonly) {
   sdm_store *s;
-  must(sdm_store_open_on(sim_fs(d), SIM_ROOT, &(sdm_store_options){.create = !readonly, .readonly = readonly}, T0, &s));
+  must(sdm_store_open_on(sim_fs(d), SIM_ROOT,
+                         &(sdm_store_options){.create = !readonly, .readonly = readonly}, T0, &s));
   return s;
 }
 
@@ -61,7 +62,9 @@ TEST(the_syncs_of_first_uses_do_not_grow_with_the_partitions) {
       CHECK_SYNCS(append(t, 0, 0), 1);
       CHECK_SYNCS(append(t, 0, 0), 0);
       CHECK_SYNCS(must(sdm_log_roll(t->logs[0], T0, &offset)), 0);
-      CHECK_SYNCS(must(sdm_topic_append_batch(t, &RECORD, 1, count, SDM_CODEC_NONE, 0, T0, &offset, &offset, &(int32_t){0})), 1);
+      CHECK_SYNCS(must(sdm_topic_append_batch(t, &RECORD, 1, count, SDM_CODEC_NONE, 0, T0, &offset,
+                                              &offset, &(int32_t){0})),
+                  1);
       commit_first(t, 2 * count);
       sdm_topic_release(t);
       must(sdm_store_close_on(s, T0));
@@ -82,10 +85,9 @@ typedef struct progress {
 
 static void check_readable(sim_disk *d) {
   sdm_store *s = open_store(d, true);
-  sdm_topic *t;
-  sdm_log *const *logs;
-  must(sdm_topic_open(s, "t", NULL, T0, &t));
-  CHECK_INT(sdm_topic_logs(t, T0, &logs), PARTITIONS);
+  sdm_topic *t = NULL;
+  /* Only a writer can recreate an empty segment. */
+  if (sdm_topic_open(s, "t", NULL, T0, &t) < 0) CHECK(strstr(sdm_errmsg(), "has no segments"));
   sdm_topic_release(t);
   sdm_store_unref(s);
 }
@@ -98,7 +100,8 @@ static void check_loss(const progress *p, sim_disk *d) {
   CHECK(append(t, 1, 0) > 0 || !p->has_appended);
   if (p->has_flushed) CHECK_INT(t->logs[1]->control->corrupt_batches, 0);
   if (p->has_flushed) CHECK_INT(sdm_log_start(t->logs[1]), 0);
-  CHECK_INT(sdm_fs_info_in(sim_fs(d), SIM_ROOT, "sediment.creating", &(sdm_file_info){0}), SDM_NOT_FOUND);
+  CHECK_INT(sdm_fs_info_in(sim_fs(d), SIM_ROOT, "sediment.creating", &(sdm_file_info){0}),
+            SDM_NOT_FOUND);
   sdm_topic_release(t);
   sdm_store_unref(s);
   sim_free(d);

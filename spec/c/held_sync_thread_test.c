@@ -99,6 +99,21 @@ TEST(commits_continue_during_every_sync_of_a_checkpoint_and_of_a_close) {
   store_remove(&f);
 }
 
+TEST(a_thread_that_creates_or_alters_a_topic_leaves_the_store_unlocked) {
+  sdm_topic *other = begin(), *own = f.topic, *created;
+  sdm_setting more = {"partitions", {.type = SDM_VALUE_INT, .integer = 2}};
+  f.topic = other;
+  holds_syncs = true;
+  must(sdm_topic_open(other->store, "u", &(sdm_settings){0}, T0, &created));
+  must(sdm_topic_alter(created, &(sdm_settings){&more, 1}, NULL, 0, T0));
+  holds_syncs = false;
+  CHECK_INT(commits, 14);
+  f.topic = own;
+  sdm_topic_release(created);
+  close_other(other);
+  store_remove(&f);
+}
+
 static atomic_int trimmers;
 
 static void *trim_often(void *store) {
