@@ -127,6 +127,20 @@ int sdml_wait_any(lua_State *L);    /* core.wait_any */
 int sdml_flush_begin(lua_State *L); /* core.flush_begin, core.flush_poll */
 int sdml_flush_poll(lua_State *L);
 
+typedef struct sdml_snapshot_writer {
+  sdml_object object;
+  struct sdm_snapshot_writer *writer; /* NULL once it has ended */
+  sdml_topic *topic;                  /* kept alive by the companion */
+  sdm_buf entry;                      /* reused */
+} sdml_snapshot_writer;
+
+/* sediment.open, or `instead` with its checked arguments. */
+typedef int sdml_opener(lua_State *L, const char *path, const sdm_store_options *options,
+                        unsigned mode, int64_t now);
+int sdml_store_open_by(lua_State *L, sdml_opener *instead);
+
+void sdml_open_tasks(lua_State *L); /* task/task.c: adds to the module */
+
 /* results of wait() after sdm_log_wait */
 int sdml_push_waited(lua_State *L, int rc, sdm_log *log);
 

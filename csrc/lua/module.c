@@ -175,6 +175,7 @@ int luaopen_sediment_core(lua_State *L) {
   sdml_open_snapshot(L);
   lua_pop(L, 4);
   add_functions(L);
+  sdml_open_tasks(L);
   sdml_open_tables(L);
   sdml_open_tier(L);
   sdml_add_files(L);

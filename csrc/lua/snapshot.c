@@ -11,13 +11,6 @@ typedef struct sdml_snapshot {
   bool busy;                              /* an entry of it is being pushed */
 } sdml_snapshot;
 
-typedef struct sdml_snapshot_writer {
-  sdml_object object;
-  sdm_snapshot_writer *writer;            /* NULL once it has ended */
-  sdml_topic *topic;                      /* kept alive by the companion */
-  sdm_buf entry;                          /* reused */
-} sdml_snapshot_writer;
-
 /* ---- those that were read ---- */
 
 static sdml_snapshot *self(lua_State *L) {

@@ -86,7 +86,9 @@ static void check_names(lua_State *L) {
 }
 
 /* sediment.open(path [, options]) */
-int sdml_store_open(lua_State *L) {
+int sdml_store_open(lua_State *L) { return sdml_store_open_by(L, NULL); }
+
+int sdml_store_open_by(lua_State *L, sdml_opener *instead) {
   const char *path = sdml_path(L, 1, "path");
   lua_settop(L, 2);
   sdml_store *s = sdml_new(L, sizeof *s + sizeof(sdm_config_set), SDML_STORE, 0);
@@ -101,6 +103,7 @@ int sdml_store_open(lua_State *L) {
   int64_t now = sdml_now(L, 3, s);
   take_settings(L, "defaults", &o.options.defaults);
   take_settings(L, "options", &o.options.options);
+  if (instead) return instead(L, path, &o.options, o.mode, now);
   int rc = sdm_store_open_with_mode(path, &o.options, o.mode, now, &s->store);
   if (rc < 0) return sdml_fail(L, rc);
   if (s->has_clock) sdm_watch_assume_observers(s->store);

@@ -22,6 +22,7 @@ struct sdm_flusher {
   sdm_cond wake;
   bool started, stop;
   bool running;                            /* a job is in progress */
+  sdm_task *tasks;                         /* oldest first */
   job **jobs;
   size_t count, capacity;
 };
@@ -60,11 +61,31 @@ static void run_job(sdm_flusher *f, job *j) {
   if (f->store) sdm_watch_flushed(f->store);
 }
 
+int sdm_task_poll(sdm_task *task) {
+  if (!atomic_load(&task->is_done)) return 0;
+  return task->failure.code < 0 ? sdm_failure_tell(&task->failure) : 1;
+}
+
+void sdm_task_release(sdm_task *task) {
+  if (task && atomic_fetch_sub(&task->references, 1) == 1) sdm_free(task);
+}
+
+static void run_task(sdm_flusher *f) {
+  sdm_task *task = f->tasks;
+  f->tasks = task->next;
+  sdm_mutex_unlock(&f->lock);
+  sdm_failure_note(&task->failure, task->run(task));
+  atomic_store(&task->is_done, true);
+  sdm_task_release(task);
+  sdm_mutex_lock(&f->lock);
+}
+
 /* Returns once no job is left. Without the thread, several callers may be here at once. */
 static void run_jobs(sdm_flusher *f) {
-  for (job *j; (j = next_job(f)) || f->running;) {
+  for (job *j; (j = next_job(f)) || f->running || f->tasks;) {
     if (f->running) sdm_cond_wait(&f->wake, &f->lock, IDLE_MS);
-    else run_job(f, j);
+    else if (j) run_job(f, j);
+    if (f->tasks) run_task(f);
   }
 }
 
@@ -129,6 +150,22 @@ static int add_job(sdm_flusher *f, sdm_log *l, job **out) {
   return 0;
 }
 
+static void dispatch(sdm_flusher *f) {
+  if (!f->started) f->started = sdm_thread_start(&f->thread, run, f) == 0;
+  if (f->started) sdm_cond_broadcast(&f->wake);
+  else run_jobs(f);
+}
+
+void sdm_flusher_submit(sdm_flusher *f, sdm_task *task) {
+  atomic_store(&task->references, 2);
+  sdm_mutex_lock(&f->lock);
+  sdm_task **last = &f->tasks;
+  while (*last) last = &(*last)->next;
+  *last = task;
+  dispatch(f);
+  sdm_mutex_unlock(&f->lock);
+}
+
 int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t delete_before, int64_t now, uint64_t *ticket) {
   sdm_mutex_lock(&f->lock);
   job *j = find(f, l);
@@ -141,9 +178,7 @@ int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t delete_before, int64_t
     j->now = now;
     if (delete_before > j->delete_before && delete_before <= atomic_load(&l->control->log_end)) j->delete_before = delete_before;
     j->asked = *ticket = j->begun + 1;
-    if (!f->started) f->started = sdm_thread_start(&f->thread, run, f) == 0;
-    if (f->started) sdm_cond_broadcast(&f->wake);
-    else run_jobs(f);
+    dispatch(f);
   }
   sdm_mutex_unlock(&f->lock);
   return rc;

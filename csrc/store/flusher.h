@@ -17,4 +17,17 @@ int sdm_flusher_begin(sdm_flusher *f, sdm_log *l, int64_t delete_before, int64_t
 /* 1: done; 0: not within timeout_ms; or what the flush failed with */
 int sdm_flusher_wait(sdm_flusher *f, const sdm_log *l, uint64_t ticket, int64_t timeout_ms);
 
+/* Other work for the thread. It is the first member of a block from sdm_malloc. */
+typedef struct sdm_task {
+  int (*run)(struct sdm_task *);
+  struct sdm_task *next;
+  atomic_int references;
+  atomic_bool is_done;
+  sdm_failure failure;
+} sdm_task;
+
+void sdm_flusher_submit(sdm_flusher *f, sdm_task *task);
+int sdm_task_poll(sdm_task *task);                         /* 1 once it is done, 0 or its error */
+void sdm_task_release(sdm_task *task);                     /* accepts NULL; the task still runs */
+
 #endif

@@ -50,6 +50,8 @@ int sdm_topic_logs(sdm_topic *t, int64_t now, sdm_log *const **out);
 int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int64_t now,
                            uint64_t *ticket);
 
+int sdm_store_flusher(sdm_store *s, struct sdm_flusher **out);      /* created on first use */
+
 /* sdm_journal_flush on the flusher thread. The second returns 1 once it is done, or its error. */
 int sdm_store_flush_journal_begin(sdm_store *s, uint64_t *ticket);
 int sdm_store_flush_journal_poll(sdm_store *s, uint64_t ticket);

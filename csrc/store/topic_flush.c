@@ -2,7 +2,7 @@
 #include "store/flusher.h"
 #include "store/topic.h"
 
-static int flusher_of(sdm_store *s, sdm_flusher **out) {
+int sdm_store_flusher(sdm_store *s, sdm_flusher **out) {
   sdm_mutex_lock(&s->lock);
   int rc = s->flusher ? 0 : sdm_flusher_start(s, &s->flusher);
   *out = s->flusher;
@@ -20,7 +20,7 @@ int sdm_topic_delete_begin(sdm_topic *t, int32_t partition, int64_t before, int6
   sdm_log *l;
   int rc = sdm_topic_log(t, partition, now, &l);
   if (rc == 0) rc = sdm_log_check_writable(l);
-  if (rc == 0) rc = flusher_of(t->store, &f);
+  if (rc == 0) rc = sdm_store_flusher(t->store, &f);
   return rc == 0 ? sdm_flusher_begin(f, l, before, now, ticket) : rc;
 }
 
@@ -34,7 +34,7 @@ int sdm_topic_flush_wait(sdm_topic *t, int32_t partition, uint64_t ticket, int64
   sdm_log *l;
   int rc = sdm_topic_log(t, partition, atomic_load(&t->store->last_now), &l);
   if (rc == 0) rc = sdm_log_check_writable(l);
-  if (rc == 0) rc = flusher_of(t->store, &f);
+  if (rc == 0) rc = sdm_store_flusher(t->store, &f);
   if (rc == 0) rc = sdm_flusher_wait(f, l, ticket, timeout_ms);
   if (rc == 1) *durable = atomic_load(&l->control->durable_end);
   return rc;
@@ -43,13 +43,13 @@ int sdm_topic_flush_wait(sdm_topic *t, int32_t partition, uint64_t ticket, int64
 int sdm_store_flush_journal_begin(sdm_store *s, uint64_t *ticket) {
   sdm_flusher *f;
   int rc = sdm_store_check_writable(s);
-  if (rc == 0) rc = flusher_of(s, &f);
+  if (rc == 0) rc = sdm_store_flusher(s, &f);
   return rc == 0 ? sdm_flusher_begin(f, NULL, 0, 0, ticket) : rc;
 }
 
 int sdm_store_flush_journal_poll(sdm_store *s, uint64_t ticket) {
   sdm_flusher *f;
   int rc = sdm_store_check_writable(s);
-  if (rc == 0) rc = flusher_of(s, &f);
+  if (rc == 0) rc = sdm_store_flusher(s, &f);
   return rc == 0 ? sdm_flusher_wait(f, NULL, ticket, 0) : rc;
 }

@@ -320,6 +320,19 @@ static int lock(sdm_table *t, int wait_ms) {
   return rc;
 }
 
+bool sdm_table_must_reopen(sdm_table *t) {
+  return sdm_table_is_writable(t) && map_current(t) == 0 &&
+         memcmp(t->file->page->header.boot_id, t->identity.boot_id, SDM_BOOT_ID) != 0;
+}
+
+int sdm_table_reopen(sdm_table *t, int wait_ms) {
+  int rc = lock(t, wait_ms);
+  if (rc != 0) return rc;
+  if (sdm_table_must_reopen(t)) rc = sdm_table_mark_in_use(t->file, t->identity.boot_id);
+  unlock(t);
+  return rc;
+}
+
 /* An unfinished build serves nobody, and would keep the space from the log. It may have been
 ** presized, so it gets one more try without that. */
 static int abandon_build(sdm_table *t) {

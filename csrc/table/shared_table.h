@@ -105,4 +105,8 @@ int sdm_table_force_rewrite(sdm_table *t);
 int sdm_table_take_lease(sdm_table *t, uint64_t holder);
 void sdm_table_drop_lease(sdm_table *t, uint64_t holder);
 
+/* Whether the next step would sync to remove the clean mark, and a call that does only that. */
+bool sdm_table_must_reopen(sdm_table *t);
+int sdm_table_reopen(sdm_table *t, int wait_ms); /* 0, SDM_TABLE_LOCKED or an error */
+
 #endif

@@ -118,6 +118,17 @@ function scenarios.wait()
   return tostring(topic:wait(topic:latest()))
 end
 
+function scenarios.outlive()
+  scenarios.wait()
+  local reported
+  assert(store:table("t", { follow = true, on_change = function(_, new) reported = new end }))
+  for _, value in ipairs { "a", "b", "c" } do
+    assert(topic:append("k", value))
+    eventually(function() return reported == value end)
+    eventually(function() return scenarios.get() == value .. " " .. value end)
+  end
+end
+
 function scenarios.is_waiting() return tostring(is_waiting) end
 function scenarios.nested() return coroutine.wrap(scenarios.wait)() end
 

@@ -126,6 +126,16 @@ describe("the scheduler haproxy", function()
     end)
   end
 
+  it("keeps tables current after a soft stop, and still exits", function()
+    start {}
+    local request = haproxy:request "outlive"
+    expect("true", "is_waiting")
+    haproxy:signal "USR1"
+    assert.equal("ok", request:read "*a")
+    request:close()
+    servers.eventually(function() return haproxy:has_ended() end)
+  end)
+
   -- HAProxy drops an action, and lets a service finish. With abortonclose, 2.6 crashes on any
   -- service that sleeps.
   for path, defaults in pairs { hold = "", ["action/hold"] = "option abortonclose" } do

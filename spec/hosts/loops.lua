@@ -52,4 +52,23 @@ function loops.cqueues()
   }
 end
 
+-- The scheduler of docs/hosts.md. `run` waits only for the fibers of `spawn`.
+function loops.tarantool()
+  local fiber, socket, fibers = require "fiber", require "socket", {}
+  return {
+    scheduler = {
+      wait = function(fd, timeout_ms) socket.iowait(fd, "R", timeout_ms / 1000) end,
+      spawn = fiber.new, mode = function() return "yield" end, pause = fiber.yield,
+    },
+    spawn = function(f)
+      fibers[#fibers + 1] = fiber.new(f)
+      fibers[#fibers]:set_joinable(true)
+    end,
+    sleep = function(ms) fiber.sleep(ms / 1000) end,
+    run = function()
+      while fibers[1] do assert(table.remove(fibers, 1):join()) end
+    end,
+  }
+end
+
 return loops

@@ -329,12 +329,12 @@ function scenarios.ended()
   local other = open()
   local own, state = assert(other:topic(name)), assert(other:table(name))
   assert(other:table(name, { follow = true, shared = true }))
-  local waited = start(function() return pcall(own.wait, own, 0) end)
+  local waited = start(function() return own:wait(0) end)
   local updated = start(function() return state:wait() end)
   assert(state:close())
   equal("closed", select(3, updated()))
   assert(other:close())
-  assert(select(2, waited()):find "use after close")
+  equal("closed", select(3, waited()))
   waited = start(function() return topic:wait(0) end)
   elsewhere(("s:delete_topic(%q)"):format(name))
   equal("unknown_topic", select(3, waited()))
@@ -420,11 +420,116 @@ function scenarios.raising_callback()
 end
 
 -- The flush may finish before the close, and then the append succeeds.
+function scenarios.close_store()
+  local logged = {}
+  rawset(io, "stderr", { write = function(_, line) logged[#logged + 1] = line end })
+  local other, directory = open(), os.tmpname()
+  os.remove(directory)
+  local own, state = assert(other:topic(name)), assert(other:table(name))
+  local shared = assert(other:table(name, { shared = true, follow = true }))
+  local function consumer() return assert(other:consumer { topics = { name } }) end
+  local function raised(iterator) return nil, nil, select(2, pcall(iterator)).code end
+  local polling, iterating, waiters = consumer(), consumer(), {}
+  local mirror = assert(sediment.mirror { source = other, target = directory, topic = name })
+  for i, wait in ipairs {
+    function() return own:wait(0) end,
+    function() return raised(own:records { follow = true }) end,
+    function() return state:wait() end,
+    function() return shared:wait() end,
+    function() return state:watch():poll() end,
+    function() return shared:watch():poll() end,
+    function() return polling:poll { timeout_ms = 1e6 } end,
+    function() return raised(iterating:records { follow = true }) end,
+  } do waiters[i] = start(wait) end
+  assert(mirror:wait())
+  local ran = start(function() return mirror:run() end)
+  assert(other:close())
+  for i, waited in ipairs(waiters) do equal(i .. "closed", i .. tostring(select(3, waited()))) end
+  equal(true, ran())
+  equal("stopped", mirror:stats().state)
+  equal(0, mirror:stats().errors)
+  equal("", table.concat(logged))
+  os.execute(("rm -rf '%s'"):format(directory))
+end
+
+function scenarios.close_during_work()
+  for i = 1, 3000 do topic:append(i, "v") end
+  for _, work in ipairs {
+    function(other) return other:table(name) end,
+    function(other) return other:topic(name):delete_records(1) end,
+    function(other)
+      local next_record = other:topic(name):records { follow = true }
+      return nil, nil, select(2, pcall(function() repeat until not next_record() end)).code
+    end,
+  } do
+    local other = open()
+    loop.spawn(function() assert(other:close()) end)
+    local result, _, code = work(other)
+    assert(result or code == "closed", code)
+  end
+end
+
+function scenarios.first_appends_keep_order()
+  local calls, done = 0, 0
+  for _ = 1, 30 do
+    loop.spawn(function()
+      calls = calls + 1
+      equal(calls - 1, topic:append("k", "v", { sync = true }))
+      done = done + 1
+    end)
+  end
+  eventually(function() return done == 30 end)
+end
+
+function scenarios.whole_transactions()
+  local function decode(text)
+    loop.sleep(1)
+    return text
+  end
+  local state, is_done = assert(store:table(name, { decode = decode })), false
+  assert(store:transaction(function(tx)
+    for key = 1, 5 do tx:append(topic, key, "v") end
+  end))
+  loop.spawn(function() is_done = assert(state:update()) end)
+  repeat
+    loop.sleep(0)
+    equal(state:get(1), state:get(5))
+  until is_done
+  equal(5, state:count())
+end
+
+-- For a cluster, under held_disk.c.
+function scenarios.held_state_dir()
+  local directory = os.getenv "HELD_DISK"
+  assert(topic:append("k", "v"))
+  for _, is_offline in ipairs { false, true, true } do
+    local other = open { state_dir = directory .. "/state" }
+    equal(nil, require("held_calls").check(directory, loop, function()
+      return assert(other:table(name, { shared = true, offline = is_offline })):get "k" == "v"
+    end))
+    assert(other:close())
+  end
+end
+
+-- Only for Tarantool.
+function scenarios.cancel()
+  local fiber, fio, waiters = require "fiber", require "fio", {}
+  collectgarbage "stop"
+  local before = #fio.listdir "/proc/self/fd"
+  for i = 1, 100 do waiters[i] = fiber.create(pcall, topic.wait, topic, 0) end
+  for _, waiter in ipairs(waiters) do waiter:cancel() end
+  for _, waiter in ipairs(waiters) do
+    eventually(function() return waiter:status() == "dead" end)
+  end
+  assert(#fio.listdir "/proc/self/fd" < before + 25)
+end
+
 function scenarios.closed_during_sync()
   local offset, message
   repeat
     local other, is_closed = open(), false
     local own = assert(other:topic(name))
+    assert(own:append("k", "v"))
     loop.spawn(function()
       loop.sleep(0)
       is_closed = assert(other:close())

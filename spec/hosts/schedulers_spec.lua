@@ -8,12 +8,12 @@ local SCENARIOS = {
   "large_table", "busy_table", "readonly", "tier", "ended", "unyielding", "backlog",
   "shared_commits", "raising_callback", "closed_during_sync", "watch", "recreated_feed",
   "transaction", "mirror",
-  "reused_record",
+  "reused_record", "close_store", "close_during_work", "first_appends_keep_order",
 }
 
-local function run(lua, words)
+local function run(lua, words, program)
   return (scripts.shell(('eval "$(sh tools/env.sh %s)"; timeout 100 %s %s 2>&1')
-    :format(lua, lua, words)))
+    :format(lua, program or lua, words)))
 end
 
 for _, case in ipairs {
@@ -38,6 +38,17 @@ for _, case in ipairs {
     end
   end)
 end
+
+describe("Tarantool", function()
+  after_each(support.cleanup)
+  for _, name in ipairs { "whole_transactions", "cancel", "close_store", "close_during_work" } do
+    it("passes the scenario " .. name, function()
+      if scripts.shell "command -v tarantool" == "" then return pending "needs tarantool" end
+      local words = ("spec/hosts/scenarios.lua tarantool %s %s"):format(support.path(), name)
+      assert.equal(name .. " ok\n", run("luajit", words, "tarantool"))
+    end)
+  end
+end)
 
 describe("a store with a scheduler", function()
   after_each(support.cleanup)
@@ -64,6 +75,19 @@ describe("a store with a scheduler", function()
     assert.matches("no flush$", support.raised(topic.flush, topic))
     assert.matches("no compact$", support.raised(topic.compact, topic))
     assert(store.plain:close())
+  end)
+
+  it("updates a following table at each read once it is stopping", function()
+    local store = assert(sediment.open(support.path(), { scheduler = {
+      wait = error, spawn = function(f) f() end, stopping = function() return true end,
+    } }))
+    local topic = assert(store:topic("t", {}))
+    for _, shared in ipairs { false, true } do
+      local state = assert(store:table("t", { follow = true, shared = shared }))
+      assert(topic:append("k", tostring(shared)))
+      assert.equal(tostring(shared), state:get "k")
+    end
+    assert(store:close())
   end)
 
   it("does not yield to a generator on cqueues", function()

@@ -517,7 +517,7 @@ describe("resty.sediment over a cluster", function()
                         ["watcher:poll"] = true, ["watcher:poll(0)"] = true }
 
     local function is_refused(phase, call)
-      if phase == "init" then return call ~= "open" and call ~= "topic" and not (OF_NONE[call] or OF_TABLES[call]) end
+      if phase == "init" then return call ~= "open" and call ~= "topic" and call ~= "kv" and not (OF_NONE[call] or OF_TABLES[call]) end
       if call == "close" then return phase ~= "init_worker" and phase ~= "exit_worker" end
       return not (WAITS_NOT[call] or OF_NONE[call] or MAY_WAIT[phase])
     end
@@ -532,7 +532,7 @@ describe("resty.sediment over a cluster", function()
         if message ~= "" then assert.matches(": not in ", message) end
         count = count + 1
       end
-      assert.equal(12 * 77, count)
+      assert.equal(12 * 78, count)
     end)
   end)
 

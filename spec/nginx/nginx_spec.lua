@@ -374,7 +374,7 @@ describe("resty.sediment", function()
         if message ~= "" then assert.matches(": not in ", message) end
         count = count + 1
       end
-      assert.equal(12 * 77, count)
+      assert.equal(12 * 78, count)
       for where in pairs(said) do
         assert(found[where] or where:find "^ssl", where .. " was not tried")
       end

@@ -52,6 +52,7 @@ local CALLS = {
     local opened = assert(store:table "t")
     state = state or opened
   end },
+  { "kv", function() return store:kv "pairs" end },
   { "table{snapshot=}", function() saved = assert(store:table("t", { snapshot = true })) end },
   { "update", function() return state and state:update() end },
   { "put", function() return state and state:put("k", "v") end },

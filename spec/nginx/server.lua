@@ -64,7 +64,7 @@ end
 
 -- When the spec dies, its server is ended.
 local RUN = [[
-cd '%s' && mkdir logs && mkfifo events && '%s' -p "$PWD" -c nginx.conf 2>&1 || exit
+cd '%s' && mkdir logs && mkfifo events && %s '%s' -p "$PWD" -c nginx.conf 2>&1 || exit
 ( trap '' INT TERM HUP
   while [ -e events ] && kill -0 $PPID; do sleep 0.2; done
   kill $(cat nginx.pid) ) > /dev/null 2>&1 &
@@ -81,7 +81,7 @@ function server.start(conf)
   local values = { modules = modules, user = user, lua = LUA, workers = self.count, folder = folder, socket = self.socket }
   for name, text in pairs(conf) do values[name] = text end
   disk.write(folder .. "/nginx.conf", fill(fill(CONF, values), values))
-  self.pipe = assert(io.popen(RUN:format(folder, binary)))
+  self.pipe = assert(io.popen(RUN:format(folder, conf.environment or "", binary)))
   self.pids = self:started(self.count)
   return self
 end

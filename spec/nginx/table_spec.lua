@@ -45,6 +45,32 @@ describe("a table in nginx", function()
       assert.equal("", nginx:errors())
     end)
 
+    it("follows in an old worker, which still exits, with shared = " .. shared, function()
+      start(([[function follow()
+        local seen = {}
+        local function note(_, new) seen.value = new end
+        seen.state = store:table("t", { follow = true, shared = %s, on_change = note })
+        return seen
+      end
+      early = follow()]]):format(shared))
+      local request = nginx:begin("/", "--data-binary " .. scripts.quote [[
+        ngx.say "begun"
+        ngx.flush(true)
+        assert(eventually(ngx.worker.exiting))
+        local late = follow()
+        for _, value in ipairs { "a", "b", "c" } do
+          store:topic("t"):append("k", value)
+          assert(eventually(function() return early.value == value and late.value == value end))
+        end
+        return early.state:get "k" .. late.state:get "k"]])
+      assert.equal("begun", request:read "*l")
+      nginx:reload()
+      assert.equal("cc", request:read "*a")
+      request:close()
+      nginx:stop()
+      assert.equal("", nginx:errors())
+    end)
+
     it("increments in the log phase of four workers with shared = " .. shared, function()
       nginx = server.start {
         workers = 4,

@@ -233,6 +233,8 @@ static int buffer_sync(lua_State *L) {
 
 static int buffer_flush_due(lua_State *L) {
   const buffer *b = check_buffer(L, 1);
+  if (lua_toboolean(L, 2))
+    return push_result(L, sdm_transaction_begin_flush_due(b->tx, sdml_last_now(b->store)));
   return push_result(L, sdm_transaction_flush_due(b->tx, sdml_last_now(b->store)));
 }
 

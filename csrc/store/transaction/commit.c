@@ -5,6 +5,7 @@
 #include "journal/flush.h"
 #include "log/read/cut.h"
 #include "log/read/search.h"
+#include "store/flusher.h"
 #include "store/transaction/buffer.h"
 
 enum { MOST_TRIES = 100 };
@@ -269,6 +270,16 @@ int sdm_transaction_flush_due(const sdm_transaction *tx, int64_t now) {
     const sdm_part *part = &tx->commit.parts[i].part;
     if (is_due(part)) rc = sdm_log_flush(part->log, now, &(int64_t){0});
     if (rc == SDM_UNKNOWN_TOPIC) rc = 0;
+  }
+  return rc;
+}
+
+int sdm_transaction_begin_flush_due(const sdm_transaction *tx, int64_t now) {
+  sdm_flusher *f;
+  int rc = sdm_store_flusher(tx->store, &f);
+  for (size_t i = 0; rc == 0 && i < tx->commit.count; i++) {
+    const sdm_part *part = &tx->commit.parts[i].part;
+    if (is_due(part)) rc = sdm_flusher_begin(f, part->log, 0, now, &(uint64_t){0});
   }
   return rc;
 }

@@ -66,7 +66,8 @@ int sdm_transaction_commit(sdm_transaction *tx, int64_t now);
 size_t sdm_transaction_records(const sdm_transaction *tx, const sdm_topic *t,
                                const sdm_record **records, const int32_t **partitions);
 
-bool sdm_transaction_is_flush_due(const sdm_transaction *tx); /* by flush.messages */
+bool sdm_transaction_is_flush_due(const sdm_transaction *tx);                /* by flush.messages */
+int sdm_transaction_begin_flush_due(const sdm_transaction *tx, int64_t now); /* on a thread */
 int sdm_transaction_flush_due(const sdm_transaction *tx, int64_t now);
 int sdm_transaction_sync(const sdm_transaction *tx);
 

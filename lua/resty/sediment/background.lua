@@ -48,8 +48,11 @@ local function watch_temporary()
   watching = false
 end
 
+-- Also in an exiting worker, where a table that was just opened must still be followed.
 local function run(premature)
-  if premature or threads > 0 or not queue[1] then return end
+  -- nginx runs premature timers just before it polls, and would not notice a posted semaphore.
+  if premature and queue[1] then ngx.sleep(0.001) end
+  if threads > 0 or not queue[1] then return end
   alarm, own_request = assert(semaphore.new()), get_request()
   work()
 end

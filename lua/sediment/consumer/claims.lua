@@ -5,6 +5,7 @@
 --
 -- A poll is a run's own if it is made by the run's coroutine, or by one that this has resumed.
 -- strays.lua has the polls of other coroutines.
+local fiber_id = require "sediment.scheduler.fiber_id"
 local strays = require "sediment.consumer.strays"
 
 local claims = { rewind = strays.rewind }
@@ -28,9 +29,6 @@ local claims = { rewind = strays.rewind }
 local WEAK = { __mode = "kv" }
 
 local function running() return coroutine.running() or true end
-
--- In Tarantool, the coroutine of a suspended fiber has the status "normal" too.
-local fiber_id = rawget(_G, "_TARANTOOL") and package.loaded.fiber.id or function() return 0 end
 
 local function has_resumed_us(attempt)
   if attempt.fiber ~= fiber_id() then return false end

@@ -6,16 +6,24 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local deferred = require "sediment.base.deferred"
+local tasks = require "sediment.scheduler.tasks"
 
 local handles = { store = {}, topic = {} }
 
 local open_store, open_topic = core.open, core.store.topic
 
-local function plain_store(self, call)
+local function closed() return nil, "the store was closed", "closed" end
+
+-- With `yields`, a thread does the syncs.
+local function plain_store(self, call, yields)
   if self.plain then return self.plain end
   self.scheduler:check_forked(call)
   if self.closed then error("use after close: the store is closed", 0) end
+  if yields then tasks.open_ahead(self.scheduler, self, self.path, self.options) end
+  if self.closed or self.plain and core.life(self.plain).closed then return closed() end
+  if self.plain then return self.plain end
   local store, message, code = open_store(self.path, self.options)
+  tasks.end_open(self)
   if not store then return nil, message, code end
   core.never_wait_for_tier(store)
   local life = core.life(store)
@@ -23,20 +31,33 @@ local function plain_store(self, call)
   return store
 end
 
-local function plain_topic(self, call)
+local function define_topic(self, store, config, yields)
+  local scheduler = self.store.scheduler
+  local is_open = not yields or tasks.await_topics(scheduler, core.life(store))
+  if is_open and yields and config and not self.plain then
+    is_open = tasks.change_topics(scheduler, core.begin_topic, store, self.name, config)
+  end
+  if not is_open then return closed() end
   if self.plain then return self.plain end
-  local store, message, code = plain_store(self.store, call)
+  return open_topic(store, self.name, config)
+end
+
+local function plain_topic(self, call, yields)
+  if self.plain then return self.plain end
+  local store, message, code = plain_store(self.store, call, yields)
   if not store then return nil, message, code end
-  self.plain, message, code = open_topic(store, self.name, self.given)
+  self.plain, message, code = define_topic(self, store, self.given, yields)
   local config = code == "unknown_topic" and deferred.config_if_missing(self.store, self.name)
-  if config then self.plain, message, code = open_topic(store, self.name, config) end
+  if config then self.plain, message, code = define_topic(self, store, config, yields) end
   return self.plain, message, code
 end
 
+handles.plain_topic = plain_topic
+
 -- A failure to create the topic of a deferred store:kv is reported when that table is used.
-local function open_declared(topic, call)
-  if not topic.if_missing then return plain_topic(topic, call) end
-  pcall(plain_topic, topic, call)
+local function open_declared(topic, yields)
+  if not topic.if_missing then return plain_topic(topic, "topic", yields) end
+  pcall(plain_topic, topic, "topic", yields)
   return true
 end
 
@@ -49,15 +70,22 @@ function handles.forward(row, plain)
   return function(self, ...)
     local stand_in = row.defer and row.defer(self, ...)
     if stand_in then return stand_in end
-    local object, message, code = resolve(self, name)
+    local call = row.cost ~= "short" and (not row.only_if and name or row.only_if(...))
+    local yields = call and row.cost == "wait" or name == "kv"
+      or name == "table" and select(3, ...) == nil -- The dict passes a scheduler that blocks.
+    local object, message, code = resolve(self, name, yields)
     if object and row.opens_topics then
       local done
-      done, message, code = deferred.drain(self, open_declared, "topic")
+      done, message, code = deferred.drain(self, open_declared, yields)
       object = done and object
+    end
+    -- Appends wait in first_use.lua instead, which keeps their order.
+    local waits = object and yields and name ~= "append" and name ~= "append_batch"
+    if waits and not tasks.await_topics(self.scheduler, core.life(object)) then
+      object, message, code = closed()
     end
     if not object and row.is_iterator then check.or_throw(nil, message, code) end
     if not object then return nil, message, code end
-    local call = row.cost ~= "short" and (not row.only_if and name or row.only_if(...))
     if not call then return plain(object, ...) end
     self.scheduler:mode(call, row.cost)
     return (row.scheduled or plain)(object, ...)
@@ -79,6 +107,7 @@ end
 function handles.store.close(self)
   self.scheduler:check_forked "close"
   if not self.plain then self.closed = true end
+  tasks.end_open(self)
   if self.closed or core.life(self.plain).closed then return true end
   self.scheduler:mode("close", "work")
   return self.plain:close()

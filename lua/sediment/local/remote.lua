@@ -18,6 +18,7 @@ local function pause(object)
     return nil, "the records are in the remote tier, and this phase cannot wait for them; "
       .. "read them in a timer (ngx.timer.at)", "would_block"
   end
+  if core.life(object).closed then return nil, "the store was closed", "closed" end
   return true
 end
 
@@ -26,8 +27,8 @@ end
 local function settle(object, f, a, b, c, d, ...)
   local result, _, code = ...
   if result ~= nil or code ~= "would_block" then return ... end
-  local resumed, message = pause(object)
-  if not resumed then return nil, message, code end
+  local resumed, message, why = pause(object)
+  if not resumed then return nil, message, why or code end
   return settle(object, f, a, b, c, d, f(a, b, c, d))
 end
 

@@ -4,6 +4,7 @@ local check = require "sediment.base.check"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 local direct = require "sediment.table.shared.direct"
+local first_use = require "sediment.local.first_use"
 local remote = require "sediment.local.remote"
 local state_table = require "sediment.table"
 local steps = require "sediment.table.shared.steps"
@@ -85,13 +86,16 @@ function log.append(state, key, value, options, since, preferred)
     return table_append(topic, key, value, options, since, state.map, preferred, repeats)
   end
   options = check.copy_with(options, "sync")
-  local offset, p, code = table_append(topic, key, value, options, since, nil, preferred, repeats)
-  if not offset then return offset, p, code end
-  for _, other in ipairs(repeats or {}) do
-    if offset then offset, p, code = waits.synced(topic, other, offset, p) end
+  local append = {
+    topic = topic, partition = options.partition or preferred or nil, others = repeats,
+    records = { { key = key, value = value } }, expires = first_use.has_deadline(options),
+  }
+  function append.call()
+    return table_append(topic, key, value, options, since, nil, preferred, repeats)
   end
-  if not offset then return nil, p, code end
-  return waits.synced(topic, p, offset, p)
+  local offset, p, code = first_use.append(append)
+  if not offset then return offset, p, code end
+  return waits.synced(topic, p, append.others, offset, p)
 end
 
 function log.wait_any(list, timeout_ms, state)

@@ -7,9 +7,12 @@ local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local core = require "sediment.core"
 local expiry = require "sediment.table.expiry"
+local first_use = require "sediment.local.first_use"
+local handles = require "sediment.local.handles"
 local placement = require "sediment.table.placement"
 local reads = require "sediment.local.transaction_reads"
 local steps = require "sediment.table.shared.steps"
+local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
 local usage = require "sediment.base.usage"
 local waits = require "sediment.local.waits"
@@ -22,6 +25,7 @@ Attempt.__index = Attempt
 
 local DONE, CONFLICT, FLUSH = 0, 1, 3 -- sdm_commit_status
 local EAGER_TRIES, LONGEST_PAUSE_MS, STOPPING_MS = 3, 20, 1000
+local CLOSED = "the store was closed during the transaction"
 local UNDURABLE = "the transaction was committed, but may not be on the disk: "
 
 local NONE = {}
@@ -38,6 +42,13 @@ local function add(self, method, topic, key, value, options, p)
   end
   if options == nil and type(key) == "string" and type(value) == "string" then
     return calls.add(self.buffer, topic, key, value, p)
+  end
+  local scheduler = type(options) == "table" and self.life.scheduler
+  local expires = method == "append" and first_use.has_ttl or first_use.has_deadline
+  if scheduler and expires(options) then
+    if not tasks.change_topics(scheduler, core.begin_expiry, topic) then
+      return nil, CLOSED, "closed"
+    end
   end
   -- What the run writes must not expire before the time that it sees.
   if options and not self.now then self.now = core.now(self.store) end
@@ -111,7 +122,11 @@ end
 local function plain_topic(self, topic)
   local class = type(topic) == "table" and getmetatable(topic)
   if type(class) == "table" and class.__name == "sediment.topic" then
-    local count, message, code = topic:partitions() -- That opens a handle from before a fork.
+    local count, message, code = true, nil, nil ---@type any, any, any
+    if not topic.plain and topic.store.plain == self.store then -- It is from before a fork.
+      count, message, code = handles.plain_topic(topic, "append", true)
+    end
+    if count then count, message, code = topic:partitions() end
     if not count then return nil, message, code end
     topic = topic.plain
   end
@@ -222,7 +237,7 @@ local function decide(self)
         return nil, "a suspended process holds a lock that the transaction needs", "busy"
       end
     end
-    if self.life.closed then return nil, "the store was closed during the transaction", "closed" end
+    if self.life.closed then return nil, CLOSED, "closed" end
     status, message, code = try_commit(self, groups)
   until is_decided(status)
   return status, message, code
@@ -243,6 +258,7 @@ end
 local function flush_reads(self)
   for _, state in ipairs(self) do
     for p = 0, state.partitions - 1 do
+      if self.life.closed then return nil, CLOSED, "closed" end
       local done, message, code = waits.flush(state.topic, p)
       if not done and code ~= "readonly" then return nil, message, code end
     end
@@ -252,7 +268,12 @@ end
 
 local function make_durable(self, sync, is_flush_due)
   local done, message, code = true, nil, nil ---@type any, any, any
-  if is_flush_due then done, message, code = self.buffer:flush_due() end
+  if is_flush_due and Scheduler.of(self.life):can_yield() then
+    sync = true -- The journal makes the commit durable, while a thread flushes the partitions.
+    done, message, code = self.buffer:flush_due(true)
+  elseif is_flush_due then
+    done, message, code = self.buffer:flush_due()
+  end
   if done and sync and not (self.has_writes or self.offsets) then
     done, message, code = flush_reads(self)
   elseif done and sync and Scheduler.of(self.life):can_yield() then
@@ -358,7 +379,10 @@ end
 -- For a function that may run again: it pauses if earlier runs keep conflicting, and lets consumers
 -- find the attempt of their coroutine.
 local function begin_run(store, conflicts, keys)
-  if conflicts > EAGER_TRIES then pause(Scheduler.of(core.life(store)), conflicts) end
+  if conflicts > EAGER_TRIES then
+    pause(Scheduler.of(core.life(store)), conflicts)
+    if core.life(store).closed then return nil, CLOSED, "closed" end
+  end
   local attempt, message, code = begin(store)
   if not attempt then return nil, message, code end
   claims.enter(attempt.life, attempt, attempt.life.scheduler)

@@ -2,6 +2,7 @@
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local first_use = require "sediment.local.first_use"
 local follow = require "sediment.scheduler.follow"
 local pending = require "sediment.base.pending"
 
@@ -13,6 +14,8 @@ local c_append_batch, c_flush = core.append_batch, core.topic.flush
 local c_delete = core.topic.delete_records
 
 local function scheduler_of(topic) return Scheduler.of(core.life(topic)) end
+
+local function closed() return nil, "the store was closed", "closed" end
 
 --- core.wait_any, which yields where it can. Returns "over" if the scheduler is stopping or
 --- `owner` is closed, and true if `has_changed` does.
@@ -51,13 +54,15 @@ function waits.wait(topic, offset, timeout_ms, p)
   if log_end or message then return log_end, message, code end
   if scheduler:mode("wait", "wait") == "block" then return c_wait(topic, offset, timeout_ms, p) end
   p = check.position(p) or 0
+  local life = core.life(topic)
   local function look()
     log_end, message, code = c_wait(topic, offset, 0, p)
     return log_end or message
   end
   scheduler:await(function(arm)
-    return look() or arm(topic, p) or look() or scheduler:stopping()
-  end, timeout_ms, core.life(topic).path .. core.topic_id(topic) .. p .. " " .. offset)
+    return life.closed or look() or arm(topic, p) or look() or scheduler:stopping()
+  end, timeout_ms, tostring(life) .. core.topic_id(topic) .. p .. " " .. offset)
+  if life.closed then return closed() end
   return log_end, message, code
 end
 
@@ -66,7 +71,7 @@ function waits.follow(topic, options)
   check.timeout("records", 1, options.timeout_ms, 2)
   local open = topic.records
   local next_record, _, _, reader = open(topic, copy_with(options, "timeout_ms", 0))
-  return follow(scheduler_of(topic), options, next_record,
+  return follow(scheduler_of(topic), core.life(topic), options, next_record,
     function(p) return c_latest(topic, p) end,
     function(offset, timeout_ms, p) return waits.wait(topic, offset, timeout_ms, p) end),
     nil, nil, reader
@@ -82,7 +87,7 @@ function waits.flush_poll(topic, p, ticket, timeout_ms)
   scheduler:await(function(arm)
     arm(store)
     if core.life(store).closed then
-      durable, message, code = nil, "the store was closed", "closed"
+      durable, message, code = closed()
       return true
     end
     durable, message, code = core.flush_poll(topic, p, ticket)
@@ -114,7 +119,7 @@ function waits.flush_journal(store)
     arm(store)
     looks = looks + 1
     if life.closed then
-      state, message, code = nil, "the store was closed", "closed"
+      state, message, code = closed()
       return true
     end
     state, message, code = core.journal_flush_poll(store, ticket)
@@ -140,6 +145,7 @@ function waits.delete_records(topic, before, p)
     if latest and offset <= latest then
       local lost = core.unread_before(topic, partition, offset)
       waits.flush(topic, partition, offset)
+      if core.life(topic).closed then return closed() end
       if lost then return with_losses(lost, c_delete(topic, before, p)) end
     end
   end
@@ -152,25 +158,44 @@ function waits.undurable(offset, message, code)
     code == "disk_full" and code or "io"
 end
 
---- Results of an append to partition `p`, once it is durable there.
-function waits.synced(topic, p, offset, second)
-  local durable, message, code = waits.flush(topic, p)
-  if durable then return offset, second end
-  return waits.undurable(offset, message, code)
+--- Results of an append to partition `p` and to `others`, once it is durable there.
+function waits.synced(topic, p, others, offset, second)
+  for i = others and #others or 0, 0, -1 do
+    if core.life(topic).closed then return waits.undurable(offset, select(2, closed())) end
+    local durable, message, code = waits.flush(topic, i == 0 and p or others[i])
+    if not durable then return waits.undurable(offset, message, code) end
+  end
+  return offset, second
 end
 
 --- topic:append{sync=true}
 function waits.append(topic, key, value, options)
-  local offset, p, code = c_append(topic, key, value, copy_with(options, "sync", nil))
+  if not scheduler_of(topic):can_yield() then return c_append(topic, key, value, options) end
+  options = copy_with(options, "sync", nil)
+  local append = {
+    topic = topic, partition = options.partition,
+    records = { { key = key, value = value } }, expires = first_use.has_ttl(options),
+    call = function() return c_append(topic, key, value, options) end,
+  }
+  local offset, p, code = first_use.append(append)
   if not offset then return nil, p, code end
-  return waits.synced(topic, p, offset, p)
+  return waits.synced(topic, p, append.others, offset, p)
 end
 
 --- topic:append_batch{sync=true}
 function waits.append_batch(topic, records, options)
-  local first, last, p = c_append_batch(topic, records, copy_with(options, "sync", nil))
+  if not scheduler_of(topic):can_yield() or type(records) ~= "table" then
+    return core.topic.append_batch(topic, records, options)
+  end
+  options = copy_with(options, "sync", nil)
+  local append = {
+    topic = topic, partition = options.partition, records = records,
+    expires = first_use.has_ttl(options),
+    call = function() return c_append_batch(topic, records, options) end,
+  }
+  local first, last, p = first_use.append(append)
   if not first then return nil, last, p end
-  return waits.synced(topic, p, first, last)
+  return waits.synced(topic, p, append.others, first, last)
 end
 
 return waits

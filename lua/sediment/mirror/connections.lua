@@ -77,6 +77,14 @@ function Connections:store(role)
   return self.stores[role]
 end
 
+--- Whether the program has closed a store of its own that the job uses.
+---@param job sediment.mirror.job
+---@return boolean
+function Connections.is_orphaned(job)
+  local source, target = job.source.store, job.target.store
+  return source and core.life(source).closed or target and core.life(target).closed or false
+end
+
 --- Returns the local store that has the mirror's status, and its role, if there is one.
 ---@return any, ("source"|"target")?
 function Connections:home()

@@ -221,7 +221,8 @@ local function fail(self, raised)
   end_session(self)
   self.failures, self.is_idle, self.is_changed = self.failures + 1, false, true
   local is_routine =
-    code == "resync" and self.failures <= 2 or code == "closed" and self.is_stopping
+    code == "resync" and self.failures <= 2 or Connections.is_orphaned(self.job)
+    or code == "closed" and (self.is_stopping or self.scheduler:stopping())
   if not is_routine then
     self.stats.errors = self.stats.errors + 1
     set_state(self, is_fatal and "failed" or "retrying", message, code == "usage" and "policy"

@@ -1,5 +1,6 @@
 -- sediment.mirror: keeps a topic of one store current in another. docs/mirroring.md describes it.
 -- Under a scheduler a coroutine runs the engine's steps; otherwise the methods `run` and `wait` do.
+local Connections = require "sediment.mirror.connections"
 local Engine = require "sediment.mirror.engine"
 local Scheduler = require "sediment.scheduler"
 local Worker = require "sediment.mirror.worker"
@@ -40,7 +41,12 @@ local function is_orphaned(self)
   for _, store in pairs(self.stores) do
     if store.closed or store.plain and core.life(store.plain).closed then return true end
   end
-  return false
+  return Connections.is_orphaned(self.job)
+end
+
+-- Without a scheduler, nothing runs that could notice it earlier.
+local function close_if_orphaned(self)
+  if self.scheduler == Scheduler.blocking and is_orphaned(self) then self:close() end
 end
 
 local function is_over(self)
@@ -71,6 +77,7 @@ end
 
 -- Returns true once `is_done` does, false after the timeout, or the mirror's failure.
 local function wait_until(self, method, is_done, timeout_ms)
+  close_if_orphaned(self)
   local until_ms = core.monotonic_ms() + (timeout_ms or math.huge)
   local function has_ended()
     local state = self.last.stats.state
@@ -130,6 +137,7 @@ end
 ---@return sediment.mirror_stats
 function Mirror:stats()
   check.receiver(self, Mirror, "stats", 2)
+  close_if_orphaned(self)
   return check.copy_with(self.last.stats, "name", self.job.name)
 end
 
@@ -176,6 +184,7 @@ local function new(given, host_scheduler)
     stores = runtime.handles, owns_scheduler = runtime.is_owned, is_running = scheduler ~= nil,
     last = { stats = stats, passes = 0, completed = 0, delay_ms = 0 },
   }, Mirror)
+  if runtime.is_threaded then engine.is_over = function() return is_over(self) end end
   if scheduler and not scheduler:spawn(run_in_background, self) then
     return nil, "mirror: the scheduler cannot start background work here", "unsupported"
   end

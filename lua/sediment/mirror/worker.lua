@@ -9,7 +9,7 @@ local CLOSE_MS = 3000
 ---@field kafka table
 ---@field agent any
 ---@field scheduler sediment.scheduler
----@field is_stopping? boolean
+---@field is_over fun(): boolean set by its mirror
 local Worker = {}
 Worker.__index = Worker
 
@@ -44,7 +44,7 @@ local function ask(self, timeout_ms, ...)
   if not ticket then error(core.error(message, code), 0) end
   scheduler:await(function(arm)
     arm()
-    return kafka.answered(ticket) or not timeout_ms and (self.is_stopping or scheduler:stopping())
+    return kafka.answered(ticket) or not timeout_ms and self.is_over()
   end, timeout_ms)
   if not kafka.answered(ticket) then return nil end
   local ok, result = kafka.answer(ticket)

@@ -4,7 +4,7 @@ local record_size = require "sediment.base.record_size"
 
 -- An iterator over what `next_record` gives, which may be called again when it has given nil. It waits where nothing came since the look
 -- before. log_end(p), wait(offset, timeout_ms, p): topic:latest and topic:wait, which yield. `options` are those of records.
-local function follow(scheduler, options, next_record, log_end_of, wait)
+local function follow(scheduler, life, options, next_record, log_end_of, wait)
   local p, to, timeout_ms = check.position(options.partition) or 0, check.position(options.to) or math.huge, options.timeout_ms
   local pace, seen = scheduler:pacer()
   return function()
@@ -12,6 +12,7 @@ local function follow(scheduler, options, next_record, log_end_of, wait)
       local offset, key, value, timestamp, headers = next_record()
       if offset ~= nil then
         pace(record_size(key, value, headers))
+        if life.closed then check.or_throw(nil, "the store was closed", "closed") end
         return offset, key, value, timestamp, headers
       end
       local log_end = check.or_throw(log_end_of(p))

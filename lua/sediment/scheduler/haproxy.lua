@@ -3,6 +3,7 @@ local core = require "sediment.core"
 local guard = require "sediment.scheduler.guard"
 local unyielding = require "sediment.scheduler.unyielding"
 
+local LINGER_MS = 10
 local STOPPING_MS = 200 -- HAProxy reports a soft stop only with all its other statistics.
 
 local CANNOT_YIELD = "it would block HAProxy, which cannot yield in a sample fetch, a "
@@ -55,6 +56,12 @@ local function pause()
   core.unhook()
 end
 
+-- HAProxy exits with its last connection, whatever its tasks do.
+local function linger(step)
+  while step() do condition:wait(LINGER_MS) end
+  return true
+end
+
 ---@return sediment.host
 return function()
   haproxy = rawget(_G, "core")
@@ -63,7 +70,7 @@ return function()
   end
   return {
     mode = mode, before_fork = before_fork, stopping = stopping, spawn = spawn, pause = pause,
-    guard = guard.call, log = haproxy.Warning,
+    guard = guard.call, log = haproxy.Warning, linger = linger,
     condition = function() return condition end,
     request = function() return (select(2, core.haproxy_context())) end,
     has_thread = function(index, thread) return debug.getregistry()[index] == thread end,

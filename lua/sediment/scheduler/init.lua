@@ -10,6 +10,9 @@ local HOSTS = {
   luv = require "sediment.scheduler.luv",
 }
 
+--- Returns whether it wants another call. It may yield, and must not raise.
+---@alias sediment.linger_step fun(is_last?: boolean): boolean
+
 ---@class sediment.host
 ---@field mode fun(call: string?, cost: string, instead?: string): string?, string? "yield",
 --- "block", or nil and why the call is rejected. Without `call` it is only a query.
@@ -17,6 +20,8 @@ local HOSTS = {
 ---@field spawn? fun(f: function): boolean? false if it cannot
 ---@field pause? fun()
 ---@field stopping? fun(): boolean
+---@field linger? fun(step: sediment.linger_step): boolean for background work once the host is
+--- stopping: repeats `step` without keeping the process alive, or returns false
 ---@field condition? fun(): sediment.condition
 ---@field log? fun(message: string)
 ---@field loop? fun(): any identifies the running loop, if there can be several

@@ -27,7 +27,7 @@ Poller.__index = Poller
 Poller.fallback_ms = 1000
 
 local POLL_MAX_MS, SLEEP_MAX_MS, SLICE_TICKS = 10, 3600 * 1000, 5
-local IDLE_POLL_MAX_MS = 100
+local IDLE_POLL_MAX_MS, SPARE_MAX = 100, 16
 local now = core.monotonic_ms
 
 -- LuaJIT cannot compile closures or yields, and each attempt would delay a wake-up.
@@ -80,10 +80,13 @@ local function new_condition(self)
     wait = function(_, ms)
       events = table.remove(self.spare) or core.events()
       if not events then return (self.host.pause or core.sleep_ms)(1) end
-      self.host.wait(events:fd(), ms)
+      local ok, raised = pcall(self.host.wait, events:fd(), ms) -- It raises if it is cancelled.
       events:drain()
-      self.spare[#self.spare + 1], events = events, nil
+      if ok and #self.spare < SPARE_MAX then table.insert(self.spare, events)
+      else events:close() end
+      events = nil
       if self.is_closed then self:close() end
+      if not ok then error(raised, 0) end
     end,
   }
 end
@@ -168,9 +171,11 @@ local function suspend(self, key, own, left)
   if own.due_ms then self:notify() end
   start_ticker(self)
   -- A host may have run the ticker at once, and the wait may be over already.
-  if self.entries[key] == entry then condition:wait(slice) end
+  local ok, raised = true, nil
+  if self.entries[key] == entry then ok, raised = pcall(condition.wait, condition, slice) end
   leave(self, key, entry, condition)
   if not next(self.entries) then self:notify() end
+  if not ok then error(raised, 0) end
 end
 
 --- Yields until `is_over` returns a true value. Waiters with the same key share one call of it.

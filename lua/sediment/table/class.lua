@@ -63,7 +63,7 @@ function class.await(self, deadline)
 end
 
 local function update_for_read(self)
-  if not (self:is_inside() or self.scheduler:stopping()) then check.or_throw(self:update()) end
+  if not self:is_inside() then check.or_throw(self:update()) end
 end
 
 local function open_check_for(Table)

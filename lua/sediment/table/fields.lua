@@ -87,6 +87,7 @@ local fields = {}
 ---@field unsaved boolean
 ---@field saved_at integer `changes` at the last attempt to write one
 ---@field saving boolean
+---@field committing any the task that makes the last one durable, or false
 ---@field failure string|false why the last one was not written
 ---@field has_lossy_values boolean the snapshot had decoded JSON
 

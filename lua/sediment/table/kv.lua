@@ -1,10 +1,12 @@
 -- store:kv, which is store:table with the defaults of a key-value store.
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
+local core = require "sediment.core"
 local deferred = require "sediment.base.deferred"
 local deferred_table = require "sediment.table.deferred"
 local retention = require "sediment.table.retention"
 local table_options = require "sediment.table.options"
+local tasks = require "sediment.scheduler.tasks"
 local usage = require "sediment.base.usage"
 
 local kv = {}
@@ -50,6 +52,12 @@ local function prepare_topic(store, name)
   local topic, message, code = usage.relay("kv", pcall(store.topic, store, name))
   if topic then return retention.require_none(store, name, topic) end
   if code ~= "unknown_topic" then return nil, message, code end
+  local is_local, life = pcall(core.life, store)
+  if is_local then
+    local is_open, why, its_code =
+      tasks.change_topics(Scheduler.of(life), core.begin_topic, store, name, kv.TOPIC_CONFIG)
+    if not is_open then return nil, why, its_code end
+  end
   local created, why, its_code = store:topic(name, kv.TOPIC_CONFIG)
   if its_code == "readonly" then return nil, "there is no topic '" .. name .. "'", code end
   return created, why, its_code

@@ -35,6 +35,7 @@ local to_key = class.to_key
 local PAST_STATE = "the table was opened with the option at, so it cannot change"
 
 local function save(job) return table_snapshot.save(job.state) end
+local function save_due(job) table_snapshot.save_due(job.state) end
 
 --- Reads what has come since. Durable or not, what other processes have appended counts. Does the reading on the calling thread, in a Lua
 --- loop: `decode`, `on_change` and the functions of indexes may yield, and what they raise goes through to the caller and leaves the table
@@ -213,7 +214,7 @@ local function apply_own(self, key, value, offset, p, partitions, timestamp, log
     applied = turn.take(self, apply_next, p, key, value, offset, timestamp, deadline)
   else applied = apply_next(self.unyielding_job, p, key, value, offset, timestamp, deadline) end
   if self.closed then return true end
-  if self.snapshot_name and table_snapshot.is_due(self) then turn.take(self, save) end
+  if self.snapshot_name and table_snapshot.is_due(self) then turn.take(self, save_due) end
   applied = applied and not next(self.unsettled)
   self.summary = applied and self.summary and self.summary + 1
   return applied and (partitions == 1 or self.summary == self.log.bounds_sum(self.topic))
@@ -252,6 +253,7 @@ end
 ---@return sediment.table_stats
 function Table:stats()
   check_open(self, "stats")
+  table_snapshot.settle(self)
   return {
     keys = (published.view(self) or self).live, changes = self.changes,
     origin = self.origin, note = self.note or nil, note_code = self.note_code or nil,
@@ -262,6 +264,7 @@ end
 -- Writes the snapshot if there is to be one, and it would have anything new. One that cannot be written now is not: the next start reads a
 -- longer tail.
 local function save_at_close(self)
+  table_snapshot.settle(self, true)
   if self.closed or not (self.snapshot_name and self.unsaved and self.scheduler:allows "work") then return true end
   if self.life.closed then return nil, "no snapshot was written: the store was closed before the table", "closed" end
   if not turn.holder(self) then pcall(lending.restore_all, self) end
@@ -317,7 +320,7 @@ local function new(self, options)
     snapshot_every = options.snapshot_every, no_snapshots = options.no_snapshots or false,
     note = options.no_snapshots or false, note_code = options.no_snapshots and "unsupported" or false,
     saved = false, stale = false, unsaved = true, saved_at = 0, saving = false, failure = false,
-    has_lossy_values = false,
+    has_lossy_values = false, committing = false,
   } do self[name] = value end
   return setmetatable(self, Table)
 end

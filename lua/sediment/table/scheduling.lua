@@ -1,14 +1,15 @@
 -- Background work of state tables under a scheduler: finishing long updates, and following.
 local Poller = require "sediment.scheduler.poller"
+local core = require "sediment.core"
 local offsets = require "sediment.table.offsets"
 
 local scheduling = {}
 
-local RETRY_MS, RECREATE_MS = 1000, 100
+local RETRY_MS, RECREATE_MS, CLUSTER_MS = 1000, 100, 100
 
-local function is_open(state)
-  return not (state.closed or state.life.closed or state.scheduler:stopping())
-end
+local function is_open(state) return not (state.closed or state.life.closed) end
+
+local function is_wanted(state) return is_open(state) and not state.scheduler:stopping() end
 
 local function log_failure(state, message)
   state.scheduler:log(("sediment: cannot update the table %s: %s"):format(state.name, message))
@@ -17,9 +18,11 @@ end
 local function finish(state)
   state.deferred = coroutine.running()
   local ok, result, message = true, true, nil
-  if is_open(state) then ok, result, message = pcall(state.refresh, state, true) end
+  if is_wanted(state) then ok, result, message = pcall(state.refresh, state, true) end
   state.deferred, state.is_lagging = false, false
-  if not (ok and result) and is_open(state) then log_failure(state, message or tostring(result)) end
+  if not (ok and result) and is_wanted(state) then
+    log_failure(state, message or tostring(result))
+  end
 end
 
 --- Has the background complete an update. Meanwhile `deferred` is true, or the working coroutine.
@@ -38,9 +41,10 @@ local function needs_new_handle(state, code)
 end
 
 -- A wait ends only for new records, so the table is also updated after each timeout.
-local function poll(state)
-  local changes, message, code = state:wait(Poller.until_tick(1))
-  if changes == 0 and is_open(state) then changes, message, code = state:update() end
+local function poll(state, waits)
+  local changes, message, code = 0, nil, nil
+  if waits then changes, message, code = state:wait(Poller.until_tick(1)) end
+  if not waits or changes == 0 and is_wanted(state) then changes, message, code = state:update() end
   local topic = needs_new_handle(state, code) and state.store:topic(state.name)
   if not topic then return changes, message, code end
   changes, message, code = state.switch_topic(state, topic)
@@ -51,22 +55,46 @@ end
 
 local function progress(state) return state.changes + (state.feed and state.feed.count or 0) end
 
-local function follow(state)
+-- Returns a function that polls once, and returns the time to pause for, if any.
+local function new_round(state)
   local logged
-  while is_open(state) do
+  return function(waits)
     local before = progress(state)
-    local ok, result, message, code = pcall(poll, state)
+    local ok, result, message, code = pcall(poll, state, waits)
     if not ok then message = tostring(result) end
-    if not is_open(state) then break end
+    if not is_open(state) then return nil end
     if message and message ~= logged then log_failure(state, message) end
     logged = message
     local is_missing = needs_new_handle(state, code)
     local is_stuck = message and progress(state) == before
-    local pause_ms = is_missing and RECREATE_MS or is_stuck and RETRY_MS or 1
-    if result ~= 0 then state.scheduler:sleep(pause_ms) end
+    return result ~= 0 and (is_missing and RECREATE_MS or is_stuck and RETRY_MS or 1) or nil
   end
-  -- Other code may outlive the background work, such as a timer in nginx without the code cache.
-  state.updates_on_read = not state.offline
+end
+
+-- Requests outlive the ordinary background work of a host that is stopping. Whenever the host does
+-- not poll for them, their reads update the table.
+local function linger(state, round)
+  local is_local, due_ms = not state.log.waits_on_network, 0
+  local function step(is_last)
+    local continues = not is_last and is_open(state)
+    state.updates_on_read = is_local and not continues
+    if continues and core.monotonic_ms() >= due_ms then
+      due_ms = math.max(round(false) or 0, is_local and 0 or CLUSTER_MS) + core.monotonic_ms()
+    end
+    return continues
+  end
+  state.updates_on_read = is_local
+  local host = state.scheduler.host
+  if not (host.linger and host.linger(step)) then state.updates_on_read = not state.offline end
+end
+
+local function follow(state)
+  local round = new_round(state)
+  while is_wanted(state) do
+    local pause_ms = round(true)
+    if pause_ms and is_wanted(state) then state.scheduler:sleep(pause_ms) end
+  end
+  if is_open(state) then linger(state, round) end
 end
 
 --- Keeps a table current until it is closed.

@@ -34,6 +34,7 @@ local function read_from_file(self)
 end
 
 local function driver(self, finish)
+  if self.writable and not steps.reopen(self) then return backend.closed() end
   if self.writable then return self.log.update_shared(self, finish) end
   return update_readonly(self)
 end

@@ -6,11 +6,14 @@
 -- A snapshot may be gone on from when the table could have gone on itself, had it stayed open: the rule of table/sync.lua is
 -- applied to it, with the positions that it was written with. It comes to its place after all that it tells of is durable, so a loss of
 -- power leaves none that is ahead of the log.
+local Scheduler = require "sediment.scheduler"
+local core = require "sediment.core"
 local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local saved_versions = require "sediment.table.memory.saved_versions"
 local sync = require "sediment.table.sync"
 local table_index = require "sediment.table.index"
+local tasks = require "sediment.scheduler.tasks"
 
 local table_snapshot = {}
 
@@ -187,7 +190,7 @@ local function places_of(self, partitions)
   return places
 end
 
-local function write_all(self, writer)
+local function write_all(self, writer, commit)
   local values = self.values
   for p in pairs(self.origins.rows) do
     for _, key, offset, timestamp in origins.each(self.origins, values, p) do
@@ -200,7 +203,7 @@ local function write_all(self, writer)
     local done, message, code = writer:add_rest(self.saved)
     if not done then return nil, message, code end
   end
-  return writer:commit()
+  return (commit or writer.commit)(writer)
 end
 
 --- A cluster's topic is known by its name alone. One that was found deleted, or has fewer partitions than were read, is another.
@@ -208,7 +211,7 @@ function table_snapshot.is_of_other_topic(self, partitions) return self.was_dele
 
 local OTHER_TOPIC = "no snapshot was written: the topic was deleted and recreated since the last update"
 
-local function write(self)
+local function write(self, commit)
   local partitions, message, code = self.topic:partitions()
   if not partitions then return nil, message, code end
   if table_snapshot.is_of_other_topic(self, partitions) then return nil, OTHER_TOPIC, "resync" end
@@ -221,23 +224,41 @@ local function write(self)
   if not writer then return nil, message, code end
   local ok
   self.saving = true
-  ok, bytes, message, code = pcall(write_all, self, writer)
+  ok, bytes, message, code = pcall(write_all, self, writer, commit)
   self.saving = false
   writer:close()
   if not ok then error(bytes, 0) end
   return bytes, message, code
 end
 
+--- Takes the result of a snapshot that a thread was making durable. Returns false while it still is.
+---@param waits? boolean block until then
+function table_snapshot.settle(self, waits)
+  if not self.committing then return true end
+  if waits then tasks.finish(Scheduler.blocking, self.committing) end
+  local done, message = self.committing:poll()
+  if done == false then return false end
+  self.committing, self.failure, self.unsaved = false, message or false, self.unsaved or not done
+  return true
+end
+
 --- Writes the snapshot. The caller sees to it that nobody updates the table meanwhile.
 ---@return integer? bytes
 ---@return string? message
 ---@return string? code
-function table_snapshot.save(self)
-  local bytes, message, code = write(self)
+function table_snapshot.save(self, commit)
+  table_snapshot.settle(self, true)
+  local bytes, message, code = write(self, commit)
   self.saved_at = self.changes                         -- a failure is not tried again at the next record
   self.failure = message or false
   if bytes then self.unsaved = false end
   return bytes, message, code
+end
+
+--- Writes a snapshot that is due. An event loop leaves the syncs to a thread, and does not wait.
+function table_snapshot.save_due(self)
+  if not Scheduler.of(self.life):can_yield() then return table_snapshot.save(self) end
+  self.committing = table_snapshot.save(self, core.begin_snapshot_commit) or false
 end
 
 --- Whether one is to be written without being asked for: what it costs goes with the number of keys, so as many records are to come
@@ -245,7 +266,7 @@ end
 function table_snapshot.is_due(self)
   return self.snapshot_name and self.unsaved and not self.stale and not next(self.lent)
     and self.changes - self.saved_at >= math.max(self.snapshot_every, self.live)
-    and self.scheduler:allows "work"
+    and self.scheduler:allows "work" and table_snapshot.settle(self)
 end
 
 return table_snapshot

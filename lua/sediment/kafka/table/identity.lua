@@ -2,6 +2,7 @@
 -- A table's file is named by the cluster id, which is unknown while no broker is reachable.
 local address = require "sediment.base.address"
 local core = require "sediment.core"
+local tasks = require "sediment.scheduler.tasks"
 
 local identity = {}
 
@@ -35,14 +36,23 @@ function identity.recall(dir, path, topic) return read(dir, prefix_of(path) .. h
 ---@param topic string
 ---@param id string
 ---@param is_offline boolean
+---@param scheduler? sediment.scheduler
 ---@return true?, string?, string?
-function identity.remember(dir, path, topic, id, is_offline)
+function identity.remember(dir, path, topic, id, is_offline, scheduler)
   local name = prefix_of(path) .. hash(topic)
   local known, was_offline = read(dir, name)
   is_offline = is_offline or was_offline
   if known == id and was_offline == is_offline then return true end
   local kind = is_offline and "offline" or "online"
-  local done, message, code = core.write_note(dir, name, FORMAT:format(kind, id))
+  local text = FORMAT:format(kind, id)
+  local task = scheduler and scheduler:can_yield() and core.begin_note(dir, name, text)
+  local done, message, code
+  if scheduler and task then
+    tasks.finish(scheduler, task)
+    done, message, code = task:poll()
+  else
+    done, message, code = core.write_note(dir, name, text)
+  end
   -- Processes that write the same text at once can take each other's temporary file.
   if done or code == "not_found" then return true end
   return nil, message, code

@@ -23,7 +23,7 @@ local function remember(state, is_offline)
   local writer = state.log.writer(state.store)
   local life = kafka_core.life(writer)
   return identity.remember(life.state, life.path, state.name, snapshots.cluster_of[state.map],
-    is_offline)
+    is_offline, state.scheduler)
 end
 
 -- Readers keep the old cluster's contents until the new ones are complete. The old map is left to

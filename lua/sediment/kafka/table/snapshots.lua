@@ -7,6 +7,8 @@
 local kafka_core = require "sediment.kafka.core"
 local core = require "sediment.core"
 local identity = require "sediment.kafka.table.identity"
+local Scheduler = require "sediment.scheduler"
+local tasks = require "sediment.scheduler.tasks"
 
 local snapshots = {}
 
@@ -18,8 +20,10 @@ local NAME_MAX = 249
 
 -- ------------------------------------------------------------------------------------------------------------------------------- places
 
+local function options_of(readonly, mode, clock) return { background = false, readonly = readonly, mode = mode, clock = clock } end
+
 local function open_dir(dir, readonly, mode, clock)
-  local store, message, code = core.open(dir, { background = false, readonly = readonly, mode = mode, clock = clock })
+  local store, message, code = core.open(dir, options_of(readonly, mode, clock))
   return store, message and "state_dir: " .. message, code
 end
 
@@ -40,7 +44,10 @@ local function state_store(store)
   if not life.state and not dir then dir, message, code = usual_dir(life.readonly) end
   -- The cache is private: snapshots hold data that the cluster may show only to this user.
   local mode = not life.state_dir and "0700" or life.mode
-  if not life.state and dir then life.state, message, code = open_dir(dir, life.readonly, mode, life.clock) end
+  if not life.state and dir then tasks.open_ahead(Scheduler.of(life), life, dir, options_of(life.readonly, mode, life.clock)) end
+  if not (life.state or life.closed) and dir then life.state, message, code = open_dir(dir, life.readonly, mode, life.clock) end
+  tasks.end_open(life)
+  if life.closed then return nil, "the store was closed", "closed" end
   return life.state, message, code
 end
 snapshots.state_store = state_store
@@ -88,6 +95,8 @@ local function stand_in_named(store, id, topic_name)
   local name = prefix_of(store, id) .. topic_name
   if #name > NAME_MAX then return nil, "state_dir: the topic's name is too long to keep snapshots of it", "unsupported" end
   if kafka_core.life(store).readonly then return there:topic(name) end
+  local is_open, why, its_code = tasks.change_topics(Scheduler.of(kafka_core.life(store)), core.begin_topic, there, name, {})
+  if not is_open then return nil, why, its_code end
   return there:topic(name, {})
 end
 

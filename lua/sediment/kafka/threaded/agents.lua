@@ -27,7 +27,10 @@ end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- asking
 
+local function closed() return nil, "the store was closed", "closed" end
+
 local function start(self)
+  if self.is_stopped then return closed() end
   local agent, message, code = core.agent(package.path, package.cpath, self.scheduler.poller:open())
   local begun
   if agent then begun, message, code = core.ask(agent, nil, "begin", self.path, self.options) end
@@ -57,12 +60,13 @@ Question.__index = Question
 
 -- nil, message, code: it could not be asked.
 local function question(self, agent, ms, ...)
+  if self.is_stopped then return closed() end
   local ticket, message, code = core.ask(agent, ms, ...)
   if not ticket then return nil, message, code end
   return setmetatable({ agents = self, ticket = ticket, until_ms = core.monotonic_ms() + ms + SLACK_MS }, Question)
 end
 
-function Question:is_answered() return core.answered(self.ticket) end
+function Question:is_answered() return self.agents.is_stopped or core.answered(self.ticket) end
 
 --- Waits until there is an answer, or its time is over; more than one may, and one of them take it. `ms`: another time, from now on.
 function Question:wait(ms)
@@ -82,6 +86,7 @@ end
 
 --- Takes it: the task's results, or what it raised, as a text without a place; nil, message, code: there is none yet.
 function Question:take()
+  if self.agents.is_stopped then return closed() end
   if not self:is_answered() then return nil, LATE, "timeout" end
   return results(core.answer(self.ticket))
 end
@@ -198,6 +203,7 @@ function Kept:drop() drop(self.agents, self.place) end
 
 --- Stops all of them; each has a moment for what it does.
 function Agents:stop(ms)
+  self.is_stopped = true
   for _, agent in ipairs(self.common) do core.stop(agent, ms) end
   for _, own in pairs(self.own) do core.stop(own.agent, ms) end
   self.common, self.own = {}, {}

@@ -44,7 +44,7 @@ end
 -- `ms`: how long the call itself waits for what may come.
 local function begin(self, ms, method, ...)
   while self.now do wait_for_turn(self) end
-  if self.closed and method ~= "close" then error("use after close: the consumer is closed", 0) end
+  if self.closed and method ~= "close" then return nil, "the consumer was closed during the call", "closed" end
   self.asked = self.asked + 1
   local now, message, code = self.kept:begin(self.kept.agents.timeout_ms + ms, "call", self.asked, self.had, method, ...)
   self.now = now

@@ -151,6 +151,7 @@ local function wait(self, offset, timeout_ms, p)
     local left = until_ms - kafka_core.monotonic_ms()
     if log_end or message or left <= 0 then return log_end, message, code end
     if watch(self.store, self.name, p or 0, offset, left) == "over" then until_ms = 0 end
+    if self.store.closed then return nil, "the store was closed", "closed" end
   end
 end
 
@@ -167,7 +168,8 @@ local function records(self, options)
   local reader = check.or_throw(reading.of_topic(self.store, self.name, asked, follows and options.timeout_ms ~= 0))
   local iterator = reading.iterator(reader)
   if not follows or options.timeout_ms == 0 then return iterator end
-  return follow(self.scheduler, options, iterator, function(p) return ask(self, "latest", p) end, function(...) return wait(self, ...) end)
+  return follow(self.scheduler, self.store, options, iterator,
+    function(p) return ask(self, "latest", p) end, function(...) return wait(self, ...) end)
 end
 
 local any_records = all_partitions.records(records)

@@ -322,8 +322,9 @@ local function update(job)
   local ok, done, message, code = pcall(run_round, job, follower)
   if not (job.is_over or ok and done) then published.after_failure(self, not ok) end
   if not ok then error(done, 0) end
+  if not done and self.life.closed and not self.closed then return backend.closed() end
   if done then self.summary = summary end
-  if done and table_snapshot.is_due(self) then table_snapshot.save(self) end
+  if done and table_snapshot.is_due(self) then table_snapshot.save_due(self) end
   if done or self.closed then return self.changes - before end
   self.was_deleted = self.was_deleted or code == "unknown_topic"
   return nil, message, code

@@ -3,7 +3,9 @@
 --
 -- A job is one such turn. It can be taken from a coroutine that will not resume. If that coroutine
 -- resumes after all, it finds `job.is_over` set, and must change nothing more.
+local backend = require "sediment.table.backend"
 local core = require "sediment.core"
+local fiber_id = require "sediment.scheduler.fiber_id"
 
 local turn = {}
 
@@ -60,7 +62,7 @@ end
 ---@return boolean
 function turn.is_running(state)
   local job = jobs[state]
-  local now = job and (job.thread and status(job.thread) or "running")
+  local now = job and job.fiber == fiber_id() and (job.thread and status(job.thread) or "running")
   return now == "running" or now == "normal"
 end
 
@@ -84,9 +86,9 @@ function turn.take(state, work, ...)
   while turn.holder(state) do
     if not turn.can_wait(state) then return nil, turn.TAKEN, "busy" end
     state.scheduler:sleep(1)
-    if state.closed then return nil, "the table was closed during the update", "closed" end
+    if state.closed or state.life.closed then return backend.closed() end
   end
-  local job = { state = state, thread = coroutine.running(), pauses = 0 }
+  local job = { state = state, thread = coroutine.running(), fiber = fiber_id(), pauses = 0 }
   job.request = state.scheduler.host.request and state.scheduler.host.request()
   jobs[state] = job
   return leave(job, pcall(work, job, ...))
@@ -98,6 +100,7 @@ end
 function turn.pace(job, bytes)
   job.pauses = job.pauses + 1
   job.state.pace(bytes)
+  if job.state.life.closed then job.is_over = true end
   job.pauses = job.pauses + 1
 end
 

@@ -1,6 +1,8 @@
 -- How the steps of a shared table's work are run.
+local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local scheduling = require "sediment.table.scheduling"
+local tasks = require "sediment.scheduler.tasks"
 
 local steps = {
   -- sdm_table_status
@@ -68,15 +70,28 @@ function steps.pause(state, status, count)
   return steps.postpone(state)
 end
 
+--- Has a thread remove the file's clean mark, for which the first step would sync.
+---@param state table
+---@return boolean is_open
+function steps.reopen(state)
+  local has_updated = state.source and not state.offline
+  if has_updated or not state.scheduler:can_yield() then return true end
+  tasks.finish(state.scheduler, core.begin_reopen(state.map))
+  return not (state.closed or state.life.closed)
+end
+
 --- Updates a table from a local store.
 ---@param state table
 ---@param finish boolean whether to complete a rewrite too
 ---@return true?, string?, string?
 function steps.update(state, finish)
   local count = 0
-  state.partitions = state.topic:partitions() or state.partitions
   local status, build, cut
   while true do
+    if not tasks.await_topics(state.scheduler, state.life) or state.closed then
+      return backend.closed()
+    end
+    if count == 0 then state.partitions = state.topic:partitions() or state.partitions end
     status, build, cut = state.map:step(steps.may_block(state), build, cut)
     if not status then return nil, build, cut end
     if status == steps.DONE then return true end

@@ -1,0 +1,80 @@
+-- Waits for the tasks of csrc/store/task. They are rare, so their waiters poll.
+local core = require "sediment.core"
+
+local tasks = {}
+
+local POLL_MAX_MS = 10
+
+--- Sleeps once, longer if the wait has lasted. It yields where it can.
+---@param scheduler sediment.scheduler
+---@param since_ms integer when the wait began
+function tasks.pause(scheduler, since_ms)
+  if not scheduler:can_yield() then return core.sleep_ms(1) end
+  scheduler:sleep(math.min(POLL_MAX_MS, 1 + math.floor((core.monotonic_ms() - since_ms) / 16)))
+end
+
+--- Returns when the task has ended. If it has failed, the call that needs its work repeats that
+--- work and reports the failure.
+---@param scheduler sediment.scheduler
+---@param task any nil or false if there is none
+function tasks.finish(scheduler, task)
+  local since_ms = task and core.monotonic_ms()
+  while task and task:poll() == false do tasks.pause(scheduler, since_ms) end
+end
+
+--- Whether a task is changing the store's topics. Opening a topic or partition would block on it.
+---@param life table the state of a local store
+---@return boolean
+function tasks.is_changing_topics(life)
+  if life.topics_task and life.topics_task:poll() ~= false then life.topics_task = nil end
+  return life.topics_task and true or false
+end
+
+--- Waits for that task, if the caller can yield.
+---@param scheduler sediment.scheduler
+---@param life table
+---@return true?, string?, string?
+function tasks.await_topics(scheduler, life)
+  if not (life.topics_task and scheduler:can_yield()) then return true end
+  while tasks.is_changing_topics(life) do tasks.finish(scheduler, life.topics_task) end
+  if life.closed then return nil, "the store was closed", "closed" end
+  return true
+end
+
+--- If the caller can yield, runs such a task ahead of the call that would otherwise block for its
+--- work. Invalid arguments are left for that call to reject.
+---@param scheduler sediment.scheduler
+---@param begin function
+---@param object any a local store or topic, and the first argument of `begin`
+---@return true?, string?, string?
+function tasks.change_topics(scheduler, begin, object, ...)
+  if not scheduler:can_yield() then return true end
+  local life = core.life(object)
+  local is_open, message, code = tasks.await_topics(scheduler, life)
+  if not is_open then return nil, message, code end
+  local ok, task = pcall(begin, object, ...)
+  life.topics_task = ok and task or nil
+  return tasks.await_topics(scheduler, life)
+end
+
+--- The same ahead of core.open. All callers share one task, which `owner` keeps until `end_open`.
+---@param scheduler sediment.scheduler
+---@param owner table
+---@param path string
+---@param options? table
+function tasks.open_ahead(scheduler, owner, path, options)
+  if not scheduler:can_yield() then return end
+  if not owner.opening then
+    local ok, task = pcall(core.begin_open, path, options)
+    owner.opening = ok and task or nil
+  end
+  tasks.finish(scheduler, owner.opening)
+end
+
+---@param owner table
+function tasks.end_open(owner)
+  if owner.opening then owner.opening:close() end
+  owner.opening = nil
+end
+
+return tasks
