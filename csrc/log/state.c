@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "log/reserve.h"
 
@@ -34,6 +35,14 @@ void sdm_log_state_place(sdm_state_file *s, int64_t base) {
   if (!s->clean || s->end != base) return;
   s->position = 0;
   s->first_append_ms = -1;
+}
+
+/* The lost slot may have reserved one more step. In an empty log it was the first. */
+bool sdm_log_state_estimate(sdm_state_file *s, int64_t end) {
+  bool was_first = end == 0 && s->sequence == 0;
+  s->cleaned_end = s->foreign_end = end;
+  s->reserved_end = was_first ? SDM_IMPLIED_RESERVATION : sdm_add_sat(s->reserved_end, 2 * (int64_t)SDM_RESERVE_STEP_MAX);
+  return !was_first;
 }
 
 /* An empty file would count as corrupt. */
@@ -74,12 +83,13 @@ static int write_slot(sdm_log *l, int64_t reserved_end, bool clean) {
   return 0;
 }
 
-int sdm_log_state_sync_first(sdm_log *l, bool *lost) {
+/* A failure need not stop appends, since recovery reuses no offset even if the slot is lost. */
+int sdm_log_state_sync_first(sdm_log *l) {
   sdm_file *f;
   if (l->control->state_sequence != 1 || atomic_load(&l->control->durable_end) > 0) return 0;
   int rc = open_state(l->fs, l->dir, SDM_OPEN_WRITE, &f);
   if (rc < 0) return rc == SDM_NOT_FOUND ? 0 : rc;
-  *lost = (rc = l->fs->sync(f)) < 0;
+  rc = l->fs->sync(f);
   l->fs->close(f);
   return rc;
 }

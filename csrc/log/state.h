@@ -7,7 +7,7 @@
 
 /* The mere existence of the file reserves these offsets, so a new partition's first append syncs only the directory. The first flush syncs the file. */
 enum { SDM_IMPLIED_RESERVATION = 131072 };
-int sdm_log_state_sync_first(sdm_log *l, bool *lost);      /* `lost` is as in sdm_fs.sync_dir */
+int sdm_log_state_sync_first(sdm_log *l);
 
 enum { SDM_RESERVE_STEP_MAX = 16777216 };        /* offsets that are reserved at once, at most */
 
@@ -16,6 +16,9 @@ int sdm_log_state_read(sdm_fs *fs, const char *dir, sdm_state_file *out);
 
 /* What it says of the last segment, when that begins at `base`: after a roll without an append the file still tells where the one before it ended. */
 void sdm_log_state_place(sdm_state_file *s, int64_t base);
+
+/* Completes a damaged state for a log that ends at `end`. Returns whether the damage counts as corruption. */
+bool sdm_log_state_estimate(sdm_state_file *s, int64_t end);
 
 /* Writes the next slot, durable on return, from what the control page knows; holding control->lock. clean: the log ends here, in order. */
 int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean);

@@ -347,6 +347,7 @@ TEST(a_close_that_did_not_end_loses_nothing_that_comes_after_it) {
   fixture_begin(&f);
   fixture_open(&f);
   CHECK_INT(fixture_add(&f, 1), 0);
+  CHECK_INT(sdm_log_flush(f.log, f.now, &(int64_t){0}), 0);
   fixture_faults.sync_code = SDM_IO;
   fixture_faults.only = "sediment.state";
   CHECK_INT(sdm_log_close_clean(f.log, &f.cfg, f.now), SDM_IO);

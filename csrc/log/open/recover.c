@@ -67,17 +67,9 @@ static void doubt_state(recovery *r) {
   r->state.cleaned_end = r->state.foreign_end = INT64_MAX;
 }
 
-/* And it had reserved more offsets, one step further at most. Where there are no records it was being written for the first time. */
 static void settle_doubt(recovery *r) {
-  int64_t end = r->end.sealed_end;
-  r->state.cleaned_end = r->state.foreign_end = end;
   if (r->state.sequence == 0) r->unsaved = true;
-  if (end == 0 && r->state.sequence == 0) {
-    r->state.reserved_end = SDM_IMPLIED_RESERVATION;
-    return;
-  }
-  r->corrupt++;
-  r->state.reserved_end = sdm_add_sat(r->state.reserved_end, 2 * (int64_t)SDM_RESERVE_STEP_MAX);
+  r->corrupt += sdm_log_state_estimate(&r->state, r->end.sealed_end);
 }
 
 static int read_before(recovery *r) {

@@ -56,7 +56,7 @@ static size_t first_to_sync(const sync_job *job, int64_t durable) {
 ** say so: the partition takes no more appends. */
 static int sync_all(sdm_log *l, const sync_job *job) {
   bool lost = false;
-  int rc = sdm_log_state_sync_first(l, &lost);
+  int rc = sdm_log_state_sync_first(l);
   for (size_t i = first_to_sync(job, atomic_load(&l->control->durable_end)); rc == 0 && i < job->count; i++) {
     bool last = i + 1 == job->count;
     rc = sync_segment(job->segments[i], !(last && job->active), &lost);
