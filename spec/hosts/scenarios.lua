@@ -481,6 +481,16 @@ function scenarios.first_appends_keep_order()
   eventually(function() return done == 30 end)
 end
 
+function scenarios.background_snapshot()
+  assert(topic:append("k", "v"))
+  local options = { snapshot = true, snapshot_every = 1 }
+  assert(assert(store:table(name, options)):close())
+  local state = assert(store:table(name, options))
+  equal("snapshot", state:stats().origin)
+  assert(state:put("k", "w") and state:snapshot())
+  equal(nil, state:stats().snapshot_failure)
+end
+
 function scenarios.whole_transactions()
   local function decode(text)
     loop.sleep(1)

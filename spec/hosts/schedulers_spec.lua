@@ -9,6 +9,7 @@ local SCENARIOS = {
   "shared_commits", "raising_callback", "closed_during_sync", "watch", "recreated_feed",
   "transaction", "mirror",
   "reused_record", "close_store", "close_during_work", "first_appends_keep_order",
+  "background_snapshot",
 }
 
 local function run(lua, words, program)

@@ -50,6 +50,24 @@ describe("resty.sediment over a cluster", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("follows in an old worker, which still exits", function()
+    start { workers = 1, init_worker = "state = assert(store:table(topic.name, { follow = true }))" }
+    local request = begin("/run", "--data-binary " .. require("scripts").quote [[
+      ngx.say "begun"
+      ngx.flush(true)
+      repeat ngx.sleep(0.01) until ngx.worker.exiting()
+      for i = 1, 3 do
+        assert(topic:append(i, "v"))
+        for _ = 1, 1000 do if not state:get(i) then ngx.sleep(0.01) end end
+      end
+      return state:count()]])
+    assert.equal("begun", request:read "*l")
+    nginx:reload()
+    assert.equal("3", request:read "*l")
+    nginx:stop()
+    assert.equal("", nginx:errors())
+  end)
+
   it("commits a transaction whole or not at all when its request is aborted", function()
     start { timeout_ms = 30000, server = [[location /filter {
       return 204;

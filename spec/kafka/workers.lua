@@ -88,8 +88,8 @@ end
 function workers.run(text) return (workers.nginx:get("/run", "--data-binary '" .. text .. "'"):gsub("\n$", "")) end
 
 --- Begins a request; its answer as a file.
-function workers.ask(url)
-  local p = workers.nginx:begin(url)
+function workers.ask(url, options)
+  local p = workers.nginx:begin(url, options)
   pipes[#pipes + 1] = p
   return p
 end

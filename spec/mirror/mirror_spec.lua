@@ -52,6 +52,13 @@ describe("a mirror", function()
     return scripts.sediment("/", "copy", "-q", from_path, "t", to_path, ...)
   end
 
+  it("stops when one of its stores is closed", function()
+    local mirror = new()
+    assert(mirror:wait(60000) and to:close())
+    assert.is_true(mirror:run(1000))
+    assert.same({ "stopped", 0 }, { mirror:stats().state, mirror:stats().errors })
+  end)
+
   it("rejects bad options at the caller", function()
     for pattern, options in pairs {
       ["topic: string expected"] = { source = from, target = to },

@@ -71,6 +71,13 @@ local function new_round(state)
   end
 end
 
+local lingering = setmetatable({}, { __mode = "k" }) -- tables of local stores
+
+-- A host may run all steps in turn, and one that waits for a cluster then delays the others.
+local function update_others_on_read()
+  for state in pairs(lingering) do state.updates_on_read = true end
+end
+
 -- Requests outlive the ordinary background work of a host that is stopping. Whenever the host does
 -- not poll for them, their reads update the table.
 local function linger(state, round)
@@ -79,11 +86,12 @@ local function linger(state, round)
     local continues = not is_last and is_open(state)
     state.updates_on_read = is_local and not continues
     if continues and core.monotonic_ms() >= due_ms then
+      if not is_local then update_others_on_read() end
       due_ms = math.max(round(false) or 0, is_local and 0 or CLUSTER_MS) + core.monotonic_ms()
     end
     return continues
   end
-  state.updates_on_read = is_local
+  state.updates_on_read, lingering[state] = is_local, is_local or nil
   local host = state.scheduler.host
   if not (host.linger and host.linger(step)) then state.updates_on_read = not state.offline end
 end
