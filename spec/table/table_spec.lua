@@ -326,7 +326,7 @@ describe("a state table", function()
   it("checks its arguments", function()
     local _, message, code = store:table "none"
     assert.equal("unknown_topic", code)
-    assert.equal("there is no topic 'none'; create it with store:topic(name, {})", message)
+    assert.equal("there is no topic 'none'; store:kv(name) creates one that keeps its keys", message)
     assert.matches("unknown option 'decoder'", raised(function() store:table("t", { decoder = print }) end))
     assert.matches("decode: function expected, got string", raised(function() store:table("t", { decode = "json" }) end))
     assert.matches("table_spec.lua:%d+: bad argument #1 to 'table' %(name: string expected, got nil", raised(function() store:table() end))

@@ -122,7 +122,9 @@ function changes.resolve(change, state, key, own, instant)
     local result, text, options, offset, p, deadline = resolve(change, state, key, own, instant)
     if result ~= "again" then
       state.unchecked = state.unchecked - 1
-      if result and text and state.unchecked < 0 then retention.check_write(state, options) end
+      if result and text and state.unchecked < 0 then
+        retention.check_write(state, options --[[@as table?]])
+      end
       return result --[[@as boolean?]], text, options, offset, p, deadline
     end
     local updated, message, code = state.read_on(state)

@@ -254,11 +254,11 @@ end
 function Table:stats()
   check_open(self, "stats")
   table_snapshot.settle(self)
-  return {
+  return retention.add_stats(self, {
     keys = (published.view(self) or self).live, changes = self.changes,
     origin = self.origin, note = self.note or nil, note_code = self.note_code or nil,
-    snapshot_failure = self.failure or nil, warning = retention.warning(self),
-  }
+    snapshot_failure = self.failure or nil,
+  })
 end
 
 -- Writes the snapshot if there is to be one, and it would have anything new. One that cannot be written now is not: the next start reads a

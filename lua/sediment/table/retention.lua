@@ -66,20 +66,28 @@ local function current(state)
   return known
 end
 
---- The field `warning` of table:stats. A store logs it once for each topic.
----@param state table
----@return string?
-function retention.warning(state)
+-- A store logs it once for each topic, but not to stderr, which is the program's own.
+local function warning_of(state)
   local known, life = state.retention and current(state), state.life
   local why = known and reason(known.age_ms, known.bytes, known.longest_ms)
   if not why then return nil end
   local warning = WARNING:format(state.name, why)
   life.warned_topics = life.warned_topics or {}
-  if not life.warned_topics[state.name] then
+  if state.scheduler.host.log and not life.warned_topics[state.name] then
     life.warned_topics[state.name] = true
     state.scheduler:log("sediment: " .. warning)
   end
   return warning
+end
+
+--- Adds `warning` to the result of table:stats. Without a log, older programs see only `note`.
+---@param state table
+---@param stats table
+---@return table stats
+function retention.add_stats(state, stats)
+  stats.warning = warning_of(state)
+  if state.map and not state.scheduler.host.log then stats.note = stats.note or stats.warning end
+  return stats
 end
 
 -- The append rejects malformed options later.
@@ -100,7 +108,7 @@ function retention.check_write(state, options)
   known.longest_ms = math.max(known.longest_ms, options and life_of(state, options) or math.huge)
   known.checks = known.checks + 1
   local is_settled = known.age_ms == math.huge and not known.bytes
-    or reason(known.age_ms, known.bytes, known.longest_ms) and retention.warning(state)
+    or reason(known.age_ms, known.bytes, known.longest_ms) and warning_of(state)
   state.unchecked = is_settled and math.min(SKIPS_MAX, math.floor(known.checks / 16)) or 0
 end
 
