@@ -19,7 +19,7 @@ typedef struct sdm_next_file {
 /* Call with the journal's lock, when the marks are taken. */
 sdm_next_file sdm_next_file_begin(sdm_env *env);
 
-/* Writes and syncs the marks, without the lock. They follow room for a header and a record's head. */
+/* Writes and syncs the marks without the lock, after room for a header and a record's head. */
 int sdm_next_file_write(sdm_next_file *n, sdm_buf *marks);
 
 /* Copies the remaining records and renames the file, with the lock and without a sync. Returns 1 if

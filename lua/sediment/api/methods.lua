@@ -30,6 +30,7 @@ local partitioning = require "sediment.admin.partitioning"
 local pending = require "sediment.base.pending"
 local policy = require "sediment.admin.policy"
 local remote = require "sediment.local.remote"
+local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.local.transaction"
 local waits = require "sediment.local.waits"
 
@@ -45,9 +46,16 @@ local function follows(options)
     and "records{follow=true}"
 end
 
+local function create_on_thread(store, name, config)
+  local is_open, message, code =
+    tasks.change_topics(Scheduler.of(core.life(store)), core.begin_topic, store, name, config)
+  if not is_open then return nil, message, code end
+  return store:topic(name, config)
+end
+
 local function open_kv(store, name, options)
   check.store(store, "kv")
-  return kv.open(store, name, options, Scheduler.of(core.life(store)))
+  return kv.open(store, name, options, Scheduler.of(core.life(store)), create_on_thread)
 end
 
 local FILES, TIER = "the brokers manage the files", "the brokers manage tiered storage"

@@ -1,12 +1,10 @@
 -- store:kv, which is store:table with the defaults of a key-value store.
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
-local core = require "sediment.core"
 local deferred = require "sediment.base.deferred"
 local deferred_table = require "sediment.table.deferred"
 local retention = require "sediment.table.retention"
 local table_options = require "sediment.table.options"
-local tasks = require "sediment.scheduler.tasks"
 local usage = require "sediment.base.usage"
 
 local kv = {}
@@ -48,29 +46,23 @@ local function take(name, given, scheduler)
   return options
 end
 
-local function prepare_topic(store, name)
+local function prepare_topic(store, name, create)
   local topic, message, code = usage.relay("kv", pcall(store.topic, store, name))
   if topic then return retention.require_none(store, name, topic) end
   if code ~= "unknown_topic" then return nil, message, code end
-  local is_local, life = pcall(core.life, store)
-  if is_local then
-    local is_open, why, its_code =
-      tasks.change_topics(Scheduler.of(life), core.begin_topic, store, name, kv.TOPIC_CONFIG)
-    if not is_open then return nil, why, its_code end
-  end
-  local created, why, its_code = store:topic(name, kv.TOPIC_CONFIG)
+  local created, why, its_code = create(store, name, kv.TOPIC_CONFIG)
   if its_code == "readonly" then return nil, "there is no topic '" .. name .. "'", code end
   return created, why, its_code
 end
 
-local function open(store, name, options)
+local function open(store, name, options, create)
   local state, message, code, done
   if options.offline then -- It must open while the brokers cannot be asked.
     state, message, code = store:table(name, options)
     if not state and code ~= "unknown_topic" then return nil, message, code end
     if state and state.offline and state.offline.is_away then return state end
   end
-  done, message, code = prepare_topic(store, name)
+  done, message, code = prepare_topic(store, name, create)
   if state and not done then state:close() end
   if not done then return nil, message, code end
   if state then return state end
@@ -81,9 +73,10 @@ end
 ---@param name string
 ---@param given? sediment.kv_options
 ---@param scheduler? sediment.scheduler
+---@param create? function replaces store:topic for a missing topic
 ---@return sediment.table?, string?, string?
-function kv.open(store, name, given, scheduler)
-  return open(store, name, take(name, given, scheduler or Scheduler.blocking))
+function kv.open(store, name, given, scheduler, create)
+  return open(store, name, take(name, given, scheduler or Scheduler.blocking), create or store.topic)
 end
 
 --- For a store under a scheduler, whose host may not have forked yet.

@@ -81,17 +81,17 @@ end
 -- Requests outlive the ordinary background work of a host that is stopping. Whenever the host does
 -- not poll for them, their reads update the table.
 local function linger(state, round)
-  local is_local, due_ms = not state.log.waits_on_network, 0
+  local is_cheap, due_ms = not state.log.waits_on_network, 0
   local function step(is_last)
     local continues = not is_last and is_open(state)
-    state.updates_on_read = is_local and not continues
+    state.updates_on_read = is_cheap and not continues
     if continues and core.monotonic_ms() >= due_ms then
-      if not is_local then update_others_on_read() end
-      due_ms = math.max(round(false) or 0, is_local and 0 or CLUSTER_MS) + core.monotonic_ms()
+      if not is_cheap then update_others_on_read() end
+      due_ms = math.max(round(false) or 0, is_cheap and 0 or CLUSTER_MS) + core.monotonic_ms()
     end
     return continues
   end
-  state.updates_on_read, lingering[state] = is_local, is_local or nil
+  state.updates_on_read, lingering[state] = is_cheap, is_cheap or nil
   local host = state.scheduler.host
   if not (host.linger and host.linger(step)) then state.updates_on_read = not state.offline end
 end
