@@ -29,5 +29,5 @@ static int hold(void) {
 }
 
 int fsync(int fd) { return (void)fd, hold(); }
-int fdatasync(int fd) { return (void)fd, hold(); }
+int fdatasync(int fildes) { return (void)fildes, hold(); }
 int syncfs(int fd) { return (void)fd, hold(); }

@@ -76,7 +76,8 @@ end
 ---@param create? function replaces store:topic for a missing topic
 ---@return sediment.table?, string?, string?
 function kv.open(store, name, given, scheduler, create)
-  return open(store, name, take(name, given, scheduler or Scheduler.blocking), create or store.topic)
+  local options = take(name, given, scheduler or Scheduler.blocking)
+  return open(store, name, options, create or store.topic)
 end
 
 --- For a store under a scheduler, whose host may not have forked yet.
