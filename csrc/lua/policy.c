@@ -226,7 +226,7 @@ static int get_policy(lua_State *L, const char *name) {
   return 1;
 }
 
-/* core.check_policy(name, script) -> true: store:policy would take it, whether it decides of keys | nil, message, code */
+/* core.check_policy(name, script) -> true: store:policy would take it, whether it decides of keys, and of segments | nil, message, code */
 int sdml_check_policy(lua_State *L) {
   size_t size;
   const char *text = luaL_checklstring(L, 2, &size), *name = sdml_text(L, 1, 1, "name");
@@ -235,7 +235,8 @@ int sdml_check_policy(lua_State *L) {
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushboolean(L, 1);
   lua_pushboolean(L, (asks & SDM_POLICY_ASKS_KEYS) != 0);
-  return 2;
+  lua_pushboolean(L, (asks & SDM_POLICY_ASKS_SEGMENTS) != 0);
+  return 3;
 }
 
 static bool is_file_name(const char *text, size_t size) {

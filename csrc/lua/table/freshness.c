@@ -22,20 +22,8 @@ static int config_version(lua_State *L) {
   return 1;
 }
 
-/* core.policy_skips_segments(script) -> whether it is known to have no function `segment` */
-static int policy_skips_segments(lua_State *L) {
-  size_t size;
-  unsigned asks = 0;
-  const char *text = luaL_checklstring(L, 1, &size);
-  int rc = sdm_store_policy_check("script", text, size, &asks);
-  lua_pushboolean(L, rc == 0 && !(asks & SDM_POLICY_ASKS_SEGMENTS));
-  return 1;
-}
-
 void sdml_open_freshness(lua_State *L) {
-  static const luaL_Reg functions[] = {{"map_is_current", map_is_current},
-                                       {"config_version", config_version},
-                                       {"policy_skips_segments", policy_skips_segments},
-                                       {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"map_is_current", map_is_current}, {"config_version", config_version}, {NULL, NULL}};
   sdml_functions(L, functions);
 }

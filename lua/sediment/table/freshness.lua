@@ -21,7 +21,7 @@ end
 --- Continues with a new topic of the same name, if it is fit for store:kv.
 ---@param state table
 ---@return true?, string?, string?
-function freshness.reopen(state)
+local function reopen(state)
   local topic, message, code = state.log.open_topic(state.store, state.name)
   local done = topic
   if done then done, message, code = retention.require_none(state.store, state.name, topic) end
@@ -33,7 +33,7 @@ end
 local function catch_up(state)
   local done, message, code = unless_closed(state, state.catch_up(state))
   if code ~= "unknown_topic" or not state.log.knows_topic_ids then return done, message, code end
-  done, message, code = freshness.reopen(state)
+  done, message, code = reopen(state)
   if not done then return nil, message, code end
   return unless_closed(state, state.catch_up(state))
 end

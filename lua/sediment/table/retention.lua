@@ -32,7 +32,9 @@ end
 
 local function script_can_delete(store, name)
   local text = name and name ~= "" and store:policy(name)
-  return text and text:lower():find "delete" and not core.policy_skips_segments(text)
+  if not (text and text:lower():find "delete") then return false end
+  local loads, _, has_segment = core.check_policy(name, text)
+  return not loads or has_segment
 end
 
 --- Returns nil, message and "policy" unless the topic keeps every live key.
