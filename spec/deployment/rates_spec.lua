@@ -70,6 +70,7 @@ local COMMANDS = {
   "policy scratch policy.lua", "policy", "policy scratch --delete", "maintain", "verify",
   "backup backup-ROUND", "verify --store backup-ROUND", "copy store requests copy",
   "import scratch backup-ROUND/rates-0", "produce scratch policy.lua --key k", "erase scratch k",
+  "put scratch k v", "delete scratch k",
   "get rates USD", "dump rates", "segments requests --batches", "explain rates", "plan", "defaults",
   "compact rates", "metrics", "report -o report.html", "help", "completion bash", "tier",
   'restore "file://$PWD/tier" restored-ROUND', "topics scratch --delete",
