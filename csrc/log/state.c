@@ -38,11 +38,11 @@ void sdm_log_state_place(sdm_state_file *s, int64_t base) {
 }
 
 /* The lost slot may have reserved one more step. In an empty log it was the first. */
-bool sdm_log_state_estimate(sdm_state_file *s, int64_t end) {
+bool sdm_log_state_estimate(sdm_state_file *s, int64_t end, int64_t recovery_point) {
   bool was_first = end == 0 && s->sequence == 0;
   s->cleaned_end = s->foreign_end = end;
   s->reserved_end = was_first ? SDM_IMPLIED_RESERVATION : sdm_add_sat(s->reserved_end, 2 * (int64_t)SDM_RESERVE_STEP_MAX);
-  return !was_first;
+  return s->sequence > 1 || (!was_first && recovery_point > 0);      /* Before a flush, any part of the file may be unwritten. */
 }
 
 /* An empty file would count as corrupt. */

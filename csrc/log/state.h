@@ -18,7 +18,7 @@ int sdm_log_state_read(sdm_fs *fs, const char *dir, sdm_state_file *out);
 void sdm_log_state_place(sdm_state_file *s, int64_t base);
 
 /* Completes a damaged state for a log that ends at `end`. Returns whether the damage counts as corruption. */
-bool sdm_log_state_estimate(sdm_state_file *s, int64_t end);
+bool sdm_log_state_estimate(sdm_state_file *s, int64_t end, int64_t recovery_point);
 
 /* Writes the next slot, durable on return, from what the control page knows; holding control->lock. clean: the log ends here, in order. */
 int sdm_log_state_write_locked(sdm_log *l, int64_t reserved_end, bool clean);

@@ -75,7 +75,7 @@ TEST(the_syncs_of_first_uses_do_not_grow_with_the_partitions) {
   }
 }
 
-enum { PARTITIONS = 3, LOSSES = 3 * SIM_HONEST };
+enum { PARTITIONS = 4, LOSSES = 3 * SIM_HONEST };
 
 typedef struct progress {
   sim_disk *disk;
@@ -99,6 +99,8 @@ static void check_loss(const progress *p, sim_disk *d) {
   CHECK_INT(append(t, 0, 0), 0);
   CHECK(append(t, 1, 0) > 0 || !p->has_appended);
   if (p->has_flushed) CHECK_INT(t->logs[1]->control->corrupt_batches, 0);
+  append(t, 3, 0);
+  CHECK_INT(t->logs[3]->control->corrupt_batches, 0);
   if (p->has_flushed) CHECK_INT(sdm_log_start(t->logs[1]), 0);
   CHECK_INT(sdm_fs_info_in(sim_fs(d), SIM_ROOT, "sediment.creating", &(sdm_file_info){0}),
             SDM_NOT_FOUND);
@@ -130,6 +132,8 @@ TEST(a_power_failure_blocks_no_name_and_reuses_no_offset) {
   p.is_created = true;
   append(t, 1, 0);
   p.has_appended = true;
+  must(sdm_topic_append_batch(t, &RECORD, 1, 3, SDM_CODEC_NONE, 0, T0, &(int64_t){0}, &(int64_t){0},
+                              &(int32_t){0}));
   lose_power(&p, 100);
   append(t, 1, SDM_SYNC);
   p.has_flushed = p.has_journal = true;

@@ -69,7 +69,7 @@ static void doubt_state(recovery *r) {
 
 static void settle_doubt(recovery *r) {
   if (r->state.sequence == 0) r->unsaved = true;
-  r->corrupt += sdm_log_state_estimate(&r->state, r->end.sealed_end);
+  r->corrupt += sdm_log_state_estimate(&r->state, r->end.sealed_end, r->recovery_point);
 }
 
 static int read_before(recovery *r) {
