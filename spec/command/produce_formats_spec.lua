@@ -147,12 +147,14 @@ describe("sediment produce", function()
     reports(0, "so the key expired at 1970", "a", "v", "-kk", "-Hsediment.expires=1800000000")
     reports(0, "which is 1970-", "a.csv", "t\n17000000000", "--timestamp=t")
     reports(0, "a time in 1970", "a.csv", "t\n0\n2024\n45413", "--timestamp=t")
+    for number, kind in pairs { ["45413"] = "day", ["2024"] = "year", ["202405"] = "month" } do
+      reports(0, "in 1970; if it is a " .. kind, "a.csv", "t\n" .. number, "--timestamp=t")
+    end
   end)
 
   it("rejects a number that is no time in milliseconds", function()
     for number, reason in pairs {
-      ["45413.5"] = "a day number", ["2024"] = "a year", ["202405"] = "a month",
-      ["17000000000000"] = "in milliseconds is 2508-",
+      ["45413.5"] = "a day number", ["17000000000000"] = "in milliseconds is 2508-",
     } do
       assert.equal("", reports(1, reason, "a.json", '{"t":' .. number .. "}", "--timestamp=t"))
     end

@@ -68,7 +68,7 @@ function fields.other_unit(n)
   return n >= 1e8 and n < 1e10 and "s" or n >= 1e17 and "ns" or n >= 1e14 and "us" or nil
 end
 
---- Small numbers may count from the start of a recording, unless they are a kind of date.
+--- The kind of date that a small number may be.
 ---@param n number
 ---@return string? kind
 ---@return string? remedy
@@ -97,14 +97,16 @@ local function check_milliseconds(sink, number)
   elseif unit then
     local problem = "timestamp %s does not look like milliseconds; pass --timestamp-unit %s"
     sink.reject(problem, number, unit)
-  elseif kind and not sink.counts_from_zero then
+  elseif kind and is_first and n % 1 ~= 0 then
     local problem = "timestamp %s looks like %s, not milliseconds; %s, or pass --timestamp-unit ms"
     sink.reject(problem, number, kind, remedy)
+  elseif kind and is_first then -- It may also count from the start of a recording.
+    local warning = "timestamp %s is read as milliseconds, which is a time in 1970; if it is %s, %s"
+    sink:advise(warning, number, kind, remedy)
   elseif n >= YEAR_2286_MS then
     local problem = "timestamp %s in milliseconds is %s; see --timestamp-format or --timestamp-unit"
     sink.reject(problem, number, text.time(math.floor(n)))
   elseif n < FIRST_HOURS_MS then
-    sink.counts_from_zero = true
     sink:warn("timestamp %s is read as milliseconds, which is a time in 1970", number)
   elseif pattern then
     local warning = "timestamp %s is read as milliseconds, which is %s; for a date, pass %s"

@@ -16,7 +16,6 @@ local text = require "sediment.command.text"
 ---@field oldest? integer timestamp
 ---@field order sediment.row_order
 ---@field has_milliseconds? boolean a timestamp was read as such
----@field counts_from_zero? boolean one was in the first hours of 1970
 ---@field has_advised? boolean a warning has said how to load such input
 ---@field has_deadlines? integer a record had one in its headers
 ---@field other_table? string one whose change events were skipped
