@@ -291,6 +291,7 @@ TEST(one_flush_is_for_all_who_wait) {
   fixture_open(&f);
   atomic_store(&syncs, 1);
   fixture_add(&f, 1);                      /* reserves offsets */
+  CHECK_INT(sdm_log_flush(f.log, f.now, &(int64_t){0}), 0);      /* The first flush also syncs the state file. */
   flushed = f.log;
   atomic_store(&syncs, 0);
   for (int i = 0; i < WRITERS; i++) {
