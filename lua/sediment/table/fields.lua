@@ -76,6 +76,8 @@ local fields = {}
 ---@field before sediment.table.before|false
 --- memory/queue.lua:
 ---@field queues table|false
+--- memory/reclaimed.lua:
+---@field searches table<integer, sediment.table.search>|false
 --- snapshot.lua:
 ---@field origin "log"|"snapshot"
 ---@field snapshot_name string|false

@@ -8,6 +8,7 @@ local contents = require "sediment.table.memory.contents"
 local core = require "sediment.core"
 local origins = require "sediment.table.origins"
 local published = require "sediment.table.memory.published"
+local reclaimed = require "sediment.table.memory.reclaimed"
 local record_size = require "sediment.base.record_size"
 local run_round = require "sediment.table.round"
 local sync = require "sediment.table.sync"
@@ -245,8 +246,10 @@ function follower.finish(job, p, bounds, began_ms)
   if self.seen[p] then sweep(job, p) end
   local has_moved = job.start > self.starts[p] or bounds.purge_floor ~= self.floors[p]
   local done = job.is_over or not has_moved or expire(job, p, job.start, bounds.purge_floor)
+  local has_lost = done and not job.is_over and reclaimed.has_any(job, p, bounds.purge_floor)
   if job.is_over then return interrupted() end
-  return done
+  if has_lost then self.starts[p] = nil end
+  return done and not has_lost
 end
 
 -- No position counts in another topic.
@@ -260,7 +263,7 @@ local function forget_topic(job, count)
   end
   if job.is_over then return end
   self.positions, self.starts, self.ends, self.last = {}, {}, {}, {}
-  self.home, self.forgotten_ms, self.was_deleted = true, -math.huge, false
+  self.home, self.forgotten_ms, self.was_deleted, self.searches = true, -math.huge, false, false
 end
 
 function follower.begin(job, count)
@@ -316,7 +319,8 @@ local function update(job)
   local self = job.state
   if self.time then return 0 end
   local before, summary = self.changes, self.log.bounds_sum(self.topic) or false
-  if summary and summary == self.summary then return 0 end
+  local is_current = summary and summary == self.summary
+  if is_current and not (self.searches and reclaimed.is_due(self)) then return 0 end
   self.summary = false
   published.retain(self, has_callbacks(self) or self.pace ~= false or self.log.waits_on_network)
   local ok, done, message, code = pcall(run_round, job, follower)

@@ -17,6 +17,7 @@ local Moment = require "sediment.table.shared.moment"
 local backend = require "sediment.table.backend"
 local expiry = require "sediment.table.expiry"
 local fetch = require "sediment.table.shared.fetch"
+local reclaimed = require "sediment.table.shared.reclaimed"
 
 ---@class sediment.table.cursor
 ---@field base sediment.table.moment
@@ -250,6 +251,11 @@ local function report_winner(self, key, text, offset, p, ...)
     return report(self, key, nil, offset, p)
   end
   if holder == p and text then note_change(self, key, text, offset, p, ...) end
+  -- The winner may be dated before the deadline, so that only this tombstone shows the expiry.
+  if not text and expiry.precedes(self.state, self.deadlines:last(self.base, key), (...)) then
+    note_change(self, key, nil, offset, p)
+    self.expired = key
+  end
   local is_own = holder == p and its_offset == offset
   if not is_own and its_offset >= self.base:partition(holder) then return true end
   if not is_own then note_change(self, key, value, its_offset, holder, timestamp, deadline) end
@@ -291,6 +297,12 @@ local function read_log(self)
   return enter(self, read_log)
 end
 
+local function find_reclaimed(self)
+  local at, has_any = reclaimed.search(self)
+  if has_any then return compare(self) end
+  return enter(self, at and find_reclaimed or read_log, at)
+end
+
 function aim(self)
   self.goal = Moment.of(self.state)
   if not self.goal then return false end
@@ -300,7 +312,7 @@ function aim(self)
     return compare(self)
   end
   self.partition, self.batch = 0, NONE
-  return enter(self, read_log)
+  return enter(self, reclaimed.is_possible(self) and find_reclaimed or read_log)
 end
 
 -- Reading the heap --------------------------------------------------------------------------------

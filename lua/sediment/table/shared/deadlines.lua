@@ -86,11 +86,16 @@ function Deadlines:replace(cursor, key, deadline, offset, p)
   return last
 end
 
+---@param base sediment.table.moment
+---@param key string
+---@return integer|false|nil
+function Deadlines:last(base, key) return last_of(self, key, filed(self, base, key)) end
+
 --- Keeps the deadline of a key whose change is left to the next round.
 ---@param base sediment.table.moment
 ---@param key string
 function Deadlines:carry(base, key)
-  local last = last_of(self, key, filed(self, base, key))
+  local last = self:last(base, key)
   if expiry.has_passed(self.state, last) then self.carried[key] = last end
 end
 

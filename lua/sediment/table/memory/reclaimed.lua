@@ -1,0 +1,74 @@
+-- Finds expired keys whose record has left the log without a tombstone. That happens if maintenance
+-- crashes while it frees a full disk (csrc/cleaner/ttl/reclaim.h). Only a table that has read such
+-- a record still knows its key.
+--
+-- The record lies at or below the purge floor, which need not have moved. So the table keeps going
+-- round its keys, a bounded number in each second.
+local expiry = require "sediment.table.expiry"
+local lookahead = require "sediment.table.memory.lookahead"
+local origins = require "sediment.table.origins"
+local table_snapshot = require "sediment.table.snapshot"
+
+local reclaimed = {}
+
+local PAUSE_MS, ROWS, FETCHES = 1000, 2000, 16
+
+--- The search in one partition.
+---@class sediment.table.search
+---@field floor integer the purge floor at its last step
+---@field time integer of that step, by the store's clock
+---@field row integer where it continues in `origins`
+---@field has_expiry boolean
+---@field config_version any
+
+local function is_due(search, now) return math.abs(now - search.time) >= PAUSE_MS end
+
+--- Whether an update has work even if the log is unchanged.
+---@param state table
+---@return boolean
+function reclaimed.is_due(state)
+  local now = state.log.now(state.store)
+  for _, search in pairs(state.searches) do
+    if is_due(search, now) then return true end
+  end
+  return false
+end
+
+local function step(state, p, search)
+  local rows, fetches = origins.rows(state.origins, p), 0
+  local first = search.row <= rows.size and search.row or 1
+  for row = first, math.min(rows.size, first + 3 * ROWS), 3 do
+    local key, offset = rows[row], rows[row + 1]
+    search.row = row + 3
+    local is_overdue = key and offset <= search.floor
+      and expiry.has_passed(state, state.origins.deadlines[key])
+      and origins.get(state.origins, state.values, key) == offset
+    if is_overdue then
+      if lookahead.fetch(state, key, p, offset) == false then return true end
+      fetches = fetches + 1
+      if fetches == FETCHES then break end
+    end
+  end
+  return false
+end
+
+--- Whether the partition must be rebuilt. Call it when the table has read to the end.
+---@param job table
+---@param p integer
+---@param floor integer
+---@return boolean
+function reclaimed.has_any(job, p, floor)
+  if floor < 0 then return false end
+  local state = job.state
+  state.searches = state.searches or {}
+  local search, now = state.searches[p] or { row = 1 }, state.log.now(state.store)
+  if floor == search.floor and not is_due(search, now) then return false end
+  state.searches[p], search.floor, search.time = search, floor, now
+  local config, version = state.log.changed_config(state.topic, search.config_version)
+  if config then search.has_expiry, search.config_version = config["key.expiry"], version end
+  if not search.has_expiry then return false end
+  if state.saved and state.queues then table_snapshot.recall_all(state) end
+  return not job.is_over and step(state, p, search)
+end
+
+return reclaimed
