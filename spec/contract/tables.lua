@@ -181,3 +181,61 @@ it("hide expired keys, and keep the deadline in a header", function()
     assert(state:close())
   end
 end)
+
+describe("report an expiry before a put with an earlier timestamp", function()
+  local function changes(watcher, of, last)
+    local seen = ""
+    repeat
+      local key, value = watcher:poll(30000)
+      if assert(key, value) == of then seen = seen .. (value or "-") end
+    until key == of and value == last
+    return seen
+  end
+
+  for partitions = 1, 3, 2 do
+    for _, shared in ipairs { false, true } do
+      it(("(%d partitions, shared = %s)"):format(partitions, tostring(shared)), function()
+        local topic, _, name = compacted(partitions)
+        local store = contract.open { transactional_id = contract.fresh "tx" }
+        local state, past = assert(store:table(name, { shared = shared })), os.time() * 1000 - 60000
+        local watcher = assert(store:table(name, { shared = shared })):watch()
+        local options = { timestamp = past }
+        local function in_transaction(key)
+          return store:transaction(function(tx)
+            tx:put(state, key, "b", options)
+            tx:put(state, key, "c", options)
+          end)
+        end
+        local function directly(key)
+          return state:put(key, "b", options) and state:put(key, "c", options)
+        end
+        local function placed(key)
+          return state:put(key, "c", { timestamp = past, partition = 0 })
+        end
+        for i, write in ipairs { in_transaction, directly, placed } do
+          local key = "k" .. i
+          assert(topic:append(key, "a", {
+            timestamp = past + 1, headers = { ["sediment.expires"] = past + 2 },
+            partition = partitions - 1,
+          }))
+          changes(watcher, key, "a")
+          assert(write(key))
+          -- A shared table may repeat a change of a key that is in several partitions.
+          assert.matches(write == placed and "^a?%-+c$" or "^%-bc$", changes(watcher, key, "c"))
+          assert.equal("c", assert(store:table(name)):get(key))
+        end
+      end)
+    end
+  end
+
+  it("but writes nothing if that put is rejected", function()
+    local topic, store, name = compacted()
+    local past = os.time() * 1000 - 60000
+    assert(topic:append("k", "a", { headers = { ["sediment.expires"] = past + 1 } }))
+    local state = assert(store:table(name))
+    fails("too_large", state:put("k", ("x"):rep(2000000), { timestamp = past }))
+    local wrong = { timestamp = past, headers = 1 }
+    assert.matches("to 'put'", raised(state.put, state, "k", "b", wrong))
+    if contract.kind == "cluster" then assert.equal(1, topic:latest()) end
+  end)
+end)

@@ -158,6 +158,17 @@ for _, kind in ipairs(KINDS) do
       expect { a = "12" }
     end)
 
+    it("is not inferred from an append that is dated before the deadline", function()
+      open(kind)
+      assert(writer:put("a", "1", TTL))
+      local late = state:watch()
+      now = now + 1000
+      expect { a = "1" }
+      assert(topic:append("a", "2", { timestamp = now - 1 }))
+      expect { a = "2" }
+      assert.matches("^1?2$", drain(late).a) -- Both watchers agree, whenever they poll.
+    end)
+
     it("is reported exactly once in random histories", function()
       for seed = 1, tonumber(os.getenv "HISTORIES") or 2 do
         open(kind, seed % 2 + 1)

@@ -5,7 +5,9 @@ local changes = require "sediment.table.change"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local core = require "sediment.kafka.core"
+local expiry = require "sediment.table.expiry"
 local placement = require "sediment.table.placement"
+local to_key = require("sediment.core").key
 local transaction = require "sediment.transaction"
 local usage = require "sediment.base.usage"
 
@@ -38,6 +40,9 @@ local function add(self, method, writer, key, value, options)
   if record == false then return nil, "the transaction exceeds 16 MiB; split it", "too_large" end
   if not record then return nil, size, code end
   self.records[#self.records + 1], self.size = record, self.size + size
+  key = type(key) == "number" and (to_key(key) or tostring(key)) or key
+  self.keys[writer] = self.keys[writer] or {}
+  if key then self.keys[writer][key] = true end
   return true
 end
 
@@ -108,6 +113,16 @@ local function partitions_of(entry, state, key, text, options)
   return set
 end
 
+-- The write that follows replaces this tombstone in the same partition.
+local function show_expiry(self, entry, writer, state, key, timestamp)
+  local is_written = self.keys[writer] and self.keys[writer][key]
+  local deadline = not is_written and expiry.hidden_by(state, key, timestamp)
+  if not deadline then return true end
+  local p = state.locate(state, key)
+  entry.partitions_of[key] = { [p] = true }
+  return add(self, "delete", writer, key, nil, { timestamp = deadline, partition = p })
+end
+
 function Attempt:write(state, key, text, options)
   local method = text == nil and "delete" or "put"
   check_open(self)
@@ -115,6 +130,10 @@ function Attempt:write(state, key, text, options)
   local entry, done
   if writer then entry, message, code = entry_of(self, state, writer) end
   if not entry then return nil, message, code end
+  if text and options and options.timestamp then
+    done, message, code = show_expiry(self, entry, writer, state, key, options.timestamp)
+    if not done then return nil, message, code end
+  end
   if state.partitions <= 1 then return add(self, method, writer, key, text, options) end
   for p in pairs(partitions_of(entry, state, key, text, options)) do
     local placed = check.copy_with(options or {}, "partition", p)
@@ -194,7 +213,7 @@ function attempts.begin(variant, store, client, runs_function)
   local attempt = setmetatable({
     variant = variant, store = store, life = life, id = life.transactional_id,
     timeout_ms = core.timeout_ms(client, true), began_ms = core.monotonic_ms(),
-    records = {}, size = 0, offsets = {}, consumers = {}, tables = {}, polled = {},
+    records = {}, size = 0, offsets = {}, consumers = {}, tables = {}, polled = {}, keys = {},
     is_sent = false, is_released = false,
   }, Attempt)
   if runs_function then claims.enter(life, attempt, variant.scheduler_of(store)) end

@@ -35,6 +35,9 @@ local backend = {}
 ---@field reader fun(topic: any, p: integer, from: integer, latest: boolean, to?: integer): ...
 --- Takes state, key, value, options, since and a preferred partition; returns as core.table_append.
 ---@field append function
+--- Needed without `has_conditional_append`. Takes state, key, value, options, a deadline and a
+--- partition; appends a tombstone with that time and then the value, and returns its offset.
+---@field replace? function
 --- The list has a topic, a partition and an offset for each place to wait at.
 ---@field wait_any fun(list: table, timeout_ms: number, state: table): ...
 ---@field map_open fun(topic: any): ... the file of a shared table
@@ -67,6 +70,7 @@ function backend.check(log, options)
   expect(log, CAPABILITIES, "boolean")
   expect(log, FUNCTIONS, "function")
   if not log.reports_compaction then expect(log, { "read_at" }, "function") end
+  if not log.has_conditional_append then expect(log, { "replace" }, "function") end
   if options.snapshot_name then expect(log, { "snapshot_open", "snapshot_begin" }, "function") end
 end
 

@@ -179,15 +179,30 @@ local function delete_if_absent(text)
   if text == nil then return false end
 end
 
--- As maintenance would. The write that follows reports any failure. Returns as read_before.
+-- As maintenance would. The write that follows reports any failure. Returns as read_before, and the
+-- deadline if the tombstone is left to that write.
 local function show_expiry(self, key, timestamp)
-  if not self.log.has_conditional_append then return nil end
   local is_current = self.partitions == 1 and self:offset(0) == self.topic:latest(0)
   local raised = not is_current and read_before(self) or nil
   local deadline = not (raised or self.closed) and expiry.hidden_by(self, key, timestamp)
-  if not deadline then return raised end
+  if not (deadline and self.log.has_conditional_append) then return raised, deadline end
   local change = { method = "put", decide = delete_if_absent, options = { timestamp = deadline } }
   write.modify(nil, self, key, change)
+end
+
+-- An unconditional tombstone could delete a newer value, so it goes only with its replacement.
+local function replace_expired(self, method, key, value, options, deadline)
+  local holder = self.locate(self, key)
+  local offset, message, code =
+    relay(method, pcall(self.log.replace, self, key, value, options, deadline, holder))
+  if not offset then return nil, message, code end
+  local written, p = { [holder] = offset }, holder
+  if (check.position(options.partition) or holder) ~= holder then
+    offset, p, code = relay(method, pcall(self.log.append, self, key, value, options))
+    if not offset then p = PARTLY .. p end
+  end
+  return supersede(self, key, value, options, nil, written,
+    catch_up(self, key, value, offset, p, code))
 end
 
 ---@param self table
@@ -204,9 +219,11 @@ function write.record(self, method, key, value, options)
   if not is_valid then return nil, value, options end
   if self.log.waits_on_network then self.scheduler:mode(method, "wait", 2) end
   local timestamp = options and value and options.timestamp
-  local raised = timestamp and show_expiry(self, key, timestamp)
+  local raised, expired_at
+  if timestamp then raised, expired_at = show_expiry(self, key, timestamp) end
   if change and raised then error(raised[1], 0) end
   if change then return write.modify(nil, self, key, change) end
+  if expired_at then return replace_expired(self, method, key, value, options, expired_at) end
   local is_plain = options == nil and type(value) == "string" -- No usage error is possible.
   if is_plain and self.direct then
     local offset, p, partitions, status = self.direct.put(self, key, value)

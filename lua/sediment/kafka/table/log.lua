@@ -22,6 +22,22 @@ local function append(state, key, value, options, _, preferred)
   return offset, p, not offset and code or nil
 end
 
+-- A batch checks both records before it sends either. Only a broker checks the size, and it would
+-- accept the tombstone without the value.
+local function replace(state, key, value, options, deadline, p)
+  local limit = tonumber((deletions.configs[state.topic] or {})["max.message.bytes"]) or math.huge
+  local is_too_large = type(value) == "string" and #key + #value > limit
+  if is_too_large then return append(state, key, value, options, nil, p) end
+  local record = {
+    key = key, value = value, timestamp = options.timestamp, headers = options.headers,
+    ttl = options.ttl,
+  }
+  local first, last, code = state.topic:append_batch(
+    { { key = key, timestamp = deadline }, record }, { partition = p, sync = options.sync })
+  if not first then return nil, last, code end
+  return last
+end
+
 local function changed_config(topic, known)
   local config = deletions.configs[topic]
   if config ~= known then return config, config end
@@ -33,8 +49,8 @@ return function(client)
   local log = setmetatable({
     has_conditional_append = false, waits_on_network = true,
     knows_topic_ids = false, reports_compaction = false,
-    append = append, cut = cut.take, direct = false, changed_config = changed_config,
-    update_shared = shared.update, read_at = shared.read_at,
+    append = append, replace = replace, cut = cut.take, direct = false,
+    changed_config = changed_config, update_shared = shared.update, read_at = shared.read_at,
   }, { __index = client })
 
   local function with_partitioner(store, name, topic, message, code)
