@@ -42,6 +42,29 @@ describe("a job's table", function()
     end
   end)
 
+  it("has no conflict with a tombstone that a tiered topic dates as its record", function()
+    local directory = support.foreign()
+    local options = { ["remote.storage.url"] = "file://" .. directory .. "tier" }
+    store = support.open(directory .. "s", { options = options })
+    topic = assert(store:topic("t", { partitions = 2, remote_storage_enable = true }))
+    outbox = Outbox.new(store)
+    job = new_store(outbox)
+    state = assert(job:table "t")
+    local stray = 1 - select(2, topic:append("k", 0))
+    local function copy(tx) tx:put(state, "k", tx:get(state, "k")) end
+    for _, renew in ipairs {
+      function() return state:expire("k", "1h") end,
+      function() return job:transaction(copy) end,
+    } do
+      support.now = support.now + 1
+      local offset = assert(topic:append("k", 1, { ttl = 100, partition = stray }))
+      assert(renew())
+      sweep()
+      assert.equal(offset + 2, topic:latest(stray))
+      assert.is_true(commit())
+    end
+  end)
+
   it("does not take another writer's change for an expiry", function()
     for _, method in ipairs { "delete", "incr" } do
       assert(other:put("k", 1, { ttl = 100 }) and state:expire("k", "1h"))

@@ -19,6 +19,7 @@ local ANY_TIME = -1
 ---@field offset? integer with `partition` and `deadline`: the key's entry, if it was live
 ---@field partition? integer
 ---@field deadline? integer
+---@field timestamp? integer its tombstone gets this in a tiered topic with keys in other partitions
 ---@field low? string with `high`: the range
 ---@field high? string
 ---@field length? integer of the outbox, with the writes that depend on it
@@ -55,6 +56,7 @@ end
 local function is_expiry(read, timestamp)
   if not read.deadline or timestamp == read.deadline then return true end
   local config = must(read.state.topic:config())
+  if config["remote.storage.enable"] and timestamp == read.timestamp then return true end
   local oldest = deadlines.now(read.state) - config["message.timestamp.before.max.ms"]
   local is_redated = config["message.timestamp.type"] == "LogAppendTime" or timestamp <= oldest
   return is_redated and timestamp > read.deadline

@@ -132,6 +132,7 @@ function tables.modify(self, state, key, change, instant)
   if since then
     self.outbox:depend {
       state = state, since = since, key = key, offset = offset, partition = p, deadline = deadline,
+      timestamp = deadline and select(3, state.find(state, key, false, deadlines.IGNORED)),
     }
   end
   return written, where
