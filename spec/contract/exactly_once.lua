@@ -239,6 +239,41 @@ describe("after a topic was recreated, a job that counts in its table", function
     assert.equal("7 1", values "out")
   end)
 
+  for name, refill in pairs {
+    ["appends"] = function(view) return view:append("n", 6) end,
+    ["transactions"] = function(view, writer)
+      return writer:transaction(function(tx) tx:append(view, "n", 6) end)
+    end,
+  } do
+    it("stops if " .. name .. " have refilled it", function()
+      write(COUNT)
+      support.succeeded(run())
+      recreate "view"
+      local writer = contract.open { transactional_id = contract.fresh "tx" }
+      local view = assert(writer:topic(names.view))
+      for _ = 1, 10 do assert(refill(view, writer)) end
+      assert(input:append("k", 7))
+      for _, state_dir in ipairs { "state", "elsewhere" } do
+        local _, message, status = scripts.sediment(arguments(state_dir))
+        assert.matches(STOP, message)
+        assert.same({ 1, "1 2 3 4 5 6" }, { status, values "out" })
+        if contract.kind ~= "cluster" then core.checkpoint_remove(store, group) end
+      end
+    end)
+  end
+
+  it("continues if others have only written to it or deleted its records", function()
+    write(COUNT)
+    local view = assert(store:topic(names.view))
+    assert(view:alter { cleanup_policy = "compact,delete" })
+    support.succeeded(run())
+    assert(view:append("other", 1) and input:append("k", 7))
+    support.succeeded(run())
+    assert(view:delete_records((assert(view:append("n", 20)))) and input:append("k", 8))
+    support.succeeded(run())
+    assert.equal("1 2 3 4 5 6 7 21", values "out")
+  end)
+
   it("stops while it follows", function()
     write(COUNT .. "commit_every = 2")
     local pipe = scripts.start_sediment(arguments("state", "--follow", "3"))

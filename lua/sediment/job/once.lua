@@ -56,16 +56,10 @@ end
 
 function Once:open()
   local outbox = Outbox.new(self.options.store)
-  self.outbox, self.script_store, self.warn = outbox, new_store(outbox), output_warnings(self)
+  self.outbox, self.own, self.warn = outbox, OwnTopics.new(outbox), output_warnings(self)
+  self.script_store = new_store(outbox, self.own)
   self.length, self.bytes, self.stopped, self.full = 0, 0, false, FULL
   function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end
-  self.own = OwnTopics.new(outbox)
-  function self.script_store.delete_topic(_, name, ...)
-    local done, message, code = outbox.store:delete_topic(name, ...)
-    if not done then return nil, message, code end
-    if self.own.marks[name] then self.own.deleted[name] = true end
-    return done
-  end
   Checkpoint.open(self)
   self.identity = must(self.file:fingerprint { resume.settings(self.script) })
 end
@@ -249,9 +243,9 @@ local function commits_of(self, token, marks)
   return commits
 end
 
----@param _ table the offsets
+---@param offsets table
 ---@param has_moved boolean
-function Once:save(_, has_moved)
+function Once:save(offsets, has_moved)
   must(nil, self.retry_at and "the output does not fit into one transaction", "too_large")
   collect(self)
   self.unsaved = self.unsaved or has_moved or next(self.own.deleted) ~= nil
@@ -265,12 +259,14 @@ function Once:save(_, has_moved)
     if self.saves_replay then self:write(extra) end
     return
   end
+  local needs_another = self.own:needs_another_commit(extra.own)
   proposal.commit(self, extra, function(token)
     local commits = commits_of(self, token, extra.own)
     if not self.cluster then must(consumer:assignment()) end -- It learns of added partitions.
     send(self, consumer, commits)
     self.commits, self.own.marks, self.own.deleted = commits, extra.own, {}
   end)
+  if needs_another then self:save(offsets, true) end
 end
 
 --- It uses a transaction, so that an instance that has been replaced cannot move the offsets back.

@@ -1,8 +1,8 @@
 -- The topics that an exactly-once job both reads and writes. They are part of its state, so each
--- commit records a mark by which a recreated one is detected: its id, or on a cluster, whose topic
--- ids are unknown, a lower bound of its length. Failures are raised as error objects.
-local core = require "sediment.core"
+-- commit records a mark by which a recreated one is detected (marks.lua). Failures are raised as
+-- error objects.
 local must = require("sediment.base.check").or_throw
+local topic_marks = require "sediment.job.marks"
 
 local CHANGED = "topic '%s', which the job reads and writes, was deleted or recreated"
 
@@ -21,30 +21,21 @@ function OwnTopics.new(outbox)
   return setmetatable({ outbox = outbox, marks = {}, deleted = {} }, OwnTopics)
 end
 
-local function hex(byte) return ("%02x"):format(byte:byte()) end
-
--- Returns the topic's id or length, or nil if it does not exist.
-local function measure(outbox, name)
-  local topic, message, code = outbox.store:topic(name)
-  if code == "unknown_topic" then return nil end
-  must(topic, message, code)
-  if outbox.is_local then return "x" .. core.topic_id(topic):gsub(".", hex) end
-  local length = 0
-  for p = 0, must(topic:partitions()) - 1 do length = length + must(topic:latest(p)) end
-  return length
-end
-
-local function after_commit(outbox, name, found)
-  if type(found) ~= "number" then return found end
-  local writes, target = outbox.writes, outbox.targets[name]
+local function count_writes(outbox, name)
+  local writes, target, count = outbox.writes, outbox.targets[name], 0
   for i = 1, outbox.length, 4 do
-    if writes[i] == target then found = found + 1 end
+    if writes[i] == target then count = count + 1 end
   end
-  return ("%.0f"):format(found)
+  return count
 end
 
-local function matches(mark, found)
-  return found == mark or type(found) == "number" and found >= (tonumber(mark) or 0)
+-- Returns the next commit's mark, or nil if the topic does not exist, and whether `old` fits.
+local function measure(outbox, name, old)
+  local topic, message, code = outbox.store:topic(name)
+  if code == "unknown_topic" then return nil, false end
+  must(topic, message, code)
+  if outbox.is_local then return topic_marks.of_local(topic, old) end
+  return topic_marks.on_cluster(topic, old, count_writes(outbox, name))
 end
 
 --- Returns the marks for the next commit, and the reason if a topic has changed since the last.
@@ -57,17 +48,27 @@ function OwnTopics:check(past, checks_all)
   for name, mark in pairs(self.marks) do
     marks[name] = mark
     if checks_all or outbox.targets[name] or self.deleted[name] then
-      local found = measure(outbox, name)
-      if not (self.deleted[name] or matches(mark, found)) then reason = CHANGED:format(name) end
-      marks[name] = after_commit(outbox, name, found)
+      local new, is_same = measure(outbox, name, mark)
+      if not (self.deleted[name] or is_same) then reason = CHANGED:format(name) end
+      marks[name] = new
     end
   end
   for name in pairs(outbox.targets) do
     if past and past.reads[name] and past.outputs[name] and not self.marks[name] then
-      marks[name] = after_commit(outbox, name, measure(outbox, name))
+      marks[name] = measure(outbox, name)
     end
   end
   return marks, reason
+end
+
+--- Whether the next commit appends a topic's first records, which only a later mark can describe.
+---@param marks sediment.job.marks
+---@return boolean
+function OwnTopics:needs_another_commit(marks)
+  for name, mark in pairs(marks) do
+    if topic_marks.lacks_witness(mark) and count_writes(self.outbox, name) > 0 then return true end
+  end
+  return false
 end
 
 --- For a commit, whose metadata is limited in size.

@@ -162,13 +162,21 @@ function Store:consumer(options)
   return consumer
 end
 
+function Store:delete_topic(name, ...)
+  local done, message, code = self.real:delete_topic(name, ...)
+  if not done then return nil, message, code end
+  if self.own.marks[name] then self.own.deleted[name] = true end
+  return done
+end
+
 function Store:deliver() return self.outbox:deliver() end
 function Store:pending() return #self.outbox.callbacks end
 
 function Store.import() error("import: exactly_once cannot cover it; use `sediment import`", 2) end
 
 ---@param outbox sediment.job.outbox
+---@param own sediment.job.own_topics
 ---@return table
-return function(outbox)
-  return setmetatable({ real = outbox.store, outbox = outbox }, StoreClass)
+return function(outbox, own)
+  return setmetatable({ real = outbox.store, outbox = outbox, own = own }, StoreClass)
 end

@@ -32,6 +32,8 @@ local function records_of(log, p)
   end
 end
 
+inputs.records_of = records_of
+
 ---@param input table
 ---@param topic sediment.topic
 local function describe_on_cluster(input, topic)
@@ -117,14 +119,15 @@ function inputs.position(positions, of) return (positions[of.topic] or {})[of.pa
 ---@return integer
 function inputs.checked(position) return math.max(position.offset, position.floor + 1) end
 
----@param input sediment.checkpoint.input
----@param witness? { offset: integer, digest: string }
+--- With `to`, the witness was the last record before that offset.
+---@param input { start: integer, log_end: integer, compacted: boolean, records: function }
+---@param witness? { offset: integer, digest: string, to?: integer }
 ---@return boolean
-local function is_same_log(input, witness)
+function inputs.is_same_log(input, witness)
   if not witness or witness.offset < input.start then return true end
   if witness.offset >= input.log_end then return false end
-  local same = input.compacted
-  for _, key, value, timestamp, headers in input.records(witness.offset, witness.offset + 1) do
+  local same, to = input.compacted, math.min(witness.to or witness.offset + 1, input.log_end)
+  for _, key, value, timestamp, headers in input.records(witness.offset, to) do
     local record = { key = key, value = value, timestamp = timestamp, headers = headers }
     same = inputs.witness(record).digest == witness.digest
   end
@@ -164,7 +167,7 @@ function inputs.replaced(input, position)
   if position.id and position.id ~= input.id then
     return ("topic '%s' was deleted and recreated"):format(input.topic)
   end
-  if position.offset > input.log_end or not is_same_log(input, position.witness) then
+  if position.offset > input.log_end or not inputs.is_same_log(input, position.witness) then
     return input.name .. " was truncated or recreated"
   end
 end
