@@ -2,6 +2,7 @@ local commands = require "commands"
 local scripts = require "scripts"
 local sediment = require "sediment"
 local support = require "support"
+local suspended = require "suspended"
 
 describe("a shared table that is only read", function()
   local directory, store, topic, state
@@ -79,5 +80,45 @@ describe("a shared table that is only read", function()
     exits(0, "run", "s.lua", "--store=store")
     local files = scripts.shell("ls " .. scripts.quote(directory .. "/store"))
     assert.equal(1, select(2, files:gsub("%.shared\n", "")))
+  end)
+
+  --- Runs a command whose output goes to a pipe without a reader.
+  local function into_closed_pipe(redirection, ...)
+    local line = "cd %s && mkfifo p && exec 3<> p 4> p 3<&- && (%s) %s; echo $?"
+    local command = scripts.sediment_command(directory, ...)
+    assert.equal("141\n", scripts.shell(line:format(scripts.quote(directory), command, redirection)))
+  end
+
+  for _, write in ipairs { "print 'x'", "io.write(('x'):rep(1e5))", "io.stderr:write 'x'" } do
+    it("shows the output of a script that ends at a closed pipe in " .. write, function()
+      commands.fill(1)
+      commands.write([[local out
+        return { topics = { "t" }, init = function(_, s) out = s:topic "kv" end,
+          on_record = function() assert(out:append("a", "1")) ]] .. write .. " end }")
+      into_closed_pipe(">&4 2>&4", "run", "s.lua", "--store=store")
+      assert.equal("1", state:get "a")
+      assert.is_nil(commands.committed())
+    end)
+  end
+
+  for _, words in ipairs {
+    { "erase", "kv", "b", "--store=store" }, { "import", "kv", "other/kv-0", "--store=store" },
+    { "copy", "other", "kv", "store" }, { "copy", "other", "kv", "store", "--source-id=x" },
+  } do
+    it("is updated if a closed pipe ends " .. table.concat(words, " "), function()
+      other_store()
+      assert(words[1] ~= "erase" or topic:append("a", "1") and topic:append("b", "2"))
+      into_closed_pipe(">&4 2>&4", (unpack or table.unpack)(words))
+      assert.equal("1", state:get "a")
+    end)
+  end
+
+  it("causes only a warning if it cannot be updated", function()
+    assert(store:topic("t", { cleanup_policy = "compact", partitions = 2 }))
+    local holder = suspended.in_table(directory .. "/store")
+    finally(holder.kill)
+    commands.write "return { topics = { 'kv' }, on_record = print }"
+    local _, errors = support.succeeded(commands.run())
+    assert.matches("warning: the shared table of 't' lags", errors)
   end)
 end)

@@ -161,6 +161,19 @@ it("put and delete write keys as store:kv does", function()
   assert.equal(0, store:topic(expiring):latest())
 end)
 
+it("run updates a shared table in its --state-dir", function()
+  local _, _, name = contract.topic { cleanup_policy = "compact" }
+  local _, _, input = filled()
+  local options = { background = false, state_dir = directory .. "/state" }
+  local store = assert(require("sediment").open(contract.location(), options))
+  finally(function() store:close() end)
+  local state = assert(store:table(name, { shared = true }))
+  write(([[local out return { topics = { %q }, init = function(_, store) out = store:topic %q end,
+    on_record = function(r) assert(out:append("k", r.value)) end }]]):format(input, name))
+  support.succeeded(run("--no-commit", "--state-dir=state"))
+  assert.equal("5", state:get "k")
+end)
+
 it("produce, copy and run update the shared table of a program that only reads it", function()
   local _, _, name = contract.topic { cleanup_policy = "compact" }
   local store = assert(require("sediment").open(contract.location(), { background = false }))

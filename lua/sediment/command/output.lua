@@ -15,13 +15,15 @@ local file_meta = getmetatable(stdout)
 local methods = file_meta.__index
 local raw = { write = io.write, flush = methods.flush }
 
+local EPIPE = 32
+
 -- Lua 5.4 flushes after each `print`; LuaJIT does not.
 local PRINT_FLUSHES = not rawget(_G, "jit")
 
 ---@type string? the first failure
 output.failure = nil
 
----@type function? called if a script ends the process
+---@type function? called if a script or a closed pipe ends the process
 output.before_exit = nil
 
 ---@type table<file*, true> files that may have buffered data
@@ -47,11 +49,25 @@ function output.redraw(line)
   write(file, "\r", text.printable(line), "\27[K")
 end
 
+local function prepare_exit()
+  local before_exit = output.before_exit
+  output.before_exit = nil
+  if before_exit then before_exit() end
+end
+
+--- The first SIGPIPE is only noted, so that `before_exit` can run. The second ends the process.
+local function end_by_sigpipe()
+  if not require("sediment.core").caught_signal() then return end -- The signal is ignored.
+  pcall(prepare_exit)
+  os.execute "kill -s PIPE $PPID"
+end
+
 --- Passes the results of an operation on `file` through.
 ---@param file file*
 ---@param ok any
 ---@return any ...
 local function checked(file, ok, ...)
+  if not ok and select(2, ...) == EPIPE then end_by_sigpipe() end
   if not ok and file ~= stderr and not output.failure then
     local name = file == stdout and "stdout" or "a file that the script opened"
     output.failure = ("cannot write to %s: %s"):format(name, tostring((...)))
@@ -142,7 +158,7 @@ function output.install()
   end
   -- --help, --version and scripts exit without returning to the command.
   function os.exit(status, ...)
-    if output.before_exit then output.before_exit() end
+    prepare_exit()
     if (status == nil or status == true or status == 0) and not output.flush() then
       stderr:write("sediment: ", output.failure, "\n")
       status = 1

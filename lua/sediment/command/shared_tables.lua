@@ -1,9 +1,11 @@
 -- Applies what a command has appended to the shared tables that exist. A program that only calls
 -- `get` would otherwise keep serving the old values.
 local Scheduler = require "sediment.scheduler"
+local address = require "sediment.base.address"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local output = require "sediment.command.output"
 local steps = require "sediment.table.shared.steps"
 local text = require "sediment.command.text"
 
@@ -55,12 +57,17 @@ local function update_local(store, name)
 end
 
 ---@param store sediment.store
+local function deliver(store)
+  while store:pending() > 0 do must(store:deliver(100)) end
+end
+
+---@param store sediment.store
 ---@param name string
 local function update_cluster(store, name)
   local map = existing_map(store, name)
   if not map then return end
   map:close()
-  while store:pending() > 0 do must(store:deliver(100)) end
+  deliver(store)
   must(store:table(name, { shared = true })):close()
 end
 
@@ -76,14 +83,54 @@ function shared_tables.update(command, store, names)
     names = is_local and (store:topics() or {})
       or require("sediment.kafka.table.snapshots").saved_topics(store)
   end
+  local warnings = {} -- They come last, since writing one to a closed pipe ends the process.
   for _, name in ipairs(names --[[@as string[] ]]) do
     local _, message, code = check.catch(is_local and update_local or update_cluster, store, name)
     if message and code ~= "unknown_topic" and code ~= "readonly" then
       local warning = "warning: the shared table of '%s' lags behind its topic until a program "
         .. "updates it: %s"
-      text.complain("sediment " .. command, warning:format(name, message))
+      warnings[#warnings + 1] = warning:format(name, message)
     end
   end
+  for _, warning in ipairs(warnings) do text.complain("sediment " .. command, warning) end
+end
+
+--- Updates a cluster's tables in a state directory other than that of `store`.
+---@param command string
+---@param store sediment.store the one that has appended
+---@param directory string
+---@param open fun(): sediment.store?, string?, string? opens the cluster with that directory
+function shared_tables.update_in(command, store, directory, open)
+  local there = not address.wrong(directory) and not address.is_cluster(directory)
+    and core.open(directory, { background = false, readonly = true })
+  if not there then return end
+  local has_tables = (there:topics() or {})[1] ~= nil
+  there:close()
+  if not has_tables then return end
+  local _, message = check.catch(function()
+    if not require("sediment.kafka.core").life(store).closed then deliver(store) end
+    local other = must(open())
+    shared_tables.update(command, other, "all")
+    return must(other:close())
+  end)
+  if not message then return end
+  local warning = "warning: the shared tables in %s lag behind until a program updates them: %s"
+  text.complain("sediment " .. command, warning:format(directory, message))
+end
+
+--- Calls `body`, and then `update`, even if the body raises an error or ends the process.
+---@param update function
+---@param body function
+---@param ... any the body's arguments
+---@return any, any, any
+function shared_tables.finally(update, body, ...)
+  output.before_exit = update
+  local ok, result, message, code = pcall(body, ...)
+  output.before_exit = nil
+  local is_updated, failure = pcall(update)
+  if not ok then error(result, 0) end
+  if not is_updated then error(failure, 0) end
+  return result, message, code
 end
 
 return shared_tables

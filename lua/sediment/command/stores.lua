@@ -1,11 +1,10 @@
 -- Which store a command is about, and opening it.
 --
--- Nothing runs in the background of a command: only `maintain` applies retention and compaction.
+-- Only `maintain` applies retention and compaction, and `put` and `delete` when they are overdue.
 local sediment = require "sediment"
 local address = require "sediment.base.address"
 local core = require "sediment.core"
 local client = require "sediment.command.client"
-local output = require "sediment.command.output"
 local shared_tables = require "sediment.command.shared_tables"
 
 local stores = {}
@@ -79,9 +78,10 @@ end
 local function open_cluster(path, given, options)
   local file, origin = client.file(given)
   if not file then return client.open(path, options) end
-  local config, message = client.read(file, origin)
-  if not config then return nil, message end
-  return client.open(path, options, config)
+  local message -- The file may be a pipe, so it is read once.
+  if not given.client_config then given.client_config, message = client.read(file, origin) end
+  if not given.client_config then return nil, message end
+  return client.open(path, options, given.client_config)
 end
 
 local function open_folder(path, given, options)
@@ -96,7 +96,11 @@ function stores.open(given, options)
   if not path then return nil, message, code end
   local all = { background = false, create = options.create or false, readonly = options.readonly, options = options.options }
   local store
-  if address.is_cluster(path) then all.transactional_id = options.transactional_id end
+  if address.is_cluster(path) then
+    all.transactional_id, all.state_dir = options.transactional_id, options.state_dir
+  elseif options.maintains then
+    all.background = true -- Closing the store then runs the maintenance that is overdue.
+  end
   store, message, code = (address.is_cluster(path) and open_cluster or open_folder)(path, given, all)
   if not store and options.on_readonly and (code == "io" or code == "readonly") then
     store = stores.open(given, { readonly = true })
@@ -120,14 +124,14 @@ function stores.with(given, options, body)
   local store, message, code = stores.open(given, options)
   if not store then return nil, message, code end
   local function update_tables()
-    output.before_exit = nil
-    if options.appends_to then shared_tables.update(given.command, store, options.appends_to) end
+    if not options.appends_to then return end
+    shared_tables.update(given.command, store, options.appends_to)
+    if not (given.state_dir and address.is_cluster(stores.path(given))) then return end
+    shared_tables.update_in(given.command, store, given.state_dir, function()
+      return stores.open(given, { state_dir = given.state_dir })
+    end)
   end
-  output.before_exit = update_tables
-  local ok, result, why, what = pcall(body, store)
-  local is_updated, failure = pcall(update_tables)
-  if ok and not is_updated then return finish(store, false, failure) end
-  return finish(store, ok, result, why, what)
+  return finish(store, pcall(shared_tables.finally, update_tables, body, store))
 end
 
 return stores

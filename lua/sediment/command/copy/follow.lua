@@ -96,9 +96,10 @@ function follow.execute(given, configs)
   local job, problem = job_of(given, configs)
   if not job then return nil, problem, "usage" end
   local engine = Engine.new(job)
-  local message, code = run(engine, given)
-  local target = engine.connections.stores.target
-  if target then shared_tables.update("copy", target, { job.target_topic, job.dead_letter }) end
+  local message, code = shared_tables.finally(function()
+    local target = engine.connections.stores.target
+    if target then shared_tables.update("copy", target, { job.target_topic, job.dead_letter }) end
+  end, run, engine, given)
   local stats = engine:close().stats
   if message then return nil, message, code end
   if not given.quiet then

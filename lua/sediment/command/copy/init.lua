@@ -325,12 +325,6 @@ local function with_target(self, given, target)
   return with_journal(self, function() return begin_and_work(self, given) end)
 end
 
-local function then_update_table(target, ok, ...)
-  shared_tables.update("copy", target.store, { target.name })
-  if not ok then error(..., 0) end
-  return ...
-end
-
 function copy.execute(given)
   local self = { partitions = {}, groups = given.group, quiet = given.quiet }
   local configs, message, code = clients.read(given)
@@ -349,7 +343,8 @@ function copy.execute(given)
     function wants.waits(...) if not given.quiet then tell_wait(...) end end
     local target, why, what = ends.target(given.target, given.target_topic or given.topic, source, wants)
     if not target then return nil, why, what end
-    return using(target, function() return then_update_table(target, pcall(with_target, self, given, target)) end)
+    local function update_table() shared_tables.update("copy", target.store, { target.name }) end
+    return using(target, function() return shared_tables.finally(update_table, with_target, self, given, target) end)
   end)
 end
 
