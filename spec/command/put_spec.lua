@@ -25,7 +25,7 @@ describe("sediment put and delete", function()
 
   it("store stdin byte for byte", function()
     local state = assert(store:kv "t")
-    for _, value in ipairs { "", "-", ("é\0\255\r\n"):rep(20000) } do
+    for _, value in ipairs { "\n", "-", ("é\0\255\r\n"):rep(20000) } do
       commands.write(value, "value")
       assert.equal("", put_from("value", "t", "k", "--store=store"))
       assert.equal(value, state:get "k")
@@ -40,6 +40,7 @@ describe("sediment put and delete", function()
       assert.equal(1, select(3, sediment("delete", "t", "k", place)))
       assert.matches("too large", put_from("/dev/zero", "t", "k", place))
       assert.matches("stdin: ", put_from(".", "t", "k", place))
+      assert.matches("stdin is empty", put_from("/dev/null", "t", "k", place))
     end
     assert.falsy(disk.exists(directory .. "/new"))
     assert.same({}, store:topics())
@@ -56,4 +57,48 @@ describe("sediment put and delete", function()
       assert.equal(ordered, core.map_open(topic):is_ordered())
     end
   end)
+
+  it("take - as a value after --, where --stdin reads the input", function()
+    local state = assert(store:kv "t")
+    for _, words in ipairs { "-- t -k -", "t -- -k -", "--stdin t -- -k", "t k - --", "t k ''" } do
+      local line = "echo in | (%s %s) 2>&1"
+      local put = scripts.sediment_command(directory, "put", "--store=store")
+      assert.equal("", scripts.shell(line:format(put, words)))
+    end
+    assert.equal("-k=- -k=- -k=in\n k=in\n k=", support.words(store:topic("t"):records()))
+    assert.equal(2, select(3, sediment("put", "t", "k", "--store=store")))
+    assert.equal(2, select(3, sediment("put", "t", "k", "v", "--stdin", "--store=store")))
+    assert.equal("", state:get "k")
+  end)
+
+  it("do not succeed if a key or value is taken for a request for help", function()
+    for _, command in ipairs { "put", "delete", "get", "erase", "explain", "dump" } do
+      for _, word in ipairs { "-hX3k9Q", "-qh" } do
+        local output, _, status = sediment(command, "--store=store", "t", word)
+        assert.same({ "", 2 }, { output, status })
+      end
+      for _, word in ipairs { "-h", "--help", "--version" } do
+        support.succeeded(sediment(command, word))
+        local is_write = command == "put" or command == "delete"
+        assert.equal(is_write and 2 or 0, select(3, sediment(command, "t", word)))
+      end
+    end
+  end)
+
+  it("leave a newline, which incr names as the reason for its failure", function()
+    commands.write("100\n", "value")
+    put_from("value", "t", "k", "--store=store")
+    assert.matches("newline", select(2, store:kv("t"):incr "k"))
+  end)
+
+  for _, words in ipairs { { "put", "t", "other", "v" }, { "delete", "t", "other" } } do
+    it("run overdue compaction and expiry in " .. words[1], function()
+      local state = assert(store:kv "t")
+      assert(state:put("k", "old") and state:put("k", "new") and state:put("e", "v", { ttl = 1 }))
+      assert(store:close())
+      support.succeeded(sediment(words[1], "--store=store", (unpack or table.unpack)(words, 2)))
+      local log = support.words(support.open(directory .. "/store"):topic("t"):records())
+      assert.matches("^k=new .* e%-$", log)
+    end)
+  end
 end)

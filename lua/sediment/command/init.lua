@@ -22,6 +22,7 @@ local EPILOG = [[
 Exit status: 0 success; 1 failure, or verify found corruption; 2 usage error; 128 + N clean shutdown
 on signal N (130: Ctrl-C).]]
 
+local dashes = require "sediment.command.dashes"
 local output = require "sediment.command.output"
 local text = require "sediment.command.text"
 
@@ -38,27 +39,27 @@ local function needed(word)
   return COMMANDS
 end
 
-local function show_version(as_json)
+local function show_version(as_json, given)
   local core = require "sediment.core"
   print(as_json and ('{"format_version":%d,"version":"%s"}'):format(core.format_version, core._VERSION) or "sediment " .. core._VERSION)
-  os.exit(0)
+  dashes.exit(given or {})
 end
 
-local function define(argparse, modules, names)
+local function define(argparse, modules, names, words)
   local parser = argparse("sediment", DESCRIPTION, EPILOG)
   parser.error = usage_error
   parser:help_max_width(100)
   parser:help_description_margin(22)
   parser:command_target "command"
   parser:require_command(true)
-  parser:option("--version", "Show the version and exit; --json adds the format version."):args(0):action(function()
-    show_version(false)
+  parser:option("--version", "Show the version and exit; --json adds the format version."):args(0):action(function(given)
+    show_version(false, given)
   end)
   for _, name in ipairs(names) do
     local module = require("sediment.command." .. (DIRECTORIES[name] or "") .. name)
     modules[name] = module
     local description = (module.description or module.summary):gsub("\n", " ")          -- argparse breaks the lines
-    module.define(parser:command(name, description):summary(module.summary))
+    module.define(dashes.add_help(parser:command(name, description):summary(module.summary), words, usage_error))
   end
   return parser
 end
@@ -95,8 +96,9 @@ return function(arguments)
     return 1
   end
   local modules = {}
-  local parser = define(argparse, modules, needed(arguments[1]))
+  local parser = define(argparse, modules, needed(arguments[1]), arguments)
   local given = parser:parse(arguments)
+  given.ends_literally = select(2, dashes.split(arguments))
   local ok, status = pcall(perform, modules[given.command], given, parser)
   if ok then return status end
   text.complain("sediment " .. given.command, require "sediment.base.check".bare(tostring(status)))

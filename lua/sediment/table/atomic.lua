@@ -90,7 +90,8 @@ function atomic.incr(modify, writer, state, key, step, init, ms, sync)
   if offset == nil then return nil, message, code end
   if old == nil then return missing(key) end
   if not old then
-    return nil, "the value of key " .. shown_key(key) .. " is not a number", "invalid_record"
+    return nil, "the value of key " .. shown_key(key)
+      .. " is not a number, or has a space or newline around it", "invalid_record"
   end
   return nil, "the sum for key " .. shown_key(key) .. " is too large to be exact", "too_large"
 end

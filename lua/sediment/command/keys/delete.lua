@@ -21,7 +21,7 @@ end
 
 ---@param given table
 function delete.execute(given)
-  return stores.with(given, {}, function(store)
+  return stores.with(given, { maintains = true }, function(store)
     call.must(store:topic(given.topic))
     local state, count = shared_tables.open_kv(store, given.topic), 0
     local function summary()

@@ -22,7 +22,9 @@ local FRAMING_BYTES = 128 -- at most, for a batch of one record with a deadline
 function put.define(command)
   arguments.writable_topic(command)
   command:argument("key", "The key."):argname "KEY"
-  command:argument("value", "The value; - reads all of stdin, unchanged."):argname "VALUE"
+  command:argument("value", "The value. Unless it follows --, - stands for --stdin.")
+    :argname("VALUE"):args "?"
+  command:flag("--stdin", "Read the value from stdin, unchanged. It must not be empty.")
   arguments.any_store(command)
   ttl.define(command, "Let the key expire after this time, such as 30m.")
 end
@@ -37,6 +39,8 @@ local function read_stdin(limit)
     if message then call.fail("io", "stdin: %s", message) end
     chunks[#chunks + 1], size = chunk, size + #(chunk or "")
   until not chunk or size > limit
+  -- That is what a pipeline delivers if its producer has failed.
+  if size == 0 then call.fail("io", "stdin is empty; to store an empty value, pass '' as VALUE") end
   return table.concat(chunks)
 end
 
@@ -48,7 +52,7 @@ local function value_of(given, topic)
   local config = topic and must(topic:config()) or core.configs(kv.TOPIC_CONFIG)
   local max = config["max.message.bytes"]
   local limit = max - #given.key - (topic and 0 or FRAMING_BYTES)
-  local value = given.value == "-" and read_stdin(limit) or given.value
+  local value = given.value or read_stdin(limit)
   if #value > limit then
     call.fail("too_large", "the record is too large: max.message.bytes is %.0f", max)
   end
@@ -57,9 +61,13 @@ end
 
 ---@param given table
 function put.execute(given)
+  if (given.value ~= nil) == (given.stdin == true) then
+    return nil, "pass either VALUE or --stdin", "usage"
+  end
+  if given.value == "-" and not given.ends_literally then given.value = nil end
   local is_new = stores.is_missing(given)
   local value = is_new and value_of(given)
-  return stores.with(given, { create = is_new }, function(store)
+  return stores.with(given, { create = is_new, maintains = true }, function(store)
     if is_new then text.complain("sediment put", "created the store " .. stores.path(given)) end
     local topic, message, code = store:topic(given.topic)
     if code ~= "unknown_topic" then must(topic, message, code) end
