@@ -96,11 +96,13 @@ describe("sediment produce", function()
   end)
 
   it("reads a dump of kcat -J", function()
-    local head = '{"topic":"x","partition":0,"offset":7,"tstype":"create","ts":5,"broker":1,'
+    local head = '{"topic":"x","partition":0,"offset":7,"tstype":"create","broker":1,'
+      .. '"ts":1700000000005,'
     loads("k=\255\0", "a", head .. '"key":"k","payload":"\255\\u0000"}', "-f", "jsonl")
     for _, headers in ipairs { '["a","1","a",null]', '{"a":["1",null]}' } do
       loads("k-", "a.json", head .. '"headers":' .. headers .. ',"key":"k","payload":null}')
-      assert.same({ 5, { { "a", "1" }, { "a" } } }, { last().timestamp, last().headers })
+      assert.same({ 1700000000005, { { "a", "1" }, { "a" } } },
+        { last().timestamp, last().headers })
     end
     reports(1, "decode this record: x", "a.json",
       head .. '"key":"","payload":null,"payload_error":"x"}')
@@ -152,6 +154,15 @@ describe("sediment produce", function()
     end
   end)
 
+  it("says so for the timestamps of dumps and change events too", function()
+    local warning = "is read as milliseconds, which is"
+    reports(0, warning, "a.json", '{"offset":0,"timestamp":1798481046,"key":"a","value":"b"}')
+    reports(0, warning, "a.json", '{"tstype":"create","ts":5,"key":"a","payload":"b"}')
+    reports(0, warning, "a", '{"op":"c","after":{"id":1},"source":{"ts_ms":20000}}', "-kid",
+      "--changelog=debezium")
+    loads("a=b", "a.json", '{"offset":0,"timestamp":-1,"key":"a","value":"b"}')
+  end)
+
   it("rejects a number that is no time in milliseconds", function()
     for number, reason in pairs {
       ["45413.5"] = "a day number", ["17000000000000"] = "in milliseconds is 2508-",
@@ -181,7 +192,7 @@ describe("sediment produce", function()
     before_each(function() assert(topic:alter { cleanup_policy = "compact" }) end)
 
     local function debezium(op, before, after, name)
-      return ('{"before":%s,"after":%s,"source":{"db":"d","table":"%s","ts_ms":7},'
+      return ('{"before":%s,"after":%s,"source":{"db":"d","table":"%s","ts_ms":1700000000007},'
         .. '"op":"%s","ts_ms":9}\n'):format(before or "null", after or "null", name or "a", op)
     end
 
@@ -208,7 +219,7 @@ describe("sediment produce", function()
         loads('9007199254740993={"id":9007199254740993,"v":1.10} '
           .. 'b={"id":"b","v":2} b- c={"id":"c","v":3} c-',
           "a", table.concat(input), "--changelog=debezium", "-kid")
-        assert.equal(7, last().timestamp)
+        assert.equal(1700000000007, last().timestamp)
       end
     end)
 
@@ -236,7 +247,7 @@ describe("sediment produce", function()
 
     it("warns about a truncation that is out of order", function()
       local row = debezium("c", nil, '{"id":1}')
-      local function at(ms, event) return (event:gsub('"ts_ms":7', '"ts_ms":' .. ms)) end
+      local function at(ms, event) return (event:gsub("0007}", "000" .. ms .. "}")) end
       for problem, input in pairs {
         ["line 2: this truncation also deletes"] = at(8, row) .. debezium "t",
         ["line 2: this row is older"] = debezium "t" .. at(6, row),

@@ -189,7 +189,10 @@ local function time_of(sink, change, event)
     local problem = "%.0f does not look like milliseconds; pass --timestamp %s --timestamp-unit %s"
     sink.reject(problem, change.time, change.time_field, unit)
   end
-  if not path then return change.time end
+  if not path then
+    if change.time_field and change.time then fields.note_milliseconds(sink, change.time) end
+    return change.time
+  end
   local outer = path:match "^[^.]*"
   if not event[outer] and change.action ~= "put" then return change.time end
   local names, values = { outer }, { event[outer] }

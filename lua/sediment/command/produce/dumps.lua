@@ -134,6 +134,7 @@ function dumps.append(sink, members, origin)
   local from_log = is_kcat or members.offset
   local is_plain = from_log and not sink.given.timestamp_unit
   local exact = time and is_plain and #time < 16 and time:find "^%-?%d+$" and tonumber(time)
+  if exact then fields.note_milliseconds(sink, exact) end
   local key = member(sink, members, "key")
   local timestamp = exact or time and fields.timestamp(sink, time)
   local headers = (is_kcat and kcat_headers_of or headers_of)(sink, members.headers)

@@ -84,6 +84,15 @@ local function as_calendar_number(n)
   end
 end
 
+--- Warns about a timestamp that is too early or too late to be likely.
+---@param sink sediment.sink
+---@param ms number negative for none
+function fields.note_milliseconds(sink, ms)
+  if ms < 0 or ms >= YEAR_1973_MS and ms < YEAR_2100_MS then return end
+  local time = ms < FIRST_HOURS_MS and "a time in 1970" or text.time(math.floor(ms))
+  sink:warn("timestamp %s is read as milliseconds, which is %s", text.value(ms), time)
+end
+
 --- Checks that a number without a unit is plausible as milliseconds.
 ---@param sink sediment.sink
 ---@param number string
@@ -106,13 +115,11 @@ local function check_milliseconds(sink, number)
   elseif n >= YEAR_2286_MS then
     local problem = "timestamp %s in milliseconds is %s; see --timestamp-format or --timestamp-unit"
     sink.reject(problem, number, text.time(math.floor(n)))
-  elseif n < FIRST_HOURS_MS then
-    sink:warn("timestamp %s is read as milliseconds, which is a time in 1970", number)
-  elseif pattern then
+  elseif pattern and n >= FIRST_HOURS_MS then
     local warning = "timestamp %s is read as milliseconds, which is %s; for a date, pass %s"
     sink:advise(warning, number, text.time(math.floor(n)), "--timestamp-format " .. pattern)
-  elseif n < YEAR_1973_MS or n >= YEAR_2100_MS then
-    sink:warn("timestamp %s is read as milliseconds, which is %s", number, text.time(math.floor(n)))
+  else
+    fields.note_milliseconds(sink, n)
   end
   sink.has_milliseconds = true
 end
