@@ -1,21 +1,27 @@
--- Finds the globals that valid Lua source reads and never assigns. It parses the text, because
--- running it would miss the branches that are not taken, and bytecode differs between Luas.
+-- Finds the globals that valid Lua source reads and never assigns, or assigns only later in the
+-- same function. It parses the text, because running it would miss the branches that are not taken,
+-- and bytecode differs between Luas.
 local lua_source = require "sediment.base.lua_source"
 
 local set = lua_source.set
 local UNARY, CONSTANTS = set "not - # ~", set 'nil true false ... "'
 local BINARY = set "+ - * / // % ^ .. == ~= < <= > >= and or & | ~ << >>"
 local ENDS_BLOCK, SUFFIXES = set "end else elseif until <eof>", set '. : [ ( { "'
+local AFTER_NIL_TEST, COMPARES = set "and or then do", set "== ~="
 
 ---@class sediment.global_use
 ---@field name string
 ---@field line integer
 ---@field is_assigned? boolean
+---@field is_early? boolean it is assigned later
+---@field at? number its token; an assignment takes effect after its last one
+---@field owner? integer the first token of its function
 
 ---@class sediment.globals_parser
 ---@field tokens string[]
 ---@field lines integer[]
 ---@field at integer
+---@field owner integer the first token of the present function
 ---@field locals string[] those in scope
 ---@field uses sediment.global_use[]
 local Parser = {}
@@ -54,7 +60,7 @@ function Parser:variable()
     if declared == name or declared == "_ENV" then return nil end
   end
   if name == "_ENV" and self:accept "." then name = self:take() end
-  self.uses[#self.uses + 1] = { name = name, line = line }
+  self.uses[#self.uses + 1] = { name = name, line = line, at = self.at - 1, owner = self.owner }
   return self.uses[#self.uses]
 end
 
@@ -89,11 +95,14 @@ function Parser:suffixed()
 end
 
 function Parser:body(is_method)
+  local outer = self.owner
+  self.owner = self.at
   self:take()
   local parameters = self:peek() == ")" and {} or self:names()
   if is_method then parameters[#parameters + 1] = "self" end
   self:take()
   self:block(parameters)
+  self.owner = outer
 end
 
 function Parser:expression()
@@ -111,11 +120,10 @@ function Parser:expressions()
 end
 
 function Parser:assignment_or_call()
-  repeat
-    local use = self:suffixed()
-    if use then use.is_assigned = true end
-  until not self:accept ","
+  local targets = {}
+  repeat targets[#targets + 1] = self:suffixed() until not self:accept ","
   if self:accept "=" then self:expressions() end
+  for _, use in ipairs(targets) do use.is_assigned, use.at = true, self.at - 0.5 end
 end
 
 --- By their first token, which has been read.
@@ -189,17 +197,38 @@ function Parser:block(names)
   return closer
 end
 
+--- Whether the code expects that the variable at this token may be nil.
+---@param tokens string[]
+---@param at number
+---@return boolean
+local function is_nil_test(tokens, at)
+  local before, after = tokens[at - 1], tokens[at + 1]
+  if COMPARES[before] then return tokens[at - 2] == "nil" end
+  if COMPARES[after] then return tokens[at + 2] == "nil" end
+  return before == "not" or AFTER_NIL_TEST[after] and (not BINARY[before] or AFTER_NIL_TEST[before])
+end
+
 ---@param source string
 ---@return sediment.global_use[] reads the first of each name; none if the syntax is an extension
 return function(source)
   local tokens, lines = lua_source.tokens(source)
-  local parser = { tokens = tokens, lines = lines, at = 1, locals = {}, uses = {} }
+  local parser = { tokens = tokens, lines = lines, at = 1, owner = 0, locals = {}, uses = {} }
   local _, closer = pcall(Parser.block, setmetatable(parser, Parser))
   if closer ~= "<eof>" then return {} end
-  local reads, skips = {}, {}
-  for _, use in ipairs(parser.uses) do skips[use.name] = skips[use.name] or use.is_assigned end
+  local reads, first, skips = {}, {}, {}
   for _, use in ipairs(parser.uses) do
-    if not skips[use.name] then reads[#reads + 1], skips[use.name] = use, true end
+    if not use.is_assigned then first[use.name] = first[use.name] or use end
+  end
+  for _, use in ipairs(parser.uses) do
+    local read = use.is_assigned and first[use.name]
+    if read then
+      read.is_early = true
+      skips[read] = skips[read] or use.owner ~= read.owner or use.at < read.at
+        or is_nil_test(tokens, read.at)
+    end
+  end
+  for _, use in ipairs(parser.uses) do
+    if first[use.name] == use and not skips[use] then reads[#reads + 1] = use end
   end
   return reads
 end

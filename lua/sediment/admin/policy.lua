@@ -7,7 +7,7 @@ local unassigned_globals = require "sediment.admin.globals"
 local policy = {}
 
 local store_policy = core.store.policy
-local WARNING = "policy script %s:%d: the global '%s' is undefined, so it is nil; %s"
+local WARNING = "policy script %s:%d: the global '%s' is %s, so it is nil; %s"
 
 --- Asks the sandbox, so that the list of its globals exists only once.
 ---@param name string
@@ -25,7 +25,8 @@ function policy.warnings(name, script)
     if is_missing(read.name) then
       local hint = rawget(_G, read.name) and "the sandbox does not provide it"
         or "a string needs quotes"
-      warnings[#warnings + 1] = WARNING:format(name, read.line, read.name, hint)
+      local problem = read.is_early and "read before it is assigned" or "undefined"
+      warnings[#warnings + 1] = WARNING:format(name, read.line, read.name, problem, hint)
     end
   end
   return warnings
