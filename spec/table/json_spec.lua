@@ -120,4 +120,57 @@ describe("a JSON value", function()
     if output == "" then return pending "needs localedef" end
     assert.equal("[1.5,2.50,0.30000000000000004,1.75]\t.\n[0.5]\n", output)
   end)
+
+  it("never has a member twice", function()
+    for name, text in pairs { [42] = '{"42":1}', [1.5] = '{"1.5":1}' } do
+      local value = decode(text)
+      value[name] = 2
+      assert.error_matches(function() encode(value) end, "twice.* read back as strings")
+    end
+    assert.same({ a = 1, ["42"] = 2 }, decode(encode { a = 1, [42] = 2 }))
+  end)
+
+  describe("in store:kv", function()
+    local ID, NEXT_ID = "18446744073709551614", "18446744073709551615"
+    local state, texts, store
+
+    before_each(function()
+      store = support.open(support.path())
+      state, texts = assert(store:kv("t", { format = "json" })), assert(store:kv "t")
+    end)
+
+    it("keeps its other members", function()
+      for _, member in ipairs(MEMBERS) do
+        assert(texts:put("k", "[" .. member .. "]") and state:put("k", state:get "k"))
+        assert.equal("[" .. member .. "]", texts:get "k")
+      end
+    end)
+
+    it("has no array with holes, which store:table fills with null", function()
+      assert.error_matches(function() state:put("k", { [2] = true }) end, "holes")
+      assert(store:table("t", { format = "json" }):put("k", { [2] = true }))
+      assert.equal("[null,true]", texts:get "k")
+    end)
+
+    it("has the digits of an integer that Lua would round", function()
+      assert(texts:put("a", '{"id":' .. ID .. "}") and texts:put("b", "[1," .. NEXT_ID .. "]"))
+      local a, b = state:get "a", state:get "b"
+      assert.same({ ID, NEXT_ID }, { a.id, b[2] })
+      table.remove(b, 1)
+      a.id = b[1]
+      assert(state:put("a", a) and state:put("b", b) and state:put("c", { a.id }))
+      assert.same({ '{"id":' .. NEXT_ID .. "}", "[" .. NEXT_ID .. "]", '["' .. NEXT_ID .. '"]' },
+        { texts:get "a", texts:get "b", texts:get "c" })
+      assert(texts:put("a", "[1234567890123456789]"))
+      assert.equal("1234567890123456789", tostring(state:get("a")[1]))
+    end)
+
+    it("rejects a float that may be a rounded id, whatever was read before", function()
+      for _, number in ipairs { 2 ^ 53, -2 ^ 57, 2 ^ 64 } do
+        assert.error_matches(function() state:put("k", { number }) end, "exactly")
+      end
+      decode("1" .. ("0"):rep(29) .. "1")
+      assert(state:put("k", { 1e30, 2 ^ 53 - 1 }))
+    end)
+  end)
 end)

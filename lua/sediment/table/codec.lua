@@ -58,7 +58,7 @@ function codec.new(topic, options)
   end
   local found, cjson = pcall(require, "cjson")
   if not found then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
-  local decode, encode = json.new(cjson)
+  local decode, encode = json.new(cjson, options.is_fresh)
   return { decode = decoder(topic, decode), encode = encode }
 end
 

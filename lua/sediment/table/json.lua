@@ -2,6 +2,9 @@
 --
 -- Decoded values are lua-cjson's plain tables and numbers. What those cannot express is remembered
 -- beside them, for as long as they live: which tables are arrays, and how a number was written.
+--
+-- store:kv is strict: it decodes an integer that Lua would round as a string of its digits, and
+-- rejects what would not read back as it was written. Programs rely on store:table doing neither.
 local core = require "sediment.core"
 
 local json = {}
@@ -11,6 +14,10 @@ local EXACT = 2 ^ 53
 local DEPTH_MAX, SPARSE_SAFE = 1000, 10 -- lua-cjson's defaults
 local ROUNDED = "cannot write %s exactly: it may be a rounded integer from a JSON value; leave " ..
   "such a number in the table that it was decoded into, or store it as a string"
+local TWICE = "the object has the member %s twice, as a number and as a string; member names " ..
+  "read back as strings, so index it with strings"
+local HOLES = "the array has holes, which would read back as null; use strings as keys, or " ..
+  "cjson.null as items"
 
 local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
 
@@ -23,6 +30,9 @@ local arrays = setmetatable({}, { __mode = "k" })
 
 ---@type table<table, table<any, sediment.json.spelling>> by table and key
 local spellings = setmetatable({}, { __mode = "k" })
+
+---@type table<table, table<any, string>> by table and key, the integers that were read as strings
+local digits = setmetatable({}, { __mode = "k" })
 
 --- A copy of a rounded integer is indistinguishable from a float, and remembering each would take
 --- unbounded memory. This has their orders of magnitude.
@@ -67,9 +77,6 @@ local function number_of(cjson, token)
   if integer and math_type(integer) == "integer" then return integer, is_standard end
   local shifted = math.max(-1e9, math.min(1e9, tonumber(exponent) or 0)) - #fraction
   local value = cjson.decode(("%s%se%.0f"):format(whole, fraction, shifted))
-  if whole == token and is_coarse(value) and ("%.0f"):format(value) ~= token then
-    rounded[magnitude(value)] = true
-  end
   return narrowed(value), is_standard
 end
 
@@ -77,14 +84,23 @@ end
 ---@param token string
 ---@param parent table
 ---@param key any
+---@param is_strict? boolean
 ---@return any
-local function from_token(cjson, token, parent, key)
+local function from_token(cjson, token, parent, key, is_strict)
   if token:byte() == 91 then -- "["
     local array = cjson.decode "[]"
     if not getmetatable(array) then arrays[array] = true end
     return array
   end
   local value, is_standard = number_of(cjson, token)
+  if is_coarse(value) and token:find "^%-?%d+$" then
+    if is_strict and is_standard then
+      digits[parent] = digits[parent] or {}
+      digits[parent][key] = token
+      return token
+    end
+    if ("%.0f"):format(value) ~= token then rounded[magnitude(value)] = true end
+  end
   if is_standard and (is_coarse(value) or number_text(value) ~= token) then
     spellings[parent] = spellings[parent] or {}
     spellings[parent][key] = { value = value, text = token }
@@ -96,16 +112,17 @@ end
 ---@param cjson table
 ---@param t table
 ---@param tokens? string[]
-local function restore(cjson, t, tokens)
+---@param is_strict? boolean
+local function restore(cjson, t, tokens, is_strict)
   for key, item in next, t do
     local kind = type(item)
     if kind == "table" then
       if item[1] ~= nil and not getmetatable(item) then arrays[item] = true end
-      restore(cjson, item, tokens)
+      restore(cjson, item, tokens, is_strict)
     elseif kind == "number" then
       local token = tokens and item > PLACEHOLDER and tokens[item - PLACEHOLDER]
       if token then
-        t[key] = from_token(cjson, token, t, key)
+        t[key] = from_token(cjson, token, t, key, is_strict)
       elseif tointeger then
         t[key] = tointeger(item) or item
       end
@@ -115,8 +132,9 @@ end
 
 ---@param cjson table
 ---@param text string
+---@param is_strict? boolean
 ---@return any
-local function decode(cjson, text)
+local function decode(cjson, text, is_strict)
   local prepared, tokens = core.json_prepare(text)
   local ok, value = pcall(cjson.decode, prepared)
   if not ok then
@@ -124,7 +142,7 @@ local function decode(cjson, text)
     error(value, 0)
   end
   local root = { value }
-  restore(cjson, root, tokens)
+  restore(cjson, root, tokens, is_strict)
   return root[1]
 end
 
@@ -147,9 +165,11 @@ end
 
 ---@class sediment.json.encoder
 ---@field cjson table
+---@field is_strict? boolean
 ---@field parts string[]
 ---@field count integer
 ---@field coarse table<table, table<number, string|boolean>>
+---@field moved table<table, table<string, true>>
 
 ---@param e sediment.json.encoder
 ---@param number number
@@ -170,19 +190,37 @@ local function encode_number(e, number, parent, key)
   if type(known) == "string" then return known end
   if known and text then return text end
   if math.abs(number) == math.huge then return e.cjson.encode(number) end
-  if known ~= nil or rounded[magnitude(number)] then
-    error(ROUNDED:format(("%.0f"):format(number)), 0)
-  end
+  local is_suspect = rounded[magnitude(number)]
+  if e.is_strict then is_suspect = math.abs(number) <= 2 ^ 64 end
+  if known ~= nil or is_suspect then error(ROUNDED:format(("%.0f"):format(number)), 0) end
   return number_text(number)
 end
 
+--- Whether a string is in a place that held a large integer, or is one that has moved in its table.
+---@param e sediment.json.encoder
+---@param text string
+---@param parent? table
+---@param key any
+---@return boolean
+local function is_integer(e, text, parent, key)
+  local places = digits[parent]
+  if not (parent and places and #text > 15 and text:find "^%-?[1-9]%d*$") then return false end
+  if not e.moved[parent] then
+    e.moved[parent] = {}
+    for place, token in next, places do
+      if rawget(parent, place) ~= token then e.moved[parent][token] = true end
+    end
+  end
+  return places[key] ~= nil or e.moved[parent][text] == true
+end
+
 --- The length of a table that is written as an array, by lua-cjson's rules.
----@param cjson table
+---@param e sediment.json.encoder
 ---@param t table
 ---@return integer? length
 ---@return boolean? is_proxy its items come from __index
-local function array_length(cjson, t)
-  local meta, last, count = getmetatable(t), 0, 0
+local function array_length(e, t)
+  local cjson, meta, last, count = e.cjson, getmetatable(t), 0, 0
   local is_marked = meta ~= nil and meta == cjson.array_mt
   if cjson.array_mt and type(meta) == "table" and meta.__len then return meta.__len(t), true end
   for key in next, t do
@@ -192,6 +230,7 @@ local function array_length(cjson, t)
       return nil
     end
   end
+  if e.is_strict and last > count then error(HOLES, 0) end
   if last > SPARSE_SAFE and last > 2 * count then
     error("Cannot serialise table: excessively sparse array", 0)
   end
@@ -214,9 +253,10 @@ end
 local function encode(e, value, parent, key, depth)
   local cjson, kind = e.cjson, type(value)
   if kind == "number" then return add(e, encode_number(e, value, parent, key)) end
+  if kind == "string" and is_integer(e, value, parent, key) then return add(e, value) end
   if kind ~= "table" then return add(e, cjson.encode(value)) end
   if depth > DEPTH_MAX then error(("Cannot serialise, excessive nesting (%d)"):format(depth), 0) end
-  local length, is_proxy = array_length(cjson, value)
+  local length, is_proxy = array_length(e, value)
   if length then
     add(e, "[")
     for i = 1, length do
@@ -232,8 +272,10 @@ local function encode(e, value, parent, key, depth)
     if type(name) ~= "string" and type(name) ~= "number" then
       error("Cannot serialise " .. type(name) .. ": table key must be a number or string", 0)
     end
+    local text = type(name) == "string" and name or encode_number(e, name)
+    if text ~= name and rawget(value, text) ~= nil then error(TWICE:format(text), 0) end
     add(e, separator)
-    add(e, cjson.encode(type(name) == "string" and name or encode_number(e, name)))
+    add(e, cjson.encode(text))
     add(e, ":")
     encode(e, item, value, name, depth + 1)
     separator = ","
@@ -243,13 +285,16 @@ end
 
 --- Both functions raise what they cannot convert.
 ---@param module table lua-cjson
+---@param is_strict? boolean
 ---@return fun(text: string): any decode
 ---@return fun(value: any): string encode
-function json.new(module)
+function json.new(module, is_strict)
   local cjson = module.new() -- The program's settings must not change what is stored.
   if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
-  return function(text) return decode(cjson, text) end, function(value)
-    local e = { cjson = cjson, parts = {}, count = 0, coarse = {} }
+  return function(text) return decode(cjson, text, is_strict) end, function(value)
+    local e = {
+      cjson = cjson, is_strict = is_strict, parts = {}, count = 0, coarse = {}, moved = {},
+    }
     encode(e, value, nil, nil, 1)
     return table.concat(e.parts)
   end
