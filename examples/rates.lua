@@ -1,7 +1,7 @@
 -- A changelog and the state that it stands for: 27 years of euro exchange rates in a compacted topic, a record for each currency and day.
 --     lua examples/rates.lua [store folder] [csv file]
 --     lua examples/rates.lua --store kafka://host:port [csv file]
--- The first run replays the history. A later one finds the store, appends the file's days after the topic's last one.
+-- The first run replays the history. A later one finds the store, appends the file's days after the topic's last one, and corrections of that day.
 -- Source of the data: European Central Bank (data/README.md).
 local here = arg[0]:match "^(.*/)" or "./"
 package.path = here .. "?.lua;" .. package.path
@@ -53,9 +53,9 @@ if topic:latest() > topic:earliest() then
   for _, _, _, timestamp in topic:records { from = topic:latest() - 1 } do last_ms = timestamp end
 end
 
-local quoted = {}                            -- currencies that have a rate, as of that day
+local quoted = {}                            -- the rate of each currency, as of that day
 local state = assert(store:table "rates")
-for currency in state:pairs() do quoted[currency] = true end
+for currency, rate in state:pairs() do quoted[currency] = rate end
 
 if last_ms < 0 then print("new store: " .. folder)
 else print(("found store: %s: %d currencies up to %s"):format(folder, state:count(), ecb.day_of(last_ms))) end
@@ -64,9 +64,9 @@ state:close()
 -- --------------------------------------------------------------------------------------------------------------------------------- ingest
 
 -- One day is one batch. A batch is appended whole or not at all, so a run that was killed goes on with the right day. On a cluster that is
--- not so: there the last day is appended again, which changes no state.
+-- not so, and the bank may correct a rate, so the last stored day is read again and what differs is appended.
 local brokers_compact = select(3, topic:segments()) == "unsupported"
-local days, currencies = ecb.days(csv, brokers_compact and last_ms >= 0 and last_ms - 1 or last_ms)
+local days, currencies = ecb.days(csv, last_ms - 1)
 if not days then
   io.stderr:write(currencies, "\n")
   store:close()
@@ -77,16 +77,22 @@ local function records_of(day)
   local records, tombstones = {}, 0
   for _, currency in ipairs(currencies) do
     local rate = day.rates[currency]
-    if rate then
+    if rate and (day.ms > last_ms or rate ~= quoted[currency]) then
       records[#records + 1] = { key = currency, value = rate, timestamp = day.ms }
-      quoted[currency] = true
-    elseif quoted[currency] then             -- it had a rate and has none today: no value, a tombstone
+      quoted[currency] = rate
+    elseif quoted[currency] and not rate then -- it had a rate and has none today: no value, a tombstone
       records[#records + 1] = { key = currency, timestamp = day.ms }
       quoted[currency] = nil
       tombstones = tombstones + 1
     end
   end
   return records, tombstones
+end
+
+local corrections = days[1] and days[1].ms == last_ms and records_of(table.remove(days, 1)) or {}
+if corrections[1] then
+  assert(topic:append_batch(corrections))
+  print(("corrected %s: %d rates"):format(ecb.day_of(last_ms), #corrections))
 end
 
 local began, appended, removed = os.clock(), 0, 0
@@ -99,7 +105,6 @@ end
 local ingest_seconds = os.clock() - began
 if terminal and #days > 0 then print() end
 print(("%s new days: %s rates and %d tombstones appended"):format(grouped(#days), grouped(appended), removed))
-if brokers_compact and last_ms >= 0 then print "(including the last stored day, whose batch may have been incomplete)" end
 
 -- -------------------------------------------------------------------------------------------------------------------------------- compact
 

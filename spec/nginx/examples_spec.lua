@@ -189,6 +189,9 @@ describe("an example for nginx", function()
     support.now = (os.time() - 1) * 1000
     assert(support.open(folder .. "/store"):table("counters", { shared = true }):expire("ann", 1))
     assert.same({ 20, 5 }, { statuses(25, "ann") })
+    assert(support.open(folder .. "/store"):kv("counters"):put("ann", 0))
+    assert.same({ 20, 1 }, { statuses(21, "ann") })
+    assert.matches("Retry%-After: %d", ask("-i", "/?client=ann"))
     no_errors()
   end)
 

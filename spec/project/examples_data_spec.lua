@@ -1,5 +1,6 @@
 -- The examples on 64-bit ids, NULLs, non-ASCII text and late events.
 local commands = require "commands"
+local disk = require "disk"
 local scripts = require "scripts"
 local sediment = require "sediment"
 local support = require "support"
@@ -30,6 +31,13 @@ describe("with awkward data,", function()
     for _, file in ipairs { "früh.csv", "spät.csv" } do
       assert.matches("1 currencies\n +USD +1.3\n", run("rates.lua", file))
     end
+  end)
+
+  it("rates.lua applies a correction of the last day", function()
+    run("rates.lua", "früh.csv")
+    commands.write((RATES:gsub("1%.3", "1.35")), "neu.csv")
+    assert.matches("corrected 2024%-05%-06: 1 rates.*USD +1.35\n", run("rates.lua", "neu.csv"))
+    assert.not_matches("corrected", run("rates.lua", "neu.csv"))
   end)
 
   it("rates_cache.lua adds a late day to the history, but not to the cache", function()
@@ -76,5 +84,37 @@ describe("with awkward data,", function()
     assert(store:delete_group "deleted" and store:close())
     assert.equal(ID .. "\tt\t0\t2\t2\t0\t-\t-\nBüro\tt\t0\t2\t2\t0\t-\t-\n",
       run("consumer_offsets.lua"):match "\n(.*)")
+  end)
+
+  it("hand_over moves the records to a broker's directory and back", function()
+    local topic = assert(store:topic("t", { retention_ms = -1 }))
+    assert(topic:append_batch {
+      { key = "deleted", value = "1" }, { key = ID, value = "NULL" }, { key = ID }, { value = "" },
+      { key = "円", value = "Zoë\0", timestamp = 0, headers = { { "größe", ID } } },
+    })
+    assert(topic:delete_records(1) and store:close())
+    local data = directory .. "/Büro logs"
+    scripts.shell("mkdir -p " .. scripts.quote(data .. "/t-0"))
+    local identity = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAg"
+    disk.write(data .. "/t-0/partition.metadata", identity)
+    disk.write(data .. "/meta.properties", "")
+    disk.write(data .. "/.kafka_cleanshutdown", "")
+    local function cat(...)
+      return (support.succeeded(scripts.sediment(directory, "cat", "--json", ...)))
+    end
+    local function hand_over(way)
+      local words = { EXAMPLES .. "hand_over", way, directory .. "/store", data, "t" }
+      for i, word in ipairs(words) do words[i] = scripts.quote(word) end
+      assert.matches("^1 partitions are in", scripts.shell(table.concat(words, " ") .. " 2>&1"))
+    end
+
+    local records = cat("t", "--store=store")
+    assert.equal(4, select(2, records:gsub("\n", "")))
+    hand_over "to"
+    assert.equal(identity, disk.read(data .. "/t-0/partition.metadata"))
+    assert.equal(records, cat("--partition", data .. "/t-0"))
+    hand_over "back"
+    assert.equal(records, cat("t", "--store=store"))
+    support.succeeded(scripts.sediment(directory, "verify", "--store=store"))
   end)
 end)
