@@ -94,7 +94,8 @@ int sdm_next_file_install(sdm_next_file *n) {
   if (env->journal_file) env->fs->close(env->journal_file);
   env->journal_file = NULL;
   /* A failed checkpoint of 0.3.0 may have left a file that lacks the marks of idle partitions. */
-  if (state != SDM_CHECKPOINT_REQUIRED) atomic_store(&page->must_checkpoint, state);
+  if (state != SDM_CHECKPOINT_REQUIRED)
+    atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_RENAMED);
   return 0;
 }
 

@@ -157,10 +157,13 @@ int sdm_journal_write_out(sdm_env *env, bool pads) {
   return 0;
 }
 
-/* Flushes raise `synced` and then `durable` without the lock, so they are loaded in reverse. */
+/* Flushes raise `synced` and then `durable` without the lock, so they are loaded in reverse. A new
+** file begins beyond them until its rename is durable. A failed sync can overwrite that state. */
 static bool positions_are_ordered(const sdm_journal_page *page) {
   int64_t durable = page->durable, synced = page->synced;
-  return (page->base <= durable || page->must_checkpoint) && durable <= synced &&
+  uint32_t state = page->must_checkpoint;
+  bool may_be_new = state == SDM_CHECKPOINT_RENAMED || state == SDM_CHECKPOINT_REQUIRED;
+  return (may_be_new ? page->buffered : durable) >= page->base && durable <= synced &&
          synced <= page->buffered && page->buffered <= page->end;
 }
 

@@ -11,10 +11,11 @@
 
 enum { SDM_JOURNAL_BUFFER = 65536, SDM_JOURNAL_SLOTS = 4096 };
 
-/* Nothing becomes durable in either state. Release 0.3.0 takes both for the first. */
+/* Nothing becomes durable in these states. Release 0.3.0 takes them all for the first. */
 enum {
   SDM_CHECKPOINT_REQUIRED = 1, /* the file is missing, full or in doubt, so commits wait */
-  SDM_CHECKPOINT_BEGUN         /* commits continue; its process may have been killed */
+  SDM_CHECKPOINT_BEGUN,        /* commits continue; its process may have been killed */
+  SDM_CHECKPOINT_RENAMED       /* the same, with a new file whose name is not durable yet */
 };
 
 /* A partition that transactions use. After a power failure it is cut back to its last mark. */
