@@ -2,6 +2,7 @@
 #include "journal/journal.h"
 #include "sim/disk.h"
 #include "store/open.h"
+#include "store/table/sweep.h"
 #include "store/transaction/transaction.h"
 #include "store_fixture.h"
 
@@ -73,6 +74,22 @@ TEST(the_syncs_of_first_uses_do_not_grow_with_the_partitions) {
     sdm_store_unref(s);
     sim_free(d);
   }
+}
+
+TEST(later_appends_sync_only_to_reserve_offsets_or_to_enable_expiry) {
+  sim_disk *d = sim_new();
+  sdm_store *s = open_store(d, false);
+  sdm_topic *t = open_topic(s, "t", 1);
+  append(t, 0, 0);
+  sim_set_hook(d, count_sync, NULL);
+  CHECK_SYNCS(must(sdm_sweep_enable(t, T0)), 2);
+  CHECK_SYNCS(must(sdm_sweep_enable(t, T0)), 0);
+  for (int64_t left = t->logs[0]->control->reserved_end - 1; left > 0; left--) append(t, 0, 0);
+  CHECK_INT(syncs, 0);
+  CHECK_SYNCS(append(t, 0, 0), 1);
+  sdm_topic_release(t);
+  sdm_store_unref(s);
+  sim_free(d);
 }
 
 enum { PARTITIONS = 4, LOSSES = 3 * SIM_HONEST };
