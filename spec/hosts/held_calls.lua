@@ -7,6 +7,15 @@ local function open_table(c) return c.store:table("t", SHARED) end
 local function join(c) return fill(c) and c.store:consumer { group = "g", topics = { "t" } } end
 local function flush_each(c) return c.topic:alter { flush_messages = 1 } and open_table(c) end
 
+-- Each record takes a segment.
+local function preallocate(c)
+  return c.topic:alter { preallocate = true, segment_bytes = 65536 } and fill(c)
+end
+
+local function mirror(c)
+  return assert(c.loop.mirror { source = c.store, target = c.path .. "-target", topic = "t" })
+end
+
 local function commit(c, options)
   return c.store:transaction(function(tx) tx:put(c.it, "k", "v", options) end, SYNC)
 end
@@ -22,6 +31,42 @@ local CALLS = {
   tombstone = {
     before = function(c) return fill(c) and c.topic:alter { partitions = 7 } end,
     function(c) return c.topic:append("k", nil, SYNC) end,
+  },
+  roll = {
+    before = preallocate,
+    function(c)
+      local value = ("v"):rep(40000)
+      for i = 1, 6 do assert(c.topic:append("k", value, { partition = 0, sync = i % 3 == 0 })) end
+      return c.store:transaction(function(tx)
+        tx:append(c.topic, "k", value, { partition = 0 })
+      end, SYNC)
+    end,
+  },
+  -- More records than a partition's first reservation has offsets.
+  reservation = {
+    before = function(c)
+      local records = {}
+      for i = 1, 70000 do records[i] = { value = "" } end
+      return fill(c) and records
+    end,
+    function(c) return c.topic:append_batch(c.it, { partition = 0, sync = true }) end,
+  },
+  mirror = {
+    before = fill,
+    function(c)
+      c.mirror = mirror(c)
+      return c.mirror:wait()
+    end,
+  },
+  mirror_grows = {
+    before = function(c)
+      c.mirror = mirror(c)
+      return c.mirror:wait() and c.topic:alter { partitions = 5 }
+    end,
+    function(c)
+      assert(c.topic:append("k", "v", { partition = 4, sync = true }))
+      repeat assert(c.mirror:wait()) until c.mirror:stats().records == 1
+    end,
   },
   flush = { before = fill, function(c) return c.topic:flush() end },
   delete_records = { before = fill, function(c) return c.topic:delete_records(1) end },
@@ -116,15 +161,17 @@ function held.check(directory, loop, f, ...)
   return releases == 0 and "made no sync" or nil
 end
 
---- `loop` has `open`, `spawn` and `sleep`. Returns "ok", or a line for each failure.
+--- `loop` has `open`, `mirror`, `spawn` and `sleep`. Returns "ok", or a line for each failure.
 function held.run(directory, loop)
   local failures = {}
   for name, call in pairs(CALLS) do
     if not (call.is_work and loop.rejects_work) then
       local c = context(assert(loop.open(directory .. "/" .. name)))
-      c.loop, c.it = loop, call.before and assert(call.before(c))
+      c.loop, c.path = loop, directory .. "/" .. name
+      c.it = call.before and assert(call.before(c))
       local failure = held.check(directory, loop, call[1], c)
       failures[#failures + 1] = failure and name .. ": " .. failure
+      assert(not c.mirror or c.mirror:close())
       assert(loop.rejects_work or c.store:close())
     end
   end

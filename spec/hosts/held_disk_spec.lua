@@ -12,11 +12,13 @@ local held, directory = require "held_calls", os.getenv "HELD_DISK"
 
 local LOOP = [[local loop = require("loops").%s()
 function loop.open(path) return require("sediment").open(path, { scheduler = loop.scheduler }) end
+loop.mirror = require("sediment").mirror
 loop.spawn(function() io.write(%s) end)
 loop.run()]]
 
 local HAPROXY = [[local loop = { spawn = core.register_task, sleep = core.msleep }
 function loop.open(path) return require("sediment").open(path, { scheduler = "haproxy" }) end
+loop.mirror = require("sediment").mirror
 held.declare(directory, loop.open)
 core.register_service("run", "http", function(applet)
   local body = held.run(directory, loop)
@@ -82,6 +84,7 @@ describe("while every sync is held", function()
       server = "location / { content_by_lua_block { " .. PRELUDE .. [[
         ngx.print(held.run(directory, {
           open = require("resty.sediment").open, spawn = ngx.thread.spawn, rejects_work = true,
+          mirror = require("resty.sediment").mirror,
           sleep = function(ms) ngx.sleep(ms / 1000) end,
         })) } }]],
     }

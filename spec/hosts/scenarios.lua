@@ -419,7 +419,6 @@ function scenarios.raising_callback()
   eventually(function() return state:get "good" end)
 end
 
--- The flush may finish before the close, and then the append succeeds.
 function scenarios.close_store()
   local logged = {}
   rawset(io, "stderr", { write = function(_, line) logged[#logged + 1] = line end })
@@ -513,8 +512,9 @@ function scenarios.held_state_dir()
   local directory = os.getenv "HELD_DISK"
   assert(topic:append("k", "v"))
   for _, is_offline in ipairs { false, true, true } do
-    local other = open { state_dir = directory .. "/state" }
+    local other
     equal(nil, require("held_calls").check(directory, loop, function()
+      other = open { state_dir = directory .. "/state" }
       return assert(other:table(name, { shared = true, offline = is_offline })):get "k" == "v"
     end))
     assert(other:close())
@@ -534,19 +534,102 @@ function scenarios.cancel()
   assert(#fio.listdir "/proc/self/fd" < before + 25)
 end
 
+-- Returns the results of `f`. `meanwhile` starts once that has yielded.
+local function begin(f, meanwhile)
+  local results
+  loop.spawn(function()
+    loop.spawn(meanwhile)
+    results = { pcall(f) }
+  end)
+  eventually(function() return results end)
+  assert(results[1], results[2])
+  return results[2], results[3], results[4]
+end
+
+local SYNC = { sync = true }
+
 function scenarios.closed_during_sync()
-  local offset, message
-  repeat
-    local other, is_closed = open(), false
-    local own = assert(other:topic(name))
-    assert(own:append("k", "v"))
-    loop.spawn(function()
-      loop.sleep(0)
-      is_closed = assert(other:close())
-    end)
-    repeat offset, message = own:append("k", "v", { sync = true }) until is_closed
-  until not offset
-  assert(message:find "was appended")
+  local writes = {
+    append = function(c) return c.topic:append("k", "v", SYNC) end,
+    batch = function(c) return c.topic:append_batch({ { key = "k", value = "v" } }, SYNC) end,
+    put = function(c) return c.state:put("k", "v", SYNC) end,
+    incr = function(c) return c.state:incr("n", 1, { init = 0, sync = true }) end,
+    spread = function(c)
+      assert(c.topic:alter { partitions = 2 })
+      return c.state:put("k", "v", { partition = 0, sync = true })
+    end,
+    flush = function(c) return c.topic:append("k", "v") and c.topic:flush() end,
+    commit = function(c) return c.topic:append("k", "v") and c.consumer:commit(nil, SYNC) end,
+    transaction = function(c)
+      return c.store:transaction(function(tx) tx:put(c.state, "k", "v") end, SYNC)
+    end,
+    async = function(c)
+      assert(c.topic:append_async("k", "v", SYNC))
+      return c.topic:flush()
+    end,
+  }
+  for kind, write in pairs(writes) do
+    for _, is_first_use in ipairs { true, false } do
+      local c, own, is_closed = { store = open() }, kind .. tostring(is_first_use), false
+      c.topic = assert(c.store:topic(own, {}))
+      c.state = assert(c.store:table(own, { shared = is_first_use }))
+      c.consumer = assert(c.store:consumer { group = own, topics = { own } })
+      assert(is_first_use or write(c))
+      local before = c.topic:latest()
+      local done, message, code = begin(function() return write(c) end, function()
+        is_closed = assert(c.store:close())
+      end)
+      eventually(function() return is_closed end)
+      local has_not_begun = kind == "transaction" and is_first_use
+      assert(done or code == "closed" and (has_not_begun or kind == "async"),
+        ("%s: %s"):format(own, tostring(message)))
+      equal(before + ((done or kind == "async") and 1 or 0), store:topic(own):latest())
+    end
+  end
+end
+
+-- The first call waits for a thread to reserve offsets, and the second is made meanwhile.
+function scenarios.no_write_overtakes()
+  local writes = {
+    append = function(c) return c.topic:append("k", "2") end,
+    options = function(c) return c.topic:append("k", 2, { timestamp = sediment.now() }) end,
+    batch = function(c) return c.topic:append_batch { { key = "k", value = "2" } } end,
+    async = function(c) return c.topic:append_async("k", "2") end,
+    put = function(c) return c.state:put("k", "2") end,
+    incr = function(c) return c.state:incr("k", 1, { init = 0 }) end,
+    transaction = function(c)
+      return store:transaction(function(tx) tx:append(c.topic, "k", "2") end)
+    end,
+    blocking = function(c)
+      return string.gsub("x", "x", function() assert(c.topic:append("k", "2", SYNC)) end)
+    end,
+  }
+  for kind, write in pairs(writes) do
+    for _, partitions in ipairs { 1, 3 } do
+      local own, is_written, values = kind .. partitions, false, {}
+      local c = { topic = assert(store:topic(own, { partitions = partitions })) }
+      c.state = assert(store:table(own, { shared = true }))
+      local _, p = assert(begin(function() return c.topic:append("k", "1", SYNC) end,
+        function() is_written = assert(write(c)) end))
+      eventually(function() return is_written end)
+      for _, _, value in c.topic:records { partition = p } do values[#values + 1] = value end
+      equal(own .. ": 1 2", own .. ": " .. table.concat(values, " "))
+    end
+  end
+end
+
+function scenarios.arguments_are_read_at_the_call()
+  local header = { "h", "old" }
+  local records = { { key = "k", value = "old", headers = { header } } }
+  local function edit() records[1].value, records[2], header[2] = "new", records[1], "new" end
+  assert(begin(function() return topic:append_batch(records, SYNC) end, edit))
+  header[2] = "old"
+  local other, options = assert(store:topic("other", {})), { sync = true, headers = { header } }
+  assert(begin(function() return other:append("k", "old", options) end, edit))
+  for _, each in ipairs { topic, other } do
+    local _, _, value, _, headers = each:records()()
+    equal("1 old old", ("%d %s %s"):format(each:latest(), value, headers[1][2]))
+  end
 end
 
 -- Below a C function nothing can yield, so the calls block.

@@ -9,7 +9,7 @@ local SCENARIOS = {
   "shared_commits", "raising_callback", "closed_during_sync", "watch", "recreated_feed",
   "transaction", "mirror",
   "reused_record", "close_store", "close_during_work", "first_appends_keep_order",
-  "background_snapshot",
+  "background_snapshot", "no_write_overtakes", "arguments_are_read_at_the_call",
 }
 
 local function run(lua, words, program)

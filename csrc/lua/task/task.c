@@ -55,6 +55,15 @@ static int begin_expiry(lua_State *L) {
   return push_begun(L, sdm_task_enable_expiry(t->topic, sdml_last_now(t->store), task), task);
 }
 
+/* core.begin_partitions(topic, count) */
+static int begin_partitions(lua_State *L) {
+  int64_t count = sdml_int(L, 2, 2, "count");
+  sdm_task **task = new_handle(L);
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int rc = sdm_task_add_partitions(t->topic, count, sdml_last_now(t->store), task);
+  return push_begun(L, rc, task);
+}
+
 /* core.begin_reopen(map) */
 static int begin_reopen(lua_State *L) {
   sdm_task **task = new_handle(L);
@@ -103,14 +112,14 @@ static int push_opening(lua_State *L, const char *path, const sdm_store_options 
 /* core.begin_open(path, options) */
 static int begin_open(lua_State *L) { return sdml_store_open_by(L, push_opening); }
 
-/* core.next_partition(topic, key) -> where an append would go now, and whether the topic repeats
-** tombstones in other partitions | nothing */
+/* core.next_partition(topic, key, takes_turn) -> where an append would go now, and whether the
+** topic repeats tombstones in other partitions | nothing */
 static int next_partition(lua_State *L) {
   size_t size;
   const char *key = luaL_optlstring(L, 2, NULL, &size);
   sdm_topic *t = sdml_topic_check(L, 1)->topic;
   if (sdm_topic_check(t) < 0) return 0;
-  uint32_t turn = t->round_robin;
+  uint32_t turn = t->round_robin + (uint32_t)lua_toboolean(L, 3);
   sdm_record r = {.key = (const void *)key, .key_size = key ? (int32_t)size : -1};
   sdml_pushint(L, sdm_topic_choose_partition(t, &r));
   t->round_robin = turn;
@@ -149,6 +158,7 @@ void sdml_open_tasks(lua_State *L) {
   static const luaL_Reg meta[] = {{"__gc", task_close}, {NULL, NULL}};
   static const luaL_Reg functions[] = {{"begin_reserve", begin_reserve},
                                        {"begin_expiry", begin_expiry},
+                                       {"begin_partitions", begin_partitions},
                                        {"begin_reopen", begin_reopen},
                                        {"begin_snapshot_commit", begin_snapshot_commit},
                                        {"next_partition", next_partition},

@@ -84,6 +84,16 @@ int sdm_task_enable_expiry(sdm_topic *t, int64_t now, sdm_task **out) {
   return begin(t, &(topic_task){.work = enable_expiry, .now = now}, out);
 }
 
+static int add_partitions(const topic_task *k, sdm_topic *t) {
+  sdm_setting count = {"partitions", {.type = SDM_VALUE_INT, .integer = k->count}};
+  return sdm_topic_alter(t, &(sdm_settings){&count, 1}, NULL, 0, k->now);
+}
+
+int sdm_task_add_partitions(sdm_topic *t, int64_t count, int64_t now, sdm_task **out) {
+  *out = NULL;
+  return begin(t, &(topic_task){.work = add_partitions, .now = now, .count = count}, out);
+}
+
 static int reopen_table(const topic_task *k, sdm_topic *t) {
   (void)k;
   sdm_table *table = NULL;

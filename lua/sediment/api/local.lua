@@ -1,4 +1,5 @@
 -- Opens local stores, with or without a scheduler.
+local append_queue = require "sediment.scheduler.append_queue"
 local classes = require "sediment.api.classes"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
@@ -12,6 +13,7 @@ local scheduled = classes.handles(handles, plain)
 local Topic, append, forward_append = scheduled.topic, plain.topic.append, scheduled.topic.append
 function Topic.append(self, key, value, options)
   local is_usual = options == nil and type(value) == "string" and getmetatable(self) == Topic
+    and not append_queue[1]
   if is_usual and self.plain and (type(key) == "string" or type(key) == "nil") then
     return append(self.plain, key, value)
   end

@@ -5,6 +5,8 @@
 --   call          the local implementation; the default is the C module's function of that name
 --   scheduled     replaces it under a scheduler, when the call waits
 --   only_if       given the arguments, returns how to name the call if it waits with them
+--   yields        given the arguments, whether a short call yields where it can, for its syncs
+--   make_way      it appends; if it will not yield, this first makes earlier appends that wait
 --   opens_topics  it finds topics by name, so those that were declared before a fork come first
 --   defer         returns its result instead, in a host that has not forked yet
 --   runs_function it calls the program's function, whose errors must pass through unchanged
@@ -16,11 +18,13 @@ local all_partitions = require "sediment.base.all_partitions"
 local async = require "sediment.local.append_async"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
+local closing = require "sediment.local.closing"
 local compiled = require "sediment.base.compiled"
 local consumer = require "sediment.local.backend"
 local core = require "sediment.core"
 local erase = require "sediment.admin.erase"
 local explain = require "sediment.admin.explain"
+local first_use = require "sediment.local.first_use"
 local groups = require "sediment.local.groups"
 local kv = require "sediment.table.kv"
 local metrics = require "sediment.admin.metrics"
@@ -46,16 +50,20 @@ local function follows(options)
     and "records{follow=true}"
 end
 
-local function create_on_thread(store, name, config)
-  local is_open, message, code =
-    tasks.change_topics(Scheduler.of(core.life(store)), core.begin_topic, store, name, config)
-  if not is_open then return nil, message, code end
-  return store:topic(name, config)
+local function always() return true end
+
+-- The library's own tables pass a scheduler that blocks.
+local function is_programs_table(_, _, scheduler) return scheduler == nil end
+
+local function before_record(topic, key, value, options)
+  first_use.make_way(topic, { { key = key, value = value } }, options)
 end
+
+local function before_batch(topic, records, options) first_use.make_way(topic, records, options) end
 
 local function open_kv(store, name, options)
   check.store(store, "kv")
-  return kv.open(store, name, options, Scheduler.of(core.life(store)), create_on_thread)
+  return kv.open(store, name, options, Scheduler.of(core.life(store)), tasks.define_topic)
 end
 
 local FILES, TIER = "the brokers manage the files", "the brokers manage tiered storage"
@@ -66,8 +74,10 @@ return {
   { "store", "topic", cost = "short" },
   { "store", "topics", cost = "short" },
   { "store", "delete_topic", cost = "short" },
-  { "store", "table", cost = "short", call = open_table, opens_topics = true },
-  { "store", "kv", cost = "short", call = open_kv, opens_topics = true, defer = kv.defer },
+  { "store", "table", cost = "short", call = open_table, opens_topics = true,
+    yields = is_programs_table },
+  { "store", "kv", cost = "short", call = open_kv, opens_topics = true, defer = kv.defer,
+    yields = always },
   { "store", "consumer", cost = "short", call = consumer.open, opens_topics = true },
   { "store", "transaction", cost = "wait", call = transaction,
     only_if = syncs("transaction", 2), runs_function = true },
@@ -94,13 +104,13 @@ return {
   { "store", "backup", cost = "work", cluster = FILES },
   { "store", "verify", cost = "work", cluster = FILES .. "; records are checked as they are read" },
   { "store", "close", cost = "work",
-    call = pending.closing(core.life, core.store.close, nil, async.give_up) },
+    call = pending.closing(core.life, closing.close, nil, async.give_up) },
 
   { "topic", "append", cost = "wait", call = compiled.append, only_if = syncs("append", 3),
-    scheduled = waits.append },
+    scheduled = waits.append, make_way = before_record },
   { "topic", "append_batch", cost = "wait", only_if = syncs("append_batch", 2),
-    scheduled = waits.append_batch },
-  { "topic", "append_async", cost = "short", call = async.append },
+    scheduled = waits.append_batch, make_way = before_batch },
+  { "topic", "append_async", cost = "short", call = async.append, make_way = before_record },
   { "topic", "flush", cost = "wait", call = waits.flush_all },
   { "topic", "records", cost = "wait", call = all_partitions.records(remote.records),
     only_if = follows, scheduled = waits.follow, is_iterator = true },

@@ -6,6 +6,7 @@
 --                                                                hurry it does not wait for company
 -- Nothing but deliver, wait, flush and close calls an on_done: so a program never meets its own code inside an append.
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 
 local pending = {}
@@ -324,9 +325,9 @@ end
 local function close(reports, timeout_ms, give_up, plain_close, store)
   reports.closing = true
   local raised = end_all(reports, timeout_ms, give_up)
-  local closed, message, code = plain_close(store)
+  local done, message, code = plain_close(store)
   if raised then error(raised[1], 0) end
-  if not closed or reports.untold == 0 then return closed, message, code end
+  if not done or reports.untold == 0 then return done, message, code end
   local what = reports.untold == 1 and "1 append failed: " or ("%d appends failed; the last: "):format(reports.untold)
   return nil, what .. reports.failure[1], reports.failure[2]
 end
@@ -344,6 +345,7 @@ function pending.flushing(life_of, plain_flush, timeout_of)
     local reports = reports_for(life_of, (...))
     local done, message, code = pending.flush(reports, reports and timeout_of and timeout_of(reports.store))
     if not done then return nil, message, code end
+    if reports and life_of((...)).closed then return closed() end
     return check.relay_to(2, "flush", pcall(plain_flush, ...))
   end
 end

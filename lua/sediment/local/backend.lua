@@ -15,7 +15,6 @@ local Poller = require "sediment.scheduler.poller"
 local Scheduler = require "sediment.scheduler"
 local Schedule = require "sediment.local.schedule"
 local Share = require "sediment.local.share"
-local tasks = require "sediment.scheduler.tasks"
 local waits = require "sediment.local.waits"
 
 local Backend = {}
@@ -394,12 +393,6 @@ local function begin(self)
   return done or code == "fenced" or nil, message, code
 end
 
--- The first commit would sync, perhaps in a call that yields, and with the group locked.
-local function prepare_commits(commits)
-  if not commits:put {} then return end
-  tasks.finish(Scheduler.blocking, core.begin_reserve(commits.topic, commits:partition(), 1))
-end
-
 -- store:consumer{...}; described in sediment/types.lua.
 local function open(store, options)
   check.store(store, "consumer")
@@ -432,7 +425,8 @@ local function open(store, options)
     emptied = function() return self.commits:note_empty(true) end,
   })
   if not self.member then return nil, message, code end
-  if self.life.scheduler then prepare_commits(self.commits) end
+  -- The first commit would sync, perhaps in a call that yields, and with the group locked.
+  if self.life.scheduler then self.commits:prepare() end
   local done
   done, message, code = begin(self)
   if done then return consumer.new(self) end

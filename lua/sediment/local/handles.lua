@@ -3,7 +3,9 @@
 --
 -- A handle that was created before the host forked only remembers its arguments. Each worker opens
 -- it on first use.
+local append_queue = require "sediment.scheduler.append_queue"
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 local deferred = require "sediment.base.deferred"
 local tasks = require "sediment.scheduler.tasks"
@@ -11,8 +13,6 @@ local tasks = require "sediment.scheduler.tasks"
 local handles = { store = {}, topic = {} }
 
 local open_store, open_topic = core.open, core.store.topic
-
-local function closed() return nil, "the store was closed", "closed" end
 
 -- With `yields`, a thread does the syncs.
 local function plain_store(self, call, yields)
@@ -71,23 +71,22 @@ function handles.forward(row, plain)
     local stand_in = row.defer and row.defer(self, ...)
     if stand_in then return stand_in end
     local call = row.cost ~= "short" and (not row.only_if and name or row.only_if(...))
-    local yields = call and row.cost == "wait" or name == "kv"
-      or name == "table" and select(3, ...) == nil -- The dict passes a scheduler that blocks.
+    local yields = call and row.cost == "wait" or row.yields and row.yields(...)
     local object, message, code = resolve(self, name, yields)
     if object and row.opens_topics then
       local done
       done, message, code = deferred.drain(self, open_declared, yields)
       object = done and object
     end
-    -- Appends wait in first_use.lua instead, which keeps their order.
-    local waits = object and yields and name ~= "append" and name ~= "append_batch"
+    local waits = object and yields and not row.make_way -- Appends wait in their queue instead.
     if waits and not tasks.await_topics(self.scheduler, core.life(object)) then
       object, message, code = closed()
     end
     if not object and row.is_iterator then check.or_throw(nil, message, code) end
     if not object then return nil, message, code end
+    local blocks = not call or self.scheduler:mode(call, row.cost) == "block"
+    if blocks and row.make_way and append_queue[1] then row.make_way(object, ...) end
     if not call then return plain(object, ...) end
-    self.scheduler:mode(call, row.cost)
     return (row.scheduled or plain)(object, ...)
   end
 end

@@ -8,6 +8,7 @@ local core = require "sediment.core"
 local bytes = require "sediment.base.bytes"
 local open_table = require "sediment.local.table"
 local Scheduler = require "sediment.scheduler"
+local tasks = require "sediment.scheduler.tasks"
 
 local offsets = {}
 
@@ -174,14 +175,15 @@ local function compacted(topic)
 end
 
 --- The topic's handle; made when it is missing if `make`. nil alone: it is missing.
-local function open_topic(store, make)
+local function open_topic(store, make, define)
   local topic, message, code = core.store.topic(store, offsets.TOPIC)
   if topic and make then return compacted(topic) end
   if topic or code ~= "unknown_topic" then return topic, message, code end
   if not make then return nil end
   local count = core.option(store, "offsets.topic.num.partitions")
   local bytes_a_segment = core.option(store, "offsets.topic.segment.bytes")
-  return core.store.topic(store, offsets.TOPIC, { partitions = count, cleanup_policy = "compact", segment_bytes = bytes_a_segment })
+  define = define or core.store.topic
+  return define(store, offsets.TOPIC, { partitions = count, cleanup_policy = "compact", segment_bytes = bytes_a_segment })
 end
 
 -- Records of one group, all or none of them. One alone costs no system call.
@@ -315,6 +317,15 @@ function Commits:put(list, add)
     if not done then return nil, message, code end
   end
   return true
+end
+
+--- Does the syncs that the first `put` would. With `may_yield`, a thread does them while the caller yields.
+function Commits:prepare(may_yield)
+  local life = core.life(self.store)
+  local topic = open_topic(self.store, true, may_yield and tasks.define_topic)
+  if not topic then return end
+  self.topic = topic
+  tasks.finish(may_yield and Scheduler.of(life) or Scheduler.blocking, core.begin_reserve(topic, self:partition(), 1))
 end
 
 --- Tells the topic that is written to from one that takes its place when somebody has deleted it; nil: there is none.

@@ -1,6 +1,7 @@
 -- Reads of the remote tier under a scheduler. Threads fetch the bytes; meanwhile the C module
 -- reports would_block, and these wrappers repeat the call. Other stores never report it.
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 
 local remote = {}
@@ -18,7 +19,7 @@ local function pause(object)
     return nil, "the records are in the remote tier, and this phase cannot wait for them; "
       .. "read them in a timer (ngx.timer.at)", "would_block"
   end
-  if core.life(object).closed then return nil, "the store was closed", "closed" end
+  if core.life(object).closed then return closed() end
   return true
 end
 

@@ -1,5 +1,6 @@
 -- State tables of a local store: what sediment/table.lua reads and writes the log through.
 local Scheduler = require "sediment.scheduler"
+local append_queue = require "sediment.scheduler.append_queue"
 local check = require "sediment.base.check"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
@@ -77,25 +78,25 @@ end
 local table_append = core.table_append
 
 function log.append(state, key, value, options, since, preferred)
-  if not (options or since) then
+  if not (options or since or append_queue[1]) then
     return table_append(state.topic, key, value, nil, nil, state.map, preferred)
   end
   local topic, repeats = state.topic, since and since.repeats
   local syncs = options and options.sync == true
   if not syncs or state.scheduler:mode("put{sync=true}", "wait") == "block" then
+    if append_queue[1] then
+      first_use.make_way(topic, { { key = key, value = value } }, options, preferred, repeats)
+    end
     return table_append(topic, key, value, options, since, state.map, preferred, repeats)
   end
-  options = check.copy_with(options, "sync")
-  local append = {
+  return waits.write {
     topic = topic, partition = options.partition or preferred or nil, others = repeats,
-    records = { { key = key, value = value } }, expires = first_use.has_deadline(options),
+    records = { { key = key, value = value } }, options = check.copy_with(options, "sync"),
+    expires = first_use.has_deadline(options),
+    call = function(_, own)
+      return table_append(topic, key, value, own, since, nil, preferred, repeats)
+    end,
   }
-  function append.call()
-    return table_append(topic, key, value, options, since, nil, preferred, repeats)
-  end
-  local offset, p, code = first_use.append(append)
-  if not offset then return offset, p, code end
-  return waits.synced(topic, p, append.others, offset, p)
 end
 
 function log.wait_any(list, timeout_ms, state)

@@ -1,10 +1,12 @@
 -- An attempt of store:transaction on a local store. The C module buffers its reads and writes.
 local Scheduler = require "sediment.scheduler"
 local access = require "sediment.table.access"
+local append_queue = require "sediment.scheduler.append_queue"
 local calls = require "sediment.local.transaction_calls"
 local changes = require "sediment.table.change"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
+local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 local expiry = require "sediment.table.expiry"
 local first_use = require "sediment.local.first_use"
@@ -25,7 +27,6 @@ Attempt.__index = Attempt
 
 local DONE, CONFLICT, FLUSH = 0, 1, 3 -- sdm_commit_status
 local EAGER_TRIES, LONGEST_PAUSE_MS, STOPPING_MS = 3, 20, 1000
-local CLOSED = "the store was closed during the transaction"
 local UNDURABLE = "the transaction was committed, but may not be on the disk: "
 
 local NONE = {}
@@ -46,9 +47,7 @@ local function add(self, method, topic, key, value, options, p)
   local scheduler = type(options) == "table" and self.life.scheduler
   local expires = method == "append" and first_use.has_ttl or first_use.has_deadline
   if scheduler and expires(options) then
-    if not tasks.change_topics(scheduler, core.begin_expiry, topic) then
-      return nil, CLOSED, "closed"
-    end
+    if not tasks.change_topics(scheduler, core.begin_expiry, topic) then return closed() end
   end
   -- What the run writes must not expire before the time that it sees.
   if options and not self.now then self.now = core.now(self.store) end
@@ -219,6 +218,10 @@ local function is_decided(status) return status == nil or status == DONE or stat
 
 -- The usual commit enters no loop, so LuaJIT compiles it into its caller's trace.
 local function decide(self)
+  if append_queue[1] and self.has_writes then
+    append_queue.await_all(self.life)
+    if self.life.closed then return closed() end
+  end
   local groups, tries, stopped_ms = self.offsets and groups_of(self.offsets), 0, nil
   local status, message, code = DONE, nil, nil ---@type any, any, any
   if self.ranges then status, message, code = reads.finish_ranges(self) end
@@ -237,7 +240,7 @@ local function decide(self)
         return nil, "a suspended process holds a lock that the transaction needs", "busy"
       end
     end
-    if self.life.closed then return nil, CLOSED, "closed" end
+    if self.life.closed then return closed() end
     status, message, code = try_commit(self, groups)
   until is_decided(status)
   return status, message, code
@@ -258,7 +261,7 @@ end
 local function flush_reads(self)
   for _, state in ipairs(self) do
     for p = 0, state.partitions - 1 do
-      if self.life.closed then return nil, CLOSED, "closed" end
+      if self.life.closed then return closed() end
       local done, message, code = waits.flush(state.topic, p)
       if not done and code ~= "readonly" then return nil, message, code end
     end
@@ -282,7 +285,8 @@ local function make_durable(self, sync, is_flush_due)
     done, message, code = self.buffer:sync()
   end
   if done then return true end
-  return nil, UNDURABLE .. message, code == "disk_full" and code or "io", "committed"
+  code = (code == "disk_full" or code == "closed") and code or "io"
+  return nil, UNDURABLE .. message, code, "committed"
 end
 
 function Attempt:commit(sync)
@@ -381,7 +385,7 @@ end
 local function begin_run(store, conflicts, keys)
   if conflicts > EAGER_TRIES then
     pause(Scheduler.of(core.life(store)), conflicts)
-    if core.life(store).closed then return nil, CLOSED, "closed" end
+    if core.life(store).closed then return closed() end
   end
   local attempt, message, code = begin(store)
   if not attempt then return nil, message, code end

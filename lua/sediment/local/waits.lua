@@ -1,6 +1,8 @@
 -- The calls of a local store that wait, for records or for the disk, under a scheduler.
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
+local closing = require "sediment.local.closing"
 local core = require "sediment.core"
 local first_use = require "sediment.local.first_use"
 local follow = require "sediment.scheduler.follow"
@@ -14,8 +16,6 @@ local c_append_batch, c_flush = core.append_batch, core.topic.flush
 local c_delete = core.topic.delete_records
 
 local function scheduler_of(topic) return Scheduler.of(core.life(topic)) end
-
-local function closed() return nil, "the store was closed", "closed" end
 
 --- core.wait_any, which yields where it can. Returns "over" if the scheduler is stopping or
 --- `owner` is closed, and true if `has_changed` does.
@@ -96,9 +96,7 @@ function waits.flush_poll(topic, p, ticket, timeout_ms)
   return durable, message, code
 end
 
---- Flushes a partition. A thread of this process does it if the caller can yield.
-function waits.flush(topic, p, delete_before)
-  if not scheduler_of(topic):can_yield() then return c_flush(topic, p) end
+local function flush_on_thread(topic, p, delete_before)
   local ticket, message, code = core.flush_begin(topic, p or 0, delete_before)
   if not ticket then return nil, message, code end
   local durable = core.flush_poll(topic, p or 0, ticket)
@@ -107,11 +105,15 @@ function waits.flush(topic, p, delete_before)
   return durable
 end
 
---- Makes the store's transactions durable, and enlists the partitions that wait for it.
-function waits.flush_journal(store)
+--- Flushes a partition. A thread of this process does it if the caller can yield.
+function waits.flush(topic, p, delete_before)
+  if not scheduler_of(topic):can_yield() then return c_flush(topic, p) end
+  return closing.outlast(core.life(topic), flush_on_thread, c_flush, topic, p, delete_before)
+end
+
+local function flush_journal_on_thread(store)
   local life = core.life(store)
   local scheduler = Scheduler.of(life)
-  if not scheduler:can_yield() then return core.journal_flush(store) end
   local ticket, message, code = core.journal_flush_begin(store)
   if not ticket then return nil, message, code end
   local state, looks = nil, 0
@@ -127,6 +129,13 @@ function waits.flush_journal(store)
   end)
   if looks == 1 then scheduler:yield() end
   return state, message, code
+end
+
+--- Makes the store's transactions durable, and enlists the partitions that wait for it.
+function waits.flush_journal(store)
+  local life = core.life(store)
+  if not Scheduler.of(life):can_yield() then return core.journal_flush(store) end
+  return closing.outlast(life, flush_journal_on_thread, core.journal_flush, store)
 end
 
 --- topic:flush: it first completes what append_async has begun.
@@ -158,28 +167,44 @@ function waits.undurable(offset, message, code)
     code == "disk_full" and code or "io"
 end
 
---- Results of an append to partition `p` and to `others`, once it is durable there.
-function waits.synced(topic, p, others, offset, second)
+-- Returns the results of an append that is made, once `flush` has made it durable.
+local function synced(append, flush)
+  local topic, others = append.topic, append.others
+  local offset, second, third = first_use.results(append)
+  if not offset then return offset, second, third end
+  local p = append.is_batch and third or second
   for i = others and #others or 0, 0, -1 do
-    if core.life(topic).closed then return waits.undurable(offset, select(2, closed())) end
-    local durable, message, code = waits.flush(topic, i == 0 and p or others[i])
+    if append.life.closed then return waits.undurable(offset, select(2, closed())) end
+    local durable, message, code = flush(topic, i == 0 and p or others[i])
     if not durable then return waits.undurable(offset, message, code) end
   end
   return offset, second
 end
 
+local function write_yielding(append)
+  first_use.append(append)
+  return synced(append, flush_on_thread)
+end
+
+local function write_at_close(append) return synced(append, c_flush) end
+
+--- Appends durably, for a caller that can yield.
+---@param append sediment.first_use.append
+---@return any, any, any
+function waits.write(append)
+  local life = core.life(append.topic)
+  if life.closed then return closed() end -- One write to a table can take several appends.
+  return closing.outlast(life, write_yielding, write_at_close, append)
+end
+
 --- topic:append{sync=true}
 function waits.append(topic, key, value, options)
   if not scheduler_of(topic):can_yield() then return c_append(topic, key, value, options) end
-  options = copy_with(options, "sync", nil)
-  local append = {
-    topic = topic, partition = options.partition,
-    records = { { key = key, value = value } }, expires = first_use.has_ttl(options),
-    call = function() return c_append(topic, key, value, options) end,
+  return waits.write {
+    topic = topic, partition = options.partition, expires = first_use.has_ttl(options),
+    records = { { key = key, value = value } }, options = copy_with(options, "sync"),
+    call = function(_, own) return c_append(topic, key, value, own) end,
   }
-  local offset, p, code = first_use.append(append)
-  if not offset then return nil, p, code end
-  return waits.synced(topic, p, append.others, offset, p)
 end
 
 --- topic:append_batch{sync=true}
@@ -187,15 +212,11 @@ function waits.append_batch(topic, records, options)
   if not scheduler_of(topic):can_yield() or type(records) ~= "table" then
     return core.topic.append_batch(topic, records, options)
   end
-  options = copy_with(options, "sync", nil)
-  local append = {
-    topic = topic, partition = options.partition, records = records,
-    expires = first_use.has_ttl(options),
-    call = function() return c_append_batch(topic, records, options) end,
+  return waits.write {
+    topic = topic, partition = options.partition, expires = first_use.has_ttl(options),
+    records = records, options = copy_with(options, "sync"), is_batch = true,
+    call = function(...) return c_append_batch(topic, ...) end,
   }
-  local first, last, p = first_use.append(append)
-  if not first then return nil, last, p end
-  return waits.synced(topic, p, append.others, first, last)
 end
 
 return waits

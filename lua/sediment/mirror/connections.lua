@@ -8,6 +8,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local guard = require "sediment.scheduler.guard"
 local new_open = require "sediment.api.open"
+local tasks = require "sediment.scheduler.tasks"
 
 local must, plain_open = call.must, new_open()
 
@@ -56,7 +57,9 @@ end
 
 local function open_directory(self, path, options)
   if self.scheduler == Scheduler.blocking then return plain_open(path, options) end
+  tasks.open_ahead(self.scheduler, self, path, options)
   local handle, message, code = new_open(self.scheduler)(path, options)
+  tasks.end_open(self)
   return handle and guard.target_of(handle).plain, message, code
 end
 

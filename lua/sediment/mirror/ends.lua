@@ -18,6 +18,7 @@ local local_api = require "sediment.api.local"
 local must = require("sediment.base.check").or_throw
 local numbers = require "sediment.base.numbers"
 local plain_open = require "sediment.api.open"()
+local tasks = require "sediment.scheduler.tasks"
 
 local ends = {}
 
@@ -201,6 +202,11 @@ end
 
 local WEEK_MS = 7 * 24 * 3600 * 1000      -- the default retention.ms
 
+local function define_topic(store, path, name, config)
+  if address.is_cluster(path) then return store:topic(name, config) end
+  return tasks.define_topic(store, name, config)
+end
+
 local function make_topic(store, name, source, path, wants)
   local configs, message, code = source:configs()
   local count
@@ -218,7 +224,7 @@ local function make_topic(store, name, source, path, wants)
   local given = fitting(configs, source, store, path, wants.tell)
   given.partitions, given.replication = count, wants.replication
   for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end
-  return store:topic(name, given)
+  return define_topic(store, path, name, given)
 end
 
 -- A record goes to the partition of its number. A topic that holds a copy grows with its source (init.lua).
@@ -287,5 +293,6 @@ function ends.target(path, name, source, wants)
 end
 
 ends.stored, ends.make_topic, ends.check_replicas, ends.without_zero = stored, make_topic, check_replicas, without_zero
+ends.define_topic = define_topic
 
 return ends

@@ -73,6 +73,8 @@ end
 ---@param status table
 ---@param state? sediment.mirror.progress what the target is known to have
 function Reporter:write(status, state)
+  local life = core.life(self.store)
+  if life.scheduler and not self.commits:place() then self.commits:prepare(true) end
   local topic, list = must(self.store:topic(self.topic)), {}
   local id = core.topic_id(topic)
   if state and state.id ~= hex(id) then state = nil end
@@ -85,7 +87,6 @@ function Reporter:write(status, state)
   if self.role == "source" then measure(topic, list, status) end
   status.role, status.peer = self.role, self.peer
   list[1].metadata = mirror_status.encode(status)
-  local life = core.life(self.store)
   local before = life.permanent_group
   life.permanent_group = self.group
   local ok, done, message, code = pcall(self.commits.put, self.commits, list)

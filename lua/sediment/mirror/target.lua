@@ -8,6 +8,7 @@ local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
 local remote = require "sediment.local.remote"
+local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
 
 local must = call.must
@@ -41,7 +42,7 @@ local function open_or_create(self, name, config)
   local topic, message, code = self.store:topic(name)
   if code == "unknown_topic" then
     config.replication = self.is_cluster and must(kafka().replicas(self.log.topic)) or nil
-    topic, message, code = self.store:topic(name, config)
+    topic, message, code = ends.define_topic(self.store, self.log.where, name, config)
   end
   self.topics[name] = must(topic, message, code)
   return topic
@@ -96,6 +97,11 @@ function Target:now() return self.is_cluster and core.wall_ms() or core.now(self
 ---@param count integer
 function Target:grow(count)
   if must(self.log:count()) >= count then return end
+  local scheduler = not self.is_cluster and core.life(self.store).scheduler
+  if scheduler then
+    must(tasks.change_topics(scheduler, core.begin_partitions, self.log.topic, count))
+    if must(self.log:count()) >= count then return end
+  end
   local done, message, code = self.log.topic:alter { partitions = count }
   -- Another source may have added even more.
   if not done and must(self.log:count()) < count then must(nil, message, code) end

@@ -1,5 +1,6 @@
 -- Iterators that follow a log: who waits for more lets other requests run, and who is far behind does as he catches up.
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
 local record_size = require "sediment.base.record_size"
 
 -- An iterator over what `next_record` gives, which may be called again when it has given nil. It waits where nothing came since the look
@@ -12,7 +13,7 @@ local function follow(scheduler, life, options, next_record, log_end_of, wait)
       local offset, key, value, timestamp, headers = next_record()
       if offset ~= nil then
         pace(record_size(key, value, headers))
-        if life.closed then check.or_throw(nil, "the store was closed", "closed") end
+        if life.closed then check.or_throw(closed()) end
         return offset, key, value, timestamp, headers
       end
       local log_end = check.or_throw(log_end_of(p))

@@ -1,4 +1,5 @@
 -- Waits for the tasks of csrc/store/task. They are rare, so their waiters poll.
+local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 
 local tasks = {}
@@ -37,7 +38,7 @@ end
 function tasks.await_topics(scheduler, life)
   if not (life.topics_task and scheduler:can_yield()) then return true end
   while tasks.is_changing_topics(life) do tasks.finish(scheduler, life.topics_task) end
-  if life.closed then return nil, "the store was closed", "closed" end
+  if life.closed then return closed() end
   return true
 end
 
@@ -57,7 +58,20 @@ function tasks.change_topics(scheduler, begin, object, ...)
   return tasks.await_topics(scheduler, life)
 end
 
---- The same ahead of core.open. All callers share one task, which `owner` keeps until `end_open`.
+--- store:topic with configs, on a local store. A thread syncs if the caller can yield.
+---@param store any
+---@param name string
+---@param config table
+---@return any, string?, string?
+function tasks.define_topic(store, name, config)
+  local scheduler = core.life(store).scheduler
+  if scheduler and not tasks.change_topics(scheduler, core.begin_topic, store, name, config) then
+    return closed()
+  end
+  return store:topic(name, config)
+end
+
+--- Runs a task ahead of core.open. All callers share it, and `owner` keeps it until `end_open`.
 ---@param scheduler sediment.scheduler
 ---@param owner table
 ---@param path string

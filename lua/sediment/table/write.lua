@@ -22,6 +22,7 @@ local FROM_START = {} -- Partitions that were added after an append have only ne
 
 -- Readers of committed records stop where an open transaction begins.
 local function read_past(self, p, offset)
+  if self.life.closed then return true end -- The close has completed a write that waited.
   local ok, count, message, code = pcall(self.read_on, self)
   if not ok then
     local is_ours = count == self.malformed and type(count) == "string"
@@ -56,7 +57,7 @@ end
 
 local function supersede(self, key, value, options, since, written, offset, p, code)
   if not offset then return nil, p, code end
-  if self.partitions == 1 or self.closed then return offset, p end
+  if self.partitions == 1 or self.closed or self.life.closed then return offset, p end
   local holder, is_extended = self.locate(self, key)
   if holder ~= false and (holder or p) == p and not is_extended then return offset, p end
   local is_placed = options and options.partition ~= nil
@@ -64,7 +65,7 @@ local function supersede(self, key, value, options, since, written, offset, p, c
   written[p] = offset
   if written[holder] and value ~= nil and not is_placed then offset, p = written[holder], holder end
   options = options and copy_with(options, "partition")
-  while not self.closed do
+  while not (self.closed or self.life.closed) do
     local rival = find_rival(self.versions_of(self, key), value, written, since)
     if not rival then break end
     local again, message, why =

@@ -4,6 +4,7 @@
 -- A snapshot there knows in addition, in front of the table's schema, when the table had read what it has, and of each partition which
 -- record it read last. By the time it is known whether deletions may have been missed (deletions.lua), by the records whether the topic is
 -- another one by now, of the same name.
+local closed = require "sediment.base.closed"
 local kafka_core = require "sediment.kafka.core"
 local core = require "sediment.core"
 local identity = require "sediment.kafka.table.identity"
@@ -47,10 +48,13 @@ local function state_store(store)
   if not life.state and dir then tasks.open_ahead(Scheduler.of(life), life, dir, options_of(life.readonly, mode, life.clock)) end
   if not (life.state or life.closed) and dir then life.state, message, code = open_dir(dir, life.readonly, mode, life.clock) end
   tasks.end_open(life)
-  if life.closed then return nil, "the store was closed", "closed" end
+  if life.closed then return closed() end
   return life.state, message, code
 end
 snapshots.state_store = state_store
+
+--- tasks.open_ahead for check_dir.
+function snapshots.open_ahead(scheduler, owner, dir, readonly, mode) tasks.open_ahead(scheduler, owner, dir, options_of(readonly, mode)) end
 
 --- Makes the folder where it is missing, and sees whether it can be used: what is wrong is told when the cluster's store is opened, and not
 --- by the first table that is closed. { has_offline_table = } of that address, or nil, message, code.

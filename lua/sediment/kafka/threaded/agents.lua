@@ -6,6 +6,7 @@
 --
 -- Questions that are short go to whichever agent has least to do; there are as many as have been needed at the same time, up to a limit. A
 -- consumer waits for long, so each group has an agent of its own, and each consumer without a group.
+local closed = require "sediment.base.closed"
 local core = require "sediment.kafka.core"
 
 local Agents = {}
@@ -26,8 +27,6 @@ local function new(scheduler, path, options, timeout_ms)
 end
 
 -- ------------------------------------------------------------------------------------------------------------------------------- asking
-
-local function closed() return nil, "the store was closed", "closed" end
 
 local function start(self)
   if self.is_stopped then return closed() end

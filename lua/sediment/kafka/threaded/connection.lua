@@ -1,10 +1,13 @@
 -- Opens the producer and the agents behind a store's handle, once the host has forked.
 local agents = require "sediment.kafka.threaded.agents"
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
 local deferred = require "sediment.base.deferred"
 local kafka = require "sediment.kafka.backend"
 local kafka_core = require "sediment.kafka.core"
 local remembered = require "sediment.kafka.threaded.remembered"
+local snapshots = require "sediment.kafka.table.snapshots"
+local tasks = require "sediment.scheduler.tasks"
 
 local connection = {}
 
@@ -28,6 +31,7 @@ end
 local function begin(self)
   local options = self.options
   local writer, message, code = kafka.open(self.path, writers_options(self), true)
+  tasks.end_open(self)
   if not writer then return nil, message, code end
   self.writer, kafka_core.life(writer).scheduler = writer, self.scheduler
   local agent_options = check.copy_with(options or {}, "clock", nil)
@@ -35,6 +39,21 @@ local function begin(self)
   self.agents = agents.new(self.scheduler, self.path, agent_options, kafka_core.timeout_ms(writer))
   remembered.begin(self)
   return self
+end
+
+--- For a call that may yield: has a thread open `state_dir`, whose check would otherwise sync.
+---@param self table
+---@return true?, string?, string?
+function connection.prepare(self)
+  local options = self.options
+  if self.writer or self.closed or type(options) ~= "table" or not options.state_dir then
+    return true
+  end
+  kafka.check(self.path, options)
+  snapshots.open_ahead(self.scheduler, self, options.state_dir, options.readonly, options.mode)
+  if self.writer or self.closed then tasks.end_open(self) end
+  if self.closed then return closed() end
+  return true
 end
 
 --- The store itself, if it can be used: open, or opened now.
@@ -56,7 +75,9 @@ end
 ---@param ms? integer the deadline, if it is not the store's
 ---@return table?, string?, string?
 function connection.reachable(self, call, instead, ms)
-  local usable, message, code = connection.usable(self, call)
+  self.scheduler:check_forked(call)
+  local usable, message, code = connection.prepare(self)
+  if usable then usable, message, code = connection.usable(self, call) end
   if not usable then return nil, message, code end
   self.scheduler:mode(call, "wait", nil, instead)
   local errand = self.agents:errand(ms)

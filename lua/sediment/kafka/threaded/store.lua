@@ -53,7 +53,9 @@ end)
 
 function Store:table(name, options)
   local is_offline = type(options) == "table" and options.offline == true
-  local ready, message, code = (is_offline and connection.usable or connection.reachable)(self, "table")
+  self.scheduler:check_forked "table"
+  local ready, message, code = connection.prepare(self)
+  if ready then ready, message, code = (is_offline and connection.usable or connection.reachable)(self, "table") end
   if not ready then return nil, message, code end
   return state_table.open(self, name, options)
 end
@@ -89,6 +91,7 @@ local function open(self)
     return true
   end
   self.scheduler:mode("open", "wait")
+  connection.prepare(self)
   local begun, message, code = connection.usable(self, "open")
   local offline_ms = begun and kafka_core.life(self.writer).offline_ms
   if begun then begun, message, code = self.agents:errand(offline_ms or nil):ask "open" end

@@ -2,6 +2,7 @@
 local append_async = require "sediment.kafka.append_async"
 local all_partitions = require "sediment.base.all_partitions"
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
 local kafka_configs = require "sediment.kafka.configs"
 local kafka_core = require "sediment.kafka.core"
 local follow = require "sediment.scheduler.follow"
@@ -151,7 +152,7 @@ local function wait(self, offset, timeout_ms, p)
     local left = until_ms - kafka_core.monotonic_ms()
     if log_end or message or left <= 0 then return log_end, message, code end
     if watch(self.store, self.name, p or 0, offset, left) == "over" then until_ms = 0 end
-    if self.store.closed then return nil, "the store was closed", "closed" end
+    if self.store.closed then return closed() end
   end
 end
 

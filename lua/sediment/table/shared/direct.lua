@@ -1,5 +1,6 @@
 -- The short paths of put and incr, for a shared table that is read from its file and has one
 -- partition. They return as core.table_append, or false to leave the call to the general path.
+local append_queue = require "sediment.scheduler.append_queue"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 
@@ -23,6 +24,7 @@ local USE_BINDING = 2 -- csrc/lua/table/direct.c
 function direct.put(state, key, value)
   local map = state.map
   if state.source ~= map or state.partitions ~= 1 or not state.writable then return false end
+  if append_queue[1] then return false end
   if not put then
     if state.topic:partitions() ~= 1 then return false end
     return table_append(state.topic, key, value, nil, nil, map)
@@ -41,7 +43,7 @@ end
 ---@return integer|false|nil offset, any partition, any partitions, integer? status, integer? sum
 function direct.incr(state, key, step, init, ttl_ms)
   if state.source ~= state.map or state.partitions ~= 1 or not state.writable then return false end
-  if state.decode then return false end
+  if state.decode or append_queue[1] then return false end
   local rc = incr and incr(state.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out)
     or USE_BINDING
   if rc == 1 then return out.offset, out.partition, out.partitions, out.status, out.sum end
