@@ -20,14 +20,18 @@ local IDLE = {
   log_retention_check_interval_ms = "1000d",
 }
 
---- The process's handle, which stays open between requests.
-function worker.store(readonly, scheduler)
-  local mode = (readonly and "readonly" or "writable") .. (scheduler and " scheduled" or "")
-  worker.stores[mode] = worker.stores[mode] or worker.must(sediment.open("store", {
+function worker.open(readonly, scheduler)
+  return worker.must(sediment.open("store", {
     readonly = readonly, background = not worker.now and not readonly,
     clock = worker.now and function() return worker.now end,
     options = not worker.now and IDLE or nil, scheduler = scheduler,
   }))
+end
+
+--- The process's handle, which stays open between requests.
+function worker.store(readonly, scheduler)
+  local mode = (readonly and "readonly" or "writable") .. (scheduler and " scheduled" or "")
+  worker.stores[mode] = worker.stores[mode] or worker.open(readonly, scheduler)
   return worker.stores[mode]
 end
 

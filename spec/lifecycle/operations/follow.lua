@@ -6,35 +6,9 @@ local model = require "lifecycle.model"
 local steps, remote = {}, {}
 
 local PATIENCE_MS = 3000
-local waiting = {}
+local scheduler, run_once = require "lifecycle.loop"()
 
 local function now() return require("sediment.core").monotonic_ms() end
-
-local scheduler = {
-  log = function() end, -- The topic may be deleted for a while.
-  spawn = function(f) waiting[#waiting + 1] = { thread = coroutine.create(f), due = 0 } end,
-  wait = function(fd, ms)
-    waiting[#waiting + 1] = { thread = coroutine.running(), fd = fd, due = now() + ms }
-    coroutine.yield()
-  end,
-}
-
-local function is_readable(fd)
-  local file = assert(io.open("/proc/self/fdinfo/" .. fd))
-  local count = file:read("*a"):match "eventfd%-count:%s*(%x+)"
-  file:close()
-  return count ~= "0"
-end
-
-local function run_once()
-  local round = waiting
-  waiting = {}
-  for _, waiter in ipairs(round) do
-    if now() >= waiter.due or is_readable(waiter.fd) then assert(coroutine.resume(waiter.thread))
-    else waiting[#waiting + 1] = waiter end
-  end
-  require("sediment.core").sleep_ms(1)
-end
 
 --- Returns the table's contents once they are as expected, or after a while.
 function remote.follow(worker, step)
