@@ -31,6 +31,7 @@ end
 local function begin(self)
   local options = self.options
   local writer, message, code = kafka.open(self.path, writers_options(self), true)
+  if writer and self.opening then snapshots.state_store(writer) end -- Closing it would sync.
   tasks.end_open(self)
   if not writer then return nil, message, code end
   self.writer, kafka_core.life(writer).scheduler = writer, self.scheduler
