@@ -31,6 +31,7 @@ function state_table.open(log, scheduler, store, name, options)
   common.pace = scheduler:pacer(options.follow or options.time) or false
   local asks = options.is_fresh and not (options.follow and log.waits_on_network)
   common.is_current = asks and log.is_current or false
+  common.kv = options.is_fresh and { follows_cluster = not asks } or false
   local open = options.shared and open_shared or open_in_memory ---@type function
   local state
   state, message, code = open(common, options)

@@ -86,7 +86,8 @@ describe("a shared table that is only read", function()
   local function into_closed_pipe(redirection, ...)
     local line = "cd %s && mkfifo p && exec 3<> p 4> p 3<&- && (%s) %s; echo $?"
     local command = scripts.sediment_command(directory, ...)
-    assert.equal("141\n", scripts.shell(line:format(scripts.quote(directory), command, redirection)))
+    line = line:format(scripts.quote(directory), command, redirection)
+    assert.equal("141\n", scripts.shell(line))
   end
 
   for _, write in ipairs { "print 'x'", "io.write(('x'):rep(1e5))", "io.stderr:write 'x'" } do

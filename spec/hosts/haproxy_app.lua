@@ -9,6 +9,10 @@ local topic = assert(store:topic("t", {}))
 local _, at_load = pcall(topic.append, topic, "k", "v")
 local at_init, followed, is_waiting, is_held
 
+local changed = {}
+local function on_change(key, value) changed[key] = value end
+assert(store:kv("unused", { follow = true, on_change = on_change }))
+
 core.register_init(function() at_init = select(2, pcall(store.table, store, "t")) end)
 
 core.register_task(function()
@@ -42,6 +46,11 @@ end
 local scenarios = {}
 
 function scenarios.loading() return at_load .. "\n" .. at_init end
+
+function scenarios.declared()
+  assert(store:kv "unused":put("k", "followed"))
+  return changed.k or "not yet"
+end
 
 function scenarios.threads()
   local threaded, _, code = sediment.open("threaded", { scheduler = "haproxy" })

@@ -77,6 +77,7 @@ describe("the scheduler haproxy", function()
     start {}
     assert.matches("^append: not while HAProxy starts.*\ntable: not while", haproxy:get "loading")
     assert.matches("^%S*haproxy_app.lua:%d+: bad argument #1 to 'get'", haproxy:get "misuse")
+    expect("followed", "declared")
   end)
 
   it("blocks where it cannot yield, but not until a record comes", function()

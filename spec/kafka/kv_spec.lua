@@ -41,6 +41,48 @@ describe("store:kv on a cluster", function()
     assert.truthy(({ timeout = true, unavailable = true })[code_of_get()])
   end)
 
+  local function recreate(config, options)
+    local other = real.open(options)
+    assert(other:delete_topic(name))
+    return other, assert(real.await(60, function()
+      local again = other:topic(name, config)
+      return again and again:latest() == 0 and again
+    end))
+  end
+
+  -- The first read may fail, since its connections knew the old topic.
+  local function read(state, key)
+    return real.await(60, function()
+      local ok, value = pcall(state.get, state, key)
+      return ok and { value or false } or value.code == "policy" and { "policy" }
+    end)[1] or nil
+  end
+
+  it("does not take a new topic's commit marker for its own compacted record", function()
+    assert(kv:put("last", "old"))
+    local other, again = recreate({ cleanup_policy = "compact" }, { transactional_id = name })
+    for _, key in ipairs { "a", "b" } do
+      assert(other:transaction(function(tx) tx:append(again, key, "new") end))
+    end
+    assert.same({ a = "new" }, { a = read(kv, "a"), k = read(kv, "k") })
+  end)
+
+  it("notices a recreated topic if it is read-only", function()
+    local private = assert(real.open { readonly = true, state_dir = support.path() }:kv(name))
+    local based = assert(real.open { readonly = true, state_dir = dir }:kv(name))
+    local _, again = recreate { cleanup_policy = "compact" }
+    assert(again:append("a", "new") and again:append("b", "new"))
+    for _, each in ipairs { private, based } do
+      assert.same({ a = "new" }, { a = read(each, "a"), k = read(each, "k") })
+    end
+  end)
+
+  it("rejects a recreated topic whose retention deletes keys", function()
+    assert(select(2, recreate { retention_ms = "7d" }):append("a", "new"))
+    assert.equal("policy", read(kv, "a"))
+    assert.equal("policy", select(3, kv:put("b", "new")))
+  end)
+
   it("notices a recreated topic of the same length at once", function()
     assert.equal("old", kv:get "k")
     local other = real.open { state_dir = support.path() }
@@ -62,13 +104,19 @@ describe("store:kv on a cluster", function()
         asks, follows, new = store:kv %q, store:kv(%q, { follow = true }), store:kv %q
       }]]):format(real.PATH, dir, name, name, name .. "-new"),
       server = [[location /set {
-        set_by_lua_block $v { return follows:get "k" .. select(2, pcall(asks.get, asks, "k")) }
+        set_by_lua_block $v {
+          local function get(kv) return tostring((select(2, pcall(kv.get, kv, "k")))) end
+          return get(follows) .. get(asks)
+        }
         return 200 $v;
       }]],
     }
+    assert(real.await(60, function() return nginx:get "/set":find "^old" end))
     assert.equal("oldold0", workers.run 'return asks:get "k" .. follows:get "k" .. new:count()')
     assert.matches("^oldget: not in set_by_lua.*follow = true", nginx:get "/set")
     assert(topic:append("k", "new"))
     assert.equal("new", workers.run 'return asks:get "k"')
+    assert(store:delete_topic(name))
+    assert(real.await(60, function() return nginx:get "/set":find("^[^:]*" .. "topic") end))
   end)
 end)

@@ -9,6 +9,16 @@ describe("store:kv in init_by_lua*", function()
     support.cleanup()
   end)
 
+  it("says that on_change waits for the first use", function()
+    nginx = server.start { workers = 1, http = ([[init_by_lua_block {
+      local log = ngx.log -- The configured log is not open yet.
+      ngx.log = function(_, line) logged = line end
+      require("resty.sediment").open(%q):kv("t", { follow = true, on_change = print })
+      ngx.log = log
+    }]]):format(support.path()), server = "location / { content_by_lua 'ngx.print(logged)'; }" }
+    assert.matches("calls on_change only after its first use", nginx:get "/")
+  end)
+
   it("opens at its first use in any phase, and is current there", function()
     local path, store = support.begin { retention_ms = "1d" }
     nginx = server.start {

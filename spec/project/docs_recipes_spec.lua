@@ -193,7 +193,8 @@ describe("docs/recipes.md", function()
     assert.equal("", mirror("--from", "latest"))
 
     support.now = os.time() * 1000 - 5000
-    assert(customers:append("3", "gone", { ttl = 1 }) and customers:append("4", "x", { ttl = "1d" }))
+    assert(customers:append("3", "gone", { ttl = 1 }))
+    assert(customers:append("4", "x", { ttl = "1d" }))
     assert.equal("4|x\n", mirror())
     local database = scripts.quote(directory .. "/mirror.db")
     scripts.shell("sqlite3 " .. database .. " 'UPDATE customers SET expires = 1'")

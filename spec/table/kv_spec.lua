@@ -41,6 +41,74 @@ describe("store:kv", function()
     assert.same({ 1 }, { calls, watcher:poll(0) })
   end)
 
+  it("continues with a recreated topic in every kind of write", function()
+    local store = support.open(support.path())
+    local kv = assert(store:kv "t")
+    local function in_tx(f) return function() return store:transaction(f) end end
+    for i, write in ipairs {
+      function() return kv:put("n", 8) end,
+      function() return kv:incr "n" end,
+      function() return kv:put("n", 8, { keep_ttl = true }) end,
+      in_tx(function(tx) tx:put(kv, "n", 8) end),
+      in_tx(function(tx) tx:incr(kv, "n") end),
+      in_tx(function(tx) tx:put(kv, "n", tx:get(kv, "n") + 1) end),
+    } do
+      assert(store:delete_topic "t")
+      local _, message, code = write()
+      assert.same({ "unknown_topic", "topic 't' was deleted; store:kv creates it again" },
+        { code, message }, i)
+      assert(store:topic("t", { cleanup_policy = "compact" }):append("n", 7))
+      assert(write())
+      assert.equal("8", kv:get "n")
+    end
+  end)
+
+  it("does not take an offset of a deleted topic for one of the new topic", function()
+    local store = support.open(support.path())
+    local locks = assert(store:kv "t")
+    local mine = assert(locks:add("job", "me"))
+    assert(locks:put("other", 1) and store:delete_topic "t" and store:kv "t":add("job", "you"))
+    assert.equal("conflict", select(3, locks:delete("job", { if_offset = mine })))
+    assert(locks:delete("next", { if_offset = locks:add("next", "me") }))
+  end)
+
+  it("makes each step of a loop a read", function()
+    local topic, store = support.topic { cleanup_policy = "compact" }
+    for _, ordered in ipairs { false, true } do
+      local kv = assert(store:kv("t", { ordered = ordered }))
+      assert(kv:put("a", 1) and kv:put("b", 1))
+      local step = ordered and kv:range() or kv:pairs()
+      assert(topic:append(step() == "a" and "b" or "a", nil))
+      assert.is_nil(step())
+    end
+    local step = store:kv "t":pairs()
+    assert(store:delete_topic "t" and store:kv "t")
+    assert.equal("unknown_topic", select(2, pcall(step)).code)
+  end)
+
+  it("reports that its store was removed", function()
+    local path = support.path()
+    local store = support.open(path)
+    local kv = assert(store:kv "t")
+    assert(kv:put("k", 1))
+    local reader = assert(sediment.open(path, { readonly = true }))
+    finally(function() reader:close() end)
+    local reading = assert(reader:kv "t")
+    assert.same({ "1", "1" }, { kv:get "k", (reading:get "k") })
+    os.execute("rm -r '" .. path .. "'")
+    assert.equal("io", select(2, pcall(kv.get, kv, "k")).code)
+    assert.equal("unknown_topic", select(2, pcall(reading.get, reading, "k")).code)
+    assert.equal("io", select(3, kv:put("k", 2)))
+  end)
+
+  it("creates its topic under the store's defaults only if they keep keys", function()
+    local store = support.open(support.path())
+    assert(store:set_defaults { min_compaction_lag_ms = "1d" } and store:kv "lagging")
+    assert(store:policy("trim", "return { segment = function() return 'delete' end }"))
+    assert(store:set_defaults { policy_script = "trim" })
+    assert.equal("policy", select(3, store:kv "trimmed"))
+  end)
+
   it("rejects only a policy script that can delete segments", function()
     local store = support.open(support.path())
     for hook, code in pairs { key = false, segment = "policy" } do
@@ -89,6 +157,23 @@ describe("another table", function()
       assert(topic:alter { cleanup_policy = "compact" })
       assert.is_nil(t:stats().warning)
     end
+  end)
+
+  it("warns about a rare write among many, and about a script that deletes", function()
+    local topic, store = support.topic { cleanup_policy = "compact" }
+    for _, options in ipairs { false, { ttl = "8d" } } do
+      local t = assert(store:table "t")
+      for i = 1, 500 do assert(t:put(i, 1, { ttl = "1h" })) end
+      assert(t:put("rare", 1, options or nil) and topic:alter { cleanup_policy = "compact,delete" })
+      assert.matches("retention.ms", t:stats().warning)
+      assert(topic:alter { cleanup_policy = "compact" })
+    end
+    assert(store:policy("p", "return { segment = function() end }"))
+    assert(topic:alter { policy_script = "p" })
+    local kv = assert(store:kv "t")
+    assert(kv:put("k", 1) and not kv:stats().warning)
+    assert(store:policy("p", "return { segment = function() return 'delete' end }"))
+    assert.matches("script 'p' can delete", kv:stats().warning)
   end)
 
   it("promises no more time than retention leaves, also after a change of the configs", function()

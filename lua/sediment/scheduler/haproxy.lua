@@ -37,10 +37,14 @@ end
 -- HAProxy 2.6 never releases the function of a task, so all tasks have the same one.
 local function run_job() guard.call("task", table.remove(jobs, 1)) end
 
-local function spawn(f)
-  if core.haproxy_context() == nil then return false end
+local function add_task(f)
   jobs[#jobs + 1] = f
   haproxy.register_task(run_job)
+end
+
+local function spawn(f)
+  if core.haproxy_context() == nil then return false end
+  add_task(f)
   return true
 end
 
@@ -70,7 +74,7 @@ return function()
   end
   return {
     mode = mode, before_fork = before_fork, stopping = stopping, spawn = spawn, pause = pause,
-    guard = guard.call, log = haproxy.Warning, linger = linger,
+    guard = guard.call, log = haproxy.Warning, linger = linger, after_fork = add_task,
     condition = function() return condition end,
     request = function() return (select(2, core.haproxy_context())) end,
     has_thread = function(index, thread) return debug.getregistry()[index] == thread end,

@@ -26,6 +26,7 @@ local HOSTS = {
 ---@field log? fun(message: string)
 ---@field loop? fun(): any identifies the running loop, if there can be several
 ---@field before_fork? fun(call: string): string? why no store may be opened yet
+---@field after_fork? fun(f: function) runs it in the background once stores may be opened
 ---@field request? fun(): any for a host that drops the coroutines of a request without notice
 ---@field has_thread? fun(request: any, thread: thread): boolean
 ---@field guard? fun(call: string, f: function, ...): ... for a host that preempts; see guard.lua

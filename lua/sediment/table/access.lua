@@ -27,6 +27,8 @@ local access = { UNCOMMITTED = -1 } -- the offset and partition of a buffered re
 ---@field least_offset integer that a condition can name
 ---@field options table<string, table> by method
 
+local HUGE = math.huge
+
 local OPTIONS = {
   put = "headers if_offset if_partition keep_ttl partition sync timestamp ttl",
   add = "headers partition sync timestamp ttl",
@@ -125,9 +127,12 @@ end
 local function separate(signature, state, method, text, options)
   local argument = signature.shift > 0 and (method == "delete" and 3 or 4) or nil
   usage.check_options(method, argument, options, signature.options[method])
-  access.ttl_ms(method, nil, options.ttl)
+  local ttl = access.ttl_ms(method, nil, options.ttl) or HUGE
   local offset, p = access.condition(signature, method, options)
   local keeps_ttl = options.keep_ttl
+  if text and ttl > state.longest_ttl and not (keeps_ttl or options.headers) then
+    state.longest_ttl, state.unchecked = ttl, -1
+  end
   if offset ~= nil or keeps_ttl ~= nil then
     options = check.copy_with(options, "keep_ttl")
     options.if_offset, options.if_partition = nil, nil
@@ -163,7 +168,10 @@ function access.prepare(signature, state, method, key, value, options)
   if options ~= nil or method == "add" then
     return separate(signature, state, method, value, options == nil and {} or options)
   end
-  if state.unchecked < 0 and value then retention.check_write(state) end
+  if value and (state.unchecked < 0 or state.longest_ttl < HUGE) then
+    state.longest_ttl = HUGE
+    retention.check_write(state)
+  end
   return true, value
 end
 

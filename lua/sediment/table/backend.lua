@@ -23,6 +23,7 @@ local backend = {}
 --- A number that changes with any bound, or false if there is no cheap one.
 ---@field bounds_sum fun(topic: any): integer|false
 ---@field is_current fun(map: any): boolean false unless a cheap check shows that it lacks nothing
+---@field check_topic fun(topic: any): ... true unless a cheap check shows that it is gone
 ---@field ends fun(topic: any, count: integer): ... the log ends, with open transactions
 --- The configs and their version, unless that is the given one. It makes no request.
 ---@field changed_config fun(topic: any, version: any): table?, any
@@ -54,7 +55,7 @@ local CAPABILITIES = {
 local FUNCTIONS = {
   "life", "now", "open_topic", "partitioner", "bounds", "bounds_sum", "cut", "hides_partial_round",
   "reader", "append", "wait_any", "map_open", "update_shared", "is_current", "ends",
-  "changed_config",
+  "changed_config", "check_topic",
 }
 
 local function expect(log, names, kind)

@@ -66,7 +66,7 @@ local function conflict(change, state, key, offset, p)
   elseif p ~= (partition or p) then
     return ("is in partition %d, not %.0f"):format(p, partition)
   elseif offsets.is_ambiguous(state, key, offset, p, partition ~= nil) then
-    return "may have had this offset in another partition; read its entry again"
+    return "may have had this offset in another partition or a deleted topic; read its entry again"
   end
 end
 

@@ -141,7 +141,8 @@ local function add_expiry_methods(Table, check_open)
       local sum, message, code = write.incr(self, key, by, init, ms)
       if sum and self.unchecked < 0 then retention.check_key(self, key) end
       if sum then return sum end
-      if sum == nil then return nil, message, code end
+      local may_reopen = code == "unknown_topic" and self.kv
+      if sum == nil and not may_reopen then return nil, message, code end
     end
     return atomic.incr(write.modify, nil, self, key, by, init, ms, sync)
   end
@@ -227,12 +228,12 @@ function class.new()
   ---@return fun(): string?, any
   function Table:pairs(options)
     check_open(self, "pairs")
-    return self.iterate(self, class.prefix_of(options))
+    return freshness.each_step(self, self.iterate(self, class.prefix_of(options)))
   end
 
   function Table:__pairs()
     check_open(self, "pairs", 4)
-    return self.iterate(self, "")
+    return freshness.each_step(self, self.iterate(self, ""))
   end
 
   add_expiry_methods(Table, check_open)

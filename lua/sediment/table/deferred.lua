@@ -7,10 +7,12 @@ local deferred = {}
 local Deferred = { __name = "sediment.table" } ---@type table<string, any>
 Deferred.__index = Deferred
 
+local IDLE = "sediment: the table %s calls on_change only after its first use in each worker; "
+  .. "call store:kv in init_worker_by_lua* instead"
+
 -- Opening can yield, and the host may drop the request there. So requests do not wait for each
 -- other, and the first table to be ready is kept.
 local function open(self, method)
-  self.scheduler:check_forked(method)
   if self.closed then error("use after close: the table is closed", 3) end
   local state, message, code = self.open()
   self.opened = self.opened or not self.closed and state or false
@@ -19,11 +21,29 @@ local function open(self, method)
   return self.opened, message, code
 end
 
+local function start(self)
+  local ok, state, message = true, self.opened or self.closed, nil
+  if not state then ok, state, message = pcall(open, self, "kv") end
+  self.is_starting = false
+  if ok and state or self.closed then return end
+  self.scheduler:log(("sediment: cannot open the table %s: %s"):format(self.name, message or state))
+end
+
+-- A phase that cannot wait for a cluster would otherwise fail at every use.
+local function open_for_use(self, method)
+  self.scheduler:check_forked(method)
+  if self.follows and not (self.is_starting or self.scheduler:allows "wait") then
+    self.is_starting = true
+    if not self.scheduler:spawn(start, self) then self.is_starting = false end
+  end
+  return open(self, method)
+end
+
 for name, row in pairs(methods.ROWS) do
   Deferred[name] = function(self, a, b, c)
     if getmetatable(self) ~= Deferred then check.bad_receiver(self, Deferred.__name, name, 2) end
     local state, message, code = self.opened, nil, nil
-    if not state then state, message, code = open(self, name) end
+    if not state then state, message, code = open_for_use(self, name) end
     if state then return state[name](state, a, b, c) end
     if row.raises then check.or_throw(nil, message, code) end
     return nil, message, code
@@ -49,10 +69,21 @@ Deferred.__pairs, Deferred.__close = Deferred.pairs, Deferred.close
 ---@param name string
 ---@param scheduler sediment.scheduler
 ---@param f fun(): table?, string?, string? opens the table
+---@param options sediment.kv_options
 ---@return table
-function deferred.new(name, scheduler, f)
-  local self = { name = name, scheduler = scheduler, open = f, opened = false, closed = false }
-  return setmetatable(self, Deferred)
+function deferred.new(name, scheduler, f, options)
+  local self = setmetatable({
+    name = name, scheduler = scheduler, open = f, opened = false, closed = false,
+    follows = options.follow or false, is_starting = false,
+  }, Deferred)
+  if not (options.follow and options.on_change) then return self end
+  local after_fork = scheduler.host.after_fork
+  if after_fork then
+    after_fork(function() start(self) end)
+  else
+    scheduler:log(IDLE:format(name))
+  end
+  return self
 end
 
 --- Returns the table that the argument of a call stands for, and any other argument unchanged.
@@ -62,7 +93,7 @@ end
 function deferred.resolve(given, method)
   if getmetatable(given) ~= Deferred then return given end
   if given.opened then return given.opened end
-  return open(given, method)
+  return open_for_use(given, method)
 end
 
 return deferred

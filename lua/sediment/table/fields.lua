@@ -31,9 +31,12 @@ local fields = {}
 --- freshness.lua:
 ---@field is_current function|false of store:kv; false unless the map surely has every record
 ---@field current_sum integer|false log.bounds_sum before its last update
+--- kv_topic.lua:
+---@field kv sediment.table.kv_topic|false
 --- retention.lua:
 ---@field retention sediment.table.retention|false
 ---@field unchecked integer how many more writes need no check
+---@field longest_ttl number of a put or add so far
 --- offsets.lua:
 ---@field returned sediment.table.offsets
 --- scheduling.lua:
@@ -130,7 +133,7 @@ function fields.new(from, topic)
     closed = false, map = false, note = false, note_code = false,
     partitions = 1, positions = {}, ends = {}, changes = 0, was_deleted = false,
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
-    retention = false, unchecked = 0,
+    kv = false, retention = false, unchecked = 0, longest_ttl = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false,
   }
 end

@@ -1,13 +1,13 @@
 -- Brings a table of store:kv up to date before a read. It calls no on_change, so a read never runs
 -- the program's callbacks, and `update` still reports every change.
+local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local offsets = require "sediment.table.offsets"
-local retention = require "sediment.table.retention"
+local kv_topic = require "sediment.table.kv_topic"
 
 local freshness = {}
 
-local PATIENCE_MS, PAUSE_MS = 5000, 10
+local PATIENCE_MS, BLOCKING_MS, PAUSE_MS = 5000, 100, 10
 local BLOCKED = "the table %s cannot be read: an open transaction in partition %d may hide "
   .. "later writes"
 
@@ -18,25 +18,7 @@ local function unless_closed(state, ...)
   return ...
 end
 
---- Continues with a new topic of the same name, if it is fit for store:kv.
----@param state table
----@return true?, string?, string?
-local function reopen(state)
-  local topic, message, code = state.log.open_topic(state.store, state.name)
-  local done = topic
-  if done then done, message, code = retention.require_none(state.store, state.name, topic) end
-  if done then done, message, code = state.switch_topic(state, topic) end
-  if done then offsets.invalidate(state.returned) end
-  return unless_closed(state, done, message, code)
-end
-
-local function catch_up(state)
-  local done, message, code = unless_closed(state, state.catch_up(state))
-  if code ~= "unknown_topic" or not state.log.knows_topic_ids then return done, message, code end
-  done, message, code = reopen(state)
-  if not done then return nil, message, code end
-  return unless_closed(state, state.catch_up(state))
-end
+local function catch_up(state) return unless_closed(state, state.catch_up(state)) end
 
 local function first_behind(state, ends)
   for i, log_end in ipairs(ends) do
@@ -44,12 +26,18 @@ local function first_behind(state, ends)
   end
 end
 
+local function patience_ms(state)
+  local scheduler = state.scheduler
+  if not state.log.waits_on_network then return 0 end
+  return (scheduler == Scheduler.blocking or scheduler:can_yield()) and PATIENCE_MS or BLOCKING_MS
+end
+
 -- An update stops at an open transaction. On a cluster, one that was acknowledged stays open until
 -- its markers are written.
 local function reach_ends(state)
   local ends, message, code = unless_closed(state, state.log.ends(state.topic, state.partitions))
   if not ends then return nil, message, code end
-  local until_ms = core.monotonic_ms() + (state.log.waits_on_network and PATIENCE_MS or 0)
+  local until_ms = core.monotonic_ms() + patience_ms(state)
   local p = first_behind(state, ends)
   while p do
     local done, why, its_code = catch_up(state)
@@ -69,11 +57,13 @@ end
 ---@return true?, string?, string?
 function freshness.update(state)
   if state.source == state.map and state.is_current(state.map) then return true end
+  local done, message, code = kv_topic.check(state)
+  if not done then return nil, message, code end
   local topic = state.topic
   local sum = state.log.bounds_sum(topic)
   if sum and sum == state.current_sum then return true end
   state.verified_ms = -math.huge -- Without topic ids, only a record shows a recreated topic.
-  local done, message, code = catch_up(state)
+  done, message, code = catch_up(state)
   if done then done, message, code = reach_ends(state) end
   state.current_sum = done and state.topic == topic and sum or false
   return done, message, code
@@ -84,10 +74,29 @@ end
 ---@param method string
 function freshness.before_read(state, method)
   if not state.is_current then return end
+  if state.kv.follows_cluster then check.or_throw(nil, state.kv.message, state.kv.code) end
   if state.log.waits_on_network then
     state.scheduler:mode(method, "wait", nil, "open the table with follow = true")
   end
   check.or_throw(freshness.update(state))
+end
+
+--- Makes each step of a local table's loop a read. On a cluster the whole loop is one.
+---@param state table any table
+---@param iterator fun(): string?, any
+---@return fun(): string?, any
+function freshness.each_step(state, iterator)
+  if not state.is_current or state.log.waits_on_network then return iterator end
+  local topic = state.topic
+  return function()
+    if not is_closed(state) then check.or_throw(freshness.update(state)) end
+    if state.topic ~= topic then
+      check.or_throw(nil, "topic '" .. state.name .. "' was recreated during the loop",
+        "unknown_topic")
+    end
+    local key, value = iterator()
+    return key, value
+  end
 end
 
 return freshness

@@ -46,13 +46,22 @@ local function take(name, given, scheduler)
   return options
 end
 
+local function create_topic(store, name, create)
+  local ok, topic, message, code = pcall(create, store, name, kv.TOPIC_CONFIG)
+  if not ok then -- The store's default for min.compaction.lag.ms may exceed the maximum.
+    local config = check.copy_with(kv.TOPIC_CONFIG, "max_compaction_lag_ms")
+    topic, message, code = usage.relay("kv", pcall(create, store, name, config))
+  end
+  if code == "readonly" then return nil, "there is no topic '" .. name .. "'", "unknown_topic" end
+  return topic, message, code
+end
+
+-- A new topic is checked too, because it inherits the store's default policy script.
 local function prepare_topic(store, name, create)
   local topic, message, code = usage.relay("kv", pcall(store.topic, store, name))
-  if topic then return retention.require_none(store, name, topic) end
-  if code ~= "unknown_topic" then return nil, message, code end
-  local created, why, its_code = create(store, name, kv.TOPIC_CONFIG)
-  if its_code == "readonly" then return nil, "there is no topic '" .. name .. "'", code end
-  return created, why, its_code
+  if code == "unknown_topic" then topic, message, code = create_topic(store, name, create) end
+  if not topic then return nil, message, code end
+  return retention.require_none(store, name, topic)
 end
 
 local function open(store, name, options, create)
@@ -90,7 +99,8 @@ function kv.defer(handle, name, given)
   take(name, given, handle.scheduler)
   given = check.copy_with(given or {}, "shared")
   deferred.add(handle, { store = handle, name = name, if_missing = kv.TOPIC_CONFIG })
-  return deferred_table.new(name, handle.scheduler, function() return handle:kv(name, given) end)
+  local function open_later() return handle:kv(name, given) end
+  return deferred_table.new(name, handle.scheduler, open_later, given)
 end
 
 return kv

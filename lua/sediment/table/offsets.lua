@@ -15,9 +15,10 @@ local AMBIGUOUS, RECREATED, REPORTED = -1, -2, -3
 ---@field young table<string, table> offset, partition, and true if only a write returned them
 ---@field old table<string, table>
 ---@field size integer
+---@field old_end number lower offsets may be from a deleted topic of the same name
 
 ---@return sediment.table.offsets
-function offsets.new() return { young = {}, old = {}, size = 0 } end
+function offsets.new() return { young = {}, old = {}, size = 0, old_end = 0 } end
 
 ---@param self sediment.table.offsets
 ---@param key string
@@ -49,7 +50,9 @@ end
 
 --- After the topic was recreated, none of them means a record of the new one.
 ---@param self sediment.table.offsets
-function offsets.invalidate(self)
+---@param old_end? number if given, lower offsets that are not remembered are ambiguous too
+function offsets.invalidate(self, old_end)
+  self.old_end = math.max(self.old_end, old_end or 0)
   for _, generation in ipairs { self.young, self.old } do
     for _, known in pairs(generation) do known[2] = RECREATED end
   end
@@ -92,6 +95,7 @@ end
 function offsets.is_ambiguous(state, key, offset, p, names_partition)
   local known = state.returned.young[key] or state.returned.old[key]
   if not known or known[1] ~= offset then
+    if offset < state.returned.old_end then return true end
     return not names_partition and is_repeated(state, key, offset, p) ~= false
   end
   if names_partition and known[2] ~= RECREATED then return false end

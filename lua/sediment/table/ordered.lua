@@ -1,5 +1,6 @@
 -- The methods of ordered tables. Other tables have them too, to report the usage error.
 local check = require "sediment.base.check"
+local freshness = require "sediment.table.freshness"
 local less = require("sediment.table.shared.sorted_keys").less
 local range = require "sediment.table.shared.range"
 local usage = require "sediment.base.usage"
@@ -77,7 +78,7 @@ function ordered.add_methods(Table, check_open, to_key)
   ---@return fun(): string?, any
   function methods:range(options)
     check_open(self, "range")
-    return ordered.iterator(self, ordered.options(self, 1, options))
+    return freshness.each_step(self, ordered.iterator(self, ordered.options(self, 1, options)))
   end
 
   --- The greatest key at or below `key`, and its value; nil if there is none.

@@ -7,13 +7,16 @@ local retention = {}
 
 local FOREVER_MS = 2 ^ 53
 local SKIPS_MAX = 255 -- Configs rarely change, so a busy table checks only some of its writes.
-local WARNING = "retention can delete live keys of the table %s, because %s; "
-  .. 'set cleanup.policy to "compact" to keep them, as store:kv does for a new topic'
+local WARNING = "retention can delete live keys of the table %s, because "
+local REMEDY = '; set cleanup.policy to "compact" to keep them, as store:kv does for a new topic'
+local SCRIPT = "its policy script '%s' can delete segments"
 
 ---@class sediment.table.retention
 ---@field version any of the configs that the next fields come from
 ---@field age_ms number the least age at which a record is deleted
 ---@field bytes? number the size limit, if there is one
+---@field script? string the name of the topic's policy script
+---@field judged? string the script that a write has last checked
 ---@field longest_ms number the longest life that a checked write has asked for
 ---@field checks integer
 
@@ -50,7 +53,7 @@ function retention.require_none(store, name, topic)
   if why then
     why = why .. '; set its cleanup.policy to "compact"'
   elseif script_can_delete(store, script) then
-    why = ("its policy script '%s' can delete segments; use store:table"):format(script)
+    why = SCRIPT:format(script) .. "; use store:table"
   end
   if not why then return true end
   return nil, ("retention can delete live keys of topic '%s': %s"):format(name, why), "policy"
@@ -63,6 +66,7 @@ local function current(state)
   if config then
     known.age_ms = limit(config, "retention.ms") or math.huge
     known.bytes, known.version = limit(config, "retention.bytes"), version
+    known.script = config["policy.script"] ~= "" and config["policy.script"] or nil
   end
   state.retention = known
   return known
@@ -72,8 +76,10 @@ end
 local function warning_of(state)
   local known, life = state.retention and current(state), state.life
   local why = known and reason(known.age_ms, known.bytes, known.longest_ms)
+  why = why and why .. REMEDY
+    or known and script_can_delete(state.store, known.script) and SCRIPT:format(known.script)
   if not why then return nil end
-  local warning = WARNING:format(state.name, why)
+  local warning = WARNING:format(state.name) .. why
   life.warned_topics = life.warned_topics or {}
   if state.scheduler.host.log and not life.warned_topics[state.name] then
     life.warned_topics[state.name] = true
@@ -111,6 +117,11 @@ function retention.check_write(state, options)
   known.checks = known.checks + 1
   local is_settled = known.age_ms == math.huge and not known.bytes
     or reason(known.age_ms, known.bytes, known.longest_ms) and warning_of(state)
+  -- Judging a script means loading it, so only `stats` notices a later replacement.
+  if known.script and known.script ~= known.judged then
+    known.judged = known.script
+    warning_of(state)
+  end
   state.unchecked = is_settled and math.min(SKIPS_MAX, math.floor(known.checks / 16)) or 0
 end
 

@@ -10,6 +10,7 @@ local deadlines = require "sediment.table.deadlines"
 local fields = require "sediment.table.fields"
 local freshness = require "sediment.table.freshness"
 local iterator = require "sediment.table.shared.iterator"
+local kv_topic = require "sediment.table.kv_topic"
 local on_change = require "sediment.table.shared.on_change"
 local overflow = require "sediment.table.shared.overflow"
 local retention = require "sediment.table.retention"
@@ -46,7 +47,7 @@ end
 
 -- On a full disk, or while a suspended process holds the lock, a writer keeps the records that it
 -- cannot apply in memory, as a read-only user does.
-local function catch_up(self, finish)
+local function apply_log(self, finish)
   if self.log.waits_on_network and not self.scheduler:allows "wait" then
     return steps.postpone(self)
   end
@@ -65,6 +66,11 @@ local function catch_up(self, finish)
     end
   end
   return done, message, code
+end
+
+local function catch_up(self, finish)
+  if self.kv then return kv_topic.update(self, apply_log, finish) end
+  return apply_log(self, finish)
 end
 
 -- For a read that has found its source unusable. An offline table prefers an older state to the
@@ -269,6 +275,9 @@ end
 -- The caller may have modified the cached value, and the write may fail or yield.
 local function before_write(self, key)
   if self.evict then self.evict(key) end
+  if not self.kv then return nil end
+  local _, message, code = kv_topic.check(self)
+  return message, code
 end
 
 local open

@@ -57,6 +57,7 @@ end
 
 local function supersede(self, key, value, options, since, written, offset, p, code)
   if not offset then return nil, p, code end
+  if offset < self.returned.old_end then offsets.written(self.returned, key, offset, p) end
   if self.partitions == 1 or self.closed or self.life.closed then return offset, p end
   local holder, is_extended = self.locate(self, key)
   if holder ~= false and (holder or p) == p and not is_extended then return offset, p end

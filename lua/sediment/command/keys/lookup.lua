@@ -7,7 +7,7 @@
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local steps = require "sediment.table.shared.steps"
+local same_log = require "sediment.table.shared.same_log"
 local versions = require "sediment.table.versions"
 
 local lookup = {}
@@ -39,7 +39,7 @@ end
 local function note_positions(self)
   for p = 0, self.count - 1 do
     local position, checked, start, last, hash = self.map:position(p)
-    require_that(position and (start < 0 or steps.matches_log(self, p, last, hash)))
+    require_that(position and (start < 0 or same_log.matches_file(self, p, last, hash)))
     self.places[p] = { position = position, checked = checked, start = start }
   end
 end

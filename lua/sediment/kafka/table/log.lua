@@ -78,6 +78,8 @@ return function(client)
 
   function log.is_current() return false end
 
+  function log.check_topic() return true end
+
   function log.ends(topic, count) return client.request(topic, "ends", count, true) end
 
   function log.boundary(topic, ...) return client.request(topic, "boundary", ...) end

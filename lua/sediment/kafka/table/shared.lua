@@ -5,6 +5,7 @@
 -- Functions return true, false if the table is being rebuilt, or nil, message, code.
 local core = require "sediment.core"
 local run_round = require "sediment.table.round"
+local same_log = require "sediment.table.shared.same_log"
 local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.sync"
@@ -129,7 +130,7 @@ function follower.advance(job, p, bounds)
   local state = job.state
   local is_due = not state.verified[p] or core.monotonic_ms() - state.verified_ms >= VERIFY_MS
   if job.last >= 0 and is_due then
-    local matches, message, code = steps.matches_log(state, p, job.last, job.hash)
+    local matches, message, code = same_log.matches_file(state, p, job.last, job.hash)
     if matches == nil then return nil, message, code end
     if not matches then return change(job, "discard", RECREATED) end
     state.verified_ms = core.monotonic_ms()
@@ -187,12 +188,17 @@ function follower.publish(job, count)
   return done, message, code
 end
 
-function follower.conclude(job, done, message, code)
+local function release_lease(job)
   local state = job.state
   if next(job.has_fetched) and not state.closed then
     state.map:lease(true, job.build, job.id, false)
   end
   job.has_fetched = {}
+end
+
+function follower.conclude(job, done, message, code)
+  local state = job.state
+  release_lease(job)
   if code == "unknown_topic" then state.was_deleted = select(3, state.map:count()) or false end
   return done, message, code
 end
@@ -202,10 +208,14 @@ end
 ---@return true?, string?, string?
 function shared.update(state, finish)
   jobs = jobs + 1
-  return run_round({
+  local job = {
     state = state, id = jobs, build = 0, steps = 0, needed = {}, has_fetched = {},
     ends_rewrite = finish,
-  }, follower)
+  }
+  local ok, done, message, code = pcall(run_round, job, follower)
+  if ok then return done, message, code end
+  release_lease(job) -- The host has cancelled this coroutine.
+  error(done, 0)
 end
 
 return shared

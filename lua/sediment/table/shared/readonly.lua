@@ -7,11 +7,12 @@ local Overlay = require "sediment.table.shared.overlay"
 local core = require "sediment.core"
 local record_size = require "sediment.base.record_size"
 local run_round = require "sediment.table.round"
+local same_log = require "sediment.table.shared.same_log"
 local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.sync"
 local versions = require "sediment.table.versions"
 
-local STEP_BYTES, RECORD_BYTES = 256 * 1024, 256
+local STEP_BYTES, RECORD_BYTES, VERIFY_MS = 256 * 1024, 256, 1000
 
 local follower = {}
 
@@ -55,7 +56,7 @@ function follower.read(job, p)
       end
       job.overlay.stale = job.overlay.stale or versions.is_expired(version, 0, own.purge_floor)
       own.position, own.is_empty, state.unreported = offset + 1, false, state.unreported + 1
-      own.is_partial = true
+      own.is_partial, own.last, own.last_key = true, version, key
     end
     job.work = job.work + RECORD_BYTES + record_size(key, value, headers)
     if job.work >= STEP_BYTES then
@@ -72,10 +73,11 @@ local function follow_base(job, p, own)
   local state = job.state
   local position, checked, start, last, hash, read_ms = state.map:position(p)
   if not position or start < 0 then return position ~= false end
-  if not own.base_position then
-    local matches, message, code = steps.matches_log(state, p, last, hash)
+  if not own.base_position or job.verifies then
+    local matches, message, code = same_log.matches_file(state, p, last, hash)
     if not matches then return matches, message, code end
-  elseif position > own.position then
+  end
+  if own.base_position and position > own.position then
     state.unreported = state.unreported + position - own.position
   end
   if position >= own.position and state.log.read_at then
@@ -87,6 +89,14 @@ local function follow_base(job, p, own)
   own.position, own.checked = math.max(own.position, position), math.max(own.checked, checked)
   own.start = math.max(own.start, start)
   return true
+end
+
+local function has_last_record(job, p, own)
+  local last, last_key = own.last, own.last_key
+  if not (last and job.verifies) then return true end
+  return same_log.has_record(job.state, job.overlay, p, last.offset, function(key, value, timestamp)
+    return key == last_key and value == last.value and timestamp == last.timestamp
+  end)
 end
 
 -- A copy, because other coroutines advance the overlay while this one waits for the bounds.
@@ -171,8 +181,8 @@ function follower.enter(job, p)
   local own = overlay.reading[p]
     or { position = 0, checked = 0, start = -1, purge_floor = -1, is_empty = true }
   overlay.reading[p], job.has_read = own, false
-  if not overlay.base then return true end
-  local done, message, code = follow_base(job, p, own)
+  local done, message, code = has_last_record(job, p, own)
+  if done and overlay.base then done, message, code = follow_base(job, p, own) end
   if done == false then return follower.rebuild(job) end
   return done, message, code
 end
@@ -203,4 +213,9 @@ end
 
 ---@param state table
 ---@return true?, string?, string?
-return function(state) return run_round({ state = state, work = 0, steps = 0 }, follower) end
+return function(state)
+  local now = core.monotonic_ms()
+  local verifies = not state.log.knows_topic_ids and now - state.verified_ms >= VERIFY_MS
+  if verifies then state.verified_ms = now end
+  return run_round({ state = state, work = 0, steps = 0, verifies = verifies }, follower)
+end

@@ -105,23 +105,4 @@ function steps.update(state, finish)
   end
 end
 
---- Checks that the last record that the file has applied is still the one in the log.
----@param state table
----@param p integer
----@param offset integer
----@param hash integer
----@return boolean?, string?, string?
-function steps.matches_log(state, p, offset, hash)
-  local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p)
-  if not start then return nil, log_end, floor end
-  if offset < start or offset >= log_end then return offset < start end
-  local reader, message, code = state.log.reader(state.topic, p, offset, false)
-  if not reader then return code == "offset_out_of_range" or nil, message, code end
-  local found, key, value, timestamp = reader:next()
-  reader:close()
-  if not found and key then return nil, key, value end
-  if found == offset then return state.map:hash(key, value, timestamp) == hash end
-  return not cleaned_end or offset < cleaned_end
-end
-
 return steps

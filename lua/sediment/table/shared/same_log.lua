@@ -1,0 +1,71 @@
+-- Checks that a log is still the one that a shared table was read from. A cluster reports no topic
+-- ids, and a local log may have been restored from a copy.
+local same_log = {}
+
+local SAMPLE = 64
+
+-- Returns the offset, key, value and timestamp of the first record from `offset` on that `accept`
+-- takes; false if there is none; or nil, message, code.
+local function find(state, p, offset, accept)
+  local reader, message, code = state.log.reader(state.topic, p, offset, false)
+  if not reader then return nil, message, code end
+  local found, key, value, timestamp
+  repeat
+    found, key, value, timestamp = reader:next()
+  until not found or accept(found, key, value, timestamp)
+  reader:close()
+  if not found and key then return nil, key, value end
+  return found or false, key, value, timestamp
+end
+
+local function any() return true end
+
+-- Compaction leaves an offset without a record, but so does another topic's commit marker. The
+-- oldest records of a compacted log are mostly live, so the table must have one of them.
+local function shares_old_record(state, p, start, stop, source)
+  local left, is_shared = SAMPLE, false
+  local found, message, code = find(state, p, start, function(offset, key, value, timestamp)
+    local own, own_offset, own_timestamp, own_p
+    if key and value and not state.closed then
+      own, own_offset, own_timestamp, own_p = source:entry(key)
+    end
+    is_shared = own_p == p and own_offset == offset and own_timestamp == timestamp and own == value
+    left = left - 1
+    return is_shared or left == 0 or offset + 1 >= stop
+  end)
+  if found == nil then return nil, message, code end
+  return is_shared
+end
+
+--- Whether the log still has the last record that `source` has applied from partition `p`.
+---@param state table
+---@param source table a map or an overlay
+---@param p integer
+---@param offset integer
+---@param is_same fun(key: string?, value: string?, timestamp: integer): boolean
+---@return boolean?, string?, string?
+function same_log.has_record(state, source, p, offset, is_same)
+  local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p)
+  if not start then return nil, log_end, floor end
+  if offset < start or offset >= log_end then return offset < start end
+  local found, key, value, timestamp = find(state, p, offset, any)
+  if found == nil then return value == "offset_out_of_range" or nil, key, value end
+  if found == offset then return is_same(key, value, timestamp) end
+  if cleaned_end then return offset < cleaned_end end
+  return shares_old_record(state, p, start, offset, source)
+end
+
+--- The same for the table's file, which has a hash of that record.
+---@param state table
+---@param p integer
+---@param offset integer
+---@param hash integer
+---@return boolean?, string?, string?
+function same_log.matches_file(state, p, offset, hash)
+  local map = state.map
+  return same_log.has_record(state, map, p, offset, function(key, value, timestamp)
+    return map:hash(key, value, timestamp) == hash
+  end)
+end
+
+return same_log
