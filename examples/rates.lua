@@ -1,7 +1,7 @@
 -- A changelog and the state that it stands for: 27 years of euro exchange rates in a compacted topic, a record for each currency and day.
 --     lua examples/rates.lua [store folder] [csv file]
 --     lua examples/rates.lua --store kafka://host:port [csv file]
--- The first run replays the history. A later one finds the store, appends the file's days after the topic's last one, and corrections of that day.
+-- The first run replays the history. A later one appends the file's days after the topic's last one, and corrections of that day.
 -- Source of the data: European Central Bank (data/README.md).
 local here = arg[0]:match "^(.*/)" or "./"
 package.path = here .. "?.lua;" .. package.path

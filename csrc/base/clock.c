@@ -14,6 +14,10 @@ int64_t sdm_wall_ms(void) {
   return milliseconds(CLOCK_REALTIME);
 }
 
+int64_t sdm_wall_seconds(void) {
+  return time(NULL);
+}
+
 int64_t sdm_monotonic_ms(void) {
   return milliseconds(CLOCK_MONOTONIC);
 }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 int64_t sdm_wall_ms(void);        /* the machine's time of day, milliseconds since the epoch */
+int64_t sdm_wall_seconds(void);   /* the same in seconds, which is much cheaper */
 int64_t sdm_monotonic_ms(void);   /* a clock that is never set; only differences mean something */
 double sdm_monotonic_seconds(void);
 

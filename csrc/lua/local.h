@@ -10,8 +10,6 @@ typedef struct sdml_topic {
   sdm_topic *topic;  /* NULL once it is closed */
   sdml_store *store; /* kept alive by the companion */
   sdml_gathered gathered;
-  int64_t checked_second; /* table/freshness.c: when its directory was last checked, */
-  int checks;             /* and how often in that second */
 } sdml_topic;
 
 typedef struct sdml_partition {

@@ -18,6 +18,8 @@ struct sdm_topic {
   sdm_buf scratch;
   sdm_appender appender;
   int64_t metadata_checked_ms;
+  int64_t place_second;                    /* in_place.h: the second of the last check, */
+  int place_checks;                        /* and how many succeeded in it */
   bool catch_up_enabled;
   int borrowers;                           /* transactions, each of which releases it too */
 };

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "log/journal/parts.h"
 #include "log/read/reader.h"
+#include "store/in_place.h"
 #include "store/table/cut.h"
 #include "store/topic.h"
 #include "table/expiry.h"
@@ -86,7 +87,7 @@ bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic, uint64_t *known) {
            (uint64_t)(atomic_load(&log->control->purge_floor) + 2);
   }
   if (sum != *known && shows_open_logs(t, topic)) *known = sum;
-  return sum == *known;
+  return sum == *known && sdm_topic_check_in_place(topic) == 0;
 }
 
 bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end) {

@@ -17,7 +17,7 @@ local log = {
   knows_topic_ids = true, reports_compaction = true,
   life = core.life, now = core.now, partitioner = core.partitioner,
   bounds = core.bounds, bounds_sum = core.bounds_sum, load = core.load,
-  check_topic = core.check_topic,
+  check_topic = core.check_in_place,
   map_open = core.map_open, update_shared = steps.update, direct = direct,
   snapshot_open = core.snapshot_open, snapshot_begin = core.snapshot_begin,
 }

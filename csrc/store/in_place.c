@@ -1,0 +1,17 @@
+#include "store/in_place.h"
+
+#include "log/log.h"
+
+int sdm_topic_check_directory(sdm_topic *t, int64_t second) {
+  sdm_log *log = t->log_count > 0 ? t->logs[0] : NULL;
+  if (!log || !log->control) return 0;
+  int rc = sdm_log_in_place(log);
+  if (second != t->place_second || rc != 1) t->place_checks = 0;
+  t->place_second = second;
+  t->place_checks += rc == 1;
+  if (rc != 0) return rc < 0 ? rc : 0;
+  /* Deleting or importing a topic also moves the directory, but sets this flag first. */
+  if (atomic_load(&log->control->deleted) != SDM_GONE_NOT) return 0;
+  return sdm_fail(SDM_IO, "%s was removed or replaced while in use; open the store again",
+                  log->dir);
+}
