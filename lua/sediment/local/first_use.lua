@@ -11,7 +11,7 @@ local first_use = {}
 local NONE = {}
 local DEPTH = 4 -- a batch, its records, their headers, and the pairs of those
 
----@class sediment.first_use.append: sediment.queued_append
+---@class sediment.first_use.request
 ---@field topic any
 ---@field records table[] with the fields of append_batch's records, not checked yet
 ---@field options table the call's own copy
@@ -20,6 +20,8 @@ local DEPTH = 4 -- a batch, its records, their headers, and the pairs of those
 ---@field expires boolean its options give the records a deadline
 ---@field others? integer[] further partitions that it writes to
 ---@field is_batch? boolean `call` returns the partition third, not second
+
+---@class sediment.first_use.append: sediment.first_use.request, sediment.queued_append
 ---@field task? any
 ---@field results? any[] those of pcall
 

@@ -189,7 +189,7 @@ end
 local function write_at_close(append) return synced(append, c_flush) end
 
 --- Appends durably, for a caller that can yield.
----@param append sediment.first_use.append
+---@param append sediment.first_use.request
 ---@return any, any, any
 function waits.write(append)
   local life = core.life(append.topic)

@@ -76,10 +76,9 @@ end
 local function warning_of(state)
   local known, life = state.retention and current(state), state.life
   local why = known and reason(known.age_ms, known.bytes, known.longest_ms)
-  why = why and why .. REMEDY
-    or known and script_can_delete(state.store, known.script) and SCRIPT:format(known.script)
-  if not why then return nil end
-  local warning = WARNING:format(state.name) .. why
+  if not (why or known and script_can_delete(state.store, known.script)) then return nil end
+  local warning = WARNING:format(state.name)
+    .. (why and why .. REMEDY or SCRIPT:format(known.script))
   life.warned_topics = life.warned_topics or {}
   if state.scheduler.host.log and not life.warned_topics[state.name] then
     life.warned_topics[state.name] = true

@@ -77,7 +77,7 @@ end
 ---@return table?, string?, string?
 function connection.reachable(self, call, instead, ms)
   self.scheduler:check_forked(call)
-  local usable, message, code = connection.prepare(self)
+  local usable, message, code = connection.prepare(self) ---@type any, string?, string?
   if usable then usable, message, code = connection.usable(self, call) end
   if not usable then return nil, message, code end
   self.scheduler:mode(call, "wait", nil, instead)

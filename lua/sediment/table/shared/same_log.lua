@@ -42,7 +42,7 @@ end
 ---@param source table a map or an overlay
 ---@param p integer
 ---@param offset integer
----@param is_same fun(key: string?, value: string?, timestamp: integer): boolean
+---@param is_same fun(key: string?, value: string?, timestamp: integer?): boolean
 ---@return boolean?, string?, string?
 function same_log.has_record(state, source, p, offset, is_same)
   local start, log_end, floor, cleaned_end = state.log.bounds(state.topic, p)
