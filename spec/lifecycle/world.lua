@@ -210,7 +210,8 @@ function World:observe(topic, allow)
   for name, each in pairs(self.stored.topics) do
     if not self.logs[name] then fault("topic %s is missing", name) end
     local applies = allow and (topic or each) == each
-    local new, removed = model.update(each, self.logs[name], applies and allow or {})
+    local own = applies and allow or allow and allow.others or {}
+    local new, removed = model.update(each, self.logs[name], own)
     for _, r in ipairs(new) do added[#added + 1] = r end
     for _, r in ipairs(removed) do self:count("events", "records removed by " .. r.cause) end
   end

@@ -30,12 +30,16 @@ local function write(world, step, topic, value)
   local words = { value and "put" or "delete", "--store=store", topic.name, step.key }
   words[5] = model.encode(value)
   local done, outcome, errors = world:command(words, true, step.crash)
+  local clean = world:time "command" -- The command also runs overdue maintenance.
   if outcome == "failed" then
     if not errors:find "retention" then fault("sediment %s failed: %s", words[1], errors) end
+    world:observe(nil, { clean = clean })
     return
   end
   local writer = { topic = topic.name, process = "command", table = "kv", key = step.key }
-  world:observe(topic, handles.allow(world, writer, value))
+  local allow = handles.allow(world, writer, value)
+  allow.clean, allow.others = clean, { clean = clean }
+  world:observe(topic, allow)
   if done then
     model.promise(topic, step.key, value)
     return check_reader(world, reader, topic)
