@@ -63,6 +63,35 @@ describe("an exactly-once job", function()
     assert(consumer:commit { t = { [0] = commit } } and consumer:close())
   end
 
+  it("stops if it has missed a tombstone, since its output still has the key", function()
+    start "if r.value then view:put(r.key, 1) else view:delete(r.key) end"
+    assert(input:alter { delete_retention_ms = 0 } and input:append("k1", nil))
+    for _ = 1, 2 do
+      support.now = support.now + 1000
+      assert(input:append("k2", "v") and input:roll() and input:compact { force = true })
+    end
+    stops "unread deletions"
+    assert(core.checkpoint_remove(store, "s"))
+    stops "unread deletions"
+    run "--keep-state"
+    run()
+  end)
+
+  it("warns that --no-commit does not hold back its output", function()
+    write(COUNT)
+    assert.matches("warning: %-%-no%-commit", (select(2, commands.run "--no-commit")))
+  end)
+
+  it("makes each step of a loop over a kv a read", function()
+    assert(store:kv "keys":put("a", 1) and store:kv "keys":put("b", 1))
+    write([[for key in keys:range() do
+      out:append(nil, key)
+      local other = require("sediment").open("store", { background = false })
+      assert(other:topic("keys"):append("b", nil) and other:close())
+    end]], "init = function(_, store) out, keys = store:topic 'out', store:kv 'keys' end")
+    continues "a a a"
+  end)
+
   describe("without its checkpoint", function()
     it("stops if one run has written a topic and another has read it", function()
       start "view:put(r.key, 1)"

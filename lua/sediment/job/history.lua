@@ -29,6 +29,7 @@ local ACCEPT = "restore the checkpoint; if it still exists, undo the change\n" .
   "    --keep-state     continues from the checkpoint, or else accepts the rebuilt state"
 local GO_ON = "restore the store from a backup\n" ..
   "    --keep-state     continues with what the topic holds now"
+local SKIP = "--keep-state     continues, and leaves the output without those deletions"
 local REMOVE = "erase the value from the output yourself, and then use --from"
 
 ---@param reason? string|false nothing happens without one
@@ -43,6 +44,10 @@ function history.reject(reason) must(nil, STOP:format(reason, ACCEPT), "policy")
 --- Raises because a topic that holds some of the job's state is gone.
 ---@param reason string
 function history.reject_topic(reason) must(nil, STOP:format(reason, GO_ON), "policy") end
+
+--- Raises because the job has written output for keys whose tombstones may be gone.
+---@param reason? string nothing happens without one
+function history.reject_gap(reason) must(nil, reason and STOP:format(reason, SKIP), "policy") end
 
 ---@param tracked boolean
 ---@return sediment.job.history

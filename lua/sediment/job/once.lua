@@ -6,6 +6,7 @@
 local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local history = require "sediment.job.history"
+local inputs = require "sediment.job.checkpoint.inputs"
 local job_commit = require "sediment.base.job_commit"
 local new_store = require "sediment.job.store"
 local Outbox = require "sediment.job.outbox"
@@ -129,6 +130,14 @@ local function needs_no_state(self, input, commit, offset)
     and has_same_schema and commit.state == self:fingerprint()
 end
 
+-- A replay rebuilds the state without a deleted key, but cannot take the key out of the output.
+local function missed_deletions(self, input, offset)
+  local previous = self.previous or { positions = {}, caught_up = self.began }
+  local position = inputs.position(previous.positions, input) or { floor = -1 }
+  return inputs.missed(input, { offset = offset, floor = position.floor },
+    (self.began - previous.caught_up) * 1000)
+end
+
 ---@param self sediment.job.once
 ---@param input sediment.checkpoint.input
 ---@param committed { offset: integer, metadata: string? }
@@ -149,6 +158,9 @@ local function resume_partition(self, input, committed, saved, is_outdated)
   elseif is_behind or is_outdated then
     self.replay = self.replay or Replay.new(self)
     self.replay:add(input, commit, offset, saved)
+  end
+  if commit.state and not (saved or self.options.keep_state) then
+    history.reject_gap(missed_deletions(self, input, offset))
   end
   history.merge(self.history, commit)
   if is_outdated then self.own:merge(commit.own) end

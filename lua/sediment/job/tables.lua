@@ -59,9 +59,15 @@ end
 
 function Own:count(name, place) return self.view:count(name, place) end
 function Own:lookup(name, place) return self.view:lookup(name, place) end
-function Own:pairs(options) return self.view:pairs(class.prefix_of(options)) end
-function Own:range(options) return self.view:range(ordered.options(self.real, 1, options)) end
 function Own:stats() return check.copy_with(self.real:stats(), "keys", self.view:count()) end
+
+function Own:pairs(options)
+  return freshness.each_step(self.real, self.view:pairs(class.prefix_of(options)))
+end
+
+function Own:range(options)
+  return freshness.each_step(self.real, self.view:range(ordered.options(self.real, 1, options)))
+end
 
 local function nearest(self, method, key)
   local real = self.real

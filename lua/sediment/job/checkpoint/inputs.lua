@@ -172,20 +172,28 @@ function inputs.replaced(input, position)
   end
 end
 
---- Returns why a run cannot resume at a position, or nil if it can.
+--- Returns why tombstones from a position on may be gone, or nil if none is.
 ---@param input sediment.checkpoint.input
 ---@param position sediment.checkpoint.position
 ---@param age_ms number the time since the run was last at the end of the log
 ---@return string?
-function inputs.obstacle(input, position, age_ms)
-  local offset, replaced = position.offset, inputs.replaced(input, position)
-  if replaced then return replaced end
+function inputs.missed(input, position, age_ms)
+  local offset = position.offset
   local missed = input.floor >= inputs.checked(position) or input.compacted and
     (offset < input.start or input.is_overdue and input.is_overdue(age_ms) and
       has_gaps(input, offset))
   if not missed then return nil end
   return ("resync: %s may have lost unread deletions from offset %.0f on"):format(
     input.name, offset)
+end
+
+--- Returns why a run cannot resume at a position, or nil if it can.
+---@param input sediment.checkpoint.input
+---@param position sediment.checkpoint.position
+---@param age_ms number
+---@return string?
+function inputs.obstacle(input, position, age_ms)
+  return inputs.replaced(input, position) or inputs.missed(input, position, age_ms)
 end
 
 return inputs
