@@ -165,6 +165,35 @@ describe("a JSON value", function()
       assert.equal("1234567890123456789", tostring(state:get("a")[1]))
     end)
 
+    it("keeps a string of digits beside such an integer a string", function()
+      for text, edit in pairs {
+        ['{"id":' .. ID .. ',"id_str":"' .. ID .. '"}'] = function(value) value.id = nil end,
+        ["[" .. NEXT_ID .. ',"' .. ID .. '"]'] = function(value) table.remove(value, 1) end,
+      } do
+        local value = texts:put("k", text) and state:get "k"
+        edit(value)
+        assert(state:put("k", value))
+        assert.matches('"' .. ID .. '".$', texts:get "k")
+      end
+    end)
+
+    it("has no array with named members, and leaves slashes unescaped", function()
+      assert.error_matches(function() state:put("k", { "tea", coupon = 1 }) end, "member coupon")
+      assert(state:put("k", { "a/b\\/" }))
+      assert.equal('["a/b\\\\/"]', texts:get "k")
+    end)
+
+    it("keeps the digits of a fraction that has moved, and rejects invalid numbers", function()
+      assert(texts:put("k", "[1,1234567890.123456789012,2.0]"))
+      local list = state:get "k"
+      assert(table.remove(list, 1) and state:put("k", list))
+      assert.equal("[1234567890.123456789012,2.0]", texts:get "k")
+      for _, text in ipairs { "01234", "+49151", "[0x10]" } do
+        assert(texts:put("k", text))
+        assert.error_matches(function() state:get "k" end, "invalid number")
+      end
+    end)
+
     it("rejects a float that may be a rounded id, whatever was read before", function()
       for _, number in ipairs { 2 ^ 53, -2 ^ 57, 2 ^ 64 } do
         assert.error_matches(function() state:put("k", { number }) end, "exactly")

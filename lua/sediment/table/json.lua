@@ -16,6 +16,8 @@ local ROUNDED = "cannot write %s exactly: it may be a rounded integer from a JSO
   "such a number in the table that it was decoded into, or store it as a string"
 local TWICE = "the object has the member %s twice, as a number and as a string; member names " ..
   "read back as strings, so index it with strings"
+local MIXED = "the array also has the member %s, so its items would read back under strings; " ..
+  "move them to a table of their own"
 local HOLES = "the array has holes, which would read back as null; use strings as keys, or " ..
   "cjson.null as items"
 
@@ -33,6 +35,9 @@ local spellings = setmetatable({}, { __mode = "k" })
 
 ---@type table<table, table<any, string>> by table and key, the integers that were read as strings
 local digits = setmetatable({}, { __mode = "k" })
+
+---@type table<table, table<any, string>> the real strings of those tables
+local quoted = setmetatable({}, { __mode = "k" })
 
 --- A copy of a rounded integer is indistinguishable from a float, and remembering each would take
 --- unbounded memory. This has their orders of magnitude.
@@ -93,8 +98,9 @@ local function from_token(cjson, token, parent, key, is_strict)
     return array
   end
   local value, is_standard = number_of(cjson, token)
+  if is_strict and not is_standard then error("invalid number " .. token, 0) end
   if is_coarse(value) and token:find "^%-?%d+$" then
-    if is_strict and is_standard then
+    if is_strict then
       digits[parent] = digits[parent] or {}
       digits[parent][key] = token
       return token
@@ -127,6 +133,11 @@ local function restore(cjson, t, tokens, is_strict)
         t[key] = tointeger(item) or item
       end
     end
+  end
+  if not digits[t] then return end
+  quoted[t] = {}
+  for key, item in next, t do
+    if type(item) == "string" and not digits[t][key] then quoted[t][key] = item end
   end
 end
 
@@ -169,7 +180,22 @@ end
 ---@field parts string[]
 ---@field count integer
 ---@field coarse table<table, table<number, string|boolean>>
----@field moved table<table, table<string, true>>
+---@field moved_numbers table<table, table<number, string|false>>
+---@field moved table<table, table<string, boolean>> whether each was an integer
+
+--- The spellings that have left their places, as after table.remove; false if two have one value.
+---@param t table
+---@return table<number, string|false>
+local function moved_numbers(t)
+  local found = {}
+  for key, spelling in next, spellings[t] do
+    local value, text = spelling.value, spelling.text
+    if rawget(t, key) ~= value then
+      found[value] = (found[value] == nil or found[value] == text) and text
+    end
+  end
+  return found
+end
 
 ---@param e sediment.json.encoder
 ---@param number number
@@ -181,7 +207,11 @@ local function encode_number(e, number, parent, key)
   local spelling = spelled and spelled[key]
   local text = spelling and spelling.value == number and spelling.text
   if number ~= number then return e.cjson.encode(number) end
-  if not is_coarse(number) then return text or number_text(number) end
+  if not is_coarse(number) then
+    if text or not (parent and spelled and e.is_strict) then return text or number_text(number) end
+    e.moved_numbers[parent] = e.moved_numbers[parent] or moved_numbers(parent)
+    return e.moved_numbers[parent][number] or number_text(number)
+  end
   local known
   if parent and spelled then
     e.coarse[parent] = e.coarse[parent] or coarse_numbers(parent)
@@ -205,13 +235,17 @@ end
 local function is_integer(e, text, parent, key)
   local places = digits[parent]
   if not (parent and places and #text > 15 and text:find "^%-?[1-9]%d*$") then return false end
+  if places[key] == text or quoted[parent][key] == text then return places[key] == text end
   if not e.moved[parent] then
     e.moved[parent] = {}
-    for place, token in next, places do
-      if rawget(parent, place) ~= token then e.moved[parent][token] = true end
+    for _, texts in ipairs { quoted[parent], places } do
+      for place, old in next, texts do
+        if rawget(parent, place) ~= old then e.moved[parent][old] = texts == places end
+      end
     end
   end
-  return places[key] ~= nil or e.moved[parent][text] == true
+  local was_integer = e.moved[parent][text]
+  return was_integer or was_integer == nil and places[key] ~= nil
 end
 
 --- The length of a table that is written as an array, by lua-cjson's rules.
@@ -226,7 +260,9 @@ local function array_length(e, t)
   for key in next, t do
     if type(key) == "number" and key >= 1 and key % 1 == 0 then
       last, count = key > last and key or last, count + 1
-    elseif not is_marked then
+    elseif e.is_strict and rawget(t, 1) ~= nil then
+      error(MIXED:format(tostring(key)), 0)
+    elseif e.is_strict or not is_marked then
       return nil
     end
   end
@@ -294,9 +330,12 @@ function json.new(module, is_strict)
   return function(text) return decode(cjson, text, is_strict) end, function(value)
     local e = {
       cjson = cjson, is_strict = is_strict, parts = {}, count = 0, coarse = {}, moved = {},
+      moved_numbers = {},
     }
     encode(e, value, nil, nil, 1)
-    return table.concat(e.parts)
+    local text = table.concat(e.parts)
+    -- lua-cjson escapes every slash, which makes URLs hard to read in a dump.
+    return is_strict and text:find("\\/", 1, true) and text:gsub("\\/", "/") or text
   end
 end
 
