@@ -121,14 +121,24 @@ function ecb.days(path, last_ms)
   return days, currencies
 end
 
+local DIFFERS = "%s differs from the store: %s on %s is %s, not %s; use a new store to apply the correction"
+
 --- As `days`, but those that the topic lacks, so a day that was published late is included.
 function ecb.missing_days(path, topic)
   local known, oldest, missing = {}, math.huge, {}
-  for _, _, _, ms in topic:records() do known[ms], oldest = true, math.min(oldest, ms) end
+  for _, currency, rate, ms in topic:records() do
+    known[ms], oldest = known[ms] or {}, math.min(oldest, ms)
+    if currency and tonumber(rate or "") then known[ms][currency] = rate end
+  end
   -- The days that retention has deleted are not missing.
   local days, currencies = ecb.days(path, topic:earliest() > 0 and next(known) and oldest or -1)
   for _, day in ipairs(days or {}) do
     if not known[day.ms] then missing[#missing + 1] = day end
+    for currency, rate in pairs(known[day.ms] or {}) do
+      if tonumber(day.rates[currency] or rate) ~= tonumber(rate) then
+        return nil, DIFFERS:format(path, currency, ecb.day_of(day.ms), day.rates[currency], rate)
+      end
+    end
   end
   return days and missing, currencies
 end

@@ -16,6 +16,7 @@ function feature_flags.serve(name)
   if method == "GET" then return ngx.say(flags:get(name) or ngx.exit(404)) end
   if method == "PUT" then
     ngx.req.read_body()
+    if ngx.req.get_body_file() then return ngx.exit(413) end
     assert(flags:put(name, ngx.req.get_body_data() or "", { sync = true }))
   elseif method == "DELETE" then
     assert(flags:delete(name, { sync = true }))

@@ -90,6 +90,7 @@ end
 local METHODS = {
   POST = function(name)
     ngx.req.read_body()
+    if ngx.req.get_body_file() then return ngx.exit(413) end
     local offset, message, code = jobs:append(name, ngx.req.get_body_data() or "", { sync = true })
     if code == "too_large" then return ngx.exit(413) end
     if not offset then

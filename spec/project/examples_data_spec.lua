@@ -45,6 +45,9 @@ describe("with awkward data,", function()
       run("rates_cache.lua", "früh.csv", "2024-05-03", "USD"))
     assert.matches("1 new days.*03: 1.9\ncache: 1 currencies, USD 1.3",
       run("rates_cache.lua", "spät.csv", "2024-05-03", "USD"))
+    commands.write((RATES:gsub("1%.3", "1.35")), "neu.csv")
+    local output, status = scripts.run(directory, EXAMPLES .. "rates_cache.lua", "store", "neu.csv")
+    assert.same({ 1, "1.35, not 1.3" }, { status, output:match "1.35, not 1.3" })
   end)
 
   it("extremes.lua counts late days, and skips what is no rate", function()
