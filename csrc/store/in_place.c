@@ -1,11 +1,21 @@
 #include "store/in_place.h"
 
 #include "log/log.h"
+#include "os/directory.h"
+
+/* A store follows its directory when that is moved, but others now use the one at its path. */
+static bool has_successor(const sdm_store *s) {
+  const char *path = sdm_directory_root(s->env.fs);
+  sdm_fs *unpinned = sdm_fs_posix();
+  sdm_file_info info;
+  return path && unpinned->path_info(unpinned, path, &info) == 0 && info.directory &&
+         (info.inode != s->inode || info.device != s->device);
+}
 
 int sdm_topic_check_directory(sdm_topic *t, int64_t second) {
   sdm_log *log = t->log_count > 0 ? t->logs[0] : NULL;
   if (!log || !log->control) return 0;
-  int rc = sdm_log_in_place(log);
+  int rc = has_successor(t->store) ? 0 : sdm_log_in_place(log);
   if (second != t->place_second || rc != 1) t->place_checks = 0;
   t->place_second = second;
   t->place_checks += rc == 1;

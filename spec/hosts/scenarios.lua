@@ -198,6 +198,32 @@ function scenarios.follow()
   end
 end
 
+-- A write that the close interrupts on a cluster succeeds, or says that it may have.
+function scenarios.close_during_requests()
+  local other, results = open { transactional_id = name }, {}
+  local own, state = assert(other:topic(name)), assert(other:table(name))
+  local writes = {
+    function() return state:put("k", "v") end,
+    function() return own:append_batch { { key = "k", value = "v" } } end,
+    function() return other:transaction(function(tx) tx:append(own, "k", "v") end) end,
+  }
+  local begun = 0
+  for _, write in ipairs(writes) do assert(write()) end
+  for i, write in ipairs(writes) do
+    loop.spawn(function()
+      begun = begun + 1
+      results[i] = { pcall(write) }
+    end)
+  end
+  repeat loop.sleep(0) until begun == #writes
+  assert(other:close())
+  eventually(function() return results[1] and results[2] and results[3] end)
+  for i, result in ipairs(results) do
+    assert(result[1], result[2])
+    assert(result[2] or result[3]:find "may have" and (i < 3 or result[5] == "unknown"), result[3])
+  end
+end
+
 -- On a cluster a call yields many times, and another coroutine closes the table meanwhile.
 function scenarios.close_table()
   local calls = {
@@ -584,6 +610,32 @@ function scenarios.closed_during_sync()
       assert(done or code == "closed" and (has_not_begun or kind == "async"),
         ("%s: %s"):format(own, tostring(message)))
       equal(before + ((done or kind == "async") and 1 or 0), store:topic(own):latest())
+    end
+  end
+end
+
+-- A write returns its offset if its record is in the log, and never raises.
+function scenarios.closed_during_table_writes()
+  for _, closes in ipairs { "store", "state" } do
+    for _, backlog in ipairs { 0, 20000 } do
+      local c, own, results, is_closed = { store = open() }, closes .. backlog, {}, false
+      c.state = assert(c.store:kv(own))
+      local topic = assert(c.store:topic(own))
+      for i = 1, backlog do assert(topic:append("old" .. i, "x")) end
+      local function incr() return c.state:incr("n", 1, { init = 0, sync = true }) end
+      for i, write in ipairs { function() return c.state:put("k", "v") end, incr, incr } do
+        loop.spawn(function() results[i] = not is_closed and { pcall(write) } or { true } end)
+      end
+      loop.spawn(function() is_closed = assert(c[closes]:close()) end)
+      eventually(function() return is_closed and results[1] and results[2] and results[3] end)
+      local written = 0
+      for _, result in ipairs(results) do
+        local done = result[2]
+        assert(result[1] and (done or (result[4] or "closed") == "closed"), result[3] or done)
+        written = written + (done and 1 or 0)
+      end
+      c.store:close()
+      equal(backlog + written, store:topic(own):latest())
     end
   end
 end

@@ -67,6 +67,18 @@ describe("store:kv on a cluster", function()
     assert.same({ a = "new" }, { a = read(kv, "a"), k = read(kv, "k") })
   end)
 
+  it("notices a recreated topic after one that had only aborted records", function()
+    name = real.fresh "aborted"
+    kv = assert(store:kv(name))
+    local id = real.fresh "id"
+    producers.leave_open(assert(store:topic(name)), name, id, 0)
+    assert(real.open { transactional_id = id }:transaction(function() end))
+    assert(real.await(60, function() return kv:update() and kv:offset() > 1 end))
+    local _, again = recreate { cleanup_policy = "compact" }
+    for i = 1, 9 do assert(again:append(i, "new")) end
+    assert.equal("new", read(kv, "1"))
+  end)
+
   it("notices a recreated topic if it is read-only", function()
     local private = assert(real.open { readonly = true, state_dir = support.path() }:kv(name))
     local based = assert(real.open { readonly = true, state_dir = dir }:kv(name))
@@ -78,9 +90,13 @@ describe("store:kv on a cluster", function()
   end)
 
   it("rejects a recreated topic whose retention deletes keys", function()
-    assert(select(2, recreate { retention_ms = "7d" }):append("a", "new"))
-    assert.equal("policy", read(kv, "a"))
-    assert.equal("policy", select(3, kv:put("b", "new")))
+    for _, is_empty in ipairs { false, true } do
+      if is_empty then name = real.fresh "empty" end
+      kv = assert(store:kv(name))
+      assert(select(2, recreate { retention_ms = "7d" }):append("a", "new"))
+      assert.equal("policy", read(kv, "a"))
+      assert.equal("policy", select(3, kv:put("b", "new")))
+    end
   end)
 
   it("notices a recreated topic of the same length at once", function()

@@ -116,7 +116,7 @@ describe("a snapshot of a cluster's table", function()
   end)
 
   it("is none where nobody knows a folder; the table says so, and is there", function()
-    local why = "snapshot: no directory for snapshots; pass state_dir to sediment.open"
+    local why = "snapshot: no directory for snapshots; pass state_dir to sediment.open, or set XDG_CACHE_HOME"
     assert.equal(("log\t4\t%s\n%s\n"):format(why, why), elsewhere "HOME=")
     assert.matches("^log\t4\tcreate the directory /proc/x/.cache: ", elsewhere "HOME=/proc/x")
   end)

@@ -66,9 +66,9 @@ end
 -- Under a scheduler, all who wait share one fetch per millisecond.
 local function pull(reports, ms, hurry)
   if ms == 0 or not reports.scheduler:can_yield() then return fetch(reports, ms, hurry) end
-  local before = reports.list.total
-  reports.scheduler:await(function() return not fetch(reports, 0, hurry) or reports.list.total ~= before, 1 end, ms, reports)
-  return fetch(reports, 0)
+  local before, life = reports.list.total, core.life(reports.store)
+  reports.scheduler:await(function() return life.closed or not fetch(reports, 0, hurry) or reports.list.total ~= before, 1 end, ms, reports)
+  return life.closed or fetch(reports, 0)                 -- The close has settled every append.
 end
 
 -- With room for all that core.reports gives, so that it takes no memory then.

@@ -8,6 +8,7 @@ local access = require "sediment.table.access"
 local calls = require "sediment.local.transaction_calls"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
+local kv_topic = require "sediment.table.kv_topic"
 local ranges = require "sediment.transaction.ranges"
 local read_set = require "sediment.local.read_set"
 local write = require "sediment.table.write"
@@ -48,6 +49,10 @@ end
 ---@param state table
 ---@return any, string?, string?
 function reads.start(self, state)
+  if state.kv then
+    local exists, message, code = kv_topic.check(state)
+    if not exists then return nil, message, code end
+  end
   local is_plain = state.map and state.source == state.map and state.writable and not state.feed
   local partitions = is_plain and not self.snapshot and calls.start(self.buffer, state.map)
   if partitions then

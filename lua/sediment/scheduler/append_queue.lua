@@ -55,7 +55,12 @@ function queue.add(append)
   queue[#queue + 1] = append
   -- A host may drop the caller's coroutine, and its record must not appear long afterwards.
   if is_first then life.scheduler:spawn(function() await(life, {}) end, nil) end
-  await(life, append)
+  local ok, failure = pcall(await, life, append)
+  if ok then return end
+  for i = #queue, 1, -1 do -- The host has cancelled the caller.
+    if queue[i] == append then table.remove(queue, i) end
+  end
+  error(failure, 0)
 end
 
 --- Returns once the store's appends so far are made. It yields where it can.

@@ -76,11 +76,9 @@ function deferred.new(name, scheduler, f, options)
     name = name, scheduler = scheduler, open = f, opened = false, closed = false,
     follows = options.follow or false, is_starting = false,
   }, Deferred)
-  if not (options.follow and options.on_change) then return self end
-  local after_fork = scheduler.host.after_fork
-  if after_fork then
-    after_fork(function() start(self) end)
-  else
+  if scheduler.host.after_fork then
+    scheduler.host.after_fork(function() start(self) end)
+  elseif options.follow and options.on_change then
     scheduler:log(IDLE:format(name))
   end
   return self

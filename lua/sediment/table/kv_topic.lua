@@ -37,16 +37,28 @@ local function reopen(state)
   return done, message, code
 end
 
--- Without topic ids, only a rebuild hints at a new topic, which may have the brokers' defaults.
+-- Without topic ids, only a rebuild or a first key hints at a new topic, which may have the
+-- brokers' defaults.
 local function check_rebuilt(state)
   local kv, source = state.kv, state.source
-  local contents = source == state.map and select(3, source:count()) or source
+  local keys, _, build = source:count()
+  local contents = keys == 0 and "empty" or source == state.map and build or source
   if kv.contents and kv.contents ~= contents then
     local done, message, code = retention.require_none(state.store, state.name, state.topic)
     if not done then return nil, message, code end
   end
   kv.contents = contents
   return true
+end
+
+--- The cheap check before a read or a write. Returns nil, message and code if neither can succeed.
+---@param state table
+---@return true?, string?, string?
+function kv_topic.check(state)
+  if is_closed(state) then return backend.closed() end
+  local done, message, code = state.log.check_topic(state.topic)
+  if code == "unknown_topic" then return reopen(state) end
+  return done, message, code
 end
 
 local function unknown() return false end
@@ -58,7 +70,9 @@ local function unknown() return false end
 ---@return true?, string?, string?
 function kv_topic.update(state, update, finish)
   local kv = state.kv
-  local done, message, code = update(state, finish)
+  local done, message, code = kv_topic.check(state)
+  if not done then return nil, message, code end
+  done, message, code = update(state, finish)
   if state.log.knows_topic_ids then
     if code ~= "unknown_topic" then return done, message, code end
     done, message, code = reopen(state)
@@ -72,15 +86,6 @@ function kv_topic.update(state, update, finish)
     kv.message, kv.code = message, code
     if kv.follows_cluster then state.is_current = code ~= nil and unknown end
   end
-  return done, message, code
-end
-
---- The cheap check before a read or a write. Returns nil, message and code if neither can succeed.
----@param state table
----@return true?, string?, string?
-function kv_topic.check(state)
-  local done, message, code = state.log.check_topic(state.topic)
-  if code == "unknown_topic" then return reopen(state) end
   return done, message, code
 end
 

@@ -5,6 +5,7 @@
 local Poller = require "sediment.scheduler.poller"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local kv_topic = require "sediment.table.kv_topic"
 
 ---@class sediment.watcher
 ---@field package state table
@@ -76,6 +77,7 @@ local function await(self, list, deadline)
   local closes = group.closes
   function list.has_changed()
     return group.closes ~= closes or state.log.bounds_sum(state.topic) ~= list.sum
+      or state.kv and not state.log.check_topic(state.topic)
   end
   if not state.scheduler:can_yield() then
     left = math.min(left, BLOCK_MS)
@@ -99,6 +101,8 @@ function Watcher:poll(timeout_ms)
   local deadline = core.monotonic_ms() + (timeout_ms or math.huge)
   local key, value, offset, p = next_change(self)
   while not (key or value) do
+    if state.kv then kv_topic.check(state) end -- The update reports a failure.
+    if is_closed(self) then return closed() end
     local list, message, code = log_ends(state)
     if is_closed(self) then return closed() end
     local done, why, its_code = state.refresh(state)

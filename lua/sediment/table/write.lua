@@ -7,6 +7,7 @@
 local access = require "sediment.table.access"
 local changes = require "sediment.table.change"
 local check = require "sediment.base.check"
+local closed = require "sediment.base.closed"
 local expiry = require "sediment.table.expiry"
 local offsets = require "sediment.table.offsets"
 local placement = require "sediment.table.placement"
@@ -20,22 +21,25 @@ local BEHIND = "offset %.0f was appended, but the table could not catch up to it
 local PARTLY = "the record was appended to only some of the key's partitions: "
 local FROM_START = {} -- Partitions that were added after an append have only newer records.
 
+local function is_closed(self) return self.closed or self.life.closed end
+
 -- Readers of committed records stop where an open transaction begins.
 local function read_past(self, p, offset)
-  if self.life.closed then return true end -- The close has completed a write that waited.
+  if is_closed(self) then return true end -- The close has completed a write that waited.
   local ok, count, message, code = pcall(self.read_on, self)
   if not ok then
     local is_ours = count == self.malformed and type(count) == "string"
     error(is_ours and BEHIND:format(offset, count) or count, 0)
   end
+  if is_closed(self) then return true end
   if not count then return nil, message, code end
-  if self.closed or self:offset(p) > offset then return true end
+  if self:offset(p) > offset then return true end
   return nil, ("an open transaction begins at offset %.0f"):format(self:offset(p)), "busy"
 end
 
 local function catch_up(self, key, value, offset, p, partitions, result, start, deadline)
   if not offset then return nil, p, partitions end
-  local is_applied = result
+  local is_applied = result and not self.closed
     and self.apply_own(self, key, value, offset, p, partitions, result, start, deadline)
   if is_applied then return offset, p end
   local done, message, code = read_past(self, p, offset)
@@ -58,7 +62,7 @@ end
 local function supersede(self, key, value, options, since, written, offset, p, code)
   if not offset then return nil, p, code end
   if offset < self.returned.old_end then offsets.written(self.returned, key, offset, p) end
-  if self.partitions == 1 or self.closed or self.life.closed then return offset, p end
+  if self.partitions == 1 or is_closed(self) then return offset, p end
   local holder, is_extended = self.locate(self, key)
   if holder ~= false and (holder or p) == p and not is_extended then return offset, p end
   local is_placed = options and options.partition ~= nil
@@ -66,7 +70,7 @@ local function supersede(self, key, value, options, since, written, offset, p, c
   written[p] = offset
   if written[holder] and value ~= nil and not is_placed then offset, p = written[holder], holder end
   options = options and copy_with(options, "partition")
-  while not (self.closed or self.life.closed) do
+  while not is_closed(self) do
     local rival = find_rival(self.versions_of(self, key), value, written, since)
     if not rival then break end
     local again, message, why =
@@ -89,10 +93,12 @@ end
 ---@return string? message
 ---@return string? code
 function write.read_positions(self)
+  if is_closed(self) then return closed() end
   local ends, since = {}, {}
   for each = 0, self.partitions - 1 do ends[each + 1] = self.topic:latest(each) or 0 end
   local count, message, code = self.read_on(self)
   if not count then return nil, message, code end
+  if is_closed(self) then return closed() end
   for each = 1, self.partitions do
     since[each] = self:offset(each - 1) or 0
     if since[each] < (ends[each] or 0) then
@@ -134,6 +140,8 @@ function write.modify(_, self, key, change)
     if self.partitions == #since then
       local offset, where, why = finish(self, method, key, text, options, since,
         relay(method, pcall(self.log.append, self, key, text, options, since, p)))
+      local is_version = offset and self.kv and change.if_offset ~= nil
+      if is_version then offsets.written(self.returned, key, offset, where) end
       if offset then return offset, where end
       if offset == nil then return nil, where, why end
     end
@@ -186,7 +194,7 @@ end
 local function show_expiry(self, key, timestamp)
   local is_current = self.partitions == 1 and self:offset(0) == self.topic:latest(0)
   local raised = not is_current and read_before(self) or nil
-  local deadline = not (raised or self.closed) and expiry.hidden_by(self, key, timestamp)
+  local deadline = not (raised or is_closed(self)) and expiry.hidden_by(self, key, timestamp)
   if not (deadline and self.log.has_conditional_append) then return raised, deadline end
   local change = { method = "put", decide = delete_if_absent, options = { timestamp = deadline } }
   write.modify(nil, self, key, change)
@@ -223,6 +231,7 @@ function write.record(self, method, key, value, options)
   local timestamp = options and value and options.timestamp
   local raised, expired_at
   if timestamp then raised, expired_at = show_expiry(self, key, timestamp) end
+  if timestamp and self.life.closed then return closed() end
   if change and raised then error(raised[1], 0) end
   if change then return write.modify(nil, self, key, change) end
   if expired_at then return replace_expired(self, method, key, value, options, expired_at) end
@@ -239,6 +248,7 @@ function write.record(self, method, key, value, options)
   local can_check = not self.log.waits_on_network
   if is_free and (self.partitions > 1 or can_check and self.topic:partitions() ~= 1) then
     if can_check and not raised then raised = read_before(self) end
+    if self.life.closed then return closed() end
     if not self.closed then holder, rivals = placement.of(self, key, value, options) end
   end
   if rivals then

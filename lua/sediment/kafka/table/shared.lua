@@ -114,6 +114,7 @@ local follower = {}
 function follower.place(job, p)
   local position, _, start, last, hash, read_ms = job.state.map:position(p, true)
   if not position then return false end
+  job.position = position
   job.last, job.hash, job.read_ms = last, hash, last >= 0 and read_ms or job.began_ms
   return {
     position = position, checked = position, start = start, is_empty = last < 0,
@@ -129,8 +130,13 @@ end
 function follower.advance(job, p, bounds)
   local state = job.state
   local is_due = not state.verified[p] or core.monotonic_ms() - state.verified_ms >= VERIFY_MS
-  if job.last >= 0 and is_due then
-    local matches, message, code = same_log.matches_file(state, p, job.last, job.hash)
+  if is_due and (job.last >= 0 or job.position > bounds.start) then
+    local matches, message, code
+    if job.last >= 0 then
+      matches, message, code = same_log.matches_file(state, p, job.last, job.hash)
+    else
+      matches, message, code = same_log.has_none_before(state, p, job.position)
+    end
     if matches == nil then return nil, message, code end
     if not matches then return change(job, "discard", RECREATED) end
     state.verified_ms = core.monotonic_ms()

@@ -16,6 +16,7 @@ local MOST = 4                            -- for what is short
 local SLICE_MS = 200
 local SLACK_MS = 300                      -- an agent that is at it answers in time, but for what librdkafka does in one piece
 local LATE = "timed out; the request may have been applied, or may be applied later"
+local CUT_OFF = "the store was closed; the request may have been applied"
 
 -- `timeout_ms`: of a question that has no time of its own.
 local function new(scheduler, path, options, timeout_ms)
@@ -85,7 +86,7 @@ end
 
 --- Takes it: the task's results, or what it raised, as a text without a place; nil, message, code: there is none yet.
 function Question:take()
-  if self.agents.is_stopped then return closed() end
+  if self.agents.is_stopped then return nil, CUT_OFF, "closed" end
   if not self:is_answered() then return nil, LATE, "timeout" end
   return results(core.answer(self.ticket))
 end
@@ -208,4 +209,4 @@ function Agents:stop(ms)
   self.common, self.own = {}, {}
 end
 
-return { new = new, LATE = LATE }
+return { new = new, LATE = LATE, CUT_OFF = CUT_OFF }

@@ -8,6 +8,7 @@ local core = require "sediment.kafka.core"
 local topics = require "sediment.kafka.threaded.topic"
 
 local LATE = "the transaction may have been committed: timed out waiting for the cluster"
+local CUT_OFF = "the transaction may have been committed: the store was closed"
 
 local variant = {}
 
@@ -30,6 +31,7 @@ function variant.send(store, id, records, offsets)
   local written, message, code, is_unknown =
     store.agents:ask_own("transactions", "transact", id, records, offsets)
   if message == agents.LATE then return nil, LATE, code, true end
+  if message == agents.CUT_OFF then return nil, CUT_OFF, code, true end
   return written, message, code, is_unknown
 end
 

@@ -93,7 +93,11 @@ end
 
 local function has_last_record(job, p, own)
   local last, last_key = own.last, own.last_key
-  if not (last and job.verifies) then return true end
+  if not job.verifies then return true end
+  if not last then
+    if not own.is_empty or own.position <= math.max(own.start, 0) then return true end
+    return same_log.has_none_before(job.state, p, own.position)
+  end
   return same_log.has_record(job.state, job.overlay, p, last.offset, function(key, value, timestamp)
     return key == last_key and value == last.value and timestamp == last.timestamp
   end)

@@ -55,7 +55,21 @@ function same_log.has_record(state, source, p, offset, is_same)
   return shares_old_record(state, p, start, offset, source)
 end
 
---- The same for the table's file, which has a hash of that record.
+--- For a table that has reached `position` without finding a record, as among aborted ones.
+---@param state table
+---@param p integer
+---@param position integer
+---@return boolean?, string?, string?
+function same_log.has_none_before(state, p, position)
+  local start, log_end, floor = state.log.bounds(state.topic, p)
+  if not start then return nil, log_end, floor end
+  if position <= start then return true end
+  local found, message, code = find(state, p, start, any)
+  if found == nil then return code == "offset_out_of_range" or nil, message, code end
+  return not found or found >= position
+end
+
+--- As has_record, for the table's file, which has a hash of that record.
 ---@param state table
 ---@param p integer
 ---@param offset integer
