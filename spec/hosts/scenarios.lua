@@ -620,8 +620,8 @@ function scenarios.closed_during_table_writes()
     for _, backlog in ipairs { 0, 20000 } do
       local c, own, results, is_closed = { store = open() }, closes .. backlog, {}, false
       c.state = assert(c.store:kv(own))
-      local topic = assert(c.store:topic(own))
-      for i = 1, backlog do assert(topic:append("old" .. i, "x")) end
+      c.topic = assert(c.store:topic(own))
+      for i = 1, backlog do assert(c.topic:append("old" .. i, "x")) end
       local function incr() return c.state:incr("n", 1, { init = 0, sync = true }) end
       for i, write in ipairs { function() return c.state:put("k", "v") end, incr, incr } do
         loop.spawn(function() results[i] = not is_closed and { pcall(write) } or { true } end)

@@ -79,7 +79,7 @@ end
 
 local function reject_field(self, key)
   error("the table " .. self.name .. " has no field '" .. tostring(key)
-    .. "' to set; use put or topic:append to write a key", 2)
+    .. "' to set; use " .. (self.kv and "put" or "topic:append") .. " to write a key", 2)
 end
 
 local function to_string(self)
