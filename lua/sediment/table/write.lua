@@ -140,8 +140,9 @@ function write.modify(_, self, key, change)
     if self.partitions == #since then
       local offset, where, why = finish(self, method, key, text, options, since,
         relay(method, pcall(self.log.append, self, key, text, options, since, p)))
-      local is_version = offset and self.kv and change.if_offset ~= nil
-      if is_version then offsets.written(self.returned, key, offset, where) end
+      if offset and self.kv and change.if_offset ~= nil then -- Such as the holder of a lock.
+        offsets.written(self.returned, key, offset --[[@as integer]], where --[[@as integer]])
+      end
       if offset then return offset, where end
       if offset == nil then return nil, where, why end
     end
