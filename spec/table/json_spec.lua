@@ -179,6 +179,8 @@ describe("a JSON value", function()
 
     it("has no array with named members, and leaves slashes unescaped", function()
       assert.error_matches(function() state:put("k", { "tea", coupon = 1 }) end, "member coupon")
+      local proxy = setmetatable({}, { __pairs = function() return next, { a = 1 } end })
+      assert.error_matches(function() state:put("k", proxy) end, "__pairs")
       assert(state:put("k", { "a/b\\/" }))
       assert.equal('["a/b\\\\/"]', texts:get "k")
     end)
@@ -187,10 +189,14 @@ describe("a JSON value", function()
       assert(texts:put("k", "[1,1234567890.123456789012,2.0]"))
       local list = state:get "k"
       assert(table.remove(list, 1) and state:put("k", list))
-      assert.equal("[1234567890.123456789012,2.0]", texts:get "k")
+      assert.equal("[1234567890.123456789012,2]", texts:get "k")
+      local order = texts:put("k", '{"a":10.00,"b":9}') and state:get "k"
+      order.a, order.b = nil, 10
+      assert(state:put("k", order))
+      assert.equal('{"b":10}', texts:get "k")
       for _, text in ipairs { "01234", "+49151", "[0x10]" } do
         assert(texts:put("k", text))
-        assert.error_matches(function() state:get "k" end, "invalid number")
+        assert.error_matches(function() state:get "k" end, "invalid number.*key")
       end
     end)
 

@@ -12,12 +12,14 @@ local json = {}
 local PLACEHOLDER = 1e14 -- See csrc/lua/table/json.c.
 local EXACT = 2 ^ 53
 local DEPTH_MAX, SPARSE_SAFE = 1000, 10 -- lua-cjson's defaults
+local UNESCAPED = { ["\\/"] = "/" }
 local ROUNDED = "cannot write %s exactly: it may be a rounded integer from a JSON value; leave " ..
   "such a number in the table that it was decoded into, or store it as a string"
 local TWICE = "the object has the member %s twice, as a number and as a string; member names " ..
   "read back as strings, so index it with strings"
 local MIXED = "the array also has the member %s, so its items would read back under strings; " ..
   "move them to a table of their own"
+local PROXY = "the table has __pairs, which is not used; copy its members to a plain table"
 local HOLES = "the array has holes, which would read back as null; use strings as keys, or " ..
   "cjson.null as items"
 
@@ -98,7 +100,7 @@ local function from_token(cjson, token, parent, key, is_strict)
     return array
   end
   local value, is_standard = number_of(cjson, token)
-  if is_strict and not is_standard then error("invalid number " .. token, 0) end
+  if is_strict and not is_standard then error("invalid number " .. token) end
   if is_coarse(value) and token:find "^%-?%d+$" then
     if is_strict then
       digits[parent] = digits[parent] or {}
@@ -208,7 +210,9 @@ local function encode_number(e, number, parent, key)
   local text = spelling and spelling.value == number and spelling.text
   if number ~= number then return e.cjson.encode(number) end
   if not is_coarse(number) then
-    if text or not (parent and spelled and e.is_strict) then return text or number_text(number) end
+    -- An integer, or an equal member of an object, is more likely new than moved.
+    local may_have_moved = spelled and e.is_strict and type(key) == "number" and number % 1 ~= 0
+    if text or not (parent and may_have_moved) then return text or number_text(number) end
     e.moved_numbers[parent] = e.moved_numbers[parent] or moved_numbers(parent)
     return e.moved_numbers[parent][number] or number_text(number)
   end
@@ -303,6 +307,8 @@ local function encode(e, value, parent, key, depth)
     end
     return add(e, "]")
   end
+  local meta = e.is_strict and getmetatable(value)
+  if type(meta) == "table" and meta.__pairs then error(PROXY, 0) end
   local separator = "{"
   for name, item in next, value do
     if type(name) ~= "string" and type(name) ~= "number" then
@@ -335,7 +341,7 @@ function json.new(module, is_strict)
     encode(e, value, nil, nil, 1)
     local text = table.concat(e.parts)
     -- lua-cjson escapes every slash, which makes URLs hard to read in a dump.
-    return is_strict and text:find("\\/", 1, true) and text:gsub("\\/", "/") or text
+    return is_strict and text:find("\\/", 1, true) and text:gsub("\\.", UNESCAPED) or text
   end
 end
 
