@@ -143,6 +143,13 @@ describe("sediment produce", function()
     assert.equal("", (select(2, produce("a.csv", down, "--timestamp=t"))))
   end)
 
+  it("warns if keys will replace each other or be deleted early", function()
+    reports(0, "only the last --key", "a.csv", "room,day\n1,2", "-kroom", "-kday")
+    reports(0, "a spreadsheet has rounded", "a.csv", "id\n1.23457E+18", "-kid")
+    assert(topic:alter { retention_ms = "7d" })
+    reports(0, "deleted before their ttl ends", "a", "v", "-kk", "--ttl=30d")
+  end)
+
   it("says how it has read a number without a unit", function()
     reports(0, "milliseconds, so keys expire after 3.6 s", "a", "v", "-kk", "--ttl=3600")
     loads("k=v", "a", "v", "-kk", "--ttl=3600ms")

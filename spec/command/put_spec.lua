@@ -23,6 +23,12 @@ describe("sediment put and delete", function()
     assert.equal("-1\n", (sediment("get", "t", "k", "--store=new")))
   end)
 
+  it("do not take --store for a key", function()
+    assert(store:kv "t":put("-1", 1))
+    assert.equal(2, select(3, sediment("delete", "--store=store", "t", "--", "-1", "--store=b")))
+    assert.equal("1", store:kv "t":get "-1")
+  end)
+
   it("store stdin byte for byte", function()
     local state = assert(store:kv "t")
     for _, value in ipairs { "\n", "-", ("é\0\255\r\n"):rep(20000) } do

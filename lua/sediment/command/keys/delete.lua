@@ -21,6 +21,11 @@ end
 
 ---@param given table
 function delete.execute(given)
+  for _, key in ipairs(given.keys) do
+    if key == "--store" or key:find "^%-%-store=" then
+      return nil, "every word after -- is a key; write --store before it", "usage"
+    end
+  end
   return stores.with(given, { maintains = true }, function(store)
     call.must(store:topic(given.topic))
     local state, count = shared_tables.open_kv(store, given.topic), 0

@@ -45,6 +45,9 @@ end
 function fields.check_key(sink, key)
   local integer = key and key:match "^(%-?%d+)%.0$"
   if integer then sink:warn("the key %s is stored as written, not as %s", key, integer) end
+  if key and key:find "^%d%.%d+E%+%d%d$" then
+    sink:warn("the key %s looks like an id that a spreadsheet has rounded; rows may share it", key)
+  end
 end
 
 local DIGITS_BELOW_MS = { s = -3, ms = 0, us = 3, ns = 6 }

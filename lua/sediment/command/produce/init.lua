@@ -20,6 +20,9 @@ row is stored as a JSON object. The output of `cat --json` and `kcat -J` is read
 values, headers and timestamps. At a bad row, it stops and reports the line and the number of
 records appended.]]
 
+local KEEP_KEYS = ". By default, records are deleted after 7 days; for a table whose keys must "
+  .. "stay, add `--set cleanup.policy=compact`"
+
 -- By the value of --format, or the file's extension.
 local FORMATS = { csv = "csv", tsv = "tsv", json = "json", jsonl = "json", ndjson = "json" }
 local APPLIES_TO = {
@@ -92,6 +95,22 @@ local function pump(sink, file, advance)
   return true
 end
 
+---@param given table
+---@param config table<string, any>
+local function warn_about_options(given, config)
+  local function warn(format, ...)
+    text.complain("sediment produce", "warning: " .. format:format(...))
+  end
+  if given.keys[2] and not given.changelog then
+    warn("only the last --key counts, so rows with the same %s replace each other", given.key)
+  end
+  local age_ms = config["cleanup.policy"]:find "delete" and config["retention.ms"] or -1
+  if given.ttl and age_ms >= 0 and age_ms < given.ttl then
+    warn("retention.ms is %.0f, so keys are deleted before their ttl ends; set "
+      .. "cleanup.policy=compact", age_ms)
+  end
+end
+
 ---@param store sediment.store
 ---@param given table
 ---@param file file*
@@ -101,9 +120,10 @@ local function run(store, given, file)
     message = ("there is no topic '%s'; run `sediment topics %s --create`"):format(
       given.topic,
       given.topic
-    )
+    ) .. KEEP_KEYS
   end
   local sink = Sink.new(store, call.must(topic, message, code), given)
+  warn_about_options(given, sink.config)
   local metered = { command = "produce", quiet = given.quiet or core.is_terminal(file) }
   ttl.explain(given)
   core.catch_signals()
