@@ -77,6 +77,21 @@ describe("an exactly-once job", function()
     run()
   end)
 
+  it("does not miss a tombstone that was removed before it read the key", function()
+    assert(input:append("k1", nil))
+    support.purge(input)
+    write("if r.key == 'k0' then error 'stop' end out:append(nil, r.key)", "commit_every = 1")
+    commands.run "-q"
+    lose_checkpoint()
+    write("out:append(nil, r.key)", "commit_every = 1")
+    continues "k2 k0"
+  end)
+
+  it("warns that --from counts into its own table again", function()
+    start "view:incr('n', 1, { init = 0 })"
+    assert.matches("count records twice", (select(2, commands.run "--from=earliest")))
+  end)
+
   it("warns that --no-commit does not hold back its output", function()
     write(COUNT)
     assert.matches("warning: %-%-no%-commit", (select(2, commands.run "--no-commit")))

@@ -21,10 +21,11 @@ job_commit.MOVED = "moved job"
 ---@field own? string those that it also reads, with their marks (see job/own_topics.lua)
 ---@field first? integer the state is not empty, and counts the partition's records from here on
 ---@field start? integer the same for a state that is empty
+---@field floor? integer a purge floor past the offset, of tombstones whose keys the job never read
 
 local FLAGS = { "ticked", "done", "feedback", "tracked", "erased", "pruned", "altered", "flushed" }
 local TEXTS = { "script", "state", "outputs", "own" }
-local OFFSETS = { "first", "start" }
+local OFFSETS = { "first", "start", "floor" }
 
 ---@param metadata? string
 ---@return sediment.job.commit? commit nil unless an exactly-once job has made it

@@ -37,6 +37,7 @@ local REPLAY = "the state is older than the committed output; " ..
 ---@field cluster? table commits the offsets on a cluster
 ---@field commits table<string, table<integer, table>> the group's, for the input partitions
 ---@field lacks_commits boolean the run began without knowing how far the output goes
+---@field repeats_output boolean --from has started it again, and nothing clears its output
 ---@field warn fun()
 ---@field identity string the fingerprint of the script's schema and other settings
 ---@field saves_replay? boolean the replay saves its progress
@@ -131,11 +132,10 @@ local function needs_no_state(self, input, commit, offset)
 end
 
 -- A replay rebuilds the state without a deleted key, but cannot take the key out of the output.
-local function missed_deletions(self, input, offset)
-  local previous = self.previous or { positions = {}, caught_up = self.began }
-  local position = inputs.position(previous.positions, input) or { floor = -1 }
-  return inputs.missed(input, { offset = offset, floor = position.floor },
-    (self.began - previous.caught_up) * 1000)
+local function missed_deletions(self, input, commit, offset)
+  local caught_up = self.previous and self.previous.caught_up or self.began
+  return inputs.missed(input, { offset = offset, floor = commit.floor or -1 },
+    (self.began - caught_up) * 1000)
 end
 
 ---@param self sediment.job.once
@@ -160,7 +160,7 @@ local function resume_partition(self, input, committed, saved, is_outdated)
     self.replay:add(input, commit, offset, saved)
   end
   if commit.state and not (saved or self.options.keep_state) then
-    history.reject_gap(missed_deletions(self, input, offset))
+    history.reject_gap(missed_deletions(self, input, commit, offset))
   end
   history.merge(self.history, commit)
   if is_outdated then self.own:merge(commit.own) end
@@ -181,6 +181,7 @@ function Once:resume(saved)
     for p, offset in pairs(partitions) do self:position(topic, p).first = offset end
   end
   self.lacks_commits = not next(commits) or not (saved or starts_again)
+  self.repeats_output = self.from ~= nil and not self.resetting
   local is_outdated = not (saved and (self.options.keep_state
     or job_commit.has_token(commits, saved.token)))
   for _, input in ipairs(starts_again and {} or self.backlog) do
@@ -248,6 +249,7 @@ local function commits_of(self, token, marks)
   for topic, partitions in pairs(self.positions) do
     for p, position in pairs(self.retired[topic] and {} or partitions) do
       commit.first = has_state and (position.first or 0) or nil
+      commit.floor = (position.floor or -1) >= position.offset and position.floor or nil
       commit.start = not has_state and position.first or nil
       set(commits, topic, p, { offset = position.offset, metadata = job_commit.format(commit) })
     end

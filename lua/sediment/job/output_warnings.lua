@@ -5,6 +5,8 @@ local IS_INPUT = "warning: the job writes to topic '%s', which it also reads; " 
   "list its input topics in the script's `from`"
 local HAS_RECORDS = "warning: group '%s' has no commits of this job, but its output topic '%s' " ..
   "already has records; if the job has run before, it may now repeat them"
+local IS_REPEATED = "warning: --from starts the job again, but its output topic '%s' still has " ..
+  "the records of earlier runs; counters in it may count records twice"
 local IS_VAGUE = "warning: if_offset = -1 cannot tell apart the uncommitted writes of a key in " ..
   "table '%s'; read the key's entry before each conditional write, and compare its value"
 
@@ -36,8 +38,10 @@ return function(run)
         checked[name] = true
         if is_default_input[name] then run.notify(IS_INPUT:format(name)) end
         -- A job may lack the permission to read its output.
-        if run.lacks_commits and check.catch(has_records, target.topic, run.cluster) ~= false then
-          run.notify(HAS_RECORDS:format(run.options.group, name))
+        local warning = run.lacks_commits and HAS_RECORDS:format(run.options.group, name)
+          or run.repeats_output and run.history.reads[name] and IS_REPEATED:format(name)
+        if warning and check.catch(has_records, target.topic, run.cluster) ~= false then
+          run.notify(warning)
         end
       end
     end

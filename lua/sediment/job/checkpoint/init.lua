@@ -19,7 +19,9 @@ local must, position_of = check.or_throw, inputs.position
 
 local NEVER = 2 ^ 53 - 1 -- A purge floor that no log reaches: maintenance leaves the file alone.
 local KEEP_ALIVE_MS = 15000 -- A broker's offsets.retention.minutes is at least 1.
-local CAUGHT_UP_S = 3600 -- how old an idle job lets its saved `caught_up` get, where that matters
+-- How old an idle job lets its saved `caught_up` get, where that matters. It is well below the
+-- delete.retention.ms of store:kv.
+local CAUGHT_UP_S = 1200
 
 ---@class sediment.checkpoint: sediment.job.committer
 ---@field notify fun(message: string)
