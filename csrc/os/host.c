@@ -41,8 +41,20 @@ static int read_boot_id(uint8_t id[SDM_BOOT_ID]) {
   return digits == 2 * SDM_BOOT_ID && memcmp(id, (uint8_t[SDM_BOOT_ID]){0}, SDM_BOOT_ID) != 0;
 }
 
+static uint8_t id_at_load[SDM_BOOT_ID];
+static int has_id_at_load;
+
+/* A host may chroot before it opens a store, and each exit would then count as a power failure. */
+__attribute__((constructor)) static void remember_boot_id(void) {
+  has_id_at_load = read_boot_id(id_at_load) == 1;
+}
+
 int sdm_boot_id(uint8_t id[SDM_BOOT_ID]) {
   int rc = read_boot_id(id);
+  if (rc == 0 && has_id_at_load) {
+    memcpy(id, id_at_load, SDM_BOOT_ID);
+    return 0;
+  }
   return rc == 0 ? sdm_random(id, SDM_BOOT_ID) : rc < 0 ? rc : 0;
 }
 
