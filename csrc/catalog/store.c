@@ -54,5 +54,6 @@ void sdm_store_unref(sdm_store *s) {
   sdm_mutex_destroy(&s->commits_lock);
   sdm_throttle_destroy(&s->throttle);
   sdm_free(s->env.root);
+  sdm_free(s->latest_path);
   sdm_free(s);
 }

@@ -70,6 +70,7 @@ struct sdm_store {
   sdm_commit_cache commits;
 
   sdm_mutex lock;                          /* guards what follows */
+  char *latest_path;                       /* absolute; of the last handle, unless that was the first */
   sdm_topics_file topics;
   uint64_t topics_generation;              /* a read-only store counts its own updates */
   uint64_t topics_stamp;                   /* read-only: of the file that was read last */

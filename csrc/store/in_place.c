@@ -1,15 +1,27 @@
 #include "store/in_place.h"
 
+#include "base/mem.h"
 #include "log/log.h"
 #include "os/directory.h"
+#include "os/host.h"
+
+void sdm_store_note_path(sdm_store *s, const char *path) {
+  char *absolute = sdm_absolute_path(path);
+  sdm_mutex_lock(&s->lock);
+  sdm_free(s->latest_path);
+  s->latest_path = absolute;
+  sdm_mutex_unlock(&s->lock);
+}
 
 /* A store follows its directory when that is moved, but others now use the one at its path. */
-static bool has_successor(const sdm_store *s) {
-  const char *path = sdm_directory_root(s->env.fs);
+static bool has_successor(sdm_store *s) {
   sdm_fs *unpinned = sdm_fs_posix();
   sdm_file_info info;
-  return path && unpinned->path_info(unpinned, path, &info) == 0 && info.directory &&
-         (info.inode != s->inode || info.device != s->device);
+  sdm_mutex_lock(&s->lock);
+  const char *path = s->latest_path ? s->latest_path : sdm_directory_root(s->env.fs);
+  bool exists = path && unpinned->path_info(unpinned, path, &info) == 0;
+  sdm_mutex_unlock(&s->lock);
+  return exists && info.directory && (info.inode != s->inode || info.device != s->device);
 }
 
 int sdm_topic_check_directory(sdm_topic *t, int64_t second) {

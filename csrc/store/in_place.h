@@ -7,6 +7,9 @@
 
 enum { SDM_PLACE_CHECKS_PER_SECOND = 64 };
 
+/* Handles share a store, which another may have opened before it was moved, or through a link. */
+void sdm_store_note_path(sdm_store *s, const char *path);
+
 int sdm_topic_check_directory(sdm_topic *t, int64_t second);
 
 /* Returns SDM_IO if the topic's directory was removed or replaced. A check is a system call, and a

@@ -1,4 +1,5 @@
 /* Opening, sharing and closing a store. */
+#include "store/in_place.h"
 #include "store/open.h"
 
 #include <stdlib.h>
@@ -286,6 +287,7 @@ int sdm_store_open_with_mode(const char *path, const sdm_store_options *o, unsig
   rc = find_root(sdm_fs_posix(), path, o->create && !o->readonly, &info);
   if (rc == 0 && (s = find_open(&info, o->readonly))) {
     rc = share(s, o);
+    if (rc == 0) sdm_store_note_path(s, path);
   } else if (rc == 0 && (rc = open_fresh(sdm_fs_posix(), path, o, mode, now, &s)) == 0) {
     s->next = registry;
     registry = s;

@@ -198,6 +198,16 @@ function scenarios.follow()
   end
 end
 
+function scenarios.kv_waiters()
+  for _, options in ipairs { {}, { follow = true } } do
+    local kv, waiters = assert(store:kv(name .. "-kv", options)), {}
+    for i = 1, 3 do waiters[i] = start(function() return kv:wait() end) end
+    assert(kv:put("k", tostring(options.follow)))
+    for _, waited in ipairs(waiters) do assert(waited() > 0) end
+    assert(kv:close())
+  end
+end
+
 -- A write that the close interrupts on a cluster succeeds, or says that it may have.
 function scenarios.close_during_requests()
   local other, results = open { transactional_id = name }, {}

@@ -7,7 +7,7 @@ local SCENARIOS = {
   "tail", "durable", "other_process", "crowd", "consumer", "follow", "changed_topic",
   "large_table", "busy_table", "readonly", "tier", "ended", "unyielding", "backlog",
   "shared_commits", "raising_callback", "closed_during_sync", "watch", "recreated_feed",
-  "transaction", "mirror", "closed_during_table_writes",
+  "transaction", "mirror", "closed_during_table_writes", "kv_waiters",
   "reused_record", "close_store", "close_during_work", "first_appends_keep_order",
   "background_snapshot", "no_write_overtakes", "arguments_are_read_at_the_call",
 }

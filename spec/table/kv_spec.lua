@@ -116,6 +116,22 @@ describe("store:kv", function()
     assert.equal("io", select(3, watcher:poll(0)))
   end)
 
+  it("checks the path by which its store was last opened", function()
+    local path = support.path()
+    support.open(path)
+    assert(os.rename(path, path .. ".old"))
+    local moved = support.open(path .. ".old")
+    support.open(path)
+    assert(assert(moved:kv "t"):put("k", 1))
+  end)
+
+  it("reports a change to wait after calls that have written nothing", function()
+    local topic, store = support.topic { cleanup_policy = "compact" }
+    local kv = assert(store:kv "t")
+    assert(topic:append("k", 1) and not kv:add("k", 2))
+    assert.equal(1, kv:wait(0))
+  end)
+
   it("keeps its watchers when its topic is recreated", function()
     local store = support.open(support.path())
     local watcher = store:kv "t":watch { prefix = "b" }

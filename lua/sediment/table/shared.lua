@@ -226,11 +226,20 @@ local function poll(self)
   return nil, message, code
 end
 
+local function total_changes(self)
+  return self.changes + (self.writable and self.map:history() or 0)
+end
+
 function Table:wait(timeout_ms)
   check_open(self, "wait")
   local deadline = class.deadline(self, timeout_ms)
+  local before = self.kv and total_changes(self)
   while true do
     local result, message, code = poll(self)
+    -- All requests share a kv, and another may have taken the count.
+    if result == 0 and before and not (self.closed or self.life.closed) then
+      result = math.abs(total_changes(self) - before)
+    end
     if result ~= 0 or core.monotonic_ms() >= deadline then return result, message, code end
     local came, why, its_code = class.await(self, deadline)
     if came == nil then return nil, why, its_code end

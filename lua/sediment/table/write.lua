@@ -96,7 +96,8 @@ function write.read_positions(self)
   if is_closed(self) then return closed() end
   local ends, since = {}, {}
   for each = 0, self.partitions - 1 do ends[each + 1] = self.topic:latest(each) or 0 end
-  local count, message, code = self.read_on(self)
+  -- A kv leaves the count of these changes to `update` and `wait`, as its other reads do.
+  local count, message, code = (self.kv and self.refresh or self.read_on)(self)
   if not count then return nil, message, code end
   if is_closed(self) then return closed() end
   for each = 1, self.partitions do
