@@ -15,6 +15,16 @@ function Chunk.new()
   return setmetatable({ buffer = core.buffer(), spans = {}, count = 0, bytes = 0 }, Chunk)
 end
 
+--- The id of the source that has mirrored a record.
+---@param headers? table[]
+---@return string?
+function Chunk.source_of(headers)
+  for i = headers and #headers or 0, 1, -1 do
+    local header = (headers --[[@as table[] ]])[i]
+    if header[1] == Chunk.SOURCE_HEADER then return header[2] end
+  end
+end
+
 --- With `releases`, the memory is returned too.
 ---@param releases? boolean
 function Chunk:clear(releases)

@@ -8,6 +8,8 @@
 --   latest(p, known)        where it ends: not before `known`
 --   records(p, from, to)    those that are committed: offset, key, value, timestamp, headers
 --   id()                    the topic id in hex; nil if it is not known
+--   origin()                the time of the backup that it was restored from, if any
+--   cut()                   ends of all partitions, counted from 1, that split no transaction; nil if they are not known
 --   purge_floor(p)          nil if the end has none; raises
 --   may_compact(p)          whether compaction may have removed records; raises
 --   close()
@@ -103,6 +105,21 @@ local function hex(bytes) return (bytes:gsub(".", function(c) return ("%02x"):fo
 
 function Stored:id() return not self.is_cluster and hex(core.topic_id(self.topic)) or nil end
 
+function Stored:origin()
+  local file = not self.is_cluster and io.open(self.where .. "/sediment.origin", "rb")
+  if not file then return nil end
+  local time = (file:read(20) or ""):match "^%d+"
+  file:close()
+  return time
+end
+
+function Stored:cut()
+  while not self.is_cluster do
+    local cut, message, code = core.cut(self.topic, must(self:count()))
+    if cut ~= false then return must(cut, message, code) end       -- false: partitions were added
+  end
+end
+
 function Stored:purge_floor(p)
   if self.is_cluster then return nil end
   local start, message, floor = core.bounds(self.topic, p)
@@ -133,6 +150,8 @@ function Bare:numbers() return { self.number } end
 function Bare:earliest() return self.partition:earliest() end
 function Bare:latest() return self.partition:latest() end
 function Bare:records(_, from, to) return self.partition:records { from = from, to = to } end
+function Bare.origin() end
+function Bare.cut() end
 function Bare.may_compact() return true end
 
 function Bare:purge_floor()

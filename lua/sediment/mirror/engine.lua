@@ -6,6 +6,7 @@ local Scheduler = require "sediment.scheduler"
 local Session = require "sediment.mirror.session"
 local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
+local Warnings = require "sediment.mirror.warnings"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -46,6 +47,7 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field source? sediment.mirror.source
 ---@field reporter? sediment.mirror.reporter
 ---@field committed? sediment.mirror.progress
+---@field warnings sediment.mirror.warnings
 ---@field stats table
 ---@field completed integer
 ---@field is_changed? boolean since the status was written
@@ -59,6 +61,7 @@ Engine.__index = Engine
 function Engine.new(job, scheduler)
   scheduler = scheduler or Scheduler.blocking
   return setmetatable({
+    warnings = Warnings.new(),
     job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
     token = call.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
     chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
@@ -72,6 +75,7 @@ local function session_fields(self)
   local scheduler, pacer = self.scheduler, self.scheduler:pacer(true)
   local fields = { job = self.job }
   function fields.notify(message) table.insert(self.notices, message) end
+  function fields.warn(name, message) self.warnings:set(name, message, self.notices) end
   function fields.sleep(ms)
     if scheduler:can_yield() then scheduler:sleep(ms) else core.sleep_ms(ms) end
   end
@@ -96,7 +100,7 @@ local function open_session(self)
   local job, connections, fields = self.job, self.connections, session_fields(self)
   local source = Source.open(connections:store "source", job.source.path, job.topic)
   self.source = source
-  local target = Target.open(connections:target(), source, job, fields.notify)
+  local target = Target.open(connections:target(), source, job, fields)
   local is_same = source.is_cluster and target.is_cluster and job.topic == job.target_topic
     and source.id == Source.cluster_id(target.store) or source.id == target.log:id()
     and core.real_path(job.source.path) == core.real_path(job.target.path)
@@ -108,9 +112,9 @@ local function open_session(self)
     end_session(self)
     return open_session(self)
   end
-  self.is_fenced = self.has_claimed and target:has_other_owner(self.token)
+  self.is_fenced = self.has_claimed and target.ledger:has_other_owner(self.token)
   if self.is_fenced then call.fail("fenced", TAKEN_OVER, target.name) end
-  target:claim(self.token)
+  target.ledger:claim(self.token)
   self.has_claimed = true
   fields.source, fields.target = source, target
   return Session.new(fields)
@@ -249,6 +253,7 @@ function Engine:step(is_awaited)
   local ok, delay_ms, completed = true, REPORT_MS, self.completed ---@type boolean, any, integer
   if self.stats.state ~= "failed" then ok, delay_ms = pcall(work, self, is_awaited) end
   note_progress(self)
+  self.is_changed = self.warnings:publish(self.stats) or self.is_changed
   if not ok then delay_ms = fail(self, delay_ms) end
   report(self, is_awaited and self.is_changed and self.completed > completed)
   return result(self, delay_ms)

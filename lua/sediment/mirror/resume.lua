@@ -1,7 +1,7 @@
 -- Decides where a mirror begins, from the progress in the target and the source as it is now.
 -- Failures are raised as error objects.
-local Journal = require "sediment.mirror.journal"
-local Partition = require "sediment.mirror.partition"
+local Journal = require "sediment.mirror.plain.journal"
+local Partition = require "sediment.mirror.plain.partition"
 local Target = require "sediment.mirror.target"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
@@ -82,7 +82,7 @@ local function first_progress(session, old)
   if target:is_empty() then return resume.from_start(session, old) end
   -- A mirror without an id would delete the keys of this one.
   local is_taken = target.source_id and target.config["cleanup.policy"]:find "compact"
-    and target:get("", Target.key_of(target.name))
+    and target.ledger:get("", Target.key_of(target.name))
   if is_taken then
     call.fail("exists", "topic '%s' of the target belongs to a mirror without a source id",
       target.name)
@@ -113,8 +113,8 @@ end
 local function earlier_progress(session, state)
   local source, target = session.source, session.target
   if source.id == state.id or source.is_compacted then return nil end
-  target:put(session.chunk, "/" .. state.id, progress.encode(state))
-  local text = target:get("/" .. source.id)
+  target.ledger:put(session.chunk, "/" .. state.id, progress.encode(state))
+  local text = target.ledger:get("/" .. source.id)
   local earlier = text and progress.decode(text)
   if not earlier or earlier.target_id ~= state.target_id then return nil end
   if judge(source, earlier) == "rewound" then call.fail("exists", REWOUND, source.log.name) end

@@ -7,8 +7,8 @@ local call = require "sediment.admin.call"
 local compose_letter = require "sediment.base.dead_letter"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
+local differences = require "sediment.mirror.differences"
 local progress = require "sediment.mirror.progress"
-local reconcile = require "sediment.mirror.reconcile"
 local resume = require "sediment.mirror.resume"
 local suspect = require "sediment.mirror.suspect"
 
@@ -19,6 +19,7 @@ local REFRESH_MS, SAVE_MS = 2000, 60000
 -- A recreated source gets time to be filled again before the keys that it lacks are deleted.
 local QUIET_MS, EMPTY_MS, REFILL_MS = 3000, 10000, 60000
 local LOST = "offsets %.0f to %.0f of %s-%d were deleted before they were mirrored"
+local HIDDEN = "an open transaction hides records of topic '%s' in the target"
 -- The failures that one record can cause.
 local REJECTIONS = {
   too_large = true, invalid_record = true, invalid_timestamp = true, unsupported = true,
@@ -41,6 +42,7 @@ local REJECTIONS = {
 ---@field is_unseen? boolean readers may not see the last commit yet
 ---@field is_unsynced? boolean nor is it durable
 ---@field notify fun(message: string)
+---@field warn fun(name: string, message: string?) see warnings.lua
 ---@field sleep fun(ms: integer)
 ---@field pace fun(bytes: integer)
 ---@field is_awaited? boolean a caller waits for the end of the pass
@@ -49,7 +51,7 @@ Session.__index = Session
 
 local function save(self)
   local text = progress.encode(self.state)
-  self.target:put(self.chunk, "", text)
+  self.target.ledger:put(self.chunk, "", text)
   -- A local source deletes what is mirrored. A cluster keeps it, so the end of the pass can sync.
   local may_lose = self.source.is_cluster and self.cursor ~= nil and self.cursor < #self.ends
   crash_points.reach "mirror.commit"
@@ -65,7 +67,7 @@ local function save(self)
   return true
 end
 
---- `fields` has the job, both sides, `notify`, `sleep` and `pace`.
+--- `fields` has the job, both sides, `notify`, `warn`, `sleep` and `pace`.
 ---@param fields table
 ---@return sediment.mirror.session
 function Session.new(fields)
@@ -78,8 +80,8 @@ end
 --- Returns false while the progress cannot be read yet.
 ---@return boolean
 function Session:begin()
-  if not self.target:is_ready() then return false end
-  local text = self.target:get ""
+  if not self.target.ledger:is_ready() then return false end
+  local text = self.target.ledger:get ""
   self.state, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
   self.saved = progress.encode(self.state)
   if self.saved ~= text then must(save(self)) end
@@ -187,12 +189,39 @@ end
 
 -- ---- missed deletions ----
 
--- Across partitions the later timestamp wins, and the key may live on in another partition.
 local function tombstone_time(self)
   local target = self.target
-  if must(target.log:count()) == 1 then return target:now() end
-  local limit_ms = target.config["message.timestamp.before.max.ms"] or math.huge
-  return math.max(1, target:now() - math.floor(math.min(limit_ms, 2 ^ 52) / 2))
+  return differences.tombstone_time(target.config, must(target.log:count()), target:now())
+end
+
+local function compare(self, p, compares)
+  local target, id = self.target, self.job.source_id
+  return differences.find {
+    source = self.source.log, p = p, first = 0, now = target:now(), pace = self.pace,
+    position = p < self.source.count and self.state.places[p].position or nil,
+    is_foreign = id and function(headers) return Chunk.source_of(headers) ~= id end,
+    fingerprint = function(record)
+      return compares and core.digest("", { { value = record.value } }) or ""
+    end,
+    scan = function(visit)
+      if target:scan(p, visit, self.sleep) then return end
+      call.fail("busy", HIDDEN, target.name)
+    end,
+  }
+end
+
+-- Returns the keys to delete in a partition of the target, and whether it lacks a value. A
+-- tombstone after `after_ms` that the source lacks must be replaced too.
+local function reconcile(self, p, compares, after_ms)
+  local found, stale = compare(self, p, compares), {}
+  for _, keys in ipairs { found.only_target, found.deleted, found.tombstones } do
+    for key, timestamp in pairs(keys) do
+      if keys ~= found.tombstones or timestamp > after_ms then stale[#stale + 1] = key end
+    end
+  end
+  local keeps_all = self.target.config["cleanup.policy"] == "compact"
+  local lacks_value = keeps_all and (next(found.only_source) or next(found.hidden))
+  return stale, compares and (next(found.changed) or lacks_value)
 end
 
 local function delete_keys(self, p, keys)

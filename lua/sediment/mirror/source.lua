@@ -3,8 +3,7 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
-local identity = require "sediment.mirror.identity"
-local remote = require "sediment.local.remote"
+local reader = require "sediment.mirror.reader"
 local waits = require "sediment.local.waits"
 
 local must = call.must
@@ -41,8 +40,7 @@ function Source.open(store, path, name)
   local log = ends.stored(store, must(store:topic(name)), name, path)
   local self = setmetatable({ log = log, is_cluster = log.is_cluster }, Source)
   self.id = log:id() or Source.cluster_id(store)
-  self.origin, self.lookup =
-    identity.origin(log), log.is_cluster and must(kafka().source(store)) or nil
+  self.origin, self.lookup = log:origin(), log.is_cluster and must(kafka().source(store)) or nil
   self:refresh()
   return self
 end
@@ -55,13 +53,13 @@ end
 --- Returns where each partition ends now, counted from 1.
 ---@return integer[]
 function Source:ends()
-  local list, topic = {}, self.log.topic
+  local list = {}
   if self.is_cluster then
     for p = 0, self.count - 1 do list[2 * p + 1], list[2 * p + 2] = self.log.name, p end
     return must(self.lookup:ends(list))
   end
-  self.count = must(topic:partitions())
-  for p = 0, self.count - 1 do list[p + 1] = must(topic:latest(p)) end
+  list = self.log:cut()
+  self.count = #list
   return list
 end
 
@@ -85,14 +83,6 @@ local function digest_of(key, value, timestamp, headers)
     true)
 end
 
-local function digest_at(self, p, offset)
-  local digest
-  for _, key, value, timestamp, headers in self.log:records(p, offset, offset + 1) do
-    digest = digest_of(key, value, timestamp, headers)
-  end
-  return digest
-end
-
 local function is_shorter(self, p, position)
   if must(self.log:latest(p)) >= position then return false end
   if not self.is_cluster then return true end
@@ -109,7 +99,7 @@ function Source:judge(p, place)
   local start, is_short = must(self.log:earliest(p)), is_shorter(self, p, place.position)
   if not place.last then return is_short and "other" or "unknown" end
   if not is_short then
-    local digest = place.last >= start and digest_at(self, p, place.last)
+    local digest = reader.digest_at(self.log, p, place.last, true)
     if digest == place.last_digest then return "same" end
     -- Locally, a power failure also leaves a gap.
     local may_lack = place.last < start or self.is_compacted or not self.is_cluster
@@ -117,7 +107,8 @@ function Source:judge(p, place)
   end
   if start > place.first then return "rewound" end
   local is_there = must(self.log:latest(p)) > place.first
-  return is_there and digest_at(self, p, place.first) == place.first_digest and "rewound" or "other"
+  local first = is_there and reader.digest_at(self.log, p, place.first, true)
+  return first == place.first_digest and "rewound" or "other"
 end
 
 -- ---- reading ----
@@ -128,12 +119,11 @@ function Source:stop_reading()
 end
 
 -- A cluster knows topics by name only, so the last mirrored record is read again and compared.
-local function open_remote(self, p, place, start, records)
+local function open_remote(self, p, place, start, to, records)
   local from = place.last and place.last >= start and place.last or place.position
-  local reader = must(kafka().reader(self.log.topic, p, from))
-  self.reading = { p = p, reader = reader }
+  self.reading = { p = p, reader = reader.open(self.log, p, from, to) }
   if from == place.position then return end
-  local offset, key, value, timestamp, headers = reader:next()
+  local offset, key, value, timestamp, headers = self.reading.reader:next()
   if not offset and key then must(nil, key, value) end
   if offset == from and digest_of(key, value, timestamp, headers) == place.last_digest then
     return
@@ -143,31 +133,6 @@ local function open_remote(self, p, place, start, records)
   end
   self.is_unverified = true
   if offset then must(records:add(offset, key, value, timestamp, headers)) end
-end
-
-local function open_local(self, p, place, to)
-  local topic = self.log.topic
-  -- Otherwise the target could keep a value that a power failure takes from the source. A source
-  -- that cannot be flushed must still be drained.
-  if self.is_compacted then waits.flush(topic, p) end
-  local reader = must(remote.call(topic, core.range_reader, topic, p, place.position, to))
-  self.reading = { p = p, reader = reader }
-end
-
-local function fill_local(reader, records, room, bytes_left)
-  local count, bytes, message, code = core.fill(reader, records, room, bytes_left)
-  -- What precedes a failure is mirrored, and the next read meets the failure again.
-  if count == 0 and message then return nil, message, code end
-  return count, bytes, message
-end
-
-local function fill(self, records, room, bytes_left)
-  local reader = self.reading.reader
-  if self.is_cluster then return reader:fill(records, room, bytes_left) end
-  local count, bytes, failure =
-    remote.call(self.log.topic, fill_local, reader, records, room, bytes_left)
-  if count and failure then self:stop_reading() end
-  return count, bytes, not count and failure or nil
 end
 
 local function may_have_missed_deletion(self, p, place)
@@ -202,17 +167,17 @@ function Source:read(p, place, to, records, room, bytes_left)
     local start = must(self.log:earliest(p))
     if start > place.position then return nil, start end
     if self.is_cluster then
-      open_remote(self, p, place, start, records)
+      open_remote(self, p, place, start, to, records)
     else
-      open_local(self, p, place, to)
+      self.reading = { p = p, reader = reader.open(self.log, p, place.position, to) }
     end
   end
-  local reader, before = self.reading.reader, #records
-  local count, bytes, code = fill(self, records, room - before, bytes_left)
+  local open, before = self.reading.reader, #records
+  local count, bytes, code = open:fill(records, room - before, bytes_left)
   local is_overtaken = code == "offset_out_of_range"
   if not is_overtaken then must(count, bytes, code) end
   local is_over = count == 0 and room > before
-  local position = is_over and math.max(place.position, must(reader:position()))
+  local position = is_over and math.max(place.position, must(open:position()))
     or #records > 0 and records:offset(#records) + 1 or place.position
   local has_gap = position - place.position > #records
   local start =

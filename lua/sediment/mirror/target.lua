@@ -1,9 +1,6 @@
 -- Writes a mirror's records and its progress to the target, in one transaction.
 -- Failures are raised as error objects.
---
--- On a cluster, a mirror first commits a claim under its transactional id. That fences its
--- predecessor and ends that one's transaction, so the progress before the claim is final.
-local Chunk = require "sediment.mirror.chunk"
+local Ledger = require "sediment.mirror.ledger"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
@@ -14,8 +11,7 @@ local transaction = require "sediment.transaction"
 local must = call.must
 
 local MIB = 1024 * 1024
-local PROGRESS = "__sediment_mirrors"
-local FIRST_WINDOW, DOUBT_MS = 256, 3000
+local DOUBT_MS = 3000
 
 ---@class sediment.mirror.target
 ---@field log table its end; see ends.lua
@@ -26,7 +22,7 @@ local FIRST_WINDOW, DOUBT_MS = 256, 3000
 ---@field is_cluster boolean
 ---@field topics table<string, any> by name
 ---@field config table
----@field claimed? integer the offset of the claim
+---@field ledger sediment.mirror.ledger
 ---@field written? { p: integer, offset: integer } one record that this session has mirrored
 local Target = {}
 Target.__index = Target
@@ -38,7 +34,11 @@ local function kafka() return require "sediment.kafka.core" end
 ---@return string
 function Target.key_of(topic, source_id) return topic .. "/" .. (source_id or "") end
 
-local function open_or_create(self, name, config)
+--- Opens another topic that commits write to.
+---@param name string
+---@param config table if it is missing
+---@return any
+function Target:open_or_create(name, config)
   local topic, message, code = self.store:topic(name)
   if code == "unknown_topic" then
     config.replication = self.is_cluster and must(kafka().replicas(self.log.topic)) or nil
@@ -48,26 +48,18 @@ local function open_or_create(self, name, config)
   return topic
 end
 
-local function open_progress(self)
-  local config = { cleanup_policy = "compact", partitions = 1, segment_bytes = 4 * MIB }
-  if must(open_or_create(self, PROGRESS, config):config())["cleanup.policy"] == "compact" then
-    return
-  end
-  call.fail("policy", "topic '%s' of the target needs cleanup.policy=compact", PROGRESS)
-end
-
 --- Creates the topics that are missing.
 ---@param store any
 ---@param source sediment.mirror.source
 ---@param job sediment.mirror.job
----@param notify fun(message: string)
+---@param reports { notify: fun(message: string), warn: fun(name: string, message: string?) }
 ---@return sediment.mirror.target
-function Target.open(store, source, job, notify)
+function Target.open(store, source, job, reports)
   local name, path = job.target_topic, job.target.path
   local topic, message, code = store:topic(name)
   if code == "unknown_topic" then
     local function tell(config)
-      notify(("the target does not accept the source's %s"):format(config))
+      reports.notify(("the target does not accept the source's %s"):format(config))
     end
     -- The policy may be a broker's default, and a limit in bytes is for one source's disk.
     local inherited = { ["cleanup.policy"] = source.config["cleanup.policy"] }
@@ -82,10 +74,10 @@ function Target.open(store, source, job, notify)
     config = must(log.topic:config()),
   }, Target)
   must(ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil))
-  open_progress(self)
+  self.ledger = Ledger.open(self)
   if job.dead_letter then
     local room = math.min(math.max(source.config["max.message.bytes"], MIB) + MIB, 1024 * MIB)
-    open_or_create(self, job.dead_letter, { cleanup_policy = "delete", max_message_bytes = room })
+    self:open_or_create(job.dead_letter, { cleanup_policy = "delete", max_message_bytes = room })
   end
   return self
 end
@@ -149,14 +141,6 @@ end
 
 -- ---- writing ----
 
---- Adds a record of the progress topic.
----@param chunk sediment.mirror.chunk
----@param suffix string of its key
----@param value string
-function Target:put(chunk, suffix, value)
-  chunk:add(PROGRESS, 0, { key = self.key .. suffix, value = value, timestamp = self:now() })
-end
-
 local function commit_locally(self, chunk, may_lose)
   local spans = chunk.spans
   return self.store:transaction(function(tx)
@@ -184,53 +168,6 @@ function Target:commit(chunk, waits, may_lose)
     end
   end
   return written, message, code, is_unknown
-end
-
--- ---- the progress ----
-
---- Returns the last value of a key of the progress topic.
----@param suffix string
----@param key? string instead of this mirror's
----@return string?
-function Target:get(suffix, key)
-  local topic, window = self.topics[PROGRESS], FIRST_WINDOW
-  local start, to = must(topic:earliest(0)), self.claimed or must(topic:latest(0))
-  key = (key or self.key) .. suffix
-  while to > start do
-    local from, is_found, last = math.max(start, to - window), false, nil
-    for _, its_key, value in topic:records { partition = 0, from = from, to = to } do
-      if its_key == key then is_found, last = true, value end
-    end
-    if is_found then return last end
-    to, window = from, window * 8
-  end
-end
-
---- A producer is also fenced when its transaction times out, so the claim tells whether a
---- successor has done it.
----@param token string identifies this mirror
----@return boolean
-function Target:has_other_owner(token)
-  return self.is_cluster and (self:get "/owner" or token) ~= token
-end
-
---- Takes the transactional id.
----@param token string
-function Target:claim(token)
-  if not self.is_cluster then return end
-  local chunk = Chunk.new()
-  self:put(chunk, "/owner", token)
-  self.claimed = must(self:commit(chunk))[3]
-end
-
---- Whether the progress can be read. Another mirror's open transaction may still hide it.
----@return boolean
-function Target:is_ready()
-  if not self.is_cluster then return true end
-  local reader = must(kafka().reader(self.topics[PROGRESS], 0, self.claimed))
-  local offset, message, code = reader:next()
-  reader:close()
-  return must(offset, message, code) ~= nil
 end
 
 --- Calls `f(offset, key, value, timestamp, headers)` for all that was committed to a partition.

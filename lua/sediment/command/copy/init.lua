@@ -3,12 +3,12 @@ local core = require "sediment.core"
 local check = require "sediment.base.check"
 local arguments = require "sediment.command.arguments"
 local clients = require "sediment.command.copy.clients"
-local compare = require "sediment.mirror.compare"
+local compare = require "sediment.mirror.plain.compare"
 local ends = require "sediment.mirror.ends"
 local follow = require "sediment.command.copy.follow"
-local groups = require "sediment.mirror.groups"
-local Journal = require "sediment.mirror.journal"
-local Partition = require "sediment.mirror.partition"
+local groups = require "sediment.mirror.plain.groups"
+local Journal = require "sediment.mirror.plain.journal"
+local Partition = require "sediment.mirror.plain.partition"
 local partitioning = require "sediment.admin.partitioning"
 local Progress = require "sediment.command.progress"
 local shared_tables = require "sediment.command.shared_tables"
@@ -227,6 +227,10 @@ local function begin_partitions(self, config, times)
       must(partition:begin())
       self.partitions[#self.partitions + 1] = partition
     end
+  end
+  local cut = self.source:cut() or {}
+  for _, partition in ipairs(self.partitions) do
+    partition.log_end = math.max(partition.position, cut[partition.p + 1] or partition.log_end)
   end
   return check_extra_partitions(self, #numbers, count)
 end

@@ -1,5 +1,5 @@
 -- Consumer groups whose commits are carried over with a topic.
-local compare = require "sediment.mirror.compare"
+local compare = require "sediment.mirror.plain.compare"
 local numbers = require "sediment.base.numbers"
 local group_status = require "sediment.admin.group_status"
 

@@ -1,8 +1,8 @@
 -- Finds the keys whose tombstones compaction removed from the source before they were copied.
 -- Failures are raised as error objects.
 local call = require "sediment.admin.call"
-local equality = require "sediment.mirror.equality"
-local keys = require "sediment.mirror.keys"
+local differences = require "sediment.mirror.differences"
+local equality = require "sediment.mirror.plain.equality"
 
 local deletions = {}
 
@@ -30,25 +30,17 @@ local function expired_before(partition)
   return config["retention.ms"] < 0 and -math.huge or os.time() * 1000 - config["retention.ms"]
 end
 
---- Across partitions the later timestamp wins, and the key may live on in another partition, with
---- any timestamp. The tombstone must lose to that record, since the source no longer has it.
----@param partition table
----@return integer
-local function earliest_accepted(partition)
-  local limit_ms = partition.config["message.timestamp.before.max.ms"] or math.huge
-  return math.max(1, os.time() * 1000 - math.floor(math.min(limit_ms, 2 ^ 52) / 2))
-end
-
 --- Returns the tombstones to append to the target, sorted by key.
 ---@param partition table
----@return { key: string, timestamp: integer? }[]
+---@return { key: string, timestamp: integer }[]
 function deletions.missed(partition)
   if not are_possible(partition) then return {} end
   local source = equality.side(partition, "source")
   if source.digest == partition.state.digest then return {} end
   local limit = source.trimmed and expired_before(partition) or -math.huge
-  local timestamp = must(partition.source:count()) > 1 and earliest_accepted(partition) or nil
-  local found, tombstones = keys.compare(partition).only_target, {}
+  local timestamp =
+    differences.tombstone_time(partition.config, must(partition.source:count()), os.time() * 1000)
+  local found, tombstones = equality.differences(partition).only_target, {}
   for _, key in ipairs(call.sorted_keys(found)) do
     if found[key] >= limit or found[key] < 0 then
       tombstones[#tombstones + 1] = { key = key, timestamp = timestamp }

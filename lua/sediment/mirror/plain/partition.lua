@@ -2,11 +2,11 @@
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local check = require "sediment.base.check"
-local batches = require "sediment.mirror.batches"
-local deletions = require "sediment.mirror.deletions"
-local identity = require "sediment.mirror.identity"
-local Journal = require "sediment.mirror.journal"
-local open_reader = require "sediment.mirror.reader"
+local batches = require "sediment.mirror.plain.batches"
+local deletions = require "sediment.mirror.plain.deletions"
+local identity = require "sediment.mirror.plain.identity"
+local Journal = require "sediment.mirror.plain.journal"
+local reader = require "sediment.mirror.reader"
 
 local Partition = {}
 Partition.__index = Partition
@@ -196,7 +196,7 @@ local function begin(self)
   if not done then return nil, message, code end
   self.log_end, message, code = self.source:latest(self.p, self.state.from)
   self.position, self.state.id = self.state.from, self.source:id()
-  self.state.origin = identity.origin(self.source)
+  self.state.origin = self.source:origin()
   return self.log_end and true, message, code
 end
 
@@ -234,7 +234,7 @@ local function note_offsets(self, chunk)
 end
 
 local function fill(self, chunk)
-  self.read = self.read or open_reader(self.source, self.p, self.position, self.log_end)
+  self.read = self.read or reader.filler(self.source, self.p, self.position, self.log_end)
   local bytes_left = self.target.is_cluster and CHUNK_BYTES or LOCAL_CHUNK_BYTES
   while true do
     -- Each record may begin a run, whose text must fit into the journal.
@@ -375,7 +375,7 @@ local function delete_missed(self)
   for first = 1, #missed, CHUNK_RECORDS do
     buffer:clear()
     for i = first, math.min(#missed, first + CHUNK_RECORDS - 1) do
-      buffer:add(s.from, missed[i].key, nil, missed[i].timestamp or os.time() * 1000)
+      buffer:add(s.from, missed[i].key, nil, missed[i].timestamp)
     end
     s.deleting = #buffer
     check.or_throw(write_journal(self))

@@ -2,8 +2,8 @@
 -- Failures are raised as error objects.
 local core = require "sediment.core"
 local call = require "sediment.admin.call"
-local keys = require "sediment.mirror.keys"
-local open_reader = require "sediment.mirror.reader"
+local differences = require "sediment.mirror.differences"
+local reader = require "sediment.mirror.reader"
 local numbers = require "sediment.base.numbers"
 
 local equality = {}
@@ -32,7 +32,7 @@ local buffer = core.buffer()
 ---@param tick? fun(buffer: userdata)
 ---@return integer, string
 local function digest_of(partition, side, skip, tick)
-  local read = open_reader(side.at, partition.p, side.start, math.max(side.start, side.to))
+  local read = reader.filler(side.at, partition.p, side.start, math.max(side.start, side.to))
   local count, digest = 0, ("0"):rep(16)
   repeat
     buffer:clear()
@@ -79,6 +79,24 @@ local function by_suffix(partition, source, target)
   return { only_source = math.max(surplus, 0), only_target = math.max(-surplus, 0) }
 end
 
+--- Compares the latest record of each key in the copied range.
+---@param partition table
+---@return sediment.mirror.differences
+function equality.differences(partition)
+  local target, p, state = partition.target, partition.p, partition.state
+  return differences.find {
+    source = partition.source, p = p, first = state.first, position = state.from,
+    now = core.wall_ms(),
+    fingerprint = function(record) return core.digest("", { record }, partition.times) end,
+    scan = function(visit)
+      local start = math.max(must(target:earliest(p)), state.base)
+      for offset, key, value, timestamp, headers in target:records(p, start, state.at) do
+        visit(offset, key, value, timestamp, headers)
+      end
+    end,
+  }
+end
+
 ---@param map table
 ---@return integer
 local function size(map)
@@ -95,9 +113,10 @@ end
 ---@param deletions_pending? boolean
 ---@return sediment.copy.verdict?, string?
 local function by_key(partition, source, target, deletions_pending)
-  local found = keys.compare(partition)
+  local found = equality.differences(partition)
   if found.keyless then return nil, "the records differ, and some have no key" end
-  local key, how = next(found.changed), "has another value in the target"
+  local key = next(found.changed) or next(found.deleted) or next(found.hidden)
+  local how = "has another value in the target"
   if not key and not target.trimmed then
     key, how = next(found.only_source), "is missing in the target"
   end

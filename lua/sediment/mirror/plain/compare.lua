@@ -1,8 +1,8 @@
 -- Whether a copied partition says what its source says, and which of its offsets is which of the source's.
 local core = require "sediment.core"
 local check = require "sediment.base.check"
-local equality = require "sediment.mirror.equality"
-local identity = require "sediment.mirror.identity"
+local equality = require "sediment.mirror.plain.equality"
+local identity = require "sediment.mirror.plain.identity"
 
 local compare = {}
 

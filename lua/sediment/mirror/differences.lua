@@ -1,0 +1,106 @@
+-- Compares a partition's source and target by the latest record of each key, which compaction does
+-- not change. It needs memory for the keys. Failures are raised as error objects.
+local core = require "sediment.core"
+local must = require("sediment.base.check").or_throw
+local record_size = require "sediment.base.record_size"
+
+local differences = {}
+
+local DELETED, UNDECIDED = 0, 1
+local ROUNDS = 8
+
+---@class sediment.mirror.comparison
+---@field source table an end; see ends.lua
+---@field p integer
+---@field first integer the source's records before this offset do not count
+---@field position? integer nor do keys with a record from here on; nil if it lacks the partition
+---@field fingerprint fun(record: table): string
+--- Calls its argument with each record of the target, as the iterator of topic:records returns it.
+---@field scan fun(visit: function)
+---@field is_foreign? fun(headers: table?): boolean whether another source has written a record
+---@field now integer
+---@field pace? fun(bytes: integer)
+
+--- Each field but the last maps keys to the timestamp of their latest record in the target.
+---@class sediment.mirror.differences
+---@field only_target table<string, integer> values of which the source has no record
+---@field tombstones table<string, integer> the same for tombstones
+---@field deleted table<string, integer> values that the source has deleted
+---@field hidden table<string, integer> tombstones where the source has a value
+---@field changed table<string, integer> other values than the source's
+---@field only_source table<string, true> values of which the target has no record
+---@field keyless? boolean the source has records that this comparison does not cover
+
+-- Either side may already have deleted a value whose deadline has passed.
+local function summarize(self, key, value, timestamp, headers)
+  if not value then return DELETED end
+  local deadline = headers and core.deadline(headers)
+  if deadline and deadline <= self.now then return UNDECIDED end
+  return self.fingerprint { key = key, value = value, timestamp = timestamp, headers = headers }
+end
+
+-- It reads on while the log grows, because compaction removes a record in favor of a newer one.
+local function latest_in_source(self, pace)
+  local source, p, position, latest, keyless = self.source, self.p, self.position, {}, nil
+  local from = position and math.max(must(source:earliest(p)), self.first)
+  for _ = 1, position and ROUNDS or 0 do
+    local to = must(source:latest(p, position))
+    if to <= from then break end
+    for offset, key, value, timestamp, headers in source:records(p, from, to) do
+      pace(record_size(key, value, headers))
+      if key then
+        latest[key] = offset >= position and UNDECIDED
+          or summarize(self, key, value, timestamp, headers)
+      end
+      keyless = keyless or not key and offset < position
+    end
+    from = to
+  end
+  return latest, keyless
+end
+
+local function kind_of(self, wanted, key, value, timestamp, headers)
+  if wanted == UNDECIDED or self.is_foreign and self.is_foreign(headers) then return nil end
+  if not wanted then return value and "only_target" or "tombstones" end
+  if wanted == DELETED then return value and "deleted" or nil end
+  if not value then return "hidden" end
+  return summarize(self, key, value, timestamp, headers) ~= wanted and "changed" or nil
+end
+
+---@param self sediment.mirror.comparison
+---@return sediment.mirror.differences
+function differences.find(self)
+  local pace = self.pace or function() end
+  local latest, keyless = latest_in_source(self, pace)
+  local found, kinds = {
+    only_target = {}, tombstones = {}, deleted = {}, hidden = {}, changed = {}, only_source = {},
+    keyless = keyless,
+  }, {}
+  self.scan(function(_, key, value, timestamp, headers)
+    pace(record_size(key, value, headers))
+    if not key then return end
+    if kinds[key] then found[kinds[key]][key] = nil end
+    local kind = kind_of(self, latest[key], key, value, timestamp, headers)
+    if kind then found[kind][key] = timestamp end
+    kinds[key] = kind or false
+  end)
+  for key, wanted in pairs(latest) do
+    pace(0)
+    if type(wanted) == "string" and kinds[key] == nil then found.only_source[key] = true end
+  end
+  return found
+end
+
+--- The timestamp of a tombstone for a key that the source no longer has. Across partitions the
+--- later timestamp wins, and the key may live on in another one, so there it must lose.
+---@param config table of the target
+---@param partitions integer
+---@param now integer
+---@return integer
+function differences.tombstone_time(config, partitions, now)
+  if partitions == 1 then return now end
+  local limit_ms = config["message.timestamp.before.max.ms"] or math.huge
+  return math.max(1, now - math.floor(math.min(limit_ms, 2 ^ 52) / 2))
+end
+
+return differences
