@@ -229,6 +229,47 @@ return function(from_kind, to_kind, fresh)
     assert.equal("a=1 b=2", words(target()))
   end)
 
+  for _, policy in ipairs { "delete", "compact" } do
+    it("notices a reloaded source whose last row is the same, with " .. policy, function()
+      local config, time = { cleanup_policy = policy }, { timestamp = sediment.now() }
+      put(assert(from:topic(name, config)), "a=1 b=1 c=1 d=1 e=1", time)
+      once { source_id = "shop" }
+      put(recreate(config), "a=2 b=2 c=2 d=2 e=1", time)
+      once { source_id = "shop" }
+      assert.equal("a=2 b=2 c=2 d=2 e=1", state_of(to, copy))
+    end)
+
+    it("sends again or reports what a deleted target has lost, with " .. policy, function()
+      local config = { cleanup_policy = policy }
+      put(assert(from:topic(name, config)), "a=1 b=1")
+      once { source_id = "one" }
+      assert(to:delete_topic(copy))
+      eventually(function()
+        local again = to:topic(copy, config)
+        return again and again:latest() == 0
+      end)
+      put(target(), "x=1 y=1 z=1")
+      local stats = once { source_id = "one" }
+      if to_kind.is_cluster and policy == "delete" then
+        assert.is_true(stats.lost > 0)
+        assert.matches("target has lost records", stats.warnings[1])
+      else
+        assert.equal("a=1 b=1 x=1 y=1 z=1", state_of(to, copy))
+      end
+    end)
+
+    it("resumes silently behind another source's records, with " .. policy, function()
+      local source = assert(from:topic(name, { cleanup_policy = policy }))
+      for i = 1, 3 do
+        put(source, "a=" .. i .. " b=" .. i)
+        local stats = once { source_id = "one" }
+        assert.same({ 2 * i, 0, {} }, { stats.records, stats.lost, stats.warnings })
+        put(target(), "x=1 y=1")
+      end
+      assert.same({}, logged)
+    end)
+  end
+
   if from_kind.is_cluster then
     return it("deletes a key whose tombstone the broker has removed", function()
       local source = assert(from:topic(name, {

@@ -1,4 +1,5 @@
 -- Mirrors between local stores. kafka/mirror_spec.lua runs the shared cases with a cluster.
+local crash_points = require "sediment.base.crash_points"
 local mirror_status = require "sediment.admin.mirror_status"
 local scripts = require "scripts"
 local sediment = require "sediment"
@@ -167,6 +168,54 @@ describe("a mirror", function()
     local _, message, code = once { source = restored }
     assert.same({ "exists", "k=1 k=2 k=3 k=lost" }, { code, words() })
     assert.matches("restored or truncated", message)
+  end)
+
+  local function reload(values)
+    assert(from:delete_topic "t")
+    source = assert(from:topic("t", {}))
+    for _, value in ipairs(values) do
+      assert(source:append("k", value, { timestamp = support.now }))
+    end
+  end
+
+  it("tells the same records under another topic id from a corrected load", function()
+    local values = {}
+    for i = 1, 100 do values[i] = 0 end
+    for _, step in ipairs { { 100 }, { 100 }, { 200, corrects = 13 } } do
+      if step.corrects then values[step.corrects] = 1 end
+      reload(values)
+      assert(once())
+      assert.equal(step[1], to:topic "t":latest())
+    end
+  end)
+
+  it("compares a compacted source that was rolled back to a disk snapshot", function()
+    assert(source:alter { cleanup_policy = "compact" } and source:append("a", "old"))
+    assert(from:close())
+    os.execute(("cp -a '%s' '%s.snapshot'"):format(from_path, from_path))
+    from = support.open(from_path)
+    assert(from:topic "t":append("a", "undone") and from:topic "t":append("k", 4) and once())
+    local restored = support.open(from_path .. ".snapshot")
+    source = assert(restored:topic "t")
+    assert(source:append("b", "new") and source:append("k", 5) and source:append("k", 6))
+    assert(source:roll() and source:compact { force = true } and once { source = restored })
+    local state = assert(to:table "t")
+    assert.same({ "old", "new", "6" }, { state:get "a", state:get "b", (state:get "k") })
+  end)
+
+  it("commits a large transaction of its source at once when it has caught up", function()
+    assert(source:alter { partitions = 2 })
+    local mirror, seen = new(), {}
+    assert(mirror:wait(60000))
+    assert(from:transaction(function(tx)
+      for i = 1, 40 do tx:append(source, "k", ("x"):rep(100000), { partition = i % 2 }) end
+    end))
+    crash_points.set("mirror.committed", function()
+      seen[to:topic "t":latest(0) + to:topic "t":latest(1)] = true
+    end)
+    finally(function() crash_points.set("mirror.committed", nil) end)
+    assert(mirror:wait(60000) and mirror:close())
+    assert.same({ [43] = true }, seen)
   end)
 
   it("goes on where a plain copy has ended", function()

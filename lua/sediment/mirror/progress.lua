@@ -12,6 +12,10 @@ local progress = {}
 ---@field first_digest? string
 ---@field last? integer the offset of the last one
 ---@field last_digest? string
+---@field samples? string offsets and digests of a few records between those (samples.lua)
+---@field digest? string of all of them
+---@field sent? integer the least offset that the last record has in the target (arrivals.lua)
+---@field sent_digest? string
 
 ---@class sediment.mirror.progress
 ---@field topic string of the source
@@ -30,10 +34,13 @@ local UNREADABLE = "the mirror's progress in the target is corrupt, or of a late
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
 }
-local PLACE = { "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest" }
+local PLACE = {
+  "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
+  "digest", "sent", "sent_digest",
+}
 local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
-  last_digest = true,
+  last_digest = true, samples = true, digest = true, sent_digest = true,
 }
 
 local function line_of(values, names)

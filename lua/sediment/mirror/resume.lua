@@ -8,6 +8,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
 local progress = require "sediment.mirror.progress"
+local samples = require "sediment.mirror.samples"
 
 local resume = {}
 
@@ -18,6 +19,11 @@ local NOT_EMPTY = "topic '%s' of the target has records that were not mirrored t
   .. "mirror to an empty topic, or give each source an id"
 local REWOUND = "topic '%s' of the source has lost records that were mirrored, and may have others "
   .. "at their offsets. It was restored or truncated; mirror it with a new source id"
+local UNPROVEN = "topic '%s' of the source has another id, and only some of its records could be "
+  .. "compared; it is taken for the same log, so earlier records are not sent again"
+local UNDONE = "topic '%s' of the source has lost records that were mirrored, as after a power "
+  .. "failure or a rollback; the target keeps them"
+local TRUNCATED = "topic '%s' of the target has lost records that were mirrored, at least %.0f; %s"
 
 --- The place of a partition that the mirror has not read yet.
 ---@param source sediment.mirror.source
@@ -92,21 +98,40 @@ local function first_progress(session, old)
   return adopted or resume.from_start(session, old)
 end
 
--- Returns "same", "unknown", "rewound" or "other", for the whole topic.
-local function judge(source, state)
-  local found = {}
+-- An import gives the same records another topic id, but so does loading a corrected file.
+local function judge_import(session, state)
+  local source, verdict = session.source, "same"
+  if source.is_compacted then return "unknown" end
+  for p, place in pairs(state.places) do
+    local has_all = not place.last or samples.has_all(source.log, p, place, session.pace)
+    if has_all == false then return "other" end
+    if not has_all then verdict = "unproven" end
+  end
+  return verdict
+end
+
+-- Returns "same", "unknown", "unproven", "undone", "rewound" or "other", for the whole topic.
+local function judge(session, state)
+  local source, found = session.source, {}
   for p, place in pairs(state.places) do
     local verdict = source:judge(p, place)
     if place.last or verdict ~= "unknown" then found[verdict] = true end
+    local may_be_undone = verdict == "unknown" and place.last and not source.is_cluster
+    if may_be_undone and place.last >= must(source.log:earliest(p)) then
+      found.undone = found.undone or not source.log:may_compact(p)
+    end
   end
-  -- An import gives the same records another topic id, and a restored backup keeps the id.
-  local is_proven = found.same and not (found.other or found.rewound)
-  if source.id ~= state.id then return is_proven and "same" or "other" end
+  if source.id ~= state.id then
+    local may_be_same = found.same and not (found.other or found.rewound)
+    return may_be_same and judge_import(session, state) or "other"
+  end
+  -- A restored backup keeps the id.
   if not source.is_cluster and (found.other or found.unknown and source.origin ~= state.origin) then
     return "rewound"
   end
   if found.rewound or found.other and found.same then return "rewound" end
-  return found.other and "other" or found.unknown and source.is_cluster and "unknown" or "same"
+  return found.other and "other" or found.undone and "undone" or found.unknown and "unknown"
+    or "same"
 end
 
 -- A source that takes its id back from another one goes on where it was.
@@ -117,7 +142,7 @@ local function earlier_progress(session, state)
   local text = target.ledger:get("/" .. source.id)
   local earlier = text and progress.decode(text)
   if not earlier or earlier.target_id ~= state.target_id then return nil end
-  if judge(source, earlier) == "rewound" then call.fail("exists", REWOUND, source.log.name) end
+  if judge(session, earlier) == "rewound" then call.fail("exists", REWOUND, source.log.name) end
   earlier.records, earlier.lost, earlier.rejected = state.records, state.lost, state.rejected
   return earlier
 end
@@ -136,6 +161,29 @@ local function after_replacement(session, state, verdict)
   return fresh
 end
 
+-- A compacted source still has every key. Other records could only be sent a second time.
+local function after_loss(session, state)
+  local source, lost = session.source, nil
+  for p, place in pairs(state.places) do
+    local missing = session.arrivals:missing(p, place, session.pace)
+    if missing then lost, place.sent, place.sent_digest = (lost or 0) + missing, nil, nil end
+  end
+  if not lost then return state end
+  if lost == 0 then
+    state.reconcile = source.is_compacted and "values" or state.reconcile
+    return state
+  end
+  if not source.is_compacted then
+    session.warn("target", TRUNCATED:format(session.target.name, lost, "they count as lost"))
+    state.lost = state.lost + lost
+    return state
+  end
+  session.notify(TRUNCATED:format(session.target.name, lost, "sending all keys again"))
+  local fresh = resume.from_start(session, state)
+  fresh.reconcile = "keys"
+  return fresh
+end
+
 --- Returns the progress to go on from. It may add records to the session's chunk.
 ---@param session sediment.mirror.session
 ---@param text? string the progress in the target
@@ -151,11 +199,15 @@ function resume.progress(session, text)
     call.fail("exists", "topic '%s' of the target has a mirror of '%s' with this source id",
       target.name, state.topic)
   end
-  local verdict = judge(source, state)
+  state = after_loss(session, state)
+  local verdict = judge(session, state)
   if verdict == "other" or verdict == "rewound" then
     return after_replacement(session, state, verdict)
   end
   if verdict == "unknown" and source.is_compacted then state.reconcile = "values" end
+  local doubt = verdict == "unproven" and UNPROVEN or verdict == "undone" and UNDONE
+  if doubt then session.warn("source", doubt:format(source.log.name)) end
+  for _, place in pairs(verdict == "undone" and state.places or {}) do place.digest = nil end
   state.id, state.origin = source.id, source.origin
   return state
 end

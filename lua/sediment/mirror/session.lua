@@ -2,6 +2,7 @@
 -- reads the progress again, so no outcome is guessed. Failures are raised as error objects.
 --
 -- A *pass* mirrors all partitions up to the log ends that it has found at its start.
+local Arrivals = require "sediment.mirror.arrivals"
 local Chunk = require "sediment.mirror.chunk"
 local call = require "sediment.admin.call"
 local compose_letter = require "sediment.base.dead_letter"
@@ -15,7 +16,9 @@ local suspect = require "sediment.mirror.suspect"
 local must = call.must
 
 local PIECE_BYTES, LEAST_ROOM, ANY_COUNT, TOMBSTONES = 256 * 1024, 1024, 2 ^ 30, 5000
-local REFRESH_MS, SAVE_MS = 2000, 60000
+local REFRESH_MS, SAVE_MS, VERIFY_MS = 2000, 60000, 3600000
+local PASS_BYTES = 12 * 1024 * 1024 -- A local transaction has at most 16 MiB.
+local FAST_LINK_BYTES = 1024 * 1024 -- The engine allows smaller chunks only after a slow commit.
 -- A recreated source gets time to be filled again before the keys that it lacks are deleted.
 local QUIET_MS, EMPTY_MS, REFILL_MS = 3000, 10000, 60000
 local LOST = "offsets %.0f to %.0f of %s-%d were deleted before they were mirrored"
@@ -29,6 +32,7 @@ local REJECTIONS = {
 ---@field job sediment.mirror.job
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
+---@field arrivals sediment.mirror.arrivals
 ---@field chunk sediment.mirror.chunk
 ---@field state sediment.mirror.progress ahead of the target by the chunk
 ---@field saved string the state of the last commit
@@ -45,11 +49,23 @@ local REJECTIONS = {
 ---@field warn fun(name: string, message: string?) see warnings.lua
 ---@field sleep fun(ms: integer)
 ---@field pace fun(bytes: integer)
+---@field is_caught_up? boolean the last pass took one commit
 ---@field is_awaited? boolean a caller waits for the end of the pass
 local Session = {}
 Session.__index = Session
 
+-- Exchanges what the progress says of the target. A second call takes that back.
+local function swap_sent(places, expected)
+  for p, sent in pairs(expected) do
+    local place = places[p] or {}
+    place.sent, sent.offset = sent.offset, place.sent
+    place.sent_digest, sent.digest = sent.digest, place.sent_digest
+  end
+end
+
 local function save(self)
+  local expected = self.arrivals:expect(self.chunk)
+  swap_sent(self.state.places, expected)
   local text = progress.encode(self.state)
   self.target.ledger:put(self.chunk, "", text)
   -- A local source deletes what is mirrored. A cluster keeps it, so the end of the pass can sync.
@@ -59,7 +75,11 @@ local function save(self)
   crash_points.reach(done and "mirror.committed" or "mirror.commit_failed")
   self.is_unsynced = may_lose
   self.chunk:clear()
-  if not done then return nil, message, code, is_unknown end
+  if not done then
+    swap_sent(self.state.places, expected)
+    return nil, message, code, is_unknown
+  end
+  self.arrivals:committed(done)
   self.saved, self.saved_ms, self.is_changed = text, core.monotonic_ms(), false
   self.is_unseen = self.target.is_cluster and not self.is_awaited
   for _, notice in ipairs(self.notices) do self.notify(notice) end
@@ -73,7 +93,9 @@ end
 function Session.new(fields)
   local self = setmetatable(fields, Session)
   self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
-  self.refreshed_ms, self.moved_ms, self.refreshes = core.monotonic_ms(), core.wall_ms(), 0
+  self.arrivals, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
+  self.refreshed_ms = core.monotonic_ms()
+  self.verified_ms, self.stepped_ms = self.refreshed_ms, self.refreshed_ms
   return self
 end
 
@@ -273,29 +295,43 @@ end
 
 -- ---- passes ----
 
--- Each time one partition of a cluster is compared, since a recreated topic may be as long.
 local function refresh(self)
-  local source = self.source
-  self.refreshed_ms, self.refreshes = core.monotonic_ms(), self.refreshes + 1
-  source:refresh()
+  self.refreshed_ms = core.monotonic_ms()
+  self.source:refresh(self.is_awaited)
   self.target:check()
-  local p = self.refreshes % source.count
-  local place = source.is_cluster and self.state.places[p]
-  local verdict = place and source:judge(p, place)
-  return verdict ~= "other" and verdict ~= "rewound" and not self.state.places[source.count]
+  return not self.state.places[self.source.count]
+end
+
+-- A cluster has no topic ids, and a comparison downloads records. So it is made only if the log is
+-- shorter, or could have been recreated between two passes.
+local function is_same_on_cluster(self, is_shorter)
+  local now = core.monotonic_ms()
+  local was_away = now - self.stepped_ms >= REFRESH_MS + self.job.linger_ms
+  local is_due = now - self.verified_ms >= (self.is_awaited and REFRESH_MS or VERIFY_MS)
+  if not (is_shorter or was_away or is_due) then return true end
+  for p, place in pairs(self.state.places) do
+    local verdict = self.source:judge(p, place)
+    if verdict == "other" or verdict == "rewound" then return false end
+  end
+  self.verified_ms = core.monotonic_ms()
+  return true
 end
 
 local function begin_pass(self)
   local source, places = self.source, self.state.places
   local is_same = core.monotonic_ms() - self.refreshed_ms < REFRESH_MS or refresh(self)
-  self.began_ms, self.ends, self.cursor = core.wall_ms(), source:ends(), 0
+  self.began_ms, self.ends, self.cursor = core.wall_ms(), source:ends(places), 0
   if self.grown ~= source.count then self.target:grow(source.count) end
   self.grown = source.count
-  local is_grown = not places[source.count - 1]
+  local is_grown, is_shorter = not places[source.count - 1], false
   for p = 0, source.count - 1 do
     places[p] = places[p] or resume.new_place(source, p, 0)
-    -- On a cluster this is the stable end, which is behind after a leader change.
-    if self.ends[p + 1] < places[p].position and not source.is_cluster then is_same = false end
+    is_shorter = is_shorter or self.ends[p + 1] < places[p].position
+  end
+  if source.is_cluster then -- Its stable end is also behind after a leader change.
+    is_same = is_same and is_same_on_cluster(self, is_shorter)
+  else
+    is_same = is_same and not is_shorter
   end
   if not is_same then
     call.fail("resync", "topic '%s' of the source has changed", source.log.name)
@@ -308,9 +344,12 @@ end
 ---@param bytes_most integer
 ---@return integer, boolean
 function Session:step(bytes_most)
-  if not self.cursor then begin_pass(self) end
+  local is_first = not self.cursor
+  if is_first then begin_pass(self) end
   local cursor = self.cursor
-  fill_chunk(self, bytes_most)
+  -- Only the end of a pass is known to split no transaction.
+  local takes_pass = self.is_caught_up and bytes_most >= FAST_LINK_BYTES
+  fill_chunk(self, takes_pass and math.max(bytes_most, PASS_BYTES) or bytes_most)
   local bytes, count = self.chunk.bytes, self.chunk.count
   -- An old `read_ms` would make the next session compare all keys.
   local source = self.source
@@ -321,6 +360,7 @@ function Session:step(bytes_most)
   local must_show = self.is_awaited and self.is_unseen or self.is_unsynced
   if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
   if count > 0 then self.moved_ms = core.wall_ms() end
+  self.is_caught_up, self.stepped_ms = is_first and self.cursor >= #self.ends, core.monotonic_ms()
   if self.cursor < #self.ends then return bytes, false end
   self.cursor, self.oldest_ms = nil, nil
   if bytes < PIECE_BYTES then self.chunk:clear(true) end

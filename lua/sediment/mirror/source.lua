@@ -4,6 +4,7 @@ local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
 local reader = require "sediment.mirror.reader"
+local samples = require "sediment.mirror.samples"
 local waits = require "sediment.local.waits"
 
 local must = call.must
@@ -12,6 +13,9 @@ local must = call.must
 local DOUBT_MS = 3000
 -- Of delete.retention.ms. The rest is for differing clocks.
 local SHARE = 0.9
+-- Each sample can cost the download of a batch.
+local SAMPLES_PER_TOPIC = 4
+local CONFIG_MS, BOUNDARY_MS = 30000, 20
 
 ---@class sediment.mirror.source
 ---@field log table its end; see ends.lua
@@ -21,7 +25,8 @@ local SHARE = 0.9
 ---@field is_compacted boolean
 ---@field is_cluster boolean
 ---@field config table
----@field reading? { p: integer, reader: any, to: integer }
+---@field reading? { p: integer, reader: any, start: integer }
+---@field config_ms? number when the configs were read
 ---@field lookup? any asks a cluster for many log ends at once
 local Source = {}
 Source.__index = Source
@@ -45,22 +50,38 @@ function Source.open(store, path, name)
   return self
 end
 
-function Source:refresh()
-  self.count, self.config = must(self.log:count()), must(self.log.topic:config())
+--- A cluster's configs are large, so they are read less often unless `is_urgent`.
+---@param is_urgent? boolean
+function Source:refresh(is_urgent)
+  local now = core.monotonic_ms()
+  self.count = must(self.log:count())
+  local is_recent = self.config_ms and now - self.config_ms < CONFIG_MS
+  if self.is_cluster and is_recent and not is_urgent then return end
+  self.config, self.config_ms = must(self.log.topic:config()), now
   self.is_compacted = self.config["cleanup.policy"]:find "compact" ~= nil
 end
 
---- Returns where each partition ends now, counted from 1.
+--- Returns where each partition ends now, counted from 1. That splits no transaction, unless those
+--- of a cluster keep overlapping.
+---@param places table<integer, sediment.mirror.place>
 ---@return integer[]
-function Source:ends()
-  local list = {}
-  if self.is_cluster then
-    for p = 0, self.count - 1 do list[2 * p + 1], list[2 * p + 2] = self.log.name, p end
-    return must(self.lookup:ends(list))
+function Source:ends(places)
+  if not self.is_cluster then
+    local cut = self.log:cut()
+    self.count = #cut
+    return cut
   end
-  list = self.log:cut()
-  self.count = #list
-  return list
+  local list, positions, has_more = {}, {}, false
+  for p = 0, self.count - 1 do list[2 * p + 1], list[2 * p + 2] = self.log.name, p end
+  local stable = must(self.lookup:ends(list))
+  for i, log_end in ipairs(stable) do
+    positions[i] = places[i - 1] and places[i - 1].position or 0
+    has_more = has_more or log_end > positions[i]
+  end
+  if not has_more then return stable end
+  local boundary = require "sediment.kafka.table.boundary"
+  local found, message, code = boundary.find(self.log.topic, positions, BOUNDARY_MS)
+  return found ~= false and must(found, message, code) or stable
 end
 
 --- Waits until a local source has passed these ends.
@@ -89,6 +110,13 @@ local function is_shorter(self, p, position)
   return not must(self.log.topic:wait(position - 1, DOUBT_MS, p))
 end
 
+local function has_other_samples(self, p, place)
+  -- A tier's records would have to be downloaded, and a local topic has an id.
+  if self.config["remote.storage.enable"] and not self.is_cluster then return false end
+  local most = self.is_cluster and math.ceil(SAMPLES_PER_TOPIC / self.count) or SAMPLES_PER_TOPIC
+  return samples.differ(self.log, p, place, most)
+end
+
 --- Compares a partition with what was mirrored. Returns "same", "unknown" if the last mirrored
 --- record has left the log, "rewound" if it may share a prefix with the old log, or "other".
 ---@param p integer
@@ -100,10 +128,10 @@ function Source:judge(p, place)
   if not place.last then return is_short and "other" or "unknown" end
   if not is_short then
     local digest = reader.digest_at(self.log, p, place.last, true)
-    if digest == place.last_digest then return "same" end
     -- Locally, a power failure also leaves a gap.
     local may_lack = place.last < start or self.is_compacted or not self.is_cluster
-    if not digest and may_lack then return "unknown" end
+    local verdict = digest == place.last_digest and "same" or not digest and may_lack and "unknown"
+    if verdict and not has_other_samples(self, p, place) then return verdict end
   end
   if start > place.first then return "rewound" end
   local is_there = must(self.log:latest(p)) > place.first
@@ -121,7 +149,7 @@ end
 -- A cluster knows topics by name only, so the last mirrored record is read again and compared.
 local function open_remote(self, p, place, start, to, records)
   local from = place.last and place.last >= start and place.last or place.position
-  self.reading = { p = p, reader = reader.open(self.log, p, from, to) }
+  self.reading = { p = p, start = start, reader = reader.open(self.log, p, from, to) }
   if from == place.position then return end
   local offset, key, value, timestamp, headers = self.reading.reader:next()
   if not offset and key then must(nil, key, value) end
@@ -142,15 +170,6 @@ local function may_have_missed_deletion(self, p, place)
   return math.abs(core.wall_ms() - place.read_ms) >= SHARE * self.config["delete.retention.ms"]
 end
 
-local function note_records(place, records)
-  local count = #records
-  local function describe(i)
-    return records:offset(i), core.digest("", { records:record(i) }, true)
-  end
-  if not place.first then place.first, place.first_digest = describe(1) end
-  place.last, place.last_digest = describe(count)
-end
-
 --- Reads the next records of a partition into an empty record buffer, and advances `place`.
 --- Returns their size, whether the partition is read to `to`, and whether a deletion may have been
 --- missed. Returns nil and the log start instead if that has passed the position.
@@ -169,10 +188,10 @@ function Source:read(p, place, to, records, room, bytes_left)
     if self.is_cluster then
       open_remote(self, p, place, start, to, records)
     else
-      self.reading = { p = p, reader = reader.open(self.log, p, place.position, to) }
+      self.reading = { p = p, start = start, reader = reader.open(self.log, p, place.position, to) }
     end
   end
-  local open, before = self.reading.reader, #records
+  local open, start_at_open, before = self.reading.reader, self.reading.start, #records
   local count, bytes, code = open:fill(records, room - before, bytes_left)
   local is_overtaken = code == "offset_out_of_range"
   if not is_overtaken then must(count, bytes, code) end
@@ -186,7 +205,9 @@ function Source:read(p, place, to, records, room, bytes_left)
   if start > place.position then return nil, start end
   must(count, bytes, code)
   local has_missed = has_gap and may_have_missed_deletion(self, p, place)
-  if #records > 0 then note_records(place, records) end
+  -- The digest tells an import from another topic, where there are topic ids.
+  local keeps_digest = not (self.is_cluster or self.is_compacted)
+  if #records > 0 then samples.note(place, records, start_at_open, keeps_digest) end
   place.position = position
   return bytes --[[@as integer]], is_over, has_missed
 end

@@ -1,0 +1,110 @@
+-- Whether the target still has what a mirror has committed. The progress is in another partition,
+-- so it survives when a broker loses the tail of a log, or when the topic is deleted.
+-- Failures are raised as error objects.
+--
+-- The progress commits with the records, before their offsets are known. So it has the least offset
+-- that the last one can get, which is exact unless others write too.
+local Chunk = require "sediment.mirror.chunk"
+local call = require "sediment.admin.call"
+local core = require "sediment.core"
+local record_size = require "sediment.base.record_size"
+
+local must = call.must
+
+local ASK_MS = 1000
+
+---@class sediment.mirror.arrivals
+---@field target sediment.mirror.target
+---@field ends table<integer, integer> by partition, an offset that the log has reached
+---@field asked_ms number when a cluster was last asked for them
+local Arrivals = {}
+Arrivals.__index = Arrivals
+
+---@param target sediment.mirror.target
+---@return sediment.mirror.arrivals
+function Arrivals.new(target)
+  return setmetatable({ target = target, ends = {}, asked_ms = -math.huge }, Arrivals)
+end
+
+-- The target may replace timestamps and add headers.
+local function digest_of(key, value)
+  return core.digest("", { { key = key, value = value } }):sub(1, 8)
+end
+
+local function note_end(self, p, log_end)
+  if log_end < (self.ends[p] or 0) then
+    call.fail("resync", "topic '%s' of the target has changed", self.target.name)
+  end
+  self.ends[p] = log_end
+end
+
+local function end_of(self, p)
+  local log, now = self.target.log, core.monotonic_ms()
+  if not log.is_cluster then
+    note_end(self, p, must(log:latest(p)))
+  elseif not self.ends[p] or now - self.asked_ms >= ASK_MS then
+    local ends = must(require("sediment.kafka.core").ends(log.topic, must(log:count()), true))
+    for i, log_end in ipairs(ends) do note_end(self, i - 1, log_end) end
+    self.asked_ms = now
+  end
+  return self.ends[p] or 0
+end
+
+--- Returns what the progress must say of each partition once a chunk is committed.
+---@param chunk sediment.mirror.chunk
+---@return table<integer, { offset: integer, digest: string }>
+function Arrivals:expect(chunk)
+  local spans, expected = chunk.spans, {}
+  for i = 1, #spans, 4 do
+    local p, last = spans[i + 1], spans[i + 2]
+    if spans[i] == self.target.name then
+      local from = expected[p] and expected[p].offset + 1 or end_of(self, p)
+      local record = chunk.buffer:record(last)
+      expected[p] = {
+        offset = from + last - (spans[i - 2] or 0) - 1,
+        digest = digest_of(record.key, record.value),
+      }
+    end
+  end
+  return expected
+end
+
+--- Call after a commit, with the first result of Target:commit.
+---@param written any
+function Arrivals:committed(written)
+  for i = 1, type(written) == "table" and #written or 0, 3 do
+    if written[i] == self.target.name then self.ends[written[i + 1]] = written[i + 2] + 1 end
+  end
+end
+
+--- Returns nil if the target has the last record that was sent to a partition, or has deleted it by
+--- retention. Otherwise it returns the least number of lost offsets, which is 0 if compaction may
+--- be the cause.
+---@param p integer
+---@param place sediment.mirror.place
+---@param pace fun(bytes: integer)
+---@return integer?
+function Arrivals:missing(p, place, pace)
+  local target, from = self.target, place.sent
+  if not from then return nil end
+  if p >= must(target.log:count()) then return 1 end
+  local log_end = must(target.log:latest(p, from + 1))
+  if log_end <= from then return from + 1 - log_end end
+  if must(target.log:earliest(p)) > from then return nil end
+  -- Another source's open transaction must not hide it.
+  local range = { partition = p, from = from, to = log_end, isolation = "uncommitted" }
+  local next_record, _, _, reader = target.log.topic:records(range)
+  for _, key, value, _, headers in next_record do
+    pace(record_size(key, value, headers))
+    local is_ours = not target.source_id or Chunk.source_of(headers) == target.source_id
+    if is_ours and digest_of(key, value) == place.sent_digest then
+      if reader then reader:close() end
+      return nil
+    end
+  end
+  -- Retention may have overtaken the search.
+  if must(target.log:earliest(p)) > from then return nil end
+  return target.log:may_compact(p) and 0 or 1
+end
+
+return Arrivals
