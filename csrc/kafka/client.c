@@ -96,6 +96,13 @@ static int set_number(rd_kafka_conf_t *conf, const char *name, int64_t value) {
   return set(conf, name, text);
 }
 
+int64_t sdk_number_of(const sdk_client *c, const char *setting) {
+  char text[24] = "";
+  size_t size = sizeof text;
+  rd_kafka_conf_get(c->conf, setting, text, &size);
+  return strtoll(text, NULL, 10);
+}
+
 static int64_t within(int64_t low, int64_t n, int64_t high) { return n < low ? low : n > high ? high : n; }
 
 /* Records without key go to the partitions in turn, also when they are collected: librdkafka would stay with one for a while, and choose it itself.
@@ -122,6 +129,7 @@ int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *se
   if (!conf) return sdm_no_memory();
   int rc = set_defaults(conf, c->timeout_ms);
   for (size_t i = 0; rc == 0 && i < count; i++) rc = apply(conf, settings[i].name, settings[i].value, true);
+  for (size_t i = 0; i < count; i++) c->has_socket_timeout |= strcmp(settings[i].name, "socket.timeout.ms") == 0;
   if (rc == 0) rc = set(conf, "bootstrap.servers", servers);
   if (rc == 0) rc = set(conf, "allow.auto.create.topics", "false");
   rd_kafka_conf_set_log_cb(conf, silent);
@@ -158,8 +166,10 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
 /* Newer releases of librdkafka only log a lost connection. More severe failures also reach the
 ** error callback, with their own codes. */
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text) {
-  if (level <= LOG_ERR || strcmp(facility, "FAIL") != 0) return;
-  sdk_note_error(rd_kafka_opaque(rk), RD_KAFKA_RESP_ERR__TRANSPORT, text);
+  sdk_client *c = rd_kafka_opaque(rk);
+  if (rk == c->transactional_producer) sdk_bookmark_note_log(c, facility, text);
+  if (level == LOG_DEBUG || level <= LOG_ERR || strcmp(facility, "FAIL") != 0) return;
+  sdk_note_error(c, RD_KAFKA_RESP_ERR__TRANSPORT, text);
 }
 
 /* The queue makes rd_kafka_poll deliver the log, on the client's own thread. */

@@ -214,6 +214,13 @@ int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, i
   return sdk_well(c);
 }
 
+int sdk_offsets_at(sdk_client *c, int64_t ms, sdk_place *places, size_t count, int timeout_ms) {
+  size_t at;
+  rd_kafka_resp_err_t err = ask_all(c->asking, places, count, ms < 0 ? RD_KAFKA_OFFSET_BEGINNING : ms, timeout_ms, &at);
+  if (err) return sdk_fail_at(c, err, "", places[at].topic, places[at].partition, timeout_ms);
+  return sdk_well(c);
+}
+
 /* The log end first: a leader that has just come back may tell both too low. */
 bool sdk_is_unstable(sdk_client *c, const sdk_place *place, int timeout_ms) {
   sdk_place end = *place;

@@ -27,6 +27,9 @@ int sdk_offset_for_time(sdk_client *c, const char *topic, int32_t partition, int
 ** at once. An SDK_END may come too early, from a leader that has just come back; this it tells when it knows. SDM_UNKNOWN_TOPIC, SDM_UNKNOWN_PARTITION. */
 int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, int timeout_ms);
 
+/* The same for the first record with a timestamp of `ms` or later, or -1 if there is none. With `ms` below 0, for the log start. */
+int sdk_offsets_at(sdk_client *c, int64_t ms, sdk_place *places, size_t count, int timeout_ms);
+
 /* Whether a place's offset is known to lie in the log, behind the beginning of a transaction that is open: who reads committed records there hears
 ** nothing, and no SDK_END. Asks twice, for timeout_ms each. */
 bool sdk_is_unstable(sdk_client *c, const sdk_place *place, int timeout_ms);

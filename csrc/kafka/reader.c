@@ -3,12 +3,14 @@
 */
 #include "kafka/reader.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "kafka/fetching.h"
 #include "kafka/inner.h"
 #include "kafka/reclaimer.h"
+#include "kafka/transfer.h"
 
 typedef struct part {
   rd_kafka_topic_t *topic;
@@ -35,9 +37,13 @@ struct sdk_reader {
 
 /* A fetch at the end is on its way for as long as the broker holds it, and others behind it wait. */
 static int new_handle(sdk_client *c, int flags, rd_kafka_t **out) {
+  char request_ms[24];
+  snprintf(request_ms, sizeof request_ms, "%lld", (long long)sdk_transfer_request_ms(c));
   const sdk_setting extra[] = {
     { "isolation.level", flags & SDK_UNCOMMITTED ? "read_uncommitted" : "read_committed" }, { "enable.partition.eof", "true" },
-    { "auto.offset.reset", "error" }, { "enable.auto.commit", "false" }, { flags & SDK_WAITS ? NULL : "fetch.wait.max.ms", "10" }, { NULL, NULL },
+    { "auto.offset.reset", "error" }, { "enable.auto.commit", "false" }, { flags & SDK_WAITS ? NULL : "fetch.wait.max.ms", "10" },
+    { "socket.timeout.ms", request_ms }, { flags & SDK_FEW ? "max.partition.fetch.bytes" : NULL, "16384" }, { "queued.min.messages", "1" },
+    { NULL, NULL },
   };
   return sdk_handle_new(c, RD_KAFKA_CONSUMER, NULL, extra, out);
 }
@@ -181,6 +187,15 @@ static void take_many(sdk_reader *r, int timeout_ms) {
   sdk_reclaimer_flush(&r->reclaimer);
   rd_kafka_poll(r->rk, 0);
   if (timeout_ms > 0) take_some(r, timeout_ms, 1, &bytes);
+}
+
+int64_t sdk_reader_position(sdk_reader *r, const char *topic, int32_t partition) {
+  if (r->next < r->end) return -1;
+  rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+  const rd_kafka_topic_partition_t *of = rd_kafka_topic_partition_list_add(list, topic, partition);
+  int64_t position = rd_kafka_position(r->rk, list) || of->err ? -1 : of->offset;
+  rd_kafka_topic_partition_list_destroy(list);
+  return position;
 }
 
 int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out) {

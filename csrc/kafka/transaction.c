@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "kafka/inner.h"
 #include "kafka/lookup.h"
+#include "kafka/transfer.h"
 
 typedef enum phase { INITIALIZING, READY, UNCOMMITTED, COMMITTING, FENCED } phase;
 
@@ -113,23 +114,23 @@ static void stop_producer(sdk_client *c) {
   c->transactional_producer = NULL;
 }
 
-static int64_t number_of(const sdk_client *c, const char *name) {
-  char text[24] = "";
-  size_t size = sizeof text;
-  rd_kafka_conf_get(c->conf, name, text, &size);
-  return strtoll(text, NULL, 10);
-}
-
 /* librdkafka rejects timeouts that outlast the transaction's. */
 static int start_producer(sdk_client *c, const char *id) {
-  char limit[24];
-  int64_t limit_ms = number_of(c, "transaction.timeout.ms");
-  snprintf(limit, sizeof limit, "%lld", (long long)limit_ms);
-  sdk_setting settings[4] = {{"transactional.id", id}}, *next = settings + 1;
-  if (c->timeout_ms > limit_ms) *next++ = (sdk_setting){"message.timeout.ms", limit};
-  if (number_of(c, "socket.timeout.ms") > limit_ms)
-    *next = (sdk_setting){"socket.timeout.ms", limit};
+  char record[24], request[24];
+  int64_t limit_ms = sdk_number_of(c, "transaction.timeout.ms");
+  int64_t record_ms = c->timeout_ms + c->transfer_extra_ms;
+  int64_t request_ms =
+      c->transfer_extra_ms > 0 ? sdk_transfer_request_ms(c) : sdk_number_of(c, "socket.timeout.ms");
+  snprintf(record, sizeof record, "%lld", (long long)(record_ms < limit_ms ? record_ms : limit_ms));
+  snprintf(request, sizeof request, "%lld",
+           (long long)(request_ms < limit_ms ? request_ms : limit_ms));
+  sdk_setting settings[5] = {{"transactional.id", id}, {"socket.timeout.ms", request}};
+  sdk_setting *next = settings + 2;
+  if (record_ms > limit_ms || c->transfer_extra_ms > 0)
+    *next++ = (sdk_setting){"message.timeout.ms", record};
+  if (c->bookmark.is_prepared) *next = (sdk_setting){"debug", "eos"};
   stop_producer(c);
+  c->bookmark.has_epoch = false;
   c->transactor->phase = INITIALIZING;
   c->transactor->is_spent = c->transactor->is_forgotten = false;
   clear(&c->transactor->known_topics);
@@ -282,12 +283,14 @@ static int flush(sdk_client *c, const sdk_transaction *t) {
   return sdk_code(x->failure.err);
 }
 
-static int send_offsets(sdk_client *c, const sdk_transaction *t, const sdk_offsets *o) {
+/* Frees `member`. */
+static int send_places(sdk_client *c, const sdk_transaction *t,
+                       rd_kafka_consumer_group_metadata_t *member, const sdk_place *places,
+                       size_t count) {
   sdk_transactor *x = c->transactor;
-  rd_kafka_consumer_group_metadata_t *member = NULL;
-  rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new((int)o->count);
-  int rc = note_error(x, rd_kafka_consumer_group_metadata_read(&member, o->member, o->member_size));
-  for (size_t i = 0; rc == 0 && i < o->count; i++) rc = sdk_add_place(list, &o->places[i]);
+  rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new((int)count);
+  int rc = 0;
+  for (size_t i = 0; rc == 0 && i < count; i++) rc = sdk_add_place(list, &places[i]);
   if (rc == 0) {
     rd_kafka_error_t *error = rd_kafka_send_offsets_to_transaction(c->transactional_producer, list,
                                                                    member, left_ms(t, INT32_MAX));
@@ -295,9 +298,23 @@ static int send_offsets(sdk_client *c, const sdk_transaction *t, const sdk_offse
     if (error && rd_kafka_error_code(error) == RD_KAFKA_RESP_ERR__TIMED_OUT) x->is_spent = true;
     rc = note_error(x, error);
   }
-  if (member) rd_kafka_consumer_group_metadata_destroy(member);
+  rd_kafka_consumer_group_metadata_destroy(member);
   rd_kafka_topic_partition_list_destroy(list);
   return rc;
+}
+
+static int send_offsets(sdk_client *c, const sdk_transaction *t, const sdk_offsets *o) {
+  rd_kafka_consumer_group_metadata_t *member = NULL;
+  int rc = note_error(c->transactor,
+                      rd_kafka_consumer_group_metadata_read(&member, o->member, o->member_size));
+  return rc < 0 ? rc : send_places(c, t, member, o->places, o->count);
+}
+
+static int send_bookmark(sdk_client *c, const sdk_transaction *t) {
+  char text[SDK_BOOKMARK_TEXT];
+  sdk_place place;
+  if (!sdk_bookmark_place(c, c->transactor->written, text, &place)) return 0;
+  return send_places(c, t, rd_kafka_consumer_group_metadata_new(t->id), &place, 1);
 }
 
 static int send_all(sdk_client *c, const sdk_transaction *t) {
@@ -314,7 +331,7 @@ static int send_all(sdk_client *c, const sdk_transaction *t) {
   }
   if (rc == 0) rc = flush(c, t);
   for (size_t i = 0; rc == 0 && i < t->offsets_count; i++) rc = send_offsets(c, t, &t->offsets[i]);
-  return rc;
+  return rc == 0 ? send_bookmark(c, t) : rc;
 }
 
 /* In a failed transaction, every call but abort returns the cause. */

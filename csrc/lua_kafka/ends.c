@@ -1,11 +1,12 @@
-/* Asks a cluster for the ends of all partitions of a topic at once. */
+/* Asks a cluster for an offset of all partitions of a topic at once. */
 #include "lua_kafka/sdkl.h"
 
 typedef struct request {
   sdkl_topic *topic;
   sdk_place *places;
   int32_t count;
-  bool is_uncommitted;
+  bool is_uncommitted, is_by_time;
+  int64_t ms;
 } request;
 
 static int try_ends(sdkl_store *s, void *of, int timeout_ms) {
@@ -13,13 +14,12 @@ static int try_ends(sdkl_store *s, void *of, int timeout_ms) {
   if (!r->topic->name) return sdm_fail(SDM_CLOSED, "the topic is closed");
   for (int32_t p = 0; p < r->count; p++)
     r->places[p] = (sdk_place){.topic = r->topic->name, .partition = p};
+  if (r->is_by_time)
+    return sdk_offsets_at(s->client, r->ms, r->places, (size_t)r->count, timeout_ms);
   return sdk_ends(s->client, r->is_uncommitted, r->places, (size_t)r->count, timeout_ms);
 }
 
-/* core.ends(topic, count, uncommitted) -> the high watermarks, or else the last stable offsets
-** | nil, message, code */
-int sdkl_ends(lua_State *L) {
-  request r = {.is_uncommitted = lua_toboolean(L, 3) != 0};
+static int push_offsets(lua_State *L, request r) {
   int64_t count = sdml_int(L, 2, 2, "count");
   luaL_argcheck(L, count > 0 && count <= INT32_MAX, 2, "count out of range");
   r.count = (int32_t)count;
@@ -34,4 +34,15 @@ int sdkl_ends(lua_State *L) {
     lua_rawseti(L, -2, p + 1);
   }
   return 1;
+}
+
+/* core.ends(topic, count, uncommitted) -> the high watermarks, or else the last stable offsets
+** | nil, message, code */
+int sdkl_ends(lua_State *L) {
+  return push_offsets(L, (request){.is_uncommitted = lua_toboolean(L, 3) != 0});
+}
+
+/* core.offsets_at(topic, count, ms) -> as sdk_offsets_at | nil, message, code */
+int sdkl_offsets_at(lua_State *L) {
+  return push_offsets(L, (request){.is_by_time = true, .ms = sdml_int(L, 3, 3, "time")});
 }

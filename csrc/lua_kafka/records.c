@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "kafka/transfer.h"
 #include "lua_common/buffer.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
@@ -23,6 +24,7 @@ typedef struct sdkl_reader {
   uint32_t forks;
   bool busy;                              /* a record of it is being pushed */
   bool follows, at_end, parked, uncommitted;
+  bool is_lookup;                         /* of one record before the log end */
   int64_t timeout_ms;
   int64_t looked, heard;                  /* of one that follows: when the cluster was asked whether all is there, 0 if something came since, and when it answered */
   int64_t position, to;
@@ -131,7 +133,7 @@ static int read_on(sdkl_reader *r) {
   if (!r->topic->name) return sdm_fail(SDM_CLOSED, "the topic is closed");
   if (r->position >= r->to) return 0;
   if (r->store->reading >= MOST) park_oldest(r->store);
-  int rc = sdk_reader_new(r->store->client, (r->uncommitted ? SDK_UNCOMMITTED : 0) | (r->follows ? SDK_WAITS : 0), &r->reader);
+  int rc = sdk_reader_new(r->store->client, (r->uncommitted ? SDK_UNCOMMITTED : 0) | (r->follows ? SDK_WAITS : r->is_lookup ? SDK_FEW : 0), &r->reader);
   if (rc < 0) return rc;
   put_first(r);
   return sdk_reader_start(r->reader, r->topic->name, r->partition, r->position);
@@ -158,7 +160,7 @@ static int64_t later(int64_t a, int64_t b) { return a > b ? a : b; }
 /* Until when to wait. Whether there is anything is not known before the cluster has answered: for that the store's own time is taken. */
 static int64_t limit(const sdkl_reader *r) {
   int64_t patience = sdkl_timeout_ms(r->store);
-  if (!r->follows) return sdm_monotonic_ms() + patience;
+  if (!r->follows) return sdm_monotonic_ms() + patience + sdk_transfer_extra_ms(r->store->client);
   if (r->timeout_ms == SDML_NO_TIMEOUT) return INT64_MAX;
   return sdm_monotonic_ms() + (r->at_end ? r->timeout_ms : later(r->timeout_ms, patience));
 }
@@ -236,6 +238,15 @@ static int find_next(sdkl_reader *r, int64_t until, sdk_record *record) {
   return is_unstable(r, until) ? SDK_END : look_around(r);
 }
 
+/* A long run of transaction markers is progress too, and the range may end within it. */
+static bool passes_markers(sdkl_reader *r) {
+  if (r->follows || !r->reader || !r->topic->name) return false;
+  int64_t position = sdk_reader_position(r->reader, r->topic->name, r->partition);
+  if (position <= r->position) return false;
+  r->position = position < r->to ? position : r->to;
+  return true;
+}
+
 /* SDK_RECORD and a record; SDK_NOTHING at the end, or when none came in time; or a failure. */
 static int advance(lua_State *L, sdkl_reader *r, sdk_record *record) {
   if (!(r->reader || r->parked) || r->position >= r->to) return SDK_NOTHING;
@@ -252,6 +263,9 @@ static int advance(lua_State *L, sdkl_reader *r, sdk_record *record) {
     if (rc == SDK_END) {
       rc = take_end(L, r, record);
       if (rc != 0) return rc < 0 ? rc : SDK_NOTHING;
+      until = limit(r);
+    } else if (passes_markers(r)) {
+      if (r->position >= r->to) return SDK_NOTHING;
       until = limit(r);
     }
   } while (sdkl_goes_on(L, r->store, 0, until) && (r->reader || r->parked));
@@ -303,6 +317,7 @@ static int locate(lua_State *L, sdkl_topic *t, const sdml_range *range, sdkl_rea
   if (range->kind == SDML_FROM_TIME && rc == 0) r->position = end;
   if (r->position < start || (range->kind == SDML_FROM_OFFSET && r->position > end)) return sdkl_out_of_range(t, range->partition, r->position, start, end);
   r->to = range->follows || range->to < end ? range->to : end;
+  r->is_lookup = r->to < end && r->to == r->position + 1;
   return 0;
 }
 
@@ -332,6 +347,7 @@ int sdkl_reader_open(lua_State *L) {
   int rc = locate(L, sdkl_topic_check(L, 1), &range, r);
   if (rc < 0) return sdml_fail(L, rc);
   sdkl_topic_check(L, 1);                 /* still open, behind the wait */
+  r->is_lookup = false;                   /* a table that reads one new record needs no second handle */
   rc = read_on(r);
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }

@@ -106,6 +106,7 @@ int sdkl_replicas(lua_State *L);
 int sdkl_store_of(lua_State *L);
 int sdkl_bounds(lua_State *L);
 int sdkl_ends(lua_State *L);
+int sdkl_offsets_at(lua_State *L);
 int sdkl_topic_append(lua_State *L);
 void sdkl_push_append_batch(lua_State *L);
 sdkl_topic *sdkl_timed_topic(lua_State *L, int64_t *now);      /* argument 1 as it is once the clock, which is the caller's function, was asked */
@@ -138,6 +139,11 @@ int sdkl_delete_group(lua_State *L);
 void sdkl_open_source(lua_State *L);
 int sdkl_source_open(lua_State *L);
 sdk_place *sdkl_places(lua_State *L, int index, size_t *count);                /* pushes their memory */
+
+/* ---- bookmark.c ---- */
+int sdkl_prepare_bookmark(lua_State *L);
+int sdkl_keep_bookmark(lua_State *L);
+int sdkl_bookmark(lua_State *L);
 
 /* ---- transaction.c ---- */
 int sdkl_pack_record(lua_State *L);

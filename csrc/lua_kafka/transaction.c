@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "kafka/transfer.h"
 #include "lua_common/buffer.h"
 #include "lua_kafka/sdkl.h"
 
@@ -151,6 +152,7 @@ static int transact(lua_State *L, sending *s, sdk_transaction *t) {
   t->between = between;
   s->store = sdkl_store_check(L, STORE);
   t->until = sdkl_patience(s->store);
+  if (s->buffer) t->until += sdk_transfer_extra_ms_for(s->store->client, s->buffer->bytes.size);
   int rc = sdkl_writable(s->store);
   bool is_unknown = false;
   if (rc == 0) rc = sdk_transaction_commit(s->store->client, t, &is_unknown);

@@ -52,7 +52,9 @@ local function open_cluster(self, side, role)
   if role == "target" and self.batch_size then settings["batch.size"] = self.batch_size end
   local options = { options = settings, timeout_ms = given.timeout_ms or TIMEOUT_MS }
   options.readonly = role == "source" or given.readonly
-  return (side.open or plain_open)(side.path, options)
+  local store, message, code = (side.open or plain_open)(side.path, options)
+  if store and not given.timeout_ms then require("sediment.kafka.core").allow_transfers(store) end
+  return store, message, code
 end
 
 local function open_directory(self, path, options)

@@ -7,14 +7,21 @@ local Session = require "sediment.mirror.session"
 local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
 local Warnings = require "sediment.mirror.warnings"
+local address = require "sediment.base.address"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local idle_polls = require "sediment.base.idle_polls"
 local progress = require "sediment.mirror.progress"
 
 local KIB, MIB = 1024, 1024 * 1024
 local IDLE_MS, STANDBY_MS, FIRST_RETRY_MS, LAST_RETRY_MS = 250, 500, 100, 3000
 local REPORT_MS, HEARTBEAT_MS, FAST_MS, BATCH_BYTES = 1000, 10000, 1000, 1000000
+-- A first chunk of this size crosses a slow link in time.
+local CAUTIOUS_BYTES = 256 * KIB
+-- After a longer pause, a session would download records to verify its source.
+local LONGEST_IDLE_MS = 1500
+local ABORTED = "the cluster aborted the transaction, because it timed out or its id was taken"
 local TAKEN_OVER = "another mirror with the same source id has taken over topic '%s'"
 local CARRIED = { "records", "errors", "lost", "rejected", "success_ms", "lag", "oldest_ms" }
 -- No retry repairs these.
@@ -50,6 +57,7 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field warnings sediment.mirror.warnings
 ---@field stats table
 ---@field completed integer
+---@field owned? integer|false the offset in the ledger up to which this mirror had its id
 ---@field is_changed? boolean since the status was written
 ---@field is_stopping? boolean
 local Engine = {}
@@ -64,7 +72,8 @@ function Engine.new(job, scheduler)
     warnings = Warnings.new(),
     job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
     token = call.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
-    chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
+    chunk_bytes = address.is_cluster(job.target.path) and CAUTIOUS_BYTES or MIB,
+    reported_ms = -HEARTBEAT_MS,
     stats = { name = job.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
   }, Engine)
 end
@@ -91,7 +100,10 @@ end
 
 local function end_session(self)
   if self.source then pcall(self.source.close, self.source) end
-  if self.session then self.session:close() end
+  if self.session then
+    self.owned = self.session.target.ledger.written or self.owned
+    self.session:close()
+  end
   self.session, self.source = nil, nil
   self.connections:disconnect()
 end
@@ -112,10 +124,10 @@ local function open_session(self)
     end_session(self)
     return open_session(self)
   end
-  self.is_fenced = self.has_claimed and target.ledger:has_other_owner(self.token)
+  if self.owned then self.owned = target.ledger:check_owner(self.token, self.owned) end
+  self.is_fenced = self.owned == false
   if self.is_fenced then call.fail("fenced", TAKEN_OVER, target.name) end
-  target.ledger:claim(self.token)
-  self.has_claimed = true
+  self.owned = target.ledger:claim(self.token)
   fields.source, fields.target = source, target
   return Session.new(fields)
 end
@@ -181,11 +193,13 @@ local function tune(self, bytes, took_ms)
   -- Without an fsync for each, small chunks are faster: they stay in the processor's cache.
   local is_unsynced = self.source.is_cluster and not self.session.target.is_cluster
   if is_unsynced or self.scheduler ~= Scheduler.blocking then most = MIB end
-  if took_ms > 2 * FAST_MS then
+  -- A transaction takes several round trips, during which the link is unused.
+  local fast_ms = self.session.target.is_cluster and 2 * FAST_MS or FAST_MS
+  if took_ms > 2 * fast_ms then
     self.chunk_bytes = math.max(64 * KIB, math.floor(self.chunk_bytes / 2))
   end
-  if bytes >= self.chunk_bytes and took_ms < FAST_MS then
-    self.chunk_bytes = math.min(most, self.chunk_bytes * (took_ms < FAST_MS / 4 and 4 or 2))
+  if bytes >= self.chunk_bytes and took_ms < fast_ms then
+    self.chunk_bytes = math.min(most, self.chunk_bytes * (took_ms < fast_ms / 4 and 4 or 2))
   end
 end
 
@@ -209,7 +223,10 @@ local function work(self, is_awaited)
   self.is_idle = bytes == 0 and not session.cursor
   if is_complete then self.completed = self.passes end
   if session.cursor then return 0 end
-  if self.is_idle and self.source.is_cluster then return IDLE_MS end
+  if self.is_idle and self.source.is_cluster then
+    local poll_ms = idle_polls.interval_ms(self.job.topic, self.source.count)
+    return math.max(IDLE_MS, math.min(poll_ms, LONGEST_IDLE_MS))
+  end
   self.is_idle = self.is_idle and not is_awaited
   return self.is_idle and 1 or math.max(1, self.job.linger_ms - took_ms)
 end
@@ -218,9 +235,11 @@ local function fail(self, raised)
   local is_object = type(raised) == "table" and raised.code
   local message, code =
     is_object and raised.message or check.bare(tostring(raised)), is_object or "usage"
+  -- Only the ledger tells whether another mirror has the id, and the next session reads it.
+  if code == "fenced" and not self.is_fenced then message, code = ABORTED, "timeout" end
   local is_fatal = FATAL[code] or self.is_fenced or self.session and self.session.is_rejected
   if self.session and self.session.cursor then
-    self.chunk_bytes = math.max(64 * KIB, math.floor(self.chunk_bytes / 4))
+    self.chunk_bytes = math.max(64 * KIB, math.min(math.floor(self.chunk_bytes / 4), MIB))
   end
   end_session(self)
   self.failures, self.is_idle, self.is_changed = self.failures + 1, false, true

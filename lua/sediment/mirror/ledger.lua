@@ -3,31 +3,57 @@
 --
 -- On a cluster, a mirror first commits a claim under its transactional id. That fences its
 -- predecessor and ends that one's transaction, so the progress before the claim is final.
+-- A bookmark (csrc/kafka/bookmark.h) says where that progress is. Without one, it is searched for.
 local Chunk = require "sediment.mirror.chunk"
+local History = require "sediment.mirror.history"
 local call = require "sediment.admin.call"
 
 local must = call.must
 
-local FIRST_WINDOW = 256
+local MIB = 1024 * 1024
+local SEGMENT_BYTES = 4 * MIB -- of a local topic, and of those that release 0.3.0 has created
+-- Each commit leaves a marker, which Kafka keeps for delete.retention.ms after its record. No
+-- reader needs the marker of a progress that has been replaced.
+local SMALL = { ["delete.retention.ms"] = 10000, ["segment.bytes"] = MIB }
+local UNDECIDED = "another mirror with the same source id may be taking over topic '%s'"
 
 ---@class sediment.mirror.ledger
 ---@field target sediment.mirror.target
 ---@field topic any
+---@field token? string
 ---@field claimed? integer the offset of the claim
+---@field written? integer the offset of the last record that this session has committed
+---@field history? sediment.mirror.history before the claim
 local Ledger = {}
 Ledger.__index = Ledger
 
 local NAME = "__sediment_mirrors"
 
+local function kafka() return require "sediment.kafka.core" end
+
+-- An operator's own values are retained. A mirror works without the permission for this.
+local function keep_small(topic, described)
+  local changes = {}
+  for name, value in pairs(SMALL) do
+    local config = described[name]
+    local is_ours = config and (config.source ~= "topic" or config.value == SEGMENT_BYTES)
+    if is_ours and config.value > value then changes[name] = value end
+  end
+  if next(changes) then pcall(topic.alter, topic, changes) end
+end
+
 --- Creates the topic if it is missing.
 ---@param target sediment.mirror.target
 ---@return sediment.mirror.ledger
 function Ledger.open(target)
-  local config = { cleanup_policy = "compact", partitions = 1, segment_bytes = 4 * 1024 * 1024 }
+  local config = { cleanup_policy = "compact", partitions = 1, ["segment.bytes"] = SEGMENT_BYTES }
+  for name, value in pairs(target.is_cluster and SMALL or {}) do config[name] = value end
   local topic = target:open_or_create(NAME, config)
-  if must(topic:config())["cleanup.policy"] ~= "compact" then
+  local described = must(topic:describe())
+  if described["cleanup.policy"].value ~= "compact" then
     call.fail("policy", "topic '%s' of the target needs cleanup.policy=compact", NAME)
   end
+  if target.is_cluster then keep_small(topic, described) end
   return setmetatable({ target = target, topic = topic }, Ledger)
 end
 
@@ -40,49 +66,90 @@ function Ledger:put(chunk, suffix, value)
   chunk:add(NAME, 0, { key = target.key .. suffix, value = value, timestamp = target:now() })
 end
 
---- Returns the last value of a key.
----@param suffix string
----@param key? string instead of this mirror's
----@return string?
-function Ledger:get(suffix, key)
-  local topic, window = self.topic, FIRST_WINDOW
-  local start, to = must(topic:earliest(0)), self.claimed or must(topic:latest(0))
-  key = (key or self.target.key) .. suffix
-  while to > start do
-    local from, is_found, last = math.max(start, to - window), false, nil
-    for _, its_key, value in topic:records { partition = 0, from = from, to = to } do
-      if its_key == key then is_found, last = true, value end
-    end
-    if is_found then return last end
-    to, window = from, window * 8
+--- Call with the first result of each commit to a cluster.
+---@param written? any[]
+function Ledger:note_commit(written)
+  for i = 1, written and #written or 0, 3 do
+    if written and written[i] == NAME then self.written = written[i + 2] end
   end
 end
 
---- A producer is also fenced when its transaction times out, so the claim tells whether a
---- successor has done it.
----@param token string identifies this mirror
----@return boolean
-function Ledger:has_other_owner(token)
-  return self.target.is_cluster and (self:get "/owner" or token) ~= token
+local function history_before(self, offset)
+  return History.new(self.topic, self.target.is_cluster, self.target.name .. "/", offset)
 end
 
---- Takes the transactional id.
----@param token string
-function Ledger:claim(token)
-  if not self.target.is_cluster then return end
+--- Returns the last value of a key; on a cluster, the last before the claim.
+---@param suffix string
+---@param key? string instead of this mirror's, of the same topic
+---@return string?
+function Ledger:get(suffix, key)
+  local history = self.history or history_before(self, must(self.topic:latest(0)))
+  return history:get((key or self.target.key) .. suffix)
+end
+
+--- A producer is also fenced when its transaction times out, so the claims tell whether a successor
+--- has done it. Returns false if one has, and otherwise a later offset for `owned`.
+---@param token string identifies this mirror
+---@param owned integer an offset up to which it had the id
+---@return integer|false
+function Ledger:check_owner(token, owned)
+  local topic, is_taken = self.topic, false
+  local from, to = math.max(owned + 1, must(topic:earliest(0))), must(topic:latest(0))
+  local function visit(key, value)
+    if key == self.target.key .. "/owner" and value ~= token then is_taken = true end
+  end
+  local stable = from < to and History.scan(topic, from, to, visit) or to
+  if is_taken then return false end
+  if stable < to then
+    local hidden = { partition = 0, from = stable, to = to, isolation = "uncommitted" }
+    for _, key, value in topic:records(hidden) do visit(key, value) end
+  end
+  if is_taken then call.fail("busy", UNDECIDED, self.target.name) end
+  return stable - 1
+end
+
+local function commit(self, suffix, value)
   local chunk = Chunk.new()
-  self:put(chunk, "/owner", token)
-  self.claimed = must(self.target:commit(chunk))[3]
+  self:put(chunk, suffix, value)
+  local done, message, code = self.target:commit(chunk)
+  chunk:clear(true)
+  return done, message, code
+end
+
+--- Takes the transactional id, and returns the offset of the claim.
+---@param token string
+---@return integer?
+function Ledger:claim(token)
+  if not self.target.is_cluster then return nil end
+  kafka().prepare_bookmark(self.target.store)
+  must(commit(self, "/owner", token))
+  self.token, self.claimed = token, self.written
+  return self.claimed
+end
+
+-- The bookmark must be renewed for this producer. That commit also tests the permission, so that no
+-- later one fails for the lack of it.
+local function use_bookmark(self)
+  local store, key = self.target.store, self.target.key
+  local offset = kafka().bookmark(store, self.target:transactional_id(), NAME)
+  if not offset then return end
+  self.history:adopt(key, offset)
+  local text = self:get ""
+  kafka().keep_bookmark(store, NAME)
+  local done, message, code = commit(self, text and "" or "/owner", text or self.token)
+  if code == "unauthorized" then return kafka().keep_bookmark(store) end
+  must(done, message, code)
 end
 
 --- Whether the progress can be read. Another mirror's open transaction may still hide it.
 ---@return boolean
 function Ledger:is_ready()
-  if not self.target.is_cluster then return true end
-  local reader = must(require("sediment.kafka.core").reader(self.topic, 0, self.claimed))
-  local offset, message, code = reader:next()
-  reader:close()
-  return must(offset, message, code) ~= nil
+  if self.history or not self.target.is_cluster then return true end
+  local claimed = assert(self.claimed)
+  if must(kafka().ends(self.topic, 1, false))[1] <= claimed then return false end
+  self.history = history_before(self, claimed)
+  use_bookmark(self)
+  return true
 end
 
 return Ledger

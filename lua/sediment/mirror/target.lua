@@ -82,6 +82,9 @@ function Target.open(store, source, job, reports)
   return self
 end
 
+---@return string
+function Target:transactional_id() return "sediment-mirror." .. self.key end
+
 ---@return integer
 function Target:now() return self.is_cluster and core.wall_ms() or core.now(self.store) end
 
@@ -159,9 +162,10 @@ end
 ---@return any, string?, string?, any
 function Target:commit(chunk, waits, may_lose)
   if not self.is_cluster then return commit_locally(self, chunk, may_lose) end
-  local id = "sediment-mirror." .. self.key
+  local id = self:transactional_id()
   local written, message, code, is_unknown =
     kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)
+  self.ledger:note_commit(written)
   for i = 1, written and #written or 0, 3 do
     if written[i] == self.name then
       self.written = { p = written[i + 1], offset = written[i + 2] }

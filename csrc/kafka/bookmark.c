@@ -1,0 +1,55 @@
+#include "kafka/bookmark.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "kafka/inner.h"
+
+void sdk_bookmark_prepare(sdk_client *c) { c->bookmark.is_prepared = true; }
+
+void sdk_bookmark_keep(sdk_client *c, const char *topic) {
+  snprintf(c->bookmark.topic, sizeof c->bookmark.topic, "%s", topic ? topic : "");
+}
+
+/* librdkafka has no call that returns the epoch. If a release words this otherwise, the epoch stays
+** unknown and no bookmark is trusted. */
+void sdk_bookmark_note_log(sdk_client *c, const char *facility, const char *text) {
+  static const char ID[] = "Acquired PID{Id:", EPOCH[] = ",Epoch:";
+  const char *found = strcmp(facility, "GETPID") == 0 ? strstr(text, ID) : NULL;
+  if (!found) return;
+  char *end;
+  c->bookmark.producer = strtoll(found + strlen(ID), &end, 10);
+  c->bookmark.has_epoch = strncmp(end, EPOCH, strlen(EPOCH)) == 0;
+  if (c->bookmark.has_epoch) c->bookmark.epoch = strtoll(end + strlen(EPOCH), NULL, 10);
+}
+
+static size_t describe(const sdk_bookmark *b, int64_t epoch, char text[SDK_BOOKMARK_TEXT]) {
+  return (size_t)snprintf(text, SDK_BOOKMARK_TEXT, "producer %lld epoch %lld",
+                          (long long)b->producer, (long long)epoch);
+}
+
+bool sdk_bookmark_place(const sdk_client *c, rd_kafka_topic_partition_list_t *written,
+                        char text[SDK_BOOKMARK_TEXT], sdk_place *out) {
+  const sdk_bookmark *b = &c->bookmark;
+  const rd_kafka_topic_partition_t *last = rd_kafka_topic_partition_list_find(written, b->topic, 0);
+  if (!last) return false;
+  *out = (sdk_place){.topic = b->topic, .offset = last->offset + 1, .metadata = text};
+  out->metadata_size = b->has_epoch ? describe(b, b->epoch, text) : 0;
+  return true;
+}
+
+int sdk_bookmark_request(sdk_client *c, const char *group, sdk_request **out) {
+  return sdk_request_commits(c, group, true, out);
+}
+
+int64_t sdk_bookmark_offset(const sdk_client *c, const sdk_request *r, const char *topic) {
+  char expected[SDK_BOOKMARK_TEXT];
+  size_t size = describe(&c->bookmark, c->bookmark.epoch - 1, expected);
+  sdk_commit found;
+  for (size_t i = 0; c->bookmark.has_epoch && sdk_commit_at(r, i, &found); i++) {
+    if (found.partition == 0 && found.offset > 0 && strcmp(found.topic, topic) == 0 &&
+        found.metadata_size == size && memcmp(found.metadata, expected, size) == 0)
+      return found.offset - 1;
+  }
+  return -1;
+}
