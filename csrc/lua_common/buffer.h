@@ -19,12 +19,19 @@ typedef struct sdml_buffer {
   sdml_buffered *records;
   size_t count, capacity;
   sdm_buf bytes;
+  sdm_codec codec; /* with which some of its records were stored */
 } sdml_buffer;
 
 int sdml_buffer_add(sdml_buffer *b, const sdm_record *r);
 
 /* Adds a header to the last record. */
 int sdml_buffer_add_header(sdml_buffer *b, const sdm_header *h);
+
+/* Of several codecs, one that compresses well prevails. */
+static inline void sdml_buffer_note_codec(sdml_buffer *b, sdm_codec codec) {
+  bool is_strong = b->codec == SDM_CODEC_GZIP || b->codec == SDM_CODEC_ZSTD;
+  if (codec != SDM_CODEC_NONE && !is_strong) b->codec = codec;
+}
 
 static inline size_t sdml_length(int32_t size) { return size > 0 ? (size_t)size : 0; }
 

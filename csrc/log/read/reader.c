@@ -115,6 +115,8 @@ void sdm_reader_close(sdm_reader *r) {
 
 sdm_log *sdm_reader_log(const sdm_reader *r) { return r->log; }
 
+sdm_codec sdm_reader_codec(const sdm_reader *r) { return sdm_batch_codec(&r->records.batch); }
+
 void sdm_reader_set_filter(sdm_reader *r, const sdm_reader_filter *filter) { r->filter = *filter; }
 
 int64_t sdm_reader_position(const sdm_reader *r) { return r->next; }

@@ -7,6 +7,8 @@
 #include "log/stage.h"
 #include "log/write/write.h"
 
+enum { BATCH_BYTES = 1048588 }; /* for several records, since readers hold a whole batch */
+
 /* Half the range of a timestamp delta, so that the buffer's own base can differ as much again. */
 static bool is_near(int64_t a, int64_t b) {
   int64_t apart = sdm_sub_sat(a, b);
@@ -27,10 +29,12 @@ int sdm_part_encode(sdm_part *part, sdm_buf *scratch, int64_t now, sdm_buf *out)
   const sdm_log_config *cfg = part->config;
   int64_t limit =
       cfg->max_message_bytes < cfg->segment_bytes ? cfg->max_message_bytes : cfg->segment_bytes;
-  sdm_codec codec = sdm_log_codec_for(cfg, SDM_CODEC_NONE);
+  if (limit > BATCH_BYTES) limit = BATCH_BYTES;
+  sdm_codec codec = sdm_log_codec_for(cfg, part->codec);
   sdm_log_config uncompressed;
   int rc = codec == SDM_CODEC_NONE ? 0 : sdm_codec_check(codec);
-  part->staged_size = staged_size(part);
+  /* The append buffer is written with the topic's codec only. */
+  part->staged_size = codec == sdm_log_codec_for(cfg, SDM_CODEC_NONE) ? staged_size(part) : 0;
   part->at = out->size;
   if (part->staged_size > 0 && codec != SDM_CODEC_NONE) { /* Only the journal gets this batch. */
     uncompressed = *cfg;
@@ -44,6 +48,7 @@ int sdm_part_encode(sdm_part *part, sdm_buf *scratch, int64_t now, sdm_buf *out)
     }
     sdm_append a = {.records = part->records + from, .count = (size_t)(to - from)};
     a.scratch = scratch;
+    a.codec = part->codec;
     rc = sdm_log_encode_batch(cfg, &a, now, &(sdm_batch){0}, &(int64_t){0});
     if (rc == 0) rc = sdm_buf_append(out, scratch->data, scratch->size);
   }

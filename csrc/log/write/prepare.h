@@ -9,6 +9,7 @@ typedef struct sdm_part {
   const sdm_log_config *config;
   sdm_record *records; /* receive their offsets, and the timestamps that readers will see */
   int32_t count;       /* 0 for a partition that was only read */
+  sdm_codec codec;     /* for compression.type=producer */
   size_t at, size;     /* of its batches in the buffer */
   int64_t staged_size; /* the most that it takes in the append buffer; 0 if it bypasses that */
 } sdm_part;

@@ -20,6 +20,7 @@ static int buffer_gc(lua_State *L) {
 static int buffer_clear(lua_State *L) {
   sdml_buffer *b = luaL_checkudata(L, 1, SDML_BUFFER);
   b->count = b->bytes.size = 0;
+  b->codec = SDM_CODEC_NONE;
   return 0;
 }
 
@@ -68,6 +69,7 @@ static int buffer_extend(lua_State *L) {
   h.name = bytes_at(L, 3, &h.name_size);
   h.value = bytes_at(L, 4, &h.value_size);
   int64_t zero = luaL_checkinteger(L, 5);
+  sdml_buffer_note_codec(b, other->codec);
   for (size_t i = 0; i < other->count; i++) {
     sdm_record r = sdml_buffer_at(other, i);
     if (r.timestamp == 0) r.timestamp = zero;
@@ -143,16 +145,17 @@ static int buffer_fit(lua_State *L) {
   return 1;
 }
 
-/* buffer:append(first, last, local topic, partition) -> as topic:append_batch */
+/* buffer:append(first, last, local topic, partition, with its codec) -> as topic:append_batch */
 static int buffer_append(lua_State *L) {
   sdml_span s = sdml_span_check(L, 1);
   sdml_topic *t = sdml_topic_check(L, 4);
   int32_t partition = (int32_t)luaL_checkinteger(L, 5);
+  sdm_codec codec = lua_toboolean(L, 6) ? s.buffer->codec : SDM_CODEC_NONE;
   int64_t first, last;
   sdm_record *records = sdm_malloc((s.end - s.start) * sizeof *records);
   if (!records) return sdml_fail(L, sdm_no_memory());
   for (size_t i = s.start; i < s.end; i++) records[i - s.start] = sdml_buffer_at(s.buffer, i);
-  int rc = sdm_topic_append_batch(t->topic, records, s.end - s.start, partition, SDM_CODEC_NONE, 0,
+  int rc = sdm_topic_append_batch(t->topic, records, s.end - s.start, partition, codec, 0,
                                   sdml_last_now(t->store), &first, &last, &partition);
   sdm_free(records);
   if (rc < 0) return sdml_fail(L, rc);
@@ -199,6 +202,7 @@ void sdml_add_buffer(lua_State *L) {
       {"call", buffer_call},       {"list", buffer_list},     {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", buffer_gc}, {"__len", buffer_length}, {NULL, NULL}};
   sdml_class(L, SDML_BUFFER, methods, meta);
+  sdml_add_buffer_selection(L);
   lua_pop(L, 1);
   lua_pushcfunction(L, buffer_new);
   lua_setfield(L, -2, "buffer");

@@ -1,4 +1,5 @@
 /* The inner loops of a local consumer. */
+#include "log/read/reader.h"
 #include "lua/bulk/bulk.h"
 #include "store/topic.h"
 
@@ -29,6 +30,7 @@ static int fill(lua_State *L) {
     bytes += sdml_record_size(&record);
     if (buffer) {
       rc = sdml_buffer_add(buffer, &record);
+      sdml_buffer_note_codec(buffer, sdm_reader_codec(r->reader));
     } else {
       sdml_push_polled(L, names, &record);
       lua_rawseti(L, 2, (int)++length);

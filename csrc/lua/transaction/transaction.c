@@ -158,14 +158,16 @@ static int transaction_add(lua_State *L) {
   return push_result(L, rc);
 }
 
-/* buffer:add_span(topic, partition, record buffer, first, last) -> 0 | nil, message, code */
+/* buffer:add_span(topic, partition, record buffer, first, last, with its codec)
+**   -> 0 | nil, message, code */
 static int buffer_add_span(lua_State *L) {
   const buffer *b = check_buffer(L, 1);
   sdm_topic *topic = check_topic(L, 2)->topic;
   int32_t partition = (int32_t)luaL_checkinteger(L, 3);
   int64_t now = sdml_last_now(b->store);
-  int rc = 0;
-  for (sdml_span s = sdml_span_check(L, 4); rc == 0 && s.start < s.end; s.start++) {
+  sdml_span s = sdml_span_check(L, 4);
+  int rc = lua_toboolean(L, 7) ? sdm_transaction_compress(b->tx, topic, s.buffer->codec) : 0;
+  for (; rc == 0 && s.start < s.end; s.start++) {
     sdm_record r = sdml_buffer_at(s.buffer, s.start);
     rc = sdm_transaction_add(b->tx, topic, &r, partition, false, now);
   }

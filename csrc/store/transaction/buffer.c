@@ -208,17 +208,28 @@ bool sdm_transaction_next_write(const sdm_transaction *tx, const sdm_topic *t, s
   return false;
 }
 
+int sdm_transaction_compress(sdm_transaction *tx, sdm_topic *t, sdm_codec codec) {
+  ptrdiff_t index = use_topic(tx, t);
+  if (index < 0) return (int)index;
+  SDM_ITEMS(sdm_used_topic, tx->topics)[index].codec = codec;
+  return 0;
+}
+
 /* Only compressing a large record tells whether it fits. */
-static int check_record(sdm_transaction *tx, const sdm_log_config *cfg, const sdm_record *r,
-                        size_t size, int64_t now) {
+static int check_record(sdm_transaction *tx, const sdm_topic *t, const sdm_record *r, size_t size,
+                        int64_t now) {
   enum { FRAMING = 256 };
+  const sdm_log_config *cfg = &t->config;
   int64_t most = (int64_t)(size + size / 4) + FRAMING;
-  int rc = sdm_log_check_record(cfg, r, now);
-  if (rc < 0 || (most <= cfg->max_message_bytes && most <= cfg->segment_bytes) ||
-      size > SDM_TRANSACTION_MAX || sdm_log_codec_for(cfg, SDM_CODEC_NONE) == SDM_CODEC_NONE) {
-    return rc;
-  }
-  sdm_append a = {.records = r, .count = 1, .scratch = &tx->commit.scratch};
+  if (most <= cfg->max_message_bytes && most <= cfg->segment_bytes)
+    return sdm_log_check_record(cfg, r, now);
+  const sdm_used_topic *u = sdm_transaction_find_topic(tx, t);
+  sdm_log_config compressing = *cfg;
+  sdm_codec codec = sdm_log_codec_for(cfg, u ? u->codec : SDM_CODEC_NONE);
+  compressing.compression_type = codec;
+  int rc = sdm_log_check_record(&compressing, r, now);
+  if (rc < 0 || size > SDM_TRANSACTION_MAX || codec == SDM_CODEC_NONE) return rc;
+  sdm_append a = {.records = r, .count = 1, .codec = codec, .scratch = &tx->commit.scratch};
   return sdm_log_encode_batch(cfg, &a, now, &(sdm_batch){0}, &(int64_t){0});
 }
 
@@ -229,7 +240,7 @@ int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, 
   if (rc == 0) rc = sdm_topic_check(t);
   if (rc == 0 && partition != SDM_ANY_PARTITION)
     rc = sdm_topic_checked_log(t, partition, now, &(sdm_log *){NULL});
-  if (rc == 0) rc = check_record(tx, &t->config, r, size, is_stamped ? r->timestamp : now);
+  if (rc == 0) rc = check_record(tx, t, r, size, is_stamped ? r->timestamp : now);
   if (rc < 0) return rc;
   if (tx->size + size + SDM_TRANSACTION_OVERHEAD > SDM_TRANSACTION_MAX) {
     return sdm_fail(SDM_TOO_LARGE, "the transaction exceeds 16 MiB; split it");

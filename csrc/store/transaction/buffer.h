@@ -12,6 +12,7 @@ typedef struct sdm_used_topic {
   int32_t read_count; /* of partitions in `since`; 0 if it was not read */
   size_t since;       /* an index into the transaction's */
   bool has_reads;
+  sdm_codec codec;
   size_t ranges, range_count; /* in the transaction's */
   size_t places;              /* the rest is set by a commit: an index into `places` */
   size_t first, count;        /* in `records` */

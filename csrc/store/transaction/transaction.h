@@ -42,6 +42,9 @@ void sdm_transaction_commit_before(sdm_transaction *tx, int64_t wall_ms);
 bool sdm_transaction_next_write(const sdm_transaction *tx, const sdm_topic *t, size_t *index,
                                 sdm_record *out);
 
+/* Before the topic's records are added: their codec, if its compression.type is `producer`. */
+int sdm_transaction_compress(sdm_transaction *tx, sdm_topic *t, sdm_codec codec);
+
 /* Checks and copies the record. With `is_stamped`, it gets the time of the commit. */
 int sdm_transaction_add(sdm_transaction *tx, sdm_topic *t, const sdm_record *r, int32_t partition,
                         bool is_stamped, int64_t now);

@@ -144,10 +144,10 @@ function Attempt:appender(topic)
   return plain and function(key, value) return add(self, "append", plain, key, value) end
 end
 
-function Attempt:append_span(topic, p, records, first, last)
+function Attempt:append_span(topic, p, records, first, last, compresses)
   stop_reading_only(self)
   self.has_writes = true
-  return self.buffer:add_span(topic, p, records, first, last)
+  return self.buffer:add_span(topic, p, records, first, last, compresses)
 end
 
 local function check_consumer(self, backend)

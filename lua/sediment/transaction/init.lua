@@ -255,7 +255,8 @@ end
 
 --- Appends records of a record buffer, with their timestamps, to a partition of a local topic.
 ---@param tx sediment.transaction
----@param ... any the topic, the partition, the buffer, and the indexes of the first and last record
+---@param ... any the topic, the partition, the buffer, the indexes of the first and last record,
+--- and whether to use the buffer's codec
 function transaction.append_span(tx, ...) transaction.call(tx, "append_span", ...) end
 
 --- For a caller that ends the transaction itself, with `finish` or `abort`.
