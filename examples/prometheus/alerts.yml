@@ -143,6 +143,13 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} has frequent errors"
 
+      - alert: SedimentMirrorWarnings
+        expr: sediment_mirror_warnings > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} has warnings"
+
       - alert: SedimentMirrorLoss
         expr: increase(sediment_mirror_lost_records_total[1h]) > 0
         labels: { severity: critical }

@@ -137,7 +137,9 @@ return function(from_kind, to_kind, fresh)
 
   it("stops at a rejected record, or sends it to the dead letters", function()
     local source, dead = assert(from:topic(name, {})), fresh()
-    assert(to:topic(copy, { cleanup_policy = "compact", max_message_bytes = 5000 }))
+    assert(to:topic(copy, {
+      cleanup_policy = "compact", max_message_bytes = 5000, compression_type = "uncompressed",
+    }))
     put(source, "a=1 b=2")
     assert(source:append(nil, "keyless"))
     assert(source:append("large", ("x"):rep(6000)))
@@ -158,7 +160,9 @@ return function(from_kind, to_kind, fresh)
 
   it("finds rejected records in a backlog with few attempts", function()
     local source, dead = assert(from:topic(name, {})), fresh()
-    assert(to:topic(copy, { cleanup_policy = "compact", max_message_bytes = 50000 }))
+    assert(to:topic(copy, {
+      cleanup_policy = "compact", max_message_bytes = 50000, compression_type = "uncompressed",
+    }))
     for i = 0, 5 do
       local batch = {}
       for j = 1, 999 do batch[j] = { key = "k" .. i * 999 + j, value = "v" } end

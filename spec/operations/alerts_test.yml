@@ -303,3 +303,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, store: s, group: a, topic: t }
             exp_annotations: { summary: "Mirror a of t has new dead letters" }
+
+  # Mirror a keeps warning; the target of b is corrected at once.
+  - interval: 1m
+    input_series:
+      - series: sediment_mirror_warnings{store="s",group="a",topic="t"}
+        values: 1+0x10
+      - series: sediment_mirror_warnings{store="s",group="b",topic="t"}
+        values: 1 1 0+0x8
+    alert_rule_test:
+      - alertname: SedimentMirrorWarnings
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, store: s, group: a, topic: t }
+            exp_annotations: { summary: "Mirror a of t has warnings" }

@@ -51,6 +51,7 @@ describe("monitoring a mirror", function()
     assert.same({
       lag = 0, oldest_unsent_age_seconds = 0, records_total = 4, errors_total = 0,
       lost_records_total = 0, dead_letters_total = 0, running = 1, retrying = 0, failed = 0,
+      warnings = 0,
     }, found)
     mirror:close()
     assert(topic:alter { partitions = 3 })
@@ -75,7 +76,7 @@ describe("monitoring a mirror", function()
     assert.same({
       lag = 7, oldest_unsent_age_seconds = 7200, success_timestamp_seconds = 0, records_total = 9,
       errors_total = 3, lost_records_total = 2, dead_letters_total = 1, running = 0, retrying = 1,
-      failed = 0,
+      failed = 0, warnings = 0,
     }, samples())
     assert.not_matches("consumer_group", store:metrics())
     assert.not_matches("m%.status", run "plan" .. run("report", "-o", "-"))
@@ -94,6 +95,15 @@ describe("monitoring a mirror", function()
     local html = run("report", "-o", "-")
     assert.matches('"state">stalled%s<td class="n">3%s', html)
     assert.matches("Needs attention.*of t has not succeeded for 1h.*has missed 5 records", html)
+  end)
+
+  it("shows warnings, and counts those whose text does not fit", function()
+    local warnings = { HOSTILE }
+    for i = 2, 9 do warnings[i] = ("\0"):rep(400) end
+    leave_status("m", { role = "source", state = "running", warnings = warnings })
+    assert.equal(9, samples().warnings)
+    assert.matches("Needs attention.*of t warns: &lt;img", run("report", "-o", "-"))
+    assert.matches("\n  warning: <img.*\n  warning: see the mirror's log", run("groups", "m"))
   end)
 
   it("keeps names and errors as text", function()

@@ -20,10 +20,14 @@ mirror_status.MARK = "mirror 1"
 ---@field oldest_ms? integer the timestamp of the oldest unsent record, at that time
 ---@field success_ms? integer when the mirror last made progress, or found nothing to do
 ---@field error? string why it is retrying or has failed
+---@field source_id? string empty without one; absent before release 0.4.0
+---@field warnings? string[] absent without any
 
-local TEXTS = { "name", "role", "peer", "state", "error" }
+local TEXTS = { "name", "role", "peer", "state", "error", "source_id" }
 local NUMBERS = { "records", "errors", "lost", "rejected", "lag", "oldest_ms", "success_ms" }
-local TEXT_MAX = 400 -- Escaping can triple it, and metadata has at most 4,096 bytes.
+local METADATA_MAX = 4096
+local TEXT_MAX = 400 -- Escaping can triple it.
+local OMITTED = "see the mirror's log"
 
 local function escape(text)
   return (text:gsub("[^!-$&-~]", function(c) return ("%%%02X"):format(c:byte()) end))
@@ -37,6 +41,11 @@ end
 ---@return string
 function mirror_status.shorten(text) return unicode.abbreviate(text, TEXT_MAX) end
 
+---@param path string of the other store
+---@param topic string
+---@return string
+function mirror_status.peer(path, topic) return mirror_status.shorten(path .. " " .. topic) end
+
 ---@param status sediment.mirror_status
 ---@return string
 function mirror_status.encode(status)
@@ -48,7 +57,13 @@ function mirror_status.encode(status)
   for _, name in ipairs(NUMBERS) do
     if status[name] then words[#words + 1] = ("%s=%.0f"):format(name, status[name]) end
   end
-  return table.concat(words, " ")
+  local text, warnings = table.concat(words, " "), status.warnings or {}
+  for i, warning in ipairs(warnings) do
+    local word = " warning=" .. escape(mirror_status.shorten(warning))
+    local room = METADATA_MAX - #text - (#warnings - i) * #" warning="
+    text = text .. (#word <= room and word or " warning=")
+  end
+  return text
 end
 
 --- Returns nil for metadata that is not a status.
@@ -61,6 +76,10 @@ function mirror_status.decode(metadata)
   for _, name in ipairs(TEXTS) do status[name] = fields[name] and unescape(fields[name]) end
   for _, name in ipairs(NUMBERS) do
     status[name] = tonumber((fields[name] or ""):match "^%d+$" or "") or status[name]
+  end
+  for warning in metadata:gmatch " warning=([!-~]*)" do
+    status.warnings = status.warnings or {}
+    table.insert(status.warnings, warning == "" and OMITTED or unescape(warning))
   end
   return status.name and status.role and status.peer and status.state and status or nil
 end

@@ -76,6 +76,8 @@ mirrors.METRICS = {
     "Offsets that the source deleted before they were mirrored.", field "lost" },
   { "mirror_dead_letters_total", "counter", "Records sent to the dead-letter topic.",
     field "rejected" },
+  { "mirror_warnings", "gauge", "Conditions that the mirror currently warns about.",
+    function(mirror) return #(mirror.warnings or {}) end },
   { "mirror_running", "gauge", "1 if the mirror last reported that it runs.", is_in "running" },
   { "mirror_retrying", "gauge", "1 if the mirror is retrying after an error.", is_in "retrying" },
   { "mirror_failed", "gauge", "1 if an error has stopped the mirror.", is_in "failed" },

@@ -108,6 +108,7 @@ local function describe(store, name, as_json)
       text.count(mirror.rejected, "dead letter"), text.count(mirror.errors, "error"),
       mirror.success_ms and text.time(mirror.success_ms) or "never"))
     if mirror.error then print("  " .. text.escaped(mirror.error)) end
+    for _, warning in ipairs(mirror.warnings or {}) do print("  warning: " .. text.escaped(warning)) end
   end
   if #rows > 1 then text.print_rows(rows, { false, true, true, true, true }) end
   return 0

@@ -6,7 +6,10 @@ local must = require("sediment.base.check").or_throw
 ---@field buffer any
 ---@field spans any[] four items each: topic name, partition, index of the last record, false
 ---@field count integer of the source's records
----@field bytes integer their size
+---@field bytes integer their size, with that of skipped ones
+---@field condition? fun(tx: sediment.transaction) raises if a local target must not take the chunk
+---@field keys? table<string, true> of its first `indexed` records
+---@field indexed? integer
 local Chunk = { SOURCE_HEADER = "sediment.source" }
 Chunk.__index = Chunk
 
@@ -30,6 +33,19 @@ end
 function Chunk:clear(releases)
   if releases then self.buffer:free() else self.buffer:clear() end
   self.spans, self.count, self.bytes = {}, 0, 0
+  self.condition, self.keys, self.indexed = nil, nil, nil
+end
+
+---@param key string
+---@return boolean
+function Chunk:has_key(key)
+  local keys = self.keys or {}
+  for i = (self.indexed or 0) + 1, #self.buffer do
+    local its_key = self.buffer:record(i).key
+    if its_key then keys[its_key] = true end
+  end
+  self.keys, self.indexed = keys, #self.buffer
+  return keys[key] == true
 end
 
 local function end_span(self, topic, p)

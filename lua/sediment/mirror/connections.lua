@@ -50,6 +50,9 @@ local function open_cluster(self, side, role)
   for name, value in pairs(SETTINGS) do settings[name] = value end
   for name, value in pairs(given.options or {}) do settings[name] = value end
   if role == "target" and self.batch_size then settings["batch.size"] = self.batch_size end
+  if role == "target" and not (settings["compression.codec"] or settings["compression.type"]) then
+    settings["compression.codec"] = self.job.codec
+  end
   local options = { options = settings, timeout_ms = given.timeout_ms or TIMEOUT_MS }
   options.readonly = role == "source" or given.readonly
   local store, message, code = (side.open or plain_open)(side.path, options)

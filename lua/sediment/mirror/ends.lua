@@ -14,10 +14,12 @@
 --   may_compact(p)          whether compaction may have removed records; raises
 --   close()
 local address = require "sediment.base.address"
+local check = require "sediment.base.check"
 local cluster_configs = require "sediment.base.cluster_configs"
 local core = require "sediment.core"
+local inheritance = require "sediment.mirror.inheritance"
 local local_api = require "sediment.api.local"
-local must = require("sediment.base.check").or_throw
+local must = check.or_throw
 local numbers = require "sediment.base.numbers"
 local plain_open = require "sediment.api.open"()
 local tasks = require "sediment.scheduler.tasks"
@@ -84,19 +86,13 @@ end
 
 function Stored:records(p, from, to) return self.topic:records { partition = p, from = from, to = to } end
 
--- Without these saved defaults, the target could delete records that the source keeps.
-local DECIDES_DELETION = {
-  ["cleanup.policy"] = true, ["retention.ms"] = true, ["retention.bytes"] = true, ["delete.retention.ms"] = true,
-  ["min.compaction.lag.ms"] = true,
-}
-
 --- The topic's own configs and the saved defaults that decide about deletion, by dotted names.
 function Stored:configs()
   local described, message, code = self.topic:describe()
   if not described then return nil, message, code end
   local own, saved = {}, self.store:defaults() or {}
   for name, config in pairs(described) do
-    if config.source == "topic" or DECIDES_DELETION[name] and saved[name] then own[name] = config.value end
+    if config.source == "topic" or (inheritance.CONFIGS[name] or {}).saved and saved[name] then own[name] = config.value end
   end
   return own
 end
@@ -132,6 +128,15 @@ function Stored:may_compact(p)
   if self.is_cluster then return false end
   local start, message, code, rewritten_end = core.bounds(self.topic, p)
   return must(start, message, code) < rewritten_end
+end
+
+--- Has a local topic append tombstones for expired keys, as a first write with a ttl would. Returns whether it has changed the topic.
+function Stored:enable_expiry()
+  if self.is_cluster or must(self.topic:describe())["key.expiry"].source == "topic" then return false end
+  local scheduler = core.life(self.store).scheduler
+  if scheduler then must(tasks.change_topics(scheduler, core.begin_expiry, self.topic)) end
+  if not must(self.topic:config())["key.expiry"] then must(self.topic:alter { key_expiry = true }) end
+  return true
 end
 
 function Stored:close() return self.store:close() end
@@ -219,31 +224,32 @@ local function fitting(configs, source, store, path, tell)
   return given
 end
 
-local WEEK_MS = 7 * 24 * 3600 * 1000      -- the default retention.ms
-
 local function define_topic(store, path, name, config)
   if address.is_cluster(path) then return store:topic(name, config) end
   return tasks.define_topic(store, name, config)
 end
 
+-- `wants.mirrored`: all of the source's configs, for a mirror; `wants.is_shared`: it has a source id.
 local function make_topic(store, name, source, path, wants)
-  local configs, message, code = source:configs()
+  local own, message, code = source:configs()
   local count
-  if configs then count, message, code = source:count() end
+  if own then count, message, code = source:count() end
   if not count then return nil, message, code end
-  if address.is_cluster(path) then configs.partitioner = nil end          -- init.lua warns.
-  configs["key.expiry"] = nil             -- The source's tombstones are copied; others would end the copy.
-  -- A source that waits for its readers may forget at once what they have read. The target would forget it unread.
-  for _, limit in ipairs((configs["retention.groups"] or "") ~= "" and { "retention.ms", "retention.bytes" } or {}) do
-    local is_long = limit == "retention.ms" and (configs[limit] or 0) > WEEK_MS
-    if configs[limit] ~= -1 and not is_long then configs[limit] = nil end
+  local heir = { own = own, source = wants.mirrored, is_shared = wants.is_shared, is_cluster = address.is_cluster(path) }
+  local function define(keeps_limits, tell)
+    local given = fitting(inheritance.configs(heir, keeps_limits), source, store, path, tell)
+    given.partitions, given.replication = count, wants.replication
+    for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end
+    return define_topic(store, path, name, given)
   end
-  configs["retention.groups"] = nil
-  for config, value in pairs(wants.inherited or {}) do configs[config] = value or nil end
-  local given = fitting(configs, source, store, path, wants.tell)
-  given.partitions, given.replication = count, wants.replication
-  for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end
-  return define_topic(store, path, name, given)
+  if not (heir.source and heir.is_cluster) then return define(false, wants.tell) end
+  -- A provider may cap the size of records, and Kafka before 3.6 has other configs for timestamps. An invalid config is raised.
+  local ok, topic, why, what = pcall(define, false, wants.tell)
+  if ok and what ~= "policy" then return topic, why, what end
+  why = ok and why or check.bare(tostring(topic))
+  topic, message, code = define(true, function() end)
+  if topic then wants.tell_limits(why) end
+  return topic, message, code
 end
 
 -- A record goes to the partition of its number. A topic that holds a copy grows with its source (init.lua).
@@ -278,14 +284,20 @@ end
 -- librdkafka takes a time of 0 for none, and gives the record its own. So a cluster is given the next one, wherever the source is read.
 local function without_zero(source, tell)
   local records, told = source.records, false
-  source.changes_records = true
+  local function tell_once()
+    if not told then tell() end
+    told = true
+  end
+  function source.copy_records(buffer, read)
+    if select(2, read:measure(1, #read)) == 0 then tell_once() end
+    must(buffer:extend(read, nil, nil, 1))
+  end
   function source:records(...)
     local next_record = records(self, ...)
     return function()
       local offset, key, value, timestamp, headers = next_record()
       if timestamp ~= 0 then return offset, key, value, timestamp, headers end
-      if not told then tell() end
-      told = true
+      tell_once()
       return offset, key, value, 1, headers
     end
   end

@@ -36,6 +36,7 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field source_id? string
 ---@field dead_letter? string
 ---@field config table of a new target topic
+---@field codec? string of a cluster's producer, once the source has had compressed records
 ---@field linger_ms integer
 ---@field state_dir? string has the lock if no store is local and writable
 
@@ -207,6 +208,7 @@ local function work(self, is_awaited)
   if not self.session then
     if not lead(self) then return set_state(self, "standby") or STANDBY_MS end
     if self.stats.state == "standby" then set_state(self, "running") end
+    report(self) -- Mirrors in the other direction learn the source id from it (origins.lua).
     self.session = open_session(self)
   end
   local session = self.session --[[@as sediment.mirror.session]]

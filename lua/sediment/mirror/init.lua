@@ -178,6 +178,7 @@ local function new(given, host_scheduler)
   end
   if not engine then return nil, message, code end
   local stats = { state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 }
+  stats.warnings = {}
   local self = setmetatable({
     job = job, engine = engine, scheduler = scheduler or Scheduler.blocking, goal = 0,
     due_ms = 0,

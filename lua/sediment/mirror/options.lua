@@ -10,7 +10,10 @@ local opened = require "sediment.api.opened"
 local options = {}
 
 local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 250, 60000, 200
-local INTERNAL = { __consumer_offsets = true, __sediment_mirrors = true }
+local INTERNAL = {
+  __consumer_offsets = true, __transaction_state = true, __share_group_state = true,
+  __cluster_metadata = true, __sediment_mirrors = true, __sediment_producers = true,
+}
 local KNOWN = {
   source = true, target = true, topic = "string", target_topic = "string", source_id = "string",
   name = "string", dead_letter = "string", config = "table", linger_ms = "number",
@@ -30,6 +33,13 @@ function options.name_error(text)
   return format:format(NAME_MAX, check.shown(text))
 end
 
+--- Returns why a copy or a mirror cannot write to a topic, or nil.
+---@param name string
+---@return string?
+function options.target_error(name)
+  return INTERNAL[name] and ("the target's topic %s is internal"):format(check.shown(name)) or nil
+end
+
 local function check_values(given)
   if type(given) ~= "table" then reject("table of options expected, got %s", type(given)) end
   for name, value in pairs(given) do
@@ -46,7 +56,8 @@ local function check_values(given)
     end
   end
   for _, name in ipairs { given.target_topic or given.topic, given.dead_letter } do
-    if INTERNAL[name] then reject("the target's topic %s is internal", check.shown(name)) end
+    local why = options.target_error(name)
+    if why then reject("%s", why) end
   end
   for _, name in ipairs { "source_id", "name" } do
     local why = given[name] and options.name_error(given[name])

@@ -2,7 +2,6 @@
 -- objects.
 local core = require "sediment.core"
 local must = require("sediment.base.check").or_throw
-local record_size = require "sediment.base.record_size"
 local remote = require "sediment.local.remote"
 local waits = require "sediment.local.waits"
 
@@ -44,20 +43,16 @@ local function open_local(log, p, from, to)
   }
 end
 
--- For an end whose `records` changes them.
-local function open_by_record(log, p, from, to)
-  local next_record = log:records(p, from, to)
-  local function fill(_, buffer, room, bytes_left)
-    local count, bytes = 0, 0
-    while count < room and bytes < bytes_left do
-      local offset, key, value, timestamp, headers = next_record()
-      if not offset then break end
-      buffer:add(offset, key, value, timestamp, headers)
-      count, bytes = count + 1, bytes + record_size(key, value, headers)
-    end
-    return count, bytes
+-- For an end that changes the records as `copy_records` adds them to a buffer.
+local function changing(log, open)
+  local read = core.buffer()
+  local function fill(_, buffer, ...)
+    read:clear()
+    local count, bytes, code = open:fill(read, ...)
+    log.copy_records(buffer, read)
+    return count, bytes, code
   end
-  return { fill = fill, close = function() end }
+  return { fill = fill, close = function() open:close() read:free() end }
 end
 
 ---@param log table
@@ -66,9 +61,9 @@ end
 ---@param to integer
 ---@return sediment.mirror.reader
 function reader.open(log, p, from, to)
-  if log.changes_records then return open_by_record(log, p, from, to) end
-  if not log.is_cluster then return open_local(log, p, from, to) end
-  return must(require("sediment.kafka.core").reader(log.topic, p, from, to))
+  local open = not log.is_cluster and open_local(log, p, from, to)
+    or must(require("sediment.kafka.core").reader(log.topic, p, from, to))
+  return log.copy_records and changing(log, open) or open
 end
 
 --- The same as a function that is `fill` but raises, and that closes the reader at the end.

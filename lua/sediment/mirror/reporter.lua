@@ -1,6 +1,7 @@
 -- Publishes a mirror's status in a local store, for its metrics. In the source, the same commits
 -- are the mirror's position, which `retention.groups` waits for.
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local mirror_status = require "sediment.admin.mirror_status"
 local offsets = require "sediment.local.offsets"
@@ -13,6 +14,7 @@ local must = call.must
 ---@field group string
 ---@field topic string
 ---@field peer string
+---@field source_id string
 ---@field commits table
 local Reporter = {}
 Reporter.__index = Reporter
@@ -24,11 +26,12 @@ Reporter.__index = Reporter
 function Reporter.new(store, role, job)
   local is_source = role == "source"
   local group = is_source and job.name or job.name .. ".status"
-  local peer = is_source and job.target.path .. " " .. job.target_topic
-    or job.source.path .. " " .. job.topic
+  local peer = is_source and mirror_status.peer(job.target.path, job.target_topic)
+    or mirror_status.peer(job.source.path, job.topic)
   return setmetatable({
     store = store, role = role, group = group, topic = is_source and job.topic or job.target_topic,
-    peer = mirror_status.shorten(peer), commits = offsets.of_group(store, group),
+    peer = peer, commits = offsets.of_group(store, group),
+    source_id = job.source_id or "",
   }, Reporter)
 end
 
@@ -86,7 +89,7 @@ function Reporter:write(status, state)
   end
   if self.role == "source" then measure(topic, list, status) end
   status.role, status.peer = self.role, self.peer
-  list[1].metadata = mirror_status.encode(status)
+  list[1].metadata = mirror_status.encode(check.copy_with(status, "source_id", self.source_id))
   local before = life.permanent_group
   life.permanent_group = self.group
   local ok, done, message, code = pcall(self.commits.put, self.commits, list)

@@ -4,6 +4,8 @@
 -- A *pass* mirrors all partitions up to the log ends that it has found at its start.
 local Arrivals = require "sediment.mirror.arrivals"
 local Chunk = require "sediment.mirror.chunk"
+local Sieve = require "sediment.mirror.sieve"
+local Watch = require "sediment.mirror.watch"
 local call = require "sediment.admin.call"
 local compose_letter = require "sediment.base.dead_letter"
 local core = require "sediment.core"
@@ -33,6 +35,8 @@ local REJECTIONS = {
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
 ---@field arrivals sediment.mirror.arrivals
+---@field sieve sediment.mirror.sieve
+---@field watch sediment.mirror.watch
 ---@field chunk sediment.mirror.chunk
 ---@field state sediment.mirror.progress ahead of the target by the chunk
 ---@field saved string the state of the last commit
@@ -94,6 +98,7 @@ function Session.new(fields)
   local self = setmetatable(fields, Session)
   self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
   self.arrivals, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
+  self.sieve, self.watch = Sieve.new(self), Watch.new(self)
   self.refreshed_ms = core.monotonic_ms()
   self.verified_ms, self.stepped_ms = self.refreshed_ms, self.refreshed_ms
   return self
@@ -134,6 +139,7 @@ local function read_piece(self, p, bytes_left)
   if source.is_unverified then state.reconcile, source.is_unverified = "values", false end
   state.reconcile = state.reconcile or has_missed and "keys" or nil
   self.is_changed = self.is_changed or state.places[p].position > before
+  self.sieve:apply(p, piece, bytes)
   if #piece == 0 then return is_over end
   if chunk.count == 0 then
     self.head = piece:record(1, source.log.name, p)
@@ -323,6 +329,7 @@ local function begin_pass(self)
   self.began_ms, self.ends, self.cursor = core.wall_ms(), source:ends(places), 0
   if self.grown ~= source.count then self.target:grow(source.count) end
   self.grown = source.count
+  self.watch:check()
   local is_grown, is_shorter = not places[source.count - 1], false
   for p = 0, source.count - 1 do
     places[p] = places[p] or resume.new_place(source, p, 0)
@@ -370,6 +377,7 @@ end
 function Session:close()
   self.chunk:clear(true)
   self.piece:free()
+  self.sieve:close()
 end
 
 return Session

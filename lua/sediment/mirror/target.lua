@@ -12,6 +12,8 @@ local must = call.must
 
 local MIB = 1024 * 1024
 local DOUBT_MS = 3000
+local GROWN = "added partitions to the shared topic '%s', which had %d and now has the source's "
+  .. "%d; its other producers may place keys in other partitions than before"
 
 ---@class sediment.mirror.target
 ---@field log table its end; see ends.lua
@@ -22,6 +24,7 @@ local DOUBT_MS = 3000
 ---@field is_cluster boolean
 ---@field topics table<string, any> by name
 ---@field config table
+---@field notify fun(message: string)
 ---@field ledger sediment.mirror.ledger
 ---@field written? { p: integer, offset: integer } one record that this session has mirrored
 local Target = {}
@@ -61,17 +64,19 @@ function Target.open(store, source, job, reports)
     local function tell(config)
       reports.notify(("the target does not accept the source's %s"):format(config))
     end
-    -- The policy may be a broker's default, and a limit in bytes is for one source's disk.
-    local inherited = { ["cleanup.policy"] = source.config["cleanup.policy"] }
-    if job.source_id then inherited["retention.bytes"] = false end
-    local wants = { tell = tell, inherited = inherited, configs = job.config }
+    local wants = {
+      tell = tell, mirrored = source.config, is_shared = job.source_id ~= nil, configs = job.config,
+    }
+    function wants.tell_limits(why)
+      reports.notify("the target has the source's limits, so it may reject records: " .. why)
+    end
     topic, message, code = ends.make_topic(store, name, source.log, path, wants)
   end
   local log = ends.stored(store, must(topic, message, code), name, path)
   local self = setmetatable({
     log = log, store = store, name = name, source_id = job.source_id, topics = { [name] = topic },
     key = Target.key_of(name, job.source_id), is_cluster = log.is_cluster,
-    config = must(log.topic:config()),
+    config = must(log.topic:config()), notify = reports.notify,
   }, Target)
   must(ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil))
   self.ledger = Ledger.open(self)
@@ -91,15 +96,19 @@ function Target:now() return self.is_cluster and core.wall_ms() or core.now(self
 --- A record keeps the number of its partition.
 ---@param count integer
 function Target:grow(count)
-  if must(self.log:count()) >= count then return end
+  local before = must(self.log:count())
+  if before >= count then return end
   local scheduler = not self.is_cluster and core.life(self.store).scheduler
   if scheduler then
     must(tasks.change_topics(scheduler, core.begin_partitions, self.log.topic, count))
-    if must(self.log:count()) >= count then return end
   end
-  local done, message, code = self.log.topic:alter { partitions = count }
+  local done, message, code = true, nil, nil ---@type any, string?, string?
+  if not scheduler or must(self.log:count()) < count then
+    done, message, code = self.log.topic:alter { partitions = count }
+  end
   -- Another source may have added even more.
   if not done and must(self.log:count()) < count then must(nil, message, code) end
+  if done and self.source_id then self.notify(GROWN:format(self.name, before, count)) end
 end
 
 --- Whether no partition has a record. With `ever`, whether none has ever had one.
@@ -144,15 +153,20 @@ end
 
 -- ---- writing ----
 
-local function commit_locally(self, chunk, may_lose)
+local function commit_locally(self, chunk, may_lose, compresses)
   local spans = chunk.spans
-  return self.store:transaction(function(tx)
+  local done, message, code, outcome = self.store:transaction(function(tx)
+    if chunk.condition then chunk.condition(tx) end
     for i = 1, #spans, 4 do
       local first = (spans[i - 2] or 0) + 1
       transaction.append_span(tx, self.topics[spans[i]], spans[i + 1], chunk.buffer, first,
-        spans[i + 2])
+        spans[i + 2], compresses and spans[i] == self.name)
     end
   end, { sync = not may_lose })
+  if code ~= "too_large" or not compresses or chunk.count > 1 then
+    return done, message, code, outcome
+  end
+  return commit_locally(self, chunk, may_lose, false) -- A codec can make a record larger.
 end
 
 --- Returns true, or nil, message, code and whether it may have committed.
@@ -161,7 +175,9 @@ end
 ---@param may_lose? boolean a power failure may undo it
 ---@return any, string?, string?, any
 function Target:commit(chunk, waits, may_lose)
-  if not self.is_cluster then return commit_locally(self, chunk, may_lose) end
+  if not self.is_cluster then
+    return commit_locally(self, chunk, may_lose, chunk.buffer:codec() ~= nil)
+  end
   local id = self:transactional_id()
   local written, message, code, is_unknown =
     kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)

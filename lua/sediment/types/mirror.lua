@@ -26,4 +26,5 @@
 ---@field oldest_ms? integer the timestamp of the oldest unsent record
 ---@field success_ms? integer when it last made progress, or found nothing to do
 ---@field error? string why it is retrying or has failed
+---@field warnings string[] the conditions that it currently warns about
 ---@field code? sediment.code

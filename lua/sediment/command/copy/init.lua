@@ -8,6 +8,8 @@ local ends = require "sediment.mirror.ends"
 local follow = require "sediment.command.copy.follow"
 local groups = require "sediment.mirror.plain.groups"
 local Journal = require "sediment.mirror.plain.journal"
+local mismatches = require "sediment.mirror.mismatches"
+local options = require "sediment.mirror.options"
 local Partition = require "sediment.mirror.plain.partition"
 local partitioning = require "sediment.admin.partitioning"
 local Progress = require "sediment.command.progress"
@@ -196,7 +198,7 @@ end
 -- Where the target gives the records times of its own, those tell nothing.
 local function keeps_times(config)
   if config["message.timestamp.type"] ~= "LogAppendTime" then return true end
-  io.stderr:write(NAME, ": the target assigns its own timestamps (LogAppendTime): timestamps are not compared\n")
+  io.stderr:write(NAME, ": warning: the target assigns its own timestamps (LogAppendTime): timestamps are not compared\n")
   return false
 end
 
@@ -260,6 +262,19 @@ local function match_partitioner(self, config)
   end
 end
 
+-- No more tombstones come from the source after a move, so the target must delete expired keys itself. Returns its configs.
+local function match_configs(self, config)
+  if not self.source.topic then return config end
+  local source = must(self.source.topic:config())
+  if source["key.expiry"] and self.target:enable_expiry() then config = must(self.target.topic:config()) end
+  for _, mismatch in ipairs { mismatches.rejection, mismatches.expiry } do
+    local warning = mismatch(source, config)
+    if warning then text.complain(NAME, "warning: " .. warning) end
+  end
+  for _, partition in ipairs(self.partitions) do partition.config, partition.source_config = config, source end
+  return config
+end
+
 -- All that can be refused is, before anything is copied.
 local function begin(self)
   local config = must(self.target.topic:config())
@@ -267,7 +282,7 @@ local function begin(self)
   if times then note_retention(self, config) end
   must(begin_partitions(self, config, times))
   must(groups.look(self.groups, self.target))
-  match_partitioner(self, config)
+  match_partitioner(self, match_configs(self, config))
   return true
 end
 
@@ -335,6 +350,8 @@ function copy.execute(given)
   if not configs then return nil, message, code end
   core.catch_signals()
   if follow.is_wanted(given) then return follow.execute(given, configs) end
+  local internal = options.target_error(given.target_topic or given.topic)
+  if internal then return nil, internal .. "; give the copy another name", "usage" end
   local source
   source, message, code = ends.source(given.source, given.topic, configs.source)
   if not source then return nil, message, code end

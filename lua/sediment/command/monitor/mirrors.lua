@@ -38,6 +38,7 @@ local function add_problems(list, mirror, now)
   if mirror.rejected > 0 then
     add("has sent %s to its dead-letter topic", text.count(mirror.rejected, "record"))
   end
+  for _, warning in ipairs(mirror.warnings or {}) do add("warns: %s", warning) end
 end
 
 --- Appends a sentence without its period for each problem.

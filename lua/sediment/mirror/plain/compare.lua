@@ -2,6 +2,7 @@
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local equality = require "sediment.mirror.plain.equality"
+local expired = require "sediment.mirror.plain.expired"
 local identity = require "sediment.mirror.plain.identity"
 
 local compare = {}
@@ -80,7 +81,7 @@ local function verify(self, tick)
   local s = self.state
   local log_end, message, code = self.target:latest(self.p, s.at)
   if not log_end then return nil, message, code end
-  if log_end ~= s.at then
+  if log_end ~= s.at and not expired.fill(self, s.at, log_end) then
     local what = "partition %d: the target ends at offset %.0f, the copy at %.0f: another producer writes to it"
     return nil, what:format(self.p, log_end, s.at), "corrupt"
   end

@@ -97,6 +97,19 @@ function equality.differences(partition)
   }
 end
 
+--- Tombstones that only the target has do not affect the records without a key.
+---@param partition table
+---@param side sediment.copy.side
+---@return string
+local function keyless_digest(partition, side)
+  local digest, to = "", math.max(side.start, side.to)
+  for _, key, value, timestamp, headers in side.at:records(partition.p, side.start, to) do
+    local record = { value = value, timestamp = timestamp, headers = headers }
+    if not key then digest = core.digest(digest, { record }, partition.times) end
+  end
+  return digest
+end
+
 ---@param map table
 ---@return integer
 local function size(map)
@@ -114,7 +127,9 @@ end
 ---@return sediment.copy.verdict?, string?
 local function by_key(partition, source, target, deletions_pending)
   local found = equality.differences(partition)
-  if found.keyless then return nil, "the records differ, and some have no key" end
+  local is_explained = not found.keyless or partition.state.deleted > 0
+    and keyless_digest(partition, source) == keyless_digest(partition, target)
+  if not is_explained then return nil, "the records differ, and some have no key" end
   local key = next(found.changed) or next(found.deleted) or next(found.hidden)
   local how = "has another value in the target"
   if not key and not target.trimmed then

@@ -3,7 +3,9 @@ local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local check = require "sediment.base.check"
 local batches = require "sediment.mirror.plain.batches"
+local compression = require "sediment.mirror.compression"
 local deletions = require "sediment.mirror.plain.deletions"
+local expired = require "sediment.mirror.plain.expired"
 local identity = require "sediment.mirror.plain.identity"
 local Journal = require "sediment.mirror.plain.journal"
 local reader = require "sediment.mirror.reader"
@@ -75,6 +77,12 @@ end
 -- when the power was lost, so the last record tells; unless retention has let go of all of them.
 local function arrived(self, log_end)
   local s = self.state
+  if log_end > s.at and expired.are_possible(self) then
+    local n, tombstones = expired.count_arrived(self, log_end)
+    -- Tombstones that were purged since have left only their offsets.
+    s.deleted = s.deleted + math.max(tombstones, self.target:may_compact(self.p) and log_end - s.at - n or 0)
+    return n
+  end
   local most = announced(s)
   local start, message, code = self.target:earliest(self.p)
   if not start then return nil, message, code end
@@ -279,14 +287,36 @@ local function unexpected(self, first)
     self.p, self.target.name, first) .. SOMEBODY, "exists"
 end
 
+-- Whether the record with this index may be at that offset of the target: it may have appended tombstones of its own.
+local function is_in_place(self, index, offset)
+  local s = self.state
+  local at = s.at + index - 1
+  if offset == at then return true end
+  if not check.catch(expired.fill, self, at, offset) then return false end
+  s.at, s.deleted = s.at + offset - at, s.deleted + offset - at
+  return true
+end
+
 -- Those that one record of a batch may be the reason for.
 local PICKY = { too_large = true, invalid_record = true, invalid_timestamp = true, unsupported = true }
 
-local function append_one(self, record, offset, at)
-  local options = { partition = self.p, timestamp = record.timestamp, headers = record.headers }
-  local first, message, code = self.target.topic:append(record.key, record.value, options)
-  if not first then return nil, ("%s@%.0f cannot be copied: %s"):format(named(self), offset, message), code end
-  if first ~= at then return unexpected(self, first) end
+-- `records`: the same as tables, for a cluster.
+local function send(self, from, to, records, compresses)
+  if not records then return buffer:append(from, to, self.target.topic, self.p, compresses) end
+  return self.target.topic:append_batch(records, { partition = self.p, compression = compresses and buffer:codec() or nil })
+end
+
+local function append_one(self, i)
+  local record, first, message, code = buffer:record(i), nil, nil, nil
+  record.offset = nil
+  if buffer:codec() then first, message, code = send(self, i, i, self.target.is_cluster and { record }, true) end
+  -- A codec can make a record larger, and a cluster's client may lack it.
+  if not first and (not code or PICKY[code]) then
+    local options = { partition = self.p, timestamp = record.timestamp, headers = record.headers }
+    first, message, code = self.target.topic:append(record.key, record.value, options)
+  end
+  if not first then return nil, ("%s@%.0f cannot be copied: %s"):format(named(self), buffer:offset(i), message), code end
+  if not is_in_place(self, i, first) then return unexpected(self, first) end
   return true
 end
 
@@ -297,23 +327,21 @@ local IN_PART = "partition %d of '%s' in the target rejected some records and ac
 local function append_each(self, from, to)
   local log_end, message, code = self.target:latest(self.p, self.state.at + from - 1)
   if not log_end then return nil, message, code end
-  if log_end ~= self.state.at + from - 1 then return nil, IN_PART:format(self.p, self.target.name), "exists" end
+  if not is_in_place(self, from, log_end) then return nil, IN_PART:format(self.p, self.target.name), "exists" end
   for i = from, to do
     local done
-    done, message, code = append_one(self, buffer:record(i), buffer:offset(i), self.state.at + i - 1)
+    done, message, code = append_one(self, i)
     if not done then return nil, message, code end
   end
   return true
 end
 
 local function append_batch(self, from, to, records)
-  local first, last, code
-  if records then first, last, code = self.target.topic:append_batch(records, { partition = self.p })
-  else first, last, code = buffer:append(from, to, self.target.topic, self.p) end
+  local first, last, code = send(self, from, to, records, true)
   if not first and PICKY[code] then return append_each(self, from, to) end
   if not first then return nil, named(self) .. ": " .. last, code end
-  local at = self.state.at + from - 1
-  if first ~= at or last ~= at + to - from then return unexpected(self, first ~= at and first or last) end
+  if not is_in_place(self, from, first) then return unexpected(self, first) end
+  if last ~= first + to - from then return unexpected(self, last) end
   return true
 end
 
@@ -359,6 +387,7 @@ end
 local function copy_chunk(self, chunk)
   local s = self.state
   s.runs = chunk.runs
+  compression.choose(buffer, self.source_config, self.source.is_cluster)
   s.after = s.digest == "unknown" and s.digest or core.digest(s.digest, buffer, self.times)
   local done, message, code = write_journal(self)
   if done then done, message, code = append_all(self, chunk) end

@@ -1,0 +1,60 @@
+-- Tells the tombstones that a local topic has appended for expired keys from other deletions. They
+-- have no mark, but their timestamp is the deadline of an earlier value.
+-- Failures are raised as error objects.
+local core = require "sediment.core"
+local must = require("sediment.base.check").or_throw
+local record_size = require "sediment.base.record_size"
+
+local expiries = {}
+
+local FOREVER = 2 ^ 62
+
+---@class sediment.mirror.tombstone
+---@field key string
+---@field offset integer
+---@field timestamp integer
+---@field is_expiry? boolean nil if compaction has removed the evidence
+
+-- Some topics date the tombstone later, and a tiered one may give it the value's own timestamp.
+local function is_dated_for(config, tombstone, deadline, timestamp, now)
+  local is_late = config["message.timestamp.type"] == "LogAppendTime"
+    or config["message.timestamp.before.max.ms"] < FOREVER
+  if is_late and tombstone.timestamp >= deadline then return true end
+  return tombstone.timestamp == timestamp and deadline <= now and config["remote.storage.enable"]
+end
+
+--- Sets `is_expiry` of tombstones in a partition. It reads the whole topic, since a tombstone is
+--- repeated in every partition that has had its key.
+---@param log table an end; see ends.lua
+---@param p integer
+---@param tombstones sediment.mirror.tombstone[]
+---@param pace? fun(bytes: integer)
+function expiries.classify(log, p, tombstones, pace)
+  local config, now, by_key, deadlines = must(log.topic:config()), core.now(log.store), {}, {}
+  for _, tombstone in ipairs(tombstones) do
+    by_key[tombstone.key], deadlines[tombstone.key] = by_key[tombstone.key] or {}, {}
+    table.insert(by_key[tombstone.key], tombstone)
+  end
+  for q = 0, tombstones[1] and must(log:count()) - 1 or -1 do
+    for offset, key, value, timestamp, headers in log.topic:records { partition = q } do
+      if pace then pace(record_size(key, value, headers)) end
+      local its = value and by_key[key]
+      local deadline = its and headers and core.deadline(headers)
+      if deadline then deadlines[key][deadline] = true end
+      for i = 1, its and q == p and #its or 0 do
+        if offset < its[i].offset then
+          its[i].is_expiry = deadline and is_dated_for(config, its[i], deadline, timestamp, now)
+            or false
+        end
+      end
+    end
+  end
+  local start, message, code, rewritten_end = core.bounds(log.topic, p)
+  must(start, message, code)
+  for _, tombstone in ipairs(tombstones) do
+    if deadlines[tombstone.key][tombstone.timestamp] then tombstone.is_expiry = true end
+    if tombstone.offset >= rewritten_end then tombstone.is_expiry = tombstone.is_expiry or false end
+  end
+end
+
+return expiries

@@ -1,0 +1,104 @@
+-- How a target's configs make it keep less than its source. Each function takes the configs of the
+-- source and of the target, and returns the text of a warning or nil.
+local units = require "sediment.admin.units"
+
+local mismatches = {}
+
+local FOREVER = 2 ^ 62
+
+local function has_policy(config, policy) return config["cleanup.policy"]:find(policy) ~= nil end
+
+local function retention(config, name)
+  return has_policy(config, "delete") and config[name] >= 0 and config[name] or math.huge
+end
+
+local function shown(config, name)
+  local value = config[name]
+  if type(value) ~= "number" then return name .. "=" .. tostring(value) end
+  return name .. "=" .. (name:find "%.ms$" and units.duration(value) or ("%.0f"):format(value))
+end
+
+local function sentence(start, target, names)
+  for i, name in ipairs(names) do names[i] = shown(target, name) end
+  return names[1] and start .. " (" .. table.concat(names, ", ") .. ")"
+end
+
+---@param source table
+---@param target table
+---@return string?
+function mismatches.deletion(source, target)
+  local names, compacts = {}, has_policy(target, "compact")
+  if compacts and not has_policy(source, "compact") then names[1] = "cleanup.policy" end
+  for _, name in ipairs { "retention.ms", "retention.bytes" } do
+    if retention(target, name) < retention(source, name) then table.insert(names, name) end
+  end
+  for _, name in ipairs { "delete.retention.ms", "min.compaction.lag.ms" } do
+    local is_shorter = compacts and has_policy(source, "compact") and target[name] < source[name]
+    if is_shorter then table.insert(names, name) end
+  end
+  local script = target["policy.script"] or ""
+  if script ~= "" and script ~= source["policy.script"] then
+    table.insert(names, "policy.script")
+  end
+  return sentence("the target will delete records that the source keeps", target, names)
+end
+
+---@param _ table
+---@param target table
+---@return string?
+function mismatches.timestamps(_, target)
+  if target["message.timestamp.type"] ~= "LogAppendTime" then return nil end
+  return "the target replaces timestamps with its own (message.timestamp.type=LogAppendTime)"
+end
+
+---@param source table
+---@param target table
+---@return string?
+function mismatches.rejection(source, target)
+  local names = {}
+  if target["max.message.bytes"] < source["max.message.bytes"] then
+    table.insert(names, "max.message.bytes")
+  end
+  -- Even the source's own limit rejects records that have aged since.
+  local before, after = "message.timestamp.before.max.ms", "message.timestamp.after.max.ms"
+  local checks_times = not mismatches.timestamps(source, target)
+  if checks_times and (target[before] or FOREVER) < FOREVER then table.insert(names, before) end
+  -- Kafka's default is an hour, and few records are dated ahead by more.
+  if checks_times and (target[after] or FOREVER) < math.min(source[after] or FOREVER, 3600000) then
+    table.insert(names, after)
+  end
+  return sentence("the target may reject records that the source has accepted", target, names)
+end
+
+--- For a target that gets no more tombstones from its source, or should not need them.
+---@param source table
+---@param target table
+---@return string?
+function mismatches.expiry(source, target)
+  if not source["key.expiry"] then return nil end
+  if not target["key.expiry"] then
+    return "the target hides keys when their ttl expires, but does not delete them (key.expiry)"
+  end
+  local lag = "max.compaction.lag.ms"
+  local is_later = has_policy(source, "compact") and target[lag] > source[lag]
+  return sentence("the target deletes expired values later than the source", target,
+    { is_later and lag or nil })
+end
+
+--- A record keeps its partition number, where the target's other producers may not put its key.
+---@param source table
+---@param target table
+---@param source_count integer of partitions
+---@param target_count integer
+---@return string?
+function mismatches.placement(source, target, source_count, target_count)
+  local start = "the target places keys in other partitions than the mirror: "
+  if source_count ~= target_count then
+    return start .. ("it has %d, and the source %d"):format(target_count, source_count)
+  end
+  local ours, theirs = source.partitioner or "murmur2", target.partitioner or "murmur2"
+  if source_count == 1 or ours == theirs then return nil end
+  return start .. ("its partitioner is %s, and the source's %s"):format(theirs, ours)
+end
+
+return mismatches

@@ -1,0 +1,69 @@
+-- Decides which of the records that a mirror has read are sent, and with which codec.
+-- Failures are raised as error objects.
+local Chunk = require "sediment.mirror.chunk"
+local Rivals = require "sediment.mirror.rivals"
+local call = require "sediment.admin.call"
+local compression = require "sediment.mirror.compression"
+local origins = require "sediment.mirror.origins"
+
+local ECHO = "records with the source id '%s' came from the target, and are not sent back"
+local LOOP = "the source has records with this mirror's own source id '%s': two mirrors share the "
+  .. "id, or the records travel in a loop"
+
+---@class sediment.mirror.sieve
+---@field session sediment.mirror.session
+---@field rivals sediment.mirror.rivals
+---@field is_echo table<string, boolean> by the source ids that it has met
+local Sieve = {}
+Sieve.__index = Sieve
+
+---@param session sediment.mirror.session
+---@return sediment.mirror.sieve
+function Sieve.new(session)
+  return setmetatable({ session = session, rivals = Rivals.new(session), is_echo = {} }, Sieve)
+end
+
+local function select_echoes(self, records, skipped)
+  local session, ids = self.session, nil
+  for id, indexes in pairs(records:carriers(Chunk.SOURCE_HEADER)) do
+    if id == session.job.source_id then
+      session.warn("loop", LOOP:format(id)) -- A chain that uses one id must lose nothing.
+    elseif self.is_echo[id] == nil then
+      ids = ids or origins.find(session.source, session.target)
+      self.is_echo[id] = id ~= "" and ids[id] or false
+      if self.is_echo[id] then session.notify(ECHO:format(id)) end
+    end
+    for i = 1, self.is_echo[id] and #indexes or 0 do skipped[indexes[i]] = true end
+  end
+end
+
+-- A cluster's producer has one codec, so the first compressed records need a new session.
+local function choose_codec(session, records)
+  local codec = compression.choose(records, session.source.config, session.source.is_cluster)
+  if not codec or not session.target.is_cluster or session.job.codec then return end
+  session.job.codec = codec
+  call.fail("resync", "the source has records that are compressed with %s", codec)
+end
+
+--- Removes from a record buffer what must not be sent. If that is all, their size still counts
+--- toward the chunk's, so that a step stays bounded.
+---@param p integer
+---@param records any
+---@param bytes integer their size
+function Sieve:apply(p, records, bytes)
+  if #records == 0 then return end
+  local session, skipped = self.session, {}
+  select_echoes(self, records, skipped)
+  self.rivals:select(p, records, skipped)
+  if next(skipped) then records:remove(skipped) end
+  if #records == 0 then
+    session.chunk.bytes = session.chunk.bytes + bytes
+    return session.pace(bytes)
+  end
+  choose_codec(session, records)
+  session.watch:note(records)
+end
+
+function Sieve:close() self.rivals:close() end
+
+return Sieve

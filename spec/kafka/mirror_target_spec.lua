@@ -1,0 +1,92 @@
+-- What a real broker keeps as the target or the source of a copy or a mirror.
+-- spec/kafka/mirroring runs this.
+local real = require "kafka.real"
+local sediment = require "sediment"
+local sites = require "mirror.sites"
+local support = require "support"
+
+local MIB, HOUR = 1024 * 1024, 3600000
+
+describe("a cluster", function()
+  before_each(function() support.now = sediment.now() - 3 * HOUR end)
+  after_each(function()
+    real.close_all()
+    support.cleanup()
+  end)
+
+  local function cluster(config)
+    local store, name = real.open { timeout_ms = 60000 }, real.fresh()
+    local topic = config and assert(store:topic(name, config))
+    return { store = store, path = real.PATH, name = name, topic = topic }
+  end
+
+  local function values(site)
+    local list = {}
+    for _, _, value in site.topic:records { partition = 0 } do list[#list + 1] = value end
+    return table.concat(list, " ")
+  end
+
+  it("accepts a mirror's old and large records, with their timestamps", function()
+    local source, target = sites.new {
+      message_timestamp_type = "LogAppendTime", message_timestamp_before_max_ms = 1,
+      max_message_bytes = 2 * MIB, segment_bytes = 2 * MIB,
+    }, cluster()
+    assert(source.topic:append("k", ("x"):rep(2 * MIB - 100)))
+    assert.same({}, sites.mirror(source, target, ("i"):rep(100)).warnings)
+    assert.equal(support.now, support.contents(target.topic, 0)[1].timestamp)
+  end)
+
+  for name, send in pairs { copy = sites.copy, mirror = sites.mirror } do
+    it("takes and returns a " .. name .. "'s record that only fits compressed", function()
+      local source, middle, target = sites.new {}, cluster {}, sites.new {}
+      assert(source.topic:append("first", "v"))
+      local large = { { key = "k", value = ("text "):rep(MIB) } }
+      assert(source.topic:append_batch(large, { compression = "gzip" }))
+      send(source, middle)
+      send(middle, target)
+      assert.same(support.contents(source.topic, 0), support.contents(target.topic, 0))
+      assert.is_true(sites.bytes(target) < MIB / 10)
+    end)
+  end
+
+  for title, new in pairs { ["a local store"] = sites.new, ["another topic"] = cluster } do
+    it("and " .. title .. " mirror to each other without an echo", function()
+      support.now = sediment.now()
+      local a, b = new {}, cluster {}
+      assert(a.topic:append("k", "a") and b.topic:append("k", "b"))
+      for _ = 1, 2 do
+        sites.mirror(a, b, "a")
+        sites.mirror(b, a, "b")
+      end
+      assert.same({ "a b", "b a" }, { values(a), values(b) })
+    end)
+  end
+
+  it("gets a warning when an expiry goes to a topic that others write", function()
+    local one, hub = sites.new { cleanup_policy = "compact" }, cluster()
+    local function expire()
+      assert(one.topic:append("k", "v", { ttl = "1m" }))
+      support.now = support.now + HOUR
+      assert(one.store:maintain())
+      return sites.mirror(one, hub, "one").warnings
+    end
+    assert.same({}, expire())
+    sites.mirror(sites.new { cleanup_policy = "compact" }, hub, "two")
+    assert.matches("other sources write", expire()[1])
+  end)
+
+  it("passes a broker's longer retention on to a mirror's target", function()
+    local target = sites.new()
+    assert.same({}, sites.mirror(cluster {}, target).warnings)
+    assert.equal(-1, target.topic:config()["retention.ms"])
+  end)
+
+  it("gets warnings about its configs", function()
+    local source = sites.new { cleanup_policy = "compact", key_expiry = true }
+    local target =
+      cluster { partitions = 2, retention_ms = HOUR, message_timestamp_type = "LogAppendTime" }
+    assert.matches("places keys.*replaces timestamps.*will delete",
+      table.concat(sites.mirror(source, target, "id").warnings))
+    assert.matches("warning: .*does not delete them", (sites.copy(source, cluster())))
+  end)
+end)
