@@ -248,6 +248,7 @@ local function reconcile(self, p, compares, after_ms)
     end
   end
   local keeps_all = self.target.config["cleanup.policy"] == "compact"
+    or must(self.target.log:earliest(p)) == 0
   local lacks_value = keeps_all and (next(found.only_source) or next(found.hidden))
   return stale, compares and (next(found.changed) or lacks_value)
 end
