@@ -7,6 +7,7 @@ local cluster_log = require("sediment.kafka.table").log
 local record_size = require "sediment.base.record_size"
 
 local BATCH, BATCH_BYTES, FIELDS = 512, 1024 * 1024, 5
+local PATIENCE_MS = 1000                  -- A table's reader then responds, so that a long load does not time out.
 
 local path, options                       -- of the store
 local store
@@ -60,14 +61,15 @@ end
 local function reader_of(iterator, is_exact) return { next = calmly(iterator, is_exact) } end
 
 local function log_reader_of(reader)
-  return { next = function() return reader:next() end, position = function() return reader:position() end }
+  return { next = function(until_ms) return reader:next(until_ms) end, position = function() return reader:position() end }
 end
 
 -- A batch of records, FIELDS values each, with false for what is not there; whether the end was met, and why if that is a failure.
 local function read(reader)
-  local list, n, bytes = {}, 0, 0
+  local list, n, bytes, until_ms = {}, 0, 0, core.monotonic_ms() + math.min(PATIENCE_MS, core.timeout_ms(store) / 4)
   while n < BATCH * FIELDS and bytes < BATCH_BYTES do
-    local offset, key, value, timestamp, headers = reader.next()
+    local offset, key, value, timestamp, headers = reader.next(until_ms)
+    if offset == false then break end
     if offset == nil then return list, true, key, value end
     list[n + 1], list[n + 2], list[n + 3], list[n + 4], list[n + 5] = offset, key or false, value or false, timestamp, headers or false
     n, bytes = n + FIELDS, bytes + record_size(key, value, headers)

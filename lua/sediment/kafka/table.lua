@@ -11,6 +11,7 @@ local objects = require "sediment.kafka.objects"
 local offline = require "sediment.kafka.table.offline"
 local origins = require "sediment.table.origins"
 local snapshots = require "sediment.kafka.table.snapshots"
+local survey = require "sediment.kafka.table.survey"
 local table_options = require "sediment.table.options"
 
 local client = {
@@ -20,7 +21,7 @@ local client = {
 }
 local log = new_log(client)
 
-local requests = { bounds = core.bounds, ends = core.ends, boundary = boundary.find }
+local requests = { bounds = core.bounds, ends = core.ends, boundary = boundary.find, survey = survey }
 
 function requests.cluster_id(topic) return core.cluster_id(core.store_of(topic)) end
 
@@ -58,9 +59,11 @@ local Latest = {}
 Latest.__index = Latest
 
 -- All is read before anything is given: each key comes once, with its last record, in the order of offsets.
-local function gather(self)
-  local offsets, values, timestamps, keys, inner = {}, {}, {}, {}, self.inner
+-- Returns false at `until_ms`, and continues at the next call.
+local function gather(self, until_ms)
+  local offsets, values, timestamps, keys, inner = self.offsets, self.values, self.timestamps, self.found, self.inner
   while true do
+    if until_ms and core.monotonic_ms() >= until_ms then return false end
     local offset, key, value, timestamp, headers = inner:next()
     if offset == nil then
       if key ~= nil then return nil, key, value end
@@ -72,14 +75,15 @@ local function gather(self)
     end
   end
   table.sort(keys, function(a, b) return offsets[a] < offsets[b] end)
-  self.offsets, self.values, self.timestamps, self.keys = offsets, values, timestamps, keys
+  self.keys = keys
   return true
 end
 
-function Latest:next()
+--- Returns false if it has no record yet at `until_ms`.
+function Latest:next(until_ms)
   if not self.keys then
-    local done, message, code = gather(self)
-    if not done then return nil, message, code end
+    local done, message, code = gather(self, until_ms)
+    if not done then return done, message, code end
   end
   self.i = self.i + 1
   local key = self.keys[self.i]
@@ -94,7 +98,7 @@ function client.reader(topic, p, from, latest, to)
   local inner, message, code = core.reader(topic, p, from, to)
   if not inner then return nil, message, code end
   if not latest then return inner end
-  return setmetatable({ inner = inner, i = 0, headers = {} }, Latest)
+  return setmetatable({ inner = inner, i = 0, headers = {}, offsets = {}, values = {}, timestamps = {}, found = {} }, Latest)
 end
 
 --- Puts the last value of each key into an empty table: how many have one, and the last record.

@@ -4,7 +4,7 @@ local call = require "sediment.admin.call"
 
 local must = call.must
 
-local FIRST_WINDOW = 256
+local FIRST_WINDOW, GROWTH = 256, 8
 local HIDDEN = "an open transaction hides the progress in the target"
 
 ---@class sediment.mirror.history
@@ -64,7 +64,7 @@ local function read_window(self, from)
   for key, value in pairs(found) do
     if self.values[key] == nil then self.values[key] = value end
   end
-  self.unread, self.window = from, self.window * 8
+  self.unread, self.window = from, self.window * GROWTH
 end
 
 --- Returns the last value of a key that has the prefix.
@@ -73,7 +73,9 @@ end
 function History:get(key)
   local start = self.values[key] == nil and must(self.topic:earliest(0))
   while self.values[key] == nil and self.unread > start do
-    read_window(self, math.max(start, self.unread - self.window))
+    -- A reader fetches ahead, into the part that was read before. That must stay a small share.
+    local most = self.window > FIRST_WINDOW and GROWTH * self.window or self.window
+    read_window(self, self.unread - start <= most and start or self.unread - self.window)
   end
   return self.values[key] or nil
 end

@@ -14,7 +14,9 @@ local MIB = 1024 * 1024
 local SEGMENT_BYTES = 4 * MIB -- of a local topic, and of those that release 0.3.0 has created
 -- Each commit leaves a marker, which Kafka keeps for delete.retention.ms after its record. No
 -- reader needs the marker of a progress that has been replaced.
-local SMALL = { ["delete.retention.ms"] = 10000, ["segment.bytes"] = MIB }
+local SMALL = {
+  ["delete.retention.ms"] = 10000, ["segment.bytes"] = MIB, ["min.cleanable.dirty.ratio"] = 0.1,
+}
 local UNDECIDED = "another mirror with the same source id may be taking over topic '%s'"
 
 ---@class sediment.mirror.ledger

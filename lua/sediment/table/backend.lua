@@ -33,7 +33,8 @@ local backend = {}
 --- Whether a round that began at `positions` and failed must hide the records that it has applied.
 ---@field hides_partial_round fun(state: table, positions: table, has_raised?: boolean): boolean
 --- Stops before `to`. With `latest`, it returns only the last record of each key.
----@field reader fun(topic: any, p: integer, from: integer, latest: boolean, to?: integer): ...
+--- It may call a sixth argument each second while it waits for the network.
+---@field reader fun(topic: any, p: integer, from: integer, latest: boolean, to?: integer, ...): ...
 --- Takes state, key, value, options, since and a preferred partition; returns as core.table_append.
 ---@field append function
 --- Needed without `has_conditional_append`. Takes state, key, value, options, a deadline and a
@@ -45,6 +46,9 @@ local backend = {}
 ---@field update_shared fun(state: table, finish: boolean): ... applies new records to that file
 ---@field direct table|false short paths for writes to that file (shared/direct.lua)
 ---@field read_at? fun(state: table, read_ms: integer): number needed without `reports_compaction`
+--- For lookout.lua, where updates cost traffic.
+---@field survey? fun(topic: any, since_ms: integer): sediment.table.survey?, string?, string?
+---@field stable_ends? fun(topic: any, count: integer): ...
 ---@field load? function fills an empty in-memory table in bulk
 ---@field snapshot_open? function see snapshot.lua
 ---@field snapshot_begin? function

@@ -28,6 +28,8 @@ local fields = {}
 ---@field changes integer
 ---@field was_deleted boolean|integer of a shared table, the build that has the deleted topic
 ---@field verified_ms number when a record was last compared with the log
+--- lookout.lua:
+---@field current_ms number when it last found the table current
 --- freshness.lua:
 ---@field is_current function|false of store:kv; false unless the map surely has every record
 ---@field current_sum integer|false log.bounds_sum before its last update
@@ -118,6 +120,8 @@ local fields = {}
 ---@field until_ms number|false when the first update leaves the rest to the background
 --- kafka/table/shared.lua:
 ---@field verified table<integer, true>
+---@field follow boolean
+---@field keep_lease function|false renews the lease of the update that has it
 ---@field kept table|false since when a build has remembered tombstones
 --- kafka/table/offline.lua:
 ---@field offline sediment.table.offline|false
@@ -134,7 +138,7 @@ function fields.new(from, topic)
     partitions = 1, positions = {}, ends = {}, changes = 0, was_deleted = false,
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,
-    returned = offsets.new(), updates_on_read = false, watchers = false,
+    returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
   }
 end
 

@@ -1,4 +1,5 @@
 -- Background work of state tables under a scheduler: finishing long updates, and following.
+local Lookout = require "sediment.table.lookout"
 local Poller = require "sediment.scheduler.poller"
 local core = require "sediment.core"
 local offsets = require "sediment.table.offsets"
@@ -40,10 +41,24 @@ local function needs_new_handle(state, code)
   return code == "unknown_topic" and state.log.knows_topic_ids
 end
 
+-- An update would take as long again to report an outage. It must meet other failures itself.
+local function after_lookout(state, done, message, code)
+  if done or code ~= "unavailable" and code ~= "timeout" then return 0 end
+  if state.offline then state.offline:note_result(code) end
+  return nil, message, code
+end
+
+local function await(state, lookout)
+  if lookout and lookout.is_resting then return after_lookout(state, lookout:rest()) end
+  local changes, message, code = state:wait(Poller.until_tick(1))
+  if not (lookout and changes == 0 and is_wanted(state)) then return changes, message, code end
+  return after_lookout(state, lookout:prepare())
+end
+
 -- A wait ends only for new records, so the table is also updated after each timeout.
-local function poll(state, waits)
+local function poll(state, waits, lookout)
   local changes, message, code = 0, nil, nil
-  if waits then changes, message, code = state:wait(Poller.until_tick(1)) end
+  if waits then changes, message, code = await(state, lookout) end
   if not waits or changes == 0 and is_wanted(state) then changes, message, code = state:update() end
   local topic = needs_new_handle(state, code) and state.store:topic(state.name)
   if not topic then return changes, message, code end
@@ -58,9 +73,11 @@ local function progress(state) return state.changes + (state.feed and state.feed
 -- Returns a function that polls once, and returns the time to pause for, if any.
 local function new_round(state)
   local logged
+  local lookout = state.log.survey and Lookout.new(state, is_wanted)
   return function(waits)
     local before = progress(state)
-    local ok, result, message, code = pcall(poll, state, waits)
+    local ok, result, message, code = pcall(poll, state, waits, lookout)
+    if lookout then lookout:conclude(ok and result == 0 and waits and is_wanted(state)) end
     if not ok then message = tostring(result) end
     if not is_open(state) then return nil end
     if message and message ~= logged then log_failure(state, message) end

@@ -378,7 +378,8 @@ function open(self, options)
   if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
   self.source, self.buffer, self.direct = false, false, self.log.direct
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
-  self.verified, self.kept = {}, false
+  self.verified, self.kept, self.keep_lease = {}, false, false
+  self.follow = options.follow or false
   self.feed = options.on_change and on_change.new(self, options.on_change) or false
   setmetatable(self, Table)
   local ok, changes

@@ -67,7 +67,8 @@ end
 ---@return table? reader, string?, string?
 function sync.reader(job, p, from, to, is_mark)
   local state = job.state
-  local reader, message, code = state.log.reader(state.topic, p, from, is_mark or false, to)
+  local reader, message, code =
+    state.log.reader(state.topic, p, from, is_mark or false, to, state.keep_lease)
   if not to or state.log.reports_compaction then return reader, message, code end
   if is_mark then job.gap_in = p end
   if is_mark or not reader then return reader, message, code end
@@ -81,6 +82,18 @@ function sync.reader(job, p, from, to, is_mark)
     position = function() return reader:position() end,
     close = function() return reader:close() end,
   }
+end
+
+-- The time that this takes does not make a verification due, or a slow link would carry each last
+-- batch twice.
+local function download(job, f, ...)
+  local state, began_ms = job.state, core.monotonic_ms()
+  local done, message, code = f(job, ...)
+  local now, verified_ms = core.monotonic_ms(), state.verified_ms
+  if done and verified_ms < now then
+    state.verified_ms = math.min(now, verified_ms + now - began_ms)
+  end
+  return done, message, code
 end
 
 ---@param job sediment.table.round
@@ -103,9 +116,9 @@ function sync.partition(job, p, follower)
     if action == "read" or action == "finish" then
       done, message, code = follower.advance(job, p, bounds)
       if done and action == "finish" then return follower.finish(job, p, bounds, began_ms) end
-      if done then done, message, code = follower.read(job, p, bounds) end
+      if done then done, message, code = download(job, follower.read, p, bounds) end
     else
-      done, message, code = follower.rebuild(job, p, bounds, action)
+      done, message, code = download(job, follower.rebuild, p, bounds, action)
     end
     if done then
       reads = reads + 1

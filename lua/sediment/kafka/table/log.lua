@@ -82,6 +82,10 @@ return function(client)
 
   function log.ends(topic, count) return client.request(topic, "ends", count, true) end
 
+  function log.stable_ends(topic, count) return client.request(topic, "ends", count, false) end
+
+  function log.survey(topic, since_ms) return client.request(topic, "survey", since_ms) end
+
   function log.boundary(topic, ...) return client.request(topic, "boundary", ...) end
 
   -- A reader cannot tell whether it has stopped inside a transaction. A callback may fail at the

@@ -91,6 +91,8 @@ local function age(state)
   local source = state.source
   local read_ms = (source == state.map or source.base) and state.map:progress()
   local least = read_ms and age_of(state, read_ms) or math.huge
+  local since_current = core.monotonic_ms() - state.current_ms
+  if least < math.huge then least = math.min(least, since_current) end
   if source == state.map then return least end
   local oldest = 0
   for _, own in pairs(source.partitions) do

@@ -50,6 +50,18 @@ local function change(job, method, ...)
   end
 end
 
+-- One batch can take longer on a slow link than the lease lasts. The other processes would then
+-- fetch it too, and slow each other down until all of them time out.
+local function take_lease(job)
+  local state = job.state
+  job.has_lease = true
+  local done, message, code = change(job, "lease", job.id, true)
+  state.keep_lease = done and function()
+    if job.has_lease and not state.closed then state.map:lease(false, job.build, job.id, true) end
+  end or false
+  return done, message, code
+end
+
 local function apply_all(job, p, reader, last, hash)
   local count, renewed = 0, core.monotonic_ms()
   while true do
@@ -77,7 +89,7 @@ end
 -- file that outlives this process.
 local function fetch(job, p, bounds)
   local state = job.state
-  local position, message, code = change(job, "lease", job.id, true)
+  local position, message, code = take_lease(job)
   local goal = job.cut[p + 1]
   job.has_fetched[p] = true
   local _, start, last, hash, published
@@ -132,6 +144,10 @@ function follower.advance(job, p, bounds)
   local is_due = not state.verified[p] or core.monotonic_ms() - state.verified_ms >= VERIFY_MS
   if is_due and (job.last >= 0 or job.position > bounds.start) then
     local matches, message, code
+    if state.follow then -- All workers of a host verify at the same moments.
+      matches, message, code = take_lease(job)
+      if not matches then return matches, message, code end
+    end
     if job.last >= 0 then
       matches, message, code = same_log.matches_file(state, p, job.last, job.hash)
     else
@@ -196,10 +212,10 @@ end
 
 local function release_lease(job)
   local state = job.state
-  if next(job.has_fetched) and not state.closed then
+  if job.has_lease and not state.closed then
     state.map:lease(true, job.build, job.id, false)
   end
-  job.has_fetched = {}
+  job.has_fetched, job.has_lease = {}, false
 end
 
 function follower.conclude(job, done, message, code)

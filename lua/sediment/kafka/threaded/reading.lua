@@ -6,6 +6,8 @@ local reading = {}
 
 local FIELDS = 5                          -- of a record, in the list that an agent answers (sediment/api/agent.lua)
 
+local ON_WAIT_MS = 1000
+
 local Reader = {}
 Reader.__index = Reader
 
@@ -24,7 +26,11 @@ local function fetch(self, until_ms)
   if not found then asked, message, code = self.kept:begin(left, "read") end
   if not asked then return nil, message, code end
   self.asked = asked
-  asked:wait(found and left)
+  while self.on_wait and until_ms - core.monotonic_ms() > ON_WAIT_MS and not asked:is_answered() do
+    self.on_wait()
+    asked:wait(ON_WAIT_MS)
+  end
+  asked:wait(found and until_ms - core.monotonic_ms())
   if self.asked ~= asked then return true end        -- somebody else has taken it
   if asked:is_answered() then self.asked = nil end
   local done
@@ -46,8 +52,10 @@ function Reader:next()
   local until_ms
   while self.at >= self.count and not self.ended do
     until_ms = until_ms or core.monotonic_ms() + self.kept.agents.timeout_ms
+    local list = self.list
     local done, message, code = fetch(self, until_ms)
     if not done then return nil, message, code end
+    if self.list ~= list then until_ms = nil end     -- An empty batch reports progress.
   end
   if self.at < self.count then return give(self) end
   local message, code = self.message, self.code

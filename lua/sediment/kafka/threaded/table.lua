@@ -32,7 +32,11 @@ end
 
 function client.life(store) return store end
 
-function client.reader(topic, ...) return reading.of_log(topic.store, topic.name, ...) end
+function client.reader(topic, p, from, latest, to, on_wait)
+  local reader, message, code = reading.of_log(topic.store, topic.name, p, from, latest, to)
+  if reader then reader.on_wait = on_wait end
+  return reader, message, code
+end
 
 function client.is_atomic(store) return store.options and store.options.atomic_tables or false end
 

@@ -7,7 +7,8 @@ local SAMPLE = 64
 -- Returns the offset, key, value and timestamp of the first record from `offset` on that `accept`
 -- takes; false if there is none; or nil, message, code.
 local function find(state, p, offset, accept)
-  local reader, message, code = state.log.reader(state.topic, p, offset, false)
+  local reader, message, code =
+    state.log.reader(state.topic, p, offset, false, nil, state.keep_lease)
   if not reader then return nil, message, code end
   local found, key, value, timestamp
   repeat

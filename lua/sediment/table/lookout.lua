@@ -1,0 +1,102 @@
+-- Watches the idle topic of a table that follows a cluster, with far less traffic than updates.
+--
+-- An update asks about each partition, and downloads a batch to detect a recreated topic. A lookout
+-- asks only for the ends, and now and then for a *survey*. While it gets the same answers without
+-- a gap, the topic is the one that the table has verified.
+local core = require "sediment.core"
+local idle_polls = require "sediment.base.idle_polls"
+
+-- In polls, and at most in milliseconds.
+local SURVEY_POLLS, SURVEY_MS, UPDATE_POLLS, UPDATE_MS = 8, 10000, 40, 60000
+local GAP_MS, VERIFY_MS = 2000, 3600 * 1000
+
+---@class sediment.table.survey
+---@field ends integer[] the last stable offsets
+---@field text string all that it has found
+
+---@class sediment.table.lookout
+---@field state table
+---@field is_wanted fun(state: table): boolean
+---@field known? sediment.table.survey from before the update that verified the topic
+---@field since_ms integer wall-clock time of that survey
+---@field began_ms number this and the rest are by the monotonic clock
+---@field heard_ms number
+---@field surveyed_ms number
+---@field is_resting boolean whether that update has found no change
+local Lookout = {}
+Lookout.__index = Lookout
+
+---@param state table
+---@param is_wanted fun(state: table): boolean
+---@return sediment.table.lookout
+function Lookout.new(state, is_wanted)
+  return setmetatable({ state = state, is_wanted = is_wanted, is_resting = false }, Lookout)
+end
+
+--- Call before an update of a topic that seems idle.
+---@return sediment.table.survey?, string?, string?
+function Lookout:prepare()
+  local state = self.state
+  self.since_ms, self.began_ms = core.wall_ms(), core.monotonic_ms()
+  local known, message, code = state.log.survey(state.topic, self.since_ms)
+  self.known, self.surveyed_ms, state.verified_ms = known, self.began_ms, -math.huge
+  return known, message, code
+end
+
+--- Returns the table to ordinary waits and updates, which verify the topic each second.
+function Lookout:wake()
+  local state = self.state
+  state.verified_ms = math.min(state.verified_ms, core.monotonic_ms())
+  self.known, self.is_resting = nil, false
+end
+
+--- Call after each round.
+---@param is_unchanged boolean whether it has succeeded without a change
+function Lookout:conclude(is_unchanged)
+  if not (is_unchanged and self.known) or self.state.deferred then return self:wake() end
+  self.is_resting, self.heard_ms = true, core.monotonic_ms()
+end
+
+local function is_unchanged(self, survey_ms)
+  local state, known, now = self.state, self.known, core.monotonic_ms()
+  if now - self.surveyed_ms < survey_ms then
+    local ends, message, code = state.log.stable_ends(state.topic, #known.ends)
+    return ends and table.concat(ends, " ") == table.concat(known.ends, " "), message, code
+  end
+  self.surveyed_ms = now
+  local found, message, code = state.log.survey(state.topic, self.since_ms)
+  return found and found.text == known.text, message, code
+end
+
+-- A table that does not update for most of delete.retention.ms rebuilds.
+local function update_interval_ms(state, poll_ms)
+  local config = state.log.changed_config(state.topic) or {}
+  local retention_ms = tonumber(config["delete.retention.ms"]) or math.huge
+  return math.min(UPDATE_POLLS * poll_ms, UPDATE_MS, retention_ms / 4)
+end
+
+--- Yields until the table should be updated, or is no longer wanted.
+---@return true?, string?, string?
+function Lookout:rest()
+  local state = self.state
+  local poll_ms = idle_polls.interval_ms(state.name, #assert(self.known).ends)
+  local rest_ms = update_interval_ms(state, poll_ms)
+  local until_ms = core.monotonic_ms() + rest_ms
+  poll_ms = math.max(100, math.floor(math.min(poll_ms, rest_ms)))
+  local function is_over(arm) return arm() or not self.is_wanted(state) end
+  repeat
+    state.verified_ms = math.huge
+    if state.scheduler:await(is_over, poll_ms) then return true end
+    local asked_ms = core.monotonic_ms()
+    local is_same, message, code = is_unchanged(self, math.min(SURVEY_POLLS * poll_ms, SURVEY_MS))
+    local now = core.monotonic_ms()
+    if not is_same or now - self.heard_ms > poll_ms + GAP_MS or now - self.began_ms > VERIFY_MS then
+      self:wake()
+      return is_same ~= nil or nil, message, code
+    end
+    self.heard_ms, state.current_ms = now, asked_ms
+  until now >= until_ms
+  return true
+end
+
+return Lookout

@@ -1,0 +1,145 @@
+-- How mirrors share __sediment_mirrors on a real broker. spec/kafka/mirroring runs this.
+local kafka = require "sediment.kafka.core"
+local patient = require "kafka.patient"
+local real = require "kafka.real"
+local relay = require "kafka.relay"
+local sediment = require "sediment"
+local support = require "support"
+
+local LEDGER, PATIENCE_MS, HISTORY_BYTES = "__sediment_mirrors", 120000, 2000000
+
+describe("mirrors that share a cluster", function()
+  local link, source, topic, name, cluster, mirrors, logged
+  local stderr, bookmark = io.stderr, kafka.bookmark
+
+  before_each(function()
+    support.now = sediment.now()
+    link, source, name = relay.start(), support.open(support.path()), real.fresh()
+    topic = assert(source:topic(name, { cleanup_policy = "compact" }))
+    cluster, mirrors, logged = real.open(), {}, {}
+    rawset(io, "stderr", { write = function(_, text) logged[#logged + 1] = text end })
+  end)
+
+  after_each(function()
+    rawset(io, "stderr", stderr)
+    kafka.bookmark = bookmark
+    for _, mirror in ipairs(mirrors) do mirror:close() end
+    real.close_all()
+    relay.close_all()
+    support.cleanup()
+  end)
+
+  local function start(options, id)
+    mirrors[#mirrors + 1] = assert(sediment.mirror {
+      source = source, topic = name, target = link.path, source_id = id or "a",
+      target_options = options,
+    })
+    return mirrors[#mirrors]
+  end
+
+  -- Returns the bytes that one run of a mirror has downloaded.
+  local function send(key, id)
+    assert(topic:append(key, "v"))
+    local before, mirror = link:counts().down, start(nil, id)
+    assert(mirror:wait(PATIENCE_MS))
+    mirror:close()
+    return link:counts().down - before, mirror:stats().errors
+  end
+
+  local function keys()
+    local list = {}
+    for _, key in assert(cluster:topic(name)):records {} do list[#list + 1] = key end
+    return table.concat(list, " ")
+  end
+
+  local function add_history()
+    local records = {}
+    for i = 1, HISTORY_BYTES / 500 do
+      records[i] = { key = name .. "-other/" .. i, value = ("x"):rep(450) }
+    end
+    assert(assert(cluster:topic(LEDGER)):append_batch(records))
+  end
+
+  it("read the history once when they are new, and not when they restart", function()
+    send "1"
+    add_history()
+    local bytes, errors = send "2"
+    assert.is_true(bytes < HISTORY_BYTES / 10 or errors > 0, bytes)
+    assert.equal("1 2", keys())
+    local before, reader = link:counts().down, patient(sediment.open, link.path)
+    support.words(assert(reader:topic(LEDGER)):records {})
+    reader:close()
+    local size = link:counts().down - before
+    bytes, errors = send("3", "new")
+    assert.is_true(bytes < 1.5 * size or errors > 0, bytes .. " of " .. size)
+  end)
+
+  it("distrust a bookmark after a run that kept none, as those of 0.3.0 do", function()
+    send "1"
+    kafka.bookmark = function() return nil, "denied", "unauthorized" end
+    send "2"
+    kafka.bookmark = bookmark
+    send "3"
+    assert.equal("1 2 3", keys())
+    assert.is_nil(table.concat(logged):find "lost")
+  end)
+
+  it("shorten the history that 0.3.0 has configured", function()
+    local ledger = assert(cluster:topic(LEDGER,
+      { cleanup_policy = "compact", segment_bytes = 4 * 1024 * 1024 }))
+    assert(ledger:alter({}, { "delete.retention.ms" }))
+    send "1"
+    local config = assert(ledger:config())
+    assert.same({ 10000, 1024 * 1024 }, { config["delete.retention.ms"], config["segment.bytes"] })
+  end)
+
+  it("read through markers for longer than timeout_ms", function()
+    local marked = assert(cluster:topic(name, {}))
+    local port = real.SERVERS:match "%d+$"
+    assert(real.run(("python3 spec/kafka/markers.py %s %s 3000"):format(port, name)))
+    assert.equal(3000, marked:append("last", "v"))
+    local store = patient(sediment.open, link.path,
+      { timeout_ms = 1500, options = { ["max.partition.fetch.bytes"] = 10000 } })
+    finally(function() store:close() end)
+    local slow = patient(store.topic, store, name)
+    link:throttle(relay.MBIT)
+    assert(real.await(60, function()
+      local ok, offset = pcall(function() return (slow:records {}()) end)
+      return ok and offset == 3000
+    end))
+  end)
+
+  it("are not fenced by their own earlier run while a transaction hides the claim", function()
+    send "1"
+    local other_link = relay.start()
+    local other = patient(sediment.open, other_link.path,
+      { transactional_id = name, timeout_ms = 1000 })
+    finally(function() other:close() end)
+    local ledger = patient(other.topic, other, LEDGER)
+    local function commit()
+      return other:transaction(function(tx) tx:append(ledger, name .. "-other/", "v") end)
+    end
+    patient(commit)
+    other_link:cut_at(relay.END_TXN)
+    assert(real.await(60, function() return select(4, commit()) == "unknown" end))
+    assert(topic:append("2", "v"))
+    local mirror = start { timeout_ms = 1000 }
+    local function run_until(is_done)
+      assert(real.await(60, function() return assert(mirror:run(20)) and is_done() end))
+    end
+    local function claims(count)
+      local before = link:counts().requests[relay.END_TXN]
+      run_until(function() return link:counts().requests[relay.END_TXN] >= before + count end)
+    end
+    claims(1)
+    local errors = mirror:stats().errors
+    link:cut()
+    run_until(function() return mirror:stats().errors > errors end)
+    link:restore()
+    claims(1)
+    other_link:restore()
+    patient(commit)
+    assert(mirror:wait(PATIENCE_MS))
+    assert.equal("1 2", keys())
+  end)
+end)
