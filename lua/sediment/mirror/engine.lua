@@ -7,7 +7,6 @@ local Session = require "sediment.mirror.session"
 local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
 local Warnings = require "sediment.mirror.warnings"
-local address = require "sediment.base.address"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -17,8 +16,6 @@ local progress = require "sediment.mirror.progress"
 local KIB, MIB = 1024, 1024 * 1024
 local IDLE_MS, STANDBY_MS, FIRST_RETRY_MS, LAST_RETRY_MS = 250, 500, 100, 3000
 local REPORT_MS, HEARTBEAT_MS, FAST_MS, BATCH_BYTES = 1000, 10000, 1000, 1000000
--- A first chunk of this size crosses a slow link in time.
-local CAUTIOUS_BYTES = 256 * KIB
 -- After a longer pause, a session would download records to verify its source.
 local LONGEST_IDLE_MS = 1500
 local ABORTED = "the cluster aborted the transaction, because it timed out or its id was taken"
@@ -73,8 +70,7 @@ function Engine.new(job, scheduler)
     warnings = Warnings.new(),
     job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
     token = call.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
-    chunk_bytes = address.is_cluster(job.target.path) and CAUTIOUS_BYTES or MIB,
-    reported_ms = -HEARTBEAT_MS,
+    chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
     stats = { name = job.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
   }, Engine)
 end
