@@ -1,5 +1,6 @@
 -- What a real broker keeps as the target or the source of a copy or a mirror.
 -- spec/kafka/mirroring runs this.
+local inheritance = require "sediment.mirror.inheritance"
 local real = require "kafka.real"
 local sediment = require "sediment"
 local sites = require "mirror.sites"
@@ -34,6 +35,20 @@ describe("a cluster", function()
     assert(source.topic:append("k", ("x"):rep(2 * MIB - 100)))
     assert.same({}, sites.mirror(source, target, ("i"):rep(100)).warnings)
     assert.equal(support.now, support.contents(target.topic, 0)[1].timestamp)
+  end)
+
+  it("gets the source's limits if it rejects the mirror's", function()
+    local configs = inheritance.configs
+    finally(function() inheritance.configs = configs end)
+    rawset(inheritance, "configs", function(heir, keeps_limits)
+      local chosen = configs(heir, keeps_limits)
+      chosen["min.insync.replicas"] = keeps_limits and 1 or 0 -- No broker accepts 0.
+      return chosen
+    end)
+    local target = cluster()
+    local _, logged = sites.mirror(sites.new { max_message_bytes = 5000 }, target)
+    assert.matches("has the source's limits", logged)
+    assert.equal(5000, target.topic:config()["max.message.bytes"])
   end)
 
   for name, send in pairs { copy = sites.copy, mirror = sites.mirror } do
@@ -73,6 +88,16 @@ describe("a cluster", function()
     assert.same({}, expire())
     sites.mirror(sites.new { cleanup_policy = "compact" }, hub, "two")
     assert.matches("other sources write", expire()[1])
+  end)
+
+  it("gets that warning from a site that mirrors in both directions", function()
+    support.now = sediment.now()
+    local here, there = sites.new { key_expiry = true }, cluster {}
+    assert(there.topic:append("k", "v", { ttl = "1m" }))
+    sites.mirror(there, here, "there")
+    support.now = support.now + 120000
+    assert(here.store:maintain())
+    assert.matches("other sources write", table.concat(sites.mirror(here, there, "here").warnings))
   end)
 
   it("passes a broker's longer retention on to a mirror's target", function()

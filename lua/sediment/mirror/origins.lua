@@ -34,6 +34,12 @@ local function of_local_target(source, target)
   return ids
 end
 
+local function is_progress_of(text, cluster_id, topic)
+  if not (text and text:find(cluster_id, 1, true)) then return false end
+  local is_readable, state = pcall(progress.decode, text)
+  return is_readable and state.id == cluster_id and state.topic == topic
+end
+
 -- The progress of the mirrors that write to the source names their cluster and topic.
 local function of_cluster(source, target)
   local ledger, message, code = source.log.store:topic "__sediment_mirrors"
@@ -42,11 +48,7 @@ local function of_cluster(source, target)
   local cluster_id = Source.cluster_id(target.store)
   for _, key, text in must(ledger, message, code):records { partition = 0 } do
     local id = key and key:sub(1, #prefix) == prefix and key:match("^[^/]+$", #prefix + 1)
-    local is_readable, state = false, nil
-    if id and text and text:find(cluster_id, 1, true) then
-      is_readable, state = pcall(progress.decode, text)
-    end
-    if id then ids[id] = is_readable and state.id == cluster_id and state.topic == target.name end
+    if id then ids[id] = is_progress_of(text, cluster_id, target.name) end
   end
   return ids
 end

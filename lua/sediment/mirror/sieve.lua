@@ -14,6 +14,7 @@ local LOOP = "the source has records with this mirror's own source id '%s': two 
 ---@field session sediment.mirror.session
 ---@field rivals sediment.mirror.rivals
 ---@field is_echo table<string, boolean> by the source ids that it has met
+---@field has_echoes? boolean so the target has writers of its own
 local Sieve = {}
 Sieve.__index = Sieve
 
@@ -32,6 +33,7 @@ local function select_echoes(self, records, skipped)
       ids = ids or origins.find(session.source, session.target)
       self.is_echo[id] = id ~= "" and ids[id] or false
       if self.is_echo[id] then session.notify(ECHO:format(id)) end
+      self.has_echoes = self.has_echoes or self.is_echo[id]
     end
     for i = 1, self.is_echo[id] and #indexes or 0 do skipped[indexes[i]] = true end
   end

@@ -84,7 +84,7 @@ local function mind_neighbors(self)
   local now = core.monotonic_ms()
   if not self.has_sent_expiry or now - self.searched_ms < NEIGHBORS_MS then return end
   self.has_sent_expiry, self.searched_ms = false, now
-  self.has_warned = has_neighbors(self)
+  self.has_warned = self.session.sieve.has_echoes or has_neighbors(self)
   local session = self.session
   if self.has_warned then session.warn("expiries", EXPIRIES:format(session.target.name)) end
 end
