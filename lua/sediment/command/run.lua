@@ -141,7 +141,8 @@ function run.execute(given)
   end, stores.configs(given))
   if not self.script then return nil, message end
   if given.no_commit and self.script.exactly_once then
-    text.complain("sediment run", "warning: --no-commit turns exactly_once off: the script still writes its output, and the next run writes it again")
+    text.complain("sediment run", "warning: --no-commit turns exactly_once off: the script still writes its output, " ..
+      "and the next run writes it again")
   end
   if given.no_commit then self.script.checkpoint, self.script.exactly_once = false, false end
   if given.keep_state and (not self.script.checkpoint or given.from and given.from ~= "committed") then

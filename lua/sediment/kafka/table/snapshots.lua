@@ -32,7 +32,9 @@ end
 local function usual_dir(readonly)
   local cache, home = os.getenv "XDG_CACHE_HOME", os.getenv "HOME"
   if not (cache and cache:find "^/") then cache = home and home:find "^/" and home .. "/.cache" end
-  if not cache then return nil, "snapshot: no directory for snapshots; pass state_dir to sediment.open, or set XDG_CACHE_HOME", "unsupported" end
+  if not cache then
+    return nil, "snapshot: no directory for snapshots; pass state_dir to sediment.open, or set XDG_CACHE_HOME", "unsupported"
+  end
   if readonly then return cache .. "/sediment" end
   local made, message, code = core.make_folder(cache)
   return made and cache .. "/sediment", message, code == "not_found" and "io" or code     -- which would say that there is no snapshot yet
