@@ -119,6 +119,7 @@ on_broker copying "$lua54"
 on_broker nginx "$luajit"
 on_broker idle "$lua54"
 on_broker mirroring "$luajit"
+on_broker fleet "$lua54"
 for lua in $lua54 $luajit; do on_broker contract "$lua"; done
 on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5
 check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'

@@ -149,9 +149,10 @@ end
 -- A cluster knows topics by name only, so the last mirrored record is read again and compared.
 local function open_remote(self, p, place, start, to, records)
   local from = place.last and place.last >= start and place.last or place.position
-  self.reading = { p = p, start = start, reader = reader.open(self.log, p, from, to) }
+  local open = reader.open(self.log, p, from, to) ---@type any
+  self.reading = { p = p, start = start, reader = open }
   if from == place.position then return end
-  local offset, key, value, timestamp, headers = self.reading.reader:next()
+  local offset, key, value, timestamp, headers = open:next()
   if not offset and key then must(nil, key, value) end
   if offset == from and digest_of(key, value, timestamp, headers) == place.last_digest then
     return
