@@ -115,9 +115,12 @@ describe("a shared table that is only read", function()
   end
 
   it("causes only a warning if it cannot be updated", function()
-    assert(store:topic("t", { cleanup_policy = "compact", partitions = 2 }))
+    local t = assert(store:topic("t", { cleanup_policy = "compact", partitions = 2 }))
+    local idle = 1 - select(2, assert(t:append("hot", "x")))
+    assert(t:append("k", "first", { partition = idle }))
     local holder = suspended.in_table(directory .. "/store")
     finally(holder.kill)
+    assert(t:append("k", "unapplied", { partition = idle })) -- The holder may have applied its own.
     commands.write "return { topics = { 'kv' }, on_record = print }"
     local _, errors = support.succeeded(commands.run())
     assert.matches("warning: the shared table of 't' lags", errors)
