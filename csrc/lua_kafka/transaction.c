@@ -146,13 +146,27 @@ static int push_written(lua_State *L, sdkl_store *s) {
   return 1;
 }
 
+/* A buffer that a slow link cannot carry in time should fail early, so that the caller sends less.
+** Only its largest record cannot be split. */
+static size_t awaited_bytes(const sdml_buffer *buffer) {
+  enum { MOST = 2300000 }; /* a chunk of 1 MiB that ends with a record of that size */
+  if (buffer->bytes.size <= MOST) return buffer->bytes.size;
+  size_t largest = 0;
+  for (size_t i = 0; i < buffer->count; i++) {
+    const sdml_buffered *r = &buffer->records[i];
+    size_t size = length(r->key_size) + length(r->value_size) + length(r->headers_size);
+    if (size > largest) largest = size;
+  }
+  return largest;
+}
+
 static int transact(lua_State *L, sending *s, sdk_transaction *t) {
   t->id = sdml_text(L, ID, ID, "transactional_id");
   t->context = s;
   t->between = between;
   s->store = sdkl_store_check(L, STORE);
   t->until = sdkl_patience(s->store);
-  if (s->buffer) t->until += sdk_transfer_extra_ms_for(s->store->client, s->buffer->bytes.size);
+  if (s->buffer) t->until += sdk_transfer_extra_ms_for(s->store->client, awaited_bytes(s->buffer));
   int rc = sdkl_writable(s->store);
   bool is_unknown = false;
   if (rc == 0) rc = sdk_transaction_commit(s->store->client, t, &is_unknown);

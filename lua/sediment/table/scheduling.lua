@@ -57,7 +57,7 @@ end
 
 -- A wait ends only for new records, so the table is also updated after each timeout.
 local function poll(state, waits, lookout)
-  local changes, message, code = 0, nil, nil
+  local changes, message, code = 0, nil, nil ---@type integer?, string?, string?
   if waits then changes, message, code = await(state, lookout) end
   if not waits or changes == 0 and is_wanted(state) then changes, message, code = state:update() end
   local topic = needs_new_handle(state, code) and state.store:topic(state.name)
