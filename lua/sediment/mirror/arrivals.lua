@@ -77,6 +77,28 @@ function Arrivals:committed(written)
   end
 end
 
+local function is_ours(target, headers)
+  return not target.source_id or Chunk.source_of(headers) == target.source_id
+end
+
+local function record_at(target, p, offset, isolation)
+  local found
+  local range = { partition = p, from = offset, to = offset + 1, isolation = isolation }
+  for _, _, _, _, headers in target.log.topic:records(range) do found = { headers = headers } end
+  return found
+end
+
+-- A log can keep a record and lose its commit marker. The mirror's claim has ended its earlier
+-- transactions, so one of them that is still open is such a case.
+local function is_committed(target, p, offset)
+  if not target.is_cluster then return true end
+  local topic = target.log.topic
+  local stable = must(require("sediment.kafka.core").ends(topic, p + 1, false))[p + 1]
+  if stable > offset then return record_at(target, p, offset, "committed") ~= nil end
+  local first_open = record_at(target, p, stable, "uncommitted")
+  return not (first_open and is_ours(target, first_open.headers))
+end
+
 --- Returns nil if the target has the last record that was sent to a partition, or has deleted it by
 --- retention. Otherwise it returns the least number of lost offsets, which is 0 if compaction may
 --- be the cause.
@@ -94,17 +116,19 @@ function Arrivals:missing(p, place, pace)
   -- Another source's open transaction must not hide it.
   local range = { partition = p, from = from, to = log_end, isolation = "uncommitted" }
   local next_record, _, _, reader = target.log.topic:records(range)
-  for _, key, value, _, headers in next_record do
+  local is_undone = false
+  for offset, key, value, _, headers in next_record do
     pace(record_size(key, value, headers))
-    local is_ours = not target.source_id or Chunk.source_of(headers) == target.source_id
-    if is_ours and digest_of(key, value) == place.sent_digest then
+    local is_sent = is_ours(target, headers) and digest_of(key, value) == place.sent_digest
+    if is_sent and is_committed(target, p, offset) then
       if reader then reader:close() end
       return nil
     end
+    is_undone = is_undone or is_sent
   end
   -- Retention may have overtaken the search.
   if must(target.log:earliest(p)) > from then return nil end
-  return target.log:may_compact(p) and 0 or 1
+  return not is_undone and target.log:may_compact(p) and 0 or 1
 end
 
 return Arrivals

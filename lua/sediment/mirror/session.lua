@@ -354,7 +354,7 @@ end
 function Session:step(bytes_most)
   local is_first = not self.cursor
   if is_first then begin_pass(self) end
-  local cursor = self.cursor
+  local cursor, began_ms = self.cursor, core.monotonic_ms()
   -- Only the end of a pass is known to split no transaction.
   local takes_pass = self.is_caught_up and bytes_most >= FAST_LINK_BYTES
   fill_chunk(self, takes_pass and math.max(bytes_most, PASS_BYTES) or bytes_most)
@@ -369,6 +369,8 @@ function Session:step(bytes_most)
   if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
   if count > 0 then self.moved_ms = core.wall_ms() end
   self.is_caught_up, self.stepped_ms = is_first and self.cursor >= #self.ends, core.monotonic_ms()
+  -- Otherwise a slow link would carry the last batches again after each pass.
+  self.verified_ms = self.verified_ms + self.stepped_ms - began_ms
   if self.cursor < #self.ends then return bytes, false end
   self.cursor, self.oldest_ms = nil, nil
   if bytes < PIECE_BYTES then self.chunk:clear(true) end
