@@ -93,7 +93,8 @@ steps.write_at_once = {
     local appends = ""
     for _ = 1, r:int(0, 5) do appends = appends .. r:pick { "a", "a", "s", "e", "b" } end
     return draw.keyed(r, {
-      appends = appends, shared = r:chance(0.5) or nil, sync = r:chance(0.5) or nil,
+      appends = appends ~= "" and appends or nil, -- A script cannot have an empty argument.
+      shared = r:chance(0.5) or nil, sync = r:chance(0.5) or nil,
       recreate = r:chance(0.4) or nil, close_after = r:chance(0.6) and r:int(1, 4) or nil,
       crash = draw.crash(r, 13),
     })
