@@ -193,9 +193,10 @@ describe("sites", function()
         local Partition = require "sediment.mirror.plain.partition"
         local compare = require "sediment.mirror.plain.compare"
         local ends = require "sediment.mirror.ends"
+        local state = seed
         local function draw(n)
-          seed = seed * 16807 % 2147483647
-          return math.floor(seed / 7) % n
+          state = state * 16807 % 2147483647
+          return math.floor(state / 7) % n
         end
         source, target = sites.new {}, sites.new { key_expiry = true, max_message_bytes = 1000 }
         for i = 1, 60 do
