@@ -172,6 +172,9 @@ end
 -- Returns what a callback has raised, which waits until the record is appended. The update after
 -- the append reports any other failure.
 local function read_before(self)
+  local is_current = self.map and self.source == self.map and not self.feed
+    and self.log.is_current(self.map) and self.topic:partitions() == self.partitions
+  if is_current then return nil end
   local ok, raised = pcall(self.read_on, self)
   return not ok and raised ~= self.malformed and { raised } or nil
 end
@@ -240,6 +243,9 @@ function write.record(self, method, key, value, options)
   local is_plain = options == nil and type(value) == "string" -- No usage error is possible.
   if is_plain and self.direct then
     local offset, p, partitions, status = self.direct.put(self, key, value)
+    local is_shown = status and partitions == 1 and offset >= self.returned.old_end
+      and self.apply_own(self, key, value, offset, p, partitions, status)
+    if is_shown then return offset, p end
     if offset ~= false then
       return supersede(self, key, value, nil, nil, nil,
         catch_up(self, key, value, offset, p, partitions, status))
