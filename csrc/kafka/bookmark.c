@@ -1,7 +1,6 @@
 #include "kafka/bookmark.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "kafka/inner.h"
 
@@ -9,18 +8,6 @@ void sdk_bookmark_prepare(sdk_client *c) { c->bookmark.is_prepared = true; }
 
 void sdk_bookmark_keep(sdk_client *c, const char *topic) {
   snprintf(c->bookmark.topic, sizeof c->bookmark.topic, "%s", topic ? topic : "");
-}
-
-/* librdkafka has no call that returns the epoch. If a release words this otherwise, the epoch stays
-** unknown and no bookmark is trusted. */
-void sdk_bookmark_note_log(sdk_client *c, const char *facility, const char *text) {
-  static const char ID[] = "Acquired PID{Id:", EPOCH[] = ",Epoch:";
-  const char *found = strcmp(facility, "GETPID") == 0 ? strstr(text, ID) : NULL;
-  if (!found) return;
-  char *end;
-  c->bookmark.producer = strtoll(found + strlen(ID), &end, 10);
-  c->bookmark.has_epoch = strncmp(end, EPOCH, strlen(EPOCH)) == 0;
-  if (c->bookmark.has_epoch) c->bookmark.epoch = strtoll(end + strlen(EPOCH), NULL, 10);
 }
 
 static size_t describe(const sdk_bookmark *b, int64_t epoch, char text[SDK_BOOKMARK_TEXT]) {

@@ -61,8 +61,10 @@ int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *se
 int64_t sdk_number_of(const sdk_client *c, const char *setting);
 int sdk_request_commits(sdk_client *c, const char *group, bool stable, struct sdk_request **out);   /* groups.c */
 
-/* bookmark.c: takes a line of the producer's log; and finds the offset to commit, whose metadata goes into `text`. */
+/* epoch.c: takes a line of the producer's log. */
 void sdk_bookmark_note_log(sdk_client *c, const char *facility, const char *text);
+
+/* bookmark.c: finds the offset to commit, whose metadata goes into `text`. */
 bool sdk_bookmark_place(const sdk_client *c, rd_kafka_topic_partition_list_t *written, char text[SDK_BOOKMARK_TEXT], sdk_place *out);
 
 void sdk_client_hold(sdk_client *c);
