@@ -298,7 +298,7 @@ return function(from_kind, to_kind, fresh)
     local config = { cleanup_policy = "compact", delete_retention_ms = 0 }
     local source, other = assert(from:topic(name, config)), from_kind.open()
     assert(to:topic(copy, { cleanup_policy = "compact" }))
-    put(source, "a=1 b=1 shared=1")
+    put(source, "a=1 shared=1 b=1") -- Its last record stays, so only the purge floor tells.
     once { source_id = "one" }
     put(assert(other:topic(name, config)), "c=2 shared=2")
     once { source_id = "two", source = other }
