@@ -113,6 +113,7 @@ describe("store:kv", function()
     assert.equal("io", select(2, pcall(kv.get, kv, "k")).code)
     assert.equal("io", select(3, store:transaction(function(tx) tx:get(kv, "k") end)))
     assert.equal("io", select(3, kv:update()))
+    assert.equal("io", select(3, kv:incr "k"))
     assert.equal("io", select(3, watcher:poll(0)))
   end)
 

@@ -137,12 +137,12 @@ local function add_expiry_methods(Table, check_open)
     key = class.to_key(key, "incr")
     local by, init, ms, sync = atomic.incr_arguments(access.TABLE, step, options)
     self.unchecked = self.unchecked - 1
-    if self.direct and not sync then
+    -- The general path reports why a kv's topic is unusable, or continues with its successor.
+    if self.direct and not sync and (not self.kv or self.log.check_topic(self.topic)) then
       local sum, message, code = write.incr(self, key, by, init, ms)
       if sum and self.unchecked < 0 then retention.check_key(self, key) end
       if sum then return sum end
-      local may_reopen = code == "unknown_topic" and self.kv
-      if sum == nil and not may_reopen then return nil, message, code end
+      if sum == nil then return nil, message, code end
     end
     return atomic.incr(write.modify, nil, self, key, by, init, ms, sync)
   end
