@@ -1,5 +1,4 @@
 /* Opening, sharing and closing a store. */
-#include "store/in_place.h"
 #include "store/open.h"
 
 #include <stdlib.h>
@@ -18,6 +17,7 @@
 #include "store/backup.h"
 #include "store/catch_up.h"
 #include "store/flusher.h"
+#include "store/in_place.h"
 #include "store/snapshot/snapshot_file.h"
 #include "store/table/reuse.h"
 #include "store/topic.h"
