@@ -39,10 +39,11 @@ struct sdk_reader {
 static int new_handle(sdk_client *c, int flags, rd_kafka_t **out) {
   char request_ms[24];
   snprintf(request_ms, sizeof request_ms, "%lld", (long long)sdk_transfer_request_ms(c));
-  const sdk_setting extra[] = {
+  const sdk_setting extra[] = {            /* the first NULL name ends the list */
+    { "socket.timeout.ms", request_ms },
     { "isolation.level", flags & SDK_UNCOMMITTED ? "read_uncommitted" : "read_committed" }, { "enable.partition.eof", "true" },
     { "auto.offset.reset", "error" }, { "enable.auto.commit", "false" }, { flags & SDK_WAITS ? NULL : "fetch.wait.max.ms", "10" },
-    { "socket.timeout.ms", request_ms }, { flags & SDK_FEW ? "max.partition.fetch.bytes" : NULL, "16384" }, { "queued.min.messages", "1" },
+    { flags & SDK_FEW ? "max.partition.fetch.bytes" : NULL, "16384" }, { "queued.min.messages", "1" },
     { NULL, NULL },
   };
   return sdk_handle_new(c, RD_KAFKA_CONSUMER, NULL, extra, out);

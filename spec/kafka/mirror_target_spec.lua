@@ -77,6 +77,22 @@ describe("a cluster", function()
     end)
   end
 
+  local site_of = { c = cluster, l = sites.new }
+  for _, ring in ipairs { { "c", "l", "l" }, { "c", "l", "c", "l" } } do
+    it("in a ring of " .. #ring .. " gets each record once", function()
+      support.now = sediment.now()
+      local list = {}
+      for i, kind in ipairs(ring) do
+        list[i] = site_of[kind] {}
+        assert(list[i].topic:append("k", "v"))
+      end
+      for _ = 1, 2 do
+        for i, site in ipairs(list) do sites.mirror(site, list[i % #list + 1], "site" .. i) end
+      end
+      for _, site in ipairs(list) do assert.equal(("v "):rep(#list), values(site) .. " ") end
+    end)
+  end
+
   it("gets a warning when an expiry goes to a topic that others write", function()
     local one, hub = sites.new { cleanup_policy = "compact" }, cluster()
     local function expire()

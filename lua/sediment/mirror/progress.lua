@@ -27,12 +27,14 @@ local progress = {}
 ---@field rejected integer
 ---@field reconcile? "keys"|"values" what must be compared once the mirror has caught up
 ---@field recreated_ms? integer when a recreated source was noticed, until then
+---@field clusters? string the source ids of clusters whose records were forwarded (origins.lua)
 ---@field places table<integer, sediment.mirror.place> by partition
 
 local HEAD = "mirror 1"
 local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
+  "clusters",
 }
 local PLACE = {
   "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
@@ -40,7 +42,7 @@ local PLACE = {
 }
 local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
-  last_digest = true, samples = true, digest = true, sent_digest = true,
+  last_digest = true, samples = true, digest = true, sent_digest = true, clusters = true,
 }
 
 local function line_of(values, names)

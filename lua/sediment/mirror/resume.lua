@@ -45,6 +45,7 @@ function resume.from_start(session, old)
     topic = source.log.name, id = source.id, origin = source.origin, places = {},
     target_id = session.target.log:id(), records = old and old.records or 0,
     lost = old and old.lost or 0, rejected = old and old.rejected or 0,
+    clusters = old and old.clusters,
   }
   for p = 0, source.count - 1 do
     state.places[p] = resume.new_place(source, p, must(source.log:earliest(p)))

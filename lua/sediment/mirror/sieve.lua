@@ -14,6 +14,7 @@ local LOOP = "the source has records with this mirror's own source id '%s': two 
 ---@field session sediment.mirror.session
 ---@field rivals sediment.mirror.rivals
 ---@field is_echo table<string, boolean> by the source ids that it has met
+---@field clusters table<string, string> see origins.find
 ---@field has_echoes? boolean so the target has writers of its own
 local Sieve = {}
 Sieve.__index = Sieve
@@ -21,20 +22,22 @@ Sieve.__index = Sieve
 ---@param session sediment.mirror.session
 ---@return sediment.mirror.sieve
 function Sieve.new(session)
-  return setmetatable({ session = session, rivals = Rivals.new(session), is_echo = {} }, Sieve)
+  local self = { session = session, rivals = Rivals.new(session), is_echo = {}, clusters = {} }
+  return setmetatable(self, Sieve)
 end
 
 local function select_echoes(self, records, skipped)
-  local session, ids = self.session, nil
+  local session, ids, clusters = self.session, nil, {}
   for id, indexes in pairs(records:carriers(Chunk.SOURCE_HEADER)) do
     if id == session.job.source_id then
       session.warn("loop", LOOP:format(id)) -- A chain that uses one id must lose nothing.
     elseif self.is_echo[id] == nil then
-      ids = ids or origins.find(session.source, session.target)
-      self.is_echo[id] = id ~= "" and ids[id] or false
+      if not ids then ids, clusters = origins.find(session.source, session.target) end
+      self.is_echo[id], self.clusters[id] = id ~= "" and ids[id] or false, clusters[id]
       if self.is_echo[id] then session.notify(ECHO:format(id)) end
       self.has_echoes = self.has_echoes or self.is_echo[id]
     end
+    if self.clusters[id] then origins.forward(session.state, id, self.clusters[id]) end
     for i = 1, self.is_echo[id] and #indexes or 0 do skipped[indexes[i]] = true end
   end
 end
