@@ -74,14 +74,38 @@ local function run(world, topic, path, catch_up)
   end
 end
 
+function remote.drop_target(worker, request)
+  worker.using(request.path, false, function(store)
+    if store:topic(request.topic) then worker.must(store:delete_topic(request.topic)) end
+  end)
+end
+
+-- A second site and the target mirror to each other. The comparison finds any echo.
+local function exchange(world, topic, path)
+  local peer = path .. "-peer"
+  configs.prepare_target(world, topic, peer)
+  world:command { "copy", "--source-id", "target", path, topic.name, peer }
+  world:command { "copy", "--source-id", "peer", peer, topic.name, path }
+  world:remove(peer)
+end
+
+--- With `drop` the target's topic is deleted first, and its progress is retained.
 steps.mirror = {
-  weight = 4,
-  draw = function(r) return draw.reader(r, {}) end,
+  weight = 5,
+  draw = function(r)
+    return draw.reader(r, { drop = r:chance(0.2) or nil, peer = r:chance(0.3) or nil })
+  end,
   run = function(world, step, topic)
     local path = "mirror-" .. topic.name
     local arguments = { "copy", "--source-id", "lifecycle", "store", topic.name, path }
+    if step.drop and world.outside[path] and world.outside[path].exists then
+      world:call("observer", "drop_target", { path = path, topic = topic.name })
+    end
     return run(world, topic, path, function(justified)
-      return world:finish_command(world:start_reader(arguments, step), justified)
+      local done, why = world:finish_command(world:start_reader(arguments, step), justified)
+      world.outside[path].exists = world.outside[path].exists or done ~= nil
+      if done and step.peer and world:has_release "0.4.0" then exchange(world, topic, path) end
+      return done, why
     end)
   end,
 }
