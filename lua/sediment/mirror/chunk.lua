@@ -1,6 +1,7 @@
 -- The records of one transaction of a mirror, outside the Lua heap.
 local core = require "sediment.core"
 local must = require("sediment.base.check").or_throw
+local source_header = require "sediment.base.source_header"
 
 ---@class sediment.mirror.chunk
 ---@field buffer any
@@ -10,22 +11,12 @@ local must = require("sediment.base.check").or_throw
 ---@field condition? fun(tx: sediment.transaction) raises if a local target must not take the chunk
 ---@field keys? table<string, true> of its first `indexed` records
 ---@field indexed? integer
-local Chunk = { SOURCE_HEADER = "sediment.source" }
+local Chunk = { SOURCE_HEADER = source_header.NAME, source_of = source_header.id }
 Chunk.__index = Chunk
 
 ---@return sediment.mirror.chunk
 function Chunk.new()
   return setmetatable({ buffer = core.buffer(), spans = {}, count = 0, bytes = 0 }, Chunk)
-end
-
---- The id of the source that has mirrored a record.
----@param headers? table[]
----@return string?
-function Chunk.source_of(headers)
-  for i = headers and #headers or 0, 1, -1 do
-    local header = (headers --[[@as table[] ]])[i]
-    if header[1] == Chunk.SOURCE_HEADER then return header[2] end
-  end
 end
 
 --- With `releases`, the memory is returned too.

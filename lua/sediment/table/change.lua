@@ -12,6 +12,7 @@ local lookahead = require "sediment.table.memory.lookahead"
 local offsets = require "sediment.table.offsets"
 local retention = require "sediment.table.retention"
 local shown_key = require "sediment.table.shown_key"
+local source_header = require "sediment.base.source_header"
 
 local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
 
@@ -102,6 +103,7 @@ local function resolve(change, state, key, own, instant)
     local headers, code
     text, headers, code = with_headers(state, key, own, text, offset, p)
     if not text then return text == false and "again" or nil, headers, code end
+    headers = source_header.without(headers) -- The new record is not the mirrored source's.
     if headers then options = check.copy_with(options or {}, "headers", headers) end
   end
   local value, new_deadline = change.decide(text, deadline, state.log.now(state.store))
