@@ -14,6 +14,8 @@ local FOREVER = 2 ^ 62
 ---@field offset integer
 ---@field timestamp integer
 ---@field is_expiry? boolean nil if compaction has removed the evidence
+---@field is_repeated? boolean it follows another tombstone, and is not dated at a deadline
+---@field headers? table[]
 
 -- Some topics date the tombstone later, and a tiered one may give it the value's own timestamp.
 local function is_dated_for(config, tombstone, deadline, timestamp, now)
@@ -38,11 +40,12 @@ function expiries.classify(log, p, tombstones, pace)
   for q = 0, tombstones[1] and must(log:count()) - 1 or -1 do
     for offset, key, value, timestamp, headers in log.topic:records { partition = q } do
       if pace then pace(record_size(key, value, headers)) end
-      local its = value and by_key[key]
-      local deadline = its and headers and core.deadline(headers)
+      local its = by_key[key]
+      local deadline = its and value and headers and core.deadline(headers)
       if deadline then deadlines[key][deadline] = true end
       for i = 1, its and q == p and #its or 0 do
-        if offset < its[i].offset then
+        if offset < its[i].offset then its[i].is_repeated = not value end
+        if offset < its[i].offset and value then
           its[i].is_expiry = deadline and is_dated_for(config, its[i], deadline, timestamp, now)
             or false
         end
@@ -52,7 +55,9 @@ function expiries.classify(log, p, tombstones, pace)
   local start, message, code, rewritten_end = core.bounds(log.topic, p)
   must(start, message, code)
   for _, tombstone in ipairs(tombstones) do
-    if deadlines[tombstone.key][tombstone.timestamp] then tombstone.is_expiry = true end
+    if deadlines[tombstone.key][tombstone.timestamp] then
+      tombstone.is_expiry, tombstone.is_repeated = true, false
+    end
     if tombstone.offset >= rewritten_end then tombstone.is_expiry = tombstone.is_expiry or false end
   end
 end

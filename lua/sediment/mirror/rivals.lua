@@ -1,8 +1,9 @@
 -- Keeps one source's expiry from deleting another's value in a shared, compacted, local target.
 -- The target's shared table knows each key's latest record. Failures are raised as error objects.
-local Chunk = require "sediment.mirror.chunk"
 local call = require "sediment.admin.call"
 local expiries = require "sediment.mirror.expiries"
+local relayed = require "sediment.mirror.relayed"
+local source_header = require "sediment.base.source_header"
 
 local must = call.must
 
@@ -13,6 +14,7 @@ local DOUBT = "tombstones that were compacted before they were mirrored may have
 ---@field session sediment.mirror.session
 ---@field state? sediment.table
 ---@field seen table<string, string> for the chunk: where the records are that it may delete
+---@field has_skipped? boolean a value that had already expired
 local Rivals = {}
 Rivals.__index = Rivals
 
@@ -27,7 +29,7 @@ end
 local function is_foreign(target, record)
   local is_ours, offset = false, record.offset
   for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
-    is_ours = Chunk.source_of(headers) == target.source_id
+    is_ours = source_header.id(headers) == target.source_id
   end
   return not is_ours
 end
@@ -44,6 +46,33 @@ local function depend(self, key, record)
       end
     end
   end
+end
+
+-- Returns the indexes of the expired values, and of the tombstones that may be expiries.
+local function find_endings(source, records, now)
+  local endings, found = records:endings(now), {}
+  -- The first ttl may be more recent than the session's copy of the configs.
+  local expires = endings[1]
+    and (source.is_cluster or must(source.log.topic:config())["key.expiry"])
+  for _, i in ipairs(endings) do
+    local record = records:record(i)
+    -- An expiry has no headers of its own.
+    if record.value or expires and not source_header.without(record.headers) then
+      table.insert(found, i)
+    end
+  end
+  return found
+end
+
+local function classify(self, p, threats)
+  local session, tombstones = self.session, {}
+  for _, record in pairs(threats) do
+    if record.value then self.has_skipped = true else table.insert(tombstones, record) end
+  end
+  if session.source.is_cluster then
+    return relayed.classify(session, p, tombstones, self.has_skipped)
+  end
+  expiries.classify(session.source.log, p, tombstones, session.pace)
 end
 
 -- Returns the records that would end another source's value, by index.
@@ -71,22 +100,18 @@ end
 function Rivals:select(p, records, skipped)
   local session = self.session
   local source, target = session.source, session.target
-  local applies = target.source_id and not target.is_cluster and not source.is_cluster
+  local applies = target.source_id and not target.is_cluster
     and target.config["cleanup.policy"]:find "compact"
-  local endings = applies and records:endings(target:now()) or {}
-  -- The first ttl may be more recent than the session's copy of the configs.
-  if not (endings[1] and must(source.log.topic:config())["key.expiry"]) then return end
-  local threats, tombstones, written = find_threats(self, records, endings, skipped), {}, {}
+  local endings = applies and find_endings(source, records, target:now()) or {}
+  if not endings[1] then return end
+  local threats, written = find_threats(self, records, endings, skipped), {}
   if not next(threats) then return end
-  for _, record in pairs(threats) do
-    if not record.value then table.insert(tombstones, record) end
-  end
-  expiries.classify(source.log, p, tombstones, session.pace)
+  classify(self, p, threats)
   -- Once the chunk has a record of the key, the latest value is this source's.
   for i = 1, #records do
     local threat = threats[i]
     local key = (threat or records:record(i)).key
-    local may_be_expiry = threat and threat.is_expiry ~= false
+    local may_be_expiry = threat and threat.is_expiry ~= false and not threat.is_repeated
     if may_be_expiry and not (written[key] or session.chunk:has_key(key)) then
       skipped[i] = true
       local is_certain = threat.value or threat.is_expiry

@@ -1,0 +1,91 @@
+-- What a shared target takes for an expiry, for a deletion and for another site's record.
+local sediment = require "sediment"
+local sites = require "mirror.sites"
+local support = require "support"
+
+local MINUTE = 60000
+local COMPACT = { cleanup_policy = "compact" }
+local mirror = sites.mirror
+
+local function value_of(site, key)
+  local state = assert(site.store:table "t")
+  local value = state:get(key)
+  state:close()
+  return value
+end
+
+local function pass(minutes, site)
+  support.now = support.now + minutes * MINUTE
+  if site then assert.equal(0, assert(site.store:maintain()).failed) end
+end
+
+describe("a site", function()
+  before_each(function() support.now = sediment.now() - 600 * MINUTE end)
+  after_each(function() support.cleanup() end)
+
+  local function sync(paris, rome)
+    assert.same({}, mirror(paris, rome, "paris").warnings)
+    assert.same({}, mirror(rome, paris, "rome").warnings)
+  end
+
+  for name, renew in pairs {
+    ["a table"] = function(store) return assert(store:table "t"):expire("k", "1d") end,
+    ["a shared table"] = function(store) return assert(store:kv "t"):expire("k", "1d") end,
+    ["a transaction"] = function(store)
+      local state = assert(store:kv "t")
+      return store:transaction(function(tx)
+        assert(tx:expire(state, "k", "2h"))
+        return assert(tx:expire(state, "k", "1d"))
+      end)
+    end,
+  } do
+    it("sends back what it renews in " .. name, function()
+      local paris, rome = sites.new(COMPACT), sites.new(COMPACT)
+      assert(paris.topic:append("k", "ana", { ttl = "1h", headers = { trace = "7" } }))
+      sync(paris, rome)
+      assert(renew(rome.store))
+      sync(paris, rome)
+      local records = support.contents(rome.topic, 0)
+      assert.same({ "trace", "7" }, records[#records].headers[1])
+      pass(180, paris)
+      sync(paris, rome)
+      assert.same({ "ana", "ana" }, { value_of(paris, "k"), value_of(rome, "k") })
+    end)
+  end
+
+  it("without key.expiry does not hide another's value with an expired one", function()
+    local one = sites.new { cleanup_policy = "compact", key_expiry = false }
+    local two, hub = sites.new(COMPACT), sites.new()
+    assert(one.topic:append("k", "one", { ttl = "1m" }) and one.topic:append("other", nil))
+    pass(2)
+    assert(two.topic:append("k", "two") and two.topic:append("other", "two"))
+    mirror(two, hub, "two")
+    mirror(one, hub, "one")
+    assert.same({ "two" }, { value_of(hub, "k"), value_of(hub, "other") })
+  end)
+
+  it("with LogAppendTime deletes another's value after its own has expired", function()
+    local one = sites.new { cleanup_policy = "compact", message_timestamp_type = "LogAppendTime" }
+    local two, hub = sites.new(COMPACT), sites.new()
+    assert(one.topic:append("k", "one", { ttl = "1m" }) and two.topic:append("k", "two"))
+    mirror(one, hub, "one")
+    mirror(two, hub, "two")
+    pass(2, one)
+    mirror(one, hub, "one")
+    assert.equal("two", value_of(hub, "k"))
+    pass(10)
+    assert(one.topic:append("k", nil))
+    mirror(one, hub, "one")
+    assert.is_nil(value_of(hub, "k"))
+  end)
+
+  it("deletes another's value with a tombstone that has headers, also after compaction", function()
+    local paris, rome = sites.new(COMPACT), sites.new(COMPACT)
+    assert(paris.topic:append("session", "x", { ttl = "30d" }) and rome.topic:append("k", "v"))
+    sync(paris, rome)
+    assert(paris.topic:append("k", nil, { headers = { reason = "logout" } }))
+    assert(paris.topic:roll() and paris.topic:compact { force = true })
+    sync(paris, rome)
+    assert.is_nil(value_of(rome, "k"))
+  end)
+end)
