@@ -122,6 +122,65 @@ describe("a cluster", function()
     assert.equal(-1, target.topic:config()["retention.ms"])
   end)
 
+  it("passes it on to a copy's target", function()
+    local target = sites.new()
+    assert.is_nil(sites.copy(cluster {}, target):find "warning")
+    assert.equal(-1, target.topic:config()["retention.ms"])
+  end)
+
+  describe("between a site and a shared local target", function()
+    local COMPACT = { cleanup_policy = "compact" }
+    local one, middle, hub
+
+    local function forward(id)
+      sites.mirror(one, middle, id)
+      return sites.mirror(middle, hub, "middle").warnings
+    end
+
+    local function begin(id, ttl)
+      one, middle, hub = sites.new(COMPACT), cluster(), sites.new(COMPACT)
+      assert(one.topic:append("k", "old", { ttl = ttl }))
+      for i = 1, 600 do assert(one.topic:append("filler" .. i, "v")) end
+      forward(id)
+      assert(hub.topic:append("k", "renewed", { ttl = ttl and "1d" }))
+    end
+
+    local function value() return (assert(hub.store:table "t"):get "k") end
+
+    for title, case in pairs {
+      ["an expiry"] = { id = "one" },
+      ["an expiry without a source id"] = {},
+      ["an expiry whose value the target has compacted"] = { id = "one", compacts = true },
+    } do
+      it("does not let " .. title .. " delete a newer value", function()
+        begin(case.id, "1m")
+        if case.compacts then assert(hub.topic:roll() and hub.topic:compact { force = true }) end
+        support.now = support.now + HOUR
+        assert(one.store:maintain())
+        assert.same({}, forward(case.id))
+        assert.equal("renewed", value())
+      end)
+    end
+
+    it("lets a deletion pass", function()
+      begin("one", "1h")
+      assert(one.topic:append("k", nil))
+      assert.same({}, forward "one")
+      assert.is_nil(value())
+    end)
+
+    it("is not read again for a deletion if no key has a ttl", function()
+      local relayed = require "sediment.mirror.relayed"
+      local look_back = relayed.look_back
+      finally(function() relayed.look_back = look_back end)
+      rawset(relayed, "look_back", function(_, _, tombstones) assert.same({}, tombstones) end)
+      begin "one"
+      assert(one.topic:append("k", nil))
+      assert.same({}, forward "one")
+      assert.is_nil(value())
+    end)
+  end)
+
   it("gets warnings about its configs", function()
     local source = sites.new { cleanup_policy = "compact", key_expiry = true }
     local target =

@@ -188,12 +188,33 @@ describe("the target of a copy or a mirror", function()
       ["reject.*before.max.ms=1h"] = { { message_timestamp_before_max_ms = HOUR } },
       ["reject.*after.max.ms"] = { {}, { message_timestamp_after_max_ms = 1 } },
       ["reject.*max.message.bytes=1000"] = { {}, { max_message_bytes = 1000 } },
+      ["will delete.*retention.ms=7d"] = { { cleanup_policy = "compact" }, {} },
+      ["will delete.*cleanup.policy=compact"] = { {}, { cleanup_policy = "compact" } },
       ["does not delete them"] = { { key_expiry = true }, { key_expiry = false } },
     } do
       local said = sites.copy(sites.new(configs[1]), sites.new(configs[2]))
       assert.matches("warning: .*" .. pattern, said)
     end
   end)
+
+  for title, case in pairs {
+    ["no policy script"] = { "it lacks the source's policy script 'script'" },
+    ["another script of that name"] = {
+      "its policy script 'script' differs", text = 'return { key = function() return "keep" end }',
+    },
+  } do
+    it("gets a warning if it has " .. title, function()
+      local config = { cleanup_policy = "compact", policy_script = "script" }
+      local source = new_site({}, config)
+      local function new_target()
+        local target = new_site({}, case.text and config or { cleanup_policy = "compact" })
+        if case.text then assert(target.store:policy("script", case.text)) end
+        return target
+      end
+      assert.matches(case[1], table.concat(sites.mirror(source, new_target()).warnings))
+      assert.matches(case[1], (sites.copy(source, new_target())))
+    end)
+  end
 
   it("is no internal topic", function()
     local source, path = sites.new {}, support.path()

@@ -236,13 +236,18 @@ local function make_topic(store, name, source, path, wants)
   if own then count, message, code = source:count() end
   if not count then return nil, message, code end
   local heir = { own = own, source = wants.mirrored, is_shared = wants.is_shared, is_cluster = address.is_cluster(path) }
+  heir.is_mirror = wants.mirrored ~= nil
+  if source.is_cluster and not heir.source then
+    heir.source, message, code = source.topic:config()
+    if not heir.source then return nil, message, code end
+  end
   local function define(keeps_limits, tell)
     local given = fitting(inheritance.configs(heir, keeps_limits), source, store, path, tell)
     given.partitions, given.replication = count, wants.replication
     for config, value in pairs(wants.configs or {}) do given[cluster_configs.canonical((tostring(config):gsub("_", ".")))] = value end
     return define_topic(store, path, name, given)
   end
-  if not (heir.source and heir.is_cluster) then return define(false, wants.tell) end
+  if not (heir.is_mirror and heir.is_cluster) then return define(false, wants.tell) end
   -- A provider may cap the size of records, and Kafka before 3.6 has other configs for timestamps. An invalid config is raised.
   local ok, topic, why, what = pcall(define, false, wants.tell)
   if ok and what ~= "policy" then return topic, why, what end

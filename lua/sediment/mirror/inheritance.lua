@@ -8,7 +8,8 @@ local RECORD_BYTES = 16 * MIB
 
 ---@class sediment.mirror.heir
 ---@field own table<string, any> the source's own configs, and the saved defaults that count as such
----@field source? table<string, any> all of the source's configs, for a mirror
+---@field source? table<string, any> all of the source's configs, for a mirror or of a cluster
+---@field is_mirror? boolean
 ---@field is_shared? boolean the mirror has a source id
 ---@field is_cluster boolean the target is
 
@@ -44,8 +45,7 @@ local function unlimited() return "forever" end
 
 --- `rule(value, heir)` returns the target's value, or nil for its default. `mirror` replaces it for
 --- a mirror. With `saved`, the source's saved default counts as its own value, because the target
---- could otherwise delete at another time. For a mirror, so does a broker's default that is longer
---- than `usual`.
+--- could otherwise delete at another time. So does a broker's default that is longer than `usual`.
 ---@type table<string, { rule: function, mirror: function?, saved: boolean?, usual: integer? }>
 inheritance.CONFIGS = {
   ["cleanup.policy"] = {
@@ -98,7 +98,7 @@ function inheritance.configs(heir, keeps_limits)
   local configs = {}
   for name, value in pairs(heir.own) do configs[name] = value end
   for name, row in pairs(inheritance.CONFIGS) do
-    local rule = heir.source and row.mirror or row.rule
+    local rule = heir.is_mirror and row.mirror or row.rule
     if keeps_limits and (rule == record_room or rule == segment_room or rule == unlimited) then
       rule = row.rule
     end

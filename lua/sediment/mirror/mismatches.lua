@@ -36,11 +36,32 @@ function mismatches.deletion(source, target)
     local is_shorter = compacts and has_policy(source, "compact") and target[name] < source[name]
     if is_shorter then table.insert(names, name) end
   end
-  local script = target["policy.script"] or ""
-  if script ~= "" and script ~= source["policy.script"] then
-    table.insert(names, "policy.script")
-  end
   return sentence("the target will delete records that the source keeps", target, names)
+end
+
+local function script_of(config, log)
+  local name = config["policy.script"] or ""
+  if name == "" then return nil end
+  return name, (log.store:policy(name))
+end
+
+--- Scripts are compared by their text, because each store has its own names.
+---@param source table
+---@param target table
+---@param source_log table an end; see ends.lua
+---@param target_log table
+---@return string?
+function mismatches.policy(source, target, source_log, target_log)
+  local start = "the target may delete records that the source keeps: "
+  local ours, our_text = script_of(source, source_log)
+  local theirs, their_text = script_of(target, target_log)
+  if our_text == their_text then return nil end
+  if theirs then
+    return start .. ("its policy script '%s' differs from the source's"):format(theirs)
+  end
+  local limit = math.min(retention(target, "retention.ms"), retention(target, "retention.bytes"))
+  if limit == math.huge and not has_policy(target, "compact") then return nil end
+  return start .. ("it lacks the source's policy script '%s'"):format(ours)
 end
 
 ---@param _ table

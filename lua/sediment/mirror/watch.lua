@@ -52,6 +52,7 @@ local function compare(self)
     target.config = must(target.log.topic:config())
   end
   warn("deletion", mismatches.deletion(source.config, target.config))
+  warn("policy", mismatches.policy(source.config, target.config, source.log, target.log))
   warn("timestamps", mismatches.timestamps(source.config, target.config))
   warn("expiry", expires and target.config["key.expiry"]
     and mismatches.expiry(source.config, target.config) or nil)

@@ -8,7 +8,9 @@ local ends = require "sediment.mirror.ends"
 local follow = require "sediment.command.copy.follow"
 local groups = require "sediment.mirror.plain.groups"
 local Journal = require "sediment.mirror.plain.journal"
+local mirrored = require "sediment.mirror.plain.mirrored"
 local mismatches = require "sediment.mirror.mismatches"
+local offsets = require "sediment.local.offsets"
 local options = require "sediment.mirror.options"
 local Partition = require "sediment.mirror.plain.partition"
 local partitioning = require "sediment.admin.partitioning"
@@ -226,7 +228,8 @@ local function begin_partitions(self, config, times)
   for _, p in ipairs(numbers) do
     if p < count or not self.grows then
       local partition = Partition.new(self.source, self.target, self.journal, p, times, config)
-      must(partition:begin())
+      local begun, message, code = partition:begin()
+      must(begun, partition.has_foreign and mirrored.explain(self.target) or message, code)
       self.partitions[#self.partitions + 1] = partition
     end
   end
@@ -267,8 +270,8 @@ local function match_configs(self, config)
   if not self.source.topic then return config end
   local source = must(self.source.topic:config())
   if source["key.expiry"] and self.target:enable_expiry() then config = must(self.target.topic:config()) end
-  for _, mismatch in ipairs { mismatches.rejection, mismatches.expiry } do
-    local warning = mismatch(source, config)
+  for _, mismatch in ipairs { mismatches.rejection, mismatches.deletion, mismatches.policy, mismatches.expiry } do
+    local warning = mismatch(source, config, self.source, self.target)
     if warning then text.complain(NAME, "warning: " .. warning) end
   end
   for _, partition in ipairs(self.partitions) do partition.config, partition.source_config = config, source end
@@ -318,6 +321,7 @@ local function with_journal(self, body)
   if not journal and core.caught_signal() then return 128 + core.caught_signal() end
   if not journal then return nil, message, code end
   self.journal = journal
+  offsets.make_permanent(self.target.store, journal.group) -- Without its progress, a copy cannot resume.
   return using(journal, body)
 end
 

@@ -30,6 +30,9 @@ local function named(self) return ("%s-%d"):format(self.source.name, self.p) end
 
 -- ------------------------------------------------------------------------------------------------------------------------- beginning
 
+local NOT_EMPTY = "partition %d of '%s' in the target has records that were not copied there: copy to an empty topic. " ..
+  "If an earlier copy wrote them, its progress in group '%s' has expired or was deleted"
+
 local function begin_anew(self)
   local start, message, code = self.target:earliest(self.p)
   local log_end, first
@@ -37,8 +40,8 @@ local function begin_anew(self)
   if log_end then first, message, code = self.source:earliest(self.p) end
   if not first then return nil, message, code end
   if start ~= log_end then
-    return nil, ("partition %d of '%s' in the target has records that were not copied there: copy to an empty topic"):format(
-      self.p, self.target.name), "exists"
+    self.has_foreign = true
+    return nil, NOT_EMPTY:format(self.p, self.target.name, self.journal.group), "exists"
   end
   self.state = { topic = self.source.name, first = first, base = log_end, from = first, at = log_end, count = 0, digest = ("0"):rep(16),
                  times = self.times, runs = {}, deleted = 0, checked = math.max(first, (self.source:purge_floor(self.p) or -1) + 1) }
@@ -62,6 +65,7 @@ local function foreign(self, log_end)
     return nil, ("partition %d of '%s' in the target ends at offset %.0f, the copy at %.0f: it has lost records"):format(
       self.p, self.target.name, log_end, self.state.at), "exists"
   end
+  self.has_foreign = true
   return nil, ("partition %d of '%s' in the target has records up to offset %.0f that were not copied there"):format(
     self.p, self.target.name, log_end) .. SOMEBODY, "exists"
 end
