@@ -1,6 +1,8 @@
 /* A store's files and their batches, for lua/sediment/admin. */
 #include "inspect/files.h"
 
+#include <string.h>
+
 #include "base/mem.h"
 #include "format/codec.h"
 #include "lua/local.h"
@@ -65,6 +67,16 @@ static void report_batch(lua_State *L, const sdm_batch *b, int64_t position) {
   lua_call(L, 1, 0);
 }
 
+/* The header that erase gives its own tombstones has no value, and so holds no data. */
+static bool has_data(const sdm_record *r) {
+  static const char ERASED[] = "sediment.erased";
+  sdm_header h;
+  if (r->value_size >= 0 || r->header_count > 1) return true;
+  if (r->header_count == 0) return false;
+  return !sdm_header_decode(r->headers, r->headers + r->headers_size, &h) || h.value_size > 0 ||
+         (size_t)h.name_size != sizeof ERASED - 1 || memcmp(h.name, ERASED, sizeof ERASED - 1) != 0;
+}
+
 static int report_records(lua_State *L, sdm_file_scan *scan, const sdm_batch *b) {
   sdm_record r;
   int rc;
@@ -77,7 +89,7 @@ static int report_records(lua_State *L, sdm_file_scan *scan, const sdm_batch *b)
       lua_pushvalue(L, 3);
       lua_pushlstring(L, r.key, (size_t)r.key_size);
       sdml_pushint(L, r.offset);
-      lua_pushboolean(L, r.value_size >= 0 || r.header_count > 0);
+      lua_pushboolean(L, has_data(&r));
       lua_pushboolean(L, sdm_batch_is(b, SDM_ATTR_TRANSACTIONAL));
       lua_call(L, 4, 0);
     }
