@@ -23,7 +23,8 @@ describe("a shared table that is only read", function()
 
   local function other_store()
     local other = support.open(directory .. "/other")
-    assert(other:topic("kv", { partitions = 2 }):append("a", "1", { partition = 0 }))
+    local config = { cleanup_policy = "compact", partitions = 2 }
+    assert(other:topic("kv", config):append("a", "1", { partition = 0 }))
     assert(other:close())
   end
 
