@@ -4,18 +4,21 @@
 --
 -- The progress commits with the records, before their offsets are known. So it has the least offset
 -- that the last one can get, which is exact unless others write too.
-local Chunk = require "sediment.mirror.chunk"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local record_size = require "sediment.base.record_size"
 
 local must = call.must
 
-local ASK_MS = 1000
+local ASK_MS, GROWTH = 1000, 32
+local FOREIGN = "another producer writes to topic '%s' of the target, which belongs to this "
+  .. "mirror, so it differs from the source"
 
 ---@class sediment.mirror.arrivals
 ---@field target sediment.mirror.target
 ---@field ends table<integer, integer> by partition, an offset that the log has reached
+---@field own table<integer, integer> where the mirror's records end, if it owns a local topic
+---@field turn integer how often `check` has asked a cluster
 ---@field asked_ms number when a cluster was last asked for them
 local Arrivals = {}
 Arrivals.__index = Arrivals
@@ -23,7 +26,8 @@ Arrivals.__index = Arrivals
 ---@param target sediment.mirror.target
 ---@return sediment.mirror.arrivals
 function Arrivals.new(target)
-  return setmetatable({ target = target, ends = {}, asked_ms = -math.huge }, Arrivals)
+  local self = { target = target, ends = {}, own = {}, turn = 0, asked_ms = -math.huge }
+  return setmetatable(self, Arrivals)
 end
 
 -- The target may replace timestamps and add headers.
@@ -38,16 +42,46 @@ local function note_end(self, p, log_end)
   self.ends[p] = log_end
 end
 
+-- Tombstones do not count, because the target appends its own for expired keys.
+local function find_strangers(self, p, log_end)
+  local target, own = self.target, self.own[p]
+  if target.source_id or self.has_strangers or not own or log_end <= own then return end
+  local from = math.max(own, must(target.log:earliest(p)))
+  local next_record, _, _, reader = target.log:records(p, from, log_end)
+  for _, _, value in next_record do
+    self.has_strangers = value ~= nil
+    if value then break end
+  end
+  if reader then reader:close() end
+  self.own[p] = log_end
+  if self.has_strangers then target.warn("producer", FOREIGN:format(target.name)) end
+end
+
 local function end_of(self, p)
   local log, now = self.target.log, core.monotonic_ms()
   if not log.is_cluster then
     note_end(self, p, must(log:latest(p)))
+    find_strangers(self, p, self.ends[p])
   elseif not self.ends[p] or now - self.asked_ms >= ASK_MS then
     local ends = must(require("sediment.kafka.core").ends(log.topic, must(log:count()), true))
     for i, log_end in ipairs(ends) do note_end(self, i - 1, log_end) end
     self.asked_ms = now
   end
   return self.ends[p] or 0
+end
+
+--- Raises if the topic has been deleted or has lost records. To save traffic, it asks a cluster
+--- about one partition at a time.
+function Arrivals:check()
+  local log = self.target.log
+  if log.is_cluster then
+    local list = {}
+    for p, log_end in pairs(self.ends) do list[#list + 1] = log_end > 0 and p or nil end
+    self.turn = self.turn + 1
+    local p = list[1] and list[self.turn % #list + 1] or 0
+    return note_end(self, p, must(log:latest(p)))
+  end
+  for p = 0, must(log:count()) - 1 do end_of(self, p) end
 end
 
 --- Returns what the progress must say of each partition once a chunk is committed.
@@ -69,16 +103,16 @@ function Arrivals:expect(chunk)
   return expected
 end
 
---- Call after a commit, with the first result of Target:commit.
+--- Call after a commit, with the first result of Target:commit and the progress that it had.
 ---@param written any
-function Arrivals:committed(written)
+---@param places table<integer, sediment.mirror.place>
+function Arrivals:committed(written, places)
   for i = 1, type(written) == "table" and #written or 0, 3 do
     if written[i] == self.target.name then self.ends[written[i + 1]] = written[i + 2] + 1 end
   end
-end
-
-local function is_ours(target, headers)
-  return not target.source_id or Chunk.source_of(headers) == target.source_id
+  for p, place in pairs(places) do
+    if place.sent then self.own[p] = math.max(self.own[p] or 0, place.sent + 1) end
+  end
 end
 
 local function record_at(target, p, offset, isolation)
@@ -96,7 +130,22 @@ local function is_committed(target, p, offset)
   local stable = must(require("sediment.kafka.core").ends(topic, p + 1, false))[p + 1]
   if stable > offset then return record_at(target, p, offset, "committed") ~= nil end
   local first_open = record_at(target, p, stable, "uncommitted")
-  return not (first_open and is_ours(target, first_open.headers))
+  return not (first_open and target:is_ours(first_open.headers))
+end
+
+-- Returns true if the record is there, and false if only without its commit.
+local function search(target, p, place, range, pace)
+  local next_record, _, _, reader = target.log.topic:records(range)
+  local found
+  for offset, key, value, _, headers in next_record do
+    pace(record_size(key, value, headers))
+    if target:is_ours(headers) and digest_of(key, value) == place.sent_digest then
+      found = is_committed(target, p, offset)
+      if found then break end
+    end
+  end
+  if reader then reader:close() end
+  return found
 end
 
 --- Returns nil if the target has the last record that was sent to a partition, or has deleted it by
@@ -112,22 +161,21 @@ function Arrivals:missing(p, place, pace)
   if p >= must(target.log:count()) then return 1 end
   local log_end = must(target.log:latest(p, from + 1))
   if log_end <= from then return from + 1 - log_end end
-  if must(target.log:earliest(p)) > from then return nil end
-  -- Another source's open transaction must not hide it.
-  local range = { partition = p, from = from, to = log_end, isolation = "uncommitted" }
-  local next_record, _, _, reader = target.log.topic:records(range)
-  local is_undone = false
-  for offset, key, value, _, headers in next_record do
-    pace(record_size(key, value, headers))
-    local is_sent = is_ours(target, headers) and digest_of(key, value) == place.sent_digest
-    if is_sent and is_committed(target, p, offset) then
-      if reader then reader:close() end
-      return nil
-    end
-    is_undone = is_undone or is_sent
+  self.ends[p], self.own[p] = log_end, from + 1
+  -- In a shared topic, the record may be gone together with another writer's tombstone.
+  if target.source_id and (target.log:purge_floor(p) or -1) >= from then return nil end
+  local is_undone, length = false, 1 -- What follows the record may be large, and is not needed.
+  while from < log_end do
+    if must(target.log:earliest(p)) > place.sent then return nil end
+    -- Another source's open transaction must not hide it.
+    local to = math.min(log_end, from + length)
+    local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
+    local found = search(target, p, place, range, pace)
+    if found then return nil end
+    is_undone, from, length = is_undone or found == false, to, length * GROWTH
   end
   -- Retention may have overtaken the search.
-  if must(target.log:earliest(p)) > from then return nil end
+  if must(target.log:earliest(p)) > place.sent then return nil end
   return not is_undone and target.log:may_compact(p) and 0 or 1
 end
 

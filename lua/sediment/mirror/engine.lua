@@ -16,8 +16,9 @@ local progress = require "sediment.mirror.progress"
 local KIB, MIB = 1024, 1024 * 1024
 local IDLE_MS, STANDBY_MS, FIRST_RETRY_MS, LAST_RETRY_MS = 250, 500, 100, 3000
 local REPORT_MS, HEARTBEAT_MS, FAST_MS, BATCH_BYTES = 1000, 10000, 1000, 1000000
--- After a longer pause, a session would download records to verify its source.
-local LONGEST_IDLE_MS = 1500
+local LONGEST_IDLE_MS = 10000
+local RENAMED = "the last mirror named '%s' had another target, %s. If both are in use, give each "
+  .. "a name of its own, or the source may delete records that one of them has not sent"
 local ABORTED = "the cluster aborted the transaction, because it timed out or its id was taken"
 local TAKEN_OVER = "another mirror with the same source id has taken over topic '%s'"
 local CARRIED = { "records", "errors", "lost", "rejected", "success_ms", "lag", "oldest_ms" }
@@ -79,7 +80,7 @@ end
 
 local function session_fields(self)
   local scheduler, pacer = self.scheduler, self.scheduler:pacer(true)
-  local fields = { job = self.job }
+  local fields = { job = self.job, sent_before = self.stats.records }
   function fields.notify(message) table.insert(self.notices, message) end
   function fields.warn(name, message) self.warnings:set(name, message, self.notices) end
   function fields.sleep(ms)
@@ -140,6 +141,13 @@ local function lead(self)
     call.fail("busy", "a mirror of this name is running with another store or topic, %s", last.peer)
   end
   for _, name in ipairs(CARRIED) do stats[name] = (last or stats)[name] end
+  -- Release 0.3.0 has saved a relative path if the directory was missing.
+  if last and last.peer ~= reporter.peer and last.records > 0 then
+    local is_other = role == "source" and (last.peer:find "^/" or last.peer:find "://")
+    self.warnings:set("name", is_other and RENAMED:format(self.job.name, last.peer) or nil,
+      self.notices)
+    stats.records = 0
+  end
   self.is_leader = is_leader
   return is_leader
 end
@@ -223,7 +231,8 @@ local function work(self, is_awaited)
   if session.cursor then return 0 end
   if self.is_idle and self.source.is_cluster then
     local poll_ms = idle_polls.interval_ms(self.job.topic, self.source.count)
-    return math.max(IDLE_MS, math.min(poll_ms, LONGEST_IDLE_MS))
+    local is_urgent = is_awaited or session.is_held
+    return is_urgent and IDLE_MS or math.max(IDLE_MS, math.min(poll_ms, LONGEST_IDLE_MS))
   end
   self.is_idle = self.is_idle and not is_awaited
   return self.is_idle and 1 or math.max(1, self.job.linger_ms - took_ms)
@@ -272,6 +281,7 @@ function Engine:step(is_awaited)
   note_progress(self)
   self.is_changed = self.warnings:publish(self.stats) or self.is_changed
   if not ok then delay_ms = fail(self, delay_ms) end
+  if self.session then self.session.pause_ms = delay_ms end
   report(self, is_awaited and self.is_changed and self.completed > completed)
   return result(self, delay_ms)
 end

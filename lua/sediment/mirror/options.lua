@@ -106,6 +106,13 @@ local function choose_scheduler(given, host_scheduler, handle)
   return scheduler, true
 end
 
+-- A directory that is yet to be created gets the name that it will have.
+local function absolute(path)
+  local parent, name = path:match "^(.-)([^/]+)/*$"
+  parent = parent and core.real_path(parent == "" and "." or parent)
+  return core.real_path(path) or parent and parent:gsub("/$", "") .. "/" .. name or path
+end
+
 -- The program's own local store is used where the engine runs beside it. Otherwise the program
 -- maintains that store, and the mirror's connection need not.
 local function settle_side(side, handle, scheduler, is_threaded)
@@ -121,7 +128,7 @@ local function settle_side(side, handle, scheduler, is_threaded)
   elseif store and is_threaded then
     side.options.background = false
   end
-  side.path = core.real_path(side.path) or side.path
+  side.path = absolute(side.path)
 end
 
 local function config_of(given, handle)

@@ -16,6 +16,7 @@ local progress = {}
 ---@field digest? string of all of them
 ---@field sent? integer the least offset that the last record has in the target (arrivals.lua)
 ---@field sent_digest? string
+---@field replay_end? integer records before it may have been sent before (replay.lua)
 
 ---@class sediment.mirror.progress
 ---@field topic string of the source
@@ -28,21 +29,25 @@ local progress = {}
 ---@field reconcile? "keys"|"values" what must be compared once the mirror has caught up
 ---@field recreated_ms? integer when a recreated source was noticed, until then
 ---@field clusters? string the source ids of clusters whose records were forwarded (origins.lua)
+---@field copied? string the ends of a plain copy in a shared target, whose records have no header
+---@field mutual? integer 1 if the target is mirrored back to the source
+---@field doubt_ms? integer the source may have been rolled back since then, until it is compared
 ---@field places table<integer, sediment.mirror.place> by partition
 
 local HEAD = "mirror 1"
 local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
-  "clusters",
+  "clusters", "copied", "mutual", "doubt_ms",
 }
 local PLACE = {
   "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
-  "digest", "sent", "sent_digest",
+  "digest", "sent", "sent_digest", "replay_end",
 }
 local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
   last_digest = true, samples = true, digest = true, sent_digest = true, clusters = true,
+  copied = true,
 }
 
 local function line_of(values, names)
@@ -87,6 +92,26 @@ function progress.decode(text)
   end
   if not is_whole then call.fail("corrupt", UNREADABLE) end
   return state
+end
+
+--- The offset in the target before which the records are this source's even without its header.
+---@param state sediment.mirror.progress
+---@param p integer
+---@return number
+function progress.copied(state, p)
+  for word in (state.copied or ""):gmatch "%d+" do
+    if p == 0 then return tonumber(word) or 0 end
+    p = p - 1
+  end
+  return 0
+end
+
+--- Asks for a comparison of values, because the source may have other records than were mirrored.
+---@param state sediment.mirror.progress
+function progress.doubt_source(state)
+  local read_ms = 0
+  for _, place in pairs(state.places) do read_ms = math.max(read_ms, place.read_ms) end
+  state.reconcile, state.doubt_ms = "values", state.doubt_ms or read_ms
 end
 
 return progress

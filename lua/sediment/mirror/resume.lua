@@ -1,12 +1,9 @@
 -- Decides where a mirror begins, from the progress in the target and the source as it is now.
 -- Failures are raised as error objects.
-local Journal = require "sediment.mirror.plain.journal"
-local Partition = require "sediment.mirror.plain.partition"
 local Target = require "sediment.mirror.target"
+local adoption = require "sediment.mirror.adoption"
 local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
 local core = require "sediment.core"
-local ends = require "sediment.mirror.ends"
 local progress = require "sediment.mirror.progress"
 local samples = require "sediment.mirror.samples"
 
@@ -14,7 +11,6 @@ local resume = {}
 
 local must = call.must
 
-local SESSION_MS = 6000
 local NOT_EMPTY = "topic '%s' of the target has records that were not mirrored there: "
   .. "mirror to an empty topic, or give each source an id"
 local REWOUND = "topic '%s' of the source has lost records that were mirrored, and may have others "
@@ -23,6 +19,12 @@ local UNPROVEN = "topic '%s' of the source has another id, and only some of its 
   .. "compared; it is taken for the same log, so earlier records are not sent again"
 local UNDONE = "topic '%s' of the source has lost records that were mirrored, as after a power "
   .. "failure or a rollback; the target keeps them"
+local TAKEN = "topic '%s' of the target belongs to a mirror without a source id"
+local DELETED = "topic '%s' of the target was deleted, and the source no longer has %.0f of the "
+  .. "offsets that were mirrored; they count as lost"
+local FORGOTTEN = "the target has no progress of this mirror, which has sent it %.0f records. It "
+  .. "starts again: records that the target still has arrive twice, and those that neither side "
+  .. "has are lost"
 local TRUNCATED = "topic '%s' of the target has lost records that were mirrored, at least %.0f; %s"
 
 --- The place of a partition that the mirror has not read yet.
@@ -35,17 +37,13 @@ function resume.new_place(source, p, position)
   return { position = position, checked = checked, read_ms = core.wall_ms() }
 end
 
---- The progress of a mirror that reads its source from the start.
----@param session sediment.mirror.session
----@param old? sediment.mirror.progress whose counters go on
----@return sediment.mirror.progress
-function resume.from_start(session, old)
-  local source = session.source
+local function from_start(session, old)
+  local source, target_id = session.source, session.target.log:id()
+  old = old or { records = 0, lost = 0, rejected = 0 }
   local state = {
     topic = source.log.name, id = source.id, origin = source.origin, places = {},
-    target_id = session.target.log:id(), records = old and old.records or 0,
-    lost = old and old.lost or 0, rejected = old and old.rejected or 0,
-    clusters = old and old.clusters,
+    target_id = target_id, records = old.records, lost = old.lost, rejected = old.rejected,
+    clusters = old.clusters, mutual = old.mutual,
   }
   for p = 0, source.count - 1 do
     state.places[p] = resume.new_place(source, p, must(source.log:earliest(p)))
@@ -53,50 +51,20 @@ function resume.from_start(session, old)
   return state
 end
 
-local function adopt_places(session, state, journal, from)
-  local target = session.target
-  local times = target.config["message.timestamp.type"] ~= "LogAppendTime"
-  for p = 0, math.min(session.source.count, must(target.log:count())) - 1 do
-    local partition = Partition.new(from, target.log, journal, p, times, target.config)
-    must(partition:begin())
-    local copied = partition.state
-    state.places[p] = { position = copied.from, checked = copied.checked, read_ms = 0 }
+--- The progress of a mirror that sends its source a second time, and then compares the keys.
+---@param session sediment.mirror.session
+---@param old sediment.mirror.progress whose counters go on
+---@return sediment.mirror.progress
+function resume.again(session, old)
+  local source, target, state = session.source, session.target, from_start(session, old)
+  state.copied = old.target_id == state.target_id and old.copied or nil
+  if not source.is_compacted then return state end
+  state.reconcile = "keys"
+  local may_undo = target.source_id and target.config["cleanup.policy"]:find "compact"
+  for p, place in pairs(may_undo and state.places or {}) do
+    place.replay_end = must(source.log:latest(p))
   end
-  state.reconcile = session.source.is_compacted and "keys" or nil
-  return true
-end
-
--- Goes on where a plain `sediment copy` has ended. Returns nil if there was none.
-local function adopt_copy(session)
-  local log, source = session.target.log, session.source.log
-  local group, message, code = log.store:group("sediment-copy." .. log.name)
-  -- A mirror needs no permission for groups.
-  if code ~= "not_found" and code ~= "unauthorized" then must(group, message, code) end
-  if not (group and group.offsets[log.name]) then return nil end
-  local from = ends.stored(source.store, source.topic, source.name, source.where)
-  if log.is_cluster then ends.without_zero(from, function() end) end
-  log.session_ms, log.waits = SESSION_MS, function() end
-  local state, journal = resume.from_start(session), must(Journal.open(log))
-  local done
-  done, message, code = check.catch(adopt_places, session, state, journal, from)
-  journal:close()
-  if code == "exists" and session.target.source_id then return nil end
-  return must(done, message, code == "offset_out_of_range" and "exists" or code) and state
-end
-
-local function first_progress(session, old)
-  local target = session.target
-  if target:is_empty() then return resume.from_start(session, old) end
-  -- A mirror without an id would delete the keys of this one.
-  local is_taken = target.source_id and target.config["cleanup.policy"]:find "compact"
-    and target.ledger:get("", Target.key_of(target.name))
-  if is_taken then
-    call.fail("exists", "topic '%s' of the target belongs to a mirror without a source id",
-      target.name)
-  end
-  local adopted = adopt_copy(session)
-  if not (adopted or target.source_id) then call.fail("exists", NOT_EMPTY, target.name) end
-  return adopted or resume.from_start(session, old)
+  return state
 end
 
 -- An import gives the same records another topic id, but so does loading a corrected file.
@@ -157,8 +125,8 @@ local function after_replacement(session, state, verdict)
   if earlier then return earlier end
   session.notify(("topic '%s' of the source was replaced; mirroring it from its start"):format(
     source.log.name))
-  local fresh = resume.from_start(session, state)
-  if source.is_compacted then fresh.reconcile, fresh.recreated_ms = "keys", core.wall_ms() end
+  local fresh = resume.again(session, state)
+  fresh.recreated_ms = source.is_compacted and core.wall_ms() or nil
   return fresh
 end
 
@@ -180,9 +148,55 @@ local function after_loss(session, state)
     return state
   end
   session.notify(TRUNCATED:format(session.target.name, lost, "sending all keys again"))
-  local fresh = resume.from_start(session, state)
-  fresh.reconcile = "keys"
-  return fresh
+  return resume.again(session, state)
+end
+
+-- A mirror without an id would delete the keys of this one, or has already sent its records.
+local function is_taken(session)
+  local target = session.target
+  local text = target.source_id and target.ledger:get("", Target.key_of(target.name))
+  if not text then return false end
+  if target.config["cleanup.policy"]:find "compact" then return true end
+  local other = progress.decode(text)
+  return other.id == session.source.id and other.topic == session.source.log.name
+    and other.target_id == target.log:id() and other.records > 0 and judge(session, other) == "same"
+end
+
+local function first_progress(session, old)
+  local target, state = session.target, from_start(session, old)
+  if target:is_empty() then return state end
+  if is_taken(session) then call.fail("exists", TAKEN, target.name) end
+  if adoption.continue_copy(session, state) then return state, true end
+  if not target.source_id then call.fail("exists", NOT_EMPTY, target.name) end
+  if old then state = resume.again(session, old) end -- Other sources have filled it again.
+  adoption.skip_seed(session, state)
+  return state
+end
+
+local function after_deletion(session, old)
+  local source, state, is_copied = session.source, first_progress(session, old)
+  local lost = 0
+  for p, place in pairs(not is_copied and old.places or {}) do
+    local is_same = old.id == source.id and p < source.count
+    local gone = math.min(is_same and must(source.log:earliest(p)) or math.huge, place.position)
+    lost = lost + math.max(0, gone - (place.first or gone))
+  end
+  if lost == 0 or not source.config["cleanup.policy"]:find "delete" then return state end
+  session.warn("target", DELETED:format(session.target.name, lost))
+  state.lost = state.lost + lost
+  return state
+end
+
+-- Only the status tells that the target's store was replaced, or that its ledger was deleted.
+local function without_progress(session)
+  local source, state, is_copied = session.source, first_progress(session)
+  if is_copied or (session.sent_before or 0) == 0 then return state end
+  local is_harmless = session.target:is_empty()
+  for _, place in pairs(source.config["cleanup.policy"]:find "delete" and state.places or {}) do
+    is_harmless = is_harmless and place.position == 0
+  end
+  if not is_harmless then session.warn("target", FORGOTTEN:format(session.sent_before)) end
+  return state
 end
 
 --- Returns the progress to go on from. It may add records to the session's chunk.
@@ -192,9 +206,9 @@ end
 function resume.progress(session, text)
   local source, target = session.source, session.target
   local state = text and progress.decode(text)
-  if not state or state.target_id ~= target.log:id() or state.records > 0
-    and target:is_empty(true) then
-    return first_progress(session, state)
+  if not state then return without_progress(session) end
+  if state.target_id ~= target.log:id() or state.records > 0 and target:is_empty(true) then
+    return after_deletion(session, state)
   end
   if state.topic ~= source.log.name then
     call.fail("exists", "topic '%s' of the target has a mirror of '%s' with this source id",
@@ -205,7 +219,7 @@ function resume.progress(session, text)
   if verdict == "other" or verdict == "rewound" then
     return after_replacement(session, state, verdict)
   end
-  if verdict == "unknown" and source.is_compacted then state.reconcile = "values" end
+  if verdict == "unknown" and source.is_compacted then progress.doubt_source(state) end
   local doubt = verdict == "unproven" and UNPROVEN or verdict == "undone" and UNDONE
   if doubt then session.warn("source", doubt:format(source.log.name)) end
   for _, place in pairs(verdict == "undone" and state.places or {}) do place.digest = nil end

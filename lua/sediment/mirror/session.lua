@@ -8,23 +8,23 @@ local Sieve = require "sediment.mirror.sieve"
 local Watch = require "sediment.mirror.watch"
 local call = require "sediment.admin.call"
 local compose_letter = require "sediment.base.dead_letter"
+local convergence = require "sediment.mirror.convergence"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
-local differences = require "sediment.mirror.differences"
+local origins = require "sediment.mirror.origins"
 local progress = require "sediment.mirror.progress"
 local resume = require "sediment.mirror.resume"
 local suspect = require "sediment.mirror.suspect"
 
 local must = call.must
 
-local PIECE_BYTES, LEAST_ROOM, ANY_COUNT, TOMBSTONES = 256 * 1024, 1024, 2 ^ 30, 5000
-local REFRESH_MS, SAVE_MS, VERIFY_MS = 2000, 60000, 3600000
+local PIECE_BYTES, LEAST_ROOM, ANY_COUNT = 256 * 1024, 1024, 2 ^ 30
+local REFRESH_MS, SAVE_MS, SURVEY_MS, VERIFY_MS = 2000, 60000, 8000, 3600000
+local REFRESH_POLLS, SURVEY_POLLS = 4, 8 -- Both grow with the partitions, as the pauses do.
 local PASS_BYTES = 12 * 1024 * 1024 -- A local transaction has at most 16 MiB.
 local FAST_LINK_BYTES = 1024 * 1024 -- The engine allows smaller chunks only after a slow commit.
--- A recreated source gets time to be filled again before the keys that it lacks are deleted.
-local QUIET_MS, EMPTY_MS, REFILL_MS = 3000, 10000, 60000
 local LOST = "offsets %.0f to %.0f of %s-%d were deleted before they were mirrored"
-local HIDDEN = "an open transaction hides records of topic '%s' in the target"
+local SPLIT = "the source's transactions keep overlapping, so the target may show parts of them"
 -- The failures that one record can cause.
 local REJECTIONS = {
   too_large = true, invalid_record = true, invalid_timestamp = true, unsupported = true,
@@ -54,6 +54,9 @@ local REJECTIONS = {
 ---@field sleep fun(ms: integer)
 ---@field pace fun(bytes: integer)
 ---@field is_caught_up? boolean the last pass took one commit
+---@field is_held? boolean the pass waits for the end of a transaction
+---@field pause_ms integer the engine's pause before the next step
+---@field sent_before? integer how many records the status says that this target has received
 ---@field is_awaited? boolean a caller waits for the end of the pass
 local Session = {}
 Session.__index = Session
@@ -83,7 +86,7 @@ local function save(self)
     swap_sent(self.state.places, expected)
     return nil, message, code, is_unknown
   end
-  self.arrivals:committed(done)
+  self.arrivals:committed(done, self.state.places)
   self.saved, self.saved_ms, self.is_changed = text, core.monotonic_ms(), false
   self.is_unseen = self.target.is_cluster and not self.is_awaited
   for _, notice in ipairs(self.notices) do self.notify(notice) end
@@ -98,9 +101,9 @@ function Session.new(fields)
   local self = setmetatable(fields, Session)
   self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
   self.arrivals, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
-  self.sieve, self.watch = Sieve.new(self), Watch.new(self)
+  self.sieve, self.watch, self.pause_ms = Sieve.new(self), Watch.new(self), 0
   self.refreshed_ms = core.monotonic_ms()
-  self.verified_ms, self.stepped_ms = self.refreshed_ms, self.refreshed_ms
+  self.verified_ms, self.stepped_ms, self.surveyed_ms = self.refreshed_ms, self.refreshed_ms, 0
   return self
 end
 
@@ -110,6 +113,7 @@ function Session:begin()
   if not self.target.ledger:is_ready() then return false end
   local text = self.target.ledger:get ""
   self.state, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
+  if self.source.is_compacted then origins.is_mutual(self) end
   self.saved = progress.encode(self.state)
   if self.saved ~= text then must(save(self)) end
   return true
@@ -136,7 +140,8 @@ local function read_piece(self, p, bytes_left)
   local bytes, is_over, has_missed = source:read(p, state.places[p], self.ends[p + 1], piece,
     math.min(self.room - chunk.count, ANY_COUNT), math.min(bytes_left, PIECE_BYTES))
   if not bytes then return skip_lost(self, p, is_over) end
-  if source.is_unverified then state.reconcile, source.is_unverified = "values", false end
+  if source.is_unverified then progress.doubt_source(state) end
+  source.is_unverified = false
   state.reconcile = state.reconcile or has_missed and "keys" or nil
   self.is_changed = self.is_changed or state.places[p].position > before
   self.sieve:apply(p, piece, bytes)
@@ -145,7 +150,7 @@ local function read_piece(self, p, bytes_left)
     self.head = piece:record(1, source.log.name, p)
     self.oldest_ms = self.head.timestamp >= 0 and self.head.timestamp or nil
   end
-  self.target:mind_retention(piece, self.notify)
+  self.target:mind_retention(piece)
   chunk:extend(self.target, p, piece, bytes)
   state.records = state.records + #piece
   self.pace(bytes)
@@ -159,7 +164,7 @@ local function fill_chunk(self, bytes_most)
     local is_over = places[p].position >= self.ends[p + 1]
     if is_over or read_piece(self, p, bytes_most - chunk.bytes) then
       self.source:stop_reading()
-      places[p].read_ms, self.cursor = self.began_ms, p + 1
+      places[p].read_ms, self.cursor = self.is_held and places[p].read_ms or self.began_ms, p + 1
     end
   end
 end
@@ -198,7 +203,7 @@ end
 -- is sent alone at once.
 local function commit_chunk(self, cursor)
   local count, next_room = self.chunk.count, self.next_room
-  local index = count > 1 and suspect(self.chunk, self.target, self.rejection)
+  local index = count > 1 and suspect.find(self.chunk, self.target, self.rejection)
   self.next_room = index and math.max(2 * index, LEAST_ROOM) or nil
   if index then return read_again(self, cursor, math.max(1, index - 1)) end
   local done, message, code, is_unknown = save(self)
@@ -215,107 +220,32 @@ local function commit_chunk(self, cursor)
   self.room = next_room or count >= self.room and math.min(2 * count, ANY_COUNT) or self.room
 end
 
--- ---- missed deletions ----
-
-local function tombstone_time(self)
-  local target = self.target
-  return differences.tombstone_time(target.config, must(target.log:count()), target:now())
-end
-
-local function compare(self, p, compares)
-  local target, id = self.target, self.job.source_id
-  return differences.find {
-    source = self.source.log, p = p, first = 0, now = target:now(), pace = self.pace,
-    position = p < self.source.count and self.state.places[p].position or nil,
-    is_foreign = id and function(headers) return Chunk.source_of(headers) ~= id end,
-    fingerprint = function(record)
-      return compares and core.digest("", { { value = record.value } }) or ""
-    end,
-    scan = function(visit)
-      if target:scan(p, visit, self.sleep) then return end
-      call.fail("busy", HIDDEN, target.name)
-    end,
-  }
-end
-
--- Returns the keys to delete in a partition of the target, and whether it lacks a value. A
--- tombstone after `after_ms` that the source lacks must be replaced too.
-local function reconcile(self, p, compares, after_ms)
-  local found, stale = compare(self, p, compares), {}
-  for _, keys in ipairs { found.only_target, found.deleted, found.tombstones } do
-    for key, timestamp in pairs(keys) do
-      if keys ~= found.tombstones or timestamp > after_ms then stale[#stale + 1] = key end
-    end
-  end
-  local keeps_all = self.target.config["cleanup.policy"] == "compact"
-    or must(self.target.log:earliest(p)) == 0
-  local lacks_value = keeps_all and (next(found.only_source) or next(found.hidden))
-  return stale, compares and (next(found.changed) or lacks_value)
-end
-
-local function delete_keys(self, p, keys)
-  local id, timestamp = self.job.source_id, tombstone_time(self)
-  local headers, bytes = id and { { Chunk.SOURCE_HEADER, id } }, 0
-  for i, key in ipairs(keys) do
-    self.chunk:add(self.target.name, p, { key = key, timestamp = timestamp, headers = headers })
-    bytes = bytes + #key
-    if i % TOMBSTONES == 0 or i == #keys or bytes > PIECE_BYTES then
-      bytes = must(save(self)) and 0
-    end
-  end
-end
-
-local function is_refilled(self)
-  local since_ms, now, is_empty = self.state.recreated_ms, core.wall_ms(), true
-  if not since_ms or self.is_awaited or math.abs(now - since_ms) >= REFILL_MS then return true end
-  for _, place in pairs(self.state.places) do is_empty = is_empty and not place.last end
-  return now - self.moved_ms >= (is_empty and EMPTY_MS or QUIET_MS)
-end
-
--- Returns whether the target now equals the source.
-local function converge(self)
-  local state, source, deleted = self.state, self.source, 0
-  -- A rejected record is missing from the target for a reason.
-  local compares = state.reconcile == "values" and state.rejected == 0
-  -- A tombstone of the old source could hide a value that the new one has in another partition.
-  local is_spread = state.recreated_ms and must(self.target.log:count()) > 1
-  local after_ms = is_spread and tombstone_time(self) or math.huge
-  for p = 0, source.is_compacted and must(self.target.log:count()) - 1 or -1 do
-    local checked = state.places[p] and resume.new_place(source, p, 0).checked
-    local stale, differs = reconcile(self, p, compares, after_ms)
-    if differs then
-      self.notify "the target differs from the source; mirroring the source from its start"
-      self.state = resume.from_start(self, state)
-      self.state.reconcile, self.state.recreated_ms = "keys", core.wall_ms()
-      return must(save(self)) and false
-    end
-    delete_keys(self, p, stale)
-    deleted = deleted + #stale
-    if checked then state.places[p].checked = math.min(checked, state.places[p].position) end
-  end
-  if deleted > 0 then
-    self.notify(("deleted %d keys that the source no longer has"):format(deleted))
-  end
-  state.reconcile, state.recreated_ms = nil, nil
-  return must(save(self))
-end
-
 -- ---- passes ----
 
 local function refresh(self)
   self.refreshed_ms = core.monotonic_ms()
   self.source:refresh(self.is_awaited)
-  self.target:check()
+  self.arrivals:check()
   return not self.state.places[self.source.count]
+end
+
+local function seems_reloaded(self, now)
+  local every_ms = math.max(SURVEY_MS, SURVEY_POLLS * self.pause_ms)
+  if core.wall_ms() - self.moved_ms < SURVEY_MS or now - self.surveyed_ms < every_ms then
+    return false
+  end
+  local before = self.recent
+  self.recent, self.surveyed_ms = self.source:recent(self.state.places, self.moved_ms), now
+  return self.recent ~= "" and self.recent ~= before
 end
 
 -- A cluster has no topic ids, and a comparison downloads records. So it is made only if the log is
 -- shorter, or could have been recreated between two passes.
 local function is_same_on_cluster(self, is_shorter)
   local now = core.monotonic_ms()
-  local was_away = now - self.stepped_ms >= REFRESH_MS + self.job.linger_ms
+  local was_away = now - self.stepped_ms >= REFRESH_MS + self.pause_ms
   local is_due = now - self.verified_ms >= (self.is_awaited and REFRESH_MS or VERIFY_MS)
-  if not (is_shorter or was_away or is_due) then return true end
+  if not (is_shorter or was_away or is_due or seems_reloaded(self, now)) then return true end
   for p, place in pairs(self.state.places) do
     local verdict = self.source:judge(p, place)
     if verdict == "other" or verdict == "rewound" then return false end
@@ -326,8 +256,12 @@ end
 
 local function begin_pass(self)
   local source, places = self.source, self.state.places
-  local is_same = core.monotonic_ms() - self.refreshed_ms < REFRESH_MS or refresh(self)
-  self.began_ms, self.ends, self.cursor = core.wall_ms(), source:ends(places), 0
+  local idle_ms = source.is_cluster and not self.is_awaited and REFRESH_POLLS * self.pause_ms or 0
+  local is_fresh = core.monotonic_ms() - self.refreshed_ms < math.max(REFRESH_MS, idle_ms)
+  local is_same = is_fresh or refresh(self)
+  local began_ms, ends, overlap = core.wall_ms(), source:ends(places)
+  self.began_ms, self.ends, self.cursor, self.is_held = began_ms, ends, 0, overlap == "held"
+  if overlap == "split" then self.warn("split", SPLIT) end
   if self.grown ~= source.count then self.target:grow(source.count) end
   self.grown = source.count
   self.watch:check()
@@ -374,7 +308,7 @@ function Session:step(bytes_most)
   if self.cursor < #self.ends then return bytes, false end
   self.cursor, self.oldest_ms = nil, nil
   if bytes < PIECE_BYTES then self.chunk:clear(true) end
-  return bytes, not self.state.reconcile or is_refilled(self) and converge(self)
+  return bytes, not self.is_held and (not self.state.reconcile or convergence.run(self, save))
 end
 
 function Session:close()

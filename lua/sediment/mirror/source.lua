@@ -1,5 +1,6 @@
 -- Reads the source of a mirror, and tells whether it is still the log that was mirrored.
 -- Failures are raised as error objects.
+local Cuts = require "sediment.mirror.cuts"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
@@ -15,7 +16,7 @@ local DOUBT_MS = 3000
 local SHARE = 0.9
 -- Each sample can cost the download of a batch.
 local SAMPLES_PER_TOPIC = 4
-local CONFIG_MS, BOUNDARY_MS = 30000, 20
+local CONFIG_MS = 30000
 
 ---@class sediment.mirror.source
 ---@field log table its end; see ends.lua
@@ -27,7 +28,7 @@ local CONFIG_MS, BOUNDARY_MS = 30000, 20
 ---@field config table
 ---@field reading? { p: integer, reader: any, start: integer }
 ---@field config_ms? number when the configs were read
----@field lookup? any asks a cluster for many log ends at once
+---@field cuts? sediment.mirror.cuts of a cluster
 local Source = {}
 Source.__index = Source
 
@@ -45,7 +46,7 @@ function Source.open(store, path, name)
   local log = ends.stored(store, must(store:topic(name)), name, path)
   local self = setmetatable({ log = log, is_cluster = log.is_cluster }, Source)
   self.id = log:id() or Source.cluster_id(store)
-  self.origin, self.lookup = log:origin(), log.is_cluster and must(kafka().source(store)) or nil
+  self.origin, self.cuts = log:origin(), log.is_cluster and Cuts.new(log) or nil
   self:refresh()
   return self
 end
@@ -61,27 +62,28 @@ function Source:refresh(is_urgent)
   self.is_compacted = self.config["cleanup.policy"]:find "compact" ~= nil
 end
 
---- Returns where each partition ends now, counted from 1. That splits no transaction, unless those
---- of a cluster keep overlapping.
+--- Returns where each partition ends now, counted from 1. See cuts.lua for the second result.
 ---@param places table<integer, sediment.mirror.place>
----@return integer[]
+---@return integer[], string?
 function Source:ends(places)
-  if not self.is_cluster then
-    local cut = self.log:cut()
-    self.count = #cut
-    return cut
+  if self.cuts then return self.cuts:next(self.count, places) end
+  local cut = self.log:cut()
+  self.count = #cut
+  return cut
+end
+
+--- Describes which records of a cluster before the positions are dated after a time. The records of
+--- a recreated topic usually are, and this downloads none.
+---@param places table<integer, sediment.mirror.place>
+---@param since_ms integer
+---@return string
+function Source:recent(places, since_ms)
+  local words = {}
+  for i, offset in ipairs(must(kafka().offsets_at(self.log.topic, self.count, since_ms))) do
+    local is_read = offset >= 0 and places[i - 1] and offset < places[i - 1].position
+    if is_read then words[#words + 1] = ("%d@%.0f"):format(i - 1, offset) end
   end
-  local list, positions, has_more = {}, {}, false
-  for p = 0, self.count - 1 do list[2 * p + 1], list[2 * p + 2] = self.log.name, p end
-  local stable = must(self.lookup:ends(list))
-  for i, log_end in ipairs(stable) do
-    positions[i] = places[i - 1] and places[i - 1].position or 0
-    has_more = has_more or log_end > positions[i]
-  end
-  if not has_more then return stable end
-  local boundary = require "sediment.kafka.table.boundary"
-  local found, message, code = boundary.find(self.log.topic, positions, BOUNDARY_MS)
-  return found ~= false and must(found, message, code) or stable
+  return table.concat(words, " ")
 end
 
 --- Waits until a local source has passed these ends.
@@ -165,9 +167,9 @@ local function open_remote(self, p, place, start, to, records)
 end
 
 local function may_have_missed_deletion(self, p, place)
-  if not self.is_compacted then return false end
-  local floor = self.log:purge_floor(p)
+  local floor = self.log:purge_floor(p) -- The topic may have been compacted earlier.
   if floor then return floor >= math.max(place.position, place.checked) end
+  if not self.is_compacted then return false end
   return math.abs(core.wall_ms() - place.read_ms) >= SHARE * self.config["delete.retention.ms"]
 end
 
@@ -215,7 +217,7 @@ end
 
 function Source:close()
   self:stop_reading()
-  if self.lookup then self.lookup:close() end
+  if self.cuts then self.cuts:close() end
 end
 
 return Source

@@ -2,6 +2,8 @@
 -- only decides which record is sent alone, so a wrong one costs time and nothing else.
 local record_size = require "sediment.base.record_size"
 
+local suspect = {}
+
 local TESTS = {}
 
 function TESTS.too_large(record, config)
@@ -21,9 +23,22 @@ end
 ---@param target sediment.mirror.target
 ---@param code? string
 ---@return integer?
-return function(chunk, target, code)
+function suspect.find(chunk, target, code)
   local test, now = TESTS[code], target:now()
   for i = 1, test and chunk.count or 0 do
     if test(chunk.buffer:record(i), target.config, now) then return i end
   end
 end
+
+--- Whether the target's configs would reject a record.
+---@param record table
+---@param target sediment.mirror.target
+---@return boolean
+function suspect.is_likely(record, target)
+  for _, test in pairs(TESTS) do
+    if test(record, target.config, target:now()) then return true end
+  end
+  return false
+end
+
+return suspect

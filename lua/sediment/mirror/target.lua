@@ -1,5 +1,6 @@
 -- Writes a mirror's records and its progress to the target, in one transaction.
 -- Failures are raised as error objects.
+local Chunk = require "sediment.mirror.chunk"
 local Ledger = require "sediment.mirror.ledger"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
@@ -12,6 +13,8 @@ local must = call.must
 
 local MIB = 1024 * 1024
 local DOUBT_MS = 3000
+local HIDDEN = "an open transaction hides records of topic '%s' in the target"
+local OLD = "records are older than the target's retention.ms; it will delete them soon"
 local GROWN = "added partitions to the shared topic '%s', which had %d and now has the source's "
   .. "%d; its other producers may place keys in other partitions than before"
 
@@ -26,7 +29,7 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field config table
 ---@field notify fun(message: string)
 ---@field ledger sediment.mirror.ledger
----@field written? { p: integer, offset: integer } one record that this session has mirrored
+---@field warn fun(name: string, message: string?)
 local Target = {}
 Target.__index = Target
 
@@ -76,7 +79,7 @@ function Target.open(store, source, job, reports)
   local self = setmetatable({
     log = log, store = store, name = name, source_id = job.source_id, topics = { [name] = topic },
     key = Target.key_of(name, job.source_id), is_cluster = log.is_cluster,
-    config = must(log.topic:config()), notify = reports.notify,
+    config = must(log.topic:config()), notify = reports.notify, warn = reports.warn,
   }, Target)
   must(ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil))
   self.ledger = Ledger.open(self)
@@ -92,6 +95,13 @@ function Target:transactional_id() return "sediment-mirror." .. self.key end
 
 ---@return integer
 function Target:now() return self.is_cluster and core.wall_ms() or core.now(self.store) end
+
+--- Whether a record of the target has this mirror's id, if it has one.
+---@param headers? table[]
+---@return boolean
+function Target:is_ours(headers)
+  return not self.source_id or Chunk.source_of(headers) == self.source_id
+end
 
 --- A record keeps the number of its partition.
 ---@param count integer
@@ -127,8 +137,7 @@ end
 
 --- Warns once about records that the topic will delete as soon as they arrive.
 ---@param records any a record buffer
----@param notify fun(message: string)
-function Target:mind_retention(records, notify)
+function Target:mind_retention(records)
   local config = self.config
   if self.has_warned or config["retention.ms"] < 0
     or not config["cleanup.policy"]:find "delete" then
@@ -137,18 +146,7 @@ function Target:mind_retention(records, notify)
   local _, oldest_ms = records:measure(1, #records)
   if oldest_ms < 0 or config["message.timestamp.type"] == "LogAppendTime" then return end
   self.has_warned = oldest_ms < self:now() - config["retention.ms"]
-  if self.has_warned then
-    notify "records are older than the target's retention.ms; it will delete them soon"
-  end
-end
-
---- Raises if the topic may have been deleted.
-function Target:check()
-  local written = self.written
-  if must(self.log:latest(written and written.p or 0)) > (written and written.offset or -1) then
-    return
-  end
-  call.fail("resync", "topic '%s' of the target has changed", self.name)
+  if self.has_warned then self.warn("old", OLD) end
 end
 
 -- ---- writing ----
@@ -182,20 +180,14 @@ function Target:commit(chunk, waits, may_lose)
   local written, message, code, is_unknown =
     kafka().transact_spans(self.store, id, chunk.buffer, chunk.spans, waits)
   self.ledger:note_commit(written)
-  for i = 1, written and #written or 0, 3 do
-    if written[i] == self.name then
-      self.written = { p = written[i + 1], offset = written[i + 2] }
-    end
-  end
   return written, message, code, is_unknown
 end
 
 --- Calls `f(offset, key, value, timestamp, headers)` for all that was committed to a partition.
---- Returns false if an open transaction hides some of it.
+--- Raises `busy` if an open transaction hides some of it.
 ---@param p integer
 ---@param f function
 ---@param pause fun(ms: integer)
----@return boolean
 function Target:scan(p, f, pause)
   local from, to = must(self.log:earliest(p)), must(self.log:latest(p))
   for _ = 1, 100 do
@@ -209,10 +201,10 @@ function Target:scan(p, f, pause)
     from = reader:position()
     reader:close()
     must(nil, key, value)
-    if from >= to then return true end
+    if from >= to then return end
     pause(50)
   end
-  return false
+  call.fail("busy", HIDDEN, self.name)
 end
 
 return Target

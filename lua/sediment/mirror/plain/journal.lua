@@ -61,6 +61,8 @@ local function decode(at, words)
   return s
 end
 
+Journal.decode = decode
+
 -- ------------------------------------------------------------------------------------------------------------------------------ the group
 
 local LOOK_MS = 200

@@ -1,0 +1,128 @@
+-- Where a mirror without progress begins, if a plain copy or another mirror has filled one side
+-- from the other. Failures are raised as error objects.
+local Journal = require "sediment.mirror.plain.journal"
+local Partition = require "sediment.mirror.plain.partition"
+local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
+local ends = require "sediment.mirror.ends"
+local origins = require "sediment.mirror.origins"
+local reader = require "sediment.mirror.reader"
+
+local adoption = {}
+
+local must = call.must
+
+local SESSION_MS = 6000
+local REPEATED = "the mirror cannot continue from the copy in topic '%s' (%s); if that is a copy "
+  .. "of this source, its records arrive twice"
+local SEED = "topic '%s' of the source began as a copy; if that was a copy of the target, its "
+  .. "records now return there"
+local UNMARKED = "topic '%s' of the source has records that a mirror without a source id brought "
+  .. "from the target, and they would return there. Fill it with a mirror that has an id"
+
+-- Returns the progress of a plain copy to a topic by partition, or nil if there was none.
+local function copy_to(log)
+  local group, message, code = log.store:group("sediment-copy." .. log.name)
+  -- A mirror needs no permission for groups.
+  if code ~= "not_found" and code ~= "unauthorized" then must(group, message, code) end
+  local states = {}
+  for p, commit in pairs(group and group.offsets[log.name] or {}) do
+    states[p] = Journal.decode(commit.offset, commit.metadata or "")
+  end
+  return next(states) and states or nil
+end
+
+-- So that a recreated source is noticed before the mirror has read a record.
+local function place_after(log, p, copied)
+  local place = { position = copied.from, checked = copied.checked, read_ms = 0 }
+  local last = copied.count > 0 and reader.digest_at(log, p, copied.from - 1, true)
+  if not last then return place end
+  local first = reader.digest_at(log, p, copied.first, true)
+  place.last, place.last_digest = copied.from - 1, last
+  place.first, place.first_digest = first and copied.first or place.last, first or last
+  return place
+end
+
+-- In a shared topic, what follows a finished copy is other writers'.
+local function up_to_copy(log)
+  local function settled(_, p, known, most)
+    local log_end, message, code = log:settled(p, known, most)
+    return log_end and (known == most and math.min(log_end, most) or log_end), message, code
+  end
+  return setmetatable({ settled = settled }, { __index = log })
+end
+
+local function adopt_places(session, state, journal, from)
+  local source, target, places, copied = session.source, session.target, {}, {}
+  local times = target.config["message.timestamp.type"] ~= "LogAppendTime"
+  local log = target.source_id and up_to_copy(target.log) or target.log
+  for p = 0, math.min(source.count, must(target.log:count())) - 1 do
+    local partition = Partition.new(from, log, journal, p, times, target.config)
+    must(partition:begin())
+    places[p] = place_after(source.log, p, partition.state)
+    copied[p + 1] = ("%.0f"):format(partition.state.at)
+  end
+  for p, place in pairs(places) do state.places[p] = place end
+  state.copied = target.source_id and table.concat(copied, ",") or nil
+  state.reconcile = source.is_compacted and "keys" or nil
+  return true
+end
+
+--- Moves a new progress to where a plain copy of the source has ended. Returns whether it has.
+---@param session sediment.mirror.session
+---@param state sediment.mirror.progress
+---@return boolean
+function adoption.continue_copy(session, state)
+  local log, source = session.target.log, session.source.log
+  local _, copy = next(copy_to(log) or {})
+  if not copy then return false end
+  local from = ends.stored(source.store, source.topic, source.name, source.where)
+  if log.is_cluster then ends.without_zero(from, function() end) end
+  log.session_ms, log.waits = SESSION_MS, function() end
+  local journal = must(Journal.open(log))
+  local done, message, code = check.catch(adopt_places, session, state, journal, from)
+  journal:close()
+  local is_mismatch = code == "exists" or code == "offset_out_of_range"
+  if is_mismatch and session.target.source_id then
+    if copy.topic ~= source.name or copy.id and copy.id ~= source:id() then return false end
+    if code == "exists" then
+      session.warn("repeated", REPEATED:format(log.name, message:match "^[^;]*"))
+      return false
+    end
+  end
+  return must(done, message, is_mismatch and "exists" or code)
+end
+
+-- Returns nil in doubt. A cluster has no topic id, so there the last copied records decide.
+local function is_copy_of_target(session, copies)
+  local source, target, verdict = session.source.log, session.target.log, nil
+  for p, copy in pairs(copies) do
+    if copy.topic ~= target.name or p >= must(target:count()) then return false end
+    if copy.id or not target.is_cluster then return copy.id == target:id() end
+    if must(target:latest(p)) < copy.from then return false end
+    local ours = copy.count > 0 and reader.digest_at(source, p, copy.at - 1, copy.times)
+    local theirs = ours and reader.digest_at(target, p, copy.from - 1, copy.times)
+    if theirs and theirs ~= ours then return false end
+    verdict = verdict or theirs and true or nil
+  end
+  return verdict
+end
+
+--- Moves a new progress past the records that were copied from the target, which carry no id.
+---@param session sediment.mirror.session
+---@param state sediment.mirror.progress
+function adoption.skip_seed(session, state)
+  local source = session.source
+  if origins.is_filled_from(source, session.target) then
+    call.fail("exists", UNMARKED, source.log.name)
+  end
+  local copies = copy_to(source.log)
+  local is_seed = copies and is_copy_of_target(session, copies)
+  if copies and is_seed == nil then session.warn("repeated", SEED:format(source.log.name)) end
+  for p, copy in pairs(is_seed and copies or {}) do
+    state.places[p].position = math.max(state.places[p].position, copy.at)
+  end
+  state.mutual = is_seed and 1 or nil
+end
+
+return adoption

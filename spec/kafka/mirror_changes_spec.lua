@@ -1,0 +1,102 @@
+-- Changes on a real broker that a mirror must notice. spec/kafka/mirroring runs this.
+local patient = require "kafka.patient"
+local real = require "kafka.real"
+local relay = require "kafka.relay"
+local sediment = require "sediment"
+local sites = require "mirror.sites"
+local support = require "support"
+
+local PATIENCE_MS = 120000
+
+describe("a mirror", function()
+  local here, there, mirror
+
+  before_each(function()
+    support.now = sediment.now()
+    here, there = sites.new {}, { path = real.PATH }
+    there.topic, there.store, there.name = real.topic_of { partitions = 2 }
+    assert(here.topic:alter { partitions = 2 })
+  end)
+
+  after_each(function()
+    if mirror then mirror = mirror:close() and nil end
+    real.close_all()
+    relay.close_all()
+    support.cleanup()
+  end)
+
+  local function start(from, to)
+    mirror = assert(sediment.mirror {
+      source = from.store, topic = from.name or "t", target = to.store,
+      target_topic = to.name or "t",
+    })
+    assert(mirror:wait(PATIENCE_MS))
+  end
+
+  local function run_until(is_done)
+    assert(real.await(60, function() return assert(mirror:run(50)) and is_done() end))
+  end
+
+  local function recreate()
+    assert(there.store:delete_topic(there.name))
+    assert(real.await(60, function()
+      there.topic = there.store:topic(there.name, { partitions = 2 })
+      return there.topic and there.topic:latest(0) == 0
+    end))
+  end
+
+  local function put(site, value) assert(site.topic:append("k", value, { partition = 0 })) end
+
+  it("that has sent nothing since its start notices a recreated target", function()
+    put(here, "1")
+    sites.mirror(here, there)
+    start(here, there)
+    recreate()
+    put(here, "2")
+    run_until(function() return sites.words(there) == "k=1 k=2" end)
+  end)
+
+  it("notices a source that was reloaded to the same offsets between two polls", function()
+    put(there, "old")
+    start(there, here)
+    recreate()
+    put(there, "new")
+    run_until(function() return sites.words(here) == "k=old k=new" end)
+  end)
+
+  it("notices a source that was recreated right after a plain copy", function()
+    put(there, "old")
+    sites.copy(there, here)
+    sites.mirror(there, here)
+    recreate()
+    put(there, "new")
+    sites.mirror(there, here)
+    assert.equal("k=old k=new", sites.words(here))
+  end)
+
+  it("holds a transaction back while an open one hides a part of it", function()
+    start(there, here)
+    local link = relay.start()
+    local function producer(path, suffix)
+      local store = patient(sediment.open, path,
+        { transactional_id = there.name .. suffix, timeout_ms = 1000 })
+      local topic = patient(store.topic, store, there.name)
+      return store, function(...)
+        local partitions = { ... }
+        return store:transaction(function(tx)
+          for _, p in ipairs(partitions) do tx:append(topic, suffix, "v", { partition = p }) end
+        end)
+      end
+    end
+    local slow, write_slowly = producer(link.path, "slow")
+    local other, write = producer(real.PATH, "both")
+    finally(function() return slow:close(), other:close() end)
+    patient(write_slowly, 0)
+    link:cut_at(relay.END_TXN)
+    assert(real.await(60, function() return select(4, write_slowly(0)) == "unknown" end))
+    patient(write, 0, 1)
+    assert.equal("timeout", select(3, mirror:wait(500)))
+    assert.equal(0, here.topic:latest(1))
+    run_until(function() return mirror:stats().warnings[1] or sites.words(here):find "both" end)
+  end)
+end)
