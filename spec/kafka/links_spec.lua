@@ -145,4 +145,35 @@ describe("behind a link,", function()
     end
     run(tasks)
   end)
+
+  -- Returns once a whole window has passed without a fetch.
+  local function stops_fetching(link)
+    for _ = 1, 20 do
+      local before = link:counts().requests[relay.FETCH]
+      loop.sleep(500)
+      if link:counts().requests[relay.FETCH] == before then return end
+    end
+    error "a finished reader keeps fetching"
+  end
+
+  it("a finished reader stops fetching without the garbage collector", function()
+    local link, topic, _, name = relay.start(), real.topic_of()
+    for i = 1, 2000 do assert(topic:append_async("k" .. i, "v")) end
+    assert(topic:flush())
+    run {
+      function()
+        local options = { scheduler = "luv", state_dir = support.path() }
+        local store = keep(sediment.open(link.path, options))
+        for _, is_shared in ipairs { true, false } do
+          assert.equal(2000, keep(store:table(name, { shared = is_shared })):count())
+          stops_fetching(link)
+        end
+        local iterator = assert(store:topic(name)):records { follow = true, timeout_ms = 50 }
+        while iterator() do end
+        stops_fetching(link)
+        assert(topic:append("last", "v"))
+        assert.equal(2000, (iterator()))
+      end,
+    }
+  end)
 end)

@@ -1,5 +1,6 @@
 -- What an agent does (csrc/lua_kafka/agent.c): it has a store on a cluster in a Lua state and a thread of its own, and does with that what
 -- it is asked to by a program that must not wait. lua/resty/sediment/cluster/ is the other side. This file is loaded by the agent alone.
+local Resumable = require "sediment.api.resumable"
 local open = require "sediment.api.open"()
 local transact = require "sediment.kafka.producer_claims"
 local core = require "sediment.kafka.core"
@@ -49,19 +50,25 @@ local function failure(raised)
   return nil, message, code
 end
 
-local function calmly(iterator, argument)
+local function calmly(iterator)
   local function results(ok, first, ...)
     if ok then return first, ... end
     return failure(first)
   end
-  return function() return results(pcall(iterator, argument)) end
+  return function() return results(pcall(iterator)) end
 end
 
 -- Both kinds of readers: what gives the next record, or nil, or nil, message, code.
-local function reader_of(iterator, is_exact) return { next = calmly(iterator, is_exact) } end
+local function reader_of(records, is_exact)
+  return { next = calmly(function() return records:next(is_exact) end), stop = function() records:suspend() end }
+end
 
 local function log_reader_of(reader)
-  return { next = function(until_ms) return reader:next(until_ms) end, position = function() return reader:position() end }
+  return {
+    next = function(until_ms) return reader:next(until_ms) end,
+    position = function() return reader:position() end,
+    stop = function() reader:close() end,
+  }
 end
 
 -- A batch of records, FIELDS values each, with false for what is not there; whether the end was met, and why if that is a failure.
@@ -142,8 +149,8 @@ function of_store.consumer(opened, number, its_options)
 end
 
 function readers.records(topic, its_options, is_exact)
-  local iterator, message, code = calmly(function() return topic:records(its_options) end)()
-  return iterator and reader_of(iterator, is_exact), message, code
+  local records, message, code = calmly(function() return Resumable.open(topic, its_options) end)()
+  return records and reader_of(records, is_exact), message, code
 end
 
 --- For a state table.
@@ -153,6 +160,7 @@ function readers.log_reader(topic, ...)
 end
 
 function tasks.read(number) return read(objects[number]) end
+function tasks.suspend(number) objects[number].stop() end
 function tasks.position(number) return objects[number].position() end
 
 -- The first record of each partition in a list.
@@ -210,10 +218,12 @@ function tasks.backend(number, method, ...)
   backend[method](backend, ...)
 end
 
---- What a reader holds of librdkafka goes at once.
+--- A reader is stopped explicitly, since LuaJIT's compiled code can keep it from being collected.
 function tasks.drop(number)
+  local object = objects[number]
   objects[number] = nil
-  collectgarbage()
+  local stop = type(object) == "table" and rawget(object, "stop")
+  if stop then stop() else collectgarbage() end
 end
 
 local function with_topic(f, name, ...)

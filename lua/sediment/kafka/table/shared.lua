@@ -100,7 +100,9 @@ local function fetch(job, p, bounds)
     reader, message, code = sync.reader(job, p, from, goal)
     position = nil
     if reader then
+      job.reader = reader
       position, message, code = apply_all(job, p, reader, last, hash)
+      job.reader = nil
       reader:close()
     end
   end
@@ -237,6 +239,7 @@ function shared.update(state, finish)
   local ok, done, message, code = pcall(run_round, job, follower)
   if ok then return done, message, code end
   release_lease(job) -- The host has cancelled this coroutine.
+  if job.reader then job.reader:close() end
   error(done, 0)
 end
 

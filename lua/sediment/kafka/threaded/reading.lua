@@ -66,6 +66,9 @@ end
 --- The offset that comes next, once the end was met: behind all that was there, whether it had records or not.
 function Reader:position() return self.kept:ask "position" end
 
+--- For a reader of `of_topic`: it stops fetching until `next` is called again.
+function Reader:suspend() self.kept:tell "suspend" end
+
 function Reader:close() self.kept:drop() end
 
 local function open(store, task, ...)

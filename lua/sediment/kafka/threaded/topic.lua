@@ -169,8 +169,14 @@ local function records(self, options)
   local reader = check.or_throw(reading.of_topic(self.store, self.name, asked, follows and options.timeout_ms ~= 0))
   local iterator = reading.iterator(reader)
   if not follows or options.timeout_ms == 0 then return iterator end
-  return follow(self.scheduler, self.store, options, iterator,
+  local following = follow(self.scheduler, self.store, options, iterator,
     function(p) return ask(self, "latest", p) end, function(...) return wait(self, ...) end)
+  return function()
+    local offset, key, value, timestamp, headers = following()
+    if offset then return offset, key, value, timestamp, headers end
+    if not self.store.closed then reader:suspend() end
+    return nil
+  end
 end
 
 local any_records = all_partitions.records(records)

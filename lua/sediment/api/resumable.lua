@@ -1,0 +1,44 @@
+-- topic:records on a worker thread, as a reader that can stop fetching and resume later.
+local check = require "sediment.base.check"
+
+---@class sediment.api.resumable
+---@field topic any
+---@field options? table
+---@field iterator? function nil while it is suspended
+---@field reader? any the userdata behind the iterator
+local Resumable = {}
+Resumable.__index = Resumable
+
+-- Before Lua 5.3, `records` returns only the iterator.
+local function start(self)
+  local iterator, _, _, reader = self.topic:records(self.options)
+  self.iterator, self.reader = iterator, reader or select(2, debug.getupvalue(iterator, 1))
+end
+
+--- Raises as `records` does.
+---@param topic any
+---@param options? table
+---@return sediment.api.resumable
+function Resumable.open(topic, options)
+  local self = setmetatable({ topic = topic, options = options }, Resumable)
+  start(self)
+  return self
+end
+
+--- Returns and raises as the iterator does.
+---@param is_exact? boolean
+function Resumable:next(is_exact)
+  if not self.iterator then start(self) end
+  return self.iterator(is_exact)
+end
+
+--- Stops fetching. A later `next` resumes at the same offset.
+function Resumable:suspend()
+  local reader = self.reader
+  if not reader then return end
+  self.options = check.copy_with(self.options or {}, "from", reader:position())
+  self.iterator, self.reader = nil, nil
+  reader:close()
+end
+
+return Resumable
