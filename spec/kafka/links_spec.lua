@@ -176,4 +176,46 @@ describe("behind a link,", function()
       end,
     }
   end)
+
+  it("waits and watchers idle under 2 kB/s, and still notice every change", function()
+    local function waiting(state) return function() state:wait(PATIENCE_MS) end end
+    local function watching(state)
+      local watcher = state:watch()
+      return function() watcher:poll(PATIENCE_MS) end
+    end
+    local function recreate(_, store, name)
+      assert(store:delete_topic(name))
+      return assert(store:topic(name, {})):append("k", "new")
+    end
+    local function append(topic) return topic:append("k", "new") end
+    local function grow(topic)
+      assert(topic:alter { partitions = 2 })
+      return topic:append("k", "new", { partition = 1 })
+    end
+    local tasks = {}
+    for i, case in ipairs {
+      { waiting, {}, grow }, { waiting, { shared = true }, recreate },
+      { watching, {}, recreate }, { watching, { shared = true }, append },
+      { watching, { follow = true }, append },
+    } do
+      local link, topic, store, name = relay.start(), real.topic_of()
+      assert(topic:append("k", ("x"):rep(20000)))
+      tasks[i] = function()
+        local options = { scheduler = "luv", state_dir = support.path() }
+        local state = keep(keep(sediment.open(link.path, options)):table(name, case[2]))
+        local step, is_done = case[1](state), false
+        loop.spawn(function()
+          while not state.closed and state:get "k" ~= "new" do step() end
+          is_done = true
+        end)
+        becomes_idle(link)
+        link:stall() -- The table must not see the topic in between.
+        local done = case[3](topic, store, name)
+        link:restore()
+        assert(done)
+        eventually("the change", function() return is_done end)
+      end
+    end
+    run(tasks)
+  end)
 end)

@@ -9,6 +9,7 @@ local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
 local retention = require "sediment.table.retention"
 local usage = require "sediment.base.usage"
+local vigil = require "sediment.table.vigil"
 local write = require "sediment.table.write"
 
 local class = {}
@@ -54,8 +55,8 @@ function class.await(self, deadline)
     list[3 * p + 1], list[3 * p + 2] = self.topic, p
     list[3 * p + 3] = self.ends[p] or self.positions[p] or 0
   end
-  if not (self.scheduler:can_yield() and list[1]) then left = math.min(left, PARTITIONS_MS) end
-  local came, message, code = self.log.wait_any(list, left, self)
+  local busy_ms = self.scheduler:can_yield() and list[1] and left or math.min(left, PARTITIONS_MS)
+  local came, message, code = vigil.await(self, list, left, busy_ms, self)
   if self.closed or self.life.closed then
     return nil, "the table was closed during the wait", "closed"
   end

@@ -30,6 +30,9 @@ local fields = {}
 ---@field verified_ms number when a record was last compared with the log
 --- lookout.lua:
 ---@field current_ms number when it last found the table current
+---@field lookout sediment.table.lookout|false of a table that follows a cluster
+--- vigil.lua:
+---@field vigil sediment.table.vigil|false
 --- freshness.lua:
 ---@field is_current function|false of store:kv; false unless the map surely has every record
 ---@field current_sum integer|false log.bounds_sum before its last update
@@ -139,6 +142,7 @@ function fields.new(from, topic)
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
+    lookout = false, vigil = false,
   }
 end
 

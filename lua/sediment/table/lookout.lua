@@ -23,6 +23,7 @@ local GAP_MS, VERIFY_MS = 2000, 3600 * 1000
 ---@field heard_ms number
 ---@field surveyed_ms number
 ---@field is_resting boolean whether that update has found no change
+---@field wakes integer how often it has stopped resting
 local Lookout = {}
 Lookout.__index = Lookout
 
@@ -30,7 +31,21 @@ Lookout.__index = Lookout
 ---@param is_wanted fun(state: table): boolean
 ---@return sediment.table.lookout
 function Lookout.new(state, is_wanted)
-  return setmetatable({ state = state, is_wanted = is_wanted, is_resting = false }, Lookout)
+  local self = { state = state, is_wanted = is_wanted, is_resting = false, wakes = 0 }
+  return setmetatable(self, Lookout)
+end
+
+---@param poll_ms integer
+---@return integer
+function Lookout.survey_interval_ms(poll_ms) return math.min(SURVEY_POLLS * poll_ms, SURVEY_MS) end
+
+--- Whether unchanged answers no longer show that the topic is the verified one.
+---@param gap_ms number since the previous answer
+---@param poll_ms integer
+---@param age_ms number since the verification
+---@return boolean
+function Lookout.has_lapsed(gap_ms, poll_ms, age_ms)
+  return gap_ms > poll_ms + GAP_MS or age_ms > VERIFY_MS
 end
 
 --- Call before an update of a topic that seems idle.
@@ -47,7 +62,11 @@ end
 function Lookout:wake()
   local state = self.state
   state.verified_ms = math.min(state.verified_ms, core.monotonic_ms())
+  local was_resting = self.is_resting
   self.known, self.is_resting = nil, false
+  if not was_resting then return end
+  self.wakes = self.wakes + 1
+  state.scheduler:notify() -- For vigil.lua.
 end
 
 --- Call after each round.
@@ -75,22 +94,30 @@ local function update_interval_ms(state, poll_ms)
   return math.min(UPDATE_POLLS * poll_ms, UPDATE_MS, retention_ms / 4)
 end
 
+--- Returns the time between two checks of an idle topic, and between two updates.
+---@param state table
+---@param partitions integer
+---@return integer poll_ms, number rest_ms
+function Lookout.intervals_ms(state, partitions)
+  local poll_ms = idle_polls.interval_ms(state.name, partitions)
+  local rest_ms = update_interval_ms(state, poll_ms)
+  return math.max(100, math.floor(math.min(poll_ms, rest_ms))), rest_ms
+end
+
 --- Yields until the table should be updated, or is no longer wanted.
 ---@return true?, string?, string?
 function Lookout:rest()
   local state = self.state
-  local poll_ms = idle_polls.interval_ms(state.name, #assert(self.known).ends)
-  local rest_ms = update_interval_ms(state, poll_ms)
+  local poll_ms, rest_ms = Lookout.intervals_ms(state, #assert(self.known).ends)
   local until_ms = core.monotonic_ms() + rest_ms
-  poll_ms = math.max(100, math.floor(math.min(poll_ms, rest_ms)))
   local function is_over(arm) return arm() or not self.is_wanted(state) end
   repeat
     state.verified_ms = math.huge
     if state.scheduler:await(is_over, poll_ms) then return true end
     local asked_ms = core.monotonic_ms()
-    local is_same, message, code = is_unchanged(self, math.min(SURVEY_POLLS * poll_ms, SURVEY_MS))
+    local is_same, message, code = is_unchanged(self, Lookout.survey_interval_ms(poll_ms))
     local now = core.monotonic_ms()
-    if not is_same or now - self.heard_ms > poll_ms + GAP_MS or now - self.began_ms > VERIFY_MS then
+    if not is_same or Lookout.has_lapsed(now - self.heard_ms, poll_ms, now - self.began_ms) then
       self:wake()
       return is_same ~= nil or nil, message, code
     end

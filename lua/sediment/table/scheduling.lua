@@ -74,6 +74,7 @@ local function progress(state) return state.changes + (state.feed and state.feed
 local function new_round(state)
   local logged
   local lookout = state.log.survey and Lookout.new(state, is_wanted)
+  state.lookout = lookout or false
   return function(waits)
     local before = progress(state)
     local ok, result, message, code = pcall(poll, state, waits, lookout)

@@ -6,6 +6,7 @@ local Poller = require "sediment.scheduler.poller"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local kv_topic = require "sediment.table.kv_topic"
+local vigil = require "sediment.table.vigil"
 
 ---@class sediment.watcher
 ---@field package state table
@@ -79,12 +80,14 @@ local function await(self, list, deadline)
     return group.closes ~= closes or state.log.bounds_sum(state.topic) ~= list.sum
       or state.kv and not state.log.check_topic(state.topic)
   end
+  function list.is_cancelled() return self.closed end
+  local busy_ms = left
   if not state.scheduler:can_yield() then
-    left = math.min(left, BLOCK_MS)
+    busy_ms = math.min(left, BLOCK_MS)
   elseif state.log.waits_on_network then
-    left = math.min(left, Poller.until_tick(1))
+    busy_ms = math.min(left, Poller.until_tick(1))
   end
-  return state.log.wait_any(list, left, group)
+  return vigil.await(state, list, left, busy_ms, group)
 end
 
 --- Returns the next change: its key, the new value or nil for a deletion, and the offset and
