@@ -218,4 +218,24 @@ describe("behind a link,", function()
     end
     run(tasks)
   end)
+
+  it("a following table outlasts a fetch that is longer than timeout_ms", function()
+    local link, topic, _, name = relay.start(), real.topic_of(CONFIG)
+    local value = ("x"):rep(2.5 * relay.MBIT)
+    run {
+      function()
+        local scheduler = { scheduler = "luv", timeout_ms = 1000 }
+        local state = keep(keep(sediment.open(link.path, scheduler)):table(name, { follow = true }))
+        link:throttle(relay.MBIT)
+        assert(topic:append("k", value))
+        eventually("a longer fetch", function()
+          return state.allowance and state.allowance:is_in_use()
+        end)
+        link:stall()
+        assert.equal("timeout", (select(3, state:update())))
+        link:restore()
+        eventually("the update", function() return state:get "k" == value end)
+      end,
+    }
+  end)
 end)

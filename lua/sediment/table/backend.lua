@@ -33,7 +33,8 @@ local backend = {}
 --- Whether a round that began at `positions` and failed must hide the records that it has applied.
 ---@field hides_partial_round fun(state: table, positions: table, has_raised?: boolean): boolean
 --- Stops before `to`. With `latest`, it returns only the last record of each key.
---- It may call a sixth argument each second while it waits for the network.
+--- It may call a sixth argument each second while it waits for the network. A seventh is an
+--- allowance (allowance.lua), which only a log with `timeout_ms` gets.
 ---@field reader fun(topic: any, p: integer, from: integer, latest: boolean, to?: integer, ...): ...
 --- Takes state, key, value, options, since and a preferred partition; returns as core.table_append.
 ---@field append function
@@ -49,6 +50,7 @@ local backend = {}
 --- For lookout.lua, where updates cost traffic.
 ---@field survey? fun(topic: any, since_ms: integer): sediment.table.survey?, string?, string?
 ---@field stable_ends? fun(topic: any, count: integer): ...
+---@field timeout_ms? fun(store: any): integer
 ---@field load? function fills an empty in-memory table in bulk
 ---@field snapshot_open? function see snapshot.lua
 ---@field snapshot_begin? function

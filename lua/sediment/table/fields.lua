@@ -45,6 +45,7 @@ local fields = {}
 --- offsets.lua:
 ---@field returned sediment.table.offsets
 --- scheduling.lua:
+---@field allowance sediment.table.allowance|false
 ---@field updates_on_read boolean nothing follows the topic in the background any more
 --- watcher.lua:
 ---@field watchers table|false
@@ -142,7 +143,7 @@ function fields.new(from, topic)
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
-    lookout = false, vigil = false,
+    lookout = false, vigil = false, allowance = false,
   }
 end
 

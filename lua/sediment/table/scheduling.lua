@@ -1,4 +1,5 @@
 -- Background work of state tables under a scheduler: finishing long updates, and following.
+local Allowance = require "sediment.table.allowance"
 local Lookout = require "sediment.table.lookout"
 local Poller = require "sediment.scheduler.poller"
 local core = require "sediment.core"
@@ -70,17 +71,26 @@ end
 
 local function progress(state) return state.changes + (state.feed and state.feed.count or 0) end
 
+-- Only one process fetches for a shared table, and the others wait for it without a limit.
+local function new_allowance(state)
+  if state.driver or not state.log.timeout_ms then return false end
+  return Allowance.new(state.log.timeout_ms(state.store), function() return is_wanted(state) end)
+end
+
 -- Returns a function that polls once, and returns the time to pause for, if any.
 local function new_round(state)
   local logged
   local lookout = state.log.survey and Lookout.new(state, is_wanted)
-  state.lookout = lookout or false
+  local allowance = is_open(state) and new_allowance(state)
+  state.lookout, state.allowance = lookout or false, allowance
   return function(waits)
     local before = progress(state)
+    if allowance then allowance:begin() end
     local ok, result, message, code = pcall(poll, state, waits, lookout)
+    if allowance then allowance:conclude(ok and result ~= nil, code) end
     if lookout then lookout:conclude(ok and result == 0 and waits and is_wanted(state)) end
     if not ok then message = tostring(result) end
-    if not is_open(state) then return nil end
+    if not is_open(state) or code == "closed" and not is_wanted(state) then return nil end
     if message and message ~= logged then log_failure(state, message) end
     logged = message
     local is_missing = needs_new_handle(state, code)

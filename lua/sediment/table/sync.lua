@@ -67,8 +67,9 @@ end
 ---@return table? reader, string?, string?
 function sync.reader(job, p, from, to, is_mark)
   local state = job.state
+  local allowance = state.allowance and state.allowance:claim() or nil
   local reader, message, code =
-    state.log.reader(state.topic, p, from, is_mark or false, to, state.keep_lease)
+    state.log.reader(state.topic, p, from, is_mark or false, to, state.keep_lease, allowance)
   if not to or state.log.reports_compaction then return reader, message, code end
   if is_mark then job.gap_in = p end
   if is_mark or not reader then return reader, message, code end

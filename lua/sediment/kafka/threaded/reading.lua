@@ -71,10 +71,13 @@ function Reader:suspend() self.kept:tell "suspend" end
 
 function Reader:close() self.kept:drop() end
 
+--- Wraps a reader that an agent keeps.
+function reading.new(kept) return setmetatable({ kept = kept, list = {}, at = 0, count = 0, ended = false }, Reader) end
+
 local function open(store, task, ...)
   local kept, message, code = store.agents:keep(store.agents.timeout_ms, nil, task, ...)
   if not kept then return nil, message, code end
-  return setmetatable({ kept = kept, list = {}, at = 0, count = 0, ended = false }, Reader)
+  return reading.new(kept)
 end
 
 --- For topic:records(options). With `is_exact`, it ends only when the cluster has nothing more: the caller will wait for a later record.

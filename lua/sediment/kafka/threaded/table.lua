@@ -6,6 +6,7 @@ local new_log = require "sediment.kafka.table.log"
 local objects = require "sediment.kafka.objects"
 local offline = require "sediment.kafka.table.offline"
 local reading = require "sediment.kafka.threaded.reading"
+local slow_reader = require "sediment.kafka.threaded.slow_reader"
 local topics = require "sediment.kafka.threaded.topic"
 local watch = require "sediment.kafka.threaded.watch"
 
@@ -32,7 +33,10 @@ end
 
 function client.life(store) return store end
 
-function client.reader(topic, p, from, latest, to, on_wait)
+function client.timeout_ms(store) return store.agents.timeout_ms end
+
+function client.reader(topic, p, from, latest, to, on_wait, allowance)
+  if allowance then return slow_reader(topic.store, allowance, topic.name, p, from, latest, to) end
   local reader, message, code = reading.of_log(topic.store, topic.name, p, from, latest, to)
   if reader then reader.on_wait = on_wait end
   return reader, message, code

@@ -13,6 +13,7 @@ local PAUSE_MAX_MS = 500
 
 turn.TAKEN = "the table is already being updated, by the caller of this callback or in another "
   .. "coroutine"
+local SLOW = "timed out; the table is fetching records over a slow link in the background"
 
 -- nginx replaces coroutine.status with one that knows only the current request.
 local status = rawget(coroutine, "_status") or coroutine.status
@@ -78,13 +79,20 @@ local function leave(job, ok, ...)
   return ...
 end
 
---- Returns the results of `work(job, ...)`, or `busy` if it cannot wait for its turn.
+--- Returns the results of `work(job, ...)`, or `busy` if it cannot wait for its turn. It waits no
+--- longer than the store's timeout for a job that has more time than that.
 ---@param state table
 ---@param work function
 ---@return ...
 function turn.take(state, work, ...)
+  local since_ms
   while turn.holder(state) do
     if not turn.can_wait(state) then return nil, turn.TAKEN, "busy" end
+    local allowance, now = state.allowance, core.monotonic_ms()
+    since_ms = since_ms or now
+    if allowance and allowance:is_in_use() and now - since_ms >= allowance.timeout_ms then
+      return nil, SLOW, "timeout"
+    end
     state.scheduler:sleep(1)
     if state.closed or state.life.closed then return backend.closed() end
   end
