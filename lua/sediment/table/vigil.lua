@@ -19,6 +19,7 @@ local SLICE_MS, FOLLOWER_MS = 100, 60000
 ---@field surveyed_ms? number
 ---@field heard_ms? number when the topic was last found unchanged
 ---@field asked_ms? number when a waiter last began a check
+---@field has_compared? boolean whether a check has asked for the log ends
 
 local function is_interrupted(state, list, owner)
   return owner.closed or state.life.closed or state.scheduler:stopping()
@@ -77,19 +78,33 @@ local function survey(self, state)
   return found and found.text == self.known.text, message, code
 end
 
+-- Returns whether the log ends are those in the list and whether any is later, or a failure.
+local function compare_ends(state, list)
+  local ends, message, code = state.log.ends(state.topic, math.floor(#list / 3))
+  if not ends then return nil, message, code end
+  local is_same, has_news = true, false
+  for i, log_end in ipairs(ends) do
+    is_same, has_news = is_same and log_end == list[3 * i], has_news or log_end > list[3 * i]
+  end
+  return is_same, has_news
+end
+
 -- Returns "same", or else the results of the wait.
 local function check(self, state, list, poll_ms)
   local asked_ms = core.monotonic_ms()
   self.asked_ms = asked_ms
-  local ends, message, code = state.log.ends(state.topic, math.floor(#list / 3))
-  if not ends then return fail(self, state, message, code) end
   local is_same, has_news = true, false ---@type boolean?, boolean
-  for i, log_end in ipairs(ends) do
-    is_same, has_news = is_same and log_end == list[3 * i], has_news or log_end > list[3 * i]
-  end
-  if is_same and asked_ms - self.surveyed_ms >= Lookout.survey_interval_ms(poll_ms) then
+  local is_survey = asked_ms - self.surveyed_ms >= Lookout.survey_interval_ms(poll_ms)
+  if is_survey then
+    local message, code
     is_same, message, code = survey(self, state)
     if is_same == nil then return fail(self, state, message, code) end
+  end
+  -- A survey covers the ends too, but the first one may have been later than the list.
+  if not (is_survey and is_same and self.has_compared) then
+    local are_same, result, code = compare_ends(state, list)
+    if are_same == nil then return fail(self, state, result, code) end
+    is_same, has_news, self.has_compared = is_same and are_same, result == true, true
   end
   local now = core.monotonic_ms()
   local gap_ms = now - math.max(self.heard_ms, state.verified_ms - poll_ms)
