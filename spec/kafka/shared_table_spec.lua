@@ -127,6 +127,27 @@ describe("a cluster's shared table", function()
     assert.equal("x=2 y=2 z=2", contents(open()))
   end)
 
+  for _, count in ipairs { 20, 21 } do
+    it("is rebuilt after a reload of " .. count .. " rows with the same last ones", function()
+      local function load(value, rows)
+        assert(store:delete_topic(name))
+        topic = assert(store:topic(name, CONFIG))
+        for i = 1, rows do
+          assert(topic:append("k" .. i, i < 18 and value or "same", { timestamp = now }))
+        end
+      end
+      load("old", 20)
+      assert(topic:append("k1", "later", { timestamp = now }))
+      open():close()
+      local state = open()
+      assert.equal("shared", state:stats().origin)
+      state:close()
+      load("new", 20)
+      for _ = 20, count do assert(topic:append("k1", "later", { timestamp = now })) end
+      assert.equal("new", open():get "k2")
+    end)
+  end
+
   it("is rebuilt if the topic is recreated between two updates", function()
     local state = open()
     assert(store:delete_topic(name))

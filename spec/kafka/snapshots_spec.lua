@@ -211,6 +211,33 @@ describe("a snapshot of a cluster's table", function()
     assert.equal(14, #told)
   end)
 
+  for _, ending in ipairs { "the same record", "a commit marker" } do
+    it("is not used after a reload that ends with " .. ending, function()
+      local function load(value)
+        assert(store:delete_topic(name))
+        assert(store:topic(name, { cleanup_policy = "compact" }))
+        local writer, rows = assert(sediment.open(PATH, { transactional_id = fresh() })), {}
+        for i = 1, 20 do rows[i] = { key = "k" .. i, value = i < 18 and value or "same", timestamp = now } end
+        if ending == "a commit marker" then
+          local written = assert(writer:topic(name))
+          assert(writer:transaction(function(tx)
+            for _, row in ipairs(rows) do tx:append(written, row.key, row.value) end
+          end))
+        else
+          assert(writer:topic(name):append_batch(rows))
+        end
+        writer:close()
+      end
+      load "old"
+      saved()
+      assert.equal("snapshot", select(2, look()).origin)
+      load "new"
+      local has, stats = look()
+      assert.same({ "log", "resync" }, { stats.origin, stats.note_code })
+      assert.is_nil(has:find "old")
+    end)
+  end
+
   it("is not used when the topic is shorter than it", function()
     saved(function()
       assert(store:delete_topic(name))

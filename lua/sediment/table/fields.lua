@@ -124,6 +124,7 @@ local fields = {}
 ---@field until_ms number|false when the first update leaves the rest to the background
 --- kafka/table/shared.lua:
 ---@field verified table<integer, true>
+---@field is_sampled boolean the file was compared with samples of a cluster's log
 ---@field follow boolean
 ---@field keep_lease function|false renews the lease of the update that has it
 ---@field kept table|false since when a build has remembered tombstones

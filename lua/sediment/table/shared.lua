@@ -379,6 +379,7 @@ function open(self, options)
   self.source, self.buffer, self.direct = false, false, self.log.direct
   self.overlay, self.rejected_build, self.unreported = false, false, 0 -- readonly.lua
   self.verified, self.kept, self.keep_lease = {}, false, false
+  self.is_sampled = false
   self.follow = options.follow or false
   self.feed = options.on_change and on_change.new(self, options.on_change) or false
   setmetatable(self, Table)

@@ -6,6 +6,7 @@
 local core = require "sediment.core"
 local run_round = require "sediment.table.round"
 local same_log = require "sediment.table.shared.same_log"
+local samples = require "sediment.kafka.table.samples"
 local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
 local sync = require "sediment.table.sync"
@@ -193,6 +194,13 @@ function follower.begin(job, count)
   local _, _, extra_start = state.map:position(count, true)
   if (extra_start or -1) >= 0 or state.was_deleted == job.build then
     return change(job, "discard", RECREATED)
+  end
+  if not state.is_sampled then
+    local differs
+    differs, message, code = samples.differ_from_file(state, count, job.build)
+    if differs == nil then return nil, message, code end
+    state.is_sampled = true
+    if differs then return change(job, "discard", RECREATED) end
   end
   job.began_ms = state.log.now(state.store)
   return true

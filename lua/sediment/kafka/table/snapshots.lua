@@ -8,6 +8,7 @@ local closed = require "sediment.base.closed"
 local kafka_core = require "sediment.kafka.core"
 local core = require "sediment.core"
 local identity = require "sediment.kafka.table.identity"
+local samples = require "sediment.kafka.table.samples"
 local Scheduler = require "sediment.scheduler"
 local tasks = require "sediment.scheduler.tasks"
 
@@ -17,6 +18,7 @@ local snapshots = {}
 snapshots.cluster_of = setmetatable({}, { __mode = "k" })
 
 local KIND = "table of a cluster, 1\n"
+local RECREATED = "belongs to a deleted topic of the same name"
 local NAME_MAX = 249
 
 -- ------------------------------------------------------------------------------------------------------------------------------- places
@@ -179,6 +181,11 @@ function snapshots.seal(self)
     if not mark then return nil, message, code end
     marks[p + 1] = mark
   end
+  -- Release 0.3.0 ignores the words after those of the partitions.
+  local words
+  words, message, code = samples.take(self, partitions)
+  if not words then return nil, message, code end
+  for _, word in ipairs(words) do marks[#marks + 1] = word end
   local when = wall_ms(kafka_core.store_of(self.topic)) - (core.monotonic_ms() - read_at(self))
   return ("%s%.0f %s\n%s"):format(KIND, when, table.concat(marks, " "), self.schema)
 end
@@ -191,10 +198,13 @@ local function changed(self, saved, marks)
     if mark ~= "-" and position then
       local now, message, code = mark_of(self.topic, p, position - 1)
       if not now then return message, code end
-      if now ~= mark and now ~= "-" then return "belongs to a deleted topic of the same name", "resync" end
+      if now ~= mark and now ~= "-" then return RECREATED, "resync" end
     end
     p = p + 1
   end
+  local differs, message, code = samples.differ(self, marks)
+  if differs then return RECREATED, "resync" end
+  return message, code
 end
 
 --- The schema that was saved, of a snapshot of this table, which knows from now on when it was read; or nil, what is wrong, a code.
