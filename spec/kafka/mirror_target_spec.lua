@@ -181,6 +181,48 @@ describe("a cluster", function()
     end)
   end)
 
+  describe("whose keys were placed by crc32", function()
+    before_each(function() support.now = sediment.now() end)
+
+    local function fill(site)
+      for i = 1, 40 do
+        local p = require("sediment.base.partitioner").partition("crc32", "k" .. i, 4)
+        assert(site.topic:append("k" .. i, "v", { partition = p }))
+      end
+      return site
+    end
+
+    local function warnings(...) return table.concat(sites.mirror(...).warnings) end
+
+    it("gives a new local target that partitioner, and warns about one in use", function()
+      local source, new, used = fill(cluster { partitions = 4 }), sites.new(), sites.new {
+        partitions = 4,
+      }
+      assert.equal("", warnings(source, new, "id"))
+      assert.equal("crc32", new.topic:config().partitioner)
+      assert(used.topic:append("own", "v"))
+      assert.matches("is murmur2, and the source's crc32", warnings(source, used, "id"))
+      assert.equal("murmur2", used.topic:config().partitioner)
+    end)
+
+    it("is sampled once as a target, and warns only if the source differs", function()
+      local target = fill(cluster { partitions = 4 })
+      local same = fill(sites.new { partitions = 4, partitioner = "crc32" })
+      local other = sites.new { partitions = 4 }
+      assert(other.topic:append("k", "v"))
+      assert.not_matches("other partitions", warnings(same, target, "same"))
+      assert.matches("is crc32, and the source's murmur2", warnings(other, target, "other"))
+      local partitioning = require "sediment.admin.partitioning"
+      local sample = partitioning.sample
+      finally(function() partitioning.sample = sample end)
+      rawset(partitioning, "sample", function(log, ...)
+        assert(not log.is_cluster, "sampled again")
+        return sample(log, ...)
+      end)
+      assert.not_matches("other partitions", warnings(fill(same), target, "same"))
+    end)
+  end)
+
   it("gets warnings about its configs", function()
     local source = sites.new { cleanup_policy = "compact", key_expiry = true }
     local target =

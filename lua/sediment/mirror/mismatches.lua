@@ -107,18 +107,17 @@ function mismatches.expiry(source, target)
 end
 
 --- A record keeps its partition number, where the target's other producers may not put its key.
----@param source table
----@param target table
 ---@param source_count integer of partitions
 ---@param target_count integer
+---@param ours? string the source's partitioner, if it is known
+---@param theirs? string the target's
 ---@return string?
-function mismatches.placement(source, target, source_count, target_count)
+function mismatches.placement(source_count, target_count, ours, theirs)
   local start = "the target places keys in other partitions than the mirror: "
   if source_count ~= target_count then
     return start .. ("it has %d, and the source %d"):format(target_count, source_count)
   end
-  local ours, theirs = source.partitioner or "murmur2", target.partitioner or "murmur2"
-  if source_count == 1 or ours == theirs then return nil end
+  if source_count == 1 or not (ours and theirs) or ours == theirs then return nil end
   return start .. ("its partitioner is %s, and the source's %s"):format(theirs, ours)
 end
 

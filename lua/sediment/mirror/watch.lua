@@ -1,5 +1,6 @@
 -- Compares the configs of a mirror's two sides whenever they may have changed, and warns.
 -- Failures are raised as error objects.
+local Partitioners = require "sediment.mirror.partitioners"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local mismatches = require "sediment.mirror.mismatches"
@@ -15,6 +16,7 @@ local EXPIRIES = "the source's keys expire, and other sources write to topic '%s
 
 ---@class sediment.mirror.watch
 ---@field session sediment.mirror.session
+---@field partitioners sediment.mirror.partitioners
 ---@field described_ms integer when the target's configs were read
 ---@field compared? table the source's configs at the last comparison
 ---@field count? integer and its partitions
@@ -31,6 +33,7 @@ Watch.__index = Watch
 function Watch.new(session)
   return setmetatable({
     session = session, described_ms = core.monotonic_ms(), searched_ms = -math.huge, searched = 0,
+    partitioners = Partitioners.new(session),
   }, Watch)
 end
 
@@ -57,7 +60,7 @@ local function compare(self)
   warn("expiry", expires and target.config["key.expiry"]
     and mismatches.expiry(source.config, target.config) or nil)
   local placement =
-    mismatches.placement(source.config, target.config, source.count, must(target.log:count()))
+    mismatches.placement(source.count, must(target.log:count()), self.partitioners:names())
   warn("placement", placement and has_keys(self) and placement or nil)
   self.compared, self.count = source.config, source.count
 end
@@ -108,10 +111,9 @@ end
 ---@param records any a record buffer that is not empty
 function Watch:note(records)
   local source, target = self.session.source, self.session.target
-  if not self.has_keys and records:record(1).key then
-    self.has_keys = true
-    compare(self)
-  end
+  local has_news = self.partitioners:note(records)
+  if not self.has_keys and records:record(1).key then self.has_keys, has_news = true, true end
+  if has_news then compare(self) end
   local may_expire = target.is_cluster and target.source_id and source.config["key.expiry"]
   if may_expire and not self.has_warned and records:endings(0)[1] then
     self.has_sent_expiry = true
