@@ -25,10 +25,10 @@ describe("a mirror", function()
     support.cleanup()
   end)
 
-  local function start(from, to)
+  local function start(from, to, id)
     mirror = assert(sediment.mirror {
       source = from.store, topic = from.name or "t", target = to.store,
-      target_topic = to.name or "t",
+      target_topic = to.name or "t", source_id = id,
     })
     assert(mirror:wait(PATIENCE_MS))
   end
@@ -55,6 +55,20 @@ describe("a mirror", function()
     put(here, "2")
     run_until(function() return sites.words(there) == "k=1 k=2" end)
   end)
+
+  for _, policy in ipairs { "delete", "compact" } do
+    it("sends its records to a deleted target that others have filled: " .. policy, function()
+      assert(here.topic:alter { cleanup_policy = policy })
+      assert(here.topic:append("own", "v", { partition = 0 }))
+      start(here, there, "edge")
+      recreate()
+      for _ = 1, 5 do put(there, "other") end
+      run_until(function() return sites.words(there):find "own=v" end)
+      assert(mirror:wait(PATIENCE_MS))
+      assert.equal(("k=other "):rep(5) .. "own=v", sites.words(there))
+      assert.equal(0, mirror:stats().lost)
+    end)
+  end
 
   it("notices a source that was reloaded to the same offsets between two polls", function()
     put(there, "old")

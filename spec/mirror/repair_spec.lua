@@ -122,6 +122,85 @@ describe("a mirror", function()
     end
   end)
 
+  describe("of a cloned store", function()
+    local edge, hub
+
+    local function clone()
+      snapshot(edge)
+      local site = { path = edge.path .. ".old" }
+      site.store = support.open(site.path)
+      site.topic = assert(site.store:topic "t")
+      return site
+    end
+
+    before_each(function()
+      edge, hub = sites.new(COMPACT), sites.new()
+      put(edge, "a=old b=old")
+      send(edge, hub, "edge")
+    end)
+
+    it("delivers the later records of its original", function()
+      local standby = clone()
+      put(edge, "c=1")
+      send(edge, hub, "edge")
+      send(hub, standby, "hub")
+      assert.equal("a=old b=old c=1", state(standby))
+    end)
+
+    it("does not undo later writes under its new id, and warns", function()
+      local second = clone()
+      put(edge, "a=new b-")
+      send(edge, hub, "edge")
+      assert.matches("as 'edge', and now sends them again", send(second, hub, "second"))
+      assert.equal("a=new", state(hub))
+    end)
+
+    it("exchanges only what the two have written since", function()
+      local second = clone()
+      put(edge, "a=new")
+      put(second, "c=1")
+      for _ = 1, 2 do
+        send(edge, second, "one")
+        send(second, edge, "two")
+      end
+      assert.same({ "a=old b=old a=new c=1", "a=old b=old c=1 a=new" },
+        { words(edge), words(second) })
+    end)
+  end)
+
+  it("forwards the records of an id that a later link of its chain has too", function()
+    local a, b, c, d = sites.new {}, sites.new(), sites.new(), sites.new()
+    for i = 1, 2 do
+      put(a, "k=" .. i)
+      send(a, b, "uplink")
+      send(b, c, "middle")
+      send(c, d, "uplink")
+    end
+    assert.equal("k=1 k=2", words(d))
+  end)
+
+  it("warns when two compacted sources take turns under one id", function()
+    local one, two, hub = sites.new(COMPACT), sites.new(COMPACT), sites.new()
+    put(one, "a=1")
+    put(two, "b=1")
+    assert.equal("", send(one, hub, "edge") .. send(two, hub, "edge"))
+    assert.matches("taken this source id back", send(one, hub, "edge"))
+  end)
+
+  it("sends a renewal again although the target has expired the earlier value", function()
+    local edge, hub = sites.new(COMPACT), sites.new()
+    put(edge, "ana=first", { ttl = "1h" })
+    snapshot(edge)
+    put(edge, "x=1")
+    send(edge, hub, "edge")
+    roll_back(edge)
+    put(edge, "ana=renewed", { ttl = "30d" })
+    support.now = support.now + DAY
+    assert(hub.store:maintain())
+    send(edge, hub, "edge")
+    assert.equal("ana=renewed", state(hub))
+  end)
+
   it("deletes a key whose tombstone was purged before compaction was turned off", function()
     local edge, hub = sites.new(COMPACT), sites.new()
     put(edge, "a=1 b=1")
@@ -175,7 +254,7 @@ describe("a mirror", function()
     it("keeps the only copy of a rebuilt site's keys, which a new id brings back", function()
       exchange()
       recreate(paris, COMPACT)
-      assert.matches("has 2 keys that the source has lost", exchange())
+      assert.matches("the sites differ", exchange())
       recreate(paris, COMPACT)
       assert.equal("", exchange "paris-2")
       assert.same({ "ana=old bob=old", "ana=old bob=old" }, { state(paris), state(rome) })
@@ -185,7 +264,7 @@ describe("a mirror", function()
       exchange()
       put(rome, "bob- cat=1")
       purge(rome)
-      assert.matches("has 1 keys that the source has lost or deleted", exchange())
+      assert.matches("has 1 keys that the source has received", exchange())
     end)
   end)
 
@@ -200,6 +279,17 @@ describe("a mirror", function()
       purge(edge)
       assert.equal("", send(edge, hub, "edge"))
       assert.equal("b=1 c=1 own=1", state(hub))
+    end)
+
+    it("replaces a copied value by one that has expired since", function()
+      local edge, hub = sites.new(COMPACT), sites.new()
+      put(edge, "a=1")
+      sites.copy(edge, hub)
+      send(edge, hub, "edge")
+      put(edge, "a=2", { ttl = "1m" })
+      support.now = support.now + DAY
+      send(edge, hub, "edge")
+      assert.equal("", state(hub))
     end)
 
     it("lets a second source join", function()

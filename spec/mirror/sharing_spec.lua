@@ -107,7 +107,9 @@ describe("sites", function()
     it("keep it, and warn, if compaction has hidden why a key was deleted", function()
       mirror(two, hub, "two")
       pass(20, one)
-      assert(one.topic:roll() and one.topic:compact { force = true })
+      for _, site in ipairs { one, hub } do
+        assert(site.topic:roll() and site.topic:compact { force = true })
+      end
       assert.matches("may have been expiries", mirror(one, hub, "one").warnings[1])
       assert.equal("two", value_of(hub, "k"))
     end)

@@ -1,5 +1,6 @@
 -- The status of a mirror, which it keeps as the metadata of a group's commits in a local store.
 -- docs/format.md specifies the text.
+local core = require "sediment.core"
 local unicode = require "sediment.base.unicode"
 
 local mirror_status = {}
@@ -21,9 +22,10 @@ mirror_status.MARK = "mirror 1"
 ---@field success_ms? integer when the mirror last made progress, or found nothing to do
 ---@field error? string why it is retrying or has failed
 ---@field source_id? string empty without one; absent before release 0.4.0
+---@field home? string the machine and directory in which it was written; since release 0.4.0
 ---@field warnings? string[] absent without any
 
-local TEXTS = { "name", "role", "peer", "state", "error", "source_id" }
+local TEXTS = { "name", "role", "peer", "state", "error", "source_id", "home" }
 local NUMBERS = { "records", "errors", "lost", "rejected", "lag", "oldest_ms", "success_ms" }
 local METADATA_MAX = 4096
 local TEXT_MAX = 400 -- Escaping can triple it.
@@ -45,6 +47,18 @@ function mirror_status.shorten(text) return unicode.abbreviate(text, TEXT_MAX) e
 ---@param topic string
 ---@return string
 function mirror_status.peer(path, topic) return mirror_status.shorten(path .. " " .. topic) end
+
+local host ---@type string?
+
+--- A digest that differs in a backup or a clone of the store, unless that takes its place.
+---@param path string of the store
+---@return string
+function mirror_status.home(path)
+  local file = not host and io.open "/proc/sys/kernel/hostname"
+  host = host or file and file:read "*l" or ""
+  if file then file:close() end
+  return core.digest("", { { key = host, value = path } })
+end
 
 ---@param status sediment.mirror_status
 ---@return string

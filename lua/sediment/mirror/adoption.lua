@@ -1,12 +1,14 @@
--- Where a mirror without progress begins, if a plain copy or another mirror has filled one side
--- from the other. Failures are raised as error objects.
+-- Where a mirror without progress begins, if a plain copy, a backup or another mirror has filled
+-- one side from the other. Failures are raised as error objects.
 local Journal = require "sediment.mirror.plain.journal"
 local Partition = require "sediment.mirror.plain.partition"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
+local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
 local origins = require "sediment.mirror.origins"
 local reader = require "sediment.mirror.reader"
+local record_size = require "sediment.base.record_size"
 
 local adoption = {}
 
@@ -30,6 +32,13 @@ local function copy_to(log)
     states[p] = Journal.decode(commit.offset, commit.metadata or "")
   end
   return next(states) and states or nil
+end
+
+--- Whether a plain copy or a mirror has written to a topic.
+---@param log table an end; see ends.lua
+---@return boolean
+function adoption.has_copies(log)
+  return copy_to(log) ~= nil or next(origins.writers(log)) ~= nil
 end
 
 -- So that a recreated source is noticed before the mirror has read a record.
@@ -63,7 +72,7 @@ local function adopt_places(session, state, journal, from)
     copied[p + 1] = ("%.0f"):format(partition.state.at)
   end
   for p, place in pairs(places) do state.places[p] = place end
-  state.copied = target.source_id and table.concat(copied, ",") or nil
+  state.copied = table.concat(copied, ",")
   state.reconcile = source.is_compacted and "keys" or nil
   return true
 end
@@ -98,12 +107,16 @@ local function is_copy_of_target(session, copies)
   local source, target, verdict = session.source.log, session.target.log, nil
   for p, copy in pairs(copies) do
     if copy.topic ~= target.name or p >= must(target:count()) then return false end
-    if copy.id or not target.is_cluster then return copy.id == target:id() end
-    if must(target:latest(p)) < copy.from then return false end
+    if copy.id ~= target:id() then return false end
+    local is_shorter = must(target:latest(p)) < copy.from
     local ours = copy.count > 0 and reader.digest_at(source, p, copy.at - 1, copy.times)
-    local theirs = ours and reader.digest_at(target, p, copy.from - 1, copy.times)
-    if theirs and theirs ~= ours then return false end
-    verdict = verdict or theirs and true or nil
+    local theirs = ours and not is_shorter
+      and reader.digest_at(target, p, copy.from - 1, copy.times)
+    if is_shorter or theirs and theirs ~= ours then
+      if copy.id then return nil end -- The target was rolled back.
+      return false
+    end
+    verdict = verdict or (theirs or copy.id) and true or nil
   end
   return verdict
 end
@@ -113,7 +126,8 @@ end
 ---@param state sediment.mirror.progress
 function adoption.skip_seed(session, state)
   local source = session.source
-  if origins.is_filled_from(source, session.target) then
+  local way_back, id = origins.way_back(source, session.target)
+  if way_back and id == "" and way_back.records > 0 then
     call.fail("exists", UNMARKED, source.log.name)
   end
   local copies = copy_to(source.log)
@@ -123,6 +137,50 @@ function adoption.skip_seed(session, state)
     state.places[p].position = math.max(state.places[p].position, copy.at)
   end
   state.mutual = is_seed and 1 or nil
+end
+
+-- Returns the offset after the last record that both logs have in common.
+local function common_end(session, p)
+  local source, target = session.source.log, session.target.log
+  local from = math.max(must(source:earliest(p)), must(target:earliest(p)))
+  local to = math.min(must(source:latest(p)), must(target:latest(p)))
+  if from >= to then return 0 end
+  local function digests(log)
+    local next_record, _, _, open = log:records(p, from, to)
+    return function()
+      local offset, key, value, timestamp, headers = next_record()
+      local record = { key = key, value = value, timestamp = timestamp, headers = headers }
+      session.pace(record_size(key, value, headers))
+      return offset, offset and core.digest("", { record }, true)
+    end, open
+  end
+  local next_ours, ours_open = digests(source)
+  local next_theirs, theirs_open = digests(target)
+  local common, at, ours = 0, next_ours()
+  for offset, theirs in next_theirs do
+    while at and at < offset do at, ours = next_ours() end
+    if not at or at == offset and ours ~= theirs then break end
+    if at == offset then common = offset + 1 end
+  end
+  for _, open in pairs { ours_open, theirs_open } do open:close() end
+  return common
+end
+
+--- Moves a new progress past the records that a backup or a clone shares with its original.
+--- Returns whether there are any.
+---@param session sediment.mirror.session
+---@param state sediment.mirror.progress
+---@return boolean
+function adoption.skip_common(session, state)
+  local source, target, copied, has_any = session.source, session.target, {}, false
+  if source.is_cluster or source.id ~= target.log:id() then return false end
+  for p = 0, math.min(source.count, must(target.log:count())) - 1 do
+    local common = common_end(session, p)
+    state.places[p].position = math.max(state.places[p].position, common)
+    copied[p + 1], has_any = ("%.0f"):format(common), has_any or common > 0
+  end
+  state.copied = has_any and table.concat(copied, ",") or nil
+  return has_any
 end
 
 return adoption

@@ -6,11 +6,13 @@
 -- that the last one can get, which is exact unless others write too.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local landmark = require "sediment.mirror.landmark"
 local record_size = require "sediment.base.record_size"
 
-local must = call.must
+local digest_of, must = landmark.digest, call.must
 
 local ASK_MS, GROWTH = 1000, 32
+local CHANGED = "topic '%s' of the target has changed"
 local FOREIGN = "another producer writes to topic '%s' of the target, which belongs to this "
   .. "mirror, so it differs from the source"
 
@@ -19,6 +21,8 @@ local FOREIGN = "another producer writes to topic '%s' of the target, which belo
 ---@field ends table<integer, integer> by partition, an offset that the log has reached
 ---@field own table<integer, integer> where the mirror's records end, if it owns a local topic
 ---@field turn integer how often `check` has asked a cluster
+---@field has_moved? boolean others have written since `verified_ms`, when the landmark was read
+---@field verified_ms number
 ---@field asked_ms number when a cluster was last asked for them
 local Arrivals = {}
 Arrivals.__index = Arrivals
@@ -27,24 +31,21 @@ Arrivals.__index = Arrivals
 ---@return sediment.mirror.arrivals
 function Arrivals.new(target)
   local self = { target = target, ends = {}, own = {}, turn = 0, asked_ms = -math.huge }
+  self.verified_ms = core.monotonic_ms()
   return setmetatable(self, Arrivals)
-end
-
--- The target may replace timestamps and add headers.
-local function digest_of(key, value)
-  return core.digest("", { { key = key, value = value } }):sub(1, 8)
 end
 
 local function note_end(self, p, log_end)
   if log_end < (self.ends[p] or 0) then
-    call.fail("resync", "topic '%s' of the target has changed", self.target.name)
+    call.fail("resync", CHANGED, self.target.name)
   end
   self.ends[p] = log_end
 end
 
 -- Tombstones do not count, because the target appends its own for expired keys.
 local function find_strangers(self, p, log_end)
-  local target, own = self.target, self.own[p]
+  local target = self.target
+  local own = self.own[p] or target.copied[p]
   if target.source_id or self.has_strangers or not own or log_end <= own then return end
   local from = math.max(own, must(target.log:earliest(p)))
   local next_record, _, _, reader = target.log:records(p, from, log_end)
@@ -65,21 +66,37 @@ local function end_of(self, p)
   elseif not self.ends[p] or now - self.asked_ms >= ASK_MS then
     local ends = must(require("sediment.kafka.core").ends(log.topic, must(log:count()), true))
     for i, log_end in ipairs(ends) do note_end(self, i - 1, log_end) end
+    self.has_moved = true
     self.asked_ms = now
   end
   return self.ends[p] or 0
 end
 
+local function check_landmark(self, state)
+  local text, now = state.landmark, core.monotonic_ms()
+  if not (text and self.has_moved) or now - self.verified_ms < landmark.interval_ms(text) then
+    return
+  end
+  self.has_moved, self.verified_ms = false, now
+  local is_there = landmark.is_there(self.target, text)
+  if is_there == false then call.fail("resync", CHANGED, self.target.name) end
+  state.landmark = is_there and text or nil
+end
+
 --- Raises if the topic has been deleted or has lost records. To save traffic, it asks a cluster
 --- about one partition at a time.
-function Arrivals:check()
+---@param state sediment.mirror.progress
+function Arrivals:check(state)
   local log = self.target.log
   if log.is_cluster then
     local list = {}
     for p, log_end in pairs(self.ends) do list[#list + 1] = log_end > 0 and p or nil end
     self.turn = self.turn + 1
     local p = list[1] and list[self.turn % #list + 1] or 0
-    return note_end(self, p, must(log:latest(p)))
+    local log_end = must(log:latest(p))
+    self.has_moved = self.has_moved or log_end ~= self.ends[p]
+    note_end(self, p, log_end)
+    return check_landmark(self, state)
   end
   for p = 0, must(log:count()) - 1 do end_of(self, p) end
 end
@@ -103,15 +120,15 @@ function Arrivals:expect(chunk)
   return expected
 end
 
---- Call after a commit, with the first result of Target:commit and the progress that it had.
+--- Call after a commit, with the first result of Target:commit and the result of `expect`.
 ---@param written any
----@param places table<integer, sediment.mirror.place>
-function Arrivals:committed(written, places)
+---@param expected table<integer, table>
+function Arrivals:committed(written, expected)
   for i = 1, type(written) == "table" and #written or 0, 3 do
     if written[i] == self.target.name then self.ends[written[i + 1]] = written[i + 2] + 1 end
   end
-  for p, place in pairs(places) do
-    if place.sent then self.own[p] = math.max(self.own[p] or 0, place.sent + 1) end
+  for p in pairs(self.target.is_cluster and {} or expected) do
+    self.own[p] = must(self.target.log:latest(p))
   end
 end
 
@@ -134,13 +151,14 @@ local function is_committed(target, p, offset)
 end
 
 -- Returns true if the record is there, and false if only without its commit.
-local function search(target, p, place, range, pace)
+local function search(self, p, place, range, pace)
+  local target = self.target
   local next_record, _, _, reader = target.log.topic:records(range)
   local found
   for offset, key, value, _, headers in next_record do
     pace(record_size(key, value, headers))
     if target:is_ours(headers) and digest_of(key, value) == place.sent_digest then
-      found = is_committed(target, p, offset)
+      found, self.own[p] = is_committed(target, p, offset), offset + 1
       if found then break end
     end
   end
@@ -170,13 +188,29 @@ function Arrivals:missing(p, place, pace)
     -- Another source's open transaction must not hide it.
     local to = math.min(log_end, from + length)
     local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
-    local found = search(target, p, place, range, pace)
+    local found = search(self, p, place, range, pace)
     if found then return nil end
     is_undone, from, length = is_undone or found == false, to, length * GROWTH
   end
   -- Retention may have overtaken the search.
   if must(target.log:earliest(p)) > place.sent then return nil end
   return not is_undone and target.log:may_compact(p) and 0 or 1
+end
+
+--- Whether the target has deleted nothing by retention, and yet has no record of this source.
+---@param pace fun(bytes: integer)
+---@param pause fun(ms: integer)
+---@return boolean
+function Arrivals:are_all_lost(pace, pause)
+  local target, has_any = self.target, false
+  for p = 0, must(target.log:count()) - 1 do
+    if has_any or must(target.log:earliest(p)) > 0 then return false end
+    target:scan(p, function(offset, key, value, _, headers)
+      pace(record_size(key, value, headers))
+      has_any = has_any or target:is_ours(headers, p, offset)
+    end, pause)
+  end
+  return not has_any
 end
 
 return Arrivals

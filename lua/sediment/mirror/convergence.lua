@@ -6,7 +6,6 @@ local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local differences = require "sediment.mirror.differences"
 local origins = require "sediment.mirror.origins"
-local progress = require "sediment.mirror.progress"
 local resume = require "sediment.mirror.resume"
 local suspect = require "sediment.mirror.suspect"
 
@@ -19,8 +18,8 @@ local TOMBSTONES, TOMBSTONE_BYTES = 5000, 256 * 1024
 local QUIET_MS, EMPTY_MS, REFILL_MS = 3000, 10000, 60000
 local ABSENT = "topic '%s' of the target lacks %d keys of the source. Other writers may have "
   .. "deleted them, so they are not sent again; a new source id sends all keys"
-local RETAINED = "the sites differ: topic '%s' of the target has %d keys that the source has lost "
-  .. "or deleted. They are retained, because the target may have the only copy"
+local RETAINED = "the sites differ: topic '%s' of the target has %d keys that the source has "
+  .. "received and no longer has. Their tombstones may have been purged before they were mirrored"
 
 local function tombstone_time(target)
   return differences.tombstone_time(target.config, must(target.log:count()), target:now())
@@ -28,12 +27,12 @@ end
 
 local function compare(session, p, compares)
   local source, target, state = session.source, session.target, session.state
-  local copied, now = progress.copied(state, p), target:now()
   return differences.find {
-    source = source.log, p = p, first = 0, now = now, pace = session.pace,
+    source = source.log, p = p, first = 0, now = target:now(), pace = session.pace,
+    may_expire = source.is_cluster or source.config["key.expiry"],
     position = p < source.count and state.places[p].position or nil,
     is_foreign = target.source_id and function(headers, offset)
-      return not target:is_ours(headers) and offset >= copied
+      return not target:is_ours(headers, p, offset)
     end,
     fingerprint = function(record)
       if not compares then return "" end
@@ -93,14 +92,10 @@ local function delete_keys(session, p, keys, save)
   end
 end
 
--- Counts the keys that may be the last copy of a site's records, and removes them from `found`.
-local function retain(session, found)
-  local source = session.source
-  local purged_ms = session.target:now() - source.config["delete.retention.ms"]
-  if not session.state.recreated_ms then return (count_until(found.others, purged_ms)) end
-  local count = count_until(found.only_target, math.huge)
-  found.only_target, found.tombstones = {}, {}
-  return count
+-- Counts the other site's values that have reached the source, which no longer has them.
+local function count_returned(way_back, p, found)
+  local place = way_back and way_back.places[p]
+  return (count_until(found.others, place and place.position - 1 or -1))
 end
 
 local function is_refilled(session)
@@ -113,8 +108,8 @@ end
 
 local function send_again(session, save)
   session.notify "the target differs from the source; mirroring the source from its start"
-  session.state = resume.again(session, session.state)
-  session.state.recreated_ms = core.wall_ms()
+  local old = session.state
+  session.state = (old.doubt_ms and resume.after_rollback or resume.again)(session, old)
   must(save(session))
 end
 
@@ -127,6 +122,7 @@ function convergence.run(session, save)
   local state, target = session.state, session.target
   local count, compares = must(target.log:count()), state.reconcile == "values"
   local is_mutual, deleted, absent, retained = origins.is_mutual(session), 0, 0, 0
+  local way_back = is_mutual and origins.way_back(session.source, target) or nil
   -- A tombstone of the old source could hide a value that the new one has in another partition.
   local after_ms = state.recreated_ms and count > 1 and tombstone_time(target) or math.huge
   for p = 0, count - 1 do
@@ -137,8 +133,9 @@ function convergence.run(session, save)
       if lacks then return send_again(session, save) or false end
       absent = absent + doubts
     end
-    if is_mutual then retained = retained + retain(session, found) end
-    local stale = stale_keys(found, after_ms)
+    retained = retained + count_returned(way_back, p, found)
+    -- The other site may have the only copy of what a rebuilt one has lost.
+    local stale = is_mutual and state.recreated_ms and {} or stale_keys(found, after_ms)
     delete_keys(session, p, stale, save)
     deleted = deleted + #stale
     if checked then state.places[p].checked = math.min(checked, state.places[p].position) end

@@ -21,8 +21,8 @@ function Cuts.new(log)
 end
 
 -- A transaction that has ended after the start of an open one may be visible in part. Its marker
--- takes an offset, which readers skip.
-local function has_hidden_marker(self, stable)
+-- takes an offset, which readers skip. So does one that was in the midst of its commit.
+local function splits_nothing(self, stable)
   local topic = self.log.topic
   for i, log_end in ipairs(must(kafka().ends(topic, #stable, true))) do
     local range = { partition = i - 1, from = stable[i], to = log_end, isolation = "uncommitted" }
@@ -30,9 +30,9 @@ local function has_hidden_marker(self, stable)
     if log_end > stable[i] then
       for _ in topic:records(range) do count = count + 1 end
     end
-    if count < log_end - stable[i] then return true end
+    if count < log_end - stable[i] then return false end
   end
-  return false
+  return true
 end
 
 --- Returns the end of each partition, counted from 1. The second result is "held" if they are the
@@ -51,7 +51,7 @@ function Cuts:next(count, places)
   if not has_more then return stable end
   local boundary = require "sediment.kafka.table.boundary"
   local found, message, code = boundary.find(self.log.topic, positions, BOUNDARY_MS)
-  if found ~= false or not (self.held_ms or has_hidden_marker(self, stable)) then
+  if found ~= false or splits_nothing(self, stable) then
     self.held_ms = nil
     return found ~= false and must(found, message, code) or stable
   end

@@ -18,6 +18,7 @@ local ROUNDS = 8
 --- Calls its argument with each record of the target, as the iterator of topic:records returns it.
 ---@field scan fun(visit: function)
 ---@field is_foreign? fun(headers: table?, offset: integer): boolean of a record in the target
+---@field may_expire? boolean the source has tombstones that do not apply to other sources
 ---@field now integer
 ---@field pace? fun(bytes: integer)
 
@@ -29,7 +30,7 @@ local ROUNDS = 8
 ---@field deleted table<string, integer> values that the source has deleted
 ---@field hidden table<string, integer> tombstones where the source has a value
 ---@field changed table<string, integer> other values than the source's
----@field others table<string, integer> values of which the source has no record
+---@field others table<string, integer> the offsets of values of which the source has no record
 ---@field overridden table<string, integer> records that are later than the target's, and differ
 ---@field only_source table<string, integer> values of which the target has no record
 ---@field keyless? boolean the source has records that this comparison does not cover
@@ -67,7 +68,8 @@ end
 local function foreign_kind(self, wanted, wanted_ms, key, value, timestamp, headers)
   local has = summarize(self, key, value, timestamp, headers)
   if not wanted then return type(has) == "string" and "others" or nil end
-  return wanted ~= UNDECIDED and wanted_ms > timestamp and has ~= wanted and "overridden" or nil
+  local counts = type(wanted) == "string" or wanted == DELETED and not self.may_expire
+  return counts and wanted_ms > timestamp and has ~= wanted and "overridden" or nil
 end
 
 local function kind_of(self, wanted, key, value, timestamp, headers)
@@ -98,7 +100,10 @@ function differences.find(self)
     else
       kind = kind_of(self, latest[key], key, value, timestamp, headers)
     end
-    if kind then found[kind][key] = kind == "overridden" and times[key] or timestamp end
+    if kind then
+      found[kind][key] = kind == "overridden" and times[key] or kind == "others" and offset
+        or timestamp
+    end
     kinds[key] = kind or false
   end)
   for key, wanted in pairs(latest) do

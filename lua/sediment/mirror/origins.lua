@@ -1,9 +1,5 @@
--- Finds the source ids that belong to a mirror's target. Records with such an id came from there.
+-- Where a topic's records have come from, by the statuses and the progress of mirrors.
 -- Failures are raised as error objects.
---
--- A topic id does not identify a local store, because machines are cloned from images. So a local
--- target is recognized by the statuses of mirrors, which are written before their first records.
--- A cluster is recognized by the progress of the mirrors that write to the source.
 local Source = require "sediment.mirror.source"
 local Target = require "sediment.mirror.target"
 local call = require "sediment.admin.call"
@@ -16,23 +12,20 @@ local origins = {}
 
 local must = call.must
 
-local function add_statuses(ids, log, role, peer)
+--- Returns the statuses of a local topic's mirrors by source id.
+---@param log table an end; see ends.lua
+---@param role "source"|"target" of the topic
+---@param peer? string
+---@return table<string, sediment.mirror_status>
+function origins.statuses(log, role, peer)
+  local statuses = {}
   for _, group in pairs(must(group_status.all(log.store))) do
     local status = group.mirrors and group.mirrors[log.name]
     if status and status.role == role and status.peer == (peer or status.peer) then
-      ids[status.source_id or status.name] = true -- The name's default is the id.
+      statuses[status.source_id or status.name] = status -- The name's default is the id.
     end
   end
-end
-
-local function of_local_target(source, target)
-  local ids = {}
-  add_statuses(ids, target.log, "source")
-  -- A mirror of a read-only source has its status at its other end.
-  if not source.is_cluster then
-    add_statuses(ids, source.log, "target", mirror_status.peer(target.log.where, target.name))
-  end
-  return ids
+  return statuses
 end
 
 local function read_ledger(log)
@@ -59,38 +52,44 @@ function origins.writers(log)
   return code == "unauthorized" and {} or must(states, message, code)
 end
 
-local function identity(target)
+---@param target sediment.mirror.target
+---@return string
+function origins.identity(target)
   return (target.log:id() or Source.cluster_id(target.store)) .. ":" .. target.name
 end
 
---- Returns the set of the target's ids, and `CLUSTER_ID:TOPIC` by each id that is a cluster's.
----@param source sediment.mirror.source
----@param target sediment.mirror.target
----@return table<string, boolean>, table<string, string>
-function origins.find(source, target)
-  local ids, clusters = {}, {}
-  -- A cluster's ledger is a download, and a target without an id has no records of its own.
-  local reads = not source.is_cluster or target.source_id
-  for id, state in pairs(reads and origins.writers(source.log) or {}) do
-    for its_id, cluster in (state.clusters or ""):gmatch "([^,=]+)=([^,]+)" do
-      clusters[its_id] = clusters[its_id] or cluster
-    end
-    local is_local = #state.id == 32 and not state.id:find "%X"
-    if id ~= "" and not is_local then clusters[id] = state.id .. ":" .. state.topic end
+--- The same of a mirror's source.
+---@param state sediment.mirror.progress
+---@return string
+function origins.source_of(state) return state.id .. ":" .. state.topic end
+
+--- Returns the identity of the source that has an id, if that is a cluster.
+---@param writers table<string, sediment.mirror.progress>
+---@param id string
+---@return string?
+function origins.cluster_of(writers, id)
+  local direct = id ~= "" and writers[id]
+  if direct then
+    local is_local = #direct.id == 32 and not direct.id:find "%X"
+    return not is_local and origins.source_of(direct) or nil
   end
-  if not target.is_cluster then return of_local_target(source, target), clusters end
-  local own = next(clusters) and identity(target)
-  for id, cluster in pairs(clusters) do ids[id] = cluster == own end
-  return ids, clusters
+  for _, state in pairs(writers) do
+    for its_id, cluster in (state.clusters or ""):gmatch "([^,=]+)=([^,]+)" do
+      if its_id == id then return cluster end
+    end
+  end
 end
 
---- Whether a mirror without a source id has brought records from the target to the source.
+--- Returns the progress of a mirror from the target to the source, if there is one.
 ---@param source sediment.mirror.source
 ---@param target sediment.mirror.target
----@return boolean
-function origins.is_filled_from(source, target)
-  local state = origins.writers(source.log)[""]
-  return state ~= nil and state.records > 0 and state.id .. ":" .. state.topic == identity(target)
+---@return sediment.mirror.progress?, string? id
+function origins.way_back(source, target)
+  local own
+  for id, writer in pairs(origins.writers(source.log)) do
+    own = own or origins.identity(target)
+    if origins.source_of(writer) == own then return writer, id end
+  end
 end
 
 --- Whether the target is mirrored back to the source. The progress remembers it, because a rebuilt
@@ -102,15 +101,10 @@ function origins.is_mutual(session, state)
   local source, target = session.source, session.target
   state = state or session.state
   if state.mutual or not target.source_id then return state.mutual ~= nil end
-  local ids = {}
-  if not target.is_cluster then
-    add_statuses(ids, target.log, "source", mirror_status.peer(source.log.where, source.log.name))
-  end
-  local own = not source.is_cluster and identity(target)
-  for id, writer in pairs(own and origins.writers(source.log) or {}) do
-    ids[id] = writer.id .. ":" .. writer.topic == own or ids[id]
-  end
-  state.mutual = next(ids) and 1 or nil
+  local peer = mirror_status.peer(source.log.where, source.log.name)
+  local has_status = not target.is_cluster and next(origins.statuses(target.log, "source", peer))
+  state.mutual = (has_status or not source.is_cluster and origins.way_back(source, target)) and 1
+    or nil
   return state.mutual ~= nil
 end
 

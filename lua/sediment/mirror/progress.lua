@@ -29,16 +29,17 @@ local progress = {}
 ---@field reconcile? "keys"|"values" what must be compared once the mirror has caught up
 ---@field recreated_ms? integer when a recreated source was noticed, until then
 ---@field clusters? string the source ids of clusters whose records were forwarded (origins.lua)
----@field copied? string the ends of a plain copy in a shared target, whose records have no header
+---@field copied? string the ends of a plain copy or a backup in the target, whose records have no header
 ---@field mutual? integer 1 if the target is mirrored back to the source
 ---@field doubt_ms? integer the source may have been rolled back since then, until it is compared
+---@field landmark? string see landmark.lua
 ---@field places table<integer, sediment.mirror.place> by partition
 
 local HEAD = "mirror 1"
 local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
-  "clusters", "copied", "mutual", "doubt_ms",
+  "clusters", "copied", "mutual", "doubt_ms", "landmark",
 }
 local PLACE = {
   "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
@@ -47,7 +48,7 @@ local PLACE = {
 local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
   last_digest = true, samples = true, digest = true, sent_digest = true, clusters = true,
-  copied = true,
+  copied = true, landmark = true,
 }
 
 local function line_of(values, names)
@@ -94,16 +95,13 @@ function progress.decode(text)
   return state
 end
 
---- The offset in the target before which the records are this source's even without its header.
+--- By partition, the offset in the target before which records are this source's without a header.
 ---@param state sediment.mirror.progress
----@param p integer
----@return number
-function progress.copied(state, p)
-  for word in (state.copied or ""):gmatch "%d+" do
-    if p == 0 then return tonumber(word) or 0 end
-    p = p - 1
-  end
-  return 0
+---@return table<integer, number>
+function progress.copied(state)
+  local ends, p = {}, 0
+  for word in (state.copied or ""):gmatch "%d+" do ends[p], p = tonumber(word), p + 1 end
+  return ends
 end
 
 --- Asks for a comparison of values, because the source may have other records than were mirrored.

@@ -19,8 +19,12 @@ local function index(tombstones)
   return by_key
 end
 
--- Finds the expiries whose value the target still has. Returns whether any value has a deadline.
-local function search_target(log, tombstones, pace)
+--- Finds the expiries whose value the target still has. Returns whether any value has a deadline.
+---@param log table an end; see ends.lua
+---@param tombstones sediment.mirror.tombstone[]
+---@param pace fun(bytes: integer)
+---@return boolean?
+function relayed.search_target(log, tombstones, pace)
   local by_key, has_deadlines = index(tombstones), false
   for p = 0, must(log:count()) - 1 do
     for _, key, value, _, headers in log.topic:records { partition = p } do
@@ -76,7 +80,7 @@ end
 function relayed.classify(session, p, tombstones, has_skipped)
   if not tombstones[1] then return end
   local target, suspects = session.target, {}
-  local has_ttls = search_target(target.log, tombstones, session.pace)
+  local has_ttls = relayed.search_target(target.log, tombstones, session.pace)
     or target.config["key.expiry"]
   for _, tombstone in ipairs(tombstones) do
     -- Most tombstones without a source id are from the cluster's own producers.

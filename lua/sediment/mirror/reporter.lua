@@ -15,6 +15,7 @@ local must = call.must
 ---@field topic string
 ---@field peer string
 ---@field source_id string
+---@field home string
 ---@field commits table
 local Reporter = {}
 Reporter.__index = Reporter
@@ -31,7 +32,7 @@ function Reporter.new(store, role, job)
   return setmetatable({
     store = store, role = role, group = group, topic = is_source and job.topic or job.target_topic,
     peer = peer, commits = offsets.of_group(store, group),
-    source_id = job.source_id or "",
+    source_id = job.source_id or "", home = mirror_status.home(job[role].path),
   }, Reporter)
 end
 
@@ -89,7 +90,9 @@ function Reporter:write(status, state)
   end
   if self.role == "source" then measure(topic, list, status) end
   status.role, status.peer = self.role, self.peer
-  list[1].metadata = mirror_status.encode(check.copy_with(status, "source_id", self.source_id))
+  local saved = check.copy_with(status, "source_id", self.source_id)
+  saved.home = self.home
+  list[1].metadata = mirror_status.encode(saved)
   local before = life.permanent_group
   life.permanent_group = self.group
   local ok, done, message, code = pcall(self.commits.put, self.commits, list)

@@ -4,6 +4,9 @@ local Target = require "sediment.mirror.target"
 local adoption = require "sediment.mirror.adoption"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local landmark = require "sediment.mirror.landmark"
+local mirror_status = require "sediment.admin.mirror_status"
+local origins = require "sediment.mirror.origins"
 local progress = require "sediment.mirror.progress"
 local samples = require "sediment.mirror.samples"
 
@@ -25,6 +28,14 @@ local DELETED = "topic '%s' of the target was deleted, and the source no longer 
 local FORGOTTEN = "the target has no progress of this mirror, which has sent it %.0f records. It "
   .. "starts again: records that the target still has arrive twice, and those that neither side "
   .. "has are lost"
+local DIFFER = "the sites differ: topic '%s' of the source was rebuilt or restored, and the "
+  .. "records that it has lost do not return from the target, which retains them"
+local RELAYED = "topic '%s' of the source was replaced, and holds records from elsewhere; those "
+  .. "that were mirrored before arrive twice"
+local SHARED_ID = "an earlier source has taken this source id back. If both are in use, give each "
+  .. "an id of its own: they delete each other's keys"
+local RENAMED = "this source has sent records to the target as '%s', and now sends them again. If "
+  .. "its retention.groups names that mirror, name this one instead"
 local TRUNCATED = "topic '%s' of the target has lost records that were mirrored, at least %.0f; %s"
 
 --- The place of a partition that the mirror has not read yet.
@@ -51,18 +62,39 @@ local function from_start(session, old)
   return state
 end
 
+-- See replay.lua.
+local function protect_others(session, state)
+  local source, target = session.source, session.target
+  local may_undo = source.is_compacted and target.source_id
+    and target.config["cleanup.policy"]:find "compact"
+  for p, place in pairs(may_undo and state.places or {}) do
+    place.replay_end = p < source.count and must(source.log:latest(p)) or nil
+  end
+end
+
 --- The progress of a mirror that sends its source a second time, and then compares the keys.
 ---@param session sediment.mirror.session
 ---@param old sediment.mirror.progress whose counters go on
 ---@return sediment.mirror.progress
 function resume.again(session, old)
-  local source, target, state = session.source, session.target, from_start(session, old)
+  local state = from_start(session, old)
   state.copied = old.target_id == state.target_id and old.copied or nil
-  if not source.is_compacted then return state end
-  state.reconcile = "keys"
-  local may_undo = target.source_id and target.config["cleanup.policy"]:find "compact"
-  for p, place in pairs(may_undo and state.places or {}) do
-    place.replay_end = must(source.log:latest(p))
+  state.reconcile = session.source.is_compacted and "keys" or nil
+  protect_others(session, state)
+  return state
+end
+
+--- The same for a source that was rolled back or replaced.
+---@param session sediment.mirror.session
+---@param old sediment.mirror.progress
+---@return sediment.mirror.progress
+function resume.after_rollback(session, old)
+  local source, state = session.source, resume.again(session, old)
+  state.recreated_ms, state.landmark = source.is_compacted and core.wall_ms() or nil, old.landmark
+  if origins.is_mutual(session, state) then
+    session.warn("sites", DIFFER:format(source.log.name))
+  elseif not (source.is_compacted or source.is_cluster) and adoption.has_copies(source.log) then
+    session.warn("repeated", RELAYED:format(source.log.name))
   end
   return state
 end
@@ -106,11 +138,12 @@ end
 -- A source that takes its id back from another one goes on where it was.
 local function earlier_progress(session, state)
   local source, target = session.source, session.target
-  if source.id == state.id or source.is_compacted then return nil end
+  if source.id == state.id then return nil end
   target.ledger:put(session.chunk, "/" .. state.id, progress.encode(state))
   local text = target.ledger:get("/" .. source.id)
   local earlier = text and progress.decode(text)
   if not earlier or earlier.target_id ~= state.target_id then return nil end
+  if source.is_compacted then return session.warn("id", SHARED_ID) end
   if judge(session, earlier) == "rewound" then call.fail("exists", REWOUND, source.log.name) end
   earlier.records, earlier.lost, earlier.rejected = state.records, state.lost, state.rejected
   return earlier
@@ -125,24 +158,27 @@ local function after_replacement(session, state, verdict)
   if earlier then return earlier end
   session.notify(("topic '%s' of the source was replaced; mirroring it from its start"):format(
     source.log.name))
-  local fresh = resume.again(session, state)
-  fresh.recreated_ms = source.is_compacted and core.wall_ms() or nil
-  return fresh
+  return resume.after_rollback(session, state)
 end
 
--- A compacted source still has every key. Other records could only be sent a second time.
+-- A compacted source still has every key. Other records could only be sent a second time, so that
+-- needs a target without any of them: then it returns nil.
 local function after_loss(session, state)
   local source, lost = session.source, nil
   for p, place in pairs(state.places) do
     local missing = session.arrivals:missing(p, place, session.pace)
     if missing then lost, place.sent, place.sent_digest = (lost or 0) + missing, nil, nil end
   end
+  local is_there = state.landmark and landmark.is_there(session.target, state.landmark)
+  if is_there == false then lost = math.max(lost or 0, 1) end
+  state.landmark = is_there and state.landmark or nil
   if not lost then return state end
   if lost == 0 then
     state.reconcile = source.is_compacted and "values" or state.reconcile
     return state
   end
   if not source.is_compacted then
+    if session.arrivals:are_all_lost(session.pace, session.sleep) then return nil end
     session.warn("target", TRUNCATED:format(session.target.name, lost, "they count as lost"))
     state.lost = state.lost + lost
     return state
@@ -162,6 +198,19 @@ local function is_taken(session)
     and other.target_id == target.log:id() and other.records > 0 and judge(session, other) == "same"
 end
 
+-- A clone has its original's status, and so has a source whose id was changed.
+local function mind_former_id(session, state)
+  local source, target = session.source, session.target
+  local peer = mirror_status.peer(target.log.where, target.name)
+  local statuses = source.is_cluster and {} or origins.statuses(source.log, "source", peer)
+  for id, status in pairs(statuses) do
+    if id ~= target.source_id and status.records > 0 then
+      session.warn("renamed", RENAMED:format(status.name))
+      protect_others(session, state)
+    end
+  end
+end
+
 local function first_progress(session, old)
   local target, state = session.target, from_start(session, old)
   if target:is_empty() then return state end
@@ -169,7 +218,12 @@ local function first_progress(session, old)
   if adoption.continue_copy(session, state) then return state, true end
   if not target.source_id then call.fail("exists", NOT_EMPTY, target.name) end
   if old then state = resume.again(session, old) end -- Other sources have filled it again.
+  if adoption.skip_common(session, state) then
+    protect_others(session, state)
+    return state, true
+  end
   adoption.skip_seed(session, state)
+  if not old then mind_former_id(session, state) end
   return state
 end
 
@@ -214,7 +268,12 @@ function resume.progress(session, text)
     call.fail("exists", "topic '%s' of the target has a mirror of '%s' with this source id",
       target.name, state.topic)
   end
-  state = after_loss(session, state)
+  target.copied = progress.copied(state)
+  -- The target was restored together with its progress.
+  if (session.sent_before or 0) > state.records then protect_others(session, state) end
+  local repaired = after_loss(session, state)
+  if not repaired then return after_deletion(session, state) end
+  state = repaired
   local verdict = judge(session, state)
   if verdict == "other" or verdict == "rewound" then
     return after_replacement(session, state, verdict)

@@ -29,7 +29,7 @@ end
 local function is_foreign(target, record)
   local is_ours, offset = false, record.offset
   for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
-    is_ours = source_header.id(headers) == target.source_id
+    is_ours = target:is_ours(headers, record.partition, offset)
   end
   return not is_ours
 end
@@ -73,6 +73,11 @@ local function classify(self, p, threats)
     return relayed.classify(session, p, tombstones, self.has_skipped)
   end
   expiries.classify(session.source.log, p, tombstones, session.pace)
+  local doubts = {}
+  for _, tombstone in ipairs(tombstones) do
+    if tombstone.is_expiry == nil then table.insert(doubts, tombstone) end
+  end
+  if doubts[1] then relayed.search_target(session.target.log, doubts, session.pace) end
 end
 
 -- Returns the records that would end another source's value, by index.
@@ -83,7 +88,8 @@ local function find_threats(self, records, endings, skipped)
   for _, i in ipairs(endings) do
     local record = records:record(i)
     local latest = not skipped[i] and self.state:record(record.key)
-    if latest and is_foreign(target, latest) then
+    local is_newer = latest and not (record.value and record.timestamp > latest.timestamp)
+    if is_newer and is_foreign(target, latest) then
       threats[i] = record
     elseif not skipped[i] then
       depend(self, record.key, latest)

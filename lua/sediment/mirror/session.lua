@@ -11,6 +11,7 @@ local compose_letter = require "sediment.base.dead_letter"
 local convergence = require "sediment.mirror.convergence"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
+local landmark = require "sediment.mirror.landmark"
 local origins = require "sediment.mirror.origins"
 local progress = require "sediment.mirror.progress"
 local resume = require "sediment.mirror.resume"
@@ -80,18 +81,22 @@ local function save(self)
   crash_points.reach "mirror.commit"
   local done, message, code, is_unknown = self.target:commit(self.chunk, self.is_awaited, may_lose)
   crash_points.reach(done and "mirror.committed" or "mirror.commit_failed")
+  local bytes = self.chunk.bytes
   self.is_unsynced = may_lose
   self.chunk:clear()
   if not done then
     swap_sent(self.state.places, expected)
     return nil, message, code, is_unknown
   end
-  self.arrivals:committed(done, self.state.places)
+  self.arrivals:committed(done, expected)
   self.saved, self.saved_ms, self.is_changed = text, core.monotonic_ms(), false
   self.is_unseen = self.target.is_cluster and not self.is_awaited
   for _, notice in ipairs(self.notices) do self.notify(notice) end
   self.notices = {}
-  return true
+  if self.state.landmark then return true end
+  -- Its offset is known only now, so it takes a commit of its own.
+  self.state.landmark = landmark.choose(self.target, done, self.state.places, bytes)
+  return not self.state.landmark or must(save(self))
 end
 
 --- `fields` has the job, both sides, `notify`, `warn`, `sleep` and `pace`.
@@ -113,7 +118,8 @@ function Session:begin()
   if not self.target.ledger:is_ready() then return false end
   local text = self.target.ledger:get ""
   self.state, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
-  if self.source.is_compacted then origins.is_mutual(self) end
+  self.target.copied = progress.copied(self.state)
+  origins.is_mutual(self)
   self.saved = progress.encode(self.state)
   if self.saved ~= text then must(save(self)) end
   return true
@@ -225,7 +231,7 @@ end
 local function refresh(self)
   self.refreshed_ms = core.monotonic_ms()
   self.source:refresh(self.is_awaited)
-  self.arrivals:check()
+  self.arrivals:check(self.state)
   return not self.state.places[self.source.count]
 end
 
@@ -265,6 +271,7 @@ local function begin_pass(self)
   if self.grown ~= source.count then self.target:grow(source.count) end
   self.grown = source.count
   self.watch:check()
+  self.target:review_retention()
   local is_grown, is_shorter = not places[source.count - 1], false
   for p = 0, source.count - 1 do
     places[p] = places[p] or resume.new_place(source, p, 0)

@@ -1,6 +1,7 @@
 -- Decides which of the records that a mirror has read are sent, and with which codec.
 -- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.chunk"
+local Echoes = require "sediment.mirror.echoes"
 local Replay = require "sediment.mirror.replay"
 local Rivals = require "sediment.mirror.rivals"
 local call = require "sediment.admin.call"
@@ -17,8 +18,8 @@ local TWICE = "the records of source '%s' arrive in the target twice: from its o
 ---@field session sediment.mirror.session
 ---@field rivals sediment.mirror.rivals
 ---@field replay sediment.mirror.replay
----@field is_echo table<string, boolean> by the source ids that it has met
----@field clusters table<string, string> see origins.find
+---@field echoes sediment.mirror.echoes
+---@field told table<string, true> the echoes that it has logged
 ---@field writers? table<string, table> the mirrors that write to a local target
 ---@field twice? string one of their ids that this mirror forwards too
 ---@field has_echoes? boolean so the target has writers of its own
@@ -29,21 +30,9 @@ Sieve.__index = Sieve
 ---@return sediment.mirror.sieve
 function Sieve.new(session)
   return setmetatable({
-    session = session, rivals = Rivals.new(session), replay = Replay.new(session), is_echo = {},
-    clusters = {},
+    session = session, rivals = Rivals.new(session), replay = Replay.new(session), told = {},
+    echoes = Echoes.new(session.source, session.target),
   }, Sieve)
-end
-
-local function meet(self, carriers)
-  local session, ids, clusters = self.session, nil, {}
-  for id in pairs(carriers) do
-    if self.is_echo[id] == nil and id ~= session.job.source_id then
-      if not ids then ids, clusters = origins.find(session.source, session.target) end
-      self.is_echo[id], self.clusters[id] = id ~= "" and ids[id] or false, clusters[id]
-      if self.is_echo[id] then session.notify(ECHO:format(id)) end
-      self.has_echoes = self.has_echoes or self.is_echo[id]
-    end
-  end
 end
 
 -- On a cluster, it would take a download of the ledger to find a second path.
@@ -56,16 +45,18 @@ local function mind_paths(self, id)
   if self.twice == id then session.warn("paths", TWICE:format(id)) end
 end
 
--- A record with the mirror's own id is sent, so that a chain that uses one id loses nothing.
 local function select_echoes(self, records, skipped)
   local carriers, state = records:carriers(Chunk.SOURCE_HEADER), self.session.state
-  meet(self, carriers)
-  for id, indexes in pairs(carriers) do
-    for i = 1, self.is_echo[id] and #indexes or 0 do skipped[indexes[i]] = true end
-    state.mutual = state.mutual or self.is_echo[id] and 1 or nil
+  for id, is_echo in pairs(self.echoes:find(carriers)) do
+    if is_echo then
+      for _, i in ipairs(carriers[id]) do skipped[i] = true end
+      if not self.told[id] then self.session.notify(ECHO:format(id)) end
+      self.told[id], self.has_echoes, state.mutual = true, true, 1
+    end
   end
   for id, indexes in pairs(carriers) do
-    if self.clusters[id] then origins.forward(state, id, self.clusters[id]) end
+    local cluster = self.echoes.clusters[id]
+    if cluster then origins.forward(state, id, cluster) end
     if not skipped[indexes[#indexes]] then mind_paths(self, id) end
   end
 end

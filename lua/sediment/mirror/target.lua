@@ -14,7 +14,8 @@ local must = call.must
 local MIB = 1024 * 1024
 local DOUBT_MS = 3000
 local HIDDEN = "an open transaction hides records of topic '%s' in the target"
-local OLD = "records are older than the target's retention.ms; it will delete them soon"
+local OLD = "records are older than the target's retention.ms; it will delete them soon, unless "
+  .. "you raise that"
 local GROWN = "added partitions to the shared topic '%s', which had %d and now has the source's "
   .. "%d; its other producers may place keys in other partitions than before"
 
@@ -28,6 +29,7 @@ local GROWN = "added partitions to the shared topic '%s', which had %d and now h
 ---@field topics table<string, any> by name
 ---@field config table
 ---@field notify fun(message: string)
+---@field copied table<integer, number> where a copy of the source ends in each partition
 ---@field ledger sediment.mirror.ledger
 ---@field warn fun(name: string, message: string?)
 local Target = {}
@@ -79,7 +81,7 @@ function Target.open(store, source, job, reports)
   local self = setmetatable({
     log = log, store = store, name = name, source_id = job.source_id, topics = { [name] = topic },
     key = Target.key_of(name, job.source_id), is_cluster = log.is_cluster,
-    config = must(log.topic:config()), notify = reports.notify, warn = reports.warn,
+    config = must(log.topic:config()), notify = reports.notify, warn = reports.warn, copied = {},
   }, Target)
   must(ends.check_replicas(topic, name, self.is_cluster and job.config.replication or nil))
   self.ledger = Ledger.open(self)
@@ -98,8 +100,11 @@ function Target:now() return self.is_cluster and core.wall_ms() or core.now(self
 
 --- Whether a record of the target has this mirror's id, if it has one.
 ---@param headers? table[]
+---@param p? integer
+---@param offset? integer to count the records of a plain copy too
 ---@return boolean
-function Target:is_ours(headers)
+function Target:is_ours(headers, p, offset)
+  if offset and offset < (self.copied[p] or 0) then return true end
   return not self.source_id or Chunk.source_of(headers) == self.source_id
 end
 
@@ -145,8 +150,15 @@ function Target:mind_retention(records)
   end
   local _, oldest_ms = records:measure(1, #records)
   if oldest_ms < 0 or config["message.timestamp.type"] == "LogAppendTime" then return end
-  self.has_warned = oldest_ms < self:now() - config["retention.ms"]
+  self.has_warned = oldest_ms < self:now() - config["retention.ms"] and config["retention.ms"]
   if self.has_warned then self.warn("old", OLD) end
+end
+
+--- Ends that warning once the retention has been changed.
+function Target:review_retention()
+  if not self.has_warned or self.has_warned == self.config["retention.ms"] then return end
+  self.has_warned = nil
+  self.warn("old", nil)
 end
 
 -- ---- writing ----
