@@ -243,7 +243,7 @@ return function(from_kind, to_kind, fresh)
       assert.equal("a=2 b=2 c=2 d=2 e=1", state_of(to, copy))
     end)
 
-    it("sends again or reports what a deleted target has lost, with " .. policy, function()
+    it("sends again what a deleted target has lost, with " .. policy, function()
       local config = { cleanup_policy = policy }
       put(assert(from:topic(name, config)), "a=1 b=1")
       once { source_id = "one" }
@@ -253,13 +253,8 @@ return function(from_kind, to_kind, fresh)
         return again and again:latest() == 0
       end)
       put(target(), "x=1 y=1 z=1")
-      local stats = once { source_id = "one" }
-      if to_kind.is_cluster and policy == "delete" then
-        assert.is_true(stats.lost > 0)
-        assert.matches("target has lost records", stats.warnings[1])
-      else
-        assert.equal("a=1 b=1 x=1 y=1 z=1", state_of(to, copy))
-      end
+      assert.equal(0, once { source_id = "one" }.lost)
+      assert.equal("a=1 b=1 x=1 y=1 z=1", state_of(to, copy))
     end)
 
     it("resumes silently behind another source's records, with " .. policy, function()

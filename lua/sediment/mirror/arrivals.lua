@@ -199,16 +199,16 @@ end
 
 --- Whether the target has deleted nothing by retention, and yet has no record of this source.
 ---@param pace fun(bytes: integer)
----@param pause fun(ms: integer)
 ---@return boolean
-function Arrivals:are_all_lost(pace, pause)
+function Arrivals:are_all_lost(pace)
   local target, has_any = self.target, false
   for p = 0, must(target.log:count()) - 1 do
     if has_any or must(target.log:earliest(p)) > 0 then return false end
-    target:scan(p, function(offset, key, value, _, headers)
+    target:scan_uncommitted(p, function(offset, key, value, _, headers)
       pace(record_size(key, value, headers))
-      has_any = has_any or target:is_ours(headers, p, offset)
-    end, pause)
+      has_any = target:is_ours(headers, p, offset)
+      return has_any
+    end)
   end
   return not has_any
 end

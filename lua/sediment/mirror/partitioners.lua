@@ -1,7 +1,6 @@
 -- Finds out which partitioners a mirror's two sides use. A cluster has no such config, so its keys
 -- must show it. Failures are raised as error objects.
 local call = require "sediment.admin.call"
-local core = require "sediment.core"
 local partitioning = require "sediment.admin.partitioning"
 
 local must = call.must
@@ -43,20 +42,12 @@ local function meet_target(self)
   if not session.source.is_cluster then self.target = self.target or "murmur2" end
 end
 
--- The partition's place has just noted the last of these records.
-local function partition_of(self, records)
-  local last, digest = records:offset(#records), core.digest("", { records:record(#records) }, true)
-  for p, place in pairs(self.session.state.places) do
-    if place.last == last and place.last_digest == digest then return p end
-  end
-end
-
 -- Tombstones also go to a key's earlier partitions, and librdkafka scatters empty keys.
-local function add_keys(self, records)
-  local p, sample = partition_of(self, records), self.sample
+local function add_keys(self, p, records)
+  local sample = self.sample
   local count = math.min(#records, KEYS / 4)
   self.left = self.left - count
-  for i = 1, p and count or 0 do
+  for i = 1, count do
     local record = records:record(i)
     local key = record.key
     if key and key ~= "" and record.value and not self.seen[key] then
@@ -75,15 +66,16 @@ local function adopt(self)
 end
 
 --- Call with the records that are about to be sent. Returns whether it has learned something.
+---@param p integer
 ---@param records any a record buffer that is not empty
 ---@return boolean
-function Partitioners:note(records)
+function Partitioners:note(p, records)
   local source, is_first = self.session.source, not self.has_begun
   if source.count == 1 then return false end
   if is_first then meet_target(self) end
   self.has_begun = true
   if not source.is_cluster or self.left <= 0 then return is_first end
-  add_keys(self, records)
+  add_keys(self, p, records)
   if #self.sample <= self.judged * GROWTH then return is_first end
   self.judged = #self.sample
   self.source = partitioning.recognize(self.sample, source.count, "murmur2")

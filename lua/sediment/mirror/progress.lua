@@ -29,7 +29,7 @@ local progress = {}
 ---@field reconcile? "keys"|"values" what must be compared once the mirror has caught up
 ---@field recreated_ms? integer when a recreated source was noticed, until then
 ---@field clusters? string the source ids of clusters whose records were forwarded (origins.lua)
----@field copied? string the ends of a plain copy or a backup in the target, whose records have no header
+---@field copied? string where a copy of the source ends in the target; its records have no header
 ---@field mutual? integer 1 if the target is mirrored back to the source
 ---@field doubt_ms? integer the source may have been rolled back since then, until it is compared
 ---@field landmark? string see landmark.lua

@@ -26,7 +26,7 @@ function Replay.new(session) return setmetatable({ session = session }, Replay) 
 local function load(self, p)
   local session, times, deadlines, is_shared = self.session, {}, {}, false
   local target, is_mutual, unexplained = session.target, origins.is_mutual(session), {}
-  target:scan(p, function(offset, key, value, timestamp, headers)
+  target:scan_uncommitted(p, function(offset, key, value, timestamp, headers)
     session.pace(record_size(key, value, headers))
     if not key then return end
     local is_ours, had = target:is_ours(headers, p, offset), times[key]
@@ -36,7 +36,7 @@ local function load(self, p)
     unexplained[key] = not (value or headers) and had == nil and target.config["key.expiry"] or nil
     deadlines[key] = value and headers and core.deadline(headers) or not value and deadlines[key]
       or nil
-  end, session.sleep)
+  end)
   local may_be_purged = is_shared and session.state.recreated_ms
     and (target.log:purge_floor(p) or 0) >= 0
   self.purged_ms = may_be_purged and target:now() - target.config["delete.retention.ms"] or nil

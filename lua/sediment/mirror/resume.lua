@@ -17,7 +17,8 @@ local must = call.must
 local NOT_EMPTY = "topic '%s' of the target has records that were not mirrored there: "
   .. "mirror to an empty topic, or give each source an id"
 local REWOUND = "topic '%s' of the source has lost records that were mirrored, and may have others "
-  .. "at their offsets. It was restored or truncated; mirror it with a new source id"
+  .. "at their offsets. It was restored or truncated; mirror it with a new source id, "
+  .. "and the same name if retention.groups waits for it"
 local UNPROVEN = "topic '%s' of the source has another id, and only some of its records could be "
   .. "compared; it is taken for the same log, so earlier records are not sent again"
 local UNDONE = "topic '%s' of the source has lost records that were mirrored, as after a power "
@@ -178,7 +179,7 @@ local function after_loss(session, state)
     return state
   end
   if not source.is_compacted then
-    if session.arrivals:are_all_lost(session.pace, session.sleep) then return nil end
+    if session.arrivals:are_all_lost(session.pace) then return nil end
     session.warn("target", TRUNCATED:format(session.target.name, lost, "they count as lost"))
     state.lost = state.lost + lost
     return state

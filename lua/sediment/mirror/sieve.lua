@@ -86,7 +86,7 @@ function Sieve:apply(p, records, bytes)
     return session.pace(bytes)
   end
   choose_codec(session, records)
-  session.watch:note(records)
+  session.watch:note(p, records)
 end
 
 function Sieve:close() self.rivals:close() end

@@ -195,6 +195,19 @@ function Target:commit(chunk, waits, may_lose)
   return written, message, code, is_unknown
 end
 
+--- The same as `scan`, but with open and aborted transactions, and only until `f` returns true.
+--- A log that has lost a commit marker hides its later records until its producer commits again.
+---@param p integer
+---@param f function
+function Target:scan_uncommitted(p, f)
+  local range = { partition = p, isolation = self.is_cluster and "uncommitted" or nil }
+  local next_record, _, _, reader = self.log.topic:records(range)
+  for offset, key, value, timestamp, headers in next_record do
+    if f(offset, key, value, timestamp, headers) then break end
+  end
+  if reader then reader:close() end
+end
+
 --- Calls `f(offset, key, value, timestamp, headers)` for all that was committed to a partition.
 --- Raises `busy` if an open transaction hides some of it.
 ---@param p integer

@@ -108,10 +108,11 @@ function Watch:check()
 end
 
 --- Call with the records that are about to be sent.
+---@param p integer
 ---@param records any a record buffer that is not empty
-function Watch:note(records)
+function Watch:note(p, records)
   local source, target = self.session.source, self.session.target
-  local has_news = self.partitioners:note(records)
+  local has_news = self.partitioners:note(p, records)
   if not self.has_keys and records:record(1).key then self.has_keys, has_news = true, true end
   if has_news then compare(self) end
   local may_expire = target.is_cluster and target.source_id and source.config["key.expiry"]

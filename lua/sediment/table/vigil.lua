@@ -186,7 +186,7 @@ function vigil.await(state, list, timeout_ms, busy_ms, owner)
   end
   local came, message, code = await(state, list, timeout_ms, busy_ms, owner)
   if came == false and state.scheduler:stopping() then return "over" end
-  return came, message, code
+  return came --[[@as boolean|"over"|nil]], message, code
 end
 
 return vigil
