@@ -7,6 +7,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
 local origins = require "sediment.mirror.origins"
+local progress = require "sediment.mirror.progress"
 local reader = require "sediment.mirror.reader"
 local record_size = require "sediment.base.record_size"
 
@@ -19,6 +20,8 @@ local REPEATED = "the mirror cannot continue from the copy in topic '%s' (%s); i
   .. "of this source, its records arrive twice"
 local SEED = "topic '%s' of the source began as a copy; if that was a copy of the target, its "
   .. "records now return there"
+local BACKUP = "one side may be a backup of the other, but topic '%s' has been cleaned since. So "
+  .. "the target may lack records, or keep keys that the source has deleted"
 local UNMARKED = "topic '%s' of the source has records that a mirror without a source id brought "
   .. "from the target, and they would return there. Fill it with a mirror that has an id"
 
@@ -130,21 +133,26 @@ function adoption.skip_seed(session, state)
   if way_back and id == "" and way_back.records > 0 then
     call.fail("exists", UNMARKED, source.log.name)
   end
-  local copies = copy_to(source.log)
+  for p, offset in pairs(way_back and progress.copied(way_back) or {}) do
+    local place = state.places[p] or { position = 0 }
+    place.position = math.max(place.position, offset)
+  end
+  local copies = not (way_back and way_back.copied) and copy_to(source.log) or nil
   local is_seed = copies and is_copy_of_target(session, copies)
   if copies and is_seed == nil then session.warn("repeated", SEED:format(source.log.name)) end
   for p, copy in pairs(is_seed and copies or {}) do
     state.places[p].position = math.max(state.places[p].position, copy.at)
   end
-  state.mutual = is_seed and 1 or nil
+  state.mutual = state.mutual or is_seed and 1 or nil
 end
 
--- Returns the offset after the last record that both logs have in common.
+-- Returns the offset after the last record that both logs have in common, and whether they may
+-- have had more: no later record shows that they differ.
 local function common_end(session, p)
   local source, target = session.source.log, session.target.log
   local from = math.max(must(source:earliest(p)), must(target:earliest(p)))
   local to = math.min(must(source:latest(p)), must(target:latest(p)))
-  if from >= to then return 0 end
+  if from >= to then return 0, to > 0 end
   local function digests(log)
     local next_record, _, _, open = log:records(p, from, to)
     return function()
@@ -156,31 +164,41 @@ local function common_end(session, p)
   end
   local next_ours, ours_open = digests(source)
   local next_theirs, theirs_open = digests(target)
-  local common, at, ours = 0, next_ours()
+  local common, may_share, at, ours = 0, true, next_ours()
   for offset, theirs in next_theirs do
     while at and at < offset do at, ours = next_ours() end
-    if not at or at == offset and ours ~= theirs then break end
+    may_share = at ~= offset or ours == theirs
+    if not (at and may_share) then break end
     if at == offset then common = offset + 1 end
   end
   for _, open in pairs { ours_open, theirs_open } do open:close() end
-  return common
+  return common, may_share
 end
 
 --- Moves a new progress past the records that a backup or a clone shares with its original.
---- Returns whether there are any.
+--- Returns whether the two may be such a pair.
 ---@param session sediment.mirror.session
 ---@param state sediment.mirror.progress
 ---@return boolean
 function adoption.skip_common(session, state)
-  local source, target, copied, has_any = session.source, session.target, {}, false
+  local source, target, copied = session.source, session.target, {}
   if source.is_cluster or source.id ~= target.log:id() then return false end
+  local has_any, is_unsure = false, false
   for p = 0, math.min(source.count, must(target.log:count())) - 1 do
-    local common = common_end(session, p)
-    state.places[p].position = math.max(state.places[p].position, common)
+    local common, may_share = common_end(session, p)
+    if common > 0 then state.places[p].position = math.max(state.places[p].position, common) end
     copied[p + 1], has_any = ("%.0f"):format(common), has_any or common > 0
+    is_unsure = is_unsure or may_share and common < math.min(must(source.log:latest(p)),
+      must(target.log:latest(p)))
   end
   state.copied = has_any and table.concat(copied, ",") or nil
-  return has_any
+  state.reconcile = has_any and source.is_compacted and "keys" or state.reconcile
+  -- The mirror in the other direction has noted where the backup ends.
+  local way_back = is_unsure and origins.way_back(source, target)
+  if is_unsure and not (way_back and way_back.copied) then
+    session.warn("repeated", BACKUP:format(source.log.name))
+  end
+  return has_any or is_unsure
 end
 
 return adoption

@@ -4,6 +4,7 @@
 --
 -- The progress commits with the records, before their offsets are known. So it has the least offset
 -- that the last one can get, which is exact unless others write too.
+local Chunk = require "sediment.mirror.chunk"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local landmark = require "sediment.mirror.landmark"
@@ -197,20 +198,34 @@ function Arrivals:missing(p, place, pace)
   return not is_undone and target.log:may_compact(p) and 0 or 1
 end
 
+--- Whether the target has a record of this source, even one that another mirror has forwarded.
+---@param pace fun(bytes: integer)
+---@return boolean
+function Arrivals:has_any(pace)
+  local target, has_any = self.target, false
+  for p = 0, must(target.log:count()) - 1 do
+    target:scan_uncommitted(p, function(offset, key, value, _, headers)
+      pace(record_size(key, value, headers))
+      has_any = target:is_ours(headers, p, offset)
+      for _, header in ipairs(headers or {}) do
+        has_any = has_any or header[1] == Chunk.SOURCE_HEADER and header[2] == target.source_id
+      end
+      return has_any
+    end)
+    if has_any then return true end
+  end
+  return false
+end
+
 --- Whether the target has deleted nothing by retention, and yet has no record of this source.
 ---@param pace fun(bytes: integer)
 ---@return boolean
 function Arrivals:are_all_lost(pace)
-  local target, has_any = self.target, false
-  for p = 0, must(target.log:count()) - 1 do
-    if has_any or must(target.log:earliest(p)) > 0 then return false end
-    target:scan_uncommitted(p, function(offset, key, value, _, headers)
-      pace(record_size(key, value, headers))
-      has_any = target:is_ours(headers, p, offset)
-      return has_any
-    end)
+  local log = self.target.log
+  for p = 0, must(log:count()) - 1 do
+    if must(log:earliest(p)) > 0 then return false end
   end
-  return not has_any
+  return not self:has_any(pace)
 end
 
 return Arrivals

@@ -13,7 +13,7 @@ local reader = require "sediment.mirror.reader"
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
 ---@field settled table<string, boolean> the answers that cannot change in this session
----@field strangers table<string, true> ids that a cloned target has inherited from its original
+---@field strangers table<string, true> ids that are not the target's unless it starts such a mirror
 ---@field clusters table<string, string> `CLUSTER_ID:TOPIC` by each id that is a cluster's
 ---@field met table<string, true>
 local Echoes = {}
@@ -37,15 +37,18 @@ local function statuses_of_target(self)
   return statuses
 end
 
-local function lacks_what_was_sent(log, writer)
+-- Whether a log has the last records that a mirror has sent; nil if it has cleaned them away.
+local function has_what_was_sent(log, writer)
+  local verdict
   for p, place in pairs(writer.places) do
     if place.last and (p >= must(log:count()) or must(log:latest(p)) <= place.last) then
-      return true
+      return false
     end
     local digest = place.last and reader.digest_at(log, p, place.last, true)
-    if digest and digest ~= place.last_digest then return true end
+    if digest and digest ~= place.last_digest then return false end
+    verdict = verdict or digest and true or nil
   end
-  return false
+  return verdict
 end
 
 -- A status alone may be of another mirror with that id, or be inherited from a clone's original.
@@ -54,9 +57,17 @@ local function confirm(self, id, status, writer)
   local is_inherited = status.role == "source" and status.home
     and status.home ~= mirror_status.home(self.target.log.where)
   self.settled[id] = not is_inherited or nil
-  self.strangers[id] = is_inherited and writer and lacks_what_was_sent(self.target.log, writer)
-    or nil
+  self.strangers[id] =
+    is_inherited and writer and has_what_was_sent(self.target.log, writer) == false or nil
   return not self.strangers[id]
+end
+
+-- The status of a retired mirror is gone, so only the records can tell the target from a clone.
+local function is_retired(self, id, writer)
+  local is_same = writer and origins.source_of(writer) == origins.identity(self.target)
+    and has_what_was_sent(self.target.log, writer)
+  self.strangers[id] = not is_same or nil
+  return is_same
 end
 
 --- Returns the set of the ids in `carriers` that are the target's.
@@ -84,8 +95,11 @@ function Echoes:find(carriers)
       statuses = statuses or statuses_of_target(self)
       local status = statuses[id]
       local is_current = status and status.home == mirror_status.home(target.log.where)
-      found[id] = status and (is_current or not self.strangers[id])
-        and confirm(self, id, status, (writer_of(id)))
+      if status and (is_current or not self.strangers[id]) then
+        found[id] = confirm(self, id, status, (writer_of(id)))
+      elseif not self.strangers[id] then
+        found[id] = is_retired(self, id, (writer_of(id)))
+      end
     end
   end
   found[target.source_id or ""] = nil -- A chain that uses one id must lose nothing.

@@ -244,7 +244,7 @@ local function fail(self, raised)
     is_object and raised.message or check.bare(tostring(raised)), is_object or "usage"
   -- Only the ledger tells whether another mirror has the id, and the next session reads it.
   if code == "fenced" and not self.is_fenced then message, code = ABORTED, "timeout" end
-  local is_fatal = FATAL[code] or self.is_fenced or self.session and self.session.is_rejected
+  local is_fatal = FATAL[code] or self.is_fenced or self.session and self.session.is_fatal
   if self.session and self.session.cursor then
     self.chunk_bytes = math.max(64 * KIB, math.min(math.floor(self.chunk_bytes / 4), MIB))
   end

@@ -35,8 +35,8 @@ local RELAYED = "topic '%s' of the source was replaced, and holds records from e
   .. "that were mirrored before arrive twice"
 local SHARED_ID = "an earlier source has taken this source id back. If both are in use, give each "
   .. "an id of its own: they delete each other's keys"
-local RENAMED = "this source has sent records to the target as '%s', and now sends them again. If "
-  .. "its retention.groups names that mirror, name this one instead"
+local RENAMED = "the target already has this source's records, %s, and now gets them again. Keys "
+  .. "that the source has deleted since may remain there"
 local TRUNCATED = "topic '%s' of the target has lost records that were mirrored, at least %.0f; %s"
 
 --- The place of a partition that the mirror has not read yet.
@@ -199,17 +199,22 @@ local function is_taken(session)
     and other.target_id == target.log:id() and other.records > 0 and judge(session, other) == "same"
 end
 
--- A clone has its original's status, and so has a source whose id was changed.
-local function mind_former_id(session, state)
+-- Returns how the source's records have reached the target before, as far as that is cheap to tell.
+local function former_path(session)
   local source, target = session.source, session.target
+  -- A clone has its original's status, and so has a source whose id was changed.
   local peer = mirror_status.peer(target.log.where, target.name)
   local statuses = source.is_cluster and {} or origins.statuses(source.log, "source", peer)
   for id, status in pairs(statuses) do
-    if id ~= target.source_id and status.records > 0 then
-      session.warn("renamed", RENAMED:format(status.name))
-      protect_others(session, state)
-    end
+    if id ~= target.source_id and status.records > 0 then return ("as '%s'"):format(id) end
   end
+  if target.is_cluster then return nil end
+  for id, writer in pairs(origins.writers(target.log)) do
+    local is_same = id ~= target.source_id and writer.records > 0 and writer.id == source.id
+      and writer.topic == source.log.name
+    if is_same and judge(session, writer) == "same" then return ("as '%s'"):format(id) end
+  end
+  return session.arrivals:has_any(session.pace) and "with its id" or nil
 end
 
 local function first_progress(session, old)
@@ -219,13 +224,12 @@ local function first_progress(session, old)
   if adoption.continue_copy(session, state) then return state, true end
   if not target.source_id then call.fail("exists", NOT_EMPTY, target.name) end
   if old then state = resume.again(session, old) end -- Other sources have filled it again.
-  if adoption.skip_common(session, state) then
-    protect_others(session, state)
-    return state, true
-  end
+  local is_backup = adoption.skip_common(session, state)
   adoption.skip_seed(session, state)
-  if not old then mind_former_id(session, state) end
-  return state
+  local path = not (old or is_backup) and former_path(session)
+  if path then session.warn("renamed", RENAMED:format(path)) end
+  if is_backup or path or (session.sent_before or 0) > 0 then protect_others(session, state) end
+  return state, is_backup
 end
 
 local function after_deletion(session, old)

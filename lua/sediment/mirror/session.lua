@@ -55,6 +55,7 @@ local REJECTIONS = {
 ---@field sleep fun(ms: integer)
 ---@field pace fun(bytes: integer)
 ---@field is_caught_up? boolean the last pass took one commit
+---@field is_fatal? boolean its failure must stop the mirror
 ---@field is_held? boolean the pass waits for the end of a transaction
 ---@field pause_ms integer the engine's pause before the next step
 ---@field sent_before? integer how many records the status says that this target has received
@@ -194,7 +195,7 @@ local function send_dead_letter(self, message, code)
     if done or is_unknown or not REJECTIONS[why] then return must(done, failure, why) end
     message = "so did its dead letter: " .. failure
   end
-  self.is_rejected = true
+  self.is_fatal = true
   call.fail(code, "the target rejected %s: %s", where, message)
 end
 
@@ -260,8 +261,18 @@ local function is_same_on_cluster(self, is_shorter)
   return true
 end
 
+-- An open store outlives its directory. Opening the path again could disturb a restore.
+local function check_in_place(self, log)
+  if log.is_cluster then return end
+  local done, message, code = core.check_in_place(log.topic)
+  self.is_fatal = code == "io"
+  must(done, message, code)
+end
+
 local function begin_pass(self)
   local source, places = self.source, self.state.places
+  check_in_place(self, source.log)
+  check_in_place(self, self.target.log)
   local idle_ms = source.is_cluster and not self.is_awaited and REFRESH_POLLS * self.pause_ms or 0
   local is_fresh = core.monotonic_ms() - self.refreshed_ms < math.max(REFRESH_MS, idle_ms)
   local is_same = is_fresh or refresh(self)

@@ -8,7 +8,6 @@ local call = require "sediment.admin.call"
 local compression = require "sediment.mirror.compression"
 local origins = require "sediment.mirror.origins"
 
-local ECHO = "records with the source id '%s' came from the target, and are not sent back"
 local LOOP = "the source has records with this mirror's own source id '%s': two mirrors share the "
   .. "id, or the records travel in a loop"
 local TWICE = "the records of source '%s' arrive in the target twice: from its own mirror, and "
@@ -19,7 +18,6 @@ local TWICE = "the records of source '%s' arrive in the target twice: from its o
 ---@field rivals sediment.mirror.rivals
 ---@field replay sediment.mirror.replay
 ---@field echoes sediment.mirror.echoes
----@field told table<string, true> the echoes that it has logged
 ---@field writers? table<string, table> the mirrors that write to a local target
 ---@field twice? string one of their ids that this mirror forwards too
 ---@field has_echoes? boolean so the target has writers of its own
@@ -30,7 +28,7 @@ Sieve.__index = Sieve
 ---@return sediment.mirror.sieve
 function Sieve.new(session)
   return setmetatable({
-    session = session, rivals = Rivals.new(session), replay = Replay.new(session), told = {},
+    session = session, rivals = Rivals.new(session), replay = Replay.new(session),
     echoes = Echoes.new(session.source, session.target),
   }, Sieve)
 end
@@ -50,8 +48,7 @@ local function select_echoes(self, records, skipped)
   for id, is_echo in pairs(self.echoes:find(carriers)) do
     if is_echo then
       for _, i in ipairs(carriers[id]) do skipped[i] = true end
-      if not self.told[id] then self.session.notify(ECHO:format(id)) end
-      self.told[id], self.has_echoes, state.mutual = true, true, 1
+      self.has_echoes, state.mutual = true, 1
     end
   end
   for id, indexes in pairs(carriers) do
