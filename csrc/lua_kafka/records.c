@@ -25,6 +25,7 @@ typedef struct sdkl_reader {
   bool busy;                              /* a record of it is being pushed */
   bool follows, at_end, parked, uncommitted;
   bool is_lookup;                         /* of one record before the log end */
+  bool is_sample;                         /* of a few records far from it */
   int64_t timeout_ms;
   int64_t looked, heard;                  /* of one that follows: when the cluster was asked whether all is there, 0 if something came since, and when it answered */
   int64_t position, to;
@@ -308,6 +309,8 @@ static int iterate(lua_State *L) {
 
 /* ---- records{} ---- */
 
+enum { SAMPLE_RECORDS = 32, FAR_RECORDS = 1024 };
+
 static int locate(lua_State *L, sdkl_topic *t, const sdml_range *range, sdkl_reader *r) {
   int64_t start, end, until = sdkl_patience(t->store);
   int rc = sdkl_try_bounds(L, t, range->partition, until, &start, &end);
@@ -318,6 +321,7 @@ static int locate(lua_State *L, sdkl_topic *t, const sdml_range *range, sdkl_rea
   if (r->position < start || (range->kind == SDML_FROM_OFFSET && r->position > end)) return sdkl_out_of_range(t, range->partition, r->position, start, end);
   r->to = range->follows || range->to < end ? range->to : end;
   r->is_lookup = r->to < end && r->to == r->position + 1;
+  r->is_sample = r->to - r->position <= SAMPLE_RECORDS && end - r->to > FAR_RECORDS;
   return 0;
 }
 
@@ -347,7 +351,8 @@ int sdkl_reader_open(lua_State *L) {
   int rc = locate(L, sdkl_topic_check(L, 1), &range, r);
   if (rc < 0) return sdml_fail(L, rc);
   sdkl_topic_check(L, 1);                 /* still open, behind the wait */
-  r->is_lookup = false;                   /* a table that reads one new record needs no second handle */
+  /* A sample must not fetch ahead. A table that reads a few new records needs no second handle. */
+  r->is_lookup = r->is_sample;
   rc = read_on(r);
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }

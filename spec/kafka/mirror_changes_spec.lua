@@ -70,6 +70,21 @@ describe("a mirror", function()
     end)
   end
 
+  it("notices that too if a commit marker has the offset of its record", function()
+    assert(here.topic:alter { cleanup_policy = "compact" })
+    assert(there.topic:alter { cleanup_policy = "compact" })
+    for _, key in ipairs { "a", "b" } do assert(here.topic:append(key, "v", { partition = 0 })) end
+    local other = sites.new { partitions = 2, cleanup_policy = "compact" }
+    start(here, there, "edge")
+    recreate()
+    assert(there.topic:alter { cleanup_policy = "compact" })
+    for i = 1, 2 do
+      put(other, i)
+      sites.mirror(other, there, "other")
+    end
+    run_until(function() return sites.words(there):find "a=v b=v" end)
+  end)
+
   it("notices a source that was reloaded to the same offsets between two polls", function()
     put(there, "old")
     start(there, here)

@@ -12,7 +12,7 @@ local record_size = require "sediment.base.record_size"
 
 local digest_of, must = landmark.digest, call.must
 
-local ASK_MS, GROWTH = 1000, 32
+local ASK_MS, FIRST_MS, GROWTH = 1000, 5000, 32
 local CHANGED = "topic '%s' of the target has changed"
 local FOREIGN = "another producer writes to topic '%s' of the target, which belongs to this "
   .. "mirror, so it differs from the source"
@@ -22,8 +22,9 @@ local FOREIGN = "another producer writes to topic '%s' of the target, which belo
 ---@field ends table<integer, integer> by partition, an offset that the log has reached
 ---@field own table<integer, integer> where the mirror's records end, if it owns a local topic
 ---@field turn integer how often `check` has asked a cluster
----@field has_moved? boolean others have written since `verified_ms`, when the landmark was read
----@field verified_ms number
+---@field has_moved? boolean others have written since the landmark was read
+---@field due_ms number when it may be read again
+---@field found? string a landmark that `missing` has found
 ---@field asked_ms number when a cluster was last asked for them
 local Arrivals = {}
 Arrivals.__index = Arrivals
@@ -32,7 +33,7 @@ Arrivals.__index = Arrivals
 ---@return sediment.mirror.arrivals
 function Arrivals.new(target)
   local self = { target = target, ends = {}, own = {}, turn = 0, asked_ms = -math.huge }
-  self.verified_ms = core.monotonic_ms()
+  self.due_ms = core.monotonic_ms() + FIRST_MS
   return setmetatable(self, Arrivals)
 end
 
@@ -75,13 +76,12 @@ end
 
 local function check_landmark(self, state)
   local text, now = state.landmark, core.monotonic_ms()
-  if not (text and self.has_moved) or now - self.verified_ms < landmark.interval_ms(text) then
-    return
+  if not (text and self.has_moved) or now < self.due_ms then return end
+  self.has_moved, self.due_ms = false, now + landmark.interval_ms(text)
+  -- If it was only cleaned away, the next session finds a later record to take its place.
+  if not landmark.is_there(self.target, text) then
+    call.fail("resync", CHANGED, self.target.name)
   end
-  self.has_moved, self.verified_ms = false, now
-  local is_there = landmark.is_there(self.target, text)
-  if is_there == false then call.fail("resync", CHANGED, self.target.name) end
-  state.landmark = is_there and text or nil
 end
 
 --- Raises if the topic has been deleted or has lost records. To save traffic, it asks a cluster
@@ -160,6 +160,9 @@ local function search(self, p, place, range, pace)
     pace(record_size(key, value, headers))
     if target:is_ours(headers) and digest_of(key, value) == place.sent_digest then
       found, self.own[p] = is_committed(target, p, offset), offset + 1
+      if found and target.is_cluster and target.source_id then
+        self.found = landmark.text(p, offset, place.sent_digest)
+      end
       if found then break end
     end
   end

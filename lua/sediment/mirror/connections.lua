@@ -12,7 +12,7 @@ local tasks = require "sediment.scheduler.tasks"
 
 local must, plain_open = call.must, new_open()
 
-local TIMEOUT_MS = 10000
+local TIMEOUT_MS, TRANSFER_MS, LONGEST_MS = 10000, 30000, 240000
 -- The transaction of a machine that has failed hides later records from readers until it times out.
 -- A commit ends the lingering, so a long one only makes the batches full.
 local SETTINGS = {
@@ -32,6 +32,7 @@ local SETTINGS = {
 ---@field stores table<string, any> by role
 ---@field locks table<string, any>
 ---@field is_readonly? boolean the source is
+---@field slow_ms? integer replaces the default limits of new clients
 ---@field batch_size? integer
 local Connections = {}
 Connections.__index = Connections
@@ -53,7 +54,11 @@ local function open_cluster(self, side, role)
   if role == "target" and not (settings["compression.codec"] or settings["compression.type"]) then
     settings["compression.codec"] = self.job.codec
   end
-  local options = { options = settings, timeout_ms = given.timeout_ms or TIMEOUT_MS }
+  local slow_ms = not given.timeout_ms and self.slow_ms
+  for _, name in ipairs(slow_ms and { "socket.timeout.ms", "transaction.timeout.ms" } or {}) do
+    settings[name] = (given.options or {})[name] or slow_ms
+  end
+  local options = { options = settings, timeout_ms = given.timeout_ms or slow_ms or TIMEOUT_MS }
   options.readonly = role == "source" or given.readonly
   local store, message, code = (side.open or plain_open)(side.path, options)
   if store and not given.timeout_ms then require("sediment.kafka.core").allow_transfers(store) end
@@ -142,6 +147,13 @@ local function close(self, role)
   local store = self.stores[role]
   self.stores[role] = nil
   if store and store ~= (self.job[role] or {}).store then pcall(store.close, store) end
+end
+
+--- A transfer that times out starts again from its first byte, so on a link that others use too it
+--- needs more time. Call with false once one was fast again.
+---@param needs_more boolean
+function Connections:allow_time(needs_more)
+  self.slow_ms = needs_more and math.min(2 * (self.slow_ms or TRANSFER_MS), LONGEST_MS) or nil
 end
 
 --- Closes the clusters' clients. A new producer knows nothing of a failed transaction.

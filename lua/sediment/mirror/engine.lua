@@ -16,7 +16,7 @@ local progress = require "sediment.mirror.progress"
 local KIB, MIB = 1024, 1024 * 1024
 local IDLE_MS, STANDBY_MS, FIRST_RETRY_MS, LAST_RETRY_MS = 250, 500, 100, 3000
 local REPORT_MS, HEARTBEAT_MS, FAST_MS, BATCH_BYTES = 1000, 10000, 1000, 1000000
-local LONGEST_IDLE_MS = 10000
+local LONGEST_IDLE_MS, SLOW_MS = 10000, 15000
 local RENAMED = "the last mirror named '%s' had another target, %s. If both are in use, give each "
   .. "a name of its own, or the source may delete records that one of them has not sent"
 local ABORTED = "the cluster aborted the transaction, because it timed out or its id was taken"
@@ -71,7 +71,7 @@ function Engine.new(job, scheduler)
     warnings = Warnings.new(),
     job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
     token = call.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
-    chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
+    began_ms = 0, chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
     stats = { name = job.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
   }, Engine)
 end
@@ -219,10 +219,10 @@ local function work(self, is_awaited)
   if not (session.state or session:begin()) then return IDLE_MS end
   if self.is_idle then self.source:wait(self.scheduler, session.ends, IDLE_MS) end
   if not session.cursor then self.passes = self.passes + 1 end
-  local began_ms = core.monotonic_ms()
-  session.is_awaited = is_awaited
+  self.began_ms, session.is_awaited = core.monotonic_ms(), is_awaited
   local bytes, is_complete = session:step(self.chunk_bytes)
-  local took_ms = core.monotonic_ms() - began_ms
+  local took_ms = core.monotonic_ms() - self.began_ms
+  if bytes > 0 and took_ms < FAST_MS then self.connections:allow_time(false) end
   tune(self, bytes, took_ms)
   set_state(self, "running")
   self.failures, self.stats.success_ms = 0, core.wall_ms()
@@ -246,6 +246,9 @@ local function fail(self, raised)
   if code == "fenced" and not self.is_fenced then message, code = ABORTED, "timeout" end
   local is_fatal = FATAL[code] or self.is_fenced or self.session and self.session.is_fatal
   if self.session and self.session.cursor then
+    -- An outage ends a small transfer sooner, and lets no later session get this far.
+    local is_slow = core.monotonic_ms() - self.began_ms >= SLOW_MS
+    if is_slow and not is_fatal then self.connections:allow_time(true) end
     self.chunk_bytes = math.max(64 * KIB, math.min(math.floor(self.chunk_bytes / 4), MIB))
   end
   end_session(self)

@@ -6,7 +6,7 @@ local must = require("sediment.base.check").or_throw
 
 local landmark = {}
 
-local LEAST_MS, BYTES_PER_S, BATCH_BYTES = 5000, 500, 1000000
+local BYTES_PER_S, FETCH_BYTES, BATCH_BYTES = 1000, 16384, 1000000
 
 --- The target may replace timestamps and add headers.
 ---@param key? string
@@ -16,7 +16,17 @@ function landmark.digest(key, value)
   return core.digest("", { { key = key, value = value } }):sub(1, 8)
 end
 
---- Returns the text for the progress, if a commit has written to the target's topic.
+--- The text for the progress.
+---@param p integer
+---@param offset integer
+---@param digest string
+---@param bytes? integer of its commit, if that is known
+---@return string
+function landmark.text(p, offset, digest, bytes)
+  return ("%d:%.0f:%s:%d"):format(p, offset, digest, math.min(bytes or FETCH_BYTES, BATCH_BYTES))
+end
+
+--- Returns that text, if a commit has written to the target's topic.
 ---@param target sediment.mirror.target
 ---@param written any the first result of Target:commit
 ---@param places table<integer, sediment.mirror.place> as committed
@@ -25,18 +35,15 @@ end
 function landmark.choose(target, written, places, bytes)
   for i = 1, target.is_cluster and target.source_id and #written or 0, 3 do
     local place = written[i] == target.name and places[written[i + 1]]
-    if place then
-      return ("%d:%.0f:%s:%d"):format(written[i + 1], written[i + 2], place.sent_digest,
-        math.min(bytes, BATCH_BYTES))
-    end
+    if place then return landmark.text(written[i + 1], written[i + 2], place.sent_digest, bytes) end
   end
 end
 
---- How often it may be read, since that downloads its batch.
+--- How often it may be read, since that downloads its batch and what follows.
 ---@param text string
 ---@return number
 function landmark.interval_ms(text)
-  return math.max(LEAST_MS, 1000 * tonumber(text:match "%d+$") / BYTES_PER_S)
+  return 1000 * (tonumber(text:match "%d+$") + FETCH_BYTES) / BYTES_PER_S
 end
 
 --- Returns true if the target has it, false if it has lost it, and nil if it has cleaned it away.

@@ -172,7 +172,7 @@ local function after_loss(session, state)
   end
   local is_there = state.landmark and landmark.is_there(session.target, state.landmark)
   if is_there == false then lost = math.max(lost or 0, 1) end
-  state.landmark = is_there and state.landmark or nil
+  state.landmark = is_there and state.landmark or session.arrivals.found
   if not lost then return state end
   if lost == 0 then
     state.reconcile = source.is_compacted and "values" or state.reconcile

@@ -78,22 +78,21 @@ local function survey(self, state)
   return found and found.text == self.known.text, message, code
 end
 
--- Returns whether the log ends are those in the list and whether any is later, or a failure.
+-- Returns whether the log ends are those in the list, or a failure.
 local function compare_ends(state, list)
   local ends, message, code = state.log.ends(state.topic, math.floor(#list / 3))
   if not ends then return nil, message, code end
-  local is_same, has_news = true, false
   for i, log_end in ipairs(ends) do
-    is_same, has_news = is_same and log_end == list[3 * i], has_news or log_end > list[3 * i]
+    if log_end ~= list[3 * i] then return false end
   end
-  return is_same, has_news
+  return true
 end
 
 -- Returns "same", or else the results of the wait.
 local function check(self, state, list, poll_ms)
   local asked_ms = core.monotonic_ms()
   self.asked_ms = asked_ms
-  local is_same, has_news = true, false ---@type boolean?, boolean
+  local is_same = true ---@type boolean?
   local is_survey = asked_ms - self.surveyed_ms >= Lookout.survey_interval_ms(poll_ms)
   if is_survey then
     local message, code
@@ -102,15 +101,15 @@ local function check(self, state, list, poll_ms)
   end
   -- A survey covers the ends too, but the first one may have been later than the list.
   if not (is_survey and is_same and self.has_compared) then
-    local are_same, result, code = compare_ends(state, list)
-    if are_same == nil then return fail(self, state, result, code) end
-    is_same, has_news, self.has_compared = is_same and are_same, result == true, true
+    local are_same, message, code = compare_ends(state, list)
+    if are_same == nil then return fail(self, state, message, code) end
+    is_same, self.has_compared = is_same and are_same, true
   end
   local now = core.monotonic_ms()
   local gap_ms = now - math.max(self.heard_ms, state.verified_ms - poll_ms)
   if not is_same or Lookout.has_lapsed(gap_ms, poll_ms, now - self.began_ms) then
     finish(self, state)
-    return has_news
+    return not is_same
   end
   self.heard_ms = now
   -- This check stands in for a verification until the next one, unless one has been demanded.

@@ -7,6 +7,9 @@ local samples = {}
 -- Each place costs a fetch, so their number does not grow with the partitions.
 local PLACES, RECORDS = 4, 32
 
+---@type table<table, { total: integer, words: string[] }> by table
+local taken = setmetatable({}, { __mode = "k" })
+
 ---@alias sediment.table.sample_range { p: integer, from: integer, to: integer }
 
 --- Returns short ranges at even distances, as if the partitions were one log.
@@ -70,11 +73,18 @@ function samples.take(state, count)
     local from, to = state.starts[p] or 0, state.positions[p] or 0
     if from < to then ranges[#ranges + 1] = { p = p, from = from, to = to } end
   end
+  local total = 0
+  for _, range in ipairs(ranges) do total = total + range.to end
+  -- Each costs a batch, so they are renewed only once the log has doubled. If the topic is
+  -- recreated meanwhile, the old ones cause one needless rebuild.
+  local kept = taken[state]
+  if kept and total < 2 * kept.total then return kept.words end
   for _, place in ipairs(spread(ranges)) do
     local word, message, code = search(state, place, function(...) return word_of(place.p, ...) end)
     if word == nil then return nil, message, code end
     words[#words + 1] = word or nil
   end
+  taken[state] = { total = total, words = words }
   return words
 end
 
