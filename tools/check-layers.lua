@@ -5,7 +5,7 @@
 local root = arg[1] or "."
 
 local LAYERS = {
-  "base", "os", "format", "remote", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "cleaner/ttl",
+  "base", "os", "format", "serde", "remote", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "cleaner/ttl",
   "config", "catalog",
   "journal", "table", "tier", "store", "inspect", "lua_common", "lua", "kafka", "lua_kafka", "s3",
 }
@@ -24,7 +24,7 @@ local BESIDE = {
   lua_common = { base = true, format = true, lua_common = true },
   -- The binding reaches the storage engine through sediment.h and these headers only.
   lua = {
-    base = true, os = true, format = true, lua_common = true, lua = true, inspect = true,
+    base = true, os = true, format = true, serde = true, lua_common = true, lua = true, inspect = true,
     table = true, ["store/table/update.h"] = true, ["store/table/append.h"] = true, ["store/table/counter.h"] = true,
     ["config/config.h"] = true, ["config/config_names.h"] = true,
     ["store/roster.h"] = true, ["store/snapshot/snapshot.h"] = true, ["store/run_file.h"] = true,

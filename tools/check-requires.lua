@@ -6,8 +6,9 @@ local root = (arg[1] or ".") .. "/lua"
 
 -- Layers of the same rank do not use each other.
 local RANK = {
-  base = 1, scheduler = 2, table = 3, consumer = 4, transaction = 5, ["local"] = 6, kafka = 6,
-  admin = 7, api = 8, job = 9, mirror = 9, command = 10, resty = 11,
+  base = 1, scheduler = 2, serde = 2, changelog = 3, registry = 4, format = 5, table = 6,
+  consumer = 7, transaction = 8, ["local"] = 9, kafka = 9, admin = 10, api = 11, job = 12,
+  mirror = 12, command = 13, resty = 14,
 }
 -- Public modules whose names do not show their layer.
 local PLACED = {

@@ -168,6 +168,7 @@ void sdml_restore_table_type(lua_State *L, sdm_saved_type type); /* of the table
 /* ---- run/, bulk/: each adds its functions to the table on top ---- */
 void sdml_add_checkpoints(lua_State *L);
 void sdml_add_json(lua_State *L);
+void sdml_add_json_text(lua_State *L);
 void sdml_add_buffer(lua_State *L);
 void sdml_add_polling(lua_State *L);
 void sdml_add_lease(lua_State *L);

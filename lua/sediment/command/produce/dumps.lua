@@ -1,4 +1,5 @@
 -- Recognizes and reads the records that `cat --json`, `dump --json` and `kcat -J` print.
+local core = require "sediment.core"
 local fields = require "sediment.command.produce.fields"
 local json_members = require "sediment.command.produce.json_members"
 
@@ -22,20 +23,6 @@ local KCAT = set_of(
   COMMON .. "tstype ts broker payload key_schema_id value_schema_id key_error payload_error"
 )
 
-local SEXTETS = { [("="):byte()] = 0 }
-local DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-for i, digit in DIGITS:gmatch "()(.)" do
-  SEXTETS[digit:byte()] = i - 1
-end
-
----@param digits string four of them
----@return string
-local function from_base64(digits)
-  local a, b, c, d = digits:byte(1, 4)
-  local n = ((SEXTETS[a] * 64 + SEXTETS[b]) * 64 + SEXTETS[c]) * 64 + SEXTETS[d]
-  return string.char(math.floor(n / 65536), math.floor(n / 256) % 256, n % 256)
-end
-
 ---@param sink sediment.sink
 ---@param members table<string, string>
 ---@param name string
@@ -43,9 +30,7 @@ end
 local function member(sink, members, name)
   local encoded = bytes_of(sink, members[name .. "_base64"])
   if not encoded then return bytes_of(sink, members[name]) end
-  local padding = #encoded % 4 == 0 and encoded:match "^[%w+/]*(=?=?)$"
-  if not padding then sink.reject("%s_base64 is not valid base64", name) end
-  return encoded:gsub("....", from_base64):sub(1, -1 - #padding)
+  return core.from_base64(encoded) or sink.reject("%s_base64 is not valid base64", name)
 end
 
 ---@param sink sediment.sink

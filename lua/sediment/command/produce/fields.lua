@@ -1,5 +1,6 @@
 -- What the CSV and JSON formats share: finding a field by name, and reading a timestamp.
 local check = require "sediment.base.check"
+local core = require "sediment.core"
 local text = require "sediment.command.text"
 local time_format = require "sediment.command.time_format"
 local unicode = require "sediment.base.unicode"
@@ -35,7 +36,7 @@ end
 ---@param sink sediment.sink
 ---@param bytes string
 function fields.check_utf8(sink, bytes)
-  if unicode.is_valid(bytes) then return end
+  if core.is_utf8(bytes) then return end
   sink.reject "the text is not UTF-8; convert it, for example with `iconv -f windows-1252 -t utf-8`"
 end
 

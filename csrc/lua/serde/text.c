@@ -1,0 +1,174 @@
+/* Works on JSON as text: see serde/json_scan.h and serde/logical.h. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "lua/local.h"
+#include "serde/json_scan.h"
+#include "serde/logical.h"
+
+enum { SMALL = 8192, NAMES = 3, VALUES = 4 };
+
+/* Larger room is a userdata on the stack, so that a memory error leaks nothing. */
+static char *room_for(lua_State *L, char small[SMALL], size_t size) {
+  return size <= SMALL ? small : lua_newuserdata(L, size);
+}
+
+static void push_unquoted(lua_State *L, const char *p, const char *end) {
+  size_t size = (size_t)(end - p);
+  if (!memchr(p, '\\', size)) {
+    lua_pushlstring(L, p + 1, size - 2);
+    return;
+  }
+  char small[SMALL], *out = room_for(L, small, size), *out_end = sdm_json_unquote(out, p, end);
+  if (out_end) {
+    lua_pushlstring(L, out, (size_t)(out_end - out));
+  } else {
+    lua_pushnil(L);
+  }
+  if (out != small) lua_remove(L, -2);
+}
+
+static void push_name(lua_State *L, const sdm_json_member *m) {
+  push_unquoted(L, m->name, m->name_end);
+  if (!lua_isnil(L, -1)) return;
+  lua_pop(L, 1);
+  lua_pushliteral(L, "");
+}
+
+static void add_to_lists(void *context, const sdm_json_member *m) {
+  lua_State *L = context;
+  if (m->name && lua_istable(L, NAMES)) {
+    push_name(L, m);
+    lua_rawseti(L, NAMES, (int)lua_rawlen(L, NAMES) + 1);
+  }
+  lua_pushlstring(L, m->value, (size_t)(m->value_end - m->value));
+  lua_rawseti(L, VALUES, (int)lua_rawlen(L, VALUES) + 1);
+}
+
+/* core.json_scan(text, position [, names, values]) -> the position after the value | nil, position,
+** what was expected there. The names and texts of its members are added to the lists. */
+static int json_scan(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  lua_Integer at = luaL_checkinteger(L, 2);
+  luaL_argcheck(L, at >= 1 && (size_t)at <= size + 1, 2, "outside the text");
+  lua_settop(L, VALUES);
+  sdm_json_scanner s = {.end = text + size, .context = L};
+  if (lua_istable(L, VALUES)) s.visit = add_to_lists;
+  const char *after = sdm_json_scan(&s, text + at - 1);
+  if (!after) lua_pushnil(L);
+  sdml_pushint(L, (after ? after : s.failed_at) - text + 1);
+  if (!after) lua_pushstring(L, s.expected);
+  return after ? 1 : 3;
+}
+
+static void add_by_name(void *context, const sdm_json_member *m) {
+  lua_State *L = context;
+  push_name(L, m);
+  lua_pushlstring(L, m->value, (size_t)(m->value_end - m->value));
+  lua_rawset(L, -3);
+}
+
+/* core.json_object(text) -> { [name] = the member's text } | nil unless the text is one object */
+static int json_object(lua_State *L) {
+  size_t size;
+  const char *text = luaL_optlstring(L, 1, "", &size), *p = text + strspn(text, " \t\r\n");
+  if (*p != '{') return 0;
+  lua_createtable(L, 0, 8);
+  sdm_json_scanner s = {.end = text + size, .visit = add_by_name, .context = L};
+  p = sdm_json_scan(&s, p);
+  return p && p + strspn(p, " \t\r\n") == s.end;
+}
+
+/* core.json_unquote(valid string) -> its bytes | nil if it has an unpaired surrogate */
+static int json_unquote(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  luaL_argcheck(L, size >= 2, 1, "a JSON string expected");
+  push_unquoted(L, text, text + size);
+  return 1;
+}
+
+/* core.json_minify(valid text) */
+static int json_minify(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  lua_settop(L, 1);
+  if (!strpbrk(text, " \t\r\n")) return 1;
+  char small[SMALL], *out = room_for(L, small, size);
+  lua_pushlstring(L, out, (size_t)(sdm_json_minify(out, text, text + size) - out));
+  return 1;
+}
+
+/* core.is_utf8(bytes) */
+static int is_utf8(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  lua_pushboolean(L, sdm_is_utf8(text, text + size));
+  return 1;
+}
+
+static int sextet(char c) {
+  if (c >= 'A' && c <= 'Z') return c - 'A';
+  if (c >= 'a' && c <= 'z') return c - 'a' + 26;
+  return c >= '0' && c <= '9' ? c - '0' + 52 : c == '+' ? 62 : c == '/' ? 63 : -1;
+}
+
+/* core.from_base64(text) -> bytes | nil unless it is base64 with its padding */
+static int from_base64(lua_State *L) {
+  size_t size, count = 0;
+  const char *text = luaL_checklstring(L, 1, &size);
+  if (size % 4 != 0) return 0;
+  for (int i = 0; i < 2 && size > 0 && text[size - 1] == '='; i++) size--;
+  char small[SMALL], *out = room_for(L, small, size);
+  uint32_t bits = 0;
+  for (size_t i = 0; i < size; i++) {
+    if (sextet(text[i]) < 0) return 0;
+    bits = bits << 6 | (uint32_t)sextet(text[i]);
+    if (i % 4 != 0) out[count++] = (char)(bits >> (6 - 2 * (i % 4)));
+  }
+  lua_pushlstring(L, out, count);
+  return 1;
+}
+
+/* core.decimal_text(bytes, scale) -> text | nil if it is empty or too large */
+static int decimal_text(lua_State *L) {
+  size_t size;
+  const uint8_t *bytes = (const uint8_t *)luaL_checklstring(L, 1, &size);
+  lua_Number scale = luaL_checknumber(L, 2);
+  size_t room = scale > -1e9 && scale < 1e9 ? sdm_decimal_room(size, (int64_t)scale) : 0;
+  if (room == 0) return 0;
+  char small[SMALL], *out = room_for(L, small, room);
+  lua_pushlstring(L, out, sdm_decimal_text(out, bytes, size, (int64_t)scale));
+  return 1;
+}
+
+/* core.time_text("date" | "time" | "timestamp", digits, units per second) -> text | nil unless the
+** digits are an integer in range. They are text because LuaJIT's numbers would round them. */
+static int time_text(lua_State *L) {
+  static const char *const KINDS[] = {"date", "time", "timestamp", NULL};
+  int kind = luaL_checkoption(L, 1, NULL, KINDS);
+  const char *digits = luaL_checkstring(L, 2);
+  lua_Integer per_second = luaL_optinteger(L, 3, 1);
+  luaL_argcheck(
+      L, per_second == 1 || per_second == 1000 || per_second == 1000000 || per_second == 1000000000,
+      3, "a power of 1000 expected");
+  char out[SDM_TIME_ROOM], *end;
+  errno = 0;
+  int64_t n = strtoll(digits, &end, 10);
+  if (errno != 0 || end == digits || *end || (kind == 0 && n != (int32_t)n)) return 0;
+  size_t size = kind == 0   ? sdm_date_text(out, (int32_t)n)
+                : kind == 1 ? sdm_time_text(out, n, per_second)
+                            : sdm_timestamp_text(out, n, per_second);
+  lua_pushlstring(L, out, size);
+  return 1;
+}
+
+void sdml_add_json_text(lua_State *L) {
+  static const luaL_Reg functions[] = {
+      {"json_scan", json_scan},       {"json_object", json_object}, {"json_unquote", json_unquote},
+      {"json_minify", json_minify},   {"is_utf8", is_utf8},         {"from_base64", from_base64},
+      {"decimal_text", decimal_text}, {"time_text", time_text},     {NULL, NULL}};
+  sdml_functions(L, functions);
+}

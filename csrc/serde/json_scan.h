@@ -1,0 +1,35 @@
+/* Checks JSON text and finds its members without decoding them, so that numbers keep their digits
+** and objects their order. A text must be followed by a NUL. */
+#ifndef SDM_SERDE_JSON_SCAN_H
+#define SDM_SERDE_JSON_SCAN_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+/* A member of an object, or an item of an array, whose `name` is then NULL. Both have their quotes. */
+typedef struct sdm_json_member {
+  const char *name, *name_end, *value, *value_end;
+} sdm_json_member;
+
+typedef struct sdm_json_scanner {
+  const char *end;
+  void (*visit)(void *context, const sdm_json_member *member); /* for the outermost; may be NULL */
+  void *context;
+  const char *failed_at; /* `end` if the text is incomplete */
+  const char *expected;
+} sdm_json_scanner;
+
+/* Returns the end of the value that starts at `p`, or NULL with `failed_at` and `expected`. */
+const char *sdm_json_scan(sdm_json_scanner *s, const char *p);
+
+/* These two take valid JSON, and write no more than they read. They return the end of the output. */
+
+/* The bytes of a string with its quotes. Returns NULL if it has an unpaired surrogate. */
+char *sdm_json_unquote(char *out, const char *p, const char *end);
+
+/* Removes the white space between tokens. */
+char *sdm_json_minify(char *out, const char *p, const char *end);
+
+bool sdm_is_utf8(const char *p, const char *end);
+
+#endif

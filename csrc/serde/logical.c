@@ -1,0 +1,106 @@
+#include "serde/logical.h"
+
+#include <string.h>
+
+enum { GROUP = 1000000000, GROUP_DIGITS = 9, DAY_SECONDS = 86400 };
+
+/* Writes at least `width` digits. */
+static char *put_digits(char *out, uint64_t n, int width) {
+  char digits[20];
+  int count = 0;
+  for (; n > 0 || count < width; n /= 10) digits[count++] = (char)('0' + n % 10);
+  while (count > 0) *out++ = digits[--count];
+  return out;
+}
+
+static uint64_t magnitude(int64_t n) { return n < 0 ? 0 - (uint64_t)n : (uint64_t)n; }
+
+size_t sdm_decimal_room(size_t size, int64_t scale) {
+  if (size == 0 || size > SDM_DECIMAL_BYTES_MAX || magnitude(scale) > SDM_DECIMAL_SCALE_MAX)
+    return 0;
+  return 3 * size + (size_t)magnitude(scale) + 16;
+}
+
+static size_t multiply_add(uint32_t *groups, size_t count, uint64_t factor, uint64_t carry) {
+  for (size_t i = 0; i < count; i++) {
+    carry += groups[i] * factor;
+    groups[i] = (uint32_t)(carry % GROUP);
+    carry /= GROUP;
+  }
+  if (carry > 0) groups[count++] = (uint32_t)carry;
+  return count;
+}
+
+size_t sdm_decimal_text(char *out, const uint8_t *bytes, size_t size, int64_t scale) {
+  uint32_t groups[SDM_DECIMAL_BYTES_MAX / 3]; /* the least significant first */
+  uint8_t flip = bytes[0] & 0x80 ? 0xff : 0;
+  size_t count = 0;
+  for (size_t i = 0; i < size; i++) count = multiply_add(groups, count, 256, bytes[i] ^ flip);
+  if (flip) count = multiply_add(groups, count, 1, 1);
+
+  char *start = out + (flip != 0), *p = start;
+  if (flip) *out = '-';
+  p = put_digits(p, count > 0 ? groups[count - 1] : 0, 1);
+  for (size_t i = count; i > 1; i--) p = put_digits(p, groups[i - 2], GROUP_DIGITS);
+  size_t digits = (size_t)(p - start), places = (size_t)magnitude(scale);
+  if (scale <= 0) {
+    if (count == 0) places = 0;
+    memset(p, '0', places);
+    return (size_t)(p - out) + places;
+  }
+  size_t zeros = digits > places ? 0 : places + 1 - digits;
+  memmove(start + zeros, start, digits);
+  memset(start, '0', zeros);
+  char *point = start + zeros + digits - places;
+  memmove(point + 1, point, places);
+  *point = '.';
+  return (size_t)(point - out) + 1 + places;
+}
+
+/* Counts from March, so that a leap day ends its year. The calendar repeats after 400 years. */
+static char *put_date(char *out, int64_t days) {
+  days += 719468;
+  int64_t era = (days >= 0 ? days : days - 146096) / 146097, of_era = days - era * 146097;
+  int64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
+  int64_t of_year = of_era - (365 * year + year / 4 - year / 100);
+  int64_t month = (5 * of_year + 2) / 153, day = of_year - (153 * month + 2) / 5 + 1;
+  month += month < 10 ? 3 : -9;
+  year += era * 400 + (month <= 2);
+  if (year < 0 || year > 9999) *out++ = year < 0 ? '-' : '+';
+  out = put_digits(out, magnitude(year), 4);
+  *out++ = '-';
+  out = put_digits(out, (uint64_t)month, 2);
+  *out++ = '-';
+  return put_digits(out, (uint64_t)day, 2);
+}
+
+static char *put_time(char *out, uint64_t units, uint64_t per_second) {
+  uint64_t seconds = units / per_second, fraction = units % per_second;
+  out = put_digits(out, seconds / 3600, 2);
+  *out++ = ':';
+  out = put_digits(out, seconds / 60 % 60, 2);
+  *out++ = ':';
+  out = put_digits(out, seconds % 60, 2);
+  if (fraction > 0) *out++ = '.';
+  for (uint64_t unit = per_second / 10; fraction > 0; fraction %= unit, unit /= 10)
+    *out++ = (char)('0' + fraction / unit);
+  return out;
+}
+
+size_t sdm_date_text(char out[SDM_TIME_ROOM], int32_t days) {
+  return (size_t)(put_date(out, days) - out);
+}
+
+size_t sdm_time_text(char out[SDM_TIME_ROOM], int64_t units, int64_t per_second) {
+  char *p = out;
+  if (units < 0) *p++ = '-';
+  return (size_t)(put_time(p, magnitude(units), (uint64_t)per_second) - out);
+}
+
+size_t sdm_timestamp_text(char out[SDM_TIME_ROOM], int64_t units, int64_t per_second) {
+  int64_t per_day = per_second * DAY_SECONDS, days = units / per_day, rest = units % per_day;
+  char *p = put_date(out, days - (rest < 0));
+  *p++ = 'T';
+  rest += rest < 0 ? per_day : 0;
+  return (size_t)(put_time(p, (uint64_t)rest, (uint64_t)per_second) - out);
+}
