@@ -1,0 +1,89 @@
+-- Where an event stands in its database's history, as text. A partition's offsets order the events
+-- of one key, but not those of a key that has moved, nor a truncation.
+--
+-- The text is PARTITION:OFFSET:RECORD_MS:SOURCE_MS:LSN:SEQUENCE, where absent fields are empty.
+-- The sequence is the numbers of PostgreSQL's `sequence` or MySQL's `file`, `pos` and `row`, with
+-- dots. An `lsn` alone repeats and descends, so it only breaks ties.
+local position = {}
+
+position.HEADER = "sediment.position"
+
+--- Times differ by less than this from the order of the sequence. Beyond it, the sequence has begun
+--- again, as in a new server.
+position.SLACK_MS = 300000
+
+local function digits(raw) return raw and #raw < 20 and raw:match '^"?(%d+)"?$' or "" end
+
+local function sequence_of(source)
+  -- A snapshot and the first transaction have no previous commit.
+  local commit, change = (source.sequence or ""):match '^"%[\\"(%d+)\\", ?\\"(%d+)\\"%]"$'
+  if commit then return commit .. "." .. change end
+  local file = source.pos and (source.file or ""):match '(%d+)"$'
+  return file and file .. "." .. digits(source.pos) .. "." .. digits(source.row) or ""
+end
+
+---@param source? table<string, string> the members of the event's `source`
+---@param p integer
+---@param offset number
+---@param record_ms? number
+---@return string
+function position.new(source, p, offset, record_ms)
+  local start = ("%d:%.0f:%.0f:"):format(p, offset, record_ms or 0)
+  if not source then return start .. "::" end
+  return start .. digits(source.ts_ms) .. ":" .. digits(source.lsn) .. ":" .. sequence_of(source)
+end
+
+local function parse(text)
+  local p, offset, record_ms, ms, lsn, sequence = text:match "^(.-):(.-):(.-):(.-):(.-):(.*)$"
+  return tonumber(p or ""), tonumber(offset or ""), tonumber(record_ms or ""), tonumber(ms or ""),
+    tonumber(lsn or ""), sequence or ""
+end
+
+local function order(a, b) return a and b and a ~= b and (a < b and -1 or 1) or nil end
+
+local function order_sequences(a, b)
+  local next_b = b:gmatch "%d+"
+  for number in a:gmatch "%d+" do
+    local result = order(tonumber(number), tonumber(next_b() or ""))
+    if result then return result end
+  end
+end
+
+--- Returns -1 if the first is older, 1 if it is newer, and 0 if nothing tells.
+---@param a string
+---@param b string
+---@return integer
+function position.compare(a, b)
+  local a_p, a_offset, a_record_ms, a_ms, a_lsn, a_sequence = parse(a)
+  local b_p, b_offset, b_record_ms, b_ms, b_lsn, b_sequence = parse(b)
+  local is_near = not (a_ms and b_ms) or math.abs(a_ms - b_ms) <= position.SLACK_MS
+  return is_near and order_sequences(a_sequence, b_sequence) or order(a_ms, b_ms)
+    or order(a_lsn, b_lsn) or a_p == b_p and order(a_offset, b_offset)
+    or order(a_record_ms, b_record_ms) or 0
+end
+
+---@param text string
+---@return number?
+function position.partition(text) return tonumber(text:match "^[^:]*") end
+
+--- Whether two events are parts of one change, as the deletion and the insertion of a changed key.
+---@param a string
+---@param b string
+---@return boolean
+function position.is_same_change(a, b)
+  local SOURCE = "^.-:.-:.-:(.*)$"
+  return a:match(SOURCE) == b:match(SOURCE)
+end
+
+--- Returns the value of a record's last header with a name.
+---@param headers? table[]
+---@param name? string by default that of the position
+---@return string?
+function position.header(headers, name)
+  for i = headers and #headers or 0, 1, -1 do
+    local header = (headers --[[@as table[] ]])[i]
+    if header[1] == (name or position.HEADER) then return header[2] end
+  end
+end
+
+return position

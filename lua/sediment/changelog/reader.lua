@@ -1,0 +1,219 @@
+-- Reads the keys and values that Debezium writes: events or flattened rows, with or without a
+-- schema, as JSON or in registry framing. Failures are raised as error objects.
+local Envelopes = require "sediment.changelog.envelopes"
+local core = require "sediment.core"
+local placeholders = require "sediment.changelog.placeholders"
+local text = require "sediment.changelog.text"
+local types = require "sediment.changelog.types"
+
+local OBJECT, QUOTE = 123, 34
+local ACTIONS = {
+  ['"c"'] = "put", ['"r"'] = "put", ['"u"'] = "put", ['"d"'] = "delete", ['"t"'] = "truncate",
+  ['"m"'] = false,
+}
+local DELETED = { ['"true"'] = true, ["true"] = true }
+
+---@class sediment.changelog.change
+---@field action "put"|"delete"|"truncate"
+---@field op? string the JSON text of the event's operation; nil for a flattened row
+---@field source? table<string, string> the JSON texts of the event's `source`
+---@field names? string[] of the columns of a new row
+---@field values? string[] their JSON texts
+---@field plan? sediment.changelog.plan
+---@field placeholders? table<integer, true> the indexes of columns whose value is unavailable
+---@field row? string set by `change`, like the next two
+---@field schema? table
+---@field unavailable? string[]
+
+---@class sediment.changelog.key
+---@field names string[] of its columns
+---@field values string[] their JSON texts, as they came
+---@field schema? sediment.changelog.schema
+
+---@class sediment.changelog.reader
+---@field keys sediment.changelog.envelopes
+---@field values sediment.changelog.envelopes
+---@field is_raw? boolean it converts no types
+local Reader = {}
+Reader.__index = Reader
+
+---@param options? { schemas: table?, is_raw: boolean? }
+---@return sediment.changelog.reader
+function Reader.new(options)
+  options = options or {}
+  local keys, values = Envelopes.new(options.schemas), Envelopes.new(options.schemas)
+  return setmetatable({ keys = keys, values = values, is_raw = options.is_raw }, Reader)
+end
+
+-- ---- keys ----
+
+--- One column is the key as it is. Several form a JSON object, like Debezium's own keys.
+---@param names string[]
+---@param values string[] JSON texts
+---@return string? key
+---@return string? column one that is null
+function Reader.key_of(names, values)
+  local parts, bytes = {}, nil
+  for i, raw in ipairs(values) do
+    bytes = text.bytes(raw)
+    if not bytes then return nil, names[i] end
+    parts[i] = values[2] and raw:byte() == QUOTE and text.quote(bytes) or bytes
+  end
+  return parts[2] and text.join(names, parts) or bytes
+end
+
+local function plain_key(self, names, raw_values, schema)
+  local values = {}
+  for i, raw in ipairs(raw_values) do values[i] = raw end
+  if schema and not self.is_raw then types.convert_columns(schema.plan, names, values) end
+  local key, column = Reader.key_of(names, values)
+  if not column then return key or text.reject "the record's key has no column" end
+  return text.reject("the key column '%s' is null", column)
+end
+
+local function converted(self, payload, schema)
+  local convert = schema and not self.is_raw and schema.plan.convert
+  if not convert then return payload end
+  return convert(payload) or text.reject "the payload does not have the type of its schema"
+end
+
+--- Returns the plain key, and its parts if it is a struct. A key that is not JSON is itself.
+---@param bytes string
+---@return string, sediment.changelog.key?
+function Reader:key(bytes)
+  local payload, schema = self.keys:open(bytes)
+  if not payload then
+    if core.is_utf8(bytes) and not bytes:find "^[{%z]" then return bytes end
+    text.reject "the record's key is neither JSON nor in registry framing"
+  end
+  ---@cast payload string
+  if payload:byte() ~= OBJECT then
+    if payload == "null" then text.reject "the record's key is null" end
+    return text.bytes(converted(self, payload, schema)) --[[@as string]]
+  end
+  local names, values = text.split(payload)
+  return plain_key(self, names, values, schema), { names = names, values = values, schema = schema }
+end
+
+--- Returns the key that a header names. It has no schema, so it takes that of the record's key.
+---@param header? string
+---@param parts? sediment.changelog.key
+---@return string?
+function Reader:other_key(header, parts)
+  local members = header and core.json_object(header)
+  if not (members and parts) then return nil end
+  local values = {}
+  members = members.schema and core.json_object(members.payload) or members
+  for i, name in ipairs(parts.names) do
+    if not members[name] then return nil end
+    values[i] = members[name]
+  end
+  return plain_key(self, parts.names, values, parts.schema)
+end
+
+-- ---- values ----
+
+--- Returns the JSON text of any Connect value, and its schema.
+---@param bytes string
+---@return string?, table?
+function Reader:value(bytes)
+  local payload, schema = self.values:open(bytes)
+  if not payload then text.reject "the value is neither JSON nor in registry framing" end
+  local value = payload ~= "null" and converted(self, payload, schema) or nil
+  return value, schema and schema.plan.schema
+end
+
+local function with_row(self, change, raw, plan)
+  local names, values = text.split(raw)
+  change.names, change.values, change.plan = names, values, plan
+  -- A snapshot reads every value, so there the word is the column's own.
+  change.placeholders = change.op ~= '"r"' and placeholders.find(values) or nil
+  if plan and not self.is_raw then
+    types.convert_columns(plan, names, values, change.placeholders)
+  end
+  return change
+end
+
+--- Whether a payload is an event rather than a flattened row.
+---@param members table<string, string>
+---@param schema? sediment.changelog.schema
+---@return boolean
+function Reader.is_event(members, schema)
+  if schema and schema.row then return true end
+  local has_source = (members.source or ""):byte() == OBJECT
+  local has_rows = members.after ~= nil or members.before ~= nil
+  if members.op then return has_source or has_rows and ACTIONS[members.op] ~= nil end
+  return has_source and (members.ddl or members.tableChanges) ~= nil
+end
+
+--- Returns nil for an event that changes no row.
+---@param members table<string, string> of its payload
+---@param schema? sediment.changelog.schema
+---@return sediment.changelog.change?
+function Reader:event(members, schema)
+  local action = ACTIONS[members.op]
+  if action == nil and members.op then
+    text.reject("the operation %s is not supported", members.op)
+  end
+  if not action then return nil end
+  local change = { action = action, op = members.op, source = core.json_object(members.source) }
+  if action ~= "put" then return change end
+  if (members.after or ""):byte() ~= OBJECT then
+    text.reject "the event lacks the new row as a JSON object"
+  end
+  return with_row(self, change, members.after, schema and schema.row)
+end
+
+--- The same for a row that ExtractNewRecordState has flattened.
+---@param payload string
+---@param schema? sediment.changelog.schema
+---@return sediment.changelog.change
+function Reader:flattened(payload, schema)
+  local change = with_row(self, { action = "put" }, payload, schema and schema.plan)
+  for i, name in ipairs(change.names) do
+    if name == "__deleted" then
+      if DELETED[change.values[i]] then return { action = "delete" } end
+      table.remove(change.names, i)
+      table.remove(change.values, i)
+      change.placeholders = change.placeholders and placeholders.find(change.values)
+    end
+  end
+  return change
+end
+
+--- Reads a record's value. A tombstone and a null payload are deletions.
+---@param bytes? string
+---@return sediment.changelog.change?
+function Reader:read(bytes)
+  local payload, schema = "null", nil ---@type string?, sediment.changelog.schema?
+  if bytes then payload, schema = self.values:open(bytes) end
+  if payload == "null" then return { action = "delete" } end
+  local members = core.json_object(payload)
+    or text.reject "the value is neither a JSON object nor in registry framing"
+  if Reader.is_event(members, schema) then return self:event(members, schema) end
+  return self:flattened(payload --[[@as string]], schema)
+end
+
+--- The JSON text of a change's new row.
+---@param change sediment.changelog.change
+---@return string
+function Reader.row_of(change)
+  local labels = change.plan and change.plan.labels
+  return core.json_minify(text.join(change.names, change.values, labels))
+end
+
+--- As `read`, with the fields `row`, `schema` and `unavailable`.
+---@param bytes? string
+---@return sediment.changelog.change?
+function Reader:change(bytes)
+  local change = self:read(bytes)
+  if not (change and change.names) then return change end
+  change.row, change.schema = Reader.row_of(change), change.plan and change.plan.schema
+  for i, name in ipairs(change.placeholders and change.names or {}) do
+    change.unavailable = change.unavailable or {}
+    change.unavailable[#change.unavailable + 1] = change.placeholders[i] and name or nil
+  end
+  return change
+end
+
+return Reader

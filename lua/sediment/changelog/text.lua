@@ -1,0 +1,82 @@
+-- JSON as text, so that numbers keep their digits and members their order. Input has been checked
+-- by the scanner. Failures are raised as error objects.
+local core = require "sediment.core"
+
+local text = {}
+
+local QUOTE, OBJECT, ARRAY = 34, 123, 91
+local LITERALS = { ["true"] = true, ["false"] = false }
+
+--- Raises `invalid_record`.
+---@param format string
+---@param ... any
+function text.reject(format, ...) error(core.error(format:format(...), "invalid_record"), 0) end
+
+local function escape(c)
+  return c == '"' and '\\"' or c == "\\" and "\\\\" or ("\\u%04x"):format(c:byte(-1))
+end
+
+--- Control characters are escaped as in the command's output, so that keys have one spelling.
+---@param bytes string
+---@return string
+function text.quote(bytes)
+  if not bytes:find '[%z\1-\31"\\\127\194]' then return '"' .. bytes .. '"' end
+  return '"' .. bytes:gsub('[%z\1-\31"\\\127]', escape):gsub("\194[\128-\159]", escape) .. '"'
+end
+
+--- A string's contents, nil for null, and the JSON text of anything else.
+---@param raw? string
+---@return string?
+function text.bytes(raw)
+  if not raw or raw == "null" then return nil end
+  if raw:byte() ~= QUOTE then return core.json_minify(raw) end
+  return core.json_unquote(raw) or text.reject "a string has an unpaired surrogate"
+end
+
+--- The names and texts of an object's members, or the texts of an array's items.
+---@param raw string
+---@return string[] names
+---@return string[] values
+function text.split(raw)
+  local names, values = {}, {}
+  core.json_scan(raw, 1, names, values)
+  return names, values
+end
+
+--- The reverse, for an object.
+---@param names string[]
+---@param values string[]
+---@param labels? table<string, string> a cache of the quoted names
+---@return string
+function text.join(names, values, labels)
+  local parts = {}
+  for i = 1, #names do
+    parts[2 * i - 1] = labels and labels[names[i]] or "," .. text.quote(names[i]) .. ":"
+    parts[2 * i] = values[i]
+  end
+  if not parts[1] then return "{}" end
+  parts[1], parts[#parts + 1] = "{" .. parts[1]:sub(2), "}"
+  return table.concat(parts)
+end
+
+--- Whether a text is one JSON value.
+---@param raw string
+---@return boolean
+function text.is_valid(raw)
+  local after = core.json_scan(raw, raw:match "^[ \t\r\n]*()")
+  return after ~= nil and not raw:find("[^ \t\r\n]", after)
+end
+
+--- Decodes a schema. Numbers stay text, and null is nil.
+---@param raw string
+---@return any
+function text.decode(raw)
+  local first = raw:byte()
+  if LITERALS[raw] ~= nil then return LITERALS[raw] end
+  if first ~= OBJECT and first ~= ARRAY then return text.bytes(raw) end
+  local decoded, names, values = {}, text.split(raw)
+  for i, value in ipairs(values) do decoded[names[i] or i] = text.decode(value) end
+  return decoded
+end
+
+return text
