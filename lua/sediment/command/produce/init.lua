@@ -3,6 +3,7 @@ local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local formats = require "sediment.command.formats"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
 local Sink = require "sediment.command.produce.sink"
@@ -51,8 +52,8 @@ function produce.define(command)
   command:argument("file", "The input. Default: stdin."):argname("FILE"):args "?"
   arguments.any_store(command)
   local format = "lines, csv, tsv, json or jsonl. Default: by the extension of FILE, or else lines."
-  local formats = { "lines", "csv", "tsv", "json", "jsonl", "ndjson" }
-  option("-f --format", "FORMAT", format):choices(formats)
+  local choices = { "lines", "csv", "tsv", "json", "jsonl", "ndjson" }
+  option("-f --format", "FORMAT", format):choices(choices)
   local key = "The field that holds the key. For lines: the key itself."
   option("-k --key", "FIELD", key):count("*"):target "keys"
   option("--value", "FIELD", "The field that holds the value. A JSON null is a tombstone.")
@@ -73,6 +74,8 @@ function produce.define(command)
   local header_line = "For CSV and TSV: the line with the field names."
   option("--header-line", "N", header_line):convert(arguments.whole)
   option("-H --header", "NAME=VALUE", "Add a record header."):count("*"):convert(arguments.pair)
+  formats.define(command, "key", true)
+  formats.define(command, "value", true)
   ttl.define(command, "Let each key expire this long after it is appended, such as 30m.")
   command:flag("-Z --tombstones", "Append empty values as tombstones.")
   arguments.partition_number(command, "The target partition. Default: by key.")
@@ -174,9 +177,9 @@ local function check_usage(given)
   end
   if given.changelog and not given.key then return "--changelog requires --key" end
   if given.table and not given.changelog then return "--table requires --changelog" end
-  for name, formats in pairs(APPLIES_TO) do
-    if given[name] and not formats:find(given.format) then
-      return ("--%s requires --format %s"):format(name:gsub("_", "-"), formats)
+  for name, inputs in pairs(APPLIES_TO) do
+    if given[name] and not inputs:find(given.format) then
+      return ("--%s requires --format %s"):format(name:gsub("_", "-"), inputs)
     end
   end
 end

@@ -1,6 +1,7 @@
 -- Appends the records of `produce` and counts them. On a cluster they are sent asynchronously.
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local formats = require "sediment.command.formats"
 local Order = require "sediment.command.produce.order"
 local text = require "sediment.command.text"
 
@@ -22,6 +23,8 @@ local text = require "sediment.command.text"
 ---@field failure? table the first failed asynchronous append
 ---@field warned table<string, true>
 ---@field options table of the next append
+---@field encode_key fun(text: string?): string?
+---@field encode_value fun(text: string?): string?
 local Sink = {}
 Sink.__index = Sink
 
@@ -48,6 +51,8 @@ function Sink.new(store, topic, given)
     in_flight = 0,
     order = Order.new(),
     warned = {},
+    encode_key = formats.encoder(given.key_format, "key", "invalid_record"),
+    encode_value = formats.encoder(given.value_format, "value", "invalid_record"),
     options = { partition = given.partition },
   }, Sink)
 end
@@ -129,6 +134,8 @@ end
 function Sink:append(key, value, timestamp, headers)
   local given, options = self.given, self.options
   if value == "" and given.tombstones then value = nil end
+  if given.key_format then key = self.encode_key(key) end
+  if given.value_format then value = self.encode_value(value) end
   if not key and self.config["cleanup.policy"]:find "compact" then
     self.reject "a compacted topic needs a key in every record; see --key and --key-delimiter"
   end
