@@ -9,7 +9,8 @@ local text = require "sediment.command.text"
 ---@field store sediment.store
 ---@field topic sediment.topic
 ---@field config table<string, any>
----@field is_local boolean
+---@field is_synchronous boolean the store is local
+---@field is_local boolean the store is local, and lines can be appended without encoding
 ---@field given table the command line
 ---@field row_limit integer in bytes; bounds the memory that malformed input can take
 ---@field line? integer of the row that is being processed
@@ -43,7 +44,8 @@ function Sink.new(store, topic, given)
     store = store,
     topic = topic,
     config = config,
-    is_local = call.is_local(store),
+    is_synchronous = call.is_local(store),
+    is_local = call.is_local(store) and not (given.key_format or given.value_format),
     given = given,
     -- A JSON escape takes six bytes.
     row_limit = math.min(2 ^ 29, math.max(2 ^ 24, 6 * config["max.message.bytes"])),
@@ -85,7 +87,7 @@ end
 --- Collects the cluster's responses, and raises the first failure.
 ---@param timeout_ms integer
 function Sink:poll(timeout_ms)
-  if self.is_local then return end
+  if self.is_synchronous then return end
   must(self.store:deliver(timeout_ms))
   if not self.failure then return end
   self.line = self.failure.line
@@ -149,12 +151,12 @@ function Sink:append(key, value, timestamp, headers)
     local warning = "the deadline header %.0f is read as milliseconds, so the key expired at %s"
     self:warn(warning, deadline, text.time(deadline))
   end
-  if headers and self.is_local and not self.has_deadlines then enable_expiry(self, headers) end
+  if headers and self.is_synchronous and not self.has_deadlines then enable_expiry(self, headers) end
   options.timestamp, options.headers, options.ttl = timestamp, headers, value and given.ttl
   if timestamp and timestamp >= 0 then
     self.oldest = math.min(self.oldest or timestamp, timestamp)
   end
-  if not self.is_local then return send(self, key, value) end
+  if not self.is_synchronous then return send(self, key, value) end
   must(self.topic:append(key, value, options))
   self.count = self.count + 1
 end
