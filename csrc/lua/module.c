@@ -145,6 +145,7 @@ static void add_functions(lua_State *L) {
   sdml_add_transactions(L);
   sdml_add_json(L);
   sdml_add_json_text(L);
+  sdml_add_decoder(L);
   sdml_add_buffer(L);
   sdml_add_polling(L);
   sdml_add_lease(L);

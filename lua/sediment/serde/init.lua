@@ -1,0 +1,125 @@
+-- Decodes the values of a schema registry: Avro, Protobuf and JSON Schema.
+local avro = require "sediment.serde.avro"
+local avro_connect = require "sediment.serde.avro_connect"
+local program = require "sediment.serde.program"
+
+local serde = {}
+
+local TEXT_MAX, SCHEMAS_MAX = 4 * 1024 * 1024, 1000
+local AS_LUA, AS_JSON, AS_FULL_JSON = 0, 1, 2 -- See csrc/lua/serde/decoder.c.
+local TITLES = { AVRO = "Avro", PROTOBUF = "Protobuf", JSON = "JSON" }
+
+---@class sediment.serde.schema
+---@field type? "AVRO"|"PROTOBUF"|"JSON" "AVRO" by default, as in the registry
+---@field text string for Protobuf, a FileDescriptorProto in base64
+---@field references? { name: string, schema: sediment.serde.schema }[]
+
+--- `at` is the position after the registry's five bytes of framing. The methods return their
+--- result, or nil, a message and "invalid_record".
+---@class sediment.serde.codec
+---@field type "AVRO"|"PROTOBUF"|"JSON"
+---@field connect_schema? string for Avro, the JSON schema of `connect_json`
+---@field package run sediment.serde.run
+---@field package connect_root integer
+local Codec = {}
+Codec.__index = Codec
+
+---@param codec sediment.serde.codec
+---@param problem? string
+---@param field? string
+---@return nil, string, string
+local function failure(codec, problem, field)
+  local place = field and " (in the field " .. field:sub(1, 200) .. ")" or ""
+  return nil, ("invalid %s value: %s%s"):format(TITLES[codec.type], problem, place),
+    "invalid_record"
+end
+
+---@param bytes string
+---@param at? integer
+---@return any value, string? message, string? code
+function Codec:decode(bytes, at)
+  local value, problem, field = self.run(bytes, at or 1, 0, AS_LUA)
+  if value ~= nil then return value end
+  return failure(self, problem, field)
+end
+
+---@param bytes string
+---@param at? integer
+---@return string? text, string? message, string? code
+function Codec:json(bytes, at)
+  local text, problem, field = self.run(bytes, at or 1, 0, AS_JSON)
+  if text then return text end
+  return failure(self, problem, field)
+end
+
+--- The payload that Connect's JSON converter would write. It has every field.
+---@param bytes string
+---@param at? integer
+---@return string? text, string? message, string? code
+function Codec:connect_json(bytes, at)
+  local text, problem, field = self.run(bytes, at or 1, self.connect_root, AS_FULL_JSON)
+  if text then return text end
+  return failure(self, problem, field)
+end
+
+--- Lists each distinct schema once, after those that it refers to.
+---@param root sediment.serde.schema
+---@return sediment.serde.schema[]
+local function with_references(root)
+  local list, seen, size, count = {}, {}, 0, 0
+  local function visit(schema, depth)
+    if type(schema.text) ~= "string" then program.reject "it has no text" end
+    if seen[schema.text] then return end
+    seen[schema.text], size, count = true, size + #schema.text, count + 1
+    if size > TEXT_MAX then program.reject "with its references, it is larger than 4 MiB" end
+    if count > SCHEMAS_MAX or depth > program.DEPTH_MAX then
+      program.reject "it has too many references"
+    end
+    for _, reference in ipairs(schema.references or {}) do visit(reference.schema, depth + 1) end
+    list[#list + 1] = schema
+  end
+  visit(root, 1)
+  return list
+end
+
+--- Only OpenResty's lua-cjson can mark an empty table as an array.
+---@return table?
+local function array_meta()
+  local ok, cjson = pcall(require, "cjson")
+  return ok and type(cjson) == "table" and cjson.array_mt or nil
+end
+
+---@param schema sediment.serde.schema
+---@param kind string
+---@return sediment.serde.codec
+local function compile(schema, kind)
+  local codec, roots = { type = kind, connect_root = 0 }, { { kind = "json" } }
+  if kind == "AVRO" then
+    local root = avro.compile(with_references(schema))
+    local unconverted, text = avro_connect.describe(root)
+    roots[1], codec.connect_schema = root, text
+    if unconverted ~= root then roots[2], codec.connect_root = unconverted, 1 end
+  elseif kind == "PROTOBUF" then
+    program.reject("Protobuf is not supported", nil, "unsupported")
+  end
+  codec.run = program.load(roots, array_meta())
+  return setmetatable(codec, Codec)
+end
+
+---@param schema sediment.serde.schema
+---@return sediment.serde.codec? codec
+---@return string? message
+---@return string? code "invalid_record" or "unsupported"
+function serde.compile(schema)
+  local kind = schema.type or "AVRO"
+  if not TITLES[kind] then
+    return nil, ("the schema type %s is not supported"):format(tostring(kind)), "unsupported"
+  end
+  local ok, result = pcall(compile, schema, kind)
+  if ok then return result end
+  local rejection = result --[[@as any]]
+  if type(rejection) ~= "table" or not rejection.problem then error(rejection, 0) end
+  return nil, ("cannot use the %s schema: %s"):format(TITLES[kind], rejection.problem), rejection.code
+end
+
+return serde
