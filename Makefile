@@ -64,6 +64,7 @@ override CFLAGS += -O1 -g1
 override CODECS :=
 override HAS_KAFKA :=
 override HAS_S3 :=
+override HAS_REGISTRY :=
 override CPPFLAGS += -isystem $(O)/include
 CODEC_DIR := $(O)/codecs
 $(shell [ -e $(O)/include/xxhash.h ] || sh tools/musl-headers.sh $(O)/include)
@@ -103,6 +104,11 @@ S3_LIBS    = $(shell pkg-config --libs libcurl libcrypto expat)
 S3_OBJ    := $(patsubst csrc/%.c,$(B)/obj/%.o,$(sort $(wildcard csrc/s3/*.c csrc/base/*.c)) csrc/os/host.c csrc/os/lock_order.c csrc/os/thread.c csrc/os/user_file.c)
 S3_MODULES := $(if $(HAS_S3),build/libsediment-s3.so $(LUAS:%=build/%/sediment/s3.so))
 
+# The schema registry's HTTP client: a Lua module, built where libcurl is.
+HAS_REGISTRY := $(if $(PROBE),$(shell pkg-config --exists 'libcurl >= 7.66' 2>/dev/null && echo yes))
+REGISTRY_OBJ := $(filter-out $(B)/obj/s3/%,$(S3_OBJ))
+REGISTRY_MODULES := $(if $(HAS_REGISTRY),$(LUAS:%=build/%/sediment/registry/http.so))
+
 KAFKA_TEST_SRC := $(sort $(wildcard spec/c/kafka_*_test.c))
 TEST_SRC   := $(filter-out $(if $(HAS_KAFKA),,$(KAFKA_TEST_SRC)),$(sort $(wildcard spec/c/*_test.c)))
 HELPER_SRC := $(filter-out %_test.c spec/c/mock.c spec/c/c11_threads.c,$(sort $(wildcard spec/c/*.c)))
@@ -115,7 +121,7 @@ C_TESTS    := $(patsubst spec/c/%.c,$(O)/spec/%,$(if $(filter tsan,$(V)),$(TSAN_
 .PHONY: all help deps torture flips sweeps kills sabotage test tidy rockspec-check c-tests env demo bench kafka install uninstall clean list-c-tests
 MAKEFLAGS += --no-print-directory
 
-all: build/libsediment.a $(MODULES) $(KAFKA_MODULES) $(S3_MODULES)  ## build the library and the modules for each installed Lua (default; VERBOSE=1)
+all: build/libsediment.a $(MODULES) $(KAFKA_MODULES) $(S3_MODULES) $(REGISTRY_MODULES)  ## build the library and the modules for each installed Lua (default; VERBOSE=1)
 
 # The same for other targets to call, without make's "Nothing to be done".
 .PHONY: built
@@ -183,6 +189,14 @@ $(B)/obj/s3/%.o: csrc/s3/%.c Makefile
 $(O)/libsediment-s3.so $(KINDS:%=$(O)/%/sediment/s3.so): $(S3_OBJ) $(O)/mode
 	@mkdir -p $(@D)
 	$(LINK) -shared -o $@ $(filter %.o,$^) $(S3_LIBS) -lpthread -ldl
+
+define registry_module
+$(B)/$(1)/obj/lua_registry/http.o: LUA_FLAGS = $$(CFLAGS_$(1)) $$(shell pkg-config --cflags libcurl)
+$(O)/$(1)/sediment/registry/http.so: $(B)/$(1)/obj/lua_registry/http.o $$(REGISTRY_OBJ) $(O)/mode
+	@mkdir -p $$(@D)
+	$$(LINK) -shared -o $$@ $$(filter %.o,$$^) $$(shell pkg-config --libs libcurl) -lpthread -ldl
+endef
+$(foreach k,$(KINDS),$(eval $(call registry_module,$(k))))
 
 # ---- C tests: each spec/c/*_test.c is a program; what else is in spec/c/ is linked in where it is used ----
 
@@ -286,6 +300,7 @@ $(O)/5.4/host: spec/support/host.c $(if $(filter tsan,$(V)),$(B)/spec/obj/c11_th
 
 .PHONY: hosted
 hosted: $(O)/5.4/host $(O)/5.4/sediment/core.so $(if $(HAS_KAFKA),$(O)/5.4/sediment/kafka/core.so) $(if $(HAS_S3),$(O)/5.4/sediment/s3.so)
+hosted: $(if $(HAS_REGISTRY),$(O)/5.4/sediment/registry/http.so)
 
 # ---- processes killed at any moment, on real files ----
 
@@ -601,11 +616,12 @@ install-manual:
 	  install -D -m $$mode "$$f" "$(at)/share/doc/sediment/$$f" || exit 1; done
 	@$(firstword $(INSTALL_LUA)) tools/manual-links.lua '$(at)/share/doc/sediment' $(MANUAL)
 
-install: install-manual build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES) $(S3_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
+install: install-manual build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES) $(S3_MODULES) $(REGISTRY_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
 	@set -e; $(foreach v,$(INSTALL_FOR), \
 	  (cd lua && find . -name '*.lua') | while read -r f; do install -D -m 644 "lua/$$f" "$(at)/share/lua/$(call abi,$(v))/$$f"; done; \
 	  install -D -m 755 build/$(v)/sediment/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/core.so'; \
   $(if $(HAS_KAFKA),install -D -m 755 build/$(v)/sediment/kafka/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/kafka/core.so';) \
+	  $(if $(HAS_REGISTRY),install -D -m 755 build/$(v)/sediment/registry/http.so '$(at)/lib/lua/$(call abi,$(v))/sediment/registry/http.so';) \
 	  $(if $(HAS_S3),install -D -m 755 build/$(v)/sediment/s3.so '$(at)/lib/lua/$(call abi,$(v))/sediment/s3.so';)) \
 	$(if $(HAS_S3),install -D -m 755 build/libsediment-s3.so '$(at)/lib/libsediment-s3.so';) \
 	for f in $(INCLUDES); do install -D -m 644 "$$f" "$(at)/include/sediment/$${f#csrc/}"; done; \

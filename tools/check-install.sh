@@ -12,6 +12,7 @@ cd "$work"
 prefix=$work/prefix abi=$("$lua" -e 'print(_VERSION:match "%d%.%d")')
 rocks=sediment
 if pkg-config --exists rdkafka; then rocks='sediment sediment-kafka'; fi
+if pkg-config --exists 'libcurl >= 7.66'; then rocks="$rocks sediment-registry"; fi
 if pkg-config --exists 'libcurl >= 7.88' libcrypto expat; then rocks="$rocks sediment-s3"; fi
 
 fail() { echo "$*"; exit 1; }
@@ -63,6 +64,9 @@ check_s3() {
     if readelf -d "$modules/core.so" | grep -E 'libcurl|libcrypto|libexpat'; then
         fail 'the core depends on the libraries of the S3 module'
     fi
+    case $rocks in
+    *registry*) run_lua -e 'require "sediment.registry.http"' ;;
+    esac
     case $rocks in
     *s3) run_lua -e "assert(package.loadlib('$modules/s3.so', 'sediment_s3_request_2'))" ;;
     esac

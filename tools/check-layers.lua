@@ -7,7 +7,7 @@ local root = arg[1] or "."
 local LAYERS = {
   "base", "os", "format", "serde", "remote", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "cleaner/ttl",
   "config", "catalog",
-  "journal", "table", "tier", "store", "inspect", "lua_common", "lua", "kafka", "lua_kafka", "s3",
+  "journal", "table", "tier", "store", "inspect", "lua_common", "lua", "kafka", "lua_kafka", "s3", "lua_registry",
 }
 local SOURCES_MAX = 20                    -- in one directory
 local rank = {}
@@ -21,6 +21,7 @@ local BESIDE = {
   kafka = { base = true, ["os/thread.h"] = true, kafka = true },
   s3 = { base = true, os = true, ["remote/request.h"] = true, s3 = true },
   lua_kafka = { base = true, os = true, lua_common = true, kafka = true, lua_kafka = true },
+  lua_registry = { base = true, os = true, ["lua_common/compat.h"] = true },
   lua_common = { base = true, format = true, lua_common = true },
   -- The binding reaches the storage engine through sediment.h and these headers only.
   lua = {
@@ -35,7 +36,7 @@ local BESIDE = {
 }
 
 local LUA_HEADERS = { ["lua.h"] = true, ["lauxlib.h"] = true, ["lualib.h"] = true, ["luaconf.h"] = true, ["luajit.h"] = true }
-local BINDING = { lua_common = true, lua = true, lua_kafka = true }
+local BINDING = { lua_common = true, lua = true, lua_kafka = true, lua_registry = true }
 local SYSTEM = { "^unistd%.h$", "^fcntl%.h$", "^sys/", "^pthread%.h$", "^dirent%.h$", "^linux/", "^sched%.h$", "^poll%.h$", "^signal%.h$",
                  "^threads%.h$", "^semaphore%.h$", "^time%.h$" }
 local EXCEPTIONS = {

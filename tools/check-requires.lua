@@ -82,6 +82,7 @@ end
 ---@return boolean
 local function may_load_on_demand(from, module)
   return from == "command" or module:find "^sediment%.kafka" ~= nil or module == "cjson"
+    or module == "sediment.registry.http"
     or (from == "scheduler" and not layer_of(module))
 end
 

@@ -81,7 +81,7 @@ look() {
 }
 
 look_for_s3() {
-    header curl/curl.h libcurl || missing wish libcurl4-openssl-dev 'S3 as a remote tier'
+    header curl/curl.h libcurl || missing wish libcurl4-openssl-dev 'S3 and the schema registry'
     header openssl/evp.h libcrypto || missing wish libssl-dev 'S3 as a remote tier'
     header expat.h || missing wish libexpat1-dev 'S3 as a remote tier'
 }

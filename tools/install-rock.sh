@@ -1,6 +1,6 @@
 #!/bin/sh
 # Compiles one rock and copies it into the directories that LuaRocks provides.
-#     tools/install-rock.sh sediment|sediment-kafka|sediment-s3
+#     tools/install-rock.sh sediment|sediment-kafka|sediment-s3|sediment-registry
 # The rockspec sets LUA, LUA_INCDIR, LUADIR, LIBDIR, BINDIR, DOCDIR and the compiler's variables.
 set -eu
 cd "$(dirname "$0")/.."
@@ -25,6 +25,10 @@ elif [ "$1" = sediment-s3 ]; then
         echo 'sediment-s3 needs libcurl 7.88 or later, libcrypto and Expat; see docs/install.md' >&2
         exit 1
     }
+elif [ "$1" = sediment-registry ]; then
+    module=sediment/registry/http.so files=
+    pkg-config --exists 'libcurl >= 7.66' ||
+        { echo 'sediment-registry needs libcurl 7.66 or later; see docs/install.md' >&2; exit 1; }
 else
     module=sediment/kafka/core.so files=$(find lua/sediment/kafka -name '*.lua')
 fi

@@ -23,7 +23,7 @@ with_source() {                           # with_source ROCKSPEC URL
                 !/^--/' "$1"
 }
 
-for rock in sediment sediment-kafka sediment-s3; do
+for rock in sediment sediment-kafka sediment-s3 sediment-registry; do
     with_source $rock-scm-1.rockspec "git+file://$PWD" > "$out/git/$rock-scm-1.rockspec"
     # The C modules must have the same version.
     with_source $rock-scm-1.rockspec "file://$out/$source.tar.gz" |

@@ -83,7 +83,7 @@ slow_cases() {
 
 # What exercises the interpreter. The rest tests the C core, nginx or the project's own files.
 portable_specs() {
-    for feature in api command consumer dict log mirror rules store table transaction; do
+    for feature in api command consumer dict log mirror registry rules store table transaction; do
         ls spec/$feature/*_spec.lua
     done | grep -vE '/(model|oversize|many_segments|shared_build|handover|copy_source|memory)_spec'
     ls spec/cleaner/policy*_spec.lua spec/cleaner/erase_spec.lua spec/cleaner/explain_spec.lua \
@@ -156,7 +156,8 @@ specs tsan tsan spec/api/agents_spec.lua spec/tiering/lifecycle_spec.lua \
     spec/cleaner/large_segment_spec.lua
 c_tests asan asan
 # The other directories run the binding in child processes, which have no sanitizer.
-for feature in log recovery cleaner interop store table transaction mirror consumer api tiering s3; do
+for feature in log recovery cleaner interop store table transaction mirror consumer api tiering s3 \
+    registry; do
     specs asan asan spec/$feature/*_spec.lua
 done
 if command -v musl-gcc > /dev/null; then

@@ -5,6 +5,8 @@ local classes = require "sediment.api.classes"
 local core = require "sediment.core"
 local kafka_core = require "sediment.kafka.core"
 local objects = require "sediment.kafka.objects"
+local registry = require "sediment.registry"
+local snapshots = require "sediment.kafka.table.snapshots"
 local threaded = require "sediment.kafka.threaded.store"
 
 local plain = classes.plain(function(row)
@@ -17,6 +19,7 @@ local scheduled = classes.handles(threaded, plain)
 local api = { plain = plain, scheduled = scheduled }
 
 local function bind()
+  registry.cluster = { life = kafka_core.life, open_state = snapshots.state_store }
   core.set_methods("sediment.kafka.store", plain.store)
   core.set_methods("sediment.kafka.topic", plain.topic)
 end

@@ -4,6 +4,7 @@ local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local local_api = require "sediment.api.local"
 local opened = require "sediment.api.opened"
+local registry = require "sediment.registry"
 
 local NO_CLUSTERS = "%s: stores on a Kafka cluster need the module sediment.kafka, which is "
   .. "missing or does not load: install librdkafka (Debian: librdkafka1), and build with "
@@ -18,6 +19,13 @@ local function load_cluster_api(path)
   return nil, NO_CLUSTERS:format(path, why), "unsupported"
 end
 
+local function open_plain(api, path, options, given)
+  local store, message, code = api.open(path, check.copy_with(options, "registry"))
+  if not store then return nil, message, code end
+  registry.attach(store, given)
+  return opened.note(path, options, store)
+end
+
 local function open(host_scheduler, ...)
   local path, options = ...
   local wrong = address.wrong(path)
@@ -27,13 +35,20 @@ local function open(host_scheduler, ...)
   if not api then return nil, message, code end
   local_api.bind()
   local option = type(options) == "table" and options.scheduler or nil
+  local given = nil
+  if type(options) == "table" then given = options.registry end
+  wrong = given ~= nil and registry.problem(given) or nil
+  if wrong then check.refuse("open", 2, wrong, 0) end
   if not (option or host_scheduler) or type(path) ~= "string" then
+    if given then return open_plain(api, path, options, given) end
     return opened.note(path, options, api.open(...))
   end
   if option and host_scheduler then
     check.refuse("open", 2, 'scheduler: this module has its own; use require "sediment"', 0)
   end
+  if given then options = check.copy_with(options, "registry") end
   local handle = {
+    registry = registry.state(given),
     path = path, options = option and check.copy_with(options, "scheduler") or options,
     scheduler = host_scheduler or Scheduler.from_option(option), owns_scheduler = option ~= nil,
   }

@@ -7,6 +7,7 @@ local sediment = require "sediment"
 local input = require "sediment.command.input"
 local notices = require "sediment.command.notices"
 local advice = require "sediment.command.client_advice"
+local take_registry_setting = require "sediment.command.registry_settings"
 
 local client = {}
 
@@ -38,6 +39,8 @@ end
 
 local function take_setting(config, name, value)
   if name == TIMEOUT then return take_timeout(config, value) end
+  local taken, problem = take_registry_setting(config, name, value)
+  if taken ~= false then return taken, problem end
   if name:find "^sasl[._]mechanisms?$" then value = value:upper() end
   config.settings[name] = value
   return check(name, value)

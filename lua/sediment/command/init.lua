@@ -6,7 +6,7 @@
 local COMMANDS = {
   "topics", "defaults", "apply", "policy", "produce", "cat", "get", "put", "delete", "dump", "run", "groups", "segments", "explain",
   "plan", "maintain", "compact", "erase", "verify", "metrics", "report", "backup", "tier", "restore", "import", "copy",
-  "help", "completion",
+  "schemas", "help", "completion",
 }
 local DIRECTORIES = {
   get = "keys.", dump = "keys.", erase = "keys.", segments = "storage.", explain = "storage.", plan = "storage.", compact = "storage.",

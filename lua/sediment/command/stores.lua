@@ -5,6 +5,7 @@ local sediment = require "sediment"
 local address = require "sediment.base.address"
 local core = require "sediment.core"
 local client = require "sediment.command.client"
+local registry_option = require "sediment.command.registry"
 local shared_tables = require "sediment.command.shared_tables"
 
 local stores = {}
@@ -85,7 +86,9 @@ local function open_cluster(path, given, options)
 end
 
 local function open_folder(path, given, options)
-  if given.command_config then return nil, "--command-config is for a cluster, but the store is a directory, " .. path, "usage" end
+  if given.command_config and not given.registry then
+    return nil, "--command-config is for a cluster, but the store is a directory, " .. path, "usage"
+  end
   return sediment.open(path, options)
 end
 
@@ -95,6 +98,7 @@ function stores.open(given, options)
   local path, message, code = stores.path(given)
   if not path then return nil, message, code end
   local all = { background = false, create = options.create or false, readonly = options.readonly, options = options.options }
+  all.registry = registry_option.options(given)
   local store
   if address.is_cluster(path) then
     all.transactional_id, all.state_dir = options.transactional_id, options.state_dir

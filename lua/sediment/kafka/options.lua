@@ -12,7 +12,7 @@ local ID_MAX = 32767                      -- of a string in Kafka's protocol
 local KNOWN = {
   readonly = "boolean", create = "boolean", background = "boolean", defaults = "table", options = "table", clock = "function",
   timeout_ms = "count", state_dir = "string", mode = "string", transactional_id = "string", offline = "boolean",
-  atomic_tables = "boolean",
+  atomic_tables = "boolean", registry = "table",
 }
 
 local UP = 3                              -- check.refuse raises at the caller of sediment.open

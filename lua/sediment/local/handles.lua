@@ -28,6 +28,7 @@ local function plain_store(self, call, yields)
   core.never_wait_for_tier(store)
   local life = core.life(store)
   self.plain, life.scheduler, life.path = store, self.scheduler, self.path
+  life.registry = self.registry
   return store
 end
 

@@ -13,6 +13,7 @@ local LINGER_MS, LINGER_MAX_MS, NAME_MAX = 250, 60000, 200
 local INTERNAL = {
   __consumer_offsets = true, __transaction_state = true, __share_group_state = true,
   __cluster_metadata = true, __sediment_mirrors = true, __sediment_producers = true,
+  __sediment_schemas = true,
 }
 local KNOWN = {
   source = true, target = true, topic = "string", target_topic = "string", source_id = "string",

@@ -18,7 +18,7 @@ local function refuse(given)
       return ("--%s-config is for a cluster, but %s is a directory, %s"):format(side, side:upper(), given[side])
     end
   end
-  if given.command_config and not (clusters.source or clusters.target) then
+  if given.command_config and not (clusters.source or clusters.target or given.registry) then
     return "--command-config is for a cluster, but neither SOURCE nor TARGET is one"
   end
   if given.replication and not clusters.target then
@@ -46,6 +46,9 @@ function clients.read(given)
     end
     if address.is_cluster(given[side]) then
       local config = file and known[file]
+      if side == "source" or file == client.file(given) then -- for the registry's credentials
+        given.client_config = given.client_config or config
+      end
       configs[side] = { settings = config and config.settings or {} }
       configs[side].open = function(path, options) return client.open(path, options, config) end
     end

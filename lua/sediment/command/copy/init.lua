@@ -15,6 +15,8 @@ local options = require "sediment.mirror.options"
 local Partition = require "sediment.mirror.plain.partition"
 local partitioning = require "sediment.admin.partitioning"
 local Progress = require "sediment.command.progress"
+local registry = require "sediment.registry"
+local registry_option = require "sediment.command.registry"
 local shared_tables = require "sediment.command.shared_tables"
 local text = require "sediment.command.text"
 
@@ -50,6 +52,7 @@ function copy.define(command)
   arguments.command_config(command, "the Kafka clients of both sides")
   command:option("--source-config", "Client settings for SOURCE, instead of --command-config."):argname "FILE"
   command:option("--target-config", "Client settings for TARGET, instead of --command-config."):argname "FILE"
+  registry_option.define(command)
   follow.define(command)
   command:flag("--no-verify", "Do not read the copy back to verify it.")
   command:flag("-q --quiet", "Do not show progress.")
@@ -228,6 +231,7 @@ local function begin_partitions(self, config, times)
   for _, p in ipairs(numbers) do
     if p < count or not self.grows then
       local partition = Partition.new(self.source, self.target, self.journal, p, times, config)
+      partition.before_write = self.carry_schemas
       local begun, message, code = partition:begin()
       must(begun, partition.has_foreign and mirrored.explain(self.target) or message, code)
       self.partitions[#self.partitions + 1] = partition
@@ -343,6 +347,7 @@ end
 
 local function with_target(self, given, target)
   self.target = target
+  self.carry_schemas = registry.carrier(self.source.store, target.store, self.registry)
   local grown, message, code = check.catch(grow_target, self)
   if grown ~= true then return grown, message, code end
   return with_journal(self, function() return begin_and_work(self, given) end)
@@ -356,6 +361,7 @@ function copy.execute(given)
   if follow.is_wanted(given) then return follow.execute(given, configs) end
   local internal = options.target_error(given.target_topic or given.topic)
   if internal then return nil, internal .. "; give the copy another name", "usage" end
+  self.registry = registry_option.options(given)
   local source
   source, message, code = ends.source(given.source, given.topic, configs.source)
   if not source then return nil, message, code end

@@ -35,6 +35,7 @@ local function begin(self)
   tasks.end_open(self)
   if not writer then return nil, message, code end
   self.writer, kafka_core.life(writer).scheduler = writer, self.scheduler
+  kafka_core.life(writer).registry = self.registry
   local agent_options = check.copy_with(options or {}, "clock", nil)
   agent_options.state_dir, agent_options.mode, agent_options.offline = nil, nil, nil
   self.agents = agents.new(self.scheduler, self.path, agent_options, kafka_core.timeout_ms(writer))

@@ -389,6 +389,10 @@ local function write_journal(self)
 end
 
 local function copy_chunk(self, chunk)
+  if self.before_write then
+    local ready, message, code = self.before_write(buffer)
+    if not ready then return nil, message, code end
+  end
   local s = self.state
   s.runs = chunk.runs
   compression.choose(buffer, self.source_config, self.source.is_cluster)

@@ -1,0 +1,43 @@
+-- Saves the schemas of the records that a copy or a mirror transfers in its target.
+local Schemas = require "sediment.registry.schemas"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+
+-- Binary keys can look framed, so the ids that have been seen are forgotten at this count.
+local SEEN_MAX = 10000
+local RECHECK_MS = 1000
+
+---@param from sediment.registry.schemas
+---@param to sediment.registry.schemas
+---@return fun(records: any): true?, string?, string?
+return function(from, to)
+  local seen, count, recheck_at, has_any = {}, 0, 0, from.endpoint ~= nil
+
+  local function carry_one(bytes)
+    local id = Schemas.id_of(bytes)
+    if not id or seen[id] then return end
+    local schema, message, code = check.catch(from.obtain, from, id)
+    local is_unknown = code == "invalid_record" or code == "unavailable" and not from.endpoint
+    if not is_unknown then to:add(check.or_throw(schema, message, code)) end
+    if count == SEEN_MAX then seen, count = {}, 0 end
+    seen[id], count = true, count + 1
+  end
+
+  local function carry(records)
+    local place = to.saved.locate()
+    if not (place.store or place.state_dir) then return true end
+    if core.monotonic_ms() >= recheck_at then -- The source may have saved more schemas.
+      from.saved:refresh()
+      has_any = has_any or next(from.saved.by_id) ~= nil
+      seen, count, recheck_at = {}, 0, core.monotonic_ms() + RECHECK_MS
+    end
+    for i = 1, has_any and #records or 0 do
+      local record = records:record(i)
+      carry_one(record.key)
+      carry_one(record.value)
+    end
+    return true
+  end
+
+  return function(records) return check.catch(carry, records) end
+end

@@ -1,0 +1,80 @@
+-- Downloads a schema and its references through Confluent's REST API. Messages never quote a
+-- response, which could repeat the credentials.
+local bundle = require "sediment.registry.bundle"
+local core = require "sediment.core"
+
+local client = {}
+
+local NO_MODULE = "it needs the module sediment.registry.http, which is missing or does not load: "
+  .. "build with libcurl (Debian: libcurl4-openssl-dev), or install the rock sediment-registry"
+local UNKNOWN_ID, SLICE_MS = "40403", 100
+
+local function fail(code, format, ...) error(core.error(format:format(...), code), 0) end
+
+--- Returns the optional C module. `open` calls this, so that a later chroot does no harm.
+---@return table?
+function client.load()
+  local found, http = pcall(require, "sediment.registry.http")
+  return found and http or nil
+end
+
+local function await(request, scheduler, deadline)
+  local yields, pause_ms = scheduler:mode("a schema fetch", "wait") == "yield", 1
+  while true do
+    local status, body, is_too_large = request:result(yields and 0 or SLICE_MS)
+    if status ~= nil then return status, body, is_too_large end
+    if core.monotonic_ms() > deadline then return false, "Timeout was reached" end
+    if yields and scheduler:stopping() then return false, "the host is stopping" end
+    if yields then scheduler:sleep(pause_ms) end
+    pause_ms = math.min(2 * pause_ms, 16)
+  end
+end
+
+local function get(session, path)
+  local endpoint = session.endpoint
+  local http = client.load() or fail("unsupported", NO_MODULE)
+  local left_ms = math.max(1, session.deadline - core.monotonic_ms())
+  local request, problem = http.get(endpoint.url .. path, left_ms, bundle.SIZE_MAX, endpoint.user,
+    endpoint.password, endpoint.ca)
+  if not request then fail("unavailable", "%s", problem) end
+  local status, body, is_too_large = await(request, session.scheduler, session.deadline)
+  request:close()
+  if is_too_large then fail("unsupported", "the response is larger than 8 MiB") end
+  if not status then fail("unavailable", "%s", body) end
+  if status == 401 or status == 403 then
+    fail("unauthorized", "access was denied (HTTP %d); check the user and password", status)
+  end
+  -- Any other 404 comes from a wrong URL or a proxy, and must not turn records into dead letters.
+  local is_unknown = status == 404 and (core.json_object(body) or {}).error_code == UNKNOWN_ID
+  if is_unknown and path:find "^/schemas/" then fail("invalid_record", "the id is unknown") end
+  if status ~= 200 then fail("unavailable", "HTTP %d for %s", status, path:sub(1, 300)) end
+  local schema = bundle.parse(body, true)
+  return schema or fail("unavailable", "the response is not a schema; check the URL")
+end
+
+local function escape(text)
+  return (text:gsub("[^%w._~-]", function(c) return ("%%%02X"):format(c:byte()) end))
+end
+
+--- Returns the bundle of an id, or raises an error object. All its requests share one timeout.
+---@param endpoint sediment.registry.endpoint
+---@param id integer
+---@param scheduler sediment.scheduler
+---@return sediment.registry.schema
+function client.download(endpoint, id, scheduler)
+  local deadline = core.monotonic_ms() + endpoint.timeout_ms
+  local session = { endpoint = endpoint, scheduler = scheduler, deadline = deadline }
+  -- `format` has other values for Avro, so it is sent only once the type is known.
+  local path = ("/schemas/ids/%d"):format(id)
+  local schema = get(session, path)
+  if bundle.is_proto_text(schema) then schema = get(session, path .. "?format=serialized") end
+  local query = "?deleted=true" .. (schema.type == "PROTOBUF" and "&format=serialized" or "")
+  bundle.resolve(schema, function(to)
+    return get(session, ("/subjects/%s/versions/%d"):format(escape(to.subject), to.version)
+      .. query)
+  end)
+  schema.id, schema.registry = id, endpoint.name
+  return schema
+end
+
+return client

@@ -1,0 +1,169 @@
+-- Finds the schema of a framed key or value.
+--
+-- A record names only an id, which means something else in each registry. So an id that two
+-- registries define differently is an error, unless the program has said which one it reads: with
+-- the option `name`, or by giving a mirror a registry for its source.
+local Saved = require "sediment.registry.saved"
+local bundle = require "sediment.registry.bundle"
+local check = require "sediment.base.check"
+local client = require "sediment.registry.client"
+local core = require "sediment.core"
+local _, serde = pcall(require, "sediment.serde")
+
+---@class sediment.registry.schemas
+---@field endpoint? sediment.registry.endpoint
+---@field is_mirror boolean it reads another store, so this one's readers ignore its schemas
+---@field saved sediment.registry.saved
+---@field chosen table<integer, sediment.registry.schema>
+---@field codecs table<integer, table> the results of serde.compile
+---@field unknown table<integer, string> the messages for ids that the registry did not know
+---@field unknown_until integer
+local Schemas = {}
+Schemas.__index = Schemas
+
+local FRAME_SIZE, UNKNOWN_MS = 5, 5000
+local NOT_FRAMED = "not in the schema registry's framing: a zero byte and a 4-byte schema id"
+local NOT_SAVED = "schema %d is not saved; pass the option registry (--registry URL), or import it "
+  .. "with `sediment schemas --import`"
+local CONFLICT = "schema %d of %s differs from schema %d of %s, and records do not name their "
+  .. "registry; use a store for each registry, or choose one with registry.name"
+local must = check.or_throw
+
+--- Returns the schema id of framed bytes.
+---@param bytes any
+---@return integer?
+function Schemas.id_of(bytes)
+  if type(bytes) ~= "string" then return nil end
+  local magic, a, b, c, d = bytes:byte(1, FRAME_SIZE)
+  return magic == 0 and d and a < 128 and ((a * 256 + b) * 256 + c) * 256 + d or nil
+end
+
+---@param endpoint? sediment.registry.endpoint
+---@param locate fun(): sediment.registry.place
+---@param is_mirror boolean
+---@return sediment.registry.schemas
+function Schemas.new(endpoint, locate, is_mirror)
+  return setmetatable({
+    endpoint = endpoint, is_mirror = is_mirror, saved = Saved.new(locate), chosen = {}, codecs = {},
+    unknown = {}, unknown_until = 0,
+  }, Schemas)
+end
+
+local function scope_of(self) return self.is_mirror and "mirror" or self.saved.locate().scope end
+
+-- The saved bundles of an id that could describe this reader's records.
+local function candidates(self, id)
+  local scope, endpoint, list = self.saved.locate().scope, self.endpoint, {}
+  local only = endpoint and (endpoint.is_named or self.is_mirror) and endpoint.name
+  for _, schema in pairs(self.saved.by_id[id] or {}) do
+    local is_visible = schema.scope == scope or self.is_mirror and schema.scope == "mirror"
+    if is_visible and (not only or schema.registry == only) then list[#list + 1] = schema end
+  end
+  return list
+end
+
+local function check_agreement(schema, others)
+  for _, other in ipairs(others) do
+    if not bundle.same(schema, other) then
+      must(nil, CONFLICT:format(schema.id, schema.registry, other.id, other.registry), "exists")
+    end
+  end
+end
+
+-- Another registry's schema is not trusted until the configured one has confirmed it.
+local function find(self, id)
+  self.saved:refresh()
+  local list = candidates(self, id)
+  for _, schema in ipairs(list) do
+    if not self.endpoint or schema.registry == self.endpoint.name then
+      check_agreement(schema, list)
+      self.chosen[id] = schema
+      return schema
+    end
+  end
+  return false
+end
+
+--- Returns false if the bundle is saved already. Raises "exists" if its id has another schema.
+---@param schema sediment.registry.schema
+---@return boolean
+function Schemas:is_new(schema)
+  self.saved:refresh()
+  local list = candidates(self, schema.id)
+  check_agreement(schema, list)
+  for _, other in ipairs(list) do
+    if other.registry == schema.registry then return false end
+  end
+  return true
+end
+
+--- Saves a bundle, if it is new. Raises error objects.
+---@param schema sediment.registry.schema
+---@return boolean is_new
+function Schemas:add(schema)
+  if not self:is_new(schema) then return false end
+  self.saved:add(check.copy_with(schema, "scope", scope_of(self)))
+  return true
+end
+
+local function download(self, id)
+  local endpoint = self.endpoint or must(nil, NOT_SAVED:format(id), "unavailable")
+  if core.monotonic_ms() > self.unknown_until then
+    self.unknown, self.unknown_until = {}, core.monotonic_ms() + UNKNOWN_MS
+  end
+  must(nil, self.unknown[id], "invalid_record")
+  local scheduler = self.saved.locate().scheduler
+  local schema, message, code = check.catch(client.download, endpoint, id, scheduler)
+  if schema then return schema end
+  message = ("cannot fetch schema %d from %s: %s"):format(id, endpoint.url, message)
+  if code == "invalid_record" then self.unknown[id] = message end
+  return must(nil, message, code)
+end
+
+--- Returns the bundle of an id, which is fetched if necessary. Raises error objects.
+---@param id integer
+---@return sediment.registry.schema
+function Schemas:obtain(id)
+  local schema = self.chosen[id] or find(self, id)
+  if schema then return schema end
+  schema = download(self, id)
+  self:add(schema)
+  self.chosen[id] = schema
+  return schema
+end
+
+--- Makes sure that the schema of framed bytes is saved. Under a scheduler it may yield.
+---@param bytes string
+---@return true?, string?, string?
+function Schemas:fetch(bytes)
+  local id = Schemas.id_of(bytes)
+  if not id then return nil, NOT_FRAMED, "invalid_record" end
+  if self.chosen[id] then return true end
+  local schema, message, code = check.catch(self.obtain, self, id)
+  if not schema then return nil, message, code end
+  return true
+end
+
+local function compile(self, id)
+  local schema = self.chosen[id] or find(self, id)
+  if not schema then must(nil, NOT_SAVED:format(id), "not_found") end
+  local codec, message, code = serde.compile(bundle.resolve(schema))
+  self.codecs[id] = { codec, message and ("schema %d: %s"):format(id, message), code }
+  return self.codecs[id]
+end
+
+--- Returns the codec for framed bytes and the position after the framing, or nil, message, code.
+--- It uses only saved schemas, and never waits.
+---@param bytes string
+---@return table?, any, string?
+function Schemas:codec(bytes)
+  local id = Schemas.id_of(bytes)
+  if not id then return nil, NOT_FRAMED, "invalid_record" end
+  local compiled, message, code = self.codecs[id], nil, nil
+  if not compiled then compiled, message, code = check.catch(compile, self, id) end
+  if not compiled then return nil, message, code end
+  if not compiled[1] then return nil, compiled[2], compiled[3] end
+  return compiled[1], FRAME_SIZE + 1
+end
+
+return Schemas
