@@ -252,15 +252,13 @@ describe("sediment produce", function()
       assert.equal('2\t{"id":2}\n', (scripts.sediment(directory, "dump", "t", "--store", "store")))
     end)
 
-    it("warns about a truncation that is out of order", function()
-      local row = debezium("c", nil, '{"id":1}')
-      local function at(ms, event) return (event:gsub("0007}", "000" .. ms .. "}")) end
-      for problem, input in pairs {
-        ["line 2: this truncation also deletes"] = at(8, row) .. debezium "t",
-        ["line 2: this row is older"] = debezium "t" .. at(6, row),
-      } do
-        reports(0, problem, "a", input, "--changelog=debezium", "-kid")
+    it("applies a truncation that is out of order to older rows only", function()
+      local function at(ms, id)
+        return (debezium("c", nil, ('{"id":%d}'):format(id)):gsub("0007}", "000" .. ms .. "}"))
       end
+      local input = at(8, 1) .. at(6, 2) .. debezium "t" .. at(6, 3)
+      reports(0, "a truncation deleted 1 key", "a", input, "--changelog=debezium", "-kid")
+      assert.equal('1\t{"id":1}\n', (scripts.sediment(directory, "dump", "t", "--store", "store")))
     end)
 
     it("warns about schema changes that remove rows of its table", function()

@@ -39,10 +39,10 @@ end
 ---@param names string[]
 ---@param values string[]
 ---@param indexes table<integer, true>
----@param previous? string JSON text
+---@param previous? string|false JSON text
 ---@return string?
 function placeholders.replace(names, values, indexes, previous)
-  local members, missing = core.json_object(previous) or {}, nil
+  local members, missing = core.json_object(previous or nil) or {}, nil
   for i, name in ipairs(names) do
     local value = indexes[i] and members[name]
     if value and not FORMS[value] then

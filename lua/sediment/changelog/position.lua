@@ -62,6 +62,16 @@ function position.compare(a, b)
     or order(a_record_ms, b_record_ms) or 0
 end
 
+--- Whether the sequences alone show that the first is older, as when a connector repeats it.
+---@param a string
+---@param b? string
+---@return boolean
+function position.is_repeated(a, b)
+  if not b then return false end
+  local a_sequence, b_sequence = select(6, parse(a)), select(6, parse(b))
+  return order_sequences(a_sequence, b_sequence) == -1 and position.compare(a, b) < 0
+end
+
 ---@param text string
 ---@return number?
 function position.partition(text) return tonumber(text:match "^[^:]*") end

@@ -194,6 +194,14 @@ function Reader:read(bytes)
   return self:flattened(payload --[[@as string]], schema)
 end
 
+--- Whether a change is the last of its table's snapshot.
+---@param change sediment.changelog.change
+---@return boolean
+function Reader.ends_snapshot(change)
+  local snapshot = change.source and change.source.snapshot
+  return snapshot == '"last"' or snapshot == '"last_in_data_collection"'
+end
+
 --- The JSON text of a change's new row.
 ---@param change sediment.changelog.change
 ---@return string

@@ -10,6 +10,7 @@ local source_header = require "sediment.base.source_header"
 ---@field bytes integer their size, with that of skipped ones
 ---@field condition? fun(tx: sediment.transaction) raises if a local target must not take the chunk
 ---@field keys? table<string, true> of its first `indexed` records
+---@field is_full? boolean it must be committed before more is read
 ---@field indexed? integer
 local Chunk = { SOURCE_HEADER = source_header.NAME, source_of = source_header.id }
 Chunk.__index = Chunk
@@ -24,7 +25,7 @@ end
 function Chunk:clear(releases)
   if releases then self.buffer:free() else self.buffer:clear() end
   self.spans, self.count, self.bytes = {}, 0, 0
-  self.condition, self.keys, self.indexed = nil, nil, nil
+  self.condition, self.keys, self.indexed, self.is_full = nil, nil, nil, nil
 end
 
 ---@param key string

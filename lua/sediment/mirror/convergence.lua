@@ -98,7 +98,10 @@ local function count_returned(way_back, p, found)
   return (count_until(found.others, place and place.position - 1 or -1))
 end
 
-local function is_refilled(session)
+--- Whether a recreated source has had time to be filled again.
+---@param session sediment.mirror.session
+---@return boolean
+function convergence.is_refilled(session)
   local since_ms, now, is_empty = session.state.recreated_ms, core.wall_ms(), true
   if not since_ms or session.is_awaited then return true end
   if math.abs(now - since_ms) >= REFILL_MS then return true end
@@ -118,7 +121,7 @@ end
 ---@param save fun(session: sediment.mirror.session): any commits the chunk and the progress
 ---@return boolean
 function convergence.run(session, save)
-  if not is_refilled(session) then return false end
+  if not convergence.is_refilled(session) then return false end
   local state, target = session.state, session.target
   local count, compares = must(target.log:count()), state.reconcile == "values"
   local is_mutual, deleted, absent, retained = origins.is_mutual(session), 0, 0, 0

@@ -33,6 +33,8 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field name string
 ---@field source_id? string
 ---@field dead_letter? string
+---@field changelog? "debezium"
+---@field registry? table as the option of `open`
 ---@field config table of a new target topic
 ---@field codec? string of a cluster's producer, once the source has had compressed records
 ---@field linger_ms integer

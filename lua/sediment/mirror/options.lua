@@ -6,6 +6,7 @@ local cluster_configs = require "sediment.base.cluster_configs"
 local core = require "sediment.core"
 local guard = require "sediment.scheduler.guard"
 local opened = require "sediment.api.opened"
+local registry = require "sediment.registry"
 
 local options = {}
 
@@ -18,7 +19,8 @@ local INTERNAL = {
 local KNOWN = {
   source = true, target = true, topic = "string", target_topic = "string", source_id = "string",
   name = "string", dead_letter = "string", config = "table", linger_ms = "number",
-  source_options = "table", target_options = "table", scheduler = true,
+  source_options = "table", target_options = "table", scheduler = true, changelog = "string",
+  registry = "table",
 }
 
 local function reject(format, ...)
@@ -69,6 +71,11 @@ local function check_values(given)
   local ms = given.linger_ms or LINGER_MS
   if not (check.whole(ms) and ms >= 0 and ms <= LINGER_MAX_MS) then
     reject("linger_ms: an integer from 0 to %d expected, got %s", LINGER_MAX_MS, check.shown(ms))
+  end
+  problem = given.registry and registry.problem(given.registry)
+  if problem then reject("%s", problem) end
+  if given.changelog and given.changelog ~= "debezium" then
+    reject('changelog: "debezium" expected, got %s', check.shown(given.changelog))
   end
   if given.dead_letter == (given.target_topic or given.topic) then
     reject "dead_letter: it must differ from the target's topic"
@@ -161,7 +168,8 @@ function options.take(given, host_scheduler)
     source = source, target = target, topic = given.topic, source_id = given.source_id,
     target_topic = given.target_topic or given.topic, dead_letter = given.dead_letter,
     name = given.name or given.source_id or "sediment-mirror",
-    config = config_of(given, target_handle),
+    config = config_of(given, target_handle), changelog = given.changelog,
+    registry = given.registry or source.options.registry or target.options.registry,
     linger_ms = given.linger_ms or LINGER_MS, state_dir = target.options.state_dir
     or source.options.state_dir,
   }

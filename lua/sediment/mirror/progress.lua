@@ -33,13 +33,21 @@ local progress = {}
 ---@field mutual? integer 1 if the target is mirrored back to the source
 ---@field doubt_ms? integer the source may have been rolled back since then, until it is compared
 ---@field landmark? string see landmark.lua
+---@field rows? integer the target's partitions; this and the rest are for a row mirror (rows/)
+---@field lacks? "events"|"snapshot" why the source does not have every row
+---@field truncated? string the position of the newest truncation
+---@field table? string a digest of the table's name, or * for several
+---@field columns? string of the key
+---@field shape? string of the keys' bytes
+---@field moves? integer 1 if the events of a row may be in several partitions
 ---@field places table<integer, sediment.mirror.place> by partition
 
 local HEAD = "mirror 1"
 local UNREADABLE = "the mirror's progress in the target is corrupt, or of a later release"
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
-  "clusters", "copied", "mutual", "doubt_ms", "landmark",
+  "clusters", "copied", "mutual", "doubt_ms", "landmark", "rows", "lacks", "truncated", "table",
+  "columns", "shape", "moves",
 }
 local PLACE = {
   "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
@@ -48,7 +56,8 @@ local PLACE = {
 local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
   last_digest = true, samples = true, digest = true, sent_digest = true, clusters = true,
-  copied = true, landmark = true,
+  copied = true, landmark = true, lacks = true, truncated = true, table = true, columns = true,
+  shape = true,
 }
 
 local function line_of(values, names)

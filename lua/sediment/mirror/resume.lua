@@ -49,6 +49,9 @@ function resume.new_place(source, p, position)
   return { position = position, checked = checked, read_ms = core.wall_ms() }
 end
 
+-- Whether sending the source again is harmless, because the target is a table of it.
+local function is_table(session) return session.source.is_compacted or session.rows ~= nil end
+
 local function from_start(session, old)
   local source, target_id = session.source, session.target.log:id()
   old = old or { records = 0, lost = 0, rejected = 0 }
@@ -59,6 +62,11 @@ local function from_start(session, old)
   }
   for p = 0, source.count - 1 do
     state.places[p] = resume.new_place(source, p, must(source.log:earliest(p)))
+    state.lacks = state.lacks or session.rows and state.places[p].position > 0 and "events" or nil
+  end
+  if session.rows then
+    state.rows = old.target_id == target_id and old.rows or must(session.target.log:count())
+    state.columns = old.id == source.id and old.columns or nil
   end
   return state
 end
@@ -80,7 +88,7 @@ end
 function resume.again(session, old)
   local state = from_start(session, old)
   state.copied = old.target_id == state.target_id and old.copied or nil
-  state.reconcile = session.source.is_compacted and "keys" or nil
+  state.reconcile = is_table(session) and "keys" or nil
   protect_others(session, state)
   return state
 end
@@ -91,10 +99,10 @@ end
 ---@return sediment.mirror.progress
 function resume.after_rollback(session, old)
   local source, state = session.source, resume.again(session, old)
-  state.recreated_ms, state.landmark = source.is_compacted and core.wall_ms() or nil, old.landmark
+  state.recreated_ms, state.landmark = is_table(session) and core.wall_ms() or nil, old.landmark
   if origins.is_mutual(session, state) then
     session.warn("sites", DIFFER:format(source.log.name))
-  elseif not (source.is_compacted or source.is_cluster) and adoption.has_copies(source.log) then
+  elseif not (is_table(session) or source.is_cluster) and adoption.has_copies(source.log) then
     session.warn("repeated", RELAYED:format(source.log.name))
   end
   return state
@@ -178,7 +186,7 @@ local function after_loss(session, state)
     state.reconcile = source.is_compacted and "values" or state.reconcile
     return state
   end
-  if not source.is_compacted then
+  if not is_table(session) then
     if session.arrivals:are_all_lost(session.pace) then return nil end
     session.warn("target", TRUNCATED:format(session.target.name, lost, "they count as lost"))
     state.lost = state.lost + lost
@@ -221,8 +229,9 @@ local function first_progress(session, old)
   local target, state = session.target, from_start(session, old)
   if target:is_empty() then return state end
   if is_taken(session) then call.fail("exists", TAKEN, target.name) end
-  if adoption.continue_copy(session, state) then return state, true end
+  if not session.rows and adoption.continue_copy(session, state) then return state, true end
   if not target.source_id then call.fail("exists", NOT_EMPTY, target.name) end
+  if session.rows then return state end
   if old then state = resume.again(session, old) end -- Other sources have filled it again.
   local is_backup = adoption.skip_common(session, state)
   adoption.skip_seed(session, state)
@@ -272,6 +281,10 @@ function resume.progress(session, text)
   if state.topic ~= source.log.name then
     call.fail("exists", "topic '%s' of the target has a mirror of '%s' with this source id",
       target.name, state.topic)
+  end
+  if (state.rows ~= nil) ~= (session.rows ~= nil) then
+    call.fail("exists", "topic '%s' of the target has a mirror %s the option changelog",
+      target.name, state.rows and "with" or "without")
   end
   target.copied = progress.copied(state)
   -- The target was restored together with its progress.

@@ -4,14 +4,17 @@
 -- A *pass* mirrors all partitions up to the log ends that it has found at its start.
 local Arrivals = require "sediment.mirror.arrivals"
 local Chunk = require "sediment.mirror.chunk"
+local Rows = require "sediment.mirror.rows"
 local Sieve = require "sediment.mirror.sieve"
 local Watch = require "sediment.mirror.watch"
 local call = require "sediment.admin.call"
-local compose_letter = require "sediment.base.dead_letter"
+local check = require "sediment.base.check"
+local comparison = require "sediment.mirror.rows.comparison"
 local convergence = require "sediment.mirror.convergence"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local landmark = require "sediment.mirror.landmark"
+local letters = require "sediment.mirror.letters"
 local origins = require "sediment.mirror.origins"
 local progress = require "sediment.mirror.progress"
 local resume = require "sediment.mirror.resume"
@@ -37,6 +40,7 @@ local REJECTIONS = {
 ---@field target sediment.mirror.target
 ---@field arrivals sediment.mirror.arrivals
 ---@field sieve sediment.mirror.sieve
+---@field rows? sediment.mirror.rows replaces the sieve and the watch in a row mirror
 ---@field watch sediment.mirror.watch
 ---@field chunk sediment.mirror.chunk
 ---@field state sediment.mirror.progress ahead of the target by the chunk
@@ -85,6 +89,7 @@ local function save(self)
   local bytes = self.chunk.bytes
   self.is_unsynced = may_lose
   self.chunk:clear()
+  if self.rows then self.rows.writer:settle(not done) end
   if not done then
     swap_sent(self.state.places, expected)
     return nil, message, code, is_unknown
@@ -108,6 +113,7 @@ function Session.new(fields)
   self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
   self.arrivals, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
   self.sieve, self.watch, self.pause_ms = Sieve.new(self), Watch.new(self), 0
+  self.rows = self.job.changelog and Rows.new(self) or nil
   self.refreshed_ms = core.monotonic_ms()
   self.verified_ms, self.stepped_ms, self.surveyed_ms = self.refreshed_ms, self.refreshed_ms, 0
   return self
@@ -120,7 +126,7 @@ function Session:begin()
   local text = self.target.ledger:get ""
   self.state, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
   self.target.copied = progress.copied(self.state)
-  origins.is_mutual(self)
+  if self.rows then self.rows:check() else origins.is_mutual(self) end
   self.saved = progress.encode(self.state)
   if self.saved ~= text then must(save(self)) end
   return true
@@ -136,13 +142,34 @@ local function skip_lost(self, p, start)
     table.insert(self.notices, LOST:format(place.position, start - 1, source.log.name, p))
   end
   place.position, self.is_changed = start, true
+  state.lacks = self.rows and "events" or nil
   state.reconcile = state.reconcile or source.is_compacted and "keys" or nil
+end
+
+local function note_head(self, p, piece)
+  self.head = piece:record(1, self.source.log.name, p)
+  self.oldest_ms = self.head.timestamp >= 0 and self.head.timestamp or nil
+end
+
+-- Returns whether it has stopped early, and if so whether the pass leaves the partition.
+local function add_rows(self, p, bytes, before)
+  local chunk, piece = self.chunk, self.piece
+  if chunk.count == 0 then note_head(self, p, piece) end
+  local taken, obstacle = self.rows:add(p, piece)
+  chunk.count, chunk.bytes = chunk.count + taken, chunk.bytes + (taken > 0 and bytes or 0)
+  self.state.records = self.state.records + taken
+  if not obstacle then return false end
+  self.source:unread(self.state.places[p], before, piece, taken + 1)
+  if obstacle == "truncate" then self.rows:truncate(save) end
+  chunk.is_full, self.is_held = obstacle == "commit", self.is_held or obstacle == "wait"
+  return true, obstacle == "wait"
 end
 
 -- Returns whether the partition is read to the end of the pass.
 local function read_piece(self, p, bytes_left)
   local state, chunk, piece, source = self.state, self.chunk, self.piece, self.source
-  local before = state.places[p].position
+  local was_changed = self.is_changed
+  local before = check.copy_with(state.places[p], "position", state.places[p].position)
   piece:clear()
   local bytes, is_over, has_missed = source:read(p, state.places[p], self.ends[p + 1], piece,
     math.min(self.room - chunk.count, ANY_COUNT), math.min(bytes_left, PIECE_BYTES))
@@ -150,13 +177,16 @@ local function read_piece(self, p, bytes_left)
   if source.is_unverified then progress.doubt_source(state) end
   source.is_unverified = false
   state.reconcile = state.reconcile or has_missed and "keys" or nil
-  self.is_changed = self.is_changed or state.places[p].position > before
-  self.sieve:apply(p, piece, bytes)
+  self.is_changed = self.is_changed or state.places[p].position > before.position
+  if not self.rows then self.sieve:apply(p, piece, bytes) end
   if #piece == 0 then return is_over end
-  if chunk.count == 0 then
-    self.head = piece:record(1, source.log.name, p)
-    self.oldest_ms = self.head.timestamp >= 0 and self.head.timestamp or nil
+  if self.rows then
+    local has_stopped, leaves = add_rows(self, p, bytes, before)
+    if not has_stopped then return is_over end
+    self.is_changed = was_changed or #piece > 0 or not leaves
+    return leaves
   end
+  if chunk.count == 0 then note_head(self, p, piece) end
   self.target:mind_retention(piece)
   chunk:extend(self.target, p, piece, bytes)
   state.records = state.records + #piece
@@ -166,7 +196,8 @@ end
 
 local function fill_chunk(self, bytes_most)
   local chunk, places = self.chunk, self.state.places
-  while self.cursor < #self.ends and chunk.count < self.room and chunk.bytes < bytes_most do
+  while self.cursor < #self.ends and chunk.count < self.room and chunk.bytes < bytes_most
+    and not chunk.is_full do
     local p = self.cursor
     local is_over = places[p].position >= self.ends[p + 1]
     if is_over or read_piece(self, p, bytes_most - chunk.bytes) then
@@ -179,29 +210,20 @@ end
 -- ---- rejected records ----
 
 local function send_dead_letter(self, message, code)
-  local record, state = self.head, self.state
-  local where = ("%s-%d@%.0f"):format(record.topic, record.partition, record.offset)
   if self.job.dead_letter then
-    local letter = compose_letter(record, message) --[[@as table]]
-    for _, header in ipairs(letter.headers) do header[1] = header[1]:gsub("%z", "\\0") end
-    if self.job.source_id then
-      table.insert(letter.headers, { Chunk.SOURCE_HEADER, self.job.source_id })
-    end
-    letter.timestamp = self.target:now()
-    self.chunk:add(self.job.dead_letter, 0, letter)
-    state.records, state.rejected = state.records - 1, state.rejected + 1
-    table.insert(self.notices, ("%s went to the dead letters: %s"):format(where, message))
+    letters.add(self, self.head, message)
     local done, failure, why, is_unknown = save(self)
     if done or is_unknown or not REJECTIONS[why] then return must(done, failure, why) end
     message = "so did its dead letter: " .. failure
   end
   self.is_fatal = true
-  call.fail(code, "the target rejected %s: %s", where, message)
+  call.fail(code, "the target rejected %s: %s", letters.place(self.head), message)
 end
 
 local function read_again(self, cursor, room)
   self.source:stop_reading()
   self.chunk:clear()
+  if self.rows then self.rows.writer:settle(true) end
   self.state, self.notices = progress.decode(self.saved), {}
   self.cursor, self.room = cursor, room
 end
@@ -210,7 +232,7 @@ end
 -- is sent alone at once.
 local function commit_chunk(self, cursor)
   local count, next_room = self.chunk.count, self.next_room
-  local index = count > 1 and suspect.find(self.chunk, self.target, self.rejection)
+  local index = count > 1 and not self.rows and suspect.find(self.chunk, self.target, self.rejection)
   self.next_room = index and math.max(2 * index, LEAST_ROOM) or nil
   if index then return read_again(self, cursor, math.max(1, index - 1)) end
   local done, message, code, is_unknown = save(self)
@@ -269,6 +291,14 @@ local function check_in_place(self, log)
   must(done, message, code)
 end
 
+local function match_target(self)
+  local count = self.source.count
+  if self.grown ~= count then self.target:grow(count) end
+  self.grown = count
+  self.watch:check()
+  self.target:review_retention()
+end
+
 local function begin_pass(self)
   local source, places = self.source, self.state.places
   check_in_place(self, source.log)
@@ -279,10 +309,7 @@ local function begin_pass(self)
   local began_ms, ends, overlap = core.wall_ms(), source:ends(places)
   self.began_ms, self.ends, self.cursor, self.is_held = began_ms, ends, 0, overlap == "held"
   if overlap == "split" then self.warn("split", SPLIT) end
-  if self.grown ~= source.count then self.target:grow(source.count) end
-  self.grown = source.count
-  self.watch:check()
-  self.target:review_retention()
+  if self.rows then self.rows:check() else match_target(self) end
   local is_grown, is_shorter = not places[source.count - 1], false
   for p = 0, source.count - 1 do
     places[p] = places[p] or resume.new_place(source, p, 0)
@@ -326,13 +353,17 @@ function Session:step(bytes_most)
   if self.cursor < #self.ends then return bytes, false end
   self.cursor, self.oldest_ms = nil, nil
   if bytes < PIECE_BYTES then self.chunk:clear(true) end
-  return bytes, not self.is_held and (not self.state.reconcile or convergence.run(self, save))
+  local compare = self.rows and comparison.run or convergence.run
+  local is_complete = not self.is_held and (not self.state.reconcile or compare(self, save))
+  if self.rows then self.rows:report() end
+  return bytes, is_complete
 end
 
 function Session:close()
   self.chunk:clear(true)
   self.piece:free()
   self.sieve:close()
+  if self.rows then self.rows:close() end
 end
 
 return Session

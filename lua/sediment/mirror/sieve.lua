@@ -7,6 +7,7 @@ local Rivals = require "sediment.mirror.rivals"
 local call = require "sediment.admin.call"
 local compression = require "sediment.mirror.compression"
 local origins = require "sediment.mirror.origins"
+local registry = require "sediment.registry"
 
 local LOOP = "the source has records with this mirror's own source id '%s': two mirrors share the "
   .. "id, or the records travel in a loop"
@@ -18,6 +19,7 @@ local TWICE = "the records of source '%s' arrive in the target twice: from its o
 ---@field rivals sediment.mirror.rivals
 ---@field replay sediment.mirror.replay
 ---@field echoes sediment.mirror.echoes
+---@field carry_schemas fun(records: any): true?, string?, string?
 ---@field writers? table<string, table> the mirrors that write to a local target
 ---@field twice? string one of their ids that this mirror forwards too
 ---@field has_echoes? boolean so the target has writers of its own
@@ -30,6 +32,8 @@ function Sieve.new(session)
   return setmetatable({
     session = session, rivals = Rivals.new(session), replay = Replay.new(session),
     echoes = Echoes.new(session.source, session.target),
+    carry_schemas =
+      registry.carrier(session.source.log.store, session.target.store, session.job.registry),
   }, Sieve)
 end
 
@@ -83,6 +87,7 @@ function Sieve:apply(p, records, bytes)
     return session.pace(bytes)
   end
   choose_codec(session, records)
+  call.must(self.carry_schemas(records))
   session.watch:note(p, records)
 end
 

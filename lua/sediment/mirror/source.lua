@@ -215,6 +215,23 @@ function Source:read(p, place, to, records, room, bytes_left)
   return bytes --[[@as integer]], is_over, has_missed
 end
 
+--- Takes back the end of the last read, from the record with an index on.
+---@param place sediment.mirror.place
+---@param before sediment.mirror.place a copy from before that read
+---@param records any
+---@param index integer
+function Source:unread(place, before, records, index)
+  self:stop_reading()
+  for name in pairs(place) do place[name] = nil end
+  for name, value in pairs(before) do place[name] = value end
+  local rest, position = {}, records:offset(index)
+  for i = index, #records do rest[i] = true end
+  records:remove(rest)
+  local keeps_digest = not (self.is_cluster or self.is_compacted)
+  if #records > 0 then samples.note(place, records, 0, keeps_digest) end
+  place.position = position
+end
+
 function Source:close()
   self:stop_reading()
   if self.cuts then self.cuts:close() end

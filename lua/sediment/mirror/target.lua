@@ -3,6 +3,7 @@
 local Chunk = require "sediment.mirror.chunk"
 local Ledger = require "sediment.mirror.ledger"
 local call = require "sediment.admin.call"
+local cluster_configs = require "sediment.base.cluster_configs"
 local core = require "sediment.core"
 local ends = require "sediment.mirror.ends"
 local remote = require "sediment.local.remote"
@@ -56,6 +57,18 @@ function Target:open_or_create(name, config)
   return topic
 end
 
+-- Adding partitions would scatter a row, and one is enough for a table.
+local function row_config(given)
+  local config = {
+    ["cleanup.policy"] = "compact", partitions = 1, ["max.message.bytes"] = 17 * MIB,
+    ["message.timestamp.type"] = "CreateTime",
+  }
+  for name, value in pairs(given) do
+    config[cluster_configs.canonical((tostring(name):gsub("_", ".")))] = value
+  end
+  return config
+end
+
 --- Creates the topics that are missing.
 ---@param store any
 ---@param source sediment.mirror.source
@@ -65,7 +78,9 @@ end
 function Target.open(store, source, job, reports)
   local name, path = job.target_topic, job.target.path
   local topic, message, code = store:topic(name)
-  if code == "unknown_topic" then
+  if code == "unknown_topic" and job.changelog then
+    topic, message, code = ends.define_topic(store, path, name, row_config(job.config))
+  elseif code == "unknown_topic" then
     local function tell(config)
       reports.notify(("the target does not accept the source's %s"):format(config))
     end
@@ -213,8 +228,10 @@ end
 ---@param p integer
 ---@param f function
 ---@param pause fun(ms: integer)
-function Target:scan(p, f, pause)
-  local from, to = must(self.log:earliest(p)), must(self.log:latest(p))
+---@param from? integer
+function Target:scan(p, f, pause, from)
+  local to = must(self.log:latest(p))
+  from = from or must(self.log:earliest(p))
   for _ = 1, 100 do
     local open = self.is_cluster and kafka().reader or remote.reader
     local reader = must(open(self.log.topic, p, from))

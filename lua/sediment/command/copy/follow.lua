@@ -1,8 +1,9 @@
--- `sediment copy` with --follow or --source-id: it runs the library's mirror engine.
+-- `sediment copy` with --follow, --source-id or --changelog: it runs the library's mirror engine.
 local Engine = require "sediment.mirror.engine"
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
 local options = require "sediment.mirror.options"
+local registry_option = require "sediment.command.registry"
 local shared_tables = require "sediment.command.shared_tables"
 local text = require "sediment.command.text"
 
@@ -28,19 +29,25 @@ function follow.define(command)
     :argname("NAME"):convert(mirror_name)
   command:option("--dead-letter", "Append rejected records to this topic of the target, and go on.")
     :argname("TOPIC"):convert(arguments.name)
+  command:option("--changelog", "Turn the change events of debezium into a topic of rows.")
+    :argname("TOOL"):choices { "debezium" }
 end
+
+local function is_mirror(given) return given.follow or given.source_id or given.changelog end
 
 ---@param given table
 ---@return boolean
 function follow.is_wanted(given)
-  return (given.follow or given.source_id or given.name or given.dead_letter) and true or false
+  return (is_mirror(given) or given.name or given.dead_letter) and true or false
 end
 
 local function job_of(given, configs)
+  local registry = registry_option.options(given)
   local ok, job = pcall(options.take, {
     source = given.source, target = given.target, topic = given.topic, name = given.name,
     target_topic = given.target_topic, source_id = given.source_id, dead_letter = given.dead_letter,
-    config = { replication = given.replication },
+    config = { replication = given.replication }, changelog = given.changelog,
+    registry = registry,
     -- A target that only this command has open needs its maintenance.
     source_options = { background = false }, target_options = { background = given.follow == true },
   })
@@ -87,11 +94,11 @@ end
 ---@param configs table of the clusters' clients
 ---@return integer?, string?, string?
 function follow.execute(given, configs)
-  if not (given.follow or given.source_id) then
-    return nil, "--name and --dead-letter need --follow or --source-id", "usage"
+  if not is_mirror(given) then
+    return nil, "--name and --dead-letter need --follow, --source-id or --changelog", "usage"
   end
   if given.group[1] then
-    return nil, "--group cannot be used with --follow or --source-id", "usage"
+    return nil, "--group cannot be used with --follow, --source-id or --changelog", "usage"
   end
   local job, problem = job_of(given, configs)
   if not job then return nil, problem, "usage" end

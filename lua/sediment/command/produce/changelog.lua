@@ -1,189 +1,110 @@
 -- --changelog: applies the change events of Debezium or Maxwell to a topic of rows.
+local Reader = require "sediment.changelog.reader"
+local Truncations = require "sediment.command.produce.truncations"
 local call = require "sediment.admin.call"
+local changes = require "sediment.command.produce.changes"
 local dumps = require "sediment.command.produce.dumps"
 local fields = require "sediment.command.produce.fields"
-local json = require "sediment.command.json"
 local members = require "sediment.command.produce.json_members"
-local scanner = require "sediment.command.produce.json_scanner"
-local text = require "sediment.command.text"
+local placeholders = require "sediment.changelog.placeholders"
+local position = require "sediment.changelog.position"
+local registry = require "sediment.registry"
+local types = require "sediment.changelog.types"
 
----@class sediment.change
----@field action "put"|"delete"|"truncate"|"ddl"
----@field effect? string for "ddl": what happened to the table
----@field row? string the JSON text of the new row, or of the deleted one
----@field old? string that of the columns before an update; it may lack some
----@field path string[] the table's name, after those of its database and schema
----@field time? number
----@field time_field? string where the time comes from, if it was read as milliseconds
+local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as decimals in "
+  .. "base64; pass --types logical to convert them, or --types raw"
 
-local DEBEZIUM = { c = "put", r = "put", u = "put", d = "delete", t = "truncate", m = false }
-local MAXWELL = {
-  insert = "put", update = "put", delete = "delete", ["bootstrap-insert"] = "put",
-  ["bootstrap-start"] = false, ["bootstrap-complete"] = false,
-  ["table-create"] = false, ["table-alter"] = false, ["table-drop"] = "ddl",
-  ["database-create"] = false, ["database-alter"] = false, ["database-drop"] = false,
-}
-local UNAVAILABLE = "__debezium_unavailable_value"
+---@class sediment.changelog_load
+---@field sink sediment.sink
+---@field reader sediment.changelog.reader
+---@field truncations sediment.truncations
+---@field reported table<table, true> the schemas whose types it has warned about
+---@field rows? sediment.table the topic's, once a placeholder has needed one
+---@field moved? { row: string?, position: string } the last row whose key has changed
+---@field deleted? string the JSON text of the last record's key, if that was a deletion
+---@field has_events? boolean rather than flattened rows
+---@field count integer of changes
+---@field table? string
+---@field is_mixed? boolean
 
----@param raw? string
----@return table<string, string>? members nil unless it is an object
-local function object(raw)
-  return raw and raw:find "^{" and members.by_name(members.split(raw)) or nil
-end
+-- ---- keys ----
 
----@param raw? string
----@return number?
-local function positive(raw)
-  local n = raw and #raw < 20 and tonumber(raw:match '^"?(%d+%.?%d*)"?$' or "")
-  return n and n > 0 and n or nil
-end
-
----@param sink sediment.sink
----@param ... string? JSON texts
----@return string[]
-local function path_of(sink, ...)
-  local path = {}
-  for i = 1, select("#", ...) do
-    path[#path + 1] = members.bytes(sink, (select(i, ...)))
-  end
-  return path
-end
-
--- Statements that remove rows without an event for each. Patterns match the lowercase statement.
-local DDL_EFFECTS = {
-  { "^drop table ", "dropped" },
-  { "^truncate ", "truncated" },
-  { "^rename table ", "renamed" },
-  { "^alter table %S+ rename to ", "renamed" },
-  { "^alter table %S+ drop partition ", "changed by DROP PARTITION" },
-  { "^alter table %S+ truncate partition ", "changed by TRUNCATE PARTITION" },
-}
-
---- Schema changes have their own topic, so their order among the rows is unknown, and they are
---- only reported. A snapshot begins by dropping each table, which means nothing.
----@param sink sediment.sink
----@param event table<string, string>
----@return sediment.change?
-local function schema_change(sink, event)
-  local source = object(event.source) or {}
-  local in_snapshot = (members.bytes(sink, source.snapshot) or "false") ~= "false"
-  if in_snapshot or not members.bytes(sink, source.table) then return nil end
-  local ddl = (members.bytes(sink, event.ddl) or ""):sub(1, 4096):lower()
-  ddl = ddl:gsub("/%*.-%*/", " "):gsub("%s+", " "):gsub("^ ", "")
-  local effect = (event.tableChanges or ""):find '"type"%s*:%s*"DROP"' and "dropped" or nil
-  for _, rule in ipairs(DDL_EFFECTS) do
-    effect = effect or ddl:find(rule[1]) and rule[2]
-  end
-  local path = path_of(sink, source.db, source.schema, source.table)
-  return effect and { action = "ddl", effect = effect, path = path }
-end
-
---- Each returns nil for an event that changes no row.
----@type table<string, fun(sink: sediment.sink, event: table<string, string>): sediment.change?>
-local READERS = {}
-
-function READERS.debezium(sink, event)
-  local op = members.bytes(sink, event.op)
-  if not op then
-    local is_heartbeat = event.ts_ms and not next(event, (next(event)))
-    local is_boundary = event.id and (event.status == '"BEGIN"' or event.status == '"END"')
-    if is_heartbeat or is_boundary then return nil end
-    if event.source and (event.ddl or event.tableChanges) then return schema_change(sink, event) end
-    sink.reject "this is not a Debezium change event: it has no field 'op'"
-  end
-  local action, source = DEBEZIUM[op], object(event.source) or {}
-  if action == nil then sink.reject("the operation %s is not supported", event.op) end
-  if action == "put" and (event.after or ""):find(UNAVAILABLE, 1, true) then
-    local warning = "the row has the placeholder %s instead of an unchanged value; %s"
-    sink:warn(warning, UNAVAILABLE, "in PostgreSQL, set REPLICA IDENTITY FULL")
-  end
-  local time = positive(source.ts_ms) or positive(event.ts_ms)
-  return action and {
-    action = action,
-    row = event[action == "put" and "after" or "before"],
-    old = op == "u" and event.before or nil,
-    path = path_of(sink, source.db, source.schema, source.table),
-    time = time and math.floor(time),
-    time_field = positive(source.ts_ms) and "source.ts_ms" or "ts_ms",
-  } or nil
-end
-
-function READERS.maxwell(sink, event)
-  if not event.type then sink.reject "this is not a Maxwell event: it has no field 'type'" end
-  local action, seconds = MAXWELL[members.bytes(sink, event.type) or ""], positive(event.ts)
-  if action == nil then sink.reject("the event type %s is not supported", event.type) end
-  return action and {
-    action = action,
-    row = event.data,
-    old = event.old,
-    effect = "dropped",
-    path = path_of(sink, event.database, event.table),
-    -- Rows have seconds, and schema changes have milliseconds.
-    time = seconds and math.floor(seconds < 1e11 and seconds * 1000 or seconds),
-    time_field = seconds and seconds >= 1e11 and "ts" or nil,
-  } or nil
-end
-
---- The event inside a dumped record and a schema envelope; nil for a tombstone.
----@param sink sediment.sink
----@param event table<string, string>
----@return table<string, string>?
-local function unwrap(sink, event)
-  if dumps.origin(event) then
-    local value = dumps.value(sink, event)
-    if not value or value == "null" then return nil end
-    local ok, after = pcall(scanner.scan, value, 1)
-    local inner = ok and not value:find("%S", after) and object(value)
-    if not inner then return sink.reject "the record's value is not a JSON object" end
-    event = inner
-  end
-  if not event.payload or event.op or event.type then return event end
-  if event.payload == "null" then return nil end
-  return object(event.payload) or sink.reject "the payload is not a JSON object"
-end
-
---- One column is the key as it is. Several form a JSON object, like Debezium's own keys.
 ---@param sink sediment.sink
 ---@param names string[]
 ---@param values string[]
 ---@return string? key
 ---@return string? column one that is null
 local function key_of(sink, names, values)
-  local wanted, parts, bytes = sink.given.key, {}, nil
+  local wanted, columns, raws = sink.given.key, {}, {}
   local is_list = wanted:find "," and not fields.find(names, wanted)
   for column in wanted:gmatch(is_list and "[^, ][^,]*" or ".+") do
     local raw = members.field(sink, column, names, values)
-    bytes = members.bytes(sink, raw)
-    if not bytes then return nil, column end
-    local name = names[fields.find(names, column)] or column
-    parts[#parts + 1] = json.quote(name) .. ":" .. (raw:find '^"' and json.quote(bytes) or bytes)
+    if raw == "null" then return nil, column end
+    columns[#columns + 1], raws[#raws + 1] = names[fields.find(names, column)] or column, raw
   end
-  if not bytes then sink.reject "--key names no column" end
-  return parts[2] and "{" .. table.concat(parts, ",") .. "}" or bytes
+  if not raws[1] then sink.reject "--key names no column" end
+  return Reader.key_of(columns, raws)
+end
+
+-- The columns of the row before a change, in the form of its new ones.
+local function old_columns(load, change, raw)
+  local names, values = members.split(raw)
+  if change.plan and not load.reader.is_raw then
+    -- PostgreSQL fills the other columns of a deleted row with empty values.
+    for i, name in ipairs(names) do
+      local convert = values[i] ~= "null" and change.plan.columns[name]
+      values[i] = convert and convert(values[i]) or values[i]
+    end
+  end
+  return names, values
 end
 
 --- The key before an update, if the event tells it.
----@param sink sediment.sink
----@param change sediment.change
----@param names string[]
----@param values string[]
----@return string?
-local function old_key_of(sink, change, names, values)
-  local old, merged = object(change.old), {}
-  if not old then return nil end
-  for i, name in ipairs(names) do
-    merged[i] = old[name] or values[i]
-  end
-  return (key_of(sink, names, merged))
+local function old_key_of(load, change)
+  if not (load.sink.given.key and (change.old or ""):find "^{") then return nil end
+  local old, merged = members.by_name(old_columns(load, change, change.old)), {}
+  for i, name in ipairs(change.names) do merged[i] = old[name] or change.values[i] end
+  return (key_of(load.sink, change.names, merged))
 end
+
+local function record_key(load, change)
+  local sink, reader = load.sink, load.reader
+  local bytes = change.dump and dumps.key(sink, change.dump)
+  if not bytes then sink.reject "the input has no keys, so --changelog requires --key" end
+  return reader:key(changes.fetched(reader, bytes --[[@as string]]))
+end
+
+local function named_key(load, change)
+  local sink, names, values = load.sink, change.names, change.values
+  if change.is_tombstone then
+    local parts = select(2, record_key(load, change))
+    if not parts then return (record_key(load, change)) end
+    names, values = parts.names, parts.values
+    if parts.schema and not load.reader.is_raw then
+      types.convert_columns(parts.schema.plan, names, values)
+    end
+  elseif not names then
+    if not (change.deleted or ""):find "^{" then
+      sink.reject "the event lacks the deleted row as a JSON object"
+    end
+    names, values = old_columns(load, change, change.deleted)
+  end
+  local key, null_column = key_of(sink, names, values)
+  if not key then sink.reject("the key column '%s' is null", null_column) end
+  if key == "" and not change.names then
+    sink:advise "the deleted row has an empty key; check that --key names the primary key"
+  end
+  return key
+end
+
+-- ---- rows ----
 
 --- --timestamp names a field of the event or of the row. A deleted row has no time of deletion.
 ---@param sink sediment.sink
 ---@param change sediment.change
----@param event table<string, string>
 ---@return number?
-local function time_of(sink, change, event)
-  local path = sink.given.timestamp
+local function time_of(sink, change)
+  local path, event = sink.given.timestamp, change.event
   local unit = not path and change.time_field and fields.other_unit(change.time or 0)
   if unit then
     local problem = "%.0f does not look like milliseconds; pass --timestamp %s --timestamp-unit %s"
@@ -195,97 +116,100 @@ local function time_of(sink, change, event)
   end
   local outer = path:match "^[^.]*"
   if not event[outer] and change.action ~= "put" then return change.time end
-  local names, values = { outer }, { event[outer] }
-  if not event[outer] then names, values = members.split(change.row) end
-  local raw = members.field(sink, path, names, values)
+  local names, values = change.names, change.values
+  if event[outer] then names, values = { outer }, { event[outer] } end
+  local raw = members.field(sink, path, names --[[@as string[] ]], values --[[@as string[] ]])
   return fields.timestamp(sink, members.bytes(sink, raw) or raw)
 end
 
----@param sink sediment.sink
----@param change sediment.change
----@param event table<string, string>
-local function apply_to_row(sink, change, event)
-  local given, is_put = sink.given, change.action == "put"
-  if not (change.row or ""):find "^{" then
-    sink.reject("the event lacks the %s row as a JSON object", is_put and "new" or "deleted")
-  end
-  local names, values = members.split(change.row)
-  local key, null_column = key_of(sink, names, values)
-  if not key then sink.reject("the key column '%s' is null", null_column) end
-  if key == "" and not is_put then
-    -- PostgreSQL fills the other columns of a deleted row with placeholders.
-    sink:advise "the deleted row has an empty key; check that --key names the primary key"
-  end
-  local time, old_key, value = time_of(sink, change, event), nil, nil
-  if is_put then
-    old_key = old_key_of(sink, change, names, values)
-    value = given.value and members.field(sink, given.value, names, values) or change.row
-  end
-  value = members.bytes(sink, value)
-  if old_key and old_key ~= key then sink:append(old_key, nil, time) end
-  sink:append(key, value, time)
+local function position_of(load, change)
+  local dump = change.dump or {}
+  local p, ms = tonumber(dump.partition or ""), tonumber(dump.timestamp or dump.ts or "")
+  load.count = load.count + 1
+  return position.new(change.source, p and p % 1 == 0 and p >= 0 and p < 2 ^ 31 and p or 0,
+    load.count, ms and math.abs(ms) < 2 ^ 53 and ms or nil)
 end
 
----@param sink sediment.sink
----@param time? number
-local function truncate(sink, time)
-  if sink.given.partition then sink.reject "a truncation cannot be applied with --partition" end
+local function stored_row(load, key)
+  local sink = load.sink
+  if sink.given.value then return nil end
   sink:finish()
-  local keys_only = { decode = function() return true end }
-  local state = call.must(sink.store:table(sink.given.topic, keys_only))
-  for key in state:pairs() do
-    sink:append(key, nil, time)
-  end
-  local deleted = text.count(state:count(), "key")
-  state:close()
-  text.complain("sediment produce", ("line %d: a truncation deleted %s"):format(sink.line, deleted))
+  load.rows = load.rows or call.must(sink.store:table(sink.given.topic, { shared = sink.is_local }))
+  call.must(load.rows:update())
+  return load.rows:get(key)
 end
 
---- A truncation has no key, so it is not ordered with the rows of a topic's other partitions.
----@param sink sediment.sink
----@param load { newest?: number, truncated_at?: number }
----@param change sediment.change
-local function check_order(sink, load, change)
-  local time, is_truncation = change.time, change.action == "truncate"
-  if not time then return end
-  if time < (is_truncation and load.newest or load.truncated_at or 0) then
-    local problem = is_truncation and "this truncation also deletes rows that are newer than it"
-      or "this row is older than the truncation before it"
-    sink:advise("%s; sort the events by source.ts_ms", problem)
-  end
-  load.newest = math.max(load.newest or 0, time)
-  if is_truncation then load.truncated_at = time end
+local function fill_placeholders(load, change, key, at)
+  local moved = change.op == '"c"' and load.moved
+  local row = moved and position.is_same_change(moved.position, at) and moved.row
+    or stored_row(load, key)
+  local missing = placeholders.replace(change.names, change.values, change.placeholders, row)
+  if not missing then return end
+  local warning = "the row has the placeholder %s instead of an unchanged value of '%s'; %s"
+  load.sink:warn(warning, placeholders.WORD, missing, "in PostgreSQL, set REPLICA IDENTITY FULL")
 end
+
+local function report_types(load, plan)
+  local sink = load.sink
+  load.reported[plan] = true
+  if not sink.given.types and plan.logical[1] then
+    sink:advise(UNCONVERTED, table.concat(plan.logical, ", "))
+  end
+  for _, description in ipairs(sink.given.types == "logical" and plan.unknown or {}) do
+    sink:warn((description:gsub("%%", "%%%%")))
+  end
+end
+
+---@param load sediment.changelog_load
+---@param change sediment.change
+local function apply_to_row(load, change)
+  local sink, given = load.sink, load.sink.given
+  if change.plan and not load.reported[change.plan] then report_types(load, change.plan) end
+  local key = given.key and named_key(load, change) or record_key(load, change)
+  local time, at = time_of(sink, change), position_of(load, change)
+  if not load.truncations:admit(key, at, change) then return end
+  if not change.names then
+    local is_move = change.dump and (change.dump.headers or ""):find("__debezium.newkey", 1, true)
+    if is_move then load.moved = { row = stored_row(load, key), position = at } end
+    return sink:append(key, nil, time)
+  end
+  local old_key = old_key_of(load, change)
+  if change.placeholders then fill_placeholders(load, change, old_key or key, at) end
+  local value = given.value and members.field(sink, given.value, change.names, change.values)
+  if old_key and old_key ~= key then sink:append(old_key, nil, time) end
+  sink:append(key, members.bytes(sink, value or Reader.row_of(change)), time)
+end
+
+-- ---- tables ----
 
 ---@param name string with its database and schema
 ---@param wanted string
 ---@return boolean
 local function is_named(name, wanted) return ("." .. name):sub(-#wanted - 1) == "." .. wanted end
 
----@param sink sediment.sink
----@param load { table?: string, truncated_at?: number }
+---@param load sediment.changelog_load
 ---@param change sediment.change
-local function report_ddl(sink, load, change)
-  local wanted, path = sink.given.table or load.table, change.path
+local function report_ddl(load, change)
+  local wanted, path = load.sink.given.table or load.table, change.path
   local warning = "the table %s was " .. change.effect .. "; its rows stay in the topic"
   if change.effect == "truncated" then
-    if load.truncated_at then return end -- The connector sends truncate events too.
+    if load.truncations.truncated then return end -- The connector sends truncate events too.
     warning = warning .. " unless a truncate event follows (see skipped.operations)"
   end
   -- A statement can concern several tables, as a rename does.
   for name in (table.remove(path) or ""):gmatch "[^,]+" do
     if wanted and is_named(table.concat(path, ".") .. "." .. name, wanted) then
-      sink:warn(warning, name)
+      load.sink:warn(warning, name)
     end
   end
 end
 
 --- Whether the event is of the table to load. The keys of different tables would collide.
----@param sink sediment.sink
----@param load { table?: string, is_mixed?: boolean }
+---@param load sediment.changelog_load
 ---@param change sediment.change
 ---@return boolean
-local function is_selected(sink, load, change)
+local function is_selected(load, change)
+  local sink = load.sink
   local name, wanted = table.concat(change.path, "."), sink.given.table
   if wanted and not is_named(name, wanted) then return false end
   if name == "" or name == load.table then return true end
@@ -299,30 +223,47 @@ local function is_selected(sink, load, change)
   return true
 end
 
+-- A tombstone repeats the deletion before it. It stands alone after a flattened row, and once
+-- compaction has removed that deletion. With --key, only flattened rows are known to match it.
+local function is_redundant(load, change)
+  local dump_key = change.dump and (change.dump.key or change.dump.key_base64)
+  local deleted, given = load.deleted, load.sink.given
+  load.deleted = change.action == "delete" and not change.is_tombstone and dump_key or nil
+  if not change.is_tombstone then
+    load.has_events = change.op ~= nil or given.changelog ~= "debezium"
+    return false
+  end
+  return deleted == dump_key or given.table or given.key and load.has_events ~= false
+end
+
 ---@param sink sediment.sink
 ---@return fun(raw: string, names: string[], values: string[])
 return function(sink)
-  local read, load, policy = READERS[sink.given.changelog], {}, sink.config["cleanup.policy"]
+  local policy = sink.config["cleanup.policy"]
+  local options = { schemas = registry.of(sink.store), is_raw = sink.given.types ~= "logical" }
+  ---@type sediment.changelog_load
+  local load = {
+    sink = sink, reader = Reader.new(options), truncations = Truncations.new(sink),
+    reported = setmetatable({}, { __mode = "k" }), count = 0,
+  }
   if policy ~= "" and not policy:find "compact" then
     sink:warn "the topic is not compacted, so retention may delete rows; set cleanup.policy=compact"
   end
   return function(raw, names, values)
+    local named = members.by_name(names, values)
     fields.check_utf8(sink, raw)
-    local event = unwrap(sink, members.by_name(names, values))
-    local change = event and read(sink, event)
-    if not (event and change) then return end
+    local change = changes.read(sink, load.reader, raw, named)
+    if not change or is_redundant(load, change) then return end
     if change.action == "ddl" then
-      report_ddl(sink, load, change)
-    elseif not is_selected(sink, load, change) then
+      report_ddl(load, change)
+    elseif not is_selected(load, change) then
       sink.other_table = table.concat(change.path, ".")
     elseif change.action ~= "truncate" then
-      check_order(sink, load, change)
-      apply_to_row(sink, change, event)
+      apply_to_row(load, change)
     elseif load.is_mixed then
       sink.reject "a truncation would also delete the rows of the other tables; narrow --table"
     else
-      check_order(sink, load, change)
-      truncate(sink, time_of(sink, change, event))
+      load.truncations:apply(position_of(load, change), change, time_of(sink, change))
     end
   end
 end

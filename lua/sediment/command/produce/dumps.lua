@@ -93,6 +93,16 @@ function dumps.origin(members)
   end
 end
 
+---@param members table<string, string>
+---@return boolean
+function dumps.has_key(members) return (members.key or members.key_base64) ~= "null" end
+
+--- The key of the record that an object describes.
+---@param sink sediment.sink
+---@param members table<string, string>
+---@return string?
+function dumps.key(sink, members) return member(sink, members, "key") end
+
 --- The value of the record that an object describes.
 ---@param sink sediment.sink
 ---@param members table<string, string>

@@ -63,8 +63,10 @@ function produce.define(command)
   local pattern = "A strftime pattern for the timestamps, such as '%d.%m.%Y %H:%M'."
   option("--timestamp-format", "PATTERN", pattern):convert(time_format.compile)
   local changelog = "Read the change events of debezium or maxwell. --key names the primary key's "
-    .. "columns, separated by commas."
+    .. "columns, separated by commas, unless the input has keys."
   option("--changelog", "TOOL", changelog):choices { "debezium", "maxwell" }
+  local types = "With --changelog: logical converts decimals, dates, times and JSON; raw does not."
+  option("--types", "MODE", types):choices { "logical", "raw" }
   option("--table", "NAME", "With --changelog: only the events of this table.")
   option("-K --key-delimiter", "TEXT", "For lines: the key ends at this text."):convert(delimiter)
   local separator = "For CSV and TSV. Default for CSV: detect comma, semicolon or tab."
@@ -175,7 +177,8 @@ local function check_usage(given)
   if given.timestamp_format and not given.timestamp then
     return "--timestamp-format requires --timestamp"
   end
-  if given.changelog and not given.key then return "--changelog requires --key" end
+  if given.changelog == "maxwell" and not given.key then return "--changelog requires --key" end
+  if given.types and not given.changelog then return "--types requires --changelog" end
   if given.table and not given.changelog then return "--table requires --changelog" end
   for name, inputs in pairs(APPLIES_TO) do
     if given[name] and not inputs:find(given.format) then

@@ -1,0 +1,81 @@
+-- Applies the truncations of `produce --changelog`. A truncation has no key, so in a dump of
+-- several partitions it can follow newer rows and precede older ones.
+--
+-- Memory is bounded: it has the positions of the latest keys, and the timestamps tell the rest.
+local call = require "sediment.admin.call"
+local position = require "sediment.changelog.position"
+local text = require "sediment.command.text"
+
+local KEYS = 5000
+local UNORDERED = "rows before this truncation are newer than it, and it cannot tell which; sort "
+  .. "the events by source.ts_ms, or use `sediment copy --changelog` on their topic"
+
+---@class sediment.truncations
+---@field sink sediment.sink
+---@field recent table<string, string> positions by key
+---@field earlier table<string, string> the same, from before `recent` was begun
+---@field count integer of `recent`
+---@field has_forgotten? boolean
+---@field newest_ms number of the rows
+---@field truncated? string the position of the newest truncation
+local Truncations = {}
+Truncations.__index = Truncations
+
+---@param sink sediment.sink
+---@return sediment.truncations
+function Truncations.new(sink)
+  return setmetatable({ sink = sink, recent = {}, earlier = {}, count = 0, newest_ms = 0 },
+    Truncations)
+end
+
+--- Returns whether a change of a key is to be applied, and notes it if so.
+---@param key string
+---@param at string its position
+---@param change sediment.change
+---@return boolean
+function Truncations:admit(key, at, change)
+  local truncated = change.action == "put" and self.truncated
+  if truncated and position.compare(at, truncated) < 0 then return false end
+  local latest = self.recent[key] or self.earlier[key]
+  local has_moved = latest and position.partition(latest) ~= position.partition(at)
+  if has_moved and position.compare(at, latest) < 0 then return false end
+  if self.count == KEYS then
+    self.has_forgotten = self.has_forgotten or next(self.earlier) ~= nil
+    self.recent, self.earlier, self.count = {}, self.recent, 0
+  end
+  self.count = self.count + (self.recent[key] and 0 or 1)
+  self.recent[key], self.newest_ms = at, math.max(self.newest_ms, change.time or 0)
+  return true
+end
+
+-- Whether a row that is no longer remembered is newer than the truncation.
+local function is_newer(self, state, key, ms)
+  if not (self.has_forgotten and ms) or self.newest_ms < ms then return false end
+  local timestamp = state:record(key).timestamp
+  if self.sink.given.timestamp or timestamp == ms then self.sink.reject(UNORDERED) end
+  return timestamp > ms and timestamp <= self.newest_ms
+end
+
+---@param at string its position
+---@param change sediment.change
+---@param timestamp? number of the tombstones
+function Truncations:apply(at, change, timestamp)
+  local sink, stale = self.sink, {}
+  if sink.given.partition then sink.reject "a truncation cannot be applied with --partition" end
+  sink:finish()
+  local keys_only = { decode = function() return true end }
+  local state = call.must(sink.store:table(sink.given.topic, keys_only))
+  for key in state:pairs() do
+    local latest = self.recent[key] or self.earlier[key]
+    local stays = latest and position.compare(latest, at) > 0
+      or not latest and is_newer(self, state, key, change.time)
+    stale[#stale + 1] = not stays and key or nil
+  end
+  state:close()
+  for _, key in ipairs(stale) do sink:append(key, nil, timestamp) end
+  if not self.truncated or position.compare(at, self.truncated) > 0 then self.truncated = at end
+  local deleted = text.count(#stale, "key")
+  text.complain("sediment produce", ("line %d: a truncation deleted %s"):format(sink.line, deleted))
+end
+
+return Truncations

@@ -1,0 +1,232 @@
+-- Row mirrors between local stores.
+local Connector = require "changelog.connector"
+local cases = require "changelog.cases"
+local crash_points = require "sediment.base.crash_points"
+local scripts = require "scripts"
+local sediment = require "sediment"
+local sites = require "mirror.sites"
+local support = require "support"
+
+local DAY, PLACEHOLDER, row = 86400000, Connector.PLACEHOLDER, Connector.row
+
+describe("a row mirror", function()
+  local source, target, connector
+
+  local function create(config)
+    config.retention_ms = -1
+    source.topic = assert(source.store:topic("t", config))
+    connector = Connector.new(source.topic, connector and connector.ms)
+  end
+
+  before_each(function()
+    support.now = sediment.now()
+    source, target, connector = sites.new(), sites.new(), nil
+  end)
+
+  after_each(function()
+    crash_points.set("mirror.commit", nil)
+    support.cleanup()
+  end)
+
+  local function mirror(options, id)
+    options = options or {}
+    options.changelog = "debezium"
+    return table.concat(sites.mirror(source, target, id, options).warnings, "\n")
+  end
+
+  local function rows() return cases.rows_of(target.store, "t") end
+
+  local function purge()
+    for _ = 1, 3 do
+      assert(source.topic:roll() and source.topic:compact())
+      support.now = support.now + DAY
+    end
+  end
+
+  it("equals a database that changes at random", function()
+    for seed = 1, tonumber(os.getenv "ROW_SEEDS" or "20") do
+      cases.history(source.store, target.store, "t" .. seed, seed, 6)
+    end
+  end)
+
+  it("runs in one command, and fills a table for store:kv", function()
+    create {}
+    connector:put("c", 1, "Ana")
+    local arguments = { "copy", "--changelog", "debezium", source.path, "t", target.path, "users" }
+    local _, said, status = scripts.sediment("/", (table.unpack or unpack)(arguments))
+    assert.equal(0, status, said)
+    assert.equal("Ana", assert(target.store:kv("users", { format = "json" })):get("1").name)
+  end)
+
+  it("keeps rows whose events the source has deleted", function()
+    create {}
+    connector:put("c", 1, "Ana", '"long"')
+    mirror()
+    assert(source.topic:delete_records(1))
+    connector:put("u", 1, "Bo", PLACEHOLDER)
+    assert.equal("", mirror())
+    assert.same({ ["1"] = row(1, "Bo", '"long"') }, rows())
+  end)
+
+  it("warns for good once it has missed events, and deletes nothing", function()
+    create { cleanup_policy = "compact,delete" }
+    connector:put("c", 1, "Ana")
+    mirror()
+    connector:put("c", 2, "Bo")
+    assert(source.topic:delete_records(2))
+    for _ = 1, 2 do assert.matches("may be incomplete", mirror()) end
+    assert.same({ ["1"] = row(1, "Ana") }, rows())
+  end)
+
+  it("deletes a row whose tombstone was purged", function()
+    create { cleanup_policy = "compact" }
+    connector:put("c", 1, "Ana")
+    connector:put("c", 2, "Bo")
+    mirror()
+    connector:delete(1)
+    connector:put("u", 2, "Cy")
+    purge()
+    assert.equal("", mirror())
+    assert.same({ ["2"] = row(2, "Cy") }, rows())
+  end)
+
+  it("deletes the rows that a recreated source lacks only after its snapshot", function()
+    create {}
+    connector:put("c", 1, "Ana")
+    connector:put("c", 2, "Bo")
+    mirror()
+    assert(source.store:delete_topic "t")
+    create {}
+    connector:put("c", 3, "Cy")
+    assert.matches("without a snapshot", mirror())
+    assert.same({ ["1"] = row(1, "Ana"), ["2"] = row(2, "Bo"), ["3"] = row(3, "Cy") }, rows())
+    connector:put("r", 2, "Bo", nil, "first")
+    connector:put("r", 3, "Cy", nil, "last")
+    assert.equal("", mirror())
+    assert.same({ ["2"] = row(2, "Bo"), ["3"] = row(3, "Cy") }, rows())
+  end)
+
+  it("stops at a placeholder that it cannot replace, or makes a dead letter", function()
+    create {}
+    connector:put("c", 1, "Ana")
+    connector:put("u", 2, "Bo", PLACEHOLDER)
+    connector:put("c", 3, "Cy")
+    assert.error_matches(mirror, "t%-0@1: the column 'bio'.*REPLICA IDENTITY FULL")
+    assert.same({ ["1"] = row(1, "Ana") }, rows())
+    mirror { dead_letter = "dead" }
+    assert.same({ ["1"] = row(1, "Ana"), ["3"] = row(3, "Cy") }, rows())
+    assert.equal(connector.records[2].value, select(3, target.store:topic("dead"):records()()))
+  end)
+
+  it("sends a row that is too large to the dead letters", function()
+    create {}
+    assert(target.store:topic("t", { cleanup_policy = "compact", max_message_bytes = 1000 }))
+    for id = 1, 5 do connector:put("c", id, id == 3 and ("x"):rep(2000) or "n") end
+    connector:put("u", 4, "m", PLACEHOLDER)
+    mirror { dead_letter = "dead" }
+    assert.same({ nil, row(4, "m") }, { rows()["3"], rows()["4"] })
+    assert.equal(1, target.store:topic("dead"):latest())
+  end)
+
+  it("repeats a truncation after a crash, and skips older rows that arrive later", function()
+    create { partitions = 2 }
+    for id = 1, 4 do connector:put("c", id, "old") end
+    connector.is_held = true
+    local late = connector:put("c", 5, "late")
+    connector.is_held, connector.is_one_transaction = false, true
+    connector:truncate(1)
+    connector:put("c", 2, "new")
+    local commits = 0
+    crash_points.set("mirror.commit", function()
+      commits = commits + 1
+      if commits % 3 == 0 and commits < 10 then error({ message = "crash", code = "io" }) end
+    end)
+    mirror()
+    connector:deliver(late)
+    mirror()
+    assert.same({ ["2"] = row(2, "new") }, rows())
+  end)
+
+  it("follows a new server whose log positions begin again", function()
+    create {}
+    connector:truncate()
+    mirror()
+    connector.lsn, connector.ms = 8, connector.ms + DAY
+    connector:put("c", 1, "Ana")
+    mirror()
+    assert.same({ ["1"] = row(1, "Ana") }, rows())
+  end)
+
+  it("accepts flattened rows", function()
+    create {}
+    for _, record in ipairs {
+      { 1, '{"id":1,"op":"x","__deleted":"false"}' }, { 2, '{"id":2}' }, { 3, '{"id":3}' },
+      { 2, '{"id":2,"__deleted":"true"}' }, { 3 },
+    } do
+      connector:send(connector:key(record[1]), record[2])
+    end
+    mirror()
+    assert.same({ ["1"] = '{"id":1,"op":"x"}' }, rows())
+  end)
+
+  it("reports an unknown type once", function()
+    create {}
+    connector.fields[2] = Connector.field("name", "string", "com.example.Name")
+    for id = 1, 2 do connector:put("c", id, "Ana") end
+    local _, logged = sites.mirror(source, target, nil, { changelog = "debezium" })
+    assert.equal(1, select(2, logged:gsub("com.example.Name", "")))
+  end)
+
+  it("truncates only its own rows in a shared topic", function()
+    create {}
+    assert(target.store:topic("t", { cleanup_policy = "compact" }):append("other", "v"))
+    connector:put("c", 1, "Ana")
+    connector:truncate()
+    mirror(nil, "shard")
+    assert.same({ other = "v" }, rows())
+  end)
+
+  describe("stops", function()
+    before_each(function()
+      create {}
+      connector:put("c", 1, "Ana")
+    end)
+
+    it("at a table without a key", function()
+      connector:send(nil, connector:value("c", row(2, "Bo")))
+      assert.error_matches(mirror, "message.key.columns")
+    end)
+
+    it("at another primary key, but not at a renamed one", function()
+      connector.key_fields = { Connector.field("no", "int32") }
+      connector:send(connector:key '{"no":1}', connector:value("u", '{"no":1,"name":"Bo"}'))
+      mirror()
+      assert.same({ ["1"] = '{"no":1,"name":"Bo"}' }, rows())
+      connector.key_fields = { Connector.field("name", "string") }
+      connector:send(connector:key '{"name":"Bo"}', connector:value("u", '{"no":1,"name":"Bo"}'))
+      assert.error_matches(mirror, "primary key has changed from %(no%) to %(name%)")
+    end)
+
+    it("at a truncation among several tables", function()
+      connector.table = "other"
+      connector:truncate()
+      assert.error_matches(mirror, "other tables' rows")
+    end)
+
+    it("at a target that deletes by time", function()
+      assert(target.store:topic("t", {}))
+      assert.error_matches(mirror, "needs cleanup.policy=compact")
+    end)
+
+    it("at a target that has gained partitions", function()
+      mirror()
+      assert(target.topic:alter { partitions = 2 })
+      assert.error_matches(mirror, "has gained partitions")
+    end)
+
+    it("at the progress of a plain mirror, as that does at its own", function()
+      mirror()
+      assert.error_matches(function() sites.mirror(source, target) end, "with the option changelog")
+    end)
+  end)
+end)

@@ -1,0 +1,89 @@
+-- `produce --changelog debezium` on dumps with keys and schemas.
+local Connector = require "changelog.connector"
+local Database = require "changelog.database"
+local cases = require "changelog.cases"
+local disk = require "disk"
+local scripts = require "scripts"
+local sites = require "mirror.sites"
+local support = require "support"
+
+local row = Connector.row
+
+describe("produce --changelog", function()
+  local site, connector
+
+  before_each(function()
+    site, connector = sites.new { cleanup_policy = "compact" }, Connector.new()
+  end)
+  after_each(support.cleanup)
+
+  local function produce(...)
+    local file = site.path .. ".jsonl"
+    disk.write(file, connector:dump())
+    local _, said, status = scripts.sediment("/", "produce", "t", file, "--store", site.path,
+      "--changelog", "debezium", ...)
+    os.remove(file)
+    return said, status
+  end
+
+  local function loads(expected, ...)
+    local said, status = produce(...)
+    assert.equal(0, status, said)
+    assert.same(expected, cases.rows_of(site.store, "t"))
+    return said
+  end
+
+  it("converts columns and keys only on request, and otherwise names them", function()
+    local field = Connector.field("id", "bytes", "org.apache.kafka.connect.data.Decimal",
+      '{"scale":"2"}')
+    connector.key_fields, connector.fields = { field }, { field }
+    connector:send(connector:key '{"id":"AeJA"}', connector:value("c", '{"id":"AeJA"}'))
+    local raw = { AeJA = '{"id":"AeJA"}' }
+    assert.matches("the columns id are stored as", loads(raw, "--key", "id"))
+    assert.not_matches("warning", loads(raw, "--types", "raw"))
+    raw["1234.56"] = '{"id":"1234.56"}'
+    assert.not_matches("warning", loads(raw, "--types", "logical"))
+    assert.not_matches("warning", loads(raw, "--types", "logical", "--key", "id"))
+  end)
+
+  it("takes an unchanged value from the earlier row, also under its old key", function()
+    connector:put("c", 1, "Ana", '"long"')
+    connector:put("u", 1, "Bo", Connector.PLACEHOLDER)
+    connector:change_key(1, 2, "Bo", Connector.PLACEHOLDER)
+    assert.not_matches("warning", loads { ["2"] = row(2, "Bo", '"long"') })
+  end)
+
+  it("applies tombstones that stand alone", function()
+    connector:send(connector:key(1), '{"id":1}')
+    connector:send(connector:key(2), '{"id":2}')
+    connector:send(connector:key(1), nil)
+    loads { ["2"] = '{"id":2}' }
+    loads({ ["2"] = '{"id":2}' }, "--key", "id")
+  end)
+
+  it("gives the database's rows from a dump of several partitions", function()
+    for seed = 1, 6 do
+      site, connector = sites.new { cleanup_policy = "compact" }, Connector.new()
+      local database = Database.new(connector, seed * 7919)
+      connector.count, database.truncates, database.moves, database.is_full = 3, true, true, true
+      for _ = 1, 150 do database:change() end
+      loads(database:select())
+    end
+  end)
+
+  it("orders a truncation among more rows than it remembers, or fails", function()
+    connector.is_bare, connector.count = true, 2
+    local function send(id)
+      connector:send(connector:key(id), connector:value("c", "{}"), nil, 0)
+    end
+    send(0)
+    local truncation = connector:truncate(1)
+    for id = 1, 11000 do
+      connector:advance()
+      send(id)
+    end
+    assert.matches("a truncation deleted 1 key\n", (produce()))
+    truncation.value = truncation.value:gsub("1700000000001", "1700000000002")
+    assert.matches("cannot tell which", (produce()))
+  end)
+end)
