@@ -3,6 +3,7 @@
 --
 -- EVENTS is what a connector sends, a line an event: {"key": {...}, "value": {before, after, op, source} or null}; see data/customers.md.
 -- Run it again and it goes on: what it has had already is recognised. With LINES it stops after so many, as if it had been killed there.
+-- Decimals and dates stay as Debezium encodes them; `sediment copy --changelog debezium` converts them.
 -- Needs lua-cjson (Debian: lua-cjson; LuaRocks: lua-cjson).
 local sediment = require "sediment"
 local cjson = require "cjson"
@@ -35,12 +36,14 @@ local customers = assert(store:table("customers", {
   snapshot = true, schema = "customers 1",
 }))
 
--- A connector that restarts begins a little before where it was: its events have the source's log sequence number, and come in its order.
--- What is not above the last one that the topic has is there already. The topic's last record is never compacted away, so it knows.
-local function last_lsn()
-  local last = 0
-  for _, _, _, _, headers in topic:records { from = math.max(topic:earliest(), topic:latest() - 1) } do last = tonumber(headers[1][2]) end
-  return last
+-- A connector that restarts sends some events again. PostgreSQL's log sequence numbers (LSNs) ascend
+-- only within one row, so each record has its LSN in a header, and each key is checked by itself.
+local lsns, is_from_snapshot, deleted = {}, {}, {}
+for _, key, _, _, headers in topic:records() do
+  local named = {}
+  for _, header in ipairs(headers) do named[header[1]] = header[2] end
+  lsns[key], is_from_snapshot[key] = tonumber(named.lsn), named.snapshot ~= nil
+  if named.deleted then deleted = { lsn = lsns[key], row = cjson.decode(named.deleted) } end
 end
 
 local function stop(message)
@@ -55,13 +58,25 @@ local function field(object, name) return type(object) == "table" and object[nam
 -- Kafka Connect wraps keys and values in a payload unless schemas.enable is false.
 local function unwrap(object) return field(object, "payload") or object end
 
--- Returns the key, the change and its log sequence number; of a tombstone only the key.
+-- lua-cjson keeps 14 digits, so longer numbers, such as bigint ids, become strings.
+local function quote_long_numbers(json)
+  local function quote(number)
+    return number:find "^%-?%d" and #number > 14 and '"' .. number .. '"' or nil
+  end
+  json = json:gsub("\\.", { ['\\"'] = "\\u0022", ["\\\\"] = "\\u005c" })
+  return (json:gsub('([^"]*)("?[^"]*"?)', function(outside, text)
+    return outside:gsub("[%w.+-]+", quote) .. text
+  end))
+end
+
+-- Returns the key, the change and its LSN. A tombstone has only a key, and a truncation has none.
 local function parse(line, where)
   local ok, event = pcall(cjson.decode, line)
   if not ok then stop(where .. ": expected one JSON object per line in UTF-8: " .. event) end
+  event = cjson.decode(quote_long_numbers(line))
   local id, change = field(unwrap(field(event, "key")), "id"), unwrap(field(event, "value"))
-  if type(id) == "number" and id % 1 == 0 and math.abs(id) < 2 ^ 53 then id = ("%.0f"):format(id) end
-  if type(id) ~= "string" then stop(where .. ": key.id must be a string or an integer below 2^53") end
+  if type(id) == "number" and id % 1 == 0 then id = ("%.0f"):format(id) end
+  if type(id) ~= "string" and field(change, "op") ~= "t" then stop(where .. ": key.id must be a string or an integer") end
   if change == cjson.null then return id end
   local lsn = tonumber(field(field(change, "source"), "lsn") or "")
   if not lsn or lsn % 1 ~= 0 then stop(where .. ": value must be null or have an integer source.lsn") end
@@ -71,21 +86,56 @@ local function parse(line, where)
   return id, change, lsn
 end
 
-local applied, known, last = 0, 0, last_lsn()
-local lsn = 0                             -- of a tombstone: that of the deletion before it, plus one
+local function write(key, change, lsn)
+  lsns[key], is_from_snapshot[key] = lsn, field(change, "op") == "r"
+  local options = { headers = { lsn = lsn, snapshot = is_from_snapshot[key] and "true" or nil } }
+  -- The next run needs the deleted row if this one stops within a change of the primary key.
+  if deleted.lsn == lsn and deleted.row and field(change, "op") ~= "c" then options.headers.deleted = cjson.encode(deleted.row) end
+  if change then assert(customers:put(key, cjson.encode(change), options)) else assert(customers:delete(key, options)) end
+  return true
+end
 
-local function apply(key, change, change_lsn)
-  lsn = change_lsn or lsn + 1
-  -- The rows of an initial snapshot can share one log sequence number.
-  local is_new = lsn > last or lsn == last and change and change.op == "r" and not customers:get(key)
-  if not is_new then known = known + 1
-  else
-    local headers, value = { lsn = lsn }, change and cjson.encode(change)
-    if value then assert(customers:put(key, value, { headers = headers })) else assert(customers:delete(key, { headers = headers })) end
-    applied, last = applied + 1, lsn
+-- An update leaves out large values that it does not change. A change of the primary key is a
+-- deletion and an insertion with the same LSN, so the deleted row has them then.
+local PLACEHOLDERS = { __debezium_unavailable_value = true, ["X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="] = true }
+
+local function complete(key, change, lsn, where)
+  local old = deleted.lsn == lsn and deleted.row or customers:get(key) or {}
+  for column, cell in pairs(type(change.after) == "table" and change.after or {}) do
+    if PLACEHOLDERS[cell] then
+      change.after[column] = old[column] or stop(where .. ": no earlier value of " .. column .. "; set REPLICA IDENTITY FULL")
+    end
   end
 end
 
+local function truncate(lsn)
+  local is_new = false
+  for key, its_lsn in pairs(lsns) do
+    if its_lsn < lsn and customers:get(key) then is_new = write(key, nil, lsn) end
+  end
+  return is_new
+end
+
+local was_new = {}                        -- by key: whether the deletion before a tombstone was
+
+-- Returns whether the event was new.
+local function apply(where, key, change, lsn)
+  if not change then
+    -- Compaction can leave a tombstone without its deletion, and so without an LSN.
+    local is_new = was_new[key]
+    was_new[key] = nil
+    return is_new ~= false and write(key, nil, is_new and lsns[key] or 0)
+  end
+  if change.op == "t" then return truncate(lsn) end
+  -- A transaction that commits after the snapshot may have begun before it, with a lower LSN.
+  local is_new = lsn > (lsns[key] or -1) or is_from_snapshot[key] and change.op ~= "r"
+  if change.op == "d" then was_new[key] = is_new else was_new[key] = nil end
+  if change.op == "d" and is_new then deleted = { lsn = lsn, row = customers:get(key) } end
+  if is_new then complete(key, change, lsn, where) end
+  return is_new and write(key, change, lsn)
+end
+
+local applied, known = 0, 0
 local file, message = io.open(events, "rb")
 if not file then stop(message) end
 local read = 0
@@ -93,7 +143,10 @@ for line in file:lines() do
   read = read + 1
   if read > lines then break end
   local text = line:gsub("^\239\187\191", "")   -- byte order mark
-  if text:find "%S" then apply(parse(text, events .. ":" .. read)) end
+  local where = events .. ":" .. read
+  if text:find "%S" then
+    if apply(where, parse(text, where)) then applied = applied + 1 else known = known + 1 end
+  end
 end
 file:close()
 

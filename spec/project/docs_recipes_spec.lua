@@ -121,7 +121,8 @@ describe("docs/recipes.md", function()
   local function join(...)
     sediment("run", "join.lua", "--store=store", ...)
     local view, rows = assert(open("store"):table("view", { format = "json" })), {}
-    for id, row in view:pairs() do rows[id] = row.customer .. ": " .. row.item end
+    local function shown(cell) return type(cell) == "string" and cell or "NULL" end
+    for id, row in view:pairs() do rows[id] = shown(row.customer) .. ": " .. shown(row.item) end
     return rows
   end
 
@@ -143,6 +144,18 @@ describe("docs/recipes.md", function()
     change("orders", "d", '{"id":8}')
     assert.same({ ["7"] = "Bob: tea" }, join())
     assert.same({}, join("--from", "latest"))
+  end)
+
+  it("a join on large ids and NULL columns", function()
+    load_shop()
+    change("customers", "c", '{"id":' .. ID .. ',"name":"Bob"}')
+    change("customers", "c", '{"id":' .. NEXT_ID .. ',"name":"Cy"}')
+    change("customers", "c", '{"id":3,"name":null}')
+    change("orders", "u", '{"id":7,"customer_id":null,"item":"tea"}')
+    change("orders", "u", '{"id":8,"meta":{"customer_id":1},"customer_id":' .. ID .. ',"item":"a"}')
+    assert.same({ ["8"] = "Bob: a" }, join())
+    change("orders", "u", '{"id":7,"customer_id":3,"item":null}')
+    assert.same({ ["7"] = "NULL: NULL", ["8"] = "Bob: a" }, join())
   end)
 
   it("the view in nginx", function()

@@ -93,6 +93,32 @@ describe("an example", function()
     assert.equal(third:gsub(".-\n", "", 1):gsub("from the %w+", ""), (fresh:gsub(".-\n", "", 1):gsub("from the %w+", "")))
   end)
 
+  it("cdc.lua applies real PostgreSQL streams, wherever it is restarted", function()
+    local lines, big = {}, "9007199254740993"
+    local function event(id, op, lsn, name)
+      local row = name and ('{"id":%s,"name":"%s","country":"PT"}'):format(id, name) or "null"
+      lines[#lines + 1] = ('{"key":%s,"value":{"op":"%s","after":%s,"source":{"lsn":%d}}}')
+        :format(id and '{"id":' .. id .. "}" or "null", op, row, lsn)
+    end
+    event(7, "c", 10, "truncated")
+    event(nil, "t", 20)
+    event(1, "r", 50, "old")
+    event(1, "u", 40, "began before the snapshot")
+    event(4, "c", 60, [[large \" 1234567890123456]])
+    event(4, "d", 70)
+    lines[#lines + 1] = '{"key":{"id":4},"value":null}'
+    event(big, "c", 70, "__debezium_unavailable_value")
+    event(2, "c", 90, "committed first")
+    event(3, "c", 80, "committed last")
+    local file = assert(io.open(directory .. "/events", "w"))
+    file:write(table.concat(lines, "\n"))
+    file:close()
+    local script = scripts.root .. "/examples/cdc.lua"
+    for count = 1, #lines do run(script, "store", "events", tostring(count)) end
+    says(run(script, "store", "events"), "4 customers", "  1  began before the snapshot",
+      "  3  committed last", "  " .. big .. '  large " 1234567890123456')
+  end)
+
   it("consumer_offsets.lua tells where the groups of a broker stand", function()
     for _, name in ipairs { "broker-consumer-offsets", "broker-appendtime" } do
       scripts.shell(("tar -xzSf '%s/spec/data/kafka/%s.tar.gz' -C '%s'"):format(scripts.root, name, directory))

@@ -8,7 +8,7 @@ local bundle = require "sediment.registry.bundle"
 local check = require "sediment.base.check"
 local client = require "sediment.registry.client"
 local core = require "sediment.core"
-local _, serde = pcall(require, "sediment.serde")
+local serde = require "sediment.serde"
 
 ---@class sediment.registry.schemas
 ---@field endpoint? sediment.registry.endpoint
