@@ -114,7 +114,7 @@ describe("an example", function()
     file:write(table.concat(lines, "\n"))
     file:close()
     local script = scripts.root .. "/examples/cdc.lua"
-    for count = 1, #lines do run(script, "store", "events", tostring(count)) end
+    for last = 1, #lines do run(script, "store", "events", tostring(last)) end
     says(run(script, "store", "events"), "4 customers", "  1  began before the snapshot",
       "  3  committed last", "  " .. big .. '  large " 1234567890123456')
   end)
