@@ -2,6 +2,8 @@
 local backend = require "sediment.table.backend"
 local codecs = require "sediment.table.codec"
 local fields = require "sediment.table.fields"
+local formats = require "sediment.table.formats"
+local keyed = require "sediment.table.keyed"
 local open_in_memory = require "sediment.table.memory"
 local open_shared = require "sediment.table.shared"
 local scheduling = require "sediment.table.scheduling"
@@ -24,10 +26,15 @@ function state_table.open(log, scheduler, store, name, options)
   end
   if not topic then return nil, message, code end
   local codec = { decode = false, encode = false } ---@type table?
-  if options.decode or options.format then codec, message, code = codecs.new(name, options) end
+  local values, keys
+  log, values, keys = formats.prepare(log, scheduler, store, name, options)
+  if options.decode or options.format then
+    codec, message, code = codecs.new(name, options, values)
+  end
   if not codec then return nil, message, code end
   local common = fields.new({ log = log, scheduler = scheduler, store = store, name = name }, topic)
   common.decode, common.encode = codec.decode, codec.encode
+  common.format = values or false
   common.pace = scheduler:pacer(options.follow or options.time) or false
   local asks = options.is_fresh and not (options.follow and log.waits_on_network)
   common.is_current = asks and log.is_current or false
@@ -36,7 +43,7 @@ function state_table.open(log, scheduler, store, name, options)
   local state
   state, message, code = open(common, options)
   if not state then return nil, message, code end
-  if not options.follow or scheduling.follow(state) then return state end
+  if not options.follow or scheduling.follow(state) then return keyed.wrap(state, keys) end
   state:close()
   error("bad argument #2 to 'table' (follow: the scheduler cannot start it from here; "
     .. "open the table inside a coroutine of the event loop)", 0)

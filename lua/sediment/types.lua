@@ -161,7 +161,8 @@ function store:verify(options) end
 ---@field ordered? boolean keep a shared table's keys in byte order, for `range`
 ---@field offline? boolean open a cluster's shared table from state_dir if no broker is reachable
 ---@field cache_bytes? integer limits a shared table's cache of decoded values; default 1 MiB
----@field format? "json" decode values with lua-cjson, and encode them in `put`
+---@field key_format? string a named format, such as "int64"
+---@field format? string "json" or another named format: decode values, and encode them in `put`
 ---@field at? { time: integer } open the state as of that timestamp
 ---@field prefix? string hold only the keys that start with this
 ---@field follow? boolean in nginx, update the table in the background
@@ -182,7 +183,8 @@ function store:verify(options) end
 function store:table(topic_name, options) end
 
 ---@class sediment.kv_options
----@field format? "json"
+---@field key_format? string
+---@field format? string
 ---@field decode? fun(value: string, key: string): any
 ---@field on_change? fun(key: string?, new: any)
 ---@field follow? boolean
@@ -215,6 +217,8 @@ function store:deliver(timeout_ms) end
 ---@field group? string the consumer group, of at most 32767 bytes; nil: none, and nothing is committed
 ---@field auto_offset_reset? "earliest"|"latest"|"none" where to begin without a commit, or when the log does not have the offset any more;
 ---default "earliest"
+---@field key_format? string|table<string, string> a named format, or one for each topic
+---@field format? string|table<string, string> the same for values
 ---@field isolation? "committed"|"uncommitted" as of topic:records; default "committed"
 ---@field on_corrupt? "fail"|"skip"|fun(topic: string, partition: integer, from: integer, to: integer, message: string) at damage: poll
 ---answers `corrupt`, or goes on behind it, telling which offsets are left out (`to` exclusive); default "fail"
@@ -255,7 +259,9 @@ local consumer = {} -- luacheck: ignore 241
 ---@field partition integer
 ---@field offset integer
 ---@field key? string
----@field value? string nil: a tombstone
+---@field value? any nil: a tombstone; a string unless the consumer has a format
+---@field raw_key? string the stored bytes, if the consumer has a format
+---@field raw_value? string
 ---@field timestamp integer milliseconds, -1: none
 ---@field headers? string[][] { name, value } each
 

@@ -10,6 +10,7 @@ local must = call.must
 
 ---@class sediment.lookup_options
 ---@field partition? integer
+---@field isolation? "committed"|"uncommitted"
 ---@field on_progress fun(done: number, total: integer)
 
 --- Takes the partition, offset, key, value, timestamp and headers. Returns true to stop.
@@ -26,7 +27,7 @@ function keys.scan(topic, options, visit)
     local from, report_at = nil, start
     repeat
       for offset, key, value, timestamp, headers in
-        topic:records { partition = p, from = from, to = stop }
+        topic:records { partition = p, from = from, to = stop, isolation = options.isolation }
       do
         if visit(p, offset, key, value, timestamp, headers) then return end
         if offset >= report_at then
@@ -49,12 +50,13 @@ end
 
 --- Calls `visit` for each retained record of the key.
 ---@param topic sediment.topic
----@param wanted string
+---@param wanted string|fun(key: string?): boolean the key, or a test of its spellings
 ---@param options sediment.lookup_options
 ---@param visit fun(record: table)
 function keys.history(topic, wanted, options, visit)
+  local matches = type(wanted) == "function" and wanted
   keys.scan(topic, options, function(p, offset, key, value, timestamp, headers)
-    if key ~= wanted then return end
+    if key ~= wanted and not (matches and matches(key)) then return end
     visit {
       partition = p,
       offset = offset,
@@ -92,7 +94,7 @@ end
 
 --- The key's latest record, which may be a tombstone.
 ---@param topic sediment.topic
----@param key string
+---@param key string|function as for `history`
 ---@param options sediment.lookup_options
 ---@return table? record
 ---@return integer[] partitions those whose last record of the key counts

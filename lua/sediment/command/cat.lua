@@ -3,7 +3,10 @@ local sediment = require "sediment"
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local arguments = require "sediment.command.arguments"
+local CatFormats = require "sediment.command.cat_formats"
 local cat_options = require "sediment.command.cat_options"
+local formats = require "sediment.command.formats"
+local naming = require "sediment.command.keys.naming"
 local notices = require "sediment.command.notices"
 local output = require "sediment.command.output"
 local source = require "sediment.job.source"
@@ -34,22 +37,30 @@ function cat.define(command)
   command:flag("--json", "Print one JSON object per line. Keys and values that are not UTF-8 become key_base64 and value_base64.")
   command:option("--format", "Print each record by a template, escaped only on a terminal: %k key, %s value, %K and %S their sizes, " ..
     "%t topic, %p partition, %o offset, %T timestamp, %h headers, \\n newline."):argname("TEMPLATE"):convert(cat_options.template)
+  formats.define(command, "key")
+  formats.define(command, "value")
   command:flag("--uncommitted", "Include records of aborted and open transactions.")
   command:flag("--skip-corrupt", "Skip corrupt batches and report them on stderr.")
 end
 
-local function print_all(from, given, ends)
+local function print_all(from, given, ends, formatted)
   local printer = core.printer {
-    topic = given.topic or from.topic, json = given.json, template = given.format, key = given.key, max = given.max,
-    terminal = core.is_terminal(io.stdout),
+    topic = given.topic or from.topic, json = given.json, template = given.format, max = given.max,
+    key = not formatted and given.key or nil, terminal = core.is_terminal(io.stdout),
   }
+  local room = printer:status()
   local is_endless, left, warned = given.follow and not given.to, printer:status(), false
   while left > 0 do
     local spans = must(from:read(given.key and MOST or math.min(MOST, left), given.follow and SLICE_MS or 0))
     for _, span in ipairs(spans) do
       local to = ends[span.partition]
       local offset, timestamp
-      output.checked(io.stdout, printer:write(io.stdout, from.buffer, span.first, span.last, span.partition, to))
+      if formatted then
+        output.checked(io.stdout, formatted:write(printer, from.buffer, span, to))
+      else
+        output.checked(io.stdout,
+          printer:write(io.stdout, from.buffer, span.first, span.last, span.partition, to))
+      end
       left, offset, timestamp = printer:status()
       warned = warned or offset and notices.timestamp("sediment cat", { offset = offset, timestamp = timestamp })
       if to and from.buffer:offset(span.last) + 1 >= to then must(from:pause(span.topic, span.partition, true)) end
@@ -58,15 +69,19 @@ local function print_all(from, given, ends)
     if core.caught_signal() then return 128 + core.caught_signal() end
     if not given.follow and not spans[1] or not is_endless and from:is_done() then break end
   end
+  local topic = given.key and left == room and room > 0 and from.topics and from.topics[given.topic]
+  local advice = topic and naming.advice(topic, formatted and formatted.keys, given.key) or ""
+  if advice ~= "" then text.complain("sediment cat", "no record has that key" .. advice) end
   return 0
 end
 
-local function perform(from, given)
+local function perform(from, given, store)
+  local formatted = CatFormats.new(store, given)
   if given.from then must(from:seek(given.from)) end
   must(from:note_end())
-  local ends = cat_options.narrow(from, given)
+  local ends = cat_options.narrow(from, given, formatted and formatted.wanted or given.key)
   if given.follow then core.catch_signals() end
-  return print_all(from, given, ends)
+  return print_all(from, given, ends, formatted)
 end
 
 local function tell(topic, p, from, to, message)
@@ -77,9 +92,9 @@ local function options_of(given)
   return { on_corrupt = given.skip_corrupt and tell or nil, isolation = given.uncommitted and "uncommitted" or nil }
 end
 
-local function over(from, message, code, given)
+local function over(from, message, code, given, store)
   if not from then return nil, message, code end
-  local ok, status, why, what = pcall(check.catch, perform, from, given)
+  local ok, status, why, what = pcall(check.catch, perform, from, given, store)
   from:close()
   if not ok then error(status, 0) end
   return status, why, what
@@ -109,7 +124,7 @@ function cat.execute(given)
   end
   return stores.with(given, { readonly = true }, function(store)
     local from, message, code = source_of(store, given, options)
-    return over(from, message, code, given)
+    return over(from, message, code, given, store)
   end)
 end
 

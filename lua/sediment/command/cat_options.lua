@@ -47,13 +47,13 @@ end
 --- Calls f(offset) for the matching records of a range, and returns their number.
 ---@param log any
 ---@param range table
----@param key? string
+---@param key? string|function the stored key, or a test of one
 ---@param f? fun(offset: integer, index: integer)
 ---@return integer
 local function scan(log, range, key, f)
   local count = 0
   for offset, its_key in log:records(range) do
-    if not key or its_key == key then
+    if not key or its_key == key or type(key) == "function" and key(its_key) then
       count = count + 1
       if f then f(offset, count) end
     end
@@ -68,8 +68,9 @@ end
 ---@param from integer
 ---@param to integer
 ---@param given table
+---@param key? string|function
 ---@return integer
-local function start_of_last(log, p, from, to, given)
+local function start_of_last(log, p, from, to, given, key)
   local missing, window = given.last, given.key and given.last + 10000 or given.last
   while missing > 0 and to > from do
     local range = {
@@ -77,9 +78,9 @@ local function start_of_last(log, p, from, to, given)
       isolation = given.uncommitted and "uncommitted" or nil,
       on_corrupt = given.skip_corrupt and "skip" or nil,
     }
-    missing, to, window = missing - scan(log, range, given.key), range.from, 2 * window
+    missing, to, window = missing - scan(log, range, key), range.from, 2 * window
     if missing < 0 then
-      scan(log, range, given.key, function(offset, index)
+      scan(log, range, key, function(offset, index)
         if index == 1 - missing then to = offset end
       end)
     end
@@ -90,8 +91,9 @@ end
 --- Applies --to and --last to a source that stands at --from. Raises failures as error objects.
 ---@param source table
 ---@param given table the command line
+---@param key? string|function the stored key of --key, or a test of one
 ---@return table<integer, integer> ends by partition; empty if output continues indefinitely
-function cat_options.narrow(source, given)
+function cat_options.narrow(source, given, key)
   local ends = {}
   if not given.to and not given.last then return ends end
   for topic, partitions in pairs(must(source:positions())) do
@@ -99,7 +101,7 @@ function cat_options.narrow(source, given)
       local log, number = source:log(topic, p)
       local to, log_end = resolve(log, number, given.to or "latest"), must(log:latest(number))
       if given.last then
-        local start = start_of_last(log, number, position, math.min(to, log_end), given)
+        local start = start_of_last(log, number, position, math.min(to, log_end), given, key)
         must(source:seek_partition(topic, p, start))
       end
       if given.to or not given.follow then

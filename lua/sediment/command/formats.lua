@@ -2,6 +2,8 @@
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local format = require "sediment.format"
+local registry_option = require "sediment.command.registry"
+local shown_key = require "sediment.table.shown_key"
 
 local formats = {}
 
@@ -12,7 +14,7 @@ local HELP = {
 }
 local READ_ONLY = { key = ", connect or registry.", value = ", connect, debezium or registry." }
 
---- Adds the option for keys or for values.
+--- Adds the option for keys or for values. A command that reads keys also gets --registry.
 ---@param command table
 ---@param part "key"|"value"
 ---@param writes? boolean
@@ -27,15 +29,16 @@ function formats.define(command, part, writes)
     if problem then return nil, option .. ": " .. problem end
     return name
   end)
+  if part == "key" and not writes then registry_option.define(command) end
 end
 
 --- Returns a function from text to bytes, which raises an error object with the code.
 ---@param name? string a format that can be written
----@param what string for messages
+---@param what "key"|"value"
 ---@param code string
 ---@return fun(text: string?): string?
 function formats.encoder(name, what, code)
-  local encode = name and format.new(name).encode
+  local encode = name and format.new(what, name).encode
   return function(text)
     if not (encode and text) then return text end
     local bytes, problem = encode(text)
@@ -43,5 +46,40 @@ function formats.encoder(name, what, code)
     return bytes
   end
 end
+
+--- The formats of the keys and of the values, each nil if the command line names none.
+---@param store? sediment.store
+---@param given table
+---@param on_gap? fun(problem: string) see format.new
+---@return sediment.format?, sediment.format?
+function formats.open(store, given, on_gap)
+  return given.key_format and format.new("key", given.key_format, store),
+    given.value_format and format.new("value", given.value_format, store, on_gap)
+end
+
+local function text_of(part, of, bytes, p, offset)
+  if not (of and bytes) then return bytes end
+  call.must(format.fetch(of, bytes))
+  local text, problem, code = check.catch(of.text, bytes)
+  if not code then return text end
+  local where = p and ("partition %d, offset %.0f"):format(p, offset) or "key " .. shown_key(bytes)
+  return call.fail(code, "%s: --%s-format: %s", where, part, problem)
+end
+
+--- Decodes a key, and raises an error object if it does not fit. It may wait for a schema.
+---@param of? sediment.format
+---@param bytes? string
+---@param p? integer
+---@param offset? integer
+---@return string?
+function formats.key_text(of, bytes, p, offset) return text_of("key", of, bytes, p, offset) end
+
+--- The same for a value. It returns nil for a deletion.
+---@param of? sediment.format
+---@param bytes? string
+---@param p integer
+---@param offset integer
+---@return string?
+function formats.value_text(of, bytes, p, offset) return text_of("value", of, bytes, p, offset) end
 
 return formats

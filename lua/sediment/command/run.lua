@@ -9,6 +9,7 @@ local notices = require "sediment.command.notices"
 local pending = require "sediment.base.pending"
 local plan = require "sediment.command.plan"
 local Progress = require "sediment.command.progress"
+local registry_option = require "sediment.command.registry"
 local runner = require "sediment.job.runner"
 local script = require "sediment.command.script"
 local stores = require "sediment.command.stores"
@@ -42,6 +43,7 @@ function run.define(command)
     "a topic was recreated, or unread deletions were compacted away.")
   command:option("--state-dir", "Where to keep the checkpoint of a run over a cluster or --partition; a local store keeps its own. " ..
     "Default: $XDG_STATE_HOME/sediment, or ~/.local/state/sediment."):argname("DIR"):convert(arguments.name)
+  registry_option.define(command)
   command:flag("-q --quiet", "Do not show progress.")
 end
 

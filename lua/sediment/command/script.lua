@@ -7,6 +7,7 @@ local check = require "sediment.base.check"
 local cluster_configs = require "sediment.base.cluster_configs"
 local input = require "sediment.command.input"
 local policies = require "sediment.command.policies"
+local records = require "sediment.format.records"
 local undefined = require "sediment.command.undefined"
 local offsets = require "sediment.local.offsets"
 
@@ -136,7 +137,7 @@ local FIELDS = {                          -- the type of a field, or what else i
   commit_every = "number", dead_letter = "string", on_corrupt = "function", isolation = "word",
   checkpoint = "boolean", schema = "string", rebuild = "boolean",
   order = "word", idle_ms = "number", on_tick = "function", tick_ms = "number", on_commit = "function", on_reset = "function",
-  exactly_once = "boolean",
+  exactly_once = "boolean", key_format = "format", format = "format",
 }
 local WORDS = {
   commit_every = { [false] = "false" }, on_corrupt = { fail = '"fail"', skip = '"skip"' },
@@ -153,7 +154,7 @@ end
 local function check_field(name, value)
   local is, words = FIELDS[name], WORDS[name]
   if not is then return nil, ("unknown field '%s'; the fields are %s"):format(tostring(name), table.concat(field_names(), ", ")) end
-  if type(value) == is or words and words[value] then return true end
+  if type(value) == is or is == "format" or words and words[value] then return true end
   local may = { is ~= "word" and is or nil }
   for _, word in pairs(words or {}) do may[#may + 1] = word end
   table.sort(may)
@@ -231,6 +232,8 @@ local function fill(self, given, read_configs)
   if not self.definitions then return nil, message end
   self.reads, message = to_read(given, names, self.definitions)
   if not self.reads then return nil, message end
+  message = records.problem(given, self.reads)
+  if message then return nil, message end
   for name in pairs(FIELDS) do
     if name ~= "topics" then self[name] = given[name] end
   end

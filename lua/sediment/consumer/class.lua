@@ -26,6 +26,7 @@ local reuse = require "sediment.consumer.reuse"
 ---@field poll fun(self, max: integer, timeout_ms: number): ...
 ---@field read_ahead fun(self, max: integer, timeout_ms: number, leases?: boolean): ... see
 --- consumer/iterator.lua
+---@field unread fun(self, firsts: sediment.polled) see consumer/formatted.lua
 ---@field count_leased? fun(self, count: integer)
 ---@field await_rebalance? fun(self): ... whether an empty poll may be due to a rebalance
 ---@field read_into fun(self, buffer: userdata) polls then return spans; see job/source.lua

@@ -1,11 +1,15 @@
 -- What the methods of consumers take and say, here and on a Kafka cluster. What is wrong is raised at the caller of the method that asks.
 local check = require "sediment.base.check"
+local records = require "sediment.format.records"
 
 local consumer_options = {}
 
 -- ----------------------------------------------------------------------------------------------------------------------------- opening
 
-local OPEN = { group = "string", topics = "table", auto_offset_reset = "string", isolation = "string", on_corrupt = "any" }
+local OPEN = {
+  group = "string", topics = "table", auto_offset_reset = "string", isolation = "string",
+  on_corrupt = "any", key_format = "any", format = "any",
+}
 local RESETS = { earliest = true, latest = true, none = true }
 local ISOLATIONS = { committed = false, read_committed = false, uncommitted = true, read_uncommitted = true }
 
@@ -42,8 +46,12 @@ function consumer_options.take(options)
   if type(on_corrupt) ~= "function" and on_corrupt ~= "fail" and on_corrupt ~= "skip" then
     check.refuse("consumer", 1, "on_corrupt: \"fail\", \"skip\" or a function expected, got " .. check.shown(on_corrupt), 2)
   end
+  local topics = check_topics(options.topics)
+  local problem = records.problem(options, topics)
+  if problem then check.refuse("consumer", 1, problem, 2) end
   return {
-    topics = check_topics(options.topics), group = options.group, reset = reset, uncommitted = ISOLATIONS[isolation],
+    key_format = options.key_format, format = options.format,
+    topics = topics, group = options.group, reset = reset, uncommitted = ISOLATIONS[isolation],
     on_corrupt = on_corrupt ~= "fail" and on_corrupt,
   }
 end

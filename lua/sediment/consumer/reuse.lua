@@ -72,6 +72,7 @@ return function(every, timeout_ms, of)
       topic, partition, next_fields, argument = fresh.topic, fresh.partition, open_lease(lease)
     end
     for i = 1, #FIELDS do record[FIELDS[i]] = fresh[FIELDS[i]] end
+    record.raw_key, record.raw_value = fresh.raw_key, fresh.raw_value
     return record
   end
 

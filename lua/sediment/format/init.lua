@@ -1,5 +1,7 @@
 -- Named formats of keys and values, for tables, consumers, jobs and commands.
 local check = require "sediment.base.check"
+local described = require "sediment.format.described"
+local lua_value = require "sediment.format.lua_value"
 local writable = require "sediment.format.writable"
 
 local format = {}
@@ -11,6 +13,7 @@ local format = {}
 ---@field value fun(bytes: string): any for Lua programs; nil is a deletion
 ---@field encode? fun(given: any): string?, string? the bytes, or nil and the problem
 ---@field is_number? boolean
+---@field has_keyless_events? boolean a record without a key can change the rows
 --- Gets the schema of the bytes. A bad record is no failure here, since decoding reports it.
 ---@field fetch? fun(bytes: string?): true?, string?, string?
 ---@field is_ready? fun(bytes: string?): boolean whether `fetch` has nothing to do
@@ -43,8 +46,38 @@ function format.problem(part, name)
   return ("%s expected, got %s"):format(NAMES[part], check.shown(name))
 end
 
+local function checked_json(text)
+  lua_value(text)
+  return text
+end
+
+-- For records and commands. Tables have their own JSON, which can write Lua values.
+local JSON = { name = "json", text = checked_json, value = lua_value }
+
+function JSON.encode(text) return check.catch(checked_json, text) end
+
+---@param part "key"|"value"
 ---@param name string for which `problem` has returned nil
+---@param store? any has the schemas
+---@param on_gap? fun(problem: string) see described.debezium
 ---@return sediment.format
-function format.new(name) return (assert(writable.new(check.keyword(name)))) end
+function format.new(part, name, store, on_gap)
+  name = check.keyword(name)
+  if name == "json" then return JSON end
+  if name == "registry" and not store then
+    check.or_throw(nil, "the format registry needs a store, which has the schemas", "unsupported")
+  end
+  if format.is_described(name) then return described[name](part, store, on_gap) end
+  return (assert(writable.new(name)))
+end
+
+--- Gets the schema of the bytes, if the format needs one. It may wait.
+---@param of? sediment.format
+---@param bytes? string
+---@return true?, string?, string?
+function format.fetch(of, bytes)
+  if of and of.fetch then return of.fetch(bytes) end
+  return true
+end
 
 return format

@@ -7,6 +7,7 @@ local Checkpoint = require "sediment.job.checkpoint"
 local Committer = require "sediment.job.committer"
 local dead_letters = require "sediment.job.dead_letters"
 local Expiry = require "sediment.job.expiry"
+local formats = require "sediment.job.formats"
 local merge = require "sediment.job.merge"
 local offsets = require "sediment.local.offsets"
 local Once = require "sediment.job.once"
@@ -146,6 +147,7 @@ end
 local function handle(self, span, first)
   local buffer, topic, p, began = self.source.buffer, span.topic, span.partition, self.now()
   local last = math.min(span.last, first + self.stride - 1)
+  if self.formats then last = must(formats.fetch(self.formats, buffer, span, first, last)) end
   local at, failure = record_tables.call(
     buffer, first, last, self.script.handler, self.on_record, self.state, topic, p)
   must(nil, self.host.output_failure(), "io")
@@ -316,13 +318,16 @@ end
 ---@param host sediment.job.host
 ---@return { dead_letters: integer }? report, string? message, string? code
 function runner.run(script, options, host)
+  local formatted, chosen, failure = catch(formats.apply, script, options.store, options.partition)
+  if not formatted then return nil, chosen, failure end
+  script = formatted
   local source, why, what = open_source(script, options, host)
   if not source then return nil, why, what end
   local class = script.exactly_once and Once or script.checkpoint and Checkpoint or Committer
   local committer = Committer.new(class, script, source, options, host)
   local ok, report, message, code = pcall(catch, perform, {
     script = script, options = options, host = host, source = source, committer = committer,
-    now = host.clock.monotonic_ms, stride = 1, letters = 0, committed_letters = 0,
+    now = host.clock.monotonic_ms, stride = 1, letters = 0, committed_letters = 0, formats = chosen,
   })
   committer:close()
   local closed

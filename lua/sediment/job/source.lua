@@ -228,13 +228,19 @@ local function bare(handle, index, topic, p, options)
   }, Bare)
 end
 
+--- The topic and partition that a directory's name, such as "prices-0", stands for.
+function source.name_of(dir)
+  local name = dir:gsub("/+$", ""):match "[^/]*$"
+  local topic, number = name:match "^(.+)%-(%d+)$"
+  return topic or name, tonumber(number or 0)
+end
+
 --- Of a folder. Its name, "prices-0", says what topic and partition the records are of.
 function source.of_partition(dir, options, open_partition)
   local partition, message, code = open_partition(dir)
   if not partition then return nil, message, code end
-  local name = dir:gsub("/+$", ""):match "[^/]*$"
-  local topic, number = name:match "^(.+)%-(%d+)$"
-  return bare(partition, 0, topic or name, tonumber(number or 0), options)
+  local topic, number = source.name_of(dir)
+  return bare(partition, 0, topic, number, options)
 end
 
 --- Of one partition of a topic.

@@ -1,6 +1,7 @@
 -- The store and the topics that an exactly-once job is given. Their writes go to the outbox.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local keyed = require "sediment.table.keyed"
 local partitioner = require "sediment.base.partitioner"
 local proxy = require "sediment.job.proxy"
 local reactions = require "sediment.job.reactions"
@@ -144,9 +145,10 @@ local function open_table(self, method, name, options)
   end
   local real, message, code = self.real[method](self.real, name, options)
   if not real then return nil, message, code end
-  state = tables.new(real, self.outbox)
+  local plain, keys = keyed.unwrap(real)
+  state = tables.new(plain, self.outbox)
   if on_change then state.target.is_read = true end
-  return state
+  return keyed.wrap(state, keys)
 end
 
 function Store:table(name, options) return open_table(self, "table", name, options) end

@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local consumer = require "sediment.consumer.class"
 local consumer_options = require "sediment.consumer.options"
+local formatted = require "sediment.consumer.formatted"
 local note_poll = require("sediment.kafka.transaction").note_poll
 local objects = require "sediment.kafka.objects"
 local Feed = require "sediment.kafka.consumer.feed"
@@ -125,6 +126,8 @@ function Backend:rewind(firsts, began_ms)
   end
 end
 
+function Backend:unread(firsts) self:rewind(firsts, math.huge) end
+
 function Backend:committed(topic, p) return self.feed.source:committed(topic, p) end
 function Backend.metadata_limit() return METADATA_MOST end
 
@@ -160,7 +163,8 @@ local function open(store, options)
   end
   local feed, message, code = objects.in_time(store, given.group and Feed.JOIN_MS or 0, Feed.open, store, given)
   if not feed then return nil, message, code end
-  return consumer.new(setmetatable({ store = store, life = core.life(store), feed = feed, group = given.group }, Backend))
+  local backend = { store = store, life = core.life(store), feed = feed, group = given.group }
+  return consumer.new(formatted(setmetatable(backend, Backend), given))
 end
 
 return { open = open, metadata_limit = Backend.metadata_limit }

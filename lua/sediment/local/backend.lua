@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local consumer = require "sediment.consumer.class"
+local formatted = require "sediment.consumer.formatted"
 local consumer_options = require "sediment.consumer.options"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
@@ -187,6 +188,12 @@ function Backend:take_back(share, position)
   Share.drop_reader(share)
   share.position = position
   if self.by_topic[share.topic][share.partition] == share then self.schedule:wake(touch(self, share)) end
+end
+
+function Backend:unread(firsts)
+  for topic, partitions in pairs(firsts) do
+    for p, offset in pairs(partitions) do self:take_back(self.by_topic[topic][p], offset) end
+  end
 end
 
 --- Takes back what consumer/claims.lua has noted, unless the partition has been reassigned since.
@@ -414,7 +421,7 @@ local function open(store, options)
   end
   if not self.group then
     everything(self)
-    return consumer.new(self)
+    return consumer.new(formatted(self, given))
   end
   groups.expire_now_and_then(store)
   self.commits = offsets.of_group(store, self.group)
@@ -429,7 +436,7 @@ local function open(store, options)
   if self.life.scheduler then self.commits:prepare() end
   local done
   done, message, code = begin(self)
-  if done then return consumer.new(self) end
+  if done then return consumer.new(formatted(self, given)) end
   self:close()
   return nil, message, code
 end

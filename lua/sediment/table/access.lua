@@ -8,6 +8,7 @@
 --   before_write(self, key)                returns a message and code if it cannot be written now
 --   is_inside(self)                        returns whether the caller runs within an update
 local check = require "sediment.base.check"
+local codec = require "sediment.table.codec"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local retention = require "sediment.table.retention"
@@ -63,7 +64,7 @@ access.JOB_TRANSACTION = new_signature(1, access.UNCOMMITTED, { partition = true
 ---@return boolean
 function access.covers(state, key)
   local prefix = state.prefix
-  return not (state.time or prefix and key:sub(1, #prefix) ~= prefix)
+  return not (state.time or state.is_readonly or prefix and key:sub(1, #prefix) ~= prefix)
 end
 
 --- The caller may edit the value and then fail, so nobody else has it.
@@ -119,7 +120,11 @@ end
 
 local function encode(signature, state, method, value)
   local ok, text = false, "string or finite number expected, got nil; use delete to remove a key"
-  if value ~= nil then ok, text = pcall(state.encode, value) end
+  if value ~= nil and state.format then
+    ok, text = pcall(codec.encode, state.format, value)
+  elseif value ~= nil then
+    ok, text = pcall(state.encode, value)
+  end
   if not ok then usage.reject(method, signature.shift + 2, "value: " .. check.bare(text)) end
   return text
 end
@@ -161,7 +166,7 @@ end
 function access.prepare(signature, state, method, key, value, options)
   local message, code = state.before_write(state, key)
   if message and (value ~= nil or method == "delete") then return nil, message, code end
-  if (state.encode or value == nil) and method ~= "delete" then
+  if (state.encode or state.format or value == nil) and method ~= "delete" then
     value = encode(signature, state, method, value)
   end
   state.unchecked = state.unchecked - 1

@@ -78,10 +78,16 @@ end
 ---@return number?, string?, string?
 function atomic.incr(modify, writer, state, key, step, init, ms, sync)
   local old, sum
+  local format = state.format
+  if format and not format.is_number then
+    usage.raise(("incr: the values of the format %s are not numbers"):format(format.name))
+  end
   local function decide(text, deadline, now)
     old = init
+    if text and format then text = check.catch(format.text, text) or "" end
     if text then old = parse(text) or false else deadline = ms and now + ms end
     sum = old and sum_of(old, step)
+    if format then return sum and format.encode(sum) or nil, deadline end
     return sum and (core.key(sum) or sum) or nil, deadline
   end
   local change = { method = "incr", decide = decide, options = sync and SYNC or nil }
@@ -93,7 +99,9 @@ function atomic.incr(modify, writer, state, key, step, init, ms, sync)
     return nil, "the value of key " .. shown_key(key)
       .. " is not a number, or has a space or newline around it", "invalid_record"
   end
-  return nil, "the sum for key " .. shown_key(key) .. " is too large to be exact", "too_large"
+  local problem = format and sum and " does not fit the format " .. format.name
+    or " is too large to be exact"
+  return nil, "the sum for key " .. shown_key(key) .. problem, "too_large"
 end
 
 -- ---- expire ----

@@ -1,4 +1,5 @@
 -- Converts between a record's bytes and the value that a table returns.
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local json = require "sediment.table.json"
 local shown_key = require "sediment.table.shown_key"
@@ -25,12 +26,16 @@ local function classify(failure)
   return { failure = failure, exact = exact }
 end
 
+local WHERE = "%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"
+
 ---@param topic string
 ---@param decode function
+---@param decode_key? function
 ---@return fun(value: string, key: string, partition: integer, offset: integer): any
-local function decoder(topic, decode)
+local function decoder(topic, decode, decode_key)
   -- Without a Lua caller, error(message, 2) would have no position and look like level 0.
   local call = takes_one_argument(decode) and function(value) return (decode(value)) end
+    or decode_key and function(value, key) return (decode(value, decode_key(key))) end
     or function(value, key) return (decode(value, key)) end
   return function(value, key, partition, offset)
     local ok, result = xpcall(call, classify, value, key)
@@ -38,9 +43,33 @@ local function decoder(topic, decode)
     if type(result) ~= "table" then error(result, 0) end -- Memory errors skip the handler.
     if result.exact then error(result.failure, 0) end
     local failure = result.failure:gsub("^.-sediment/table/%a+%.lua:%d+: ", "")
-    error(("%s (while decoding topic '%s', partition %d, offset %.0f, key %s)"):format(
-      failure, topic, partition, offset, shown_key(key)), 0)
+    error(WHERE:format(failure, topic, partition, offset, shown_key(key)), 0)
   end
+end
+
+--- The same for a named format, and the program's `decode` after it.
+---@param topic string
+---@param format sediment.format
+---@param decode function|false
+local function format_decoder(topic, format, decode)
+  return function(bytes, key, partition, offset)
+    local value, problem, code = check.catch(format.value, bytes)
+    if code then
+      check.or_throw(nil, WHERE:format(problem, topic, partition, offset, shown_key(key)), code)
+    end
+    if value == nil or not decode then return value end
+    return decode(value, key, partition, offset)
+  end
+end
+
+--- Raises if the value does not fit.
+---@param format sediment.format
+---@param value any
+---@return string
+function codec.encode(format, value)
+  if not format.encode then error(("the format %s cannot be written"):format(format.name), 0) end
+  local bytes, problem = format.encode(value)
+  return bytes or error(problem, 0)
 end
 
 ---@class sediment.table.codec
@@ -49,13 +78,17 @@ end
 
 ---@param topic string
 ---@param options table
+---@param format? sediment.format
 ---@return sediment.table.codec? codec
 ---@return string? message
 ---@return string? code
-function codec.new(topic, options)
-  if options.format ~= "json" then
-    return { decode = options.decode and decoder(topic, options.decode) or false, encode = false }
+function codec.new(topic, options, format)
+  local own = options.decode and decoder(topic, options.decode, options.decode_key) or false
+  if format then -- `encode` is the reverse of `decode`, so the program's function leaves none.
+    local encode = not own and function(value) return codec.encode(format, value) end
+    return { decode = format_decoder(topic, format, own), encode = encode }
   end
+  if options.format ~= "json" then return { decode = own, encode = false } end
   local found, cjson = pcall(require, "cjson")
   if not found then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
   local decode, encode = json.new(cjson, options.is_fresh)

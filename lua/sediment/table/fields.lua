@@ -15,6 +15,7 @@ local fields = {}
 ---@field name string
 ---@field decode function|false
 ---@field encode function|false
+---@field format sediment.format|false of the values, unless that is JSON
 ---@field pace function|false lets other work run during a long read
 --- memory.lua or shared.lua:
 ---@field closed boolean
@@ -54,6 +55,7 @@ local fields = {}
 --- memory.lua:
 ---@field on_change function|false
 ---@field time integer|false of a past state
+---@field is_readonly string|false why, if its key format cannot be written
 ---@field follow boolean
 ---@field prefix string|false
 ---@field is_open boolean whether anyone can read it yet
@@ -139,7 +141,7 @@ function fields.new(from, topic)
   return {
     log = from.log, scheduler = from.scheduler, store = from.store, name = from.name,
     life = from.log.life(from.store), topic = topic, decode = false, encode = false, pace = false,
-    closed = false, map = false, note = false, note_code = false,
+    format = false, closed = false, map = false, note = false, note_code = false,
     partitions = 1, positions = {}, ends = {}, changes = 0, was_deleted = false,
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,

@@ -173,6 +173,7 @@ end
 local function before_write(self, key)
   if self.decode then lending.mark(self, key) end
   if self.time then return PAST_STATE, "readonly" end
+  if self.is_readonly then return self.is_readonly, "readonly" end
   if self.prefix and key:sub(1, #self.prefix) ~= self.prefix then return "the key does not start with the table's prefix", "readonly" end
   if self.is_inside(self) then return turn.TAKEN, "busy" end
 end
@@ -180,7 +181,8 @@ end
 -- A small JSON number is the only decoded value that need not be read from the log again.
 local function stored(self, key, instant)
   local value, offset, _, p, deadline = entry(self, key, false, instant)
-  local is_exact = self.encode and check.whole(value) and math.abs(value) < 2 ^ 53
+  local is_exact = self.encode and not self.format and check.whole(value)
+    and math.abs(value) < 2 ^ 53
   if is_exact then return ("%.0f"):format(value), offset, p, deadline end
   if value == nil or not self.decode then return value, offset, p, deadline end
   local text, message, code = lookahead.fetch(self, key, p, offset)
@@ -310,7 +312,7 @@ local function new(self, options)
   for name, value in pairs {
     on_change = options.on_change or false, time = options.time or false,
     follow = options.follow or false, prefix = options.prefix or false,
-    is_open = false, unyielding_job = { state = self },
+    is_readonly = options.is_readonly or false, is_open = false, unyielding_job = { state = self },
     values = {}, live = 0, added = 0, origins = origins.new(),
     indexes = options.index and table_index.new(options.index) or false,
     versions = {}, unsettled = {}, forgotten_ms = -math.huge, kept_since = {}, malformed = false,

@@ -1,5 +1,7 @@
 -- The options of store:table, and what is misuse of them.
 local all = require "sediment.base.check"
+local format = require "sediment.format"
+local formats = require "sediment.table.formats"
 
 local table_options = {}
 
@@ -45,7 +47,8 @@ end
 local function check_boolean(name, value) return expect("boolean", name, value) end
 
 local function check_format(name, value)
-  if all.keyword(value) ~= "json" then return name .. ': "json" expected, got ' .. all.shown(value) end
+  local wrong = format.problem(name == "format" and "value" or "key", value)
+  return wrong and name .. ": " .. wrong
 end
 
 local function check_count(name, value)
@@ -65,14 +68,13 @@ local EXCLUSIVE = {
   { "at", "shared", "a past state is built in memory" },
   { "at", "snapshot", "a past state is built from the log" },
   { "at", "follow", "a past state does not change" },
-  { "format", "decode", "format chooses the decoder" },
 }
 
 local CHECKS = {
   shared = check_boolean, follow = check_boolean, format = check_format, at = check_at, cache_bytes = check_count,
   decode = check_function, on_change = check_function, index = check_functions,
   snapshot = check_snapshot, schema = check_schema, snapshot_every = check_every,
-  ordered = check_boolean, offline = check_boolean,
+  key_format = check_format, ordered = check_boolean, offline = check_boolean,
   prefix = function(name, value) return expect("string", name, value) end,
 }
 
@@ -87,6 +89,8 @@ local function problem(given, scheduler)
   for _, pair in ipairs(EXCLUSIVE) do
     if given[pair[1]] and given[pair[2]] then return ("%s cannot be combined with %s: %s"):format(pair[1], pair[2], pair[3]) end
   end
+  local wrong = formats.problem(given)
+  if wrong then return wrong end
   if given.cache_bytes and not given.shared then return "cache_bytes requires the shared option" end
   if given.ordered and not given.shared then return "ordered requires the shared option" end
   if given.offline and not given.shared then return "offline requires the shared option" end
@@ -107,13 +111,14 @@ function table_options.take(given, scheduler)
   if wrong then error("bad argument #2 to 'table' (" .. wrong .. ")", 3) end
   return {
     decode = given.decode, on_change = given.on_change, index = given.index,
+    key_format = given.key_format,
     shared = given.shared, follow = given.follow, format = all.keyword(given.format), cache_bytes = given.cache_bytes or CACHE_BYTES,
     ordered = given.ordered, offline = given.offline, is_fresh = getmetatable(given) == table_options.FRESH,
     prefix = given.prefix ~= "" and given.prefix or nil,
     time = given.at and all.position(given.at.time),
     snapshot_name = given.snapshot == true and "" or given.snapshot,
     -- What decode made is no record's value, whatever the program says of its version.
-    schema = (given.decode and "decoded " or given.format and "json-text " or "plain ") .. (given.schema or ""),
+    schema = formats.tag(given) .. " " .. (given.schema or ""),
     snapshot_every = given.snapshot_every or SNAPSHOT_EVERY,
   }
 end

@@ -167,8 +167,12 @@ end
 function table_snapshot.tell_vanished(self)
   local stale = self.stale
   if not stale then return end
-  local is_text = self.encode and ("\n" .. stale:head()):find("\njson-text ", 1, true)
+  local head = "\n" .. stale:head()
+  local is_text = self.encode and head:find("\n" .. self.schema:match "^%S+ ", 1, true)
+  -- Keys of another format cannot be compared with the table's.
+  local has_same_keys = head:match "\n(key=[%w:]+)," == self.schema:match "^(key=[%w:]+),"
   for key, value, p, _, offset in stale.next, stale do
+    if not has_same_keys then break end
     if self.values[key] == nil then self.on_change(key, nil, value and is_text and self.decode(value, key, p, offset) or value) end
   end
   stale:close()

@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local consumer_options = require "sediment.consumer.options"
 local deferred = require "sediment.table.deferred"
+local keyed = require "sediment.table.keyed"
 local ordered = require "sediment.table.ordered"
 local usage = require "sediment.base.usage"
 
@@ -37,6 +38,8 @@ Tx.__index = Tx
 local unpack = rawget(table, "unpack") or rawget(_G, "unpack")
 local RETRIES, NONE = 1000, {}
 local STARVED = "other writers keep changing the transaction's keys, or they keep expiring"
+-- A commit compares stored keys, so it would miss a change under another spelling.
+local SPELLINGS = "a transaction cannot use a table whose key_format is connect or registry"
 local OPTIONS = { retries = "count", sync = "boolean" }
 local APPEND = { headers = true, partition = true, timestamp = true, ttl = true }
 -- These failures may come from values that never existed together.
@@ -62,6 +65,7 @@ local function must(self, done, result, code)
   error(self.failure, 0)
 end
 
+-- The second result is the format of its keys, if they need one.
 local function state_of(self, attempt, method, given)
   if attempt.tables[given] ~= nil and not given.closed then return given end
   local kind = getmetatable(given)
@@ -74,7 +78,14 @@ local function state_of(self, attempt, method, given)
     given = must(self, state, state or message, code)
   end
   if given.closed then usage.raise "use after close: the table is closed" end
-  return (attempt:enlist(method, given))
+  local plain, keys = keyed.unwrap(given)
+  if (plain.real or plain).is_readonly then usage.reject(method, 1, SPELLINGS) end
+  return attempt:enlist(method, plain), keys
+end
+
+local function key_of(keys, key, method)
+  if keys then return (keyed.encode(keys, key, method, 2)) end
+  return (class.to_key(key, method))
 end
 
 ---@param state sediment.table
@@ -82,9 +93,9 @@ end
 ---@return any value
 function Tx:get(state, key)
   local attempt = attempt_of(self, "get")
-  state = state_of(self, attempt, "get", state)
-  if type(key) ~= "string" then key = class.to_key(key, "get") end
-  return (must(self, attempt:get(state, key)))
+  local real, keys = state_of(self, attempt, "get", state)
+  if keys or type(key) ~= "string" then key = key_of(keys, key, "get") end
+  return (must(self, attempt:get(real, key)))
 end
 
 --- Iterates as table:range does. The commit depends on the part that has been read.
@@ -93,21 +104,24 @@ end
 ---@return fun(): string?, any
 function Tx:range(state, options)
   local attempt = attempt_of(self, "range")
-  local real = state_of(self, attempt, "range", state)
+  local real, keys = state_of(self, attempt, "range", state)
   if not real.log.has_conditional_append then must(self, transaction.unsupported "range") end
-  local function get(key) return self:get(state, key) end
+  if keys then options = keyed.bounds(keys, options, "range", 2) end
+  local function get(key) return self:get(state, keys and keys.text(key) or key) end
   local iterate = must(self, attempt:range(real, ordered.options(real, 2, options), get))
-  return function()
+  local function step()
     attempt_of(self, "range")
     local key, value = iterate()
     must(self, true)
     return key, value
   end
+  return keys and keyed.iterator(keys, step) or step
 end
 
 local function write(self, attempt, method, state, key, value, given)
-  state = state_of(self, attempt, method, state)
-  if type(key) ~= "string" then key = class.to_key(key, method) end
+  local keys
+  state, keys = state_of(self, attempt, method, state)
+  if keys or type(key) ~= "string" then key = key_of(keys, key, method) end
   local done, text, options, change =
     access.prepare(attempt.signature, state, method, key, value, given)
   if not done then return nil, text, options end
@@ -153,9 +167,9 @@ end
 ---@return number sum
 function Tx:incr(state, key, step, options)
   local attempt = attempt_of(self, "incr")
-  state = state_of(self, attempt, "incr", state)
-  local sum, message, code = atomic.incr(attempt.modify, attempt, state,
-    class.to_key(key, "incr"), atomic.incr_arguments(attempt.signature, step, options))
+  local real, keys = state_of(self, attempt, "incr", state)
+  local sum, message, code = atomic.incr(attempt.modify, attempt, real,
+    key_of(keys, key, "incr"), atomic.incr_arguments(attempt.signature, step, options))
   return (must(self, sum, sum or message, code))
 end
 
@@ -166,8 +180,9 @@ end
 ---@return true
 function Tx:expire(state, key, ttl, options)
   local attempt = attempt_of(self, "expire")
-  must(self, atomic.expire(attempt.modify, attempt, state_of(self, attempt, "expire", state),
-    class.to_key(key, "expire"), atomic.expiry(attempt.signature, ttl, options)))
+  local real, keys = state_of(self, attempt, "expire", state)
+  must(self, atomic.expire(attempt.modify, attempt, real,
+    key_of(keys, key, "expire"), atomic.expiry(attempt.signature, ttl, options)))
   return true
 end
 

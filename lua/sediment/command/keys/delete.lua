@@ -2,6 +2,8 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
+local formats = require "sediment.command.formats"
+local naming = require "sediment.command.keys.naming"
 local shared_tables = require "sediment.command.shared_tables"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
@@ -17,29 +19,36 @@ function delete.define(command)
   arguments.writable_topic(command)
   command:argument("keys", "The keys."):argname("KEY"):args "+"
   arguments.any_store(command)
+  formats.define(command, "key", true)
 end
 
 ---@param given table
 function delete.execute(given)
+  local encode, stored = formats.encoder(given.key_format, "key", "usage"), {}
   for _, key in ipairs(given.keys) do
     if key == "--store" or key:find "^%-%-store=" then
       return nil, "every word after -- is a key; write --store before it", "usage"
     end
+    stored[key] = encode(key)
   end
   return stores.with(given, { maintains = true }, function(store)
-    call.must(store:topic(given.topic))
+    local topic, key_format = call.must(store:topic(given.topic)), formats.open(store, given)
     local state, count = shared_tables.open_kv(store, given.topic), 0
     local function summary()
       return ("deleted %s from %s"):format(text.count(count, "key"), given.topic)
     end
     for _, key in ipairs(given.keys) do
-      local is_live = state:get(key) ~= nil
-      local offset, message, code = state:delete(key)
+      local is_live = state:get(stored[key]) ~= nil
+      local advice = not is_live and naming.advice(topic, key_format, key)
+      local offset, message, code = state:delete(stored[key])
       if not offset then
         return nil, ("key %s: %s (%s)"):format(check.shown(key), message, summary()), code
       end
-      if is_live then count = count + 1
-      else text.complain("sediment delete", ("key %s was absent"):format(check.shown(key))) end
+      if is_live then
+        count = count + 1
+      else
+        text.complain("sediment delete", ("key %s was absent%s"):format(check.shown(key), advice))
+      end
     end
     text.complain("sediment delete", summary())
     return 0

@@ -2,9 +2,11 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
 local lookup = require "sediment.command.keys.lookup"
 local meter = require "sediment.command.meter"
+local naming = require "sediment.command.keys.naming"
 local notices = require "sediment.command.notices"
 local stores = require "sediment.command.stores"
 local survivors = require "sediment.command.keys.survivors"
@@ -37,6 +39,8 @@ function dump.define(command)
   local at = "The state at a time such as 2026-10-30T12:00 (UTC), @MILLISECONDS, or 2h ago."
   arguments.time(command, "--at", at, parse_time):argname "TIME"
   command:option("--prefix", "Only the keys that start with this."):argname "TEXT"
+  formats.define(command, "key")
+  formats.define(command, "value")
   arguments.json(command)
   arguments.quiet(command)
 end
@@ -47,7 +51,8 @@ end
 ---@return fun(key: string): string?, integer?, integer?, integer?, integer? entry as a table's find
 local function load(store, given)
   local topic = given.prefix and not given.at and store:topic(given.topic)
-  local found = topic and lookup.range(topic, given.prefix) or survivors.read(store, given)
+  local found = not given.key_format
+    and (topic and lookup.range(topic, given.prefix) or survivors.read(store, given))
   if found then
     return call.sorted_keys(found), function(key)
       local v = found[key]
@@ -55,22 +60,40 @@ local function load(store, given)
       return v.value --[[@as string]], v.offset, v.timestamp, v.partition, v.deadline
     end
   end
-  local state = call.must(store:table(given.topic, { at = given.at, prefix = given.prefix }))
+  local state = call.must(store:table(given.topic, {
+    at = given.at, prefix = given.prefix, key_format = given.key_format,
+  }))
   local keys = {}
   for key in state:pairs() do
     keys[#keys + 1] = key
   end
   table.sort(keys)
-  local read = given.json and state.find or state.get
+  local read = (given.json or given.value_format) and state.find or state.get
   return keys, function(key) return read(state, key) end
 end
 
 ---@param given table
 function dump.execute(given)
   return stores.with(given, { readonly = true }, function(store)
-    local keys, entry = meter.run(given, function() return load(store, given) end)
-    for _, key in ipairs(keys) do
-      local value, offset, timestamp, _, deadline = entry(key) -- It may have just expired.
+    local key_format, value_format = formats.open(store, given)
+    local query, prefix = given, ""
+    -- A table decodes the keys that have several spellings. Others keep the order of their bytes.
+    if key_format and key_format.encode then
+      query = { topic = given.topic, at = given.at, json = given.json, value_format = value_format }
+      prefix = given.prefix or ""
+    else
+      key_format = nil
+    end
+    local keys, entry = meter.run(given, function()
+      local topic = value_format and store:topic(given.topic)
+      if topic then naming.check_keyless(topic, value_format, given.at and given.at.time) end
+      return load(store, query)
+    end)
+    for _, stored in ipairs(keys) do
+      local value, offset, timestamp, p, deadline = entry(stored) -- It may have just expired.
+      local key = formats.key_text(key_format, stored) --[[@as string]]
+      value = key:sub(1, #prefix) == prefix and formats.value_text(value_format, value, p, offset)
+        or nil
       if value and given.json then
         local record = { key = key, value = value, offset = offset, timestamp = timestamp }
         -- Without the header, `produce` would keep the key forever.

@@ -1,9 +1,11 @@
 -- sediment erase
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
+local formats = require "sediment.command.formats"
 local impact = require "sediment.command.impact"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
+local naming = require "sediment.command.keys.naming"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 local units = require "sediment.admin.units"
@@ -20,6 +22,7 @@ function erase.define(command)
   arguments.topic(command)
   command:argument("keys", "The keys."):argname("KEY"):args "+"
   arguments.store(command)
+  formats.define(command, "key")
   arguments.json(command)
   arguments.quiet(command)
 end
@@ -75,22 +78,54 @@ local function show(report)
   end
 end
 
+--- Erases every spelling of the keys. The report names the absent keys as the command line has.
+---@param topic sediment.topic
+---@param given table
+---@param key_format? sediment.format
+---@param advance function
+---@return sediment.erasure
+local function erase_named(topic, given, key_format, advance)
+  local names = naming.spellings(topic, key_format, given.keys)
+  local is_present = {}
+  -- Without a match, the report comes from keys that the format cannot have, which erases nothing.
+  for _, name in ipairs(not next(names) and given.keys or {}) do names["\255" .. name] = name end
+  local report = call.must(topic:erase(call.sorted_keys(names), { on_progress = advance }))
+  for _, key in ipairs(report.absent) do names[key] = nil end
+  for _, name in pairs(names) do is_present[name] = true end
+  local absent = {}
+  for _, name in ipairs(given.keys) do absent[name] = not is_present[name] or nil end
+  report.absent = call.sorted_keys(absent)
+  return report
+end
+
+--- A key that was misnamed still has its values.
+---@param topic sediment.topic
+---@param key_format? sediment.format
+---@param absent string[]
+---@return string? problem
+local function doubt(topic, key_format, absent)
+  local hint, name = naming.hint(topic, key_format, absent, math.huge)
+  return hint and ("key '%s' was not found, so nothing was erased for it; %s"):format(name, hint)
+end
+
 ---@param given table
 function erase.execute(given)
   return stores.with(given, { appends_to = { given.topic } }, function(store)
+    local topic, key_format = call.must(store:topic(given.topic)), formats.open(store, given)
     local report = meter.run(given, function(advance)
-      local topic = call.must(store:topic(given.topic))
-      return call.must(topic:erase(given.keys, { on_progress = advance }))
+      return erase_named(topic, given, key_format, advance)
     end)
+    local problem = doubt(topic, key_format, report.absent)
     if given.json then
       json.print(report)
-    else
+    elseif not problem or report.records + report.tombstones > 0 then
       show(report)
       local tier = store:tier()
       if tier and tier.pending_deletions > 0 then
         print "  possible copies in remote objects that await deletion; see `sediment tier`"
       end
     end
+    if problem then return nil, problem, "not_found" end
     return 0
   end)
 end

@@ -2,10 +2,12 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
 local keys = require "sediment.admin.keys"
 local lookup = require "sediment.command.keys.lookup"
 local meter = require "sediment.command.meter"
+local naming = require "sediment.command.keys.naming"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -23,6 +25,8 @@ function get.define(command)
   arguments.any_store(command)
   command:flag("--history", "List all retained records of the key, as `cat` does.")
   arguments.partition_number(command)
+  formats.define(command, "key")
+  formats.define(command, "value")
   arguments.json(command)
   arguments.quiet(command)
 end
@@ -47,23 +51,38 @@ end
 
 ---@param topic sediment.topic
 ---@param given table
-local function look_up(topic, given)
+---@param key_format? sediment.format
+---@param value_format? sediment.format
+local function look_up(topic, given, key_format, value_format)
+  local wanted = naming.wanted(key_format, given.key)
+  local function decoded(r)
+    r.key = formats.key_text(key_format, r.key)
+    r.value = formats.value_text(value_format, r.value, r.partition, r.offset)
+    return r
+  end
   local record, partitions = nil, {} ---@type any, any
   given.quiet = given.quiet or given.history and core.is_terminal(io.stdout)
   meter.run(given, function(advance)
     local options = { partition = given.partition, on_progress = advance }
     if given.history then
-      keys.history(topic, given.key, options, function(found)
+      keys.history(topic, wanted, options, function(found)
         record = found
-        show(given, found)
+        show(given, decoded(found))
       end)
     else
-      record, partitions = lookup.latest(topic, given.key, given.partition)
-      if record == nil then record, partitions = keys.latest(topic, given.key, options) end
+      naming.check_keyless(topic, value_format)
+      if type(wanted) == "string" then
+        record, partitions = lookup.latest(topic, wanted, given.partition)
+      end
+      if record == nil then record, partitions = keys.latest(topic, wanted, options) end
     end
   end)
-  if not record then return nil, ("topic '%s' has no key '%s'"):format(given.topic, given.key) end
+  if not record then
+    local advice = naming.advice(topic, key_format, given.key)
+    return nil, ("topic '%s' has no key '%s'%s"):format(given.topic, given.key, advice)
+  end
   if given.history then return 0 end
+  decoded(record)
   if partitions[2] then
     local list = table.concat(partitions, ", ", 1, math.min(#partitions, 10))
       .. (partitions[11] and ", ..." or "")
@@ -84,7 +103,7 @@ end
 function get.execute(given)
   return stores.with(given, { readonly = true }, function(store)
     local topic = call.must(store:topic(given.topic))
-    return look_up(topic, given)
+    return look_up(topic, given, formats.open(store, given))
   end)
 end
 

@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local formats = require "sediment.command.formats"
 local kv = require "sediment.table.kv"
 local shared_tables = require "sediment.command.shared_tables"
 local stores = require "sediment.command.stores"
@@ -26,6 +27,8 @@ function put.define(command)
     :argname("VALUE"):args "?"
   command:flag("--stdin", "Read the value from stdin, unchanged. It must not be empty.")
   arguments.any_store(command)
+  formats.define(command, "key", true)
+  formats.define(command, "value", true)
   ttl.define(command, "Let the key expire after this time, such as 30m.")
 end
 
@@ -52,7 +55,11 @@ local function value_of(given, topic)
   local config = topic and must(topic:config()) or core.configs(kv.TOPIC_CONFIG)
   local max = config["max.message.bytes"]
   local limit = max - #given.key - (topic and 0 or FRAMING_BYTES)
-  local value = given.value or read_stdin(limit)
+  local value = given.value or read_stdin(given.value_format and 2 * limit + 2 or limit)
+  if given.value_format and given.value_format ~= "string" and not given.value then
+    value = value:gsub("\r?\n$", "")
+  end
+  value = formats.encoder(given.value_format, "value", "usage")(value) --[[@as string]]
   if #value > limit then
     call.fail("too_large", "the record is too large: max.message.bytes is %.0f", max)
   end
@@ -65,6 +72,7 @@ function put.execute(given)
     return nil, "pass either VALUE or --stdin", "usage"
   end
   if given.value == "-" and not given.ends_literally then given.value = nil end
+  given.key = formats.encoder(given.key_format, "key", "usage")(given.key)
   local is_new = stores.is_missing(given)
   local value = is_new and value_of(given)
   return stores.with(given, { create = is_new, maintains = true }, function(store)

@@ -12,6 +12,7 @@ local kafka_core = require "sediment.kafka.core"
 local open_shared = require "sediment.table.shared"
 local outage = require "sediment.kafka.outage"
 local snapshots = require "sediment.kafka.table.snapshots"
+local keyed = require "sediment.table.keyed"
 local state_table = require "sediment.table"
 
 local offline = {}
@@ -158,7 +159,7 @@ end
 function offline.open(log, scheduler, store, name, options)
   if options.offline then return open_offline(log, scheduler, store, name, options) end
   local state, message, code = state_table.open(log, scheduler, store, name, options)
-  local shared = options.shared and state --[[@as any]]
+  local shared = options.shared and keyed.unwrap(state)
   -- A later run may ask for `offline`.
   if shared and shared.writable then remember(shared, false) end
   return state, message, code

@@ -1,0 +1,101 @@
+-- The formats whose records name or contain their schema: connect, debezium and registry.
+local Reader = require "sediment.changelog.reader"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local lua_value = require "sediment.format.lua_value"
+local registry = require "sediment.registry"
+
+local described = {}
+
+local must = check.or_throw
+local MIRROR = "; convert the topic with a row mirror (sediment copy --changelog)"
+local TRUNCATION = "the format debezium cannot apply a truncation"
+local PLACEHOLDER = "the event lacks the unchanged value of the column '%s'"
+
+local function reject(problem) error(core.error(problem, "invalid_record"), 0) end
+
+local function id_of(bytes) return registry.is_framed(bytes) and bytes:sub(2, 5) end
+
+-- Gives the format `fetch` and `is_ready`, and returns what finds the codecs of its records. An id
+-- that the registry does not know is remembered until a record has failed for it.
+local function add_fetch(self, store)
+  local schemas, known, unknown = registry.of(store), {}, {}
+  function self.is_ready(bytes)
+    local id = id_of(bytes)
+    return not id or known[id] or unknown[id] ~= nil
+  end
+  function self.fetch(bytes)
+    local id = id_of(bytes)
+    if not id or known[id] then return true end
+    local done, message, code = schemas:fetch(bytes)
+    if done then done, message, code = schemas:codec(bytes) end
+    if not done and code ~= "invalid_record" then return nil, message, code end
+    known[id], unknown[id] = done and true, not done and message or nil
+    return true
+  end
+  local function codec(_, bytes)
+    local id = id_of(bytes)
+    local problem = unknown[id]
+    if not problem then return schemas:codec(bytes) end
+    unknown[id] = nil
+    return nil, problem, "invalid_record"
+  end
+  return { codec = codec }
+end
+
+---@param part "key"|"value"
+---@return sediment.format
+function described.connect(part)
+  local self, reader = { name = "connect" }, Reader.new()
+  function self.text(bytes) return (reader[part](reader, bytes)) end
+  function self.value(bytes)
+    local text, schema = reader:value(bytes)
+    return text and lua_value(text, schema)
+  end
+  return self
+end
+
+---@param store any
+---@param on_gap? fun(problem: string) is called instead of failing at a truncation or placeholder
+---@return sediment.format
+function described.debezium(_, store, on_gap)
+  local self = { name = "debezium", has_keyless_events = true }
+  local reader = Reader.new { schemas = store and add_fetch(self, store) }
+  local function row_of(bytes)
+    local change = reader:change(bytes) or {}
+    local gap = change.action == "truncate" and TRUNCATION
+      or change.unavailable and PLACEHOLDER:format(change.unavailable[1])
+    if gap then (on_gap or reject)(gap .. MIRROR) end
+    return change.row, change.schema
+  end
+  function self.text(bytes) return (row_of(bytes)) end
+  function self.value(bytes)
+    local row, schema = row_of(bytes)
+    return row and lua_value(row, schema)
+  end
+  return self
+end
+
+---@param part "key"|"value"
+---@param store any
+---@return sediment.format
+function described.registry(part, store)
+  local self = { name = "registry" }
+  local schemas = add_fetch(self, store)
+  local reader = Reader.new { schemas = schemas }
+  local function decoder(method)
+    return function(bytes)
+      local codec, at, code = schemas:codec(bytes)
+      must(codec, at, code)
+      return must(codec[method](codec, bytes, at))
+    end
+  end
+  local function key(bytes)
+    if not registry.is_framed(bytes) then must(schemas:codec(bytes)) end
+    return (reader:key(bytes))
+  end
+  self.text, self.value = part == "key" and key or decoder "json", decoder "decode"
+  return self
+end
+
+return described

@@ -1,0 +1,64 @@
+-- Converts JSON text into the Lua values that the formats return. It needs no lua-cjson.
+local core = require "sediment.core"
+local serde = require "sediment.serde"
+
+local NULL = assert(serde.compile { type = "JSON", text = "{}" }):decode "null" -- cjson.null
+local WORDS = { ["true"] = true, ["false"] = false, null = NULL }
+local NOT_FINITE = { NaN = 0 / 0, Infinity = math.huge, ["-Infinity"] = -math.huge }
+local NONE = {}
+local number_type = rawget(math, "type")
+
+local function reject(problem) error(core.error(problem, "invalid_record"), 0) end
+
+-- An integer that this Lua would round stays a string of its digits.
+local function number_of(text, schema)
+  local n = tonumber(text) or reject "the JSON has a number that cannot be read"
+  if schema.type == "double" or schema.type == "float" or text:find "[.eE]" then return n end
+  local is_exact = number_type and number_type(n) == "integer" or math.abs(n) < 2 ^ 53
+  return is_exact and n or text
+end
+
+local function string_of(text, schema)
+  local s = core.json_unquote(text) or reject "the JSON has an unpaired surrogate"
+  if schema.type == "bytes" and not schema.name then return core.from_base64(s) or s end
+  return (schema.type == "double" or schema.type == "float") and NOT_FINITE[s] or s
+end
+
+local fields_by_name = setmetatable({}, { __mode = "k" })
+
+local function fields_of(schema)
+  if not schema.fields then return NONE end
+  local fields = fields_by_name[schema]
+  if fields then return fields end
+  fields = {}
+  for _, field in ipairs(schema.fields) do fields[field.field or false] = field end
+  fields_by_name[schema] = fields
+  return fields
+end
+
+local function convert(text, schema)
+  local first = text:sub(1, 1)
+  if first == '"' then return string_of(text, schema) end
+  if WORDS[text] ~= nil then return WORDS[text] end
+  if first ~= "{" and first ~= "[" then return number_of(text, schema) end
+  local names, texts, result, fields = {}, {}, {}, fields_of(schema)
+  core.json_scan(text, 1, names, texts)
+  for i, member in ipairs(texts) do
+    local name = names[i]
+    result[name or i] =
+      convert(member, name and (fields[name] or schema.values) or schema.items or NONE)
+  end
+  return result
+end
+
+--- Raises an error object unless the text is JSON.
+---@param text string
+---@param schema? table Kafka Connect's, which tells bytes from strings
+---@return any
+return function(text, schema)
+  local first = text:find "[^ \t\r\n]" or 1
+  local after, at, expected = core.json_scan(text, first)
+  if not after then reject(("invalid JSON: %s expected at byte %d"):format(expected, at)) end
+  if text:find("[^ \t\r\n]", after) then reject "invalid JSON: there is text after the value" end
+  return convert(text:sub(first, after - 1), schema or NONE)
+end

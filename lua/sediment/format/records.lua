@@ -1,0 +1,91 @@
+-- Applies the options `key_format` and `format` to the records of a consumer or a script.
+local check = require "sediment.base.check"
+local format = require "sediment.format"
+
+local records = {}
+
+---@class sediment.format.records
+---@field keys table<string, sediment.format> by topic
+---@field values table<string, sediment.format>
+---@field may_fetch boolean
+local Records = {}
+Records.__index = Records
+
+local PARTS = { key_format = "key", format = "value" }
+
+local function problem_of(part, given, topics)
+  if type(given) ~= "table" then return format.problem(part, given) end
+  local is_read = {}
+  for _, topic in ipairs(topics) do is_read[topic] = true end
+  for topic, name in pairs(given) do
+    local problem = not is_read[topic] and "it is not an input topic" or format.problem(part, name)
+    if problem then return ("topic %s: %s"):format(check.shown(topic), problem) end
+  end
+end
+
+--- Returns what is wrong with the two options, if anything.
+---@param options table
+---@param topics string[]
+---@return string?
+function records.problem(options, topics)
+  for option, part in pairs(PARTS) do
+    local problem = options[option] ~= nil and problem_of(part, options[option], topics)
+    if problem then return option .. ": " .. problem end
+  end
+end
+
+local function by_topic(self, part, given, topics, store)
+  local formats = {}
+  for _, topic in ipairs(topics) do
+    local name = given
+    if type(given) == "table" then name = given[topic] end
+    formats[topic] = name and format.new(part, name, store)
+    self.may_fetch = self.may_fetch or name ~= nil and formats[topic].fetch ~= nil
+  end
+  return formats
+end
+
+---@param options table already checked
+---@param topics string[]
+---@param store any nil for a standalone partition
+---@return sediment.format.records? formats nil if the options name none
+function records.new(options, topics, store)
+  if not (options.key_format or options.format) then return nil end
+  local self = setmetatable({ may_fetch = false }, Records)
+  self.keys = by_topic(self, "key", options.key_format, topics, store)
+  self.values = by_topic(self, "value", options.format, topics, store)
+  return self
+end
+
+local function is_ready(of, bytes) return not (of and of.fetch) or of.is_ready(bytes) end
+
+--- Whether the record can be decoded without `fetch`.
+---@param record table
+---@return boolean
+function Records:is_ready(record)
+  return is_ready(self.keys[record.topic], record.key)
+    and is_ready(self.values[record.topic], record.value)
+end
+
+--- Gets the record's schemas. It may wait.
+---@param record table
+---@return true?, string?, string?
+function Records:fetch(record)
+  local done, message, code = format.fetch(self.keys[record.topic], record.key)
+  if not done then return nil, message, code end
+  return format.fetch(self.values[record.topic], record.value)
+end
+
+--- Converts the record in place, or raises an error object and leaves it unchanged.
+---@param record table
+---@return true
+function Records:decode(record)
+  local keys, values = self.keys[record.topic], self.values[record.topic]
+  local key, value = record.key, record.value
+  if key and keys then key = keys.text(key) end
+  if value and values then value = values.value(value) end
+  record.raw_key, record.raw_value, record.key, record.value = record.key, record.value, key, value
+  return true
+end
+
+return records

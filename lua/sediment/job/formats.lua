@@ -1,0 +1,49 @@
+-- Applies a script's `key_format` and `format`. The record buffer keeps the bytes, so dead letters
+-- and checkpoints have those.
+local records = require "sediment.format.records"
+local sources = require "sediment.job.source"
+
+local formats = {}
+
+--- Returns a script whose functions get decoded records. A record that does not fit its format
+--- fails as if the script had raised an error.
+---@param script table
+---@param store any
+---@param partition? string a standalone partition directory to read instead
+---@return table script
+---@return sediment.format.records? formats if they may have to fetch schemas
+function formats.apply(script, store, partition)
+  local topics = store and script.reads or { (sources.name_of(partition)) }
+  local chosen = records.new(script, topics, store)
+  if not chosen then return script end
+  local first = script.key and "key" or "on_record"
+  local f = script[first]
+  local function decoding(record, state)
+    chosen:decode(record)
+    return f(record, state)
+  end
+  local formatted = setmetatable({ [first] = decoding }, { __index = script })
+  return formatted, chosen.may_fetch and chosen or nil
+end
+
+--- Fetches the schemas of some records of a span. Returns the index of the last record that has
+--- them, or nil, message, code if the first has not.
+---@param chosen sediment.format.records
+---@param buffer any
+---@param span table
+---@param first integer
+---@param last integer
+---@return integer?, string?, string?
+function formats.fetch(chosen, buffer, span, first, last)
+  for i = first, last do
+    local record = buffer:record(i, span.topic, span.partition)
+    if not chosen:is_ready(record) then
+      if i > first then return i - 1 end
+      local done, message, code = chosen:fetch(record)
+      if not done then return nil, message, code end
+    end
+  end
+  return last
+end
+
+return formats
