@@ -354,7 +354,7 @@ describe("docs/cli.md", function()
       assert(text:find("| `" .. name .. "[ `]"), name .. " is not in docs/cli.md")
       n = n + 1
     end
-    assert.equal(21, n)
+    assert.equal(23, n)
     local commands = disk.read(root .. "lua/sediment/command/init.lua"):match "COMMANDS = (%b{})"
     for name in commands:gmatch '"(%l+)"' do assert(text:find("`sediment " .. name, 1, true), name .. " is not in docs/cli.md") end
   end)

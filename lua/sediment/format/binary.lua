@@ -78,7 +78,9 @@ end
 
 binary.int32 = { number = int32_number, stored = "4 bytes", spelled = "an integer of 32 bits" }
 
-function binary.int32.text(bytes) return #bytes == 4 and ("%d"):format(int32_number(bytes)) or nil end
+function binary.int32.text(bytes)
+  return #bytes == 4 and ("%d"):format(int32_number(bytes)) or nil
+end
 
 function binary.int32.bytes(text)
   local n = text:find "^%-?%d+$" and #text <= 11 and tonumber(text)
@@ -127,7 +129,9 @@ end
 
 binary.double = { number = double_number, stored = "8 bytes", spelled = "a number" }
 
-function binary.double.text(bytes) return #bytes == 8 and double_text(double_number(bytes)) or nil end
+function binary.double.text(bytes)
+  return #bytes == 8 and double_text(double_number(bytes)) or nil
+end
 
 function binary.double.bytes(text)
   if SPECIAL[text] then return SPECIAL[text] end

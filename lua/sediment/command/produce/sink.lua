@@ -151,7 +151,9 @@ function Sink:append(key, value, timestamp, headers)
     local warning = "the deadline header %.0f is read as milliseconds, so the key expired at %s"
     self:warn(warning, deadline, text.time(deadline))
   end
-  if headers and self.is_synchronous and not self.has_deadlines then enable_expiry(self, headers) end
+  if headers and self.is_synchronous and not self.has_deadlines then
+    enable_expiry(self, headers)
+  end
   options.timestamp, options.headers, options.ttl = timestamp, headers, value and given.ttl
   if timestamp and timestamp >= 0 then
     self.oldest = math.min(self.oldest or timestamp, timestamp)
