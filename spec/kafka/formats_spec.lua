@@ -33,4 +33,32 @@ describe("named formats on a cluster", function()
     assert(consumer:seek(name, 0, 2))
     assert.equal(3, consumer:records { follow = true, timeout_ms = 10000 }().value)
   end)
+
+  it("do the same under a scheduler", function()
+    if not pcall(require, "luv") then return pending "needs luv" end
+    local topic, _, name = real.topic_of()
+    for _, value in ipairs { long(1), long(2), "bad", long(4) } do
+      assert(topic:append("k", value))
+    end
+    local store = assert(require("sediment").open(real.PATH, { scheduler = "luv" }))
+    local seen, failure = {}, "it has not finished"
+    local function consume()
+      local consumer = assert(store:consumer { topics = { name }, format = "int64" })
+      repeat
+        local list, _, code = consumer:poll { timeout_ms = 10000 }
+        for _, record in ipairs(list or {}) do seen[#seen + 1] = record.value end
+        seen[#seen + 1] = code
+      until not (list and list[1])
+      seen[#seen + 1] = consumer:position(name)
+      assert(consumer:seek(name, 0, 3))
+      seen[#seen + 1] = consumer:poll { timeout_ms = 10000 }[1].value
+    end
+    coroutine.wrap(function()
+      failure = select(2, pcall(consume))
+      store:close()
+    end)()
+    require("luv").run()
+    assert.is_nil(failure)
+    assert.same({ 1, 2, "invalid_record", 2, 4 }, seen)
+  end)
 end)

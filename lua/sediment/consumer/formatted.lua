@@ -1,5 +1,4 @@
--- Gives a consumer's backend the options `key_format` and `format`. The backend provides
--- `unread(self, firsts)`, which takes back what a poll has just returned.
+-- The options `key_format` and `format` of a consumer.
 --
 -- Nothing here waits while it holds records: the host may drop the coroutine, or another may
 -- commit. So records are taken back before their schema is fetched, and then read again.
@@ -7,7 +6,34 @@ local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local records = require "sediment.format.records"
 
+local formatted = {}
+
 local BAD_RECORD = "%s-%d@%.0f: %s; call seek() to skip the record"
+
+--- Decodes records in place. Returns the index of the first one that it cannot decode, and the
+--- error, unless that record only lacks its schema.
+---@param formats sediment.format.records
+---@param list table[]
+---@return integer? index, any raised
+function formatted.decode(formats, list)
+  for i, record in ipairs(list) do
+    local ok, raised = formats:is_ready(record), nil
+    if ok then ok, raised = pcall(formats.decode, formats, record) end
+    if not ok then return i, raised end
+  end
+end
+
+--- For a record that `decode` has stopped at, once it has been taken back. Returns true if it is
+--- worth reading again.
+---@param formats sediment.format.records
+---@param record table
+---@param raised any
+---@return true?, string?, string?
+function formatted.resolve(formats, record, raised)
+  if not raised then return formats:fetch(record) end
+  local _, problem, code = check.catch(error, raised, 0)
+  return nil, BAD_RECORD:format(record.topic, record.partition, record.offset, problem), code
+end
 
 local function take_back(backend, list, from)
   local firsts = {}
@@ -18,30 +44,16 @@ local function take_back(backend, list, from)
   backend:unread(firsts)
 end
 
--- Returns the first record that it cannot decode, and why, unless that only lacks its schema.
-local function decode_all(backend, formats, list)
-  for i, record in ipairs(list) do
-    local ok, raised = formats:is_ready(record), nil
-    if ok then ok, raised = pcall(formats.decode, formats, record) end
-    if not ok then
-      take_back(backend, list, i)
-      return record, raised
-    end
-  end
-end
-
 local function read(backend, formats, read_raw, max, timeout_ms)
   while true do
     local list, second, code = read_raw(backend, max, timeout_ms)
     if not list then return nil, second, code end
-    local record, raised = decode_all(backend, formats, list)
-    if list[1] or not record then return list, second end
-    if raised then
-      local _, problem, why = check.catch(error, raised, 0)
-      return nil, BAD_RECORD:format(record.topic, record.partition, record.offset, problem), why
-    end
+    local stop, raised = formatted.decode(formats, list)
+    local record = list[stop]
+    if stop then take_back(backend, list, stop) end
+    if stop ~= 1 then return list, second end
     local done, message
-    done, message, code = formats:fetch(record)
+    done, message, code = formatted.resolve(formats, record, raised)
     if not done then return nil, message, code end
     if backend.closed or backend.life.closed then
       return nil, "the consumer was closed during the poll", "closed"
@@ -49,11 +61,12 @@ local function read(backend, formats, read_raw, max, timeout_ms)
   end
 end
 
---- Returns the backend.
+--- Makes a backend decode its records, and returns it. The backend provides
+--- `unread(self, firsts)`, which takes back what a poll has just returned.
 ---@param backend table
 ---@param given table the checked options of store:consumer
 ---@return table
-return function(backend, given)
+function formatted.attach(backend, given)
   local formats = records.new(given, given.topics, backend.store)
   if not formats then return backend end
   local poll, read_ahead = backend.poll, backend.read_ahead
@@ -64,3 +77,5 @@ return function(backend, given)
   end
   return backend
 end
+
+return formatted

@@ -164,7 +164,7 @@ local function open(store, options)
   local feed, message, code = objects.in_time(store, given.group and Feed.JOIN_MS or 0, Feed.open, store, given)
   if not feed then return nil, message, code end
   local backend = { store = store, life = core.life(store), feed = feed, group = given.group }
-  return consumer.new(formatted(setmetatable(backend, Backend), given))
+  return consumer.new(formatted.attach(setmetatable(backend, Backend), given))
 end
 
 return { open = open, metadata_limit = Backend.metadata_limit }

@@ -421,7 +421,7 @@ local function open(store, options)
   end
   if not self.group then
     everything(self)
-    return consumer.new(formatted(self, given))
+    return consumer.new(formatted.attach(self, given))
   end
   groups.expire_now_and_then(store)
   self.commits = offsets.of_group(store, self.group)
@@ -436,7 +436,7 @@ local function open(store, options)
   if self.life.scheduler then self.commits:prepare() end
   local done
   done, message, code = begin(self)
-  if done then return consumer.new(formatted(self, given)) end
+  if done then return consumer.new(formatted.attach(self, given)) end
   self:close()
   return nil, message, code
 end

@@ -3,7 +3,9 @@
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local consumer_options = require "sediment.consumer.options"
+local formatted = require "sediment.consumer.formatted"
 local iterator = require "sediment.consumer.iterator"
+local record_formats = require "sediment.format.records"
 local reuse = require "sediment.consumer.reuse"
 local Feed = require "sediment.kafka.consumer.feed"
 local core = require "sediment.core"
@@ -78,6 +80,26 @@ end
 
 local function forward(name) return checked(name, function(self, ...) return ask(self, name, ...) end) end
 
+-- Records are decoded here, since this thread has the store's schemas. The agent takes back a whole
+-- poll that was not had, so the records before one that cannot be decoded are asked for again.
+local function poll_slice(self, max, slice)
+  while true do
+    local list, message, code = ask_for(self, slice, "poll", { max = max, timeout_ms = slice })
+    if not (list and self.formats) then return list, message, code end
+    local stop, raised = formatted.decode(self.formats, list)
+    if not stop then return list end
+    self.had = self.had - 1
+    if stop == 1 then
+      local done
+      done, message, code = formatted.resolve(self.formats, list[1], raised)
+      if not done then return nil, message, code end
+    else
+      max = stop - 1
+    end
+    slice = SLICE_MS -- The records have to be fetched again.
+  end
+end
+
 -- In slices. An exiting worker does not wait: what is there comes.
 local function poll(self, max, timeout_ms)
   local until_ms = core.monotonic_ms() + timeout_ms
@@ -85,7 +107,7 @@ local function poll(self, max, timeout_ms)
   while true do
     local left = self.scheduler:stopping() and 0 or math.max(0, until_ms - core.monotonic_ms())
     local slice = math.floor(math.min(left, SLICE_MS))
-    local list, message, code = ask_for(self, slice, "poll", { max = max, timeout_ms = slice })
+    local list, message, code = poll_slice(self, max, slice)
     if not list or list[1] or left <= SLICE_MS then
       return note_poll(kafka_core.life(self.store.writer), self.backend, witnesses, list, message, code)
     end
@@ -138,11 +160,17 @@ end
 --- store:consumer(options), within so long, and as long as a group may wait for its members
 local function open(store, ms, options)
   local grouped = type(options) == "table" and options.group
+  local formats
+  if type(options) == "table" and (options.key_format ~= nil or options.format ~= nil) then
+    local given = consumer_options.take(options)
+    formats = record_formats.new(given, given.topics, store)
+    options = check.copy_with(check.copy_with(options, "key_format"), "format")
+  end
   local kept, message, code = store.agents:keep(ms + (grouped and Feed.JOIN_MS or 0), name_of(options), "consumer", options)
   if not kept then return nil, message, code end
   local self = setmetatable({
     store = store, scheduler = store.scheduler, name = options.group or "no group",
-    kept = kept, grouped = options.group or false, closed = false,
+    kept = kept, grouped = options.group or false, closed = false, formats = formats,
     now = nil,                            -- the question that is under way
     asked = 0, had = 0,                   -- numbers of calls: the last one, and the last one whose answer was taken
   }, store.classes.consumer)
