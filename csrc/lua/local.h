@@ -170,6 +170,7 @@ void sdml_add_checkpoints(lua_State *L);
 void sdml_add_json(lua_State *L);
 void sdml_add_json_text(lua_State *L);
 void sdml_add_decoder(lua_State *L);
+void sdml_add_json_read(lua_State *L);
 void sdml_add_buffer(lua_State *L);
 void sdml_add_polling(lua_State *L);
 void sdml_add_lease(lua_State *L);

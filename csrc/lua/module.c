@@ -146,6 +146,7 @@ static void add_functions(lua_State *L) {
   sdml_add_json(L);
   sdml_add_json_text(L);
   sdml_add_decoder(L);
+  sdml_add_json_read(L);
   sdml_add_buffer(L);
   sdml_add_polling(L);
   sdml_add_lease(L);

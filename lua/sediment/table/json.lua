@@ -99,9 +99,11 @@ local function from_token(cjson, token, parent, key, is_strict)
     if not getmetatable(array) then arrays[array] = true end
     return array
   end
-  local value, is_standard = number_of(cjson, token)
+  local is_integer = #token <= 40 and token:find "^%-?[1-9]%d*$"
+  local value, is_standard = is_integer and tonumber(token), true
+  if not value then value, is_standard = number_of(cjson, token) end
   if is_strict and not is_standard then error("invalid number " .. token) end
-  if is_coarse(value) and token:find "^%-?%d+$" then
+  if is_coarse(value) and (is_integer or token:find "^%-?%d+$") then
     if is_strict then
       digits[parent] = digits[parent] or {}
       digits[parent][key] = token
@@ -114,6 +116,15 @@ local function from_token(cjson, token, parent, key, is_strict)
     spellings[parent][key] = { value = value, text = token }
   end
   return value
+end
+
+---@param t table that has `digits`
+local function note_strings(t)
+  local strings, integers = {}, digits[t]
+  for key, item in next, t do
+    if type(item) == "string" and not integers[key] then strings[key] = item end
+  end
+  quoted[t] = strings
 end
 
 --- Replaces the placeholders, and marks the arrays, which the program may empty.
@@ -136,11 +147,7 @@ local function restore(cjson, t, tokens, is_strict)
       end
     end
   end
-  if not digits[t] then return end
-  quoted[t] = {}
-  for key, item in next, t do
-    if type(item) == "string" and not digits[t][key] then quoted[t][key] = item end
-  end
+  if digits[t] then note_strings(t) end
 end
 
 ---@param cjson table
@@ -157,6 +164,21 @@ local function decode(cjson, text, is_strict)
   local root = { value }
   restore(cjson, root, tokens, is_strict)
   return root[1]
+end
+
+--- Converts the numbers that core.json_read has left as text.
+---@param cjson table
+---@param places any[] the parent and the key of each
+---@param is_strict? boolean
+local function convert_deferred(cjson, places, is_strict)
+  for i = 1, #places, 2 do
+    local t, key = places[i], places[i + 1]
+    t[key] = from_token(cjson, t[key], t, key, is_strict)
+  end
+  for i = 1, is_strict and #places or 0, 2 do
+    local t = places[i]
+    if digits[t] and not quoted[t] then note_strings(t) end
+  end
 end
 
 --- Finds the coarse numbers of a table by value, since the program may have moved them. If two
@@ -333,7 +355,15 @@ end
 function json.new(module, is_strict)
   local cjson = module.new() -- The program's settings must not change what is stored.
   if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
-  return function(text) return decode(cjson, text, is_strict) end, function(value)
+  local read, null = core.json_read, cjson.decode "null"
+  local array_meta = getmetatable(cjson.decode "[]")
+  local function decode_text(text)
+    local value, places = read(text, null, array_meta, arrays, spellings)
+    if value == nil then return decode(cjson, text, is_strict) end
+    if places then convert_deferred(cjson, places, is_strict) end
+    return value
+  end
+  return decode_text, function(value)
     local e = {
       cjson = cjson, is_strict = is_strict, parts = {}, count = 0, coarse = {}, moved = {},
       moved_numbers = {},
