@@ -40,7 +40,7 @@ typedef struct sdm_member {
 
 typedef struct sdm_type {
   sdm_kind kind;
-  int32_t size;  /* of a fixed type, or -1 */
+  int32_t size;  /* of a fixed type; 1 for a time with infinities; or -1 */
   int32_t scale; /* of a decimal; a time's units per second; 1 for a closed enum */
   int32_t count;
   const sdm_member *members;

@@ -37,7 +37,7 @@ static void leave_c_locale(locale_t before) {
 static int short_decimals(double size, bool is_single, uint64_t *digits) {
   if (size != 0 && (size < 1e-4 || (is_single && size >= 1e7))) return -1;
   for (int decimals = 0; decimals <= EXACT_DIGITS && size * TENS[decimals] < 1e15; decimals++) {
-    *digits = (uint64_t)(int64_t)(size * TENS[decimals] + 0.5);
+    *digits = (uint64_t)(int64_t)(size * TENS[decimals] + 0x1p52 - 0x1p52); /* ties to even */
     double back = (double)(int64_t)*digits / TENS[decimals];
     if (is_single ? (float)back == (float)size : back == size) return decimals;
   }

@@ -77,7 +77,8 @@ function describe(w, t, depth)
     add(w, is_unnamed and '"type":"string"' or '"type":"any"')
     return t
   end
-  add(w, '"type":"' .. TYPES[t.base] .. '"' .. annotations(t))
+  t.annotations = t.annotations or annotations(t)
+  add(w, '"type":"' .. TYPES[t.base] .. '"' .. t.annotations)
   if t.base == "enum" then return t end
   local members = {}
   if t.base == "record" then
@@ -95,7 +96,7 @@ function describe(w, t, depth)
     members[1] = { type = describe(w, t.members[1].type, depth + 1) }
     add(w, "}")
   end
-  return { kind = t.base, size = t.size, members = members }
+  return { kind = t.base, size = t.base == "bytes" and t.size or nil, members = members }
 end
 
 ---@param root sediment.serde.avro_type

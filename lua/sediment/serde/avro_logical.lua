@@ -5,12 +5,13 @@ local logical = {}
 local CONNECT, DEBEZIUM = "org.apache.kafka.connect.data.", "io.debezium.time."
 local MILLI, MICRO, NANO = 1000, 1000000, 1000000000
 
--- The underlying type, the kind, its units per second, and its name in a Connect schema.
+-- The underlying type, the kind, its units per second, and its name in a Connect schema. Connect
+-- has no number for a timestamp with a zone.
 local TIMES = {
   ["date"] = { "int", "date", 1, CONNECT .. "Date" },
   ["time-millis"] = { "int", "time", MILLI, CONNECT .. "Time" },
   ["time-micros"] = { "long", "time", MICRO, DEBEZIUM .. "MicroTime" },
-  ["timestamp-millis"] = { "long", "instant", MILLI, CONNECT .. "Timestamp" },
+  ["timestamp-millis"] = { "long", "instant", MILLI },
   ["timestamp-micros"] = { "long", "instant", MICRO },
   ["timestamp-nanos"] = { "long", "instant", NANO },
   ["local-timestamp-millis"] = { "long", "local_time", MILLI, DEBEZIUM .. "Timestamp" },
@@ -19,6 +20,7 @@ local TIMES = {
 }
 
 local BY_CONNECT_NAME = {
+  [CONNECT .. "Timestamp"] = TIMES["local-timestamp-millis"],
   [DEBEZIUM .. "Date"] = TIMES.date,
   [DEBEZIUM .. "Time"] = TIMES["time-millis"],
   [DEBEZIUM .. "NanoTime"] = { "long", "time", NANO },
@@ -67,6 +69,7 @@ function logical.apply(t, source)
   if known and known[1] == t.base then
     t.kind, t.scale = known[2], known[3]
     t.connect_name = BY_CONNECT_NAME[given] and given or known[4]
+    if BY_CONNECT_NAME[given] and t.scale then t.size = 1 end -- See read_time in avro.c.
   elseif t.base == "record" then
     local is_decimal = (given or t.name) == "io.debezium.data.VariableScaleDecimal"
     if is_decimal and has_scale_and_value(t) then t.kind = "scaled_decimal" end

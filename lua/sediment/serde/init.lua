@@ -2,6 +2,7 @@
 local avro = require "sediment.serde.avro"
 local avro_connect = require "sediment.serde.avro_connect"
 local program = require "sediment.serde.program"
+local protobuf = require "sediment.serde.protobuf"
 
 local serde = {}
 
@@ -100,7 +101,7 @@ local function compile(schema, kind)
     roots[1], codec.connect_schema = root, text
     if unconverted ~= root then roots[2], codec.connect_root = unconverted, 1 end
   elseif kind == "PROTOBUF" then
-    program.reject("Protobuf is not supported", nil, "unsupported")
+    roots[1] = protobuf.compile(with_references(schema))
   end
   codec.run = program.load(roots, array_meta())
   return setmetatable(codec, Codec)
@@ -119,7 +120,8 @@ function serde.compile(schema)
   if ok then return result end
   local rejection = result --[[@as any]]
   if type(rejection) ~= "table" or not rejection.problem then error(rejection, 0) end
-  return nil, ("cannot use the %s schema: %s"):format(TITLES[kind], rejection.problem), rejection.code
+  return nil, ("cannot use the %s schema: %s"):format(TITLES[kind], rejection.problem),
+    rejection.code
 end
 
 return serde

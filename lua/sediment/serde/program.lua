@@ -27,7 +27,7 @@ end
 ---@field flags? integer
 ---@field oneof? integer
 
----@alias sediment.serde.run fun(bytes: string, at: integer, root: integer, mode: integer): any, string?, string?
+---@alias sediment.serde.run fun(bytes: string, at: integer, root: integer, mode: integer): ...
 
 --- Stops the compiler. `sediment.serde.compile` returns the problem.
 ---@param problem string
