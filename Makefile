@@ -365,7 +365,7 @@ deployment:  ## run the rates job with nginx, a sidecar and the command (needs r
 
 # ---- hostile bytes: each of FUZZ_TARGETS is a program of libFuzzer (V=fuzz), and one that replays files ----
 
-FUZZ_TARGETS := manifest table checkpoint batch codecs files config control partition store import
+FUZZ_TARGETS := manifest table checkpoint batch codecs files config control partition store import serde text
 FUZZ_FOLDERS := control partition store import
 FUZZ_HELPERS := $(addprefix $(B)/spec/,fuzz/mend.o fuzz/input.o fuzz/ask.o fuzz/use.o sim/disk.o sim/disk_crash.o)
 SANITIZE_fuzz := -O1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
@@ -383,10 +383,11 @@ $(FUZZ_TARGETS:%=$(O)/fuzz-%): $(O)/fuzz-%: $(B)/spec/fuzz/%.o $(FUZZ_HELPERS) $
 
 $(FUZZ_FOLDERS:%=$(O)/fuzz-%): $(B)/spec/fuzz/mutate.o
 
-# This target also decodes into Lua.
-$(B)/spec/fuzz/checkpoint.o: override CPPFLAGS += $(CFLAGS_5.4)
-$(O)/fuzz-checkpoint $(O)/replay-checkpoint: LDLIBS += $(O)/libsediment.a $(CODEC_LIBS) $(LIBS_5.4)
-$(O)/fuzz-checkpoint $(O)/replay-checkpoint: $(LUA_SRC:csrc/%.c=$(B)/5.4/obj/%.o)
+# These targets also decode into Lua.
+FUZZ_LUA := $(foreach t,checkpoint serde,$(O)/fuzz-$(t) $(O)/replay-$(t))
+$(B)/spec/fuzz/checkpoint.o $(B)/spec/fuzz/serde.o: override CPPFLAGS += $(CFLAGS_5.4)
+$(FUZZ_LUA): LDLIBS += $(O)/libsediment.a $(CODEC_LIBS) $(LIBS_5.4)
+$(FUZZ_LUA): $(LUA_SRC:csrc/%.c=$(B)/5.4/obj/%.o)
 
 $(O)/fuzz-seeds: $(B)/spec/fuzz/seeds.o $(FUZZ_HELPERS) $(O)/libsediment.a
 	$(LINK) $(FUZZ_WRAP) -o $@ $^ $(LDLIBS)
@@ -457,6 +458,19 @@ kafka:  ## test against Kafka's own code and real brokers (N=300 SEED=1 LUA=lua5
 	@sh tools/install-deps.sh kafka
 	@$(MAKE) $(PARALLEL) built
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' LUA='$(if $(findstring command,$(origin LUA)),$(LUA))' sh tools/run-kafka.sh '$(N)' '$(SEED)'
+
+# The test oracles of sediment.serde.
+ORACLES := build/serde-venv
+$(ORACLES)/installed:
+	@python3 -m venv $(ORACLES) && $(ORACLES)/bin/pip -q install fastavro==1.14.0 protobuf==7.37.1
+	@touch $@
+
+.PHONY: decoders
+decoders: $(ORACLES)/installed  ## compare the decoders with fastavro and Google's protobuf (N=300 SEED=1)
+	@sh tools/check-numbers.sh N '$(N)' SEED '$(SEED)'
+	@$(MAKE) $(PARALLEL) built
+	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
+	  $(ORACLES)/bin/python -B spec/serde/oracle/compare.py '$(SEED)' '$(N)' "$$lua") || exit 1; done
 
 # ---- using it ----
 
@@ -567,6 +581,14 @@ bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release
 	@release=$$(sh tools/build-commit.sh 829903c '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
 	  LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUAJIT)' bench/wakeups/init.lua "$$release"
 	@$(MAKE) bench-compare BASE=829903c ROUNDS=7
+
+.PHONY: bench-changelogs
+bench-changelogs:  ## compare the decoders and Debezium's events with lua-cjson
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@for script in bench/decoders.lua $(wildcard bench/changelogs.lua); do \
+	  for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
+	    LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" "$$lua" $$script) || exit 1; done; done
 
 .PHONY: bench-tiering
 bench-tiering:  ## move data through a failing S3 server, and compare scans with curl (MB=5120)
