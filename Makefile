@@ -35,7 +35,7 @@ show = $(if $(VERBOSE)$(SILENT),,@echo '  $(1) $(patsubst $(O)/%,%,$(patsubst $(
 
 # These goals compile nothing themselves, so they leave the record of detected codecs alone.
 PROBE := $(filter-out clean help deps env rock install-rock uninstall torture kills lifecycle fuzz nginx \
-  kafka bench-nginx bench-kafka,$(GOALS))
+  kafka changelogs bench-nginx bench-kafka,$(GOALS))
 
 # Each Lua whose headers are found gets modules. CFLAGS_5.4=-IDIR and the like name other headers.
 KINDS := 5.4 luajit 5.5 5.3
@@ -459,6 +459,7 @@ kafka:  ## test against Kafka's own code and real brokers (N=300 SEED=1 LUA=lua5
 	@$(MAKE) $(PARALLEL) built
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' LUA='$(if $(findstring command,$(origin LUA)),$(LUA))' sh tools/run-kafka.sh '$(N)' '$(SEED)'
 
+<<<<<<< HEAD
 # The test oracles of sediment.serde.
 ORACLES := build/serde-venv
 $(ORACLES)/installed:
@@ -471,6 +472,14 @@ decoders: $(ORACLES)/installed  ## compare the decoders with fastavro and Google
 	@$(MAKE) $(PARALLEL) built
 	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
 	  $(ORACLES)/bin/python -B spec/serde/oracle/compare.py '$(SEED)' '$(N)' "$$lua") || exit 1; done
+=======
+.PHONY: changelogs
+changelogs:  ## test row mirrors on real PostgreSQL, MariaDB and Debezium (SECONDS=30 SEED=1)
+	@$(CHECK_NUMBERS)
+	@sh tools/install-deps.sh changelogs
+	@$(MAKE) $(PARALLEL) built
+	@LUA='$(LUA)' spec/changelogs/run all '$(SEED)' '$(or $(SECONDS),30)'
+>>>>>>> 613e450a (wip)
 
 # ---- using it ----
 

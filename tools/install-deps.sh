@@ -58,6 +58,7 @@ look() {
     has_argparse "${LUA54:-lua5.4}" || [ "$scope" != build ] || missing wish lua-argparse 'parses the arguments of the sediment command'
     have gzip || missing need gzip "unpacks the example's data"
     if [ "$scope" = kafka ]; then look_for_kafka; fi
+    if [ "$scope" = changelogs ]; then look_for_kafka; look_for_databases; fi
     if [ "$scope" = test-full ]; then look_for_full; fi
     if [ "$scope" = fuzz ]; then look_for_clang; fi
     if [ "$scope" = bench ]; then look_for_load; fi
@@ -134,6 +135,14 @@ look_for_kafka() {
     have mvn || missing need maven "fetches Kafka's jars"
     have kcat || missing need kcat 'talks to a broker'
     have python3 || missing need python3 'runs the comparison'
+}
+
+look_for_databases() {
+    have initdb || ls /usr/lib/postgresql/*/bin/initdb > /dev/null 2>&1 || missing need postgresql 'a database'
+    { have mariadbd || have /usr/sbin/mariadbd; } && have mariadb-install-db && have mariadb || missing need mariadb-server 'a database'
+    header librdkafka/rdkafka.h rdkafka || missing need librdkafka-dev 'reads from the broker'
+    has_module cjson || missing need lua-cjson 'reads the change events of an example'
+    has_module argparse || missing need lua-argparse 'parses the arguments of the sediment command'
 }
 
 # The runtime has packages by clang's version; clang itself recommends the one that fits.
