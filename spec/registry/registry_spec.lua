@@ -1,0 +1,235 @@
+-- Fetching and saving schemas, against mock.py.
+local disk = require "disk"
+local registry = require "sediment.registry"
+local scripts = require "scripts"
+local sediment = require "sediment"
+local support = require "support"
+
+local has_cjson, cjson = pcall(require, "cjson")
+if not (has_cjson and pcall(require, "sediment.registry.http")) then
+  return pending "needs libcurl and lua-cjson"
+end
+
+local function framed(id, body) return "\0\0\0\0" .. string.char(id) .. (body or "\2") end
+
+local function record(name, field, kind)
+  return ('{"type":"record","name":"%s","fields":[{"name":"%s","type":"%s"}]}')
+    :format(name, field, kind or "long")
+end
+
+local A, B = record("A", "a"), record("B", "b")
+local REFERENCE = { name = "A", subject = "a/b c", version = 2 }
+
+local function decoded(schemas, bytes)
+  local codec, at = assert(schemas:codec(bytes))
+  return assert(codec:json(bytes, at))
+end
+
+local function code_of(result, _, code) return result == nil and code end
+
+describe("the schema registry", function()
+  local dir, url, routes, servers
+
+  local function start(...)
+    local command = ("exec python3 '%s/spec/registry/mock.py' '%s' "):format(scripts.root, dir)
+    local pipe = assert(io.popen(command .. table.concat({ ... }, " ")))
+    local port, pid = pipe:read():match "(%d+) (%d+)"
+    servers[#servers + 1] = { pipe = pipe, pid = pid }
+    return "127.0.0.1:" .. port
+  end
+
+  local function stop()
+    local server = table.remove(servers)
+    os.execute("kill " .. server.pid)
+    server.pipe:close()
+  end
+
+  local function serve(target, body, route)
+    routes[target] = route or {}
+    routes[target].body = type(body) == "table" and cjson.encode(body) or body
+    disk.write(dir .. "/routes.json", cjson.encode(routes))
+  end
+
+  local function open(options, path)
+    return registry.of(support.open(path, { registry = options }))
+  end
+
+  local function command(...) return scripts.sediment(dir, ...) end
+
+  setup(function()
+    dir, servers = scripts.directory(), {}
+    url = "http://" .. start()
+  end)
+
+  teardown(function()
+    while servers[1] do stop() end
+    scripts.remove(dir)
+  end)
+
+  before_each(function()
+    routes = {}
+    serve("/schemas/ids/1", { schema = A })
+    serve("/other/schemas/ids/1", { schema = B })
+    serve("/schemas/ids/9", { error_code = 40403 }, { status = 404 })
+    disk.write(dir .. "/requests", "")
+  end)
+
+  after_each(function() support.cleanup() end)
+
+  it("fetches a schema once, and then works offline and in a backup", function()
+    local path, backup = support.path(), support.path()
+    local schemas = open({ url = url }, path)
+    assert.equal("not_found", code_of(schemas:codec(framed(1))))
+    assert(schemas:fetch(framed(1)))
+    assert(open({ url = url .. "/" }, path):fetch(framed(1)))
+    assert.equal("/schemas/ids/1\n", disk.read(dir .. "/requests"))
+    assert(support.open(path):backup(backup))
+    assert.equal('{"a":1}', decoded(open(nil, backup), framed(1)))
+    assert.equal("unavailable", code_of(open(nil, backup):fetch(framed(2))))
+    for _, bytes in ipairs { "", "\0\0\0\0", "\1\0\0\0\1", "\0\128\0\0\1" } do
+      assert.is_false(registry.is_framed(bytes))
+      assert.equal("invalid_record", code_of(schemas:fetch(bytes)))
+    end
+  end)
+
+  it("keeps schemas in memory for a read-only store", function()
+    local path = support.path()
+    support.open(path):close()
+    local store = support.open(path, { readonly = true, registry = { url = url } })
+    assert(registry.of(store):fetch(framed(1)))
+    assert.equal('{"a":1}', decoded(registry.of(store), framed(1)))
+    assert.same({}, store:topics())
+  end)
+
+  it("follows references below the URL's path, and rejects a cycle", function()
+    local target = "/v7/subjects/a%2Fb%20c/versions/2?deleted=true"
+    serve("/v7/schemas/ids/2", { schema = record("C", "c", "A"), references = { REFERENCE } })
+    serve(target, { schema = A, references = { REFERENCE } })
+    local path = support.path()
+    local schemas = open({ url = url .. "/v7" }, path)
+    assert.equal("unsupported", code_of(schemas:fetch(framed(2))))
+    serve(target, { error_code = 40403 }, { status = 404 })
+    assert.equal("unavailable", code_of(schemas:fetch(framed(2))))
+    serve(target, { schema = A })
+    assert(schemas:fetch(framed(2)))
+    assert.equal('{"c":{"a":1}}', decoded(open(nil, path), framed(2)))
+  end)
+
+  it("asks for Protobuf as a descriptor", function()
+    local text, schemas = { schemaType = "PROTOBUF", schema = "message M {}" }, open { url = url }
+    serve("/schemas/ids/3", text)
+    serve("/schemas/ids/3?format=serialized", text)
+    assert.equal("unsupported", code_of(schemas:fetch(framed(3))))
+    serve("/schemas/ids/3?format=serialized", { schemaType = "PROTOBUF", schema = "IgMKAU0=" })
+    assert(schemas:fetch(framed(3)))
+    assert.equal("{}", decoded(schemas, framed(3, "\0")))
+  end)
+
+  it("calls only an unknown id a bad record", function()
+    local schemas = open { url = url }
+    assert.equal("invalid_record", code_of(schemas:fetch(framed(9))))
+    assert.equal("unavailable", code_of(schemas:fetch(framed(2))))
+    for _, status in ipairs { 200, 302, 429, 503 } do
+      serve("/schemas/ids/2", "<html>", { status = status })
+      assert.equal("unavailable", code_of(schemas:fetch(framed(2))))
+    end
+    serve("/schemas/ids/2", ("x"):rep(1024), { ["repeat"] = 9000 })
+    assert.matches("larger than 8 MiB", select(2, schemas:fetch(framed(2))))
+    serve("/schemas/ids/2", { schema = B }, { delay = 60 })
+    assert.equal("unavailable", code_of(open { url = url, timeout_ms = 50 }:fetch(framed(2))))
+    serve("/schemas/ids/2", { schema = B })
+    assert(schemas:fetch(framed(2)))
+  end)
+
+  it("never shows or saves credentials", function()
+    serve("/schemas/ids/1", { schema = A }, { login = "ana:se/cret" })
+    local _, message, code = open { url = url, user = "ana", password = "cret" }:fetch(framed(1))
+    assert.equal("unauthorized", code)
+    assert.not_matches("cret", message)
+    local path = support.path()
+    assert(open({ url = url:gsub("//", "//ana:se%%2Fcret@") }, path):fetch(framed(1)))
+    local saved = support.words(support.open(path):topic("__sediment_schemas"):records())
+    assert.matches(url, saved, 1, true)
+    assert.not_matches("cret", saved)
+    for _, bad in ipairs { "http://a:se/cret@h", "a:cret@h", "http://a:cret", "http://h?k=cret" } do
+      message = support.raised(sediment.open, path, { registry = { url = bad } })
+      assert.matches("registry: url", message)
+      assert.not_matches("cret", message)
+      local _, stderr, status = command("schemas", "--store", path, "--registry", bad)
+      assert.equal(2, status)
+      assert.not_matches("cret", stderr)
+    end
+  end)
+
+  it("verifies the server's certificate", function()
+    disk.run(("cd '%s' && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes ")
+      :format(dir) .. "-subj /CN=t -addext subjectAltName=IP:127.0.0.1 -keyout key -out ca 2> log")
+    local secure = "https://" .. start(dir .. "/ca", dir .. "/key")
+    assert.matches("certificate", select(2, open { url = secure }:fetch(framed(1))))
+    assert(open { url = secure, ca = dir .. "/ca" }:fetch(framed(1)))
+    stop()
+  end)
+
+  it("never takes one registry's schema for another's", function()
+    local path, other = support.path(), url .. "/other"
+    assert(registry.new({ url = other }, support.open(path)):fetch(framed(1)))
+    assert.equal("not_found", code_of(open(nil, path):codec(framed(1))))
+    assert(open({ url = url }, path):fetch(framed(1)))
+    assert.equal("not_found", code_of(open({ url = other }, path):codec(framed(1))))
+    assert.equal("exists", code_of(open({ url = other }, path):fetch(framed(1))))
+    local named = open({ url = other, name = "b" }, path)
+    assert(named:fetch(framed(1)))
+    assert.equal('{"b":1}', decoded(named, framed(1)))
+    assert.equal("exists", code_of(open(nil, path):codec(framed(1))))
+    assert.equal('{"a":1}', decoded(open({ url = url, name = url }, path), framed(1)))
+  end)
+
+  it("yields under a scheduler", function()
+    local found, uv = pcall(require, "luv")
+    if not found then return pending "needs luv" end
+    serve("/schemas/ids/1", { schema = A }, { delay = 0.05 })
+    local store = support.open(nil, { scheduler = "luv", registry = { url = url } })
+    local fetched
+    coroutine.wrap(function() fetched = { registry.of(store):fetch(framed(1)) } end)()
+    assert.is_nil(fetched)
+    while not fetched do uv.run "once" end
+    assert.same({ true }, fetched)
+    assert.equal(registry.of(store), registry.of(store.plain))
+    store:close()
+    uv.run() -- luv crashes at exit if a handle is still closing.
+  end)
+
+  it("imports schemas with their references, and exports them", function()
+    local path, second = support.path(), support.path()
+    local top = cjson.encode { id = 2, schema = record("C", "c", "A"), references = { REFERENCE } }
+    local base = cjson.encode { id = 1, schema = A, subject = "a/b c", version = 2 }
+    local function import(store, lines)
+      disk.write(dir .. "/in.jsonl", lines)
+      return command("schemas", "--store", store, "--import", "in.jsonl")
+    end
+    assert.matches("in.jsonl:1: schema 2: it references version 2", (select(2, import(path, top))))
+    assert.matches("imported 2 schemas", support.succeeded(import(path, top .. "\n" .. base)))
+    assert.matches("2 +AVRO +C +1 +imported", (command("schemas", "--store", path)))
+    assert.matches("differs", (select(2, import(path, cjson.encode { id = 1, schema = B }))))
+    support.succeeded(import(second, (command("schemas", "--store", path, "--json"))))
+    assert.equal('{"c":{"a":1}}', decoded(open(nil, second), framed(2)))
+  end)
+
+  it("is carried by copy, which stops before records that would be misread", function()
+    serve("/schemas/ids/1", { schema = A }, { login = "ana:a:b" })
+    serve("/schemas/ids/9", { error_code = 40403 }, { status = 404, login = "ana:a:b" })
+    disk.write(dir .. "/client", "basic.auth.credentials.source=USER_INFO\n"
+      .. "schema.registry.basic.auth.user.info=ana:a:b\n")
+    local first, second = support.path(), support.path()
+    local third, other = support.path(), support.path()
+    assert(support.open(first):topic("t", {}):append(framed(9), framed(1)))
+    assert.matches("denied", (select(2, command("copy", first, "t", second, "--registry", url))))
+    support.succeeded(
+      command("copy", first, "t", second, "--registry", url, "--command-config", "client"))
+    support.succeeded(command("copy", second, "t", third))
+    assert.equal('{"a":1}', decoded(open(nil, third), framed(1)))
+    assert(open({ url = url .. "/other" }, other):fetch(framed(1)))
+    assert.matches("differs", (select(2, command("copy", second, "t", other))))
+    assert.equal(0, support.open(other):topic("t"):latest())
+  end)
+end)
