@@ -459,7 +459,6 @@ kafka:  ## test against Kafka's own code and real brokers (N=300 SEED=1 LUA=lua5
 	@$(MAKE) $(PARALLEL) built
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' LUA='$(if $(findstring command,$(origin LUA)),$(LUA))' sh tools/run-kafka.sh '$(N)' '$(SEED)'
 
-<<<<<<< HEAD
 # The test oracles of sediment.serde.
 ORACLES := build/serde-venv
 $(ORACLES)/installed:
@@ -472,14 +471,13 @@ decoders: $(ORACLES)/installed  ## compare the decoders with fastavro and Google
 	@$(MAKE) $(PARALLEL) built
 	@for lua in '$(LUA54)' '$(LUAJIT)'; do (eval "$$(sh tools/env.sh "$$lua")"; \
 	  $(ORACLES)/bin/python -B spec/serde/oracle/compare.py '$(SEED)' '$(N)' "$$lua") || exit 1; done
-=======
+
 .PHONY: changelogs
 changelogs:  ## test row mirrors on real PostgreSQL, MariaDB and Debezium (SECONDS=30 SEED=1)
 	@$(CHECK_NUMBERS)
 	@sh tools/install-deps.sh changelogs
 	@$(MAKE) $(PARALLEL) built
 	@LUA='$(LUA)' spec/changelogs/run all '$(SEED)' '$(or $(SECONDS),30)'
->>>>>>> 613e450a (wip)
 
 # ---- using it ----
 
