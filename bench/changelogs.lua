@@ -51,9 +51,9 @@ local EVENT = '{"schema":' .. SCHEMA .. ',"payload":{"before":null,"after":{"id"
   .. '"source":{"version":"3.3.1.Final","connector":"postgresql","name":"shop",'
   .. '"ts_ms":1798444838851,"snapshot":"false","db":"postgres",'
   .. '"sequence":"[\\"2236@\\",\\"2236@\\"]","ts_us":1798444838851164,'
-  .. '"ts_ns":1798444838851164000,"schema":"public","table":"customers","txId":748,"lsn":2236@,'
+  .. '"ts_ns":17984448388511@,"schema":"public","table":"customers","txId":748,"lsn":2236@,'
   .. '"xmin":null},"transaction":null,"op":"c","ts_ms":1798444839287,"ts_us":1798444839287974,'
-  .. '"ts_ns":1798444839287974477}}'
+  .. '"ts_ns":17984448392879@}}'
 
 local pipe = assert(io.popen "mktemp -d")
 local directory = pipe:read "*l"

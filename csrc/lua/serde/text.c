@@ -7,7 +7,7 @@
 #include "serde/json_scan.h"
 #include "serde/logical.h"
 
-enum { SMALL = 8192, NAMES = 3, VALUES = 4 };
+enum { SMALL = 8192, NAMES = 3, VALUES = 4, NAMES_MAX = 16 };
 
 /* Larger room is a userdata on the stack, so that a memory error leaks nothing. */
 static char *room_for(lua_State *L, char small[SMALL], size_t size) {
@@ -70,15 +70,127 @@ static void add_by_name(void *context, const sdm_json_member *m) {
   lua_rawset(L, -3);
 }
 
-/* core.json_object(text) -> { [name] = the member's text } | nil unless the text is one object */
+typedef struct selection {
+  lua_State *L;
+  int count; /* of the names, which follow the text on the stack */
+  const char *names[NAMES_MAX];
+  size_t sizes[NAMES_MAX];
+} selection;
+
+static void add_selected(void *context, const sdm_json_member *m) {
+  const selection *s = context;
+  size_t size = (size_t)(m->name_end - m->name) - 2;
+  for (int i = 0; i < s->count; i++) {
+    if (s->sizes[i] != size || memcmp(s->names[i], m->name + 1, size) != 0) continue;
+    lua_pushvalue(s->L, i + 2);
+    lua_pushlstring(s->L, m->value, (size_t)(m->value_end - m->value));
+    lua_rawset(s->L, -3);
+  }
+}
+
+/* core.json_object(text, names...) -> { [name] = the member's text } | nil unless the text is one
+** object. With names, it has only the members that are spelled so. */
 static int json_object(lua_State *L) {
   size_t size;
   const char *text = luaL_optlstring(L, 1, "", &size), *p = text + strspn(text, " \t\r\n");
   if (*p != '{') return 0;
+  selection chosen = {.L = L, .count = lua_gettop(L) - 1};
+  luaL_argcheck(L, chosen.count <= NAMES_MAX, 2, "too many names");
+  for (int i = 0; i < chosen.count; i++)
+    chosen.names[i] = luaL_checklstring(L, i + 2, &chosen.sizes[i]);
   lua_createtable(L, 0, 8);
   sdm_json_scanner s = {.end = text + size, .visit = add_by_name, .context = L};
+  if (chosen.count > 0) s = (sdm_json_scanner){s.end, add_selected, &chosen, NULL, NULL};
   p = sdm_json_scan(&s, p);
   return p && p + strspn(p, " \t\r\n") == s.end;
+}
+
+enum { CONVERTERS = 2, MARKS = 3, FAILED = 4, MARK_MIN = 30, MARK_MAX = 400 };
+
+typedef struct rewriter {
+  lua_State *L;
+  luaL_Buffer out;
+  char separator;
+  bool has_mark;
+} rewriter;
+
+static void push_minified(lua_State *L, const char *p, const char *end) {
+  size_t size = (size_t)(end - p);
+  char small[SMALL], *out = room_for(L, small, size);
+  lua_pushlstring(L, out, (size_t)(sdm_json_minify(out, p, end) - out));
+  if (out != small) lua_remove(L, -2);
+}
+
+static bool is_mark(lua_State *L, const sdm_json_member *m) {
+  ptrdiff_t size = m->value_end - m->value;
+  if (size < MARK_MIN || size > MARK_MAX || lua_isnil(L, MARKS)) return false;
+  push_minified(L, m->value, m->value_end);
+  lua_rawget(L, MARKS);
+  bool found = lua_toboolean(L, -1);
+  lua_pop(L, 1);
+  return found;
+}
+
+/* Pushes the converted value, or nothing if the member has no converter. */
+static bool push_converted(lua_State *L, const sdm_json_member *m) {
+  push_name(L, m);
+  lua_rawget(L, CONVERTERS);
+  if (!lua_toboolean(L, -1)) {
+    lua_pop(L, 1);
+    return false;
+  }
+  lua_pushlstring(L, m->value, (size_t)(m->value_end - m->value));
+  lua_call(L, 1, 1);
+  if (lua_type(L, -1) == LUA_TSTRING) return true;
+  lua_pop(L, 1);
+  push_name(L, m);
+  lua_replace(L, FAILED);
+  return false;
+}
+
+static void rewrite_member(void *context, const sdm_json_member *m) {
+  rewriter *r = context;
+  lua_State *L = r->L;
+  luaL_addchar(&r->out, r->separator);
+  r->separator = ',';
+  luaL_addlstring(&r->out, m->name, (size_t)(m->name_end - m->name));
+  luaL_addchar(&r->out, ':');
+  bool is_kept = *m->value == 'n';
+  if (is_mark(L, m)) is_kept = r->has_mark = true;
+  if (!is_kept && !lua_isnil(L, CONVERTERS) && push_converted(L, m)) {
+    luaL_addvalue(&r->out);
+  } else if (*m->value == '{' || *m->value == '[') {
+    push_minified(L, m->value, m->value_end);
+    luaL_addvalue(&r->out);
+  } else {
+    luaL_addlstring(&r->out, m->value, (size_t)(m->value_end - m->value));
+  }
+}
+
+/* core.json_rewrite(valid object, { [name] = function(text) -> text }?, { [text] = true }?) -> the
+** object without white space, whether a member is in that set | nil, the name of a member whose
+** function has returned no text. Nulls and the members in the set are not converted. */
+static int json_rewrite(lua_State *L) {
+  size_t size;
+  const char *text = luaL_checklstring(L, 1, &size);
+  luaL_argcheck(L, *text == '{', 1, "a JSON object expected");
+  lua_settop(L, MARKS);
+  for (int i = CONVERTERS; i <= MARKS; i++) {
+    if (!lua_isnil(L, i)) luaL_checktype(L, i, LUA_TTABLE);
+  }
+  lua_pushnil(L);
+  rewriter r;
+  r.L = L, r.separator = '{', r.has_mark = false;
+  luaL_buffinit(L, &r.out);
+  sdm_json_scanner s = {.end = text + size, .visit = rewrite_member, .context = &r};
+  luaL_argcheck(L, sdm_json_scan(&s, text), 1, "valid JSON expected");
+  luaL_addstring(&r.out, r.separator == '{' ? "{}" : "}");
+  luaL_pushresult(&r.out);
+  lua_pushboolean(L, r.has_mark);
+  if (lua_isnil(L, FAILED)) return 2;
+  lua_pushnil(L);
+  lua_pushvalue(L, FAILED);
+  return 2;
 }
 
 /* core.json_unquote(valid string) -> its bytes | nil if it has an unpaired surrogate */
@@ -101,11 +213,13 @@ static int json_minify(lua_State *L) {
   return 1;
 }
 
-/* core.is_utf8(bytes) */
+/* core.is_utf8(bytes [, first, last]) */
 static int is_utf8(lua_State *L) {
   size_t size;
   const char *text = luaL_checklstring(L, 1, &size);
-  lua_pushboolean(L, sdm_is_utf8(text, text + size));
+  lua_Integer first = luaL_optinteger(L, 2, 1), last = luaL_optinteger(L, 3, (lua_Integer)size);
+  luaL_argcheck(L, first >= 1 && first <= last + 1 && (size_t)last <= size, 2, "outside the text");
+  lua_pushboolean(L, sdm_is_utf8(text + first - 1, text + last));
   return 1;
 }
 
@@ -166,9 +280,10 @@ static int time_text(lua_State *L) {
 }
 
 void sdml_add_json_text(lua_State *L) {
-  static const luaL_Reg functions[] = {
-      {"json_scan", json_scan},       {"json_object", json_object}, {"json_unquote", json_unquote},
-      {"json_minify", json_minify},   {"is_utf8", is_utf8},         {"from_base64", from_base64},
-      {"decimal_text", decimal_text}, {"time_text", time_text},     {NULL, NULL}};
+  static const luaL_Reg functions[] = {{"json_scan", json_scan},     {"json_rewrite", json_rewrite},
+                                       {"json_object", json_object}, {"json_unquote", json_unquote},
+                                       {"json_minify", json_minify}, {"is_utf8", is_utf8},
+                                       {"from_base64", from_base64}, {"decimal_text", decimal_text},
+                                       {"time_text", time_text},     {NULL, NULL}};
   sdml_functions(L, functions);
 }

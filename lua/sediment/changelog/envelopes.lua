@@ -80,8 +80,7 @@ function Envelopes:open(bytes)
   if last and bytes:find(last.prefix, 1, true) == 1 then
     local from = #last.prefix + 1
     if core.json_scan(bytes, from) == #bytes and bytes:byte(-1) == 125 then
-      local payload = bytes:sub(from, -2)
-      return core.is_utf8(payload) and payload or nil, last
+      return core.is_utf8(bytes, from) and bytes:sub(from, -2) or nil, last
     end
   end
   if not core.is_utf8(bytes) then return nil end

@@ -1,5 +1,6 @@
 -- Finds what Debezium's PostgreSQL connector sends instead of a large value that has not changed.
 local core = require "sediment.core"
+local text = require "sediment.changelog.text"
 
 local placeholders = {}
 
@@ -11,47 +12,36 @@ local HEX = WORD:gsub(".", function(c) return ("%02x"):format(c:byte()) end)
 local PAIR = ('{"%s":"%s"}'):format(WORD, WORD)
 
 -- By the column's type: text or bytes, an array of those, of UUIDs or of integers, and hstore.
+-- core.json_rewrite looks only for texts of 30 to 400 bytes.
 local FORMS = { ["[" .. CODES .. "]"] = true, [PAIR] = true }
 FORMS['"' .. PAIR:gsub('"', '\\"') .. '"'] = true
 for _, word in ipairs { WORD, BASE64, HEX, UUID } do
   FORMS['"' .. word .. '"'], FORMS['["' .. word .. '"]'] = word ~= UUID, true
 end
-local SHORTEST, LONGEST = #WORD + 2, 400
 
-placeholders.WORD = WORD
+placeholders.WORD, placeholders.FORMS = WORD, FORMS
 
---- Returns the set of the indexes of placeholders, or nil if there is none.
----@param values string[] the JSON texts of a row's columns
----@return table<integer, true>?
-function placeholders.find(values)
-  local found
-  for i = 1, #values do
-    local size = #values[i]
-    if size >= SHORTEST and size <= LONGEST and FORMS[core.json_minify(values[i])] then
-      found = found or {}
-      found[i] = true
-    end
-  end
+--- Returns the names of a row's columns that have a placeholder.
+---@param row string JSON text without white space
+---@return string[]
+function placeholders.columns(row)
+  local found, names, values = {}, text.split(row)
+  for i, name in ipairs(names) do found[#found + 1] = FORMS[values[i]] and name or nil end
   return found
 end
 
---- Replaces them by the values of an earlier row. Returns the name of a column that it lacks.
----@param names string[]
----@param values string[]
----@param indexes table<integer, true>
----@param previous? string|false JSON text
----@return string?
-function placeholders.replace(names, values, indexes, previous)
+--- Replaces them by the values of an earlier row. Also returns the name of a column that it lacks.
+---@param row string
+---@param previous? string|false
+---@return string, string?
+function placeholders.replace(row, previous)
   local members, missing = core.json_object(previous or nil) or {}, nil
+  local names, values = text.split(row)
   for i, name in ipairs(names) do
-    local value = indexes[i] and members[name]
-    if value and not FORMS[value] then
-      values[i] = value
-    elseif indexes[i] then
-      missing = missing or name
-    end
+    values[i] = FORMS[values[i]] and members[name] or values[i]
+    missing = missing or FORMS[values[i]] and name or nil
   end
-  return missing
+  return text.join(names, values), missing
 end
 
 return placeholders

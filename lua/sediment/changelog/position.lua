@@ -12,6 +12,8 @@ position.HEADER = "sediment.position"
 --- again, as in a new server.
 position.SLACK_MS = 300000
 
+local NONE = {}
+
 local function digits(raw) return raw and #raw < 20 and raw:match '^"?(%d+)"?$' or "" end
 
 local function sequence_of(source)
@@ -24,13 +26,13 @@ end
 
 ---@param source? table<string, string> the members of the event's `source`
 ---@param p integer
----@param offset number
----@param record_ms? number
+---@param offset integer
+---@param record_ms? integer
 ---@return string
 function position.new(source, p, offset, record_ms)
-  local start = ("%d:%.0f:%.0f:"):format(p, offset, record_ms or 0)
-  if not source then return start .. "::" end
-  return start .. digits(source.ts_ms) .. ":" .. digits(source.lsn) .. ":" .. sequence_of(source)
+  source = source or NONE
+  return ("%d:%d:%d:%s:%s:%s"):format(p, offset, record_ms or 0, digits(source.ts_ms),
+    digits(source.lsn), sequence_of(source))
 end
 
 local function parse(text)

@@ -16,18 +16,16 @@ local DELETED = { ['"true"'] = true, ["true"] = true }
 ---@class sediment.changelog.change
 ---@field action "put"|"delete"|"truncate"
 ---@field op? string the JSON text of the event's operation; nil for a flattened row
----@field source? table<string, string> the JSON texts of the event's `source`
----@field names? string[] of the columns of a new row
----@field values? string[] their JSON texts
+---@field source? table<string, string> the JSON texts of some members of the event's `source`
+---@field row? string the JSON text of the new row
 ---@field plan? sediment.changelog.plan
----@field placeholders? table<integer, true> the indexes of columns whose value is unavailable
----@field row? string set by `change`, like the next two
----@field schema? table
+---@field has_placeholders? boolean
+---@field schema? table set by `change`, like the next
 ---@field unavailable? string[]
 
 ---@class sediment.changelog.key
 ---@field names string[] of its columns
----@field values string[] their JSON texts, as they came
+---@field values string[] their JSON texts
 ---@field schema? sediment.changelog.schema
 
 ---@class sediment.changelog.reader
@@ -62,13 +60,13 @@ function Reader.key_of(names, values)
   return parts[2] and text.join(names, parts) or bytes
 end
 
-local function plain_key(self, names, raw_values, schema)
-  local values = {}
-  for i, raw in ipairs(raw_values) do values[i] = raw end
-  if schema and not self.is_raw then types.convert_columns(schema.plan, names, values) end
+local function plain_key(self, payload, schema)
+  local plan = schema and not self.is_raw and schema.plan.logical[1] and schema.plan
+  local names, values = text.split(plan and types.rewrite(payload, plan) or payload)
   local key, column = Reader.key_of(names, values)
-  if not column then return key or text.reject "the record's key has no column" end
-  return text.reject("the key column '%s' is null", column)
+  if column then text.reject("the key column '%s' is null", column) end
+  return key or text.reject "the record's key has no column",
+    { names = names, values = values, schema = schema }
 end
 
 local function converted(self, payload, schema)
@@ -91,8 +89,7 @@ function Reader:key(bytes)
     if payload == "null" then text.reject "the record's key is null" end
     return text.bytes(converted(self, payload, schema)) --[[@as string]]
   end
-  local names, values = text.split(payload)
-  return plain_key(self, names, values, schema), { names = names, values = values, schema = schema }
+  return plain_key(self, payload, schema)
 end
 
 --- Returns the key that a header names. It has no schema, so it takes that of the record's key.
@@ -108,7 +105,7 @@ function Reader:other_key(header, parts)
     if not members[name] then return nil end
     values[i] = members[name]
   end
-  return plain_key(self, parts.names, values, parts.schema)
+  return (plain_key(self, text.join(parts.names, values), parts.schema))
 end
 
 -- ---- values ----
@@ -124,13 +121,10 @@ function Reader:value(bytes)
 end
 
 local function with_row(self, change, raw, plan)
-  local names, values = text.split(raw)
-  change.names, change.values, change.plan = names, values, plan
   -- A snapshot reads every value, so there the word is the column's own.
-  change.placeholders = change.op ~= '"r"' and placeholders.find(values) or nil
-  if plan and not self.is_raw then
-    types.convert_columns(plan, names, values, change.placeholders)
-  end
+  local kept = change.op ~= '"r"' and placeholders.FORMS or nil
+  change.row, change.has_placeholders = types.rewrite(raw, not self.is_raw and plan or nil, kept)
+  change.plan = plan
   return change
 end
 
@@ -156,7 +150,9 @@ function Reader:event(members, schema)
     text.reject("the operation %s is not supported", members.op)
   end
   if not action then return nil end
-  local change = { action = action, op = members.op, source = core.json_object(members.source) }
+  local source = core.json_object(members.source, "ts_ms", "snapshot", "db", "schema", "table",
+    "sequence", "lsn", "file", "pos", "row")
+  local change = { action = action, op = members.op, source = source }
   if action ~= "put" then return change end
   if (members.after or ""):byte() ~= OBJECT then
     text.reject "the event lacks the new row as a JSON object"
@@ -169,16 +165,19 @@ end
 ---@param schema? sediment.changelog.schema
 ---@return sediment.changelog.change
 function Reader:flattened(payload, schema)
-  local change = with_row(self, { action = "put" }, payload, schema and schema.plan)
-  for i, name in ipairs(change.names) do
-    if name == "__deleted" then
-      if DELETED[change.values[i]] then return { action = "delete" } end
-      table.remove(change.names, i)
-      table.remove(change.values, i)
-      change.placeholders = change.placeholders and placeholders.find(change.values)
+  local deleted = payload:find('"__deleted"', 1, true) and core.json_object(payload).__deleted
+  if DELETED[deleted] then return { action = "delete" } end
+  if deleted then
+    local names, values = text.split(payload)
+    for i = #names, 1, -1 do
+      if names[i] == "__deleted" then
+        table.remove(values, i)
+        table.remove(names, i)
+      end
     end
+    payload = text.join(names, values)
   end
-  return change
+  return with_row(self, { action = "put" }, payload, schema and schema.plan)
 end
 
 --- Reads a record's value. A tombstone and a null payload are deletions.
@@ -202,25 +201,14 @@ function Reader.ends_snapshot(change)
   return snapshot == '"last"' or snapshot == '"last_in_data_collection"'
 end
 
---- The JSON text of a change's new row.
----@param change sediment.changelog.change
----@return string
-function Reader.row_of(change)
-  local labels = change.plan and change.plan.labels
-  return core.json_minify(text.join(change.names, change.values, labels))
-end
-
---- As `read`, with the fields `row`, `schema` and `unavailable`.
+--- As `read`, with the fields `schema` and `unavailable`.
 ---@param bytes? string
 ---@return sediment.changelog.change?
 function Reader:change(bytes)
   local change = self:read(bytes)
-  if not (change and change.names) then return change end
-  change.row, change.schema = Reader.row_of(change), change.plan and change.plan.schema
-  for i, name in ipairs(change.placeholders and change.names or {}) do
-    change.unavailable = change.unavailable or {}
-    change.unavailable[#change.unavailable + 1] = change.placeholders[i] and name or nil
-  end
+  if not (change and change.row) then return change end
+  change.schema = change.plan and change.plan.schema
+  change.unavailable = change.has_placeholders and placeholders.columns(change.row) or nil
   return change
 end
 

@@ -46,17 +46,11 @@ end
 --- The reverse, for an object.
 ---@param names string[]
 ---@param values string[]
----@param labels? table<string, string> a cache of the quoted names
 ---@return string
-function text.join(names, values, labels)
+function text.join(names, values)
   local parts = {}
-  for i = 1, #names do
-    parts[2 * i - 1] = labels and labels[names[i]] or "," .. text.quote(names[i]) .. ":"
-    parts[2 * i] = values[i]
-  end
-  if not parts[1] then return "{}" end
-  parts[1], parts[#parts + 1] = "{" .. parts[1]:sub(2), "}"
-  return table.concat(parts)
+  for i, name in ipairs(names) do parts[i] = text.quote(name) .. ":" .. values[i] end
+  return "{" .. table.concat(parts, ",") .. "}"
 end
 
 --- Whether a text is one JSON value.

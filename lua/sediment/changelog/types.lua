@@ -16,7 +16,6 @@ local OBJECT, ARRAY, QUOTE, BITS_MAX = 123, 91, 34, 1000000
 ---@field schema table
 ---@field convert? sediment.changelog.converter nil if nothing is to be converted
 ---@field columns table<string, sediment.changelog.converter> of a struct
----@field labels table<string, string> see text.join
 ---@field logical string[] the names of those columns
 ---@field unknown string[] descriptions of the types that are kept as they came
 
@@ -138,15 +137,12 @@ end
 
 local function of_struct(plan)
   return plan.logical[1] and function(raw)
-    if raw:byte() ~= OBJECT then return nil end
-    local names, values = text.split(raw)
-    types.convert_columns(plan, names, values)
-    return text.join(names, values, plan.labels)
+    return raw:byte() == OBJECT and (types.rewrite(raw, plan)) or nil
   end
 end
 
 local function compile(schema, column, unknown)
-  local plan = { schema = schema, columns = {}, labels = {}, logical = {}, unknown = unknown }
+  local plan = { schema = schema, columns = {}, logical = {}, unknown = unknown }
   if type(schema) ~= "table" then return plan end
   local name, logical = schema.name, LOGICAL[schema.name]
   if logical ~= nil then
@@ -165,7 +161,6 @@ local function compile(schema, column, unknown)
     local its_name = type(field) == "table" and field.field
     if type(its_name) == "string" then
       plan.columns[its_name] = compile(field, column or its_name, unknown).convert
-      plan.labels[its_name] = "," .. text.quote(its_name) .. ":"
       plan.logical[#plan.logical + 1] = plan.columns[its_name] and its_name or nil
     end
   end
@@ -180,20 +175,15 @@ end
 ---@return sediment.changelog.plan
 function types.compile(schema) return compile(schema, nil, {}) end
 
---- Converts the members of a struct in place.
----@param plan sediment.changelog.plan
----@param names string[]
----@param values string[]
----@param skipped? table<integer, true> the indexes of those that must stay as they are
-function types.convert_columns(plan, names, values, skipped)
-  local columns = plan.columns
-  for i = 1, #names do
-    local convert = columns[names[i]]
-    if convert and not (skipped and skipped[i]) then
-      values[i] = apply(convert, values[i])
-        or text.reject("the column '%s' does not have the type of its schema", names[i])
-    end
-  end
+--- Returns a struct with its columns converted, and whether one of them is in the set `kept`.
+---@param raw string
+---@param plan? sediment.changelog.plan
+---@param kept? table<string, boolean> JSON texts that are not converted
+---@return string, boolean
+function types.rewrite(raw, plan, kept)
+  local rewritten, result = core.json_rewrite(raw, plan and plan.logical[1] and plan.columns, kept)
+  return rewritten or text.reject("the column '%s' does not have the type of its schema", result),
+    result
 end
 
 return types

@@ -3,13 +3,13 @@ local Reader = require "sediment.changelog.reader"
 local Truncations = require "sediment.command.produce.truncations"
 local call = require "sediment.admin.call"
 local changes = require "sediment.command.produce.changes"
+local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
 local fields = require "sediment.command.produce.fields"
 local members = require "sediment.command.produce.json_members"
 local placeholders = require "sediment.changelog.placeholders"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
-local types = require "sediment.changelog.types"
 
 local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as decimals in "
   .. "base64; pass --types logical to convert them, or --types raw"
@@ -63,8 +63,9 @@ end
 local function old_key_of(load, change)
   if not (load.sink.given.key and (change.old or ""):find "^{") then return nil end
   local old, merged = members.by_name(old_columns(load, change, change.old)), {}
-  for i, name in ipairs(change.names) do merged[i] = old[name] or change.values[i] end
-  return (key_of(load.sink, change.names, merged))
+  local names, values = members.split(change.row)
+  for i, name in ipairs(names) do merged[i] = old[name] or values[i] end
+  return (key_of(load.sink, names, merged))
 end
 
 local function record_key(load, change)
@@ -75,15 +76,17 @@ local function record_key(load, change)
 end
 
 local function named_key(load, change)
-  local sink, names, values = load.sink, change.names, change.values
-  if change.is_tombstone then
-    local parts = select(2, record_key(load, change))
-    if not parts then return (record_key(load, change)) end
+  local sink, names, values = load.sink, nil, nil
+  if change.row then
+    -- Most keys are one column, spelled as in the row.
+    local raw = core.json_object(change.row, sink.given.key)[sink.given.key]
+    names, values = { sink.given.key }, { raw }
+    if not raw then names, values = members.split(change.row) end
+  elseif change.is_tombstone then
+    local key, parts = record_key(load, change)
+    if not parts then return key end
     names, values = parts.names, parts.values
-    if parts.schema and not load.reader.is_raw then
-      types.convert_columns(parts.schema.plan, names, values)
-    end
-  elseif not names then
+  else
     if not (change.deleted or ""):find "^{" then
       sink.reject "the event lacks the deleted row as a JSON object"
     end
@@ -91,7 +94,7 @@ local function named_key(load, change)
   end
   local key, null_column = key_of(sink, names, values)
   if not key then sink.reject("the key column '%s' is null", null_column) end
-  if key == "" and not change.names then
+  if key == "" and not change.row then
     sink:advise "the deleted row has an empty key; check that --key names the primary key"
   end
   return key
@@ -116,9 +119,9 @@ local function time_of(sink, change)
   end
   local outer = path:match "^[^.]*"
   if not event[outer] and change.action ~= "put" then return change.time end
-  local names, values = change.names, change.values
-  if event[outer] then names, values = { outer }, { event[outer] } end
-  local raw = members.field(sink, path, names --[[@as string[] ]], values --[[@as string[] ]])
+  local names, values = { outer }, { event[outer] }
+  if not event[outer] then names, values = members.split(change.row) end
+  local raw = members.field(sink, path, names, values)
   return fields.timestamp(sink, members.bytes(sink, raw) or raw)
 end
 
@@ -127,7 +130,7 @@ local function position_of(load, change)
   local p, ms = tonumber(dump.partition or ""), tonumber(dump.timestamp or dump.ts or "")
   load.count = load.count + 1
   return position.new(change.source, p and p % 1 == 0 and p >= 0 and p < 2 ^ 31 and p or 0,
-    load.count, ms and math.abs(ms) < 2 ^ 53 and ms or nil)
+    load.count, ms and math.abs(ms) < 2 ^ 53 and math.floor(ms) or nil)
 end
 
 local function stored_row(load, key)
@@ -143,7 +146,8 @@ local function fill_placeholders(load, change, key, at)
   local moved = change.op == '"c"' and load.moved
   local row = moved and position.is_same_change(moved.position, at) and moved.row
     or stored_row(load, key)
-  local missing = placeholders.replace(change.names, change.values, change.placeholders, row)
+  local missing
+  change.row, missing = placeholders.replace(change.row, row)
   if not missing then return end
   local warning = "the row has the placeholder %s instead of an unchanged value of '%s'; %s"
   load.sink:warn(warning, placeholders.WORD, missing, "in PostgreSQL, set REPLICA IDENTITY FULL")
@@ -168,16 +172,16 @@ local function apply_to_row(load, change)
   local key = given.key and named_key(load, change) or record_key(load, change)
   local time, at = time_of(sink, change), position_of(load, change)
   if not load.truncations:admit(key, at, change) then return end
-  if not change.names then
+  if not change.row then
     local is_move = change.dump and (change.dump.headers or ""):find("__debezium.newkey", 1, true)
     if is_move then load.moved = { row = stored_row(load, key), position = at } end
     return sink:append(key, nil, time)
   end
   local old_key = old_key_of(load, change)
-  if change.placeholders then fill_placeholders(load, change, old_key or key, at) end
-  local value = given.value and members.field(sink, given.value, change.names, change.values)
+  if change.has_placeholders then fill_placeholders(load, change, old_key or key, at) end
+  local value = given.value and members.field(sink, given.value, members.split(change.row))
   if old_key and old_key ~= key then sink:append(old_key, nil, time) end
-  sink:append(key, members.bytes(sink, value or Reader.row_of(change)), time)
+  sink:append(key, members.bytes(sink, value or change.row), time)
 end
 
 -- ---- tables ----
@@ -237,7 +241,7 @@ local function is_redundant(load, change)
 end
 
 ---@param sink sediment.sink
----@return fun(raw: string, names: string[], values: string[])
+---@return fun(names: string[], values: string[])
 return function(sink)
   local policy = sink.config["cleanup.policy"]
   local options = { schemas = registry.of(sink.store), is_raw = sink.given.types ~= "logical" }
@@ -249,10 +253,8 @@ return function(sink)
   if policy ~= "" and not policy:find "compact" then
     sink:warn "the topic is not compacted, so retention may delete rows; set cleanup.policy=compact"
   end
-  return function(raw, names, values)
-    local named = members.by_name(names, values)
-    fields.check_utf8(sink, raw)
-    local change = changes.read(sink, load.reader, raw, named)
+  return function(names, values)
+    local change = changes.read(sink, load.reader, names, values)
     if not change or is_redundant(load, change) then return end
     if change.action == "ddl" then
       report_ddl(load, change)

@@ -3,6 +3,7 @@ local Envelopes = require "sediment.changelog.envelopes"
 local Reader = require "sediment.changelog.reader"
 local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
+local json_members = require "sediment.command.produce.json_members"
 local must = require("sediment.base.check").or_throw
 local text = require "sediment.changelog.text"
 
@@ -123,7 +124,7 @@ function READERS.maxwell(input)
   if not (event.data or ""):find "^{" then
     text.reject "the event lacks the new row as a JSON object"
   end
-  change.names, change.values = text.split(event.data)
+  change.row = event.data
   return change
 end
 
@@ -165,14 +166,17 @@ end
 --- Returns the change that an object of the input describes, if any.
 ---@param sink sediment.sink
 ---@param reader sediment.changelog.reader
----@param raw string
----@param members table<string, string>
+---@param names string[]
+---@param values string[]
 ---@return sediment.change?
-function changes.read(sink, reader, raw, members)
+function changes.read(sink, reader, names, values)
+  local members = json_members.by_name(names, values)
   local dump = dumps.origin(members) and members or nil
   local input, change = unwrap(sink, reader, members, dump), nil
   if input then
-    input.payload = input.payload or input.event == members and members.__deleted and raw or nil
+    if input.event == members and members.__deleted then
+      input.payload = text.join(names, values)
+    end
     change = READERS[sink.given.changelog](input)
   elseif dump and dumps.has_key(dump) and sink.given.changelog == "debezium" then
     change = { action = "delete", path = {}, is_tombstone = true }

@@ -35,8 +35,10 @@ end
 
 ---@param sink sediment.sink
 ---@param bytes string
-function fields.check_utf8(sink, bytes)
-  if core.is_utf8(bytes) then return end
+---@param first? integer
+---@param last? integer
+function fields.check_utf8(sink, bytes, first, last)
+  if core.is_utf8(bytes, first, last) then return end
   sink.reject "the text is not UTF-8; convert it, for example with `iconv -f windows-1252 -t utf-8`"
 end
 

@@ -29,7 +29,6 @@ end
 ---@return fun(raw: string, names: string[], values: string[])
 local function appender(sink, first)
   local given = sink.given
-  if given.changelog then return changelog(sink) end
   local is_named = given.key or given.value or given.timestamp
   local origin = not is_named and dumps.origin(first)
   if not (is_named or origin) and first.payload and first.tstype then
@@ -63,9 +62,10 @@ end
 ---@param stream sediment.json_stream
 ---@param to integer
 local function advance(stream, to)
-  local passed = stream.buffer:sub(stream.at, to - 1)
-  if passed:find("\n", 1, true) then
-    stream.sink.line = stream.sink.line + select(2, passed:gsub("\n", ""))
+  local at = stream.at < to and stream.buffer:find("\n", stream.at, true)
+  while at and at < to do
+    stream.sink.line = stream.sink.line + 1
+    at = at + 1 < to and stream.buffer:find("\n", at + 1, true)
   end
   stream.at = to
 end
@@ -92,12 +92,12 @@ local function reject(stream, at, expected)
 end
 
 ---@param stream sediment.json_stream
----@return string raw, string[] names, string[] values
+---@return integer after, string[] names, string[] values
 local function read_object(stream)
   while true do
     local names, values = {}, {}
     local ok, result = pcall(scanner.scan, stream.buffer, stream.at, names, values)
-    if ok then return stream.buffer:sub(stream.at, result - 1), names, values end
+    if ok then return result, names, values end
     if type(result) ~= "table" then error(result, 0) end
     if result.at <= #stream.buffer or not refill(stream) then
       reject(stream, result.at, result.expected)
@@ -122,15 +122,20 @@ end
 ---@param sink sediment.sink
 return function(source, sink)
   local stream, given = { source = source, sink = sink, buffer = "", at = 1 }, sink.given
-  local in_array, append = false, nil
+  local in_array, append, apply = false, nil, given.changelog and changelog(sink)
   sink.line = 1
   for c in peek, stream do
     if c == "" and not in_array then return end
     if c == "{" then
-      local raw, names, values = read_object(stream)
-      append = append or appender(sink, members.by_name(names, values))
-      append(raw, names, values)
-      advance(stream, stream.at + #raw)
+      local after, names, values = read_object(stream)
+      if apply then
+        fields.check_utf8(sink, stream.buffer, stream.at, after - 1)
+        apply(names, values)
+      else
+        append = append or appender(sink, members.by_name(names, values))
+        append(stream.buffer:sub(stream.at, after - 1), names, values)
+      end
+      advance(stream, after)
     elseif c == "n" and given.changelog then
       skip_null(stream)
     elseif c == "," or c == (in_array and "]" or "[") then

@@ -175,10 +175,10 @@ local function apply(self, record)
   end
   self.deleted = change.action == "delete" and record.value and record or nil
   if is_superseded(self, event) then return nil end
-  local obstacle = change.placeholders and self.large_values:fill(event)
+  local obstacle = change.has_placeholders and self.large_values:fill(event)
     or change.action == "delete" and self.large_values:before_deletion(event)
   if obstacle then return obstacle ~= "skip" and obstacle or nil end
-  self.writer:put(event.key, change.names and Reader.row_of(change), event.position, event.ms)
+  self.writer:put(event.key, change.row, event.position, event.ms)
 end
 
 --- Adds the rows of a record buffer to the chunk. Returns how many records it has taken, and why it

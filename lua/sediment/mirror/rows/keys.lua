@@ -53,7 +53,7 @@ end
 local function is_renamed(before, now, change)
   local old_name, old_scale = before:match "^([^,:]*)(:?[^,]*)$"
   if not old_name or now:match "^[^,:]*(:?[^,]*)$" ~= old_scale then return false end
-  for _, name in ipairs(change.names or {}) do
+  for _, name in ipairs(change.row and text.split(change.row) or {}) do
     if escape(name) == old_name then return false end
   end
   return true
@@ -72,7 +72,7 @@ function keys.check_columns(state, parts, change, cache)
   if before and before ~= now and not is_renamed(before, now, change) then
     text.reject(REDEFINED, before, now)
   end
-  state.columns = change.names and now or before or now
+  state.columns = change.row and now or before or now
 end
 
 return keys

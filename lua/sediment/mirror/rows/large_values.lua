@@ -127,7 +127,8 @@ function LargeValues:fill(event)
     row = row or fallback
   end
   self.waits[event.record.partition] = nil
-  local missing = placeholders.replace(change.names, change.values, change.placeholders, row)
+  local missing
+  change.row, missing = placeholders.replace(change.row, row)
   if missing then text.reject(UNAVAILABLE, missing) end
 end
 
