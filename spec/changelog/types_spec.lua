@@ -41,6 +41,7 @@ describe("a changelog's column", function()
     { named(TIME .. "NanoTime"), "1", '"00:00:00.000000001"' },
     { named(TIME .. "Timestamp"), "-1", '"1969-12-31T23:59:59.999"' },
     { named(TIME .. "MicroTimestamp"), "253402300799999999", '"9999-12-31T23:59:59.999999"' },
+    { named(TIME .. "Timestamp"), "-9223372036832400", '"-infinity"' },
     { named(TIME .. "MicroTimestamp"), "9223372036825200000", '"infinity"' },
     { named(TIME .. "NanoTimestamp"), "1709366400500000001", '"2024-03-02T08:00:00.500000001"' },
     { named(TIME .. "ZonedTimestamp"), '"2024-03-01T09:20:30Z"', '"2024-03-01T09:20:30Z"' },

@@ -77,7 +77,8 @@ def compare(label, expected, found, normal=lambda name, cell: cell):
     """Prints the first difference of each column, and returns whether there is none."""
     wrong = {}
     for key in expected.keys() ^ found.keys():
-        wrong.setdefault("rows", []).append(key + (" is missing" if key in expected else " is extra"))
+        problem = " is missing" if key in expected else " is extra"
+        wrong.setdefault("rows", []).append(key + problem)
     for key in sorted(expected.keys() & found.keys()):
         for name in expected[key].keys() | found[key].keys():
             want, cell = expected[key].get(name, "no column"), found[key].get(name, "no column")
@@ -111,7 +112,8 @@ def save_events(table):
 
 def check_example(customers):
     save_events(customers)
-    command = [os.environ.get("LUA", "lua5.4"), ROOT + "/examples/cdc.lua", "cdc", "customers.jsonl"]
+    lua = os.environ.get("LUA", "lua5.4")
+    command = [lua, ROOT + "/examples/cdc.lua", "cdc", "customers.jsonl"]
     output(*command, "100")
     output(*command)
     output(*command)
@@ -186,7 +188,8 @@ def main():
     sediment("topics", customers.topic, "--create", "--set", "partitions=1", "--store", CLUSTER)
     try:
         for table in marks:
-            start_connector(table.database, [t for t in tables if t.database is table.database], table)
+            own = [other for other in tables if other.database is table.database]
+            start_connector(table.database, own, table)
         for table in marks:
             await_row(table, "1")
         mark(marks, "2")

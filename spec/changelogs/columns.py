@@ -54,7 +54,8 @@ def bits(count):
 
 
 def document():
-    return json.dumps(R.choice([{"n": 2 ** 53 + 1, "s": word(), "a": [], "o": {}}, [1, 2.5], "x", 7]))
+    nested = {"n": 2 ** 53 + 1, "s": word(), "a": [], "o": {}}
+    return json.dumps(R.choice([nested, [1, 2.5], "x", 7]))
 
 
 def noise():
@@ -93,7 +94,7 @@ def iso(cell):
     """Removes the zeros at the end of a fraction of a second."""
     if isinstance(cell, list):
         return [iso(item) for item in cell]
-    return re.sub(r"(\.\d*[1-9])0+(?=Z|$)|\.0+(?=Z|$)", r"\1", cell) if isinstance(cell, str) else cell
+    return cell and re.sub(r"(\.\d*[1-9])0+(?=Z|$)|\.0+(?=Z|$)", r"\1", cell)
 
 
 def stamp(value):
@@ -107,7 +108,8 @@ def temporal(kind, make, select="{}"):
 def listed(kind, make, expect=lambda item: item):
     def items(value):
         return [None if item is None else expect(item) for item in json.loads(value)]
-    return Column(kind + "[]", array(make, kind), items, "to_json({}::text[])", iso)
+    return Column(kind + "[]", array(make, kind), items, "to_json({}::text[])",
+                  iso if expect is stamp else lambda cell: cell)
 
 
 def point(value):
@@ -128,7 +130,9 @@ POSTGRES = {
     "c_double": Column("float8", sometimes(real, "NaN", "Infinity", "-Infinity"), number),
     "c_numeric": Column("numeric(30,4)", decimal(25, 4)),
     "c_whole": Column("numeric(20,0)", decimal(19, 0)),
-    "c_variable": Column("numeric", lambda: decimal(30, R.randint(0, 20))()),
+    # Debezium removes the zeros at the end of a numeric that has no declared scale.
+    "c_variable": Column("numeric", lambda: decimal(30, R.randint(0, 20))(),
+                         select="trim_scale({})"),
     "c_money": Column("money", decimal(9, 2), select="{}::numeric"),
     "c_text": Column("text", text),
     "c_varchar": Column("varchar(20)", text),
@@ -231,13 +235,13 @@ MARIADB = {
     "c_datetime3": temporal("datetime(3)", moment(BOTH, 1600)),
     "c_datetime6": temporal("datetime(6)", moment(BOTH, 1600)),
     "c_stamp": temporal("timestamp(6) null", moment(BOTH, 1971, 2037), "CONCAT({}, '+00')"),
-    # In MariaDB, JSON is another name for LONGTEXT.
-    "c_json": Column("longtext", lambda: quote(document())),
+    "c_longtext": Column("longtext", text),
+    "c_time0": temporal("time", moment(TIME)),
     "c_point": Column("geometry", lambda: "POINT(%d, 2.5)" % R.randrange(9), from_hex,
                       "HEX(ST_AsWKB({}))", lambda cell: cell["wkb"]),
 }
 
-ID = {"id": Column("bigint", lambda: str(R.randrange(40) + R.choice([0, 2 ** 53])), int)}
+ID = {"id": Column("bigint", lambda: str(R.randrange(100) + R.choice([0, 2 ** 53])), int)}
 COMPOSITE = {
     "day": temporal("date", one_of("2024-03-01", "1950-01-01")),
     "price": Column("decimal(8,2)", lambda: R.choice(["1.50", "-0.05", "100.00"])),

@@ -86,14 +86,14 @@ class Table:
         """Returns a random statement, and counts its kind."""
         key, other, dice = self.random_key(), self.random_key(), R.random()
         where = " WHERE " + self.pairs(key, " AND ") + ";"
-        if dice < 0.004 and may_truncate:
+        if dice < 0.008 and may_truncate:
             kind, sql, self.live = "truncations", f"TRUNCATE {self.name};", set()
         elif key not in self.live:
             kind, sql = "insertions", self.insert(key)
-        elif dice < 0.15:
+        elif dice < 0.25:
             kind, sql = "deletions", f"DELETE FROM {self.name}{where}"
             self.live.remove(key)
-        elif dice < 0.4 and other not in self.live:
+        elif dice < 0.6 and other not in self.live:
             kind, sql = "key changes", f"UPDATE {self.name} SET {self.pairs(other, ', ')}{where}"
             self.live ^= {key, other}
         else:

@@ -120,9 +120,14 @@ describe("the schema registry", function()
     serve("/schemas/ids/3", text)
     serve("/schemas/ids/3?format=serialized", text)
     assert.equal("unsupported", code_of(schemas:fetch(framed(3))))
-    serve("/schemas/ids/3?format=serialized", { schemaType = "PROTOBUF", schema = "IgMKAU0=" })
+    serve("/schemas/ids/3?format=serialized",
+      { schemaType = "PROTOBUF", schema = "IgMKAU0=", references = { REFERENCE } })
+    text.id = 4
+    serve("/subjects/a%2Fb%20c/versions/2?deleted=true&format=serialized", text)
+    serve("/schemas/ids/4?format=serialized", { schemaType = "PROTOBUF", schema = "IgMKAU4=" })
     assert(schemas:fetch(framed(3)))
-    assert.equal("{}", decoded(schemas, framed(3, "\0")))
+    local saved = schemas.saved:list()[1]
+    assert.same({ "IgMKAU0=", "IgMKAU4=" }, { saved.text, saved.referenced[1].text })
   end)
 
   it("calls only an unknown id a bad record", function()
@@ -213,6 +218,13 @@ describe("the schema registry", function()
     assert.matches("differs", (select(2, import(path, cjson.encode { id = 1, schema = B }))))
     support.succeeded(import(second, (command("schemas", "--store", path, "--json"))))
     assert.equal('{"c":{"a":1}}', decoded(open(nil, second), framed(2)))
+  end)
+
+  it("is carried by a mirror", function()
+    local source, target = support.path(), support.path()
+    assert(support.open(source):topic("t", {}):append("k", framed(1)))
+    support.succeeded(command("copy", source, "t", target, "--source-id", "a", "--registry", url))
+    assert.equal('{"a":1}', decoded(open(nil, target), framed(1)))
   end)
 
   it("is carried by copy, which stops before records that would be misread", function()

@@ -62,8 +62,14 @@ local INFINITIES = {
   time = {},
 }
 
+-- In microseconds, these would be real times.
+local MILLISECOND_INFINITIES = setmetatable(
+  { ["9223372036825200"] = '"infinity"', ["-9223372036832400"] = '"-infinity"' },
+  { __index = INFINITIES.timestamp })
+
 local function temporal(kind, per_second)
-  local special = INFINITIES[kind]
+  local special = kind == "timestamp" and per_second == 1000 and MILLISECOND_INFINITIES
+    or INFINITIES[kind]
   local function convert(raw)
     return special[raw] or quoted(core.time_text(kind, raw, per_second))
   end

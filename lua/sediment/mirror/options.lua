@@ -101,6 +101,7 @@ local function side_of(given, role)
     reject("%s_options: they are for a path or an address, not for a store", role)
   end
   local side = { path = found.path, options = opened.portable(found.options), store = value }
+  if is_handle then side.options.registry = value.registry and value.registry.given end
   return side, is_handle and value or nil
 end
 

@@ -26,7 +26,8 @@ return function(from, to)
   local function carry(records)
     local place = to.saved.locate()
     if not (place.store or place.state_dir) then return true end
-    if core.monotonic_ms() >= recheck_at then -- The source may have saved more schemas.
+    -- The source may have saved more schemas. Checking a state_dir means opening it.
+    if from.saved.locate().store or core.monotonic_ms() >= recheck_at then
       from.saved:refresh()
       has_any = has_any or next(from.saved.by_id) ~= nil
       seen, count, recheck_at = {}, 0, core.monotonic_ms() + RECHECK_MS

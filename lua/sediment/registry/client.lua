@@ -56,6 +56,10 @@ local function escape(text)
   return (text:gsub("[^%w._~-]", function(c) return ("%%%02X"):format(c:byte()) end))
 end
 
+local function serialized(session, id)
+  return get(session, ("/schemas/ids/%d?format=serialized"):format(id))
+end
+
 --- Returns the bundle of an id, or raises an error object. All its requests share one timeout.
 ---@param endpoint sediment.registry.endpoint
 ---@param id integer
@@ -65,13 +69,14 @@ function client.download(endpoint, id, scheduler)
   local deadline = core.monotonic_ms() + endpoint.timeout_ms
   local session = { endpoint = endpoint, scheduler = scheduler, deadline = deadline }
   -- `format` has other values for Avro, so it is sent only once the type is known.
-  local path = ("/schemas/ids/%d"):format(id)
-  local schema = get(session, path)
-  if bundle.is_proto_text(schema) then schema = get(session, path .. "?format=serialized") end
+  local schema = get(session, ("/schemas/ids/%d"):format(id))
+  if bundle.is_proto_text(schema) then schema = serialized(session, id) end
   local query = "?deleted=true" .. (schema.type == "PROTOBUF" and "&format=serialized" or "")
   bundle.resolve(schema, function(to)
-    return get(session, ("/subjects/%s/versions/%d"):format(escape(to.subject), to.version)
-      .. query)
+    local path = ("/subjects/%s/versions/%d%s"):format(escape(to.subject), to.version, query)
+    local found = get(session, path)
+    -- Karapace serializes a schema only when it is requested by its id.
+    return bundle.is_proto_text(found) and found.id and serialized(session, found.id) or found
   end)
   schema.id, schema.registry = id, endpoint.name
   return schema

@@ -65,8 +65,8 @@ end
 
 --- The state that a store and its handle share, as their field `registry`.
 ---@param given? table the option `registry`, which must be valid
----@return { endpoint: sediment.registry.endpoint?, schemas: sediment.registry.schemas? }
-function registry.state(given) return { endpoint = endpoint_of(given) } end
+---@return { given: table?, endpoint: sediment.registry.endpoint? }
+function registry.state(given) return { given = given, endpoint = endpoint_of(given) } end
 
 --- Gives an open store without a handle its option `registry`.
 ---@param store any
