@@ -28,7 +28,8 @@ function erase.define(command)
 end
 
 ---@param report sediment.erasure
-local function show(report)
+---@param key_format? string
+local function show(report, key_format)
   local values, tombstones =
     text.count(report.records, "value"), text.count(report.tombstones, "tombstone")
   print(
@@ -45,7 +46,8 @@ local function show(report)
     )
   end
   for _, key in ipairs(report.absent) do
-    print(("key '%s' has no records"):format(text.escaped(key)))
+    local condition = key_format and ", if the topic's keys have the format " .. key_format or ""
+    print(("key '%s' has no records%s"):format(text.escaped(key), condition))
   end
   for _, line in ipairs(impact.lost(report.lost)) do
     print(line)
@@ -119,7 +121,7 @@ function erase.execute(given)
     if given.json then
       json.print(report)
     elseif not problem or report.records + report.tombstones > 0 then
-      show(report)
+      show(report, given.key_format)
       local tier = store:tier()
       if tier and tier.pending_deletions > 0 then
         print "  possible copies in remote objects that await deletion; see `sediment tier`"
