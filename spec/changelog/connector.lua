@@ -1,6 +1,4 @@
 -- Writes the records of Debezium's PostgreSQL connector for a table that a test changes.
-local partitioner = require "sediment.base.partitioner"
-
 local Connector = { PLACEHOLDER = '"__debezium_unavailable_value"' }
 Connector.__index = Connector
 
@@ -52,9 +50,10 @@ end
 
 function Connector:send(key, value, headers, p)
   local count = self.topic and assert(self.topic:partitions()) or self.count or 1
+  local place = self.place or require("sediment.base.partitioner").partition
   local record = {
     key = key, value = value, headers = headers, timestamp = self.ms + 5,
-    partition = p or key and partitioner.partition("murmur2", key, count) or self.lsn % count,
+    partition = p or key and place("murmur2", key, count) or self.lsn % count,
   }
   table.insert(self.records, record)
   if self.topic and not self.is_held then self:deliver(record) end

@@ -76,7 +76,8 @@ local function record_key(load, change)
 end
 
 local function named_key(load, change)
-  local sink, names, values = load.sink, nil, nil
+  local sink = load.sink
+  local names, values
   if change.row then
     -- Most keys are one column, spelled as in the row.
     local raw = core.json_object(change.row, sink.given.key)[sink.given.key]
