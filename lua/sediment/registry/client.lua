@@ -9,6 +9,7 @@ local NO_MODULE = "it needs the module sediment.registry.http, which is missing 
   .. "build with libcurl (Debian: libcurl4-openssl-dev), or install the rock sediment-registry"
 local UNKNOWN_ID, SLICE_MS = "40403", 100
 
+---@return any
 local function fail(code, format, ...) error(core.error(format:format(...), code), 0) end
 
 --- Returns the optional C module. `open` calls this, so that a later chroot does no harm.
@@ -30,9 +31,10 @@ local function await(request, scheduler, deadline)
   end
 end
 
+---@return sediment.registry.schema
 local function get(session, path)
   local endpoint = session.endpoint
-  local http = client.load() or fail("unsupported", NO_MODULE)
+  local http = client.load() or fail("unsupported", NO_MODULE) ---@type any
   local left_ms = math.max(1, session.deadline - core.monotonic_ms())
   local request, problem = http.get(endpoint.url .. path, left_ms, bundle.SIZE_MAX, endpoint.user,
     endpoint.password, endpoint.ca)

@@ -71,6 +71,7 @@ local function check_agreement(schema, others)
 end
 
 -- Another registry's schema is not trusted until the configured one has confirmed it.
+---@return any schema false if none is saved
 local function find(self, id)
   self.saved:refresh()
   local list = candidates(self, id)
@@ -159,7 +160,7 @@ end
 function Schemas:codec(bytes)
   local id = Schemas.id_of(bytes)
   if not id then return nil, NOT_FRAMED, "invalid_record" end
-  local compiled, message, code = self.codecs[id], nil, nil
+  local compiled, message, code = self.codecs[id], nil, nil ---@type table?, string?, string?
   if not compiled then compiled, message, code = check.catch(compile, self, id) end
   if not compiled then return nil, message, code end
   if not compiled[1] then return nil, compiled[2], compiled[3] end
