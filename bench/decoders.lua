@@ -5,7 +5,7 @@ local json = require "sediment.table.json"
 local serde = require "sediment.serde"
 local wire = require "serde.wire"
 
-local ROWS, PASSES, ROUNDS = 2000, 5, 15
+local ROWS, PASSES, ROUNDS = 2000, 3, 21
 local field, long, text = wire.field, wire.long, wire.string
 
 local function optional(type) return '["null",' .. type .. "]" end
@@ -84,15 +84,16 @@ local function seconds(decode, inputs)
   return os.clock() - start
 end
 
---- The rounds alternate, so that both decoders meet the same load. The best of each counts.
+--- Each round times both decoders, so that they meet the same load. The median ratio is printed.
 local function compare(title, decode, inputs, texts, target)
-  local ours, theirs = math.huge, math.huge
-  for _ = 1, ROUNDS do
-    ours = math.min(ours, seconds(decode, inputs))
-    theirs = math.min(theirs, seconds(cjson.decode, texts))
+  local rounds = {}
+  for i = 1, ROUNDS do
+    rounds[i] = { seconds(decode, inputs), seconds(cjson.decode, texts) }
   end
-  local each = 1e6 / ROWS / PASSES
-  print(("  %-46s %5.2f us, lua-cjson %5.2f us: %4.2fx%s"):format(title, ours * each, theirs * each,
+  table.sort(rounds, function(a, b) return a[1] / a[2] < b[1] / b[2] end)
+  local median, each = rounds[math.ceil(ROUNDS / 2)], 1e6 / ROWS / PASSES
+  local ours, theirs = median[1] * each, median[2] * each
+  print(("  %-42s %5.2f us, lua-cjson %5.2f us: %4.2fx%s"):format(title, ours, theirs,
     ours / theirs, target and " (target " .. target .. "x)" or ""))
 end
 

@@ -39,7 +39,7 @@ static bool write_decimal(sdm_output *o, span unscaled, int64_t scale) {
   size_t room = sdm_decimal_room(unscaled.size, scale);
   if (room == 0) return sdm_output_fail(o, "a decimal has too many digits");
   /* The conversion is quadratic, so many long decimals would block the host. */
-  if (!sdm_output_spend(o, (int64_t)(unscaled.size * unscaled.size / 2048), 0)) return false;
+  if (!sdm_output_spend(o, (int64_t)(unscaled.size * unscaled.size / 1024), 0)) return false;
   char *text = sdm_room_for(o, &o->scratch, room);
   return sdm_output_text(o, text, sdm_decimal_text(text, unscaled.p, unscaled.size, scale));
 }

@@ -5,9 +5,9 @@
 #include "serde/json_scan.h"
 #include "serde/spelling.h"
 
-void sdm_output_limit(sdm_output *o, size_t input_size) {
+void sdm_output_limit(sdm_output *o, size_t input_size, int items_per_byte) {
   int64_t size = input_size < SDM_SERDE_TEXT_MAX ? (int64_t)input_size : SDM_SERDE_TEXT_MAX;
-  o->items_left = SDM_SERDE_ITEMS_BASE + SDM_SERDE_ITEMS_PER_BYTE * size;
+  o->items_left = SDM_SERDE_ITEMS_BASE + items_per_byte * size;
   if (o->items_left > INT32_MAX / 2) o->items_left = INT32_MAX / 2; /* Positions are ints. */
   o->text_left = SDM_SERDE_TEXT_BASE + SDM_SERDE_TEXT_PER_BYTE * size;
   if (o->text_left > SDM_SERDE_TEXT_MAX) o->text_left = SDM_SERDE_TEXT_MAX;

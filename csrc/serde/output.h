@@ -10,7 +10,8 @@
 enum {
   SDM_SERDE_DEPTH_MAX = 100,
   SDM_SERDE_ITEMS_BASE = 65536, /* Items can be empty, so the input's size does not bound them. */
-  SDM_SERDE_ITEMS_PER_BYTE = 16,
+  SDM_AVRO_ITEMS_PER_BYTE = 4,
+  SDM_PROTOBUF_ITEMS_PER_BYTE = 16, /* Absent fields count too, but build no Lua values. */
   SDM_SERDE_TEXT_BASE = 4 << 20,
   SDM_SERDE_TEXT_PER_BYTE = 128,
   SDM_SERDE_TEXT_MAX = 256 << 20,
@@ -53,7 +54,7 @@ struct sdm_output {
 
 extern const sdm_sink SDM_JSON_SINK;
 
-void sdm_output_limit(sdm_output *o, size_t input_size);
+void sdm_output_limit(sdm_output *o, size_t input_size, int items_per_byte);
 
 /* Returns room for `extra` bytes after r->size. Earlier pointers into `r` stay readable. */
 char *sdm_room_grow(sdm_output *o, sdm_room *r, size_t extra);

@@ -86,6 +86,16 @@ describe("an Avro value", function()
       codec(array '"string"'):json(bytes))
   end)
 
+  it("has at most four items for each byte, beyond 65,536", function()
+    local nulls = codec(array '"null"')
+    assert.equal(65552, #nulls:decode(long(65552) .. "\0"))
+    assert_invalid("too many items", nulls:decode(long(65553) .. "\0"))
+  end)
+
+  it("can have a decimal of the largest size", function()
+    assert.equal(19727, #codec(DECIMAL):decode(text(("\1"):rep(8192))))
+  end)
+
   for problem, case in pairs {
     ["bytes after its end"] = { '"int"', "\0\0" },
     ["more than 32 bits"] = { '"int"', long(2 ^ 31) },

@@ -79,8 +79,9 @@ enum { AS_LUA, AS_JSON, AS_FULL_JSON };
 
 static bool decode(sdm_output *o, const sdm_type *type, const char *p, size_t size, bool is_full) {
   const uint8_t *bytes = (const uint8_t *)p;
-  sdm_output_limit(o, size);
-  if (type->kind == SDM_KIND_INDEX) return sdm_protobuf_decode(o, type, bytes, size, is_full);
+  bool is_protobuf = type->kind == SDM_KIND_INDEX;
+  sdm_output_limit(o, size, is_protobuf ? SDM_PROTOBUF_ITEMS_PER_BYTE : SDM_AVRO_ITEMS_PER_BYTE);
+  if (is_protobuf) return sdm_protobuf_decode(o, type, bytes, size, is_full);
   if (type->kind != SDM_KIND_JSON) return sdm_avro_decode(o, type, bytes, size);
   return sdm_output_json(o, p, size) ||
          sdm_output_fail(o, "it is not one JSON value in UTF-8 with at most 150 levels of nesting");

@@ -65,7 +65,7 @@ function COMPLEX.record(c, t, source, namespace, depth)
   local seen = {}
   t.kind, t.base, t.members = "record", "record", {}
   for i, field in ipairs(counted(c, source.fields, "the fields of a record")) do
-    local name = is_object(field) and field.name
+    local name = is_object(field) and field.name ---@type any
     if type(name) ~= "string" then reject("a field of %s has no name", t.name) end
     if seen[name] then reject("the field %s is defined twice", name) end
     seen[name] = true

@@ -116,7 +116,8 @@ local function type_of(c, source, scope)
   local given = source.type
   if SCALARS[given] then return { kind = SCALARS[given] } end
   local t = resolve(c, source.type_name or "", scope)
-  if not t then reject("the type %s is not defined", source.type_name or "of " .. source.name) end
+  if not t then reject("the type %s is not defined", source.type_name or ("of " .. source.name)) end
+  ---@cast t table
   local fits = given == TYPE_ENUM
   if is_message(t) then fits = given == TYPE_GROUP or given == TYPE_MESSAGE end
   if given and not fits then reject("the type of the field %s is invalid", source.name) end
@@ -127,9 +128,9 @@ end
 ---@param field table
 local function add_field(c, field)
   local source = field.source
-  local owner = field.owner or resolve(c, source.extendee or "", field.scope)
+  local owner = field.owner or resolve(c, source.extendee or "", field.scope) or NONE
   -- Custom options extend descriptor.proto, which no value uses.
-  if not (field.owner or owner and owner.kind == "message" and owner.taken) then return end
+  if not (field.owner or owner.kind == "message" and owner.taken) then return end
   local name, number, oneof = source.name, source.number or 0, source.oneof_index
   if number < 1 or number > NUMBER_MAX then
     reject("the number of the field %s is invalid", name)
