@@ -28,8 +28,24 @@ bool sdm_output_text(sdm_output *o, const char *p, size_t size) {
   return true;
 }
 
+/* Most strings are short and ASCII. The last word overlaps the one before it. */
+static bool is_ascii(const char *p, size_t size) {
+  uint64_t bits = 0, word;
+  if (size < 8) {
+    while (size > 0) bits |= (uint8_t)p[--size];
+  } else {
+    memcpy(&bits, p + size - 8, 8);
+    for (size_t i = 0; i + 8 < size; i += 8) {
+      memcpy(&word, p + i, 8);
+      bits |= word;
+    }
+  }
+  return !(bits & 0x8080808080808080u);
+}
+
 bool sdm_output_checked_text(sdm_output *o, const char *p, size_t size) {
-  if (!sdm_is_utf8(p, p + size)) return sdm_output_fail(o, "a string is not valid UTF-8");
+  if (!is_ascii(p, size) && !sdm_is_utf8(p, p + size))
+    return sdm_output_fail(o, "a string is not valid UTF-8");
   return sdm_output_text(o, p, size);
 }
 

@@ -6,7 +6,7 @@
 #include "serde/json_scan.h"
 #include "serde/spelling.h"
 
-enum { SMALL = 256, INPUT_MAX = 256 << 20 }; /* The second keeps the cells' indexes in range. */
+enum { RESERVED_MAX = 256 }; /* A map's entries may all have the same key. */
 
 static bool is_wide(sdm_kind kind) {
   return kind == SDM_KIND_LONG || kind == SDM_KIND_UINT64 || kind == SDM_KIND_SINT64 ||
@@ -159,7 +159,7 @@ static bool write_map(sdm_pb *d, const sdm_type *entry, sdm_pb_ref first) {
   sdm_pb_ref keys = sdm_pb_push(d, count), end = collect_entries(d, entry, first, keys);
   if (!end) return false;
   if (end - keys > 1) qsort(d->cells + keys, end - keys, sizeof *d->cells, compare_entries);
-  o->sink->open(o, true, count < SMALL ? (int)count : SMALL);
+  o->sink->open(o, true, count < RESERVED_MAX ? (int)count : RESERVED_MAX);
   for (sdm_pb_ref at = keys; at < end; at++) {
     sdm_pb_cell key = d->cells[at];
     if (at + 1 < end && compare_keys(&key, &d->cells[at + 1]) == 0) continue;
@@ -231,7 +231,7 @@ bool sdm_pb_write_message(sdm_pb *d, const sdm_type *type, sdm_pb_ref first) {
   sdm_pb_ref fields = sdm_output_descend(o) ? sdm_pb_collect(d, type, first) : 0;
   if (!fields) return false;
   if (type->kind > SDM_KIND_ENTRY) {
-    if (!sdm_pb_write_known(d, type, fields)) return false;
+    if (!d->write_known(d, type, fields)) return false;
   } else {
     int found = (int)(d->count - fields) - type->count;
     o->sink->open(o, true, found < type->count ? found : type->count);
@@ -241,31 +241,4 @@ bool sdm_pb_write_message(sdm_pb *d, const sdm_type *type, sdm_pb_ref first) {
   d->count = fields;
   o->depth--;
   return true;
-}
-
-/* An index type's first member is its message, and the others are its nested messages. The path
-** to the first message of the file is abbreviated to a count of 0. */
-static const sdm_type *read_indexes(sdm_wire *w, const sdm_type *index) {
-  int64_t count, n = 0;
-  if (!sdm_wire_signed(w, &count)) return NULL;
-  for (int64_t i = 0; index && i < (count ? count : 1); i++) {
-    if (count && !sdm_wire_signed(w, &n)) return NULL;
-    index = n >= 0 && n < index->count - 1 ? index->members[n + 1].type : NULL;
-  }
-  if (count >= 0 && index && index->members->type->kind != SDM_KIND_ENTRY)
-    return index->members->type;
-  sdm_output_fail(w->o, "its message indexes name no message of the schema");
-  return NULL;
-}
-
-bool sdm_protobuf_decode(sdm_output *o, const sdm_type *index, const uint8_t *p, size_t size,
-                         bool is_full) {
-  if (size > INPUT_MAX) return sdm_output_fail(o, "it is larger than 256 MiB");
-  sdm_wire w = {p, p + size, o};
-  const sdm_type *type = read_indexes(&w, index);
-  sdm_pb_cell cells[SMALL];
-  sdm_pb d = {.o = o, .cells = cells, .capacity = SMALL, .is_full = is_full};
-  sdm_pb_push(&d, 1); /* Cell 0 stays empty, and stands for an absent value. */
-  return type && sdm_pb_write_message(&d, type, sdm_pb_add(&d, w.p, (uint64_t)(w.end - w.p))) &&
-         !o->error;
 }

@@ -25,6 +25,7 @@ typedef struct sdm_pb {
   sdm_pb_cell *cells; /* a stack: a message's cells are dropped once it is written */
   sdm_pb_ref count, capacity;
   bool is_full;
+  bool (*write_known)(struct sdm_pb *d, const sdm_type *type, sdm_pb_ref fields); /* calls back */
 } sdm_pb;
 
 static inline bool sdm_pb_is_message(const sdm_type *t) { return t->kind >= SDM_KIND_MESSAGE; }

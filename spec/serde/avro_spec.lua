@@ -86,6 +86,16 @@ describe("an Avro value", function()
       codec(array '"string"'):json(bytes))
   end)
 
+  it("is checked for UTF-8 at every position of a string", function()
+    local strings = codec '"string"'
+    for before = 0, 17 do
+      for after = 0, 17 do
+        local bytes = text(("a"):rep(before) .. "\128" .. ("a"):rep(after))
+        assert_invalid("UTF-8", strings:decode(bytes))
+      end
+    end
+  end)
+
   it("has at most four items for each byte, beyond 65,536", function()
     local nulls = codec(array '"null"')
     assert.equal(65552, #nulls:decode(long(65552) .. "\0"))
