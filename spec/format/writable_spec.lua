@@ -165,5 +165,8 @@ describe("writable formats", function()
       assert.same({ "", 1 }, { output, status })
       assert.matches("nothing was erased.*%-%-key%-format", errors)
     end
+    assert.equal(0, select(3, sediment("put", "t", "text", "v")))
+    local _, errors, status = sediment("erase", "t", "8")
+    assert.same({ 0, true }, { status, errors:find "warning: .*nothing was erased" ~= nil })
   end)
 end)

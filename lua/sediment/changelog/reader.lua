@@ -87,9 +87,10 @@ function Reader:key(bytes)
   ---@cast payload string
   if payload:byte() ~= OBJECT then
     if payload == "null" then text.reject "the record's key is null" end
-    return text.bytes(converted(self, payload, schema)) --[[@as string]]
+    return (assert(text.bytes(converted(self, payload, schema))))
   end
-  return plain_key(self, payload, schema)
+  local key, parts = plain_key(self, payload, schema)
+  return key, parts
 end
 
 --- Returns the key that a header names. It has no schema, so it takes that of the record's key.

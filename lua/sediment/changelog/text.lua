@@ -10,6 +10,7 @@ local LITERALS = { ["true"] = true, ["false"] = false }
 --- Raises `invalid_record`.
 ---@param format string
 ---@param ... any
+---@return any never
 function text.reject(format, ...) error(core.error(format:format(...), "invalid_record"), 0) end
 
 local function escape(c)

@@ -9,8 +9,7 @@ local core = require "sediment.core"
 ---@field spelled string what the text must be
 ---@field number? fun(bytes: string): number|string|nil the Lua value, unless that is the text
 
----@type table<string, sediment.format.binary>
-local binary = {}
+local binary = {} -- Each field is a sediment.format.binary.
 
 local floor, char, HUGE, WORD = math.floor, string.char, math.huge, 4294967296
 local pack, unpack = rawget(string, "pack"), rawget(string, "unpack")
@@ -130,7 +129,7 @@ end
 binary.double = { number = double_number, stored = "8 bytes", spelled = "a number" }
 
 function binary.double.text(bytes)
-  return #bytes == 8 and double_text(double_number(bytes)) or nil
+  return #bytes == 8 and double_text(double_number(bytes) --[[@as number]]) or nil
 end
 
 function binary.double.bytes(text)

@@ -27,7 +27,7 @@ local function add_fetch(self, store)
   function self.fetch(bytes)
     local id = id_of(bytes)
     if not id or known[id] then return true end
-    local done, message, code = schemas:fetch(bytes)
+    local done, message, code = schemas:fetch(bytes) ---@type any, any, string?
     if done then done, message, code = schemas:codec(bytes) end
     if not done and code ~= "invalid_record" then return nil, message, code end
     known[id], unknown[id] = done and true, not done and message or nil
@@ -35,8 +35,8 @@ local function add_fetch(self, store)
   end
   local function codec(_, bytes)
     local id = id_of(bytes)
-    local problem = unknown[id]
-    if not problem then return schemas:codec(bytes) end
+    local problem = id and unknown[id]
+    if not (id and problem) then return schemas:codec(bytes) end
     unknown[id] = nil
     return nil, problem, "invalid_record"
   end
@@ -87,7 +87,7 @@ function described.registry(part, store)
     return function(bytes)
       local codec, at, code = schemas:codec(bytes)
       must(codec, at, code)
-      return must(codec[method](codec, bytes, at))
+      return must(assert(codec)[method](codec, bytes, at))
     end
   end
   local function key(bytes)

@@ -13,6 +13,7 @@ local function reject(problem) error(core.error(problem, "invalid_record"), 0) e
 -- An integer that this Lua would round stays a string of its digits.
 local function number_of(text, schema)
   local n = tonumber(text) or reject "the JSON has a number that cannot be read"
+  ---@cast n number
   if schema.type == "double" or schema.type == "float" or text:find "[.eE]" then return n end
   local is_exact = number_type and number_type(n) == "integer" or math.abs(n) < 2 ^ 53
   return is_exact and n or text

@@ -72,8 +72,8 @@ local function check_values(given)
   if not (check.whole(ms) and ms >= 0 and ms <= LINGER_MAX_MS) then
     reject("linger_ms: an integer from 0 to %d expected, got %s", LINGER_MAX_MS, check.shown(ms))
   end
-  problem = given.registry and registry.problem(given.registry)
-  if problem then reject("%s", problem) end
+  local wrong = given.registry and registry.problem(given.registry)
+  if wrong then reject("%s", wrong) end
   if given.changelog and given.changelog ~= "debezium" then
     reject('changelog: "debezium" expected, got %s', check.shown(given.changelog))
   end

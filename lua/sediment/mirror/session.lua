@@ -50,6 +50,7 @@ local REJECTIONS = {
 ---@field room integer how many records a chunk may have, which narrows down a rejected one
 ---@field next_room? integer its value once the chunk has been narrowed down to a suspect
 ---@field rejection? string the code of the last rejected chunk
+---@field notices string[] to log once the chunk is committed
 ---@field piece any the record buffer that is read into
 ---@field is_changed? boolean the state must be saved even without records
 ---@field is_unseen? boolean readers may not see the last commit yet
@@ -232,7 +233,8 @@ end
 -- is sent alone at once.
 local function commit_chunk(self, cursor)
   local count, next_room = self.chunk.count, self.next_room
-  local index = count > 1 and not self.rows and suspect.find(self.chunk, self.target, self.rejection)
+  local index = count > 1 and not self.rows
+    and suspect.find(self.chunk, self.target, self.rejection)
   self.next_room = index and math.max(2 * index, LEAST_ROOM) or nil
   if index then return read_again(self, cursor, math.max(1, index - 1)) end
   local done, message, code, is_unknown = save(self)

@@ -107,7 +107,11 @@ end
 ---@return string? problem
 local function doubt(topic, key_format, absent)
   local hint, name = naming.hint(topic, key_format, absent, math.huge)
-  return hint and ("key '%s' was not found, so nothing was erased for it; %s"):format(name, hint)
+  if not (hint and name) then return nil end
+  local problem = ("key '%s' was not found, so nothing was erased for it; %s"):format(name, hint)
+  if key_format or not naming.has_similar(topic, name) then return problem end
+  -- Released scripts erase absent keys in such a topic, and expect success.
+  text.complain("sediment erase", "warning: " .. problem)
 end
 
 ---@param given table

@@ -87,7 +87,20 @@ function naming.hint(topic, format, names, limit)
   return hint, missed
 end
 
---- The same from the first records, as an addition to a message.
+--- Whether the topic also has keys that look like a name, so that it may just be absent.
+---@param topic sediment.topic
+---@param name string
+---@return boolean
+function naming.has_similar(topic, name)
+  local looks, found = appearance(name), false
+  keys.scan(topic, QUIET, function(_, _, key)
+    found = key ~= nil and appearance(key) == looks
+    return found
+  end)
+  return found
+end
+
+--- As `hint`, from the first records, as an addition to a message.
 ---@param topic sediment.topic
 ---@param format? sediment.format
 ---@param name string

@@ -115,7 +115,7 @@ function LargeValues:fill(event)
     self.waits[event.record.partition] = nil
     return "skip"
   end
-  local row = at_hand(self, event, old_key, own)
+  local row = at_hand(self, event, old_key, own) ---@type any
   if not row then
     if not has_read_others(self, event) then return "wait" end
     if next(self.rows.writer.pending) then return "commit" end
