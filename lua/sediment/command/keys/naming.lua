@@ -93,8 +93,8 @@ end
 ---@return boolean
 function naming.has_similar(topic, name)
   local looks, found = appearance(name), false
-  keys.scan(topic, QUIET, function(_, _, key)
-    found = key ~= nil and appearance(key) == looks
+  keys.scan(topic, QUIET, function(_, _, key, value)
+    found = key ~= nil and value ~= nil and appearance(key) == looks
     return found
   end)
   return found
