@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* A member of an object, or an item of an array, whose `name` is then NULL. Both have their quotes. */
+/* A member of an object, or an item of an array, which has no `name`. Both have their quotes. */
 typedef struct sdm_json_member {
   const char *name, *name_end, *value, *value_end;
 } sdm_json_member;
@@ -22,7 +22,7 @@ typedef struct sdm_json_scanner {
 /* Returns the end of the value that starts at `p`, or NULL with `failed_at` and `expected`. */
 const char *sdm_json_scan(sdm_json_scanner *s, const char *p);
 
-/* These two take valid JSON, and write no more than they read. They return the end of the output. */
+/* These two take valid JSON, write no more than they read, and return the end of the output. */
 
 /* The bytes of a string with its quotes. Returns NULL if it has an unpaired surrogate. */
 char *sdm_json_unquote(char *out, const char *p, const char *end);
