@@ -118,6 +118,49 @@ describe("a row mirror", function()
     assert.equal(connector.records[2].value, select(3, target.store:topic("dead"):records()()))
   end)
 
+  it("does not fill a placeholder from a row that compaction may have outdated", function()
+    create { cleanup_policy = "compact" }
+    connector:put("c", 1, "Ana", '"old"')
+    mirror()
+    connector:put("u", 1, "Ana", '"new"')
+    connector:put("u", 1, "Bo", PLACEHOLDER)
+    purge()
+    assert.error_matches(mirror, "REPLICA IDENTITY FULL")
+  end)
+
+  it("fills it across a gap if the source still has the row", function()
+    create { cleanup_policy = "compact" }
+    connector:put("c", 1, "Ana", '"long"')
+    for _ = 1, 2 do connector:put("c", 2, "Bo") end
+    purge()
+    connector:put("u", 1, "Cy", PLACEHOLDER)
+    mirror()
+    assert.equal(row(1, "Cy", '"long"'), rows()["1"])
+  end)
+
+  it("does not fill it after a dead letter of that row", function()
+    create {}
+    connector:put("c", 1, "Ana", '"old"')
+    connector:send(connector:key(1), "not an event")
+    mirror { dead_letter = "dead" }
+    connector:put("u", 1, "Bo", PLACEHOLDER)
+    connector:put("u", 1, "Cy", '"new"')
+    connector:put("u", 1, "Di", PLACEHOLDER)
+    mirror { dead_letter = "dead" }
+    assert.same({ row(1, "Di", '"new"'), 2 }, { rows()["1"], target.store:topic("dead"):latest() })
+  end)
+
+  it("tells events from notices, rows and other tools' envelopes", function()
+    create {}
+    local audit = '{"id":1,"op":"d","before":"a","after":"b"}'
+    connector:send(connector:key(1), audit)
+    connector:send('{"id":"server"}', '{"ts_ms":1}')
+    mirror()
+    assert.same({ ["1"] = audit }, rows())
+    connector:send(connector:key(1), '{"before":{"id":1},"after":null}')
+    assert.error_matches(mirror, "no field 'op'")
+  end)
+
   it("sends a row that is too large to the dead letters", function()
     create {}
     assert(target.store:topic("t", { cleanup_policy = "compact", max_message_bytes = 1000 }))
@@ -151,7 +194,7 @@ describe("a row mirror", function()
     create {}
     connector:truncate()
     mirror()
-    connector.lsn, connector.ms = 8, connector.ms + DAY
+    connector.lsn, connector.ms = 8, connector.ms + 60000
     connector:put("c", 1, "Ana")
     mirror()
     assert.same({ ["1"] = row(1, "Ana") }, rows())

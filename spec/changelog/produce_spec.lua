@@ -54,11 +54,13 @@ describe("produce --changelog", function()
   end)
 
   it("applies tombstones that stand alone", function()
-    connector:send(connector:key(1), '{"id":1}')
-    connector:send(connector:key(2), '{"id":2}')
+    local kept = '{"id":2,"status":"END","payload":null}'
     connector:send(connector:key(1), nil)
-    loads { ["2"] = '{"id":2}' }
-    loads({ ["2"] = '{"id":2}' }, "--key", "id")
+    connector:send(connector:key(2), kept)
+    for _, options in ipairs { {}, { "--key", "id" } } do
+      assert(site.topic:append("1", "v"))
+      loads({ ["2"] = kept }, (table.unpack or unpack)(options))
+    end
   end)
 
   it("gives the database's rows from a dump of several partitions", function()

@@ -11,7 +11,13 @@ local KEPT, FRAMING = 64, 5
 ---@field id string differs between schemas
 ---@field plan sediment.changelog.plan
 ---@field row? sediment.changelog.plan if the payload is an event
+---@field is_untyped? boolean it says nothing of the payload
 ---@field prefix? string of the records that have it in an envelope
+
+local NO_TYPES = types.compile {}
+NO_TYPES.unknown[1] = "only Avro schemas name their logical types to Sediment, so the decimals, "
+  .. "dates and times of Protobuf and JSON Schema are kept as they came"
+local UNTYPED = { id = "untyped", plan = NO_TYPES, row = NO_TYPES, is_untyped = true }
 
 ---@class sediment.changelog.envelopes
 ---@field schemas? table those of the registry
@@ -67,7 +73,7 @@ local function open_framed(self, bytes)
   if not self.schemas then text.reject "the record needs a schema registry" end
   local codec, at, code = self.schemas:codec(bytes)
   must(codec, at, code)
-  return must(codec:connect_json(bytes, at)), self:compile(codec.connect_schema)
+  return must(codec:connect_json(bytes, at)), self:compile(codec.connect_schema) or UNTYPED
 end
 
 --- Returns the payload's JSON text, and its schema if there is one; nil if it is not JSON.

@@ -11,9 +11,10 @@ local CODES = table.concat({ WORD:byte(1, -1) }, ",")
 local HEX = WORD:gsub(".", function(c) return ("%02x"):format(c:byte()) end)
 local PAIR = ('{"%s":"%s"}'):format(WORD, WORD)
 
--- By the column's type: text or bytes, an array of those, of UUIDs or of integers, and hstore.
+-- By the column's type: text or bytes, an array of those, of UUIDs or of numbers, and hstore.
 -- core.json_rewrite looks only for texts of 30 to 400 bytes.
 local FORMS = { ["[" .. CODES .. "]"] = true, [PAIR] = true }
+FORMS["[" .. CODES:gsub("%d+", "%0.0") .. "]"] = true
 FORMS['"' .. PAIR:gsub('"', '\\"') .. '"'] = true
 for _, word in ipairs { WORD, BASE64, HEX, UUID } do
   FORMS['"' .. word .. '"'], FORMS['["' .. word .. '"]'] = word ~= UUID, true

@@ -31,8 +31,8 @@ end
 ---@return string
 function position.new(source, p, offset, record_ms)
   source = source or NONE
-  return ("%d:%d:%d:%s:%s:%s"):format(p, offset, record_ms or 0, digits(source.ts_ms),
-    digits(source.lsn), sequence_of(source))
+  return ("%d:%d:%d:%s:%s:%s"):format(p, offset, record_ms or 0,
+    source.ts_ms == "0" and "" or digits(source.ts_ms), digits(source.lsn), sequence_of(source))
 end
 
 local function parse(text)
@@ -58,10 +58,15 @@ end
 function position.compare(a, b)
   local a_p, a_offset, a_record_ms, a_ms, a_lsn, a_sequence = parse(a)
   local b_p, b_offset, b_record_ms, b_ms, b_lsn, b_sequence = parse(b)
-  local is_near = not (a_ms and b_ms) or math.abs(a_ms - b_ms) <= position.SLACK_MS
-  return is_near and order_sequences(a_sequence, b_sequence) or order(a_ms, b_ms)
-    or order(a_lsn, b_lsn) or a_p == b_p and order(a_offset, b_offset)
-    or order(a_record_ms, b_record_ms) or 0
+  local by_sequence, by_time = order_sequences(a_sequence, b_sequence), order(a_ms, b_ms)
+  local by_lsn, by_offset = order(a_lsn, b_lsn), a_p == b_p and order(a_offset, b_offset) or nil
+  -- A new server's sequence begins again, clocks are wrong, and a restarted connector repeats
+  -- events. Each of those misleads one witness, so two that agree decide.
+  if by_sequence and by_time and by_sequence ~= by_time then
+    return by_offset or math.abs(a_ms - b_ms) <= position.SLACK_MS and by_sequence or by_time
+  end
+  if not by_sequence and by_offset and by_lsn == by_offset then return by_offset end
+  return by_sequence or by_time or by_lsn or by_offset or order(a_record_ms, b_record_ms) or 0
 end
 
 --- Whether the sequences alone show that the first is older, as when a connector repeats it.
@@ -76,7 +81,11 @@ end
 
 ---@param text string
 ---@return number?
-function position.partition(text) return tonumber(text:match "^[^:]*") end
+---@return number? offset
+function position.partition(text)
+  local p, offset = parse(text)
+  return p, offset
+end
 
 --- Whether two events are parts of one change, as the deletion and the insertion of a changed key.
 ---@param a string

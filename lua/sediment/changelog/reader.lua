@@ -129,16 +129,34 @@ local function with_row(self, change, raw, plan)
   return change
 end
 
---- Whether a payload is an event rather than a flattened row.
+local function is_row(raw) return raw == "null" or raw ~= nil and raw:byte() == OBJECT end
+
+-- A heartbeat, the boundary of a transaction, or a schema change.
+local function is_notice(members)
+  if members.ts_ms and not next(members, (next(members))) then return true end
+  local is_boundary = members.status == '"BEGIN"' or members.status == '"END"'
+  return is_boundary and members.event_count ~= nil and members.data_collections ~= nil
+    or (members.ddl or members.tableChanges) ~= nil and (members.source or ""):byte() == OBJECT
+end
+
+--- Whether a payload is an event rather than a flattened row. It rejects other tools' envelopes.
 ---@param members table<string, string>
 ---@param schema? sediment.changelog.schema
 ---@return boolean
 function Reader.is_event(members, schema)
-  if schema and schema.row then return true end
+  if schema and schema.row and not schema.is_untyped then return true end
+  if not members.op then
+    local is_other = members.specversion and members.data
+      or is_row(members.before) and is_row(members.after) and members.before ~= members.after
+        and (members.source or not next(members, (next(members, (next(members))))))
+    if is_other then text.reject "this is not a Debezium change event: it has no field 'op'" end
+    return is_notice(members)
+  end
   local has_source = (members.source or ""):byte() == OBJECT
-  local has_rows = members.after ~= nil or members.before ~= nil
-  if members.op then return has_source or has_rows and ACTIONS[members.op] ~= nil end
-  return has_source and (members.ddl or members.tableChanges) ~= nil
+  if schema and not schema.is_untyped then return has_source and members.message ~= nil end
+  local has_rows = is_row(members.before or "null") and is_row(members.after or "null")
+    and (members.after or members.before) ~= nil
+  return has_source and members.op:find '^"%l"$' ~= nil or has_rows and ACTIONS[members.op] ~= nil
 end
 
 --- Returns nil for an event that changes no row.

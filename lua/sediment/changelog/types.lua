@@ -7,6 +7,7 @@ local types = {}
 
 local CONNECT, DATA, TIME = "org.apache.kafka.connect.data.", "io.debezium.data.",
   "io.debezium.time."
+local LAST_DAY = 2145042905 -- 5874897-12-31
 local OBJECT, ARRAY, QUOTE, BITS_MAX = 123, 91, 34, 1000000
 
 --- Returns the converted text of a value that is not null, or nil if it is not of the type.
@@ -57,8 +58,17 @@ end
 
 -- PostgreSQL's driver gives its infinities these values.
 local INFINITIES = {
-  date = { ["-2147472692"] = '"infinity"', ["-2147472691"] = '"-infinity"' },
-  timestamp = { ["9223372036825200000"] = '"infinity"', ["-9223372036832400000"] = '"-infinity"' },
+  date = setmetatable({ ["-2147472692"] = '"infinity"', ["-2147472691"] = '"-infinity"' }, {
+    __index = function(_, raw) -- Later releases send dates beyond PostgreSQL's range.
+      local days = #raw >= 10 and tonumber(raw) or 0
+      if math.abs(days) >= 2 ^ 31 or math.abs(days) <= LAST_DAY then return nil end
+      return days > 0 and '"infinity"' or '"-infinity"'
+    end,
+  }),
+  timestamp = {
+    ["9223372036825200000"] = '"infinity"', ["-9223372036832400000"] = '"-infinity"',
+    ["9223372036854775807"] = '"infinity"', ["-9223372036854775808"] = '"-infinity"',
+  },
   time = {},
 }
 

@@ -6,6 +6,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local registry = require "sediment.registry"
 local registry_option = require "sediment.command.registry"
+local serde = require "sediment.serde"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -62,6 +63,10 @@ local function read_bundles(path)
   for _, schema in ipairs(list) do
     local linked, why = check.catch(bundle.resolve, schema, find)
     if not linked then reject(lines[schema], ("schema %d: %s"):format(schema.id, why)) end
+    local _, problem, code = serde.compile(linked --[[@as sediment.serde.schema]])
+    if code == "invalid_record" then
+      reject(lines[schema], ("schema %d: %s"):format(schema.id, problem))
+    end
     local first = by_id[schema.id] or schema
     if not bundle.same(first, schema) then
       reject(lines[schema], ("schema %d differs from line %d"):format(schema.id, lines[first]))

@@ -1,8 +1,10 @@
 -- Converts JSON text into the Lua values that the formats return. It needs no lua-cjson.
 local core = require "sediment.core"
+local marks = require "sediment.base.json_marks"
 local serde = require "sediment.serde"
 
-local NULL = assert(serde.compile { type = "JSON", text = "{}" }):decode "null" -- cjson.null
+local JSON = assert(serde.compile { type = "JSON", text = "{}" })
+local NULL, ARRAY = JSON:decode "null", getmetatable(JSON:decode "[]") -- as in the other formats
 local WORDS = { ["true"] = true, ["false"] = false, null = NULL }
 local NOT_FINITE = { NaN = 0 / 0, Infinity = math.huge, ["-Infinity"] = -math.huge }
 local NONE = {}
@@ -37,6 +39,14 @@ local function fields_of(schema)
   return fields
 end
 
+local function note_digits(t, digits)
+  local strings = {}
+  for key, item in pairs(t) do
+    strings[key] = type(item) == "string" and not digits[key] and item or nil
+  end
+  marks.digits[t], marks.quoted[t] = digits, strings
+end
+
 local function convert(text, schema)
   local first = text:sub(1, 1)
   if first == '"' then return string_of(text, schema) end
@@ -44,12 +54,18 @@ local function convert(text, schema)
   if first ~= "{" and first ~= "[" then return number_of(text, schema) end
   local names, texts, result, fields = {}, {}, {}, fields_of(schema)
   core.json_scan(text, 1, names, texts)
+  local digits
   for i, member in ipairs(texts) do
     local name = names[i]
-    result[name or i] =
-      convert(member, name and (fields[name] or schema.values) or schema.items or NONE)
+    local value = convert(member, name and (fields[name] or schema.values) or schema.items or NONE)
+    if value == member then
+      digits = digits or {}
+      digits[name or i] = value
+    end
+    result[name or i] = value
   end
-  return result
+  if digits then note_digits(result, digits) end
+  return first == "[" and setmetatable(result, ARRAY) or result
 end
 
 --- Raises an error object unless the text is JSON.

@@ -21,6 +21,7 @@ function letters.add(session, record, message)
   if job.source_id then table.insert(letter.headers, { Chunk.SOURCE_HEADER, job.source_id }) end
   letter.timestamp = session.target:now()
   session.chunk:add(job.dead_letter, 0, letter)
+  if session.rows then session.rows:note_letter(record) end
   state.records, state.rejected = state.records - 1, state.rejected + 1
   local notice = ("%s went to the dead letters: %s"):format(letters.place(record), message)
   table.insert(session.notices, notice)

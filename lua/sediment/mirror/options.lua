@@ -122,6 +122,15 @@ local function absolute(path)
   return core.real_path(path) or parent and parent:gsub("/$", "") .. "/" .. name or path
 end
 
+-- What was declared before a fork also includes tables.
+local function deferred_topics(handle)
+  local topics = {}
+  for _, declared in ipairs(handle.deferred or {}) do
+    topics[#topics + 1] = declared.partitions and declared or nil
+  end
+  return topics
+end
+
 -- The program's own local store is used where the engine runs beside it. Otherwise the program
 -- maintains that store, and the mirror's connection need not.
 local function settle_side(side, handle, scheduler, is_threaded)
@@ -130,7 +139,7 @@ local function settle_side(side, handle, scheduler, is_threaded)
   if address.is_cluster(side.path) then return end
   if handle then
     handle:topics()
-    for _, topic in ipairs(handle.deferred or {}) do topic:partitions() end
+    for _, topic in ipairs(deferred_topics(handle)) do topic:partitions() end
   end
   if store and not is_threaded and (handle and handle.scheduler) == scheduler then
     side.store = handle and handle.plain or not handle and store or nil
@@ -141,7 +150,7 @@ local function settle_side(side, handle, scheduler, is_threaded)
 end
 
 local function config_of(given, handle)
-  for _, topic in ipairs(not given.config and handle and handle.deferred or {}) do
+  for _, topic in ipairs(not given.config and handle and deferred_topics(handle) or {}) do
     if topic.name == (given.target_topic or given.topic) and topic.given then return topic.given end
   end
   return given.config or {}

@@ -16,6 +16,8 @@ local progress = {}
 ---@field digest? string of all of them
 ---@field sent? integer the least offset that the last record has in the target (arrivals.lua)
 ---@field sent_digest? string
+---@field gap? integer for a row mirror, the offset after the last missing ones
+---@field gap_end? integer the log end when it met those
 ---@field replay_end? integer records before it may have been sent before (replay.lua)
 
 ---@class sediment.mirror.progress
@@ -39,6 +41,7 @@ local progress = {}
 ---@field table? string a digest of the table's name, or * for several
 ---@field columns? string of the key
 ---@field shape? string of the keys' bytes
+---@field skipped? string digests of the keys whose last event is a dead letter
 ---@field moves? integer 1 if the events of a row may be in several partitions
 ---@field places table<integer, sediment.mirror.place> by partition
 
@@ -47,17 +50,17 @@ local UNREADABLE = "the mirror's progress in the target is corrupt, or of a late
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
   "clusters", "copied", "mutual", "doubt_ms", "landmark", "rows", "lacks", "truncated", "table",
-  "columns", "shape", "moves",
+  "columns", "shape", "moves", "skipped",
 }
 local PLACE = {
   "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
-  "digest", "sent", "sent_digest", "replay_end",
+  "digest", "sent", "sent_digest", "replay_end", "gap", "gap_end",
 }
 local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
   last_digest = true, samples = true, digest = true, sent_digest = true, clusters = true,
   copied = true, landmark = true, lacks = true, truncated = true, table = true, columns = true,
-  shape = true,
+  shape = true, skipped = true,
 }
 
 local function line_of(values, names)

@@ -19,6 +19,8 @@ local NOT_EMPTY = "topic '%s' of the target has records that were not mirrored t
 local REWOUND = "topic '%s' of the source has lost records that were mirrored, and may have others "
   .. "at their offsets. It was restored or truncated; mirror it with a new source id, "
   .. "and the same name if retention.groups waits for it"
+local OUTRUN = "topic '%s' of the source was restored or truncated, so the rows are newer than its "
+  .. "events. Delete it, and let the connector take a new snapshot"
 local UNPROVEN = "topic '%s' of the source has another id, and only some of its records could be "
   .. "compared; it is taken for the same log, so earlier records are not sent again"
 local UNDONE = "topic '%s' of the source has lost records that were mirrored, as after a power "
@@ -67,6 +69,8 @@ local function from_start(session, old)
   if session.rows then
     state.rows = old.target_id == target_id and old.rows or must(session.target.log:count())
     state.columns = old.id == source.id and old.columns or nil
+    state.lacks = state.lacks or old.id == source.id and old.lacks == "snapshot"
+      and old.lacks or nil
   end
   return state
 end
@@ -160,6 +164,7 @@ end
 
 local function after_replacement(session, state, verdict)
   local source = session.source
+  if verdict == "rewound" and session.rows then call.fail("exists", OUTRUN, source.log.name) end
   if verdict == "rewound" and not source.is_compacted then
     call.fail("exists", REWOUND, source.log.name)
   end
@@ -183,7 +188,9 @@ local function after_loss(session, state)
   state.landmark = is_there and state.landmark or session.arrivals.found
   if not lost then return state end
   if lost == 0 then
-    state.reconcile = source.is_compacted and "values" or state.reconcile
+    -- A local row is more likely erased than lost, and must not return.
+    local compares = source.is_compacted and (session.target.is_cluster or not session.rows)
+    state.reconcile = compares and "values" or state.reconcile
     return state
   end
   if not is_table(session) then
@@ -231,7 +238,11 @@ local function first_progress(session, old)
   if is_taken(session) then call.fail("exists", TAKEN, target.name) end
   if not session.rows and adoption.continue_copy(session, state) then return state, true end
   if not target.source_id then call.fail("exists", NOT_EMPTY, target.name) end
-  if session.rows then return state end
+  if session.rows then
+    local path = not old and former_path(session)
+    if path then session.warn("renamed", RENAMED:format(path)) end
+    return state
+  end
   if old then state = resume.again(session, old) end -- Other sources have filled it again.
   local is_backup = adoption.skip_common(session, state)
   adoption.skip_seed(session, state)

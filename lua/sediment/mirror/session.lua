@@ -156,11 +156,13 @@ end
 local function add_rows(self, p, bytes, before)
   local chunk, piece = self.chunk, self.piece
   if chunk.count == 0 then note_head(self, p, piece) end
-  local taken, obstacle = self.rows:add(p, piece)
+  local taken, obstacle = self.rows:add(p, piece, before.position)
   chunk.count, chunk.bytes = chunk.count + taken, chunk.bytes + (taken > 0 and bytes or 0)
   self.state.records = self.state.records + taken
   if not obstacle then return false end
-  self.source:unread(self.state.places[p], before, piece, taken + 1)
+  local place = self.state.places[p]
+  before.gap, before.gap_end = place.gap, place.gap_end
+  self.source:unread(place, before, piece, taken + 1)
   if obstacle == "truncate" then self.rows:truncate(save) end
   chunk.is_full, self.is_held = obstacle == "commit", self.is_held or obstacle == "wait"
   return true, obstacle == "wait"

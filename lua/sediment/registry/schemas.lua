@@ -23,6 +23,7 @@ Schemas.__index = Schemas
 
 local FRAME_SIZE, UNKNOWN_MS = 5, 5000
 local NOT_FRAMED = "not in the schema registry's framing: a zero byte and a 4-byte schema id"
+  .. " (an id in a header is not supported)"
 local NOT_SAVED = "schema %d is not saved; pass the option registry (--registry URL), or import it "
   .. "with `sediment schemas --import`"
 local CONFLICT = "schema %d of %s differs from schema %d of %s, and records do not name their "

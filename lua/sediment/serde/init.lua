@@ -1,6 +1,7 @@
 -- Decodes the values of a schema registry: Avro, Protobuf and JSON Schema.
 local avro = require "sediment.serde.avro"
 local avro_connect = require "sediment.serde.avro_connect"
+local marks = require "sediment.base.json_marks"
 local program = require "sediment.serde.program"
 local protobuf = require "sediment.serde.protobuf"
 
@@ -83,11 +84,11 @@ local function with_references(root)
   return list
 end
 
---- Only OpenResty's lua-cjson can mark an empty table as an array.
----@return table?
+--- Only OpenResty's lua-cjson has a mark of its own for arrays.
+---@return table
 local function array_meta()
   local ok, cjson = pcall(require, "cjson")
-  return ok and type(cjson) == "table" and cjson.array_mt or nil
+  return ok and type(cjson) == "table" and cjson.array_mt or marks.array_meta
 end
 
 ---@param schema sediment.serde.schema

@@ -6,6 +6,7 @@
 -- store:kv is strict: it decodes an integer that Lua would round as a string of its digits, and
 -- rejects what would not read back as it was written. Programs rely on store:table doing neither.
 local core = require "sediment.core"
+local marks = require "sediment.base.json_marks"
 
 local json = {}
 
@@ -29,17 +30,10 @@ local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
 ---@field value number
 ---@field text string
 
----@type table<table, true>
-local arrays = setmetatable({}, { __mode = "k" })
+local arrays, digits, quoted = marks.arrays, marks.digits, marks.quoted
 
 ---@type table<table, table<any, sediment.json.spelling>> by table and key
 local spellings = setmetatable({}, { __mode = "k" })
-
----@type table<table, table<any, string>> by table and key, the integers that were read as strings
-local digits = setmetatable({}, { __mode = "k" })
-
----@type table<table, table<any, string>> the real strings of those tables
-local quoted = setmetatable({}, { __mode = "k" })
 
 --- A copy of a rounded integer is indistinguishable from a float, and remembering each would take
 --- unbounded memory. This has their orders of magnitude.
@@ -296,7 +290,8 @@ local function array_length(e, t)
   if last > SPARSE_SAFE and last > 2 * count then
     error("Cannot serialise table: excessively sparse array", 0)
   end
-  is_marked = is_marked or arrays[t] or meta ~= nil and meta == cjson.empty_array_mt
+  is_marked = is_marked or arrays[t] or meta == marks.array_meta
+    or meta ~= nil and meta == cjson.empty_array_mt
   return (last > 0 or is_marked) and last or nil
 end
 

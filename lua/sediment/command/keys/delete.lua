@@ -40,6 +40,11 @@ function delete.execute(given)
     for _, key in ipairs(given.keys) do
       local is_live = state:get(stored[key]) ~= nil
       local advice = not is_live and naming.advice(topic, key_format, key)
+      -- Its tombstone would stop the readers that name the topic's format.
+      if advice and advice ~= "" and not naming.has_similar(topic, stored[key]) then
+        return nil, ("key %s was not found%s (%s)"):format(check.shown(key), advice, summary()),
+          "not_found"
+      end
       local offset, message, code = state:delete(stored[key])
       if not offset then
         return nil, ("key %s: %s (%s)"):format(check.shown(key), message, summary()), code

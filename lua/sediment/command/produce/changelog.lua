@@ -3,9 +3,11 @@ local Reader = require "sediment.changelog.reader"
 local Truncations = require "sediment.command.produce.truncations"
 local call = require "sediment.admin.call"
 local changes = require "sediment.command.produce.changes"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
 local fields = require "sediment.command.produce.fields"
+local keys = require "sediment.changelog.keys"
 local members = require "sediment.command.produce.json_members"
 local placeholders = require "sediment.changelog.placeholders"
 local position = require "sediment.changelog.position"
@@ -22,7 +24,8 @@ local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as
 ---@field rows? sediment.table the topic's, once a placeholder has needed one
 ---@field moved? { row: string?, position: string } the last row whose key has changed
 ---@field deleted? string the JSON text of the last record's key, if that was a deletion
----@field has_events? boolean rather than flattened rows
+---@field columns? string of the records' keys
+---@field cache table see keys.check_columns
 ---@field count integer of changes
 ---@field table? string
 ---@field is_mixed? boolean
@@ -75,6 +78,14 @@ local function record_key(load, change)
   return reader:key(changes.fetched(reader, bytes --[[@as string]]))
 end
 
+local function checked_key(load, change)
+  local key, parts = record_key(load, change)
+  if not parts then return key end
+  keys.check_columns(load, parts, change, load.cache)
+  load.truncations:note_key_schema(parts.schema)
+  return key
+end
+
 local function named_key(load, change)
   local sink = load.sink
   local names, values
@@ -84,8 +95,7 @@ local function named_key(load, change)
     names, values = { sink.given.key }, { raw }
     if not raw then names, values = members.split(change.row) end
   elseif change.is_tombstone then
-    local key, parts = record_key(load, change)
-    if not parts then return key end
+    local parts = select(2, record_key(load, change))
     names, values = parts.names, parts.values
   else
     if not (change.deleted or ""):find "^{" then
@@ -170,7 +180,7 @@ end
 local function apply_to_row(load, change)
   local sink, given = load.sink, load.sink.given
   if change.plan and not load.reported[change.plan] then report_types(load, change.plan) end
-  local key = given.key and named_key(load, change) or record_key(load, change)
+  local key = given.key and named_key(load, change) or checked_key(load, change)
   local time, at = time_of(sink, change), position_of(load, change)
   if not load.truncations:admit(key, at, change) then return end
   if not change.row then
@@ -228,17 +238,33 @@ local function is_selected(load, change)
   return true
 end
 
+-- A tombstone does not name its table, and has only the columns of the record's key.
+local function is_applicable(load, change)
+  local sink = load.sink
+  local _, parts = check.catch(record_key, load, change)
+  parts = type(parts) == "table" and parts or nil
+  local name = parts and parts.schema and parts.schema.plan.schema.name
+  local topic = members.bytes(sink, change.dump.topic)
+  local origin = type(name) == "string" and name:match "^(.*)%.Key$" or topic
+  if sink.given.table then
+    local wanted = sink.given.table:match "[^.]*$"
+    if not (origin and is_named(origin, wanted)) and (sink.other_table or not load.table) then
+      return false
+    end
+  end
+  for column in (sink.given.key or ""):gmatch "[^, ][^,]*" do
+    if not (parts and fields.find(parts.names, column)) then return false end
+  end
+  return true
+end
+
 -- A tombstone repeats the deletion before it. It stands alone after a flattened row, and once
--- compaction has removed that deletion. With --key, only flattened rows are known to match it.
+-- compaction has removed that deletion.
 local function is_redundant(load, change)
   local dump_key = change.dump and (change.dump.key or change.dump.key_base64)
-  local deleted, given = load.deleted, load.sink.given
+  local deleted = load.deleted
   load.deleted = change.action == "delete" and not change.is_tombstone and dump_key or nil
-  if not change.is_tombstone then
-    load.has_events = change.op ~= nil or given.changelog ~= "debezium"
-    return false
-  end
-  return deleted == dump_key or given.table or given.key and load.has_events ~= false
+  return change.is_tombstone and (deleted == dump_key or not is_applicable(load, change))
 end
 
 ---@param sink sediment.sink
@@ -249,7 +275,7 @@ return function(sink)
   ---@type sediment.changelog_load
   local load = {
     sink = sink, reader = Reader.new(options), truncations = Truncations.new(sink),
-    reported = setmetatable({}, { __mode = "k" }), count = 0,
+    reported = setmetatable({}, { __mode = "k" }), count = 0, cache = {},
   }
   if policy ~= "" and not policy:find "compact" then
     sink:warn "the topic is not compacted, so retention may delete rows; set cleanup.policy=compact"
@@ -259,7 +285,7 @@ return function(sink)
     if not change or is_redundant(load, change) then return end
     if change.action == "ddl" then
       report_ddl(load, change)
-    elseif not is_selected(load, change) then
+    elseif not (change.is_tombstone or is_selected(load, change)) then
       sink.other_table = table.concat(change.path, ".")
     elseif change.action ~= "truncate" then
       apply_to_row(load, change)

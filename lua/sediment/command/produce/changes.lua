@@ -81,14 +81,16 @@ local READERS = {}
 
 function READERS.debezium(input)
   local event, schema = input.event, input.schema
-  if not text.bytes(event.op) then
+  local is_row = input.payload and not Reader.is_event(event, schema)
+    and not (event.op == '"m"' and event.message)
+  if not (is_row or text.bytes(event.op)) then
     local is_heartbeat = event.ts_ms and not next(event, (next(event)))
     local is_boundary = event.id and (event.status == '"BEGIN"' or event.status == '"END"')
     if is_heartbeat or is_boundary then return nil end
     if event.source and (event.ddl or event.tableChanges) then return schema_change(event) end
   end
-  if input.payload and not Reader.is_event(event, schema) and event.op ~= '"m"' then
-    local change = input.reader:flattened(input.payload, schema) --[[@as table]]
+  if is_row then
+    local change = input.reader:flattened(input.payload --[[@as string]], schema) --[[@as table]]
     change.path, change.deleted = {}, change.action == "delete" and input.payload or nil
     change.plan = schema and schema.plan
     return change
@@ -137,6 +139,15 @@ function changes.fetched(reader, bytes)
   return bytes
 end
 
+-- A flattened row can have a column named payload.
+local function is_envelope(members, may_be_row)
+  for name in pairs(members) do
+    local is_other = may_be_row and name ~= "payload" and name ~= "schema"
+    if is_other or name == "op" or name == "type" then return false end
+  end
+  return true
+end
+
 --- Takes the payload out of a dumped record and a schema envelope. Returns nil for a tombstone.
 ---@param sink sediment.sink
 ---@param reader sediment.changelog.reader
@@ -153,7 +164,7 @@ local function unwrap(sink, reader, members, dump)
     members = core.json_object(payload) or text.reject "the record's value is not a JSON object"
     if not (schema or dumps.has_key(dump)) then payload = nil end
   end
-  if not schema and members.payload and not (members.op or members.type) then
+  if not schema and members.payload and is_envelope(members, payload ~= nil) then
     local inner = members.payload
     if inner == "null" then return nil end
     schema = reader.values:compile(members.schema)

@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local formats = require "sediment.command.formats"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
+local registry_option = require "sediment.command.registry"
 local Sink = require "sediment.command.produce.sink"
 local Source = require "sediment.command.produce.source"
 local stores = require "sediment.command.stores"
@@ -67,6 +68,7 @@ function produce.define(command)
   option("--changelog", "TOOL", changelog):choices { "debezium", "maxwell" }
   local types = "With --changelog: logical converts decimals, dates, times and JSON; raw does not."
   option("--types", "MODE", types):choices { "logical", "raw" }
+  registry_option.define(command)
   option("--table", "NAME", "With --changelog: only the events of this table.")
   option("-K --key-delimiter", "TEXT", "For lines: the key ends at this text."):convert(delimiter)
   local separator = "For CSV and TSV. Default for CSV: detect comma, semicolon or tab."

@@ -9,6 +9,8 @@ local text = require "sediment.command.text"
 local KEYS = 5000
 local UNORDERED = "rows before this truncation are newer than it, and it cannot tell which; sort "
   .. "the events by source.ts_ms, or use `sediment copy --changelog` on their topic"
+local MOVED = "the schema of the keys has changed, so a row's events may be in several partitions, "
+  .. "and there are too many keys to order them; use `sediment copy --changelog` on their topic"
 
 ---@class sediment.truncations
 ---@field sink sediment.sink
@@ -16,6 +18,9 @@ local UNORDERED = "rows before this truncation are newer than it, and it cannot 
 ---@field earlier table<string, string> the same, from before `recent` was begun
 ---@field count integer of `recent`
 ---@field has_forgotten? boolean
+---@field is_spread? boolean the input has several partitions
+---@field key_schema? string
+---@field has_new_keys? boolean it has changed
 ---@field newest_ms number of the rows
 ---@field truncated? string the position of the newest truncation
 local Truncations = {}
@@ -28,6 +33,13 @@ function Truncations.new(sink)
     Truncations)
 end
 
+--- Call with the schema of each record's key. Another one can move a row to another partition.
+---@param schema? table
+function Truncations:note_key_schema(schema)
+  local id = schema and schema.id or ""
+  self.has_new_keys, self.key_schema = self.has_new_keys or id ~= (self.key_schema or id), id
+end
+
 --- Returns whether a change of a key is to be applied, and notes it if so.
 ---@param key string
 ---@param at string its position
@@ -38,6 +50,10 @@ function Truncations:admit(key, at, change)
   if truncated and position.compare(at, truncated) < 0 then return false end
   local latest = self.recent[key] or self.earlier[key]
   local has_moved = latest and position.partition(latest) ~= position.partition(at)
+  self.is_spread = self.is_spread or not at:find "^0:"
+  if not latest and self.has_forgotten and self.is_spread and self.has_new_keys then
+    self.sink.reject(MOVED)
+  end
   if has_moved and position.compare(at, latest) < 0 then return false end
   if self.count == KEYS then
     self.has_forgotten = self.has_forgotten or next(self.earlier) ~= nil

@@ -39,6 +39,7 @@ end
 -- Also returns whether a snapshot has ended. A value that cannot be read leaves its row as it is.
 local function read_source(session)
   local rows, log, latest, has_snapshot = session.rows, session.source.log, {}, false
+  local has_read, has_changed
   local function visit(record, is_mirrored)
     local event, message, code = check.catch(rows.decode, rows, record)
     if code == "invalid_record" or code == "unsupported" then
@@ -48,7 +49,10 @@ local function read_source(session)
       must(nil, message, code)
     elseif event and event.key then
       note(latest, event, is_mirrored)
-      has_snapshot = has_snapshot or Reader.ends_snapshot(event.change)
+      -- Compaction may have removed its last event, but changes follow only after that.
+      local op = event.change.op
+      has_read, has_changed = has_read or op == '"r"', has_changed or has_read and op ~= '"r"'
+      has_snapshot = has_snapshot or has_changed or Reader.ends_snapshot(event.change)
     end
   end
   for p = 0, session.source.count - 1 do

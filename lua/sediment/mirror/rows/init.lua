@@ -4,8 +4,9 @@ local LargeValues = require "sediment.mirror.rows.large_values"
 local Reader = require "sediment.changelog.reader"
 local Writer = require "sediment.mirror.rows.writer"
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
-local keys = require "sediment.mirror.rows.keys"
+local keys = require "sediment.changelog.keys"
 local letters = require "sediment.mirror.letters"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
@@ -23,7 +24,7 @@ local INCOMPLETE = {
   events = "the source has deleted events that were never mirrored, so the rows may be incomplete "
     .. "or outdated. To repair that, delete its topic and let the connector take a new snapshot",
   snapshot = "the source was recreated without a snapshot, so the rows may be incomplete or "
-    .. "outdated until the connector takes one",
+    .. "outdated. Let the connector take one, or for flattened rows mirror to a new topic",
 }
 local NOT_COMPACTED = "topic '%s' of the target needs cleanup.policy=compact, or it would delete "
   .. "rows that the database still has"
@@ -62,7 +63,10 @@ local function schemas_of(session)
     return select(3, saved:codec(bytes)) == "not_found" and fetched or saved
   end
   return {
-    fetch = function(_, bytes) return choose(bytes) == saved or fetched:fetch(bytes) end,
+    fetch = function(_, bytes)
+      if choose(bytes) == saved then return true end
+      return fetched:fetch(bytes)
+    end,
     codec = function(_, bytes) return choose(bytes):codec(bytes) end,
   }
 end
@@ -107,6 +111,9 @@ end
 ---@param record table
 ---@return sediment.mirror.event?
 function Rows:decode(record)
+  if position.header(record.headers, "__value_schema_id") then
+    call.fail("unsupported", "a schema id in the header __value_schema_id is not supported")
+  end
   local change = self.reader:read(prepare(self, record.value))
   if not change then return nil end
   local source = change.source
@@ -178,6 +185,7 @@ local function apply(self, record)
   local obstacle = change.has_placeholders and self.large_values:fill(event)
     or change.action == "delete" and self.large_values:before_deletion(event)
   if obstacle then return obstacle ~= "skip" and obstacle or nil end
+  if state.skipped then self.large_values:forget_skipped(event.key) end
   self.writer:put(event.key, change.row, event.position, event.ms)
 end
 
@@ -185,11 +193,14 @@ end
 --- has stopped before the last: "commit", "wait" (see large_values.lua) or "truncate".
 ---@param p integer
 ---@param records any
+---@param expected integer the offset at which the read has begun
 ---@return integer, string?
-function Rows:add(p, records)
+function Rows:add(p, records, expected)
   local session = self.session
   for i = 1, #records do
     local record = records:record(i, session.source.log.name, p)
+    if record.offset > expected then self.large_values:note_gap(p, record.offset) end
+    expected = record.offset + 1
     local ok, obstacle = pcall(apply, self, record)
     if not ok then
       if not (type(obstacle) == "table" and BAD[obstacle.code]) then error(obstacle, 0) end
@@ -205,6 +216,13 @@ function Rows:add(p, records)
     session.pace(#(record.value or ""))
   end
   return #records
+end
+
+--- Call for a record that goes to the dead letters.
+---@param record table
+function Rows:note_letter(record)
+  local key = record.key and check.catch(self.reader.key, self.reader, record.key)
+  if key then self.large_values:note_skipped(key) end
 end
 
 -- ---- deletions ----

@@ -3,12 +3,14 @@
 local core = require "sediment.core"
 local placeholders = require "sediment.changelog.placeholders"
 local position = require "sediment.changelog.position"
+local reader = require "sediment.mirror.reader"
 local text = require "sediment.changelog.text"
 
 local OLD_KEY, NEW_KEY = "__debezium.oldkey", "__debezium.newkey"
 local KEPT_BYTES, FRESH_MS, PATIENCE_MS = 16 * 1024 * 1024, 60000, 10000
+local SKIPPED_BYTES = 900
 local UNAVAILABLE = "the column '%s' has Debezium's placeholder for an unchanged value, and no "
-  .. "earlier row has that value. In PostgreSQL, set REPLICA IDENTITY FULL and take a new snapshot"
+  .. "earlier row is known to have it. In PostgreSQL, set REPLICA IDENTITY FULL and take a new snapshot"
 
 ---@class sediment.mirror.wait
 ---@field position string of the event
@@ -27,6 +29,45 @@ LargeValues.__index = LargeValues
 ---@return sediment.mirror.large_values
 function LargeValues.new(rows)
   return setmetatable({ rows = rows, moved = {}, bytes = 0, waits = {} }, LargeValues)
+end
+
+--- Call with the first offset after some that the source no longer has.
+---@param p integer
+---@param offset integer
+function LargeValues:note_gap(p, offset)
+  local session = self.rows.session
+  local place = session.state.places[p]
+  place.gap, place.gap_end = offset, session.ends[p + 1]
+end
+
+local function mark_of(key) return core.digest("", { { key = key } }):sub(1, 8) .. "," end
+
+--- Call for a key whose event went to the dead letters. The progress has room for the last hundred.
+---@param key string
+function LargeValues:note_skipped(key)
+  self:forget_skipped(key)
+  local state = self.rows.session.state
+  state.skipped = ((state.skipped or "") .. mark_of(key)):sub(-SKIPPED_BYTES)
+end
+
+---@param key string
+function LargeValues:forget_skipped(key)
+  local state = self.rows.session.state
+  local rest = (state.skipped or ""):gsub(mark_of(key), "")
+  state.skipped = rest ~= "" and rest or nil
+end
+
+-- Whether an event between a row and this one may have been missed. Compaction removes a key's
+-- records from the oldest, so none was removed if the source still has the row's.
+local function may_be_outdated(self, event, key, version)
+  local session = self.rows.session
+  if (session.state.skipped or ""):find(mark_of(key), 1, true) then return true end
+  local p, offset = position.partition(version.position or "")
+  local place, log = session.state.places[p], session.source.log
+  local is_after_gap = place and place.gap and offset < place.gap
+    and (p ~= event.record.partition or event.record.offset < place.gap_end)
+  if not (is_after_gap and log:may_compact(p)) then return false end
+  return not reader.digest_at(log, p --[[@as integer]], offset --[[@as integer]], false)
 end
 
 -- Whether the other partitions have been read as far as an older event can be.
@@ -73,7 +114,8 @@ function LargeValues:before_deletion(event)
   self.waits[event.record.partition] = nil
   if not own or position.is_repeated(event.position, own.position) then return nil end
   if self.bytes > KEPT_BYTES then self.moved, self.bytes = {}, 0 end
-  self.moved[event.key] = { row = own.row, position = event.position }
+  local row = not may_be_outdated(self, event, event.key, own) and own.row or "{}"
+  self.moved[event.key] = { row = row, position = event.position }
   self.bytes = self.bytes + #own.row + #event.key + #event.position
 end
 
@@ -127,6 +169,7 @@ function LargeValues:fill(event)
     row = row or fallback
   end
   self.waits[event.record.partition] = nil
+  if own and not old_key and may_be_outdated(self, event, event.key, own) then row = nil end
   local missing
   change.row, missing = placeholders.replace(change.row, row)
   if missing then text.reject(UNAVAILABLE, missing) end

@@ -91,12 +91,13 @@ local function from_table(self, key)
     local offset = record.offset
     for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
       version.position = position.header(headers)
+      if not target:is_ours(headers) then version.row = "{}" end
     end
   end
   return version
 end
 
---- Returns a key's present row, or nil.
+--- Returns a key's present row, or nil. That of another source has no columns.
 ---@param key string
 ---@return sediment.mirror.version?
 function Writer:get(key)
@@ -105,8 +106,8 @@ function Writer:get(key)
   if not self.session.target.is_cluster then return from_table(self, key) end
   if not self.rows then
     local rows = {}
-    self:scan(function(its_key, row, at)
-      rows[its_key] = row and { row = row, position = at } or nil
+    self:scan(function(its_key, row, at, is_ours)
+      rows[its_key] = row and { row = is_ours and row or "{}", position = at } or nil
     end)
     self.rows = rows
   end
@@ -118,8 +119,8 @@ end
 ---@return sediment.mirror.version[]
 function Writer:history(key)
   local versions = {}
-  self:scan(function(its_key, row, at)
-    if its_key == key then versions[#versions + 1] = { row = row, position = at } end
+  self:scan(function(its_key, row, at, is_ours)
+    if its_key == key and is_ours then versions[#versions + 1] = { row = row, position = at } end
   end, key)
   return versions
 end

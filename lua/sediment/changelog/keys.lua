@@ -37,7 +37,7 @@ local function shape_of(bytes, parts)
 end
 
 --- Sets `state.moves` unless all of a row's events so far are known to be in one partition.
----@param state sediment.mirror.progress
+---@param state { shape: string?, moves: integer? }
 ---@param record table
 ---@param parts? sediment.changelog.key
 ---@param count integer of the source's partitions
@@ -60,7 +60,7 @@ local function is_renamed(before, now, change)
 end
 
 --- Raises if a key is made of other columns than those before it.
----@param state sediment.mirror.progress
+---@param state { columns: string? }
 ---@param parts sediment.changelog.key
 ---@param change sediment.changelog.change
 ---@param cache table keeps the columns of the last schema
