@@ -25,7 +25,8 @@ static void add_integer(sdm_output *o, int64_t n) {
 static void add_escape(sdm_output *o, char c) {
   static const char MEANT[] = "\"\\\b\f\n\r\t", ESCAPED[] = "\"\\bfnrt", HEX[] = "0123456789abcdef";
   const char *known = c ? strchr(MEANT, c) : NULL;
-  char text[] = {'\\', known ? ESCAPED[known - MEANT] : 'u', '0', '0', HEX[c >> 4], HEX[c & 15]};
+  char text[] = {'\\', 'u', '0', '0', HEX[c >> 4], HEX[c & 15]};
+  if (known) text[1] = ESCAPED[known - MEANT];
   if (sdm_output_spend(o, 0, known ? 1 : 5)) add(o, text, known ? 2 : 6);
 }
 

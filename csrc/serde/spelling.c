@@ -53,7 +53,9 @@ static char *spell_slowly(char *out, double value, bool is_single) {
   }
   leave_c_locale(before);
   if (strpbrk(out, ".e")) return out + size;
-  return (char *)memcpy(out + size, ".0", 2) + 2;
+  out[size] = '.';
+  out[size + 1] = '0';
+  return out + size + 2;
 }
 
 char *sdm_spell_real(char *out, double value, bool is_single) {
@@ -103,8 +105,8 @@ char *sdm_spell_base64(char *out, const uint8_t *p, size_t size) {
     int bits = p[i] << 16 | (left > 1 ? p[i + 1] << 8 : 0) | (left > 2 ? p[i + 2] : 0);
     out[0] = ALPHABET[bits >> 18];
     out[1] = ALPHABET[bits >> 12 & 63];
-    out[2] = left > 1 ? ALPHABET[bits >> 6 & 63] : '=';
-    out[3] = left > 2 ? ALPHABET[bits & 63] : '=';
+    out[2] = (char)(left > 1 ? ALPHABET[bits >> 6 & 63] : '=');
+    out[3] = (char)(left > 2 ? ALPHABET[bits & 63] : '=');
   }
   return out;
 }

@@ -128,6 +128,16 @@ describe("a row mirror", function()
     assert.error_matches(mirror, "REPLICA IDENTITY FULL")
   end)
 
+  it("nor from such a row under its old key", function()
+    create { cleanup_policy = "compact" }
+    connector:put("c", 1, "Ana", '"old"')
+    mirror()
+    connector:put("u", 1, "Ana", '"new"')
+    connector:change_key(1, 2, "Ana", PLACEHOLDER)
+    purge()
+    assert.error_matches(mirror, "REPLICA IDENTITY FULL")
+  end)
+
   it("fills it across a gap if the source still has the row", function()
     create { cleanup_policy = "compact" }
     connector:put("c", 1, "Ana", '"long"')

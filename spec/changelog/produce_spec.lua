@@ -53,6 +53,12 @@ describe("produce --changelog", function()
     assert.not_matches("warning", loads { ["2"] = row(2, "Bo", '"long"') })
   end)
 
+  it("keeps the earlier value of a single column", function()
+    connector:put("c", 1, "Ana", '"long"')
+    connector:put("u", 1, "Bo", Connector.PLACEHOLDER)
+    assert.not_matches("warning", loads({ ["1"] = "long" }, "--value", "bio"))
+  end)
+
   it("applies tombstones that stand alone", function()
     local kept = '{"id":2,"status":"END","payload":null}'
     connector:send(connector:key(1), nil)

@@ -1,4 +1,6 @@
 -- A record's decoded value keeps its types when a program writes it to a JSON table.
+local disk = require "disk"
+local scripts = require "scripts"
 local sites = require "mirror.sites"
 local support = require "support"
 
@@ -18,4 +20,35 @@ describe("a value in a named format", function()
       assert.equal("k=" .. table.concat(texts, " k="), written)
     end)
   end
+
+  it("can be kept in a job's checkpoint, which depends on the format", function()
+    local site = sites.new {}
+    assert(site.topic:append("k", '{"tags":["a"]}'))
+    local function run(format)
+      disk.write(site.path .. ".lua", ([[return { topics = { "t" }, group = "g", format = %q,
+        checkpoint = true, on_record = function(r, state) state[r.key] = r.value end,
+      }]]):format(format))
+      local _, said, status =
+        scripts.sediment("/", "run", site.path .. ".lua", "--store", site.path)
+      os.remove(site.path .. ".lua")
+      return said, status
+    end
+    local said, status = run "json"
+    assert.equal(0, status, said)
+    assert.matches("format changed from", (run "connect"))
+  end)
+end)
+
+describe("a key of several fields", function()
+  after_each(support.cleanup)
+
+  it("is found in any order, and stops a table if that changes", function()
+    local site = sites.new { cleanup_policy = "compact" }
+    assert(site.topic:append('{"a":1,"b":null}', "old"))
+    assert(site.topic:append('{"b":null,"a":1}', "new"))
+    local found = scripts.sediment("/", "get", "t", '{"a": 1, "b": null}', "--key-format",
+      "connect", "--store", site.path)
+    assert.equal("new\n", found)
+    assert.equal("invalid_record", select(3, site.store:table("t", { key_format = "connect" })))
+  end)
 end)

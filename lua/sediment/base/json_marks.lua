@@ -6,7 +6,7 @@ return {
   ---@type table<table, true>
   arrays = weak(),
   --- Marks an array too, for a decoder that cannot fill `arrays`.
-  array_meta = {},
+  array_meta = { marks_array = true },
   ---@type table<table, table<any, string>> by table and key, the integers that were read as strings
   digits = weak(),
   ---@type table<table, table<any, string>> the real strings of those tables

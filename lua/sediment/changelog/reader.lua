@@ -32,15 +32,18 @@ local DELETED = { ['"true"'] = true, ["true"] = true }
 ---@field keys sediment.changelog.envelopes
 ---@field values sediment.changelog.envelopes
 ---@field is_raw? boolean it converts no types
+---@field allows_null? boolean a key with a null column is a JSON object, and no error
 local Reader = {}
 Reader.__index = Reader
 
----@param options? { schemas: table?, is_raw: boolean? }
+---@param options? { schemas: table?, is_raw: boolean?, allows_null: boolean? }
 ---@return sediment.changelog.reader
 function Reader.new(options)
   options = options or {}
   local keys, values = Envelopes.new(options.schemas), Envelopes.new(options.schemas)
-  return setmetatable({ keys = keys, values = values, is_raw = options.is_raw }, Reader)
+  return setmetatable({
+    keys = keys, values = values, is_raw = options.is_raw, allows_null = options.allows_null,
+  }, Reader)
 end
 
 -- ---- keys ----
@@ -64,6 +67,7 @@ local function plain_key(self, payload, schema)
   local plan = schema and not self.is_raw and schema.plan.logical[1] and schema.plan
   local names, values = text.split(plan and types.rewrite(payload, plan) or payload)
   local key, column = Reader.key_of(names, values)
+  if column and self.allows_null then key, column = text.join(names, values), nil end
   if column then text.reject("the key column '%s' is null", column) end
   return key or text.reject "the record's key has no column",
     { names = names, values = values, schema = schema }

@@ -46,7 +46,7 @@ end
 ---@param part "key"|"value"
 ---@return sediment.format
 function described.connect(part)
-  local self, reader = { name = "connect" }, Reader.new()
+  local self, reader = { name = "connect" }, Reader.new { allows_null = true }
   function self.text(bytes) return (reader[part](reader, bytes)) end
   function self.value(bytes)
     local text, schema = reader:value(bytes)
@@ -82,7 +82,7 @@ end
 function described.registry(part, store)
   local self = { name = "registry" }
   local schemas = add_fetch(self, store)
-  local reader = Reader.new { schemas = schemas }
+  local reader = Reader.new { schemas = schemas, allows_null = true }
   local function decoder(method)
     return function(bytes)
       local codec, at, code = schemas:codec(bytes)

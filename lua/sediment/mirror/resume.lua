@@ -21,6 +21,8 @@ local REWOUND = "topic '%s' of the source has lost records that were mirrored, a
   .. "and the same name if retention.groups waits for it"
 local OUTRUN = "topic '%s' of the source was restored or truncated, so the rows are newer than its "
   .. "events. Delete it, and let the connector take a new snapshot"
+local OTHER_SHARD = "topic '%s' of the target has the rows of another cluster; mirror to a new "
+  .. "topic, and give each source an id if they share it"
 local UNPROVEN = "topic '%s' of the source has another id, and only some of its records could be "
   .. "compared; it is taken for the same log, so earlier records are not sent again"
 local UNDONE = "topic '%s' of the source has lost records that were mirrored, as after a power "
@@ -156,7 +158,7 @@ local function earlier_progress(session, state)
   local text = target.ledger:get("/" .. source.id)
   local earlier = text and progress.decode(text)
   if not earlier or earlier.target_id ~= state.target_id then return nil end
-  if source.is_compacted then return session.warn("id", SHARED_ID) end
+  if is_table(session) then return session.warn("id", SHARED_ID) end
   if judge(session, earlier) == "rewound" then call.fail("exists", REWOUND, source.log.name) end
   earlier.records, earlier.lost, earlier.rejected = state.records, state.lost, state.rejected
   return earlier
@@ -167,6 +169,9 @@ local function after_replacement(session, state, verdict)
   if verdict == "rewound" and session.rows then call.fail("exists", OUTRUN, source.log.name) end
   if verdict == "rewound" and not source.is_compacted then
     call.fail("exists", REWOUND, source.log.name)
+  end
+  if session.rows and source.is_cluster and source.id ~= state.id then
+    call.fail("exists", OTHER_SHARD, session.target.name)
   end
   local earlier = earlier_progress(session, state)
   if earlier then return earlier end

@@ -62,6 +62,7 @@ local REJECTIONS = {
 ---@field is_caught_up? boolean the last pass took one commit
 ---@field is_fatal? boolean its failure must stop the mirror
 ---@field is_held? boolean the pass waits for the end of a transaction
+---@field stepped_ms number when the last step has ended
 ---@field pause_ms integer the engine's pause before the next step
 ---@field sent_before? integer how many records the status says that this target has received
 ---@field is_awaited? boolean a caller waits for the end of the pass

@@ -2,6 +2,7 @@
 -- each record's schemas before they return it, and return the decoded key. The table thus sees all
 -- spellings of a key as one.
 local check = require "sediment.base.check"
+local field_order = require "sediment.format.field_order"
 local format = require "sediment.format"
 local record_size = require "sediment.base.record_size"
 
@@ -17,6 +18,8 @@ local function prepare(formats, p, offset, key, value)
   if not done then return nil, message, code end
   if key and keys then
     key, message, code = check.catch(keys.text, key)
+    formats.check_order = formats.check_order or field_order.checker()
+    if key then key, message, code = check.catch(formats.check_order, key) end
   elseif not key and value and values and values.has_keyless_events then
     message, code = select(2, check.catch(values.text, value))
   end

@@ -1,6 +1,7 @@
 -- From a key on the command line to the stored keys, and hints for a key that was not found.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local normalize = require("sediment.format.field_order").normalize
 local formats = require "sediment.command.formats"
 local keys = require "sediment.admin.keys"
 local registry = require "sediment.registry"
@@ -19,11 +20,13 @@ function naming.wanted(format, name)
     return formats.encoder(format and format.name, "key", "usage")(name) --[[@as string]]
   end
   local matches, count = {}, 0
+  name = normalize(name)
   return function(key)
     if not key then return false end
     if matches[key] == nil then
       if count == CACHED_KEYS then matches, count = {}, 0 end
-      matches[key], count = formats.key_text(format, key) == name, count + 1
+      matches[key] = normalize(formats.key_text(format, key) or "") == name
+      count = count + 1
     end
     return matches[key]
   end
@@ -37,14 +40,14 @@ end
 function naming.spellings(topic, format, names)
   local found, is_wanted = {}, {}
   for _, name in ipairs(names) do
-    is_wanted[name] = true
+    is_wanted[normalize(name)] = name
     if not format or format.encode then found[naming.wanted(format, name)] = name end
   end
   if not format or format.encode then return found end
   local options = check.copy_with(QUIET, "isolation", "uncommitted") -- Those are on disk too.
   keys.scan(topic, options, function(_, _, key)
     local name = key and formats.key_text(format, key)
-    if is_wanted[name] then found[key] = name end
+    if name then found[key] = is_wanted[normalize(name)] end
   end)
   return found
 end
@@ -53,7 +56,8 @@ local function appearance(key)
   if key:find '^{%s*"schema"%s*:' then return "look like Kafka Connect's JSON", "connect" end
   if key:find "[%z\1-\8\14-\31]" or not core.is_utf8(key) then
     local is_framed = registry.is_framed(key) and key:sub(2, 5) ~= "\0\0\0\0" and #key ~= 8
-    return "look binary", is_framed and "registry" or #key == 8 and "int64" or "hex"
+    return "look binary", is_framed and "registry" or #key == 8 and "int64"
+      or key:find "^%Z+%z%z\1.........$" and "window:string" or "hex"
   end
   if key:find '^{%s*"' then return "are JSON objects", "connect" end
 end
@@ -74,7 +78,10 @@ function naming.hint(topic, format, names, limit)
   for _, name in ipairs(names) do by_appearance[appearance(name) or ""] = name end
   keys.scan(topic, QUIET, function(_, _, key)
     if key and format then
-      hint = not check.catch(format.text, key) and MISFIT:format(format.name) or nil
+      local text = check.catch(format.text, key)
+      -- A window's inner key may have a format of its own.
+      local fits = text and not (format.name:find ":string$" and appearance(text))
+      hint = not fits and MISFIT:format(format.name) or nil
     elseif key and appearance(key) then
       local looks, example = appearance(key)
       for own, name in pairs(by_appearance) do

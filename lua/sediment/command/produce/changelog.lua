@@ -4,6 +4,7 @@ local Truncations = require "sediment.command.produce.truncations"
 local call = require "sediment.admin.call"
 local changes = require "sediment.command.produce.changes"
 local check = require "sediment.base.check"
+local complain = require("sediment.command.text").complain
 local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
 local fields = require "sediment.command.produce.fields"
@@ -12,9 +13,12 @@ local members = require "sediment.command.produce.json_members"
 local placeholders = require "sediment.changelog.placeholders"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
+local text = require "sediment.changelog.text"
 
 local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as decimals in "
   .. "base64; pass --types logical to convert them, or --types raw"
+local OUTDATED = "note: the dump lacks some offsets, and a placeholder was filled from an earlier "
+  .. "load; that value is outdated if no load has had those events"
 
 ---@class sediment.changelog_load
 ---@field sink sediment.sink
@@ -26,6 +30,9 @@ local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as
 ---@field deleted? string the JSON text of the last record's key, if that was a deletion
 ---@field columns? string of the records' keys
 ---@field cache table see keys.check_columns
+---@field offsets table<string, number> the last of each partition of a dump
+---@field has_gap? boolean in those, as after compaction
+---@field has_noted? boolean that a value may be outdated
 ---@field count integer of changes
 ---@field table? string
 ---@field is_mixed? boolean
@@ -146,17 +153,26 @@ end
 
 local function stored_row(load, key)
   local sink = load.sink
-  if sink.given.value then return nil end
   sink:finish()
   load.rows = load.rows or call.must(sink.store:table(sink.given.topic, { shared = sink.is_local }))
   call.must(load.rows:update())
   return load.rows:get(key)
 end
 
-local function fill_placeholders(load, change, key, at)
+local function fill_placeholders(load, change, key, at, was_loaded)
   local moved = change.op == '"c"' and load.moved
   local row = moved and position.is_same_change(moved.position, at) and moved.row
     or stored_row(load, key)
+  local column = load.sink.given.value
+  if column then -- The earlier value is that column alone.
+    local raw = members.field(load.sink, column, members.split(change.row))
+    change.value = placeholders.FORMS[raw] and not placeholders.FORMS[text.quote(row or "")] and row
+    if change.value or not placeholders.FORMS[raw] then return end
+    row = nil
+  elseif row and load.has_gap and not (was_loaded or load.has_noted) then
+    load.has_noted = true
+    complain("sediment produce", OUTDATED)
+  end
   local missing
   change.row, missing = placeholders.replace(change.row, row)
   if not missing then return end
@@ -182,6 +198,7 @@ local function apply_to_row(load, change)
   if change.plan and not load.reported[change.plan] then report_types(load, change.plan) end
   local key = given.key and named_key(load, change) or checked_key(load, change)
   local time, at = time_of(sink, change), position_of(load, change)
+  local was_loaded = load.truncations:position(key) ~= nil
   if not load.truncations:admit(key, at, change) then return end
   if not change.row then
     local is_move = change.dump and (change.dump.headers or ""):find("__debezium.newkey", 1, true)
@@ -189,10 +206,12 @@ local function apply_to_row(load, change)
     return sink:append(key, nil, time)
   end
   local old_key = old_key_of(load, change)
-  if change.has_placeholders then fill_placeholders(load, change, old_key or key, at) end
+  if change.has_placeholders then
+    fill_placeholders(load, change, old_key or key, at, was_loaded)
+  end
   local value = given.value and members.field(sink, given.value, members.split(change.row))
   if old_key and old_key ~= key then sink:append(old_key, nil, time) end
-  sink:append(key, members.bytes(sink, value or change.row), time)
+  sink:append(key, change.value or members.bytes(sink, value or change.row), time)
 end
 
 -- ---- tables ----
@@ -267,6 +286,12 @@ local function is_redundant(load, change)
   return change.is_tombstone and (deleted == dump_key or not is_applicable(load, change))
 end
 
+local function note_offset(load, dump)
+  local p, offset = dump.partition or "", tonumber(dump.offset or "")
+  load.has_gap = load.has_gap or offset and offset > (load.offsets[p] or -1) + 1
+  load.offsets[p] = offset
+end
+
 ---@param sink sediment.sink
 ---@return fun(names: string[], values: string[])
 return function(sink)
@@ -275,13 +300,14 @@ return function(sink)
   ---@type sediment.changelog_load
   local load = {
     sink = sink, reader = Reader.new(options), truncations = Truncations.new(sink),
-    reported = setmetatable({}, { __mode = "k" }), count = 0, cache = {},
+    reported = setmetatable({}, { __mode = "k" }), count = 0, cache = {}, offsets = {},
   }
   if policy ~= "" and not policy:find "compact" then
     sink:warn "the topic is not compacted, so retention may delete rows; set cleanup.policy=compact"
   end
   return function(names, values)
     local change = changes.read(sink, load.reader, names, values)
+    if change and change.dump then note_offset(load, change.dump) end
     if not change or is_redundant(load, change) then return end
     if change.action == "ddl" then
       report_ddl(load, change)

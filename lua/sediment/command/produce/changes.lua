@@ -19,6 +19,7 @@ local changes = {}
 ---@field time? number
 ---@field time_field? string where the time comes from, if it was read as milliseconds
 ---@field is_tombstone? boolean
+---@field value? string|false the earlier value, in place of a placeholder with --value
 ---@field dump? table<string, string> the members of the dumped record
 
 local MAXWELL = {

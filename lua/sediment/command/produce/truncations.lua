@@ -33,6 +33,11 @@ function Truncations.new(sink)
     Truncations)
 end
 
+--- Returns the position of a key's last change, if it is among the latest keys.
+---@param key string
+---@return string?
+function Truncations:position(key) return self.recent[key] or self.earlier[key] end
+
 --- Call with the schema of each record's key. Another one can move a row to another partition.
 ---@param schema? table
 function Truncations:note_key_schema(schema)
@@ -48,13 +53,13 @@ end
 function Truncations:admit(key, at, change)
   local truncated = change.action == "put" and self.truncated
   if truncated and position.compare(at, truncated) < 0 then return false end
-  local latest = self.recent[key] or self.earlier[key]
+  local latest = self:position(key)
   local has_moved = latest and position.partition(latest) ~= position.partition(at)
   self.is_spread = self.is_spread or not at:find "^0:"
   if not latest and self.has_forgotten and self.is_spread and self.has_new_keys then
     self.sink.reject(MOVED)
   end
-  if has_moved and position.compare(at, latest) < 0 then return false end
+  if latest and has_moved and position.compare(at, latest) < 0 then return false end
   if self.count == KEYS then
     self.has_forgotten = self.has_forgotten or next(self.earlier) ~= nil
     self.recent, self.earlier, self.count = {}, self.recent, 0
@@ -82,7 +87,7 @@ function Truncations:apply(at, change, timestamp)
   local keys_only = { decode = function() return true end }
   local state = call.must(sink.store:table(sink.given.topic, keys_only))
   for key in state:pairs() do
-    local latest = self.recent[key] or self.earlier[key]
+    local latest = self:position(key)
     local stays = latest and position.compare(latest, at) > 0
       or not latest and is_newer(self, state, key, change.time)
     stale[#stale + 1] = not stays and key or nil

@@ -8,7 +8,7 @@ local resume = {}
 
 local must = check.or_throw
 
-local SETTINGS = { "schema", "topics", "isolation", "key" }
+local SETTINGS = { "schema", "topics", "isolation", "key", "key_format", "format" }
 local STOP = [[
 %s, and the log cannot rebuild the state: %s
   the checkpoint is unchanged; choose one:
@@ -16,6 +16,15 @@ local STOP = [[
     --from earliest  discards the state and starts again from what the log holds]]
 local KEEP = "--keep-state     keeps the state and continues"
 local RESTORE = "restore the file from a backup, which keeps the state"
+
+-- Returns nil without a format, as in the checkpoints of earlier releases.
+local function format_names(given)
+  if type(given) ~= "table" then return given end
+  local words = {}
+  for topic, name in pairs(given) do words[#words + 1] = topic .. "=" .. name end
+  table.sort(words)
+  return words[1] and table.concat(words, ", ")
+end
 
 --- What a saved state depends on, besides the records.
 ---@param script table
@@ -26,6 +35,7 @@ function resume.settings(script)
   return {
     schema = script.schema or "", topics = table.concat(topics, ", "),
     isolation = script.isolation or "committed", key = script.key and "a function" or "none",
+    key_format = format_names(script.key_format), format = format_names(script.format),
   }
 end
 

@@ -15,10 +15,10 @@ local text = require "sediment.changelog.text"
 local must = call.must
 
 local TOMBSTONES, TOMBSTONE_BYTES = 5000, 256 * 1024
-local LOCAL_MS, CLUSTER_MS = 2000, 60000
+local LOCAL_MS, CLUSTER_MS, LAG_MS = 2000, 60000, 2000
 local BAD = { invalid_record = true, unsupported = true }
 local KEYLESS = "the record has no key. Give the table a primary key, or set the connector's "
-  .. "message.key.columns"
+  .. "message.key.columns; then take a new snapshot, and pass this event with --dead-letter"
 local MIXED = "the source has the events of several tables, whose keys may collide"
 local INCOMPLETE = {
   events = "the source has deleted events that were never mirrored, so the rows may be incomplete "
@@ -197,9 +197,13 @@ end
 ---@return integer, string?
 function Rows:add(p, records, expected)
   local session = self.session
+  local is_at_end = session.source.is_cluster and session.is_caught_up
+    and core.monotonic_ms() - session.stepped_ms < session.pause_ms + LAG_MS
   for i = 1, #records do
     local record = records:record(i, session.source.log.name, p)
-    if record.offset > expected then self.large_values:note_gap(p, record.offset) end
+    -- Right behind the log end of a cluster, a gap is a transaction's marker.
+    local is_gap = record.offset > expected and not is_at_end
+    if is_gap then self.large_values:note_gap(p, record.offset) end
     expected = record.offset + 1
     local ok, obstacle = pcall(apply, self, record)
     if not ok then

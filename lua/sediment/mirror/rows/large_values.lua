@@ -10,7 +10,8 @@ local OLD_KEY, NEW_KEY = "__debezium.oldkey", "__debezium.newkey"
 local KEPT_BYTES, FRESH_MS, PATIENCE_MS = 16 * 1024 * 1024, 60000, 10000
 local SKIPPED_BYTES = 900
 local UNAVAILABLE = "the column '%s' has Debezium's placeholder for an unchanged value, and no "
-  .. "earlier row is known to have it. In PostgreSQL, set REPLICA IDENTITY FULL and take a new snapshot"
+  .. "earlier row is known to have it. In PostgreSQL, set REPLICA IDENTITY FULL and take a new "
+  .. "snapshot, and pass this event with --dead-letter"
 
 ---@class sediment.mirror.wait
 ---@field position string of the event
@@ -135,13 +136,17 @@ local function from_log(self, event, old_key, own)
     local is_its_deletion = not version.row and version.position
       and position.is_same_change(version.position, event.position)
     found = found or is_its_deletion and previous
-    previous = version.row
+    previous = version.row and version
   end
   local last = versions[#versions]
   local is_later = last and last.position and position.compare(last.position, event.position) > 0
   if not old_key then return nil, is_later end
   local is_applied = own and own.position and position.is_same_change(own.position, event.position)
-  return found, false, is_applied and own.row or not is_later and previous
+  local function row_of(version)
+    return version and (may_be_outdated(self, event, old_key, version) and "{}" or version.row)
+  end
+  if found then return row_of(found) end
+  return nil, false, is_applied and own.row or not is_later and row_of(previous)
 end
 
 --- Replaces the placeholders of an event. Returns nil once it has, "skip" for an outdated event,
