@@ -59,6 +59,14 @@ describe("produce --changelog", function()
     assert.not_matches("warning", loads({ ["1"] = "long" }, "--value", "bio"))
   end)
 
+  it("finds earlier rows, and truncates, under a key format", function()
+    connector:put("c", 2, "Cy")
+    connector:truncate()
+    connector:put("c", 1, "Ana", '"TURFeQ=="')
+    connector:put("u", 1, "Bo", Connector.PLACEHOLDER)
+    loads({ ["\0\0\0\1"] = "MDEy" }, "--value=bio", "--key-format=int32", "--value-format=base64")
+  end)
+
   it("applies tombstones that stand alone", function()
     local kept = '{"id":2,"status":"END","payload":null}'
     connector:send(connector:key(1), nil)
@@ -67,6 +75,15 @@ describe("produce --changelog", function()
       assert(site.topic:append("1", "v"))
       loads({ ["2"] = kept }, (table.unpack or unpack)(options))
     end
+  end)
+
+  it("does not apply another table's tombstone, and warns of one that it cannot match", function()
+    connector:put("c", 1, "Ana")
+    connector:send((connector:key(1):gsub("t%.Key", "other.t.Key")), nil)
+    loads({ ["1"] = row(1, "Ana") }, "--table", "public.t")
+    connector = Connector.new()
+    connector:send("1", nil)
+    assert.matches("omit %-%-key", loads({ ["1"] = row(1, "Ana") }, "--key", "id"))
   end)
 
   it("gives the database's rows from a dump of several partitions", function()

@@ -49,6 +49,8 @@ describe("a key of several fields", function()
     local found = scripts.sediment("/", "get", "t", '{"a": 1, "b": null}', "--key-format",
       "connect", "--store", site.path)
     assert.equal("new\n", found)
+    local _, said = scripts.sediment("/", "erase", "t", '{"a": 1,"b":null}', "--store", site.path)
+    assert.matches("the topic has it as", said)
     assert.equal("invalid_record", select(3, site.store:table("t", { key_format = "connect" })))
   end)
 end)

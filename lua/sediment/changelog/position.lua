@@ -31,8 +31,10 @@ end
 ---@return string
 function position.new(source, p, offset, record_ms)
   source = source or NONE
+  -- An incremental snapshot is dated by the connector's clock, not by the database's.
+  local has_time = source.ts_ms ~= "0" and source.snapshot ~= '"incremental"'
   return ("%d:%d:%d:%s:%s:%s"):format(p, offset, record_ms or 0,
-    source.ts_ms == "0" and "" or digits(source.ts_ms), digits(source.lsn), sequence_of(source))
+    has_time and digits(source.ts_ms) or "", digits(source.lsn), sequence_of(source))
 end
 
 local function parse(text)

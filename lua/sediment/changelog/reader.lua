@@ -213,7 +213,9 @@ function Reader:read(bytes)
   local members = core.json_object(payload)
     or text.reject "the value is neither a JSON object nor in registry framing"
   if Reader.is_event(members, schema) then return self:event(members, schema) end
-  return self:flattened(payload --[[@as string]], schema)
+  local change = self:flattened(payload --[[@as string]], schema)
+  change.source = members.__table and { table = members.__table, db = members.__db }
+  return change
 end
 
 --- Whether a change is the last of its table's snapshot.

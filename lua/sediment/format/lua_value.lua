@@ -30,11 +30,13 @@ end
 local fields_by_name = setmetatable({}, { __mode = "k" })
 
 local function fields_of(schema)
-  if not schema.fields then return NONE end
+  if type(schema.fields) ~= "table" then return NONE end
   local fields = fields_by_name[schema]
   if fields then return fields end
   fields = {}
-  for _, field in ipairs(schema.fields) do fields[field.field or false] = field end
+  for _, field in ipairs(schema.fields) do
+    if type(field) == "table" then fields[field.field or false] = field end
+  end
   fields_by_name[schema] = fields
   return fields
 end
@@ -48,6 +50,7 @@ local function note_digits(t, digits)
 end
 
 local function convert(text, schema)
+  if type(schema) ~= "table" then schema = NONE end
   local first = text:sub(1, 1)
   if first == '"' then return string_of(text, schema) end
   if WORDS[text] ~= nil then return WORDS[text] end

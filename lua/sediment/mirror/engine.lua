@@ -230,7 +230,7 @@ local function work(self, is_awaited)
   self.failures, self.stats.success_ms = 0, core.wall_ms()
   self.is_idle = bytes == 0 and not session.cursor
   if is_complete then self.completed = self.passes end
-  if session.cursor then return 0 end
+  if session.cursor or session.is_held and bytes > 0 then return 0 end
   if self.is_idle and self.source.is_cluster then
     local poll_ms = idle_polls.interval_ms(self.job.topic, self.source.count)
     local is_urgent = is_awaited or session.is_held

@@ -352,7 +352,8 @@ function Session:step(bytes_most)
   local must_show = self.is_awaited and self.is_unseen or self.is_unsynced
   if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
   if count > 0 then self.moved_ms = core.wall_ms() end
-  self.is_caught_up, self.stepped_ms = is_first and self.cursor >= #self.ends, core.monotonic_ms()
+  self.is_caught_up = is_first and self.cursor >= #self.ends and not (self.rows and self.is_held)
+  self.stepped_ms = core.monotonic_ms()
   -- Otherwise a slow link would carry the last batches again after each pass.
   self.verified_ms = self.verified_ms + self.stepped_ms - began_ms
   if self.cursor < #self.ends then return bytes, false end

@@ -63,6 +63,7 @@ local function appearance(key)
 end
 
 local MISFIT = "the topic has keys that do not fit --key-format %s"
+local RESPELLED = "the topic has it as %s; pass that, or --key-format connect"
 local UNNAMED = "the topic has keys that %s; name their format, as in --key-format %s"
 
 --- Returns why one of the names may have missed a key of the topic, and that name. It returns
@@ -75,13 +76,19 @@ local UNNAMED = "the topic has keys that %s; name their format, as in --key-form
 function naming.hint(topic, format, names, limit)
   if not names[1] or format and not format.encode then return nil end -- Every key was decoded.
   local by_appearance, hint, missed = {}, nil, names[1]
-  for _, name in ipairs(names) do by_appearance[appearance(name) or ""] = name end
-  keys.scan(topic, QUIET, function(_, _, key)
+  local objects = {}
+  for _, name in ipairs(names) do
+    by_appearance[appearance(name) or ""] = name
+    if name:find "^%s*{" then objects[normalize(name)] = name end
+  end
+  keys.scan(topic, QUIET, function(_, _, key, value)
     if key and format then
       local text = check.catch(format.text, key)
       -- A window's inner key may have a format of its own.
       local fits = text and not (format.name:find ":string$" and appearance(text))
       hint = not fits and MISFIT:format(format.name) or nil
+    elseif key and value and next(objects) and (objects[normalize(key)] or key) ~= key then
+      hint, missed = RESPELLED:format(check.shown(key)), objects[normalize(key)]
     elseif key and appearance(key) then
       local looks, example = appearance(key)
       for own, name in pairs(by_appearance) do

@@ -8,6 +8,7 @@ local complain = require("sediment.command.text").complain
 local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
 local fields = require "sediment.command.produce.fields"
+local formats = require "sediment.command.formats"
 local keys = require "sediment.changelog.keys"
 local members = require "sediment.command.produce.json_members"
 local placeholders = require "sediment.changelog.placeholders"
@@ -17,6 +18,8 @@ local text = require "sediment.changelog.text"
 
 local UNCONVERTED = "the columns %s are stored as Debezium encodes them, such as decimals in "
   .. "base64; pass --types logical to convert them, or --types raw"
+local UNMATCHED = "a tombstone's key lacks the columns of --key, so its row is not deleted; "
+  .. "omit --key"
 local OUTDATED = "note: the dump lacks some offsets, and a placeholder was filled from an earlier "
   .. "load; that value is outdated if no load has had those events"
 
@@ -33,6 +36,7 @@ local OUTDATED = "note: the dump lacks some offsets, and a placeholder was fille
 ---@field offsets table<string, number> the last of each partition of a dump
 ---@field has_gap? boolean in those, as after compaction
 ---@field has_noted? boolean that a value may be outdated
+---@field has_events? boolean rather than flattened rows, so a tombstone follows a deletion
 ---@field count integer of changes
 ---@field table? string
 ---@field is_mixed? boolean
@@ -156,7 +160,8 @@ local function stored_row(load, key)
   sink:finish()
   load.rows = load.rows or call.must(sink.store:table(sink.given.topic, { shared = sink.is_local }))
   call.must(load.rows:update())
-  return load.rows:get(key)
+  local _, value_format = formats.open(sink.store, sink.given)
+  return formats.value_text(value_format, load.rows:get(sink.encode_key(key)), 0, 0)
 end
 
 local function fill_placeholders(load, change, key, at, was_loaded)
@@ -257,22 +262,29 @@ local function is_selected(load, change)
   return true
 end
 
--- A tombstone does not name its table, and has only the columns of the record's key.
+-- A tombstone names its table only by a router's column, its key's schema or its topic.
+local function origin_of(load, change, parts)
+  local routed = parts and members.by_name(parts.names, parts.values).__dbz__physicalTableIdentifier
+  local name = parts and parts.schema and parts.schema.plan.schema.name
+  return members.bytes(load.sink, routed) or type(name) == "string" and name:match "^(.*)%.Key$"
+    or members.bytes(load.sink, change.dump.topic)
+end
+
 local function is_applicable(load, change)
   local sink = load.sink
-  local _, parts = check.catch(record_key, load, change)
-  parts = type(parts) == "table" and parts or nil
-  local name = parts and parts.schema and parts.schema.plan.schema.name
-  local topic = members.bytes(sink, change.dump.topic)
-  local origin = type(name) == "string" and name:match "^(.*)%.Key$" or topic
+  local key, parts = check.catch(record_key, load, change)
+  parts = key and parts or nil
   if sink.given.table then
-    local wanted = sink.given.table:match "[^.]*$"
-    if not (origin and is_named(origin, wanted)) and (sink.other_table or not load.table) then
+    local origin = origin_of(load, change, parts)
+    local is_alone = load.table and not (origin or sink.other_table)
+    if not (is_alone or origin and is_named(origin, sink.given.table)) then return false end
+  end
+  -- It has only the columns of the record's key.
+  for column in (sink.given.key or ""):gmatch "[^, ][^,]*" do
+    if not (parts and fields.find(parts.names, column)) then
+      if not load.has_events then sink:warn(UNMATCHED) end
       return false
     end
-  end
-  for column in (sink.given.key or ""):gmatch "[^, ][^,]*" do
-    if not (parts and fields.find(parts.names, column)) then return false end
   end
   return true
 end
@@ -283,6 +295,7 @@ local function is_redundant(load, change)
   local dump_key = change.dump and (change.dump.key or change.dump.key_base64)
   local deleted = load.deleted
   load.deleted = change.action == "delete" and not change.is_tombstone and dump_key or nil
+  load.has_events = load.has_events or change.op ~= nil
   return change.is_tombstone and (deleted == dump_key or not is_applicable(load, change))
 end
 

@@ -92,7 +92,8 @@ function READERS.debezium(input)
   end
   if is_row then
     local change = input.reader:flattened(input.payload --[[@as string]], schema) --[[@as table]]
-    change.path, change.deleted = {}, change.action == "delete" and input.payload or nil
+    change.path = path_of(event.__db, event.__schema, event.__table)
+    change.deleted = change.action == "delete" and input.payload or nil
     change.plan = schema and schema.plan
     return change
   end

@@ -3,6 +3,7 @@
 --
 -- Memory is bounded: it has the positions of the latest keys, and the timestamps tell the rest.
 local call = require "sediment.admin.call"
+local formats = require "sediment.command.formats"
 local position = require "sediment.changelog.position"
 local text = require "sediment.command.text"
 
@@ -86,10 +87,12 @@ function Truncations:apply(at, change, timestamp)
   sink:finish()
   local keys_only = { decode = function() return true end }
   local state = call.must(sink.store:table(sink.given.topic, keys_only))
-  for key in state:pairs() do
+  local key_format = formats.open(sink.store, sink.given)
+  for stored in state:pairs() do
+    local key = assert(formats.key_text(key_format, stored))
     local latest = self:position(key)
     local stays = latest and position.compare(latest, at) > 0
-      or not latest and is_newer(self, state, key, change.time)
+      or not latest and is_newer(self, state, stored, change.time)
     stale[#stale + 1] = not stays and key or nil
   end
   state:close()

@@ -43,7 +43,7 @@ local function read_source(session)
   local function visit(record, is_mirrored)
     local event, message, code = check.catch(rows.decode, rows, record)
     if code == "invalid_record" or code == "unsupported" then
-      local key = record.key and check.catch(rows.reader.key, rows.reader, record.key)
+      local key = rows:key_of(record)
       if key then latest[key] = UNDECIDED end
     elseif code then
       must(nil, message, code)

@@ -118,8 +118,10 @@ function Rows:decode(record)
   if not change then return nil end
   local source = change.source
   local ms = source and source.ts_ms and #source.ts_ms < 16 and tonumber(source.ts_ms) or 0
+  -- A target rejects times far ahead, and the database's clock may be wrong.
+  ms = math.min(ms > 0 and ms or record.timestamp, self.session.target:now() + position.SLACK_MS)
   local event = {
-    record = record, change = change, ms = math.floor(ms > 0 and ms or record.timestamp),
+    record = record, change = change, ms = math.floor(ms),
     position = position.new(source, record.partition, record.offset, record.timestamp),
   }
   if change.action == "truncate" then return event end
@@ -222,10 +224,20 @@ function Rows:add(p, records, expected)
   return #records
 end
 
+--- Returns a record's plain key, or nil if that is bad too.
+---@param record table
+---@return string?
+function Rows:key_of(record)
+  local key, message, code = check.catch(function()
+    return record.key and (self.reader:key(prepare(self, record.key)))
+  end)
+  return not BAD[code] and must(key, message, code) or nil
+end
+
 --- Call for a record that goes to the dead letters.
 ---@param record table
 function Rows:note_letter(record)
-  local key = record.key and check.catch(self.reader.key, self.reader, record.key)
+  local key = self:key_of(record)
   if key then self.large_values:note_skipped(key) end
 end
 

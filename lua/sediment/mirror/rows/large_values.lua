@@ -12,6 +12,8 @@ local SKIPPED_BYTES = 900
 local UNAVAILABLE = "the column '%s' has Debezium's placeholder for an unchanged value, and no "
   .. "earlier row is known to have it. In PostgreSQL, set REPLICA IDENTITY FULL and take a new "
   .. "snapshot, and pass this event with --dead-letter"
+local FORGOTTEN = "more than 100 rows have had dead letters, so their unchanged large values may "
+  .. "be outdated; take a new snapshot into a new target"
 
 ---@class sediment.mirror.wait
 ---@field position string of the event
@@ -43,12 +45,14 @@ end
 
 local function mark_of(key) return core.digest("", { { key = key } }):sub(1, 8) .. "," end
 
---- Call for a key whose event went to the dead letters. The progress has room for the last hundred.
+--- Call for a key whose event went to the dead letters. The progress has room for the last
+--- hundred, and a * says that it has forgotten others.
 ---@param key string
 function LargeValues:note_skipped(key)
   self:forget_skipped(key)
   local state = self.rows.session.state
-  state.skipped = ((state.skipped or "") .. mark_of(key)):sub(-SKIPPED_BYTES)
+  local marks = (state.skipped or "") .. mark_of(key)
+  state.skipped = #marks > SKIPPED_BYTES + 1 and "*" .. marks:sub(-SKIPPED_BYTES) or marks
 end
 
 ---@param key string
@@ -177,6 +181,8 @@ function LargeValues:fill(event)
   if own and not old_key and may_be_outdated(self, event, event.key, own) then row = nil end
   local missing
   change.row, missing = placeholders.replace(change.row, row)
+  local session = self.rows.session
+  if (session.state.skipped or ""):find "^%*" then session.warn("letters", FORGOTTEN) end
   if missing then text.reject(UNAVAILABLE, missing) end
 end
 
