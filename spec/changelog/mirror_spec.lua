@@ -266,6 +266,15 @@ describe("a row mirror", function()
       assert.error_matches(mirror, "other tables' rows")
     end)
 
+    it("at the rows of another store", function()
+      mirror()
+      source = sites.new()
+      create {}
+      connector:put("r", 2, "Bo", nil, "last")
+      assert.error_matches(mirror, "rows of another store")
+      assert.same({ ["1"] = row(1, "Ana") }, rows())
+    end)
+
     it("at a target that deletes by time", function()
       assert(target.store:topic("t", {}))
       assert.error_matches(mirror, "needs cleanup.policy=compact")

@@ -42,6 +42,7 @@ local progress = {}
 ---@field columns? string of the key
 ---@field shape? string of the keys' bytes
 ---@field skipped? string digests of the keys whose last event is a dead letter
+---@field path? string a digest of the source's directory or address
 ---@field moves? integer 1 if the events of a row may be in several partitions
 ---@field places table<integer, sediment.mirror.place> by partition
 
@@ -50,7 +51,7 @@ local UNREADABLE = "the mirror's progress in the target is corrupt, or of a late
 local FIELDS = {
   "topic", "id", "origin", "target_id", "records", "lost", "rejected", "reconcile", "recreated_ms",
   "clusters", "copied", "mutual", "doubt_ms", "landmark", "rows", "lacks", "truncated", "table",
-  "columns", "shape", "moves", "skipped",
+  "columns", "shape", "moves", "skipped", "path",
 }
 local PLACE = {
   "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
@@ -60,7 +61,7 @@ local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,
   last_digest = true, samples = true, digest = true, sent_digest = true, clusters = true,
   copied = true, landmark = true, lacks = true, truncated = true, table = true, columns = true,
-  shape = true, skipped = true,
+  shape = true, skipped = true, path = true,
 }
 
 local function line_of(values, names)

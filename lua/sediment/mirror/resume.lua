@@ -21,7 +21,7 @@ local REWOUND = "topic '%s' of the source has lost records that were mirrored, a
   .. "and the same name if retention.groups waits for it"
 local OUTRUN = "topic '%s' of the source was restored or truncated, so the rows are newer than its "
   .. "events. Delete it, and let the connector take a new snapshot"
-local OTHER_SHARD = "topic '%s' of the target has the rows of another cluster; mirror to a new "
+local OTHER_SHARD = "topic '%s' of the target has the rows of another store; mirror to a new "
   .. "topic, and give each source an id if they share it"
 local UNPROVEN = "topic '%s' of the source has another id, and only some of its records could be "
   .. "compared; it is taken for the same log, so earlier records are not sent again"
@@ -56,6 +56,8 @@ end
 -- Whether sending the source again is harmless, because the target is a table of it.
 local function is_table(session) return session.source.is_compacted or session.rows ~= nil end
 
+local function path_of(source) return core.digest("", { { key = source.log.where } }) end
+
 local function from_start(session, old)
   local source, target_id = session.source, session.target.log:id()
   old = old or { records = 0, lost = 0, rejected = 0 }
@@ -70,6 +72,7 @@ local function from_start(session, old)
   end
   if session.rows then
     state.rows = old.target_id == target_id and old.rows or must(session.target.log:count())
+    state.path = path_of(source)
     state.columns = old.id == source.id and old.columns or nil
     state.lacks = state.lacks or old.id == source.id and old.lacks == "snapshot"
       and old.lacks or nil
@@ -170,7 +173,8 @@ local function after_replacement(session, state, verdict)
   if verdict == "rewound" and not source.is_compacted then
     call.fail("exists", REWOUND, source.log.name)
   end
-  if session.rows and source.is_cluster and source.id ~= state.id then
+  local is_elsewhere = source.is_cluster or state.path ~= path_of(source)
+  if session.rows and source.id ~= state.id and is_elsewhere then
     call.fail("exists", OTHER_SHARD, session.target.name)
   end
   local earlier = earlier_progress(session, state)
@@ -317,6 +321,7 @@ function resume.progress(session, text)
   if doubt then session.warn("source", doubt:format(source.log.name)) end
   for _, place in pairs(verdict == "undone" and state.places or {}) do place.digest = nil end
   state.id, state.origin = source.id, source.origin
+  state.path = session.rows and path_of(source)
   return state
 end
 

@@ -103,8 +103,8 @@ local function named_key(load, change)
   if change.row then
     -- Most keys are one column, spelled as in the row.
     local raw = core.json_object(change.row, sink.given.key)[sink.given.key]
-    names, values = { sink.given.key }, { raw }
-    if not raw then names, values = members.split(change.row) end
+    if raw and raw ~= "null" then return text.bytes(raw) end
+    names, values = members.split(change.row)
   elseif change.is_tombstone then
     local parts = select(2, record_key(load, change))
     names, values = parts.names, parts.values
@@ -173,7 +173,7 @@ local function fill_placeholders(load, change, key, at, was_loaded)
     local raw = members.field(load.sink, column, members.split(change.row))
     change.value = placeholders.FORMS[raw] and not placeholders.FORMS[text.quote(row or "")] and row
     if change.value or not placeholders.FORMS[raw] then return end
-    row = nil
+    row = ""
   elseif row and load.has_gap and not (was_loaded or load.has_noted) then
     load.has_noted = true
     complain("sediment produce", OUTDATED)
@@ -214,9 +214,12 @@ local function apply_to_row(load, change)
   if change.has_placeholders then
     fill_placeholders(load, change, old_key or key, at, was_loaded)
   end
-  local value = given.value and members.field(sink, given.value, members.split(change.row))
+  local value = change.value or change.row
+  if given.value and not change.value then
+    value = members.bytes(sink, members.field(sink, given.value, members.split(change.row)))
+  end
   if old_key and old_key ~= key then sink:append(old_key, nil, time) end
-  sink:append(key, change.value or members.bytes(sink, value or change.row), time)
+  sink:append(key, value, time)
 end
 
 -- ---- tables ----

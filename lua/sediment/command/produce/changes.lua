@@ -128,7 +128,7 @@ function READERS.maxwell(input)
   if not (event.data or ""):find "^{" then
     text.reject "the event lacks the new row as a JSON object"
   end
-  change.row = event.data
+  change.row = core.json_minify(event.data)
   return change
 end
 
