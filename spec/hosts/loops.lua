@@ -2,6 +2,15 @@
 -- run. `run` returns once nothing is left to do, so a leftover timer or watcher hangs the test.
 local loops = {}
 
+--- Returns luv, or nil. Busted unloads modules after each file, and loading luv a second time frees
+--- the loop that is still in use, so specs that share a process load it here.
+function loops.load_luv()
+  local kept = debug.getregistry()
+  kept.spec_luv = kept.spec_luv or select(2, pcall(require, "luv"))
+  package.loaded.luv = type(kept.spec_luv) == "table" and kept.spec_luv or nil
+  return package.loaded.luv
+end
+
 function loops.luv()
   local uv = require "luv"
   local function resume(thread) assert(coroutine.resume(thread)) end

@@ -35,7 +35,7 @@ describe("named formats on a cluster", function()
   end)
 
   it("do the same under a scheduler", function()
-    if not pcall(require, "luv") then return pending "needs luv" end
+    if not require("hosts.loops").load_luv() then return pending "needs luv" end
     local topic, _, name = real.topic_of()
     for _, value in ipairs { long(1), long(2), "bad", long(4) } do
       assert(topic:append("k", value))

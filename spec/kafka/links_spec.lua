@@ -10,7 +10,7 @@ local MIB, PATIENCE_MS, WINDOW_MS, IDLE_BYTES_PER_MS = 1024 * 1024, 180000, 3000
 local CONFIG = { cleanup_policy = "compact", max_message_bytes = 2 * MIB }
 
 describe("behind a link,", function()
-  if not pcall(require, "luv") then return pending "needs luv" end
+  if not loops.load_luv() then return pending "needs luv" end
   local loop, open
 
   before_each(function()

@@ -41,8 +41,8 @@ describe("the schema registry of a cluster", function()
   end)
 
   it("saves them under a scheduler, for a later start without the registry", function()
-    local found, uv = pcall(require, "luv")
-    if not found then return pending "needs luv" end
+    local uv = require("hosts.loops").load_luv()
+    if not uv then return pending "needs luv" end
     local store = real.open { registry = options, state_dir = dir .. "/state", scheduler = "luv" }
     local schemas, results = registry.of(store), nil
     coroutine.wrap(function() results = { pcall(schemas.fetch, schemas, FRAMED) } end)()
