@@ -67,6 +67,14 @@ describe("produce --changelog", function()
     loads({ ["\0\0\0\1"] = "MDEy" }, "--value=bio", "--key-format=int32", "--value-format=base64")
   end)
 
+  it("reads events whose schema describes only a part of them", function()
+    for id, schema in ipairs { '{"type":"struct"}', '{"type":"struct","fields":[]}' } do
+      local event = ('{"before":null,"after":{"id":%d},"op":"c"}'):format(id)
+      connector:send(connector:key(id), ('{"schema":%s,"payload":%s}'):format(schema, event))
+    end
+    loads({ ["1"] = '{"id":1}', ["2"] = '{"id":2}' }, "--key", "id")
+  end)
+
   it("applies tombstones that stand alone", function()
     local kept = '{"id":2,"status":"END","payload":null}'
     connector:send(connector:key(1), nil)

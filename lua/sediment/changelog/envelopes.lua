@@ -39,7 +39,7 @@ local function row_of(schema)
   for _, field in ipairs(type(schema.fields) == "table" and schema.fields or {}) do
     if type(field) == "table" and field.field then fields[field.field] = field end
   end
-  local after = fields.op and fields.after
+  local after = (fields.op or fields.before and fields.source) and fields.after
   return after and after.type == "struct" and types.compile(after) or nil
 end
 

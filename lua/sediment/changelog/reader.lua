@@ -148,7 +148,7 @@ end
 ---@param schema? sediment.changelog.schema
 ---@return boolean
 function Reader.is_event(members, schema)
-  if schema and schema.row and not schema.is_untyped then return true end
+  if schema and schema.row and not schema.is_untyped and members.op then return true end
   if not members.op then
     local is_other = members.specversion and members.data
       or is_row(members.before) and is_row(members.after) and members.before ~= members.after
@@ -157,7 +157,10 @@ function Reader.is_event(members, schema)
     return is_notice(members)
   end
   local has_source = (members.source or ""):byte() == OBJECT
-  if schema and not schema.is_untyped then return has_source and members.message ~= nil end
+  -- A row with a schema has no nested objects, so its columns may have any names.
+  local has_object = has_source or (members.after or ""):byte() == OBJECT
+    or (members.before or ""):byte() == OBJECT
+  if schema and not (schema.is_untyped or has_object) then return false end
   local has_rows = is_row(members.before or "null") and is_row(members.after or "null")
     and (members.after or members.before) ~= nil
   return has_source and members.op:find '^"%l"$' ~= nil or has_rows and ACTIONS[members.op] ~= nil
