@@ -68,6 +68,7 @@ local COMMANDS = {
   "apply topics.lua", "run print.lua -q >> printed", "topics", "topics rates", "cat rates",
   "run print.lua --group scratch", "groups", "groups print", "groups scratch --delete",
   "policy scratch policy.lua", "policy", "policy scratch --delete", "maintain", "verify",
+  "schemas",
   "backup backup-ROUND", "verify --store backup-ROUND", "copy store requests copy",
   "import scratch backup-ROUND/rates-0", "produce scratch policy.lua --key k", "erase scratch k",
   "put scratch k v", "delete scratch k",

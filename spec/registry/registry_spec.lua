@@ -189,7 +189,10 @@ describe("the schema registry", function()
     assert.equal('{"a":1}', decoded(open({ url = url, name = url }, path), framed(1)))
   end)
 
-  it("yields under a scheduler", function()
+  -- luv has no package for Lua 5.5.
+  local it_with_luv = _VERSION == "Lua 5.5" and function() end or it
+
+  it_with_luv("yields under a scheduler", function()
     local found, uv = pcall(require, "luv")
     if not found then return pending "needs luv" end
     serve("/schemas/ids/1", { schema = A }, { delay = 0.05 })
