@@ -79,19 +79,13 @@ static bool read_period(sdm_wire *w) {
   return sdm_output_text(w->o, text, (size_t)(p - text));
 }
 
-/* PostgreSQL's driver gives its infinities these values, and Debezium passes them on. */
-static const char *infinity_of(sdm_kind kind, int64_t n) {
-  bool is_date = kind == SDM_KIND_DATE;
-  if (kind == SDM_KIND_TIME) return NULL;
-  if (n == (is_date ? -2147472692 : 9223372036825200000)) return "infinity";
-  return n == (is_date ? -2147472691 : -9223372036832400000) ? "-infinity" : NULL;
-}
-
 static bool read_time(sdm_wire *w, const sdm_type *type) {
   char text[SDM_TIME_ROOM];
   int64_t n;
   if (!(type->kind == SDM_KIND_DATE ? read_int(w, &n) : sdm_wire_signed(w, &n))) return false;
-  const char *word = type->size == 1 ? infinity_of(type->kind, n) : NULL;
+  const char *word = NULL;
+  if (type->size == 1 && type->kind != SDM_KIND_TIME)
+    word = sdm_infinity_of(n, type->kind == SDM_KIND_DATE ? 0 : type->scale);
   if (word) return sdm_output_text(w->o, word, strlen(word));
   size_t size = type->kind == SDM_KIND_DATE   ? sdm_date_text(text, (int32_t)n)
                 : type->kind == SDM_KIND_TIME ? sdm_time_text(text, n, type->scale)

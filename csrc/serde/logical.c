@@ -104,3 +104,15 @@ size_t sdm_timestamp_text(char out[SDM_TIME_ROOM], int64_t units, int64_t per_se
   rest += rest < 0 ? per_day : 0;
   return (size_t)(put_time(p, (uint64_t)rest, (uint64_t)per_second) - out);
 }
+
+const char *sdm_infinity_of(int64_t n, int64_t per_second) {
+  const int64_t LAST_DAY = 2145042905, HIGH = 9223372036825200000, LOW = -9223372036832400000;
+  const char *word = n > 0 ? "infinity" : "-infinity";
+  if (per_second == 0) {
+    if (n == -2147472692) return "infinity"; /* Older releases overflow. */
+    return n > LAST_DAY || n < -LAST_DAY ? word : NULL;
+  }
+  /* In microseconds, these would be real times. */
+  if (per_second == 1000 && (n == HIGH / 1000 || n == LOW / 1000)) return word;
+  return n == HIGH || n == LOW || n == INT64_MAX || n == INT64_MIN ? word : NULL;
+}

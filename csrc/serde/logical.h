@@ -14,6 +14,10 @@ enum {
 /* The room that sdm_decimal_text needs, or 0 if the decimal is empty or exceeds the limits. */
 size_t sdm_decimal_room(size_t size, int64_t scale);
 
+/* "infinity" or "-infinity" if Debezium sends this value for one of PostgreSQL's, or else NULL.
+** `per_second` is that of a timestamp, or 0 for a date. */
+const char *sdm_infinity_of(int64_t n, int64_t per_second);
+
 /* Each of these returns the length of its text, which has no final NUL. */
 
 /* `bytes` is a big-endian integer in two's complement, which is divided by 10^scale. */

@@ -272,6 +272,11 @@ static int time_text(lua_State *L) {
   errno = 0;
   int64_t n = strtoll(digits, &end, 10);
   if (errno != 0 || end == digits || *end || (kind == 0 && n != (int32_t)n)) return 0;
+  const char *word = kind == 1 ? NULL : sdm_infinity_of(n, kind == 0 ? 0 : per_second);
+  if (word) {
+    lua_pushstring(L, word);
+    return 1;
+  }
   size_t size = kind == 0   ? sdm_date_text(out, (int32_t)n)
                 : kind == 1 ? sdm_time_text(out, n, per_second)
                             : sdm_timestamp_text(out, n, per_second);

@@ -1,15 +1,12 @@
 -- The header with which a mirror marks the records that it writes with its source id.
+local last_header = require "sediment.base.last_header"
+
 local source_header = { NAME = "sediment.source" }
 
 --- The id of the source that has mirrored a record.
 ---@param headers? table[]
 ---@return string?
-function source_header.id(headers)
-  for i = headers and #headers or 0, 1, -1 do
-    local header = (headers --[[@as table[] ]])[i]
-    if header[1] == source_header.NAME then return header[2] end
-  end
-end
+function source_header.id(headers) return last_header(headers, source_header.NAME) end
 
 --- Returns a record's other headers, or nil if it has none.
 ---@param headers? table[]

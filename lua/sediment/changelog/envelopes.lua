@@ -2,10 +2,11 @@
 -- compiled schema. Failures are raised as error objects.
 local core = require "sediment.core"
 local must = require("sediment.base.check").or_throw
+local registry = require "sediment.registry"
 local text = require "sediment.changelog.text"
 local types = require "sediment.changelog.types"
 
-local KEPT, FRAMING = 64, 5
+local KEPT = 64
 
 ---@class sediment.changelog.schema
 ---@field id string differs between schemas
@@ -63,12 +64,6 @@ function Envelopes:compile(raw)
   return compiled
 end
 
----@param bytes? string
----@return boolean
-function Envelopes.is_framed(bytes)
-  return bytes ~= nil and #bytes >= FRAMING and bytes:byte() == 0
-end
-
 local function open_framed(self, bytes)
   if not self.schemas then text.reject "the record needs a schema registry" end
   local codec, at, code = self.schemas:codec(bytes)
@@ -80,7 +75,7 @@ end
 ---@param bytes string
 ---@return string?, sediment.changelog.schema?
 function Envelopes:open(bytes)
-  if Envelopes.is_framed(bytes) then return open_framed(self, bytes) end
+  if registry.is_framed(bytes) then return open_framed(self, bytes) end
   -- The schema is most of a record, and rarely changes.
   local last = self.last
   if last and bytes:find(last.prefix, 1, true) == 1 then

@@ -98,15 +98,4 @@ function position.is_same_change(a, b)
   return a:match(SOURCE) == b:match(SOURCE)
 end
 
---- Returns the value of a record's last header with a name.
----@param headers? table[]
----@param name? string by default that of the position
----@return string?
-function position.header(headers, name)
-  for i = headers and #headers or 0, 1, -1 do
-    local header = (headers --[[@as table[] ]])[i]
-    if header[1] == (name or position.HEADER) then return header[2] end
-  end
-end
-
 return position

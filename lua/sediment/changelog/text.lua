@@ -1,6 +1,7 @@
 -- JSON as text, so that numbers keep their digits and members their order. Input has been checked
 -- by the scanner. Failures are raised as error objects.
 local core = require "sediment.core"
+local quote = require "sediment.base.json_quote"
 
 local text = {}
 
@@ -13,17 +14,7 @@ local LITERALS = { ["true"] = true, ["false"] = false }
 ---@return any never
 function text.reject(format, ...) error(core.error(format:format(...), "invalid_record"), 0) end
 
-local function escape(c)
-  return c == '"' and '\\"' or c == "\\" and "\\\\" or ("\\u%04x"):format(c:byte(-1))
-end
-
---- Control characters are escaped as in the command's output, so that keys have one spelling.
----@param bytes string
----@return string
-function text.quote(bytes)
-  if not bytes:find '[%z\1-\31"\\\127\194]' then return '"' .. bytes .. '"' end
-  return '"' .. bytes:gsub('[%z\1-\31"\\\127]', escape):gsub("\194[\128-\159]", escape) .. '"'
-end
+text.quote = quote
 
 --- A string's contents, nil for null, and the JSON text of anything else.
 ---@param raw? string

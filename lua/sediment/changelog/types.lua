@@ -7,7 +7,6 @@ local types = {}
 
 local CONNECT, DATA, TIME = "org.apache.kafka.connect.data.", "io.debezium.data.",
   "io.debezium.time."
-local LAST_DAY = 2145042905 -- 5874897-12-31
 local OBJECT, ARRAY, QUOTE, BITS_MAX = 123, 91, 34, 1000000
 
 --- Returns the converted text of a value that is not null, or nil if it is not of the type.
@@ -56,33 +55,8 @@ local function variable_decimal(raw)
   return quoted(bytes and scale and core.decimal_text(bytes, scale))
 end
 
--- PostgreSQL's driver gives its infinities these values.
-local INFINITIES = {
-  date = setmetatable({ ["-2147472692"] = '"infinity"', ["-2147472691"] = '"-infinity"' }, {
-    __index = function(_, raw) -- Later releases send dates beyond PostgreSQL's range.
-      local days = #raw >= 10 and tonumber(raw) or 0
-      if math.abs(days) >= 2 ^ 31 or math.abs(days) <= LAST_DAY then return nil end
-      return days > 0 and '"infinity"' or '"-infinity"'
-    end,
-  }),
-  timestamp = {
-    ["9223372036825200000"] = '"infinity"', ["-9223372036832400000"] = '"-infinity"',
-    ["9223372036854775807"] = '"infinity"', ["-9223372036854775808"] = '"-infinity"',
-  },
-  time = {},
-}
-
--- In microseconds, these would be real times.
-local MILLISECOND_INFINITIES = setmetatable(
-  { ["9223372036825200"] = '"infinity"', ["-9223372036832400"] = '"-infinity"' },
-  { __index = INFINITIES.timestamp })
-
 local function temporal(kind, per_second)
-  local special = kind == "timestamp" and per_second == 1000 and MILLISECOND_INFINITIES
-    or INFINITIES[kind]
-  local function convert(raw)
-    return special[raw] or quoted(core.time_text(kind, raw, per_second))
-  end
+  local function convert(raw) return quoted(core.time_text(kind, raw, per_second)) end
   return function() return convert end
 end
 

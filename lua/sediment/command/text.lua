@@ -1,5 +1,6 @@
 -- How the command writes numbers, times, bytes and tables, and reads times.
 local numbers = require "sediment.base.numbers"
+local quoted = require "sediment.base.json_quote"
 local unicode = require "sediment.base.unicode"
 
 local text = { grouped = numbers.grouped, count = numbers.count }
@@ -154,14 +155,6 @@ local function base64(s)
     if not c then out[#out] = "=" end
   end
   return table.concat(out)
-end
-
-local function json_escape(c) return c == '"' and '\\"' or c == "\\" and "\\\\" or ("\\u%04x"):format(c:byte(-1)) end
-
-local function quoted(s)
-  if s:find '[%c"\\]' then s = s:gsub('[%c"\\]', json_escape) end
-  if s:find(C1) then s = s:gsub(C1, json_escape) end
-  return '"' .. s .. '"'
 end
 
 --- Members of a JSON object for some bytes: `"name":"..."`, or `"name_base64":"..."` of those that are no UTF-8.

@@ -1,9 +1,9 @@
 -- The formats whose records name or contain their schema: connect, debezium and registry.
 local Reader = require "sediment.changelog.reader"
 local check = require "sediment.base.check"
-local core = require "sediment.core"
 local lua_value = require "sediment.format.lua_value"
 local registry = require "sediment.registry"
+local reject = require("sediment.changelog.text").reject
 
 local described = {}
 
@@ -11,8 +11,6 @@ local must = check.or_throw
 local MIRROR = "; convert the topic with a row mirror (sediment copy --changelog)"
 local TRUNCATION = "the format debezium cannot apply a truncation"
 local PLACEHOLDER = "the event lacks the unchanged value of the column '%s'"
-
-local function reject(problem) error(core.error(problem, "invalid_record"), 0) end
 
 local function id_of(bytes) return registry.is_framed(bytes) and bytes:sub(2, 5) end
 
@@ -65,7 +63,8 @@ function described.debezium(_, store, on_gap)
     local change = reader:change(bytes) or {}
     local gap = change.action == "truncate" and TRUNCATION
       or change.unavailable and PLACEHOLDER:format(change.unavailable[1])
-    if gap then (on_gap or reject)(gap .. MIRROR) end
+    if gap and not on_gap then reject("%s", gap .. MIRROR) end
+    if gap and on_gap then on_gap(gap .. MIRROR) end
     return change.row, change.schema
   end
   function self.text(bytes) return (row_of(bytes)) end

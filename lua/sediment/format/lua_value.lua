@@ -1,6 +1,7 @@
 -- Converts JSON text into the Lua values that the formats return. It needs no lua-cjson.
 local core = require "sediment.core"
 local marks = require "sediment.base.json_marks"
+local reject = require("sediment.changelog.text").reject
 local serde = require "sediment.serde"
 
 local JSON = assert(serde.compile { type = "JSON", text = "{}" })
@@ -9,8 +10,6 @@ local WORDS = { ["true"] = true, ["false"] = false, null = NULL }
 local NOT_FINITE = { NaN = 0 / 0, Infinity = math.huge, ["-Infinity"] = -math.huge }
 local NONE = {}
 local number_type = rawget(math, "type")
-
-local function reject(problem) error(core.error(problem, "invalid_record"), 0) end
 
 -- An integer that this Lua would round stays a string of its digits.
 local function number_of(text, schema)
@@ -78,7 +77,7 @@ end
 return function(text, schema)
   local first = text:find "[^ \t\r\n]" or 1
   local after, at, expected = core.json_scan(text, first)
-  if not after then reject(("invalid JSON: %s expected at byte %d"):format(expected, at)) end
+  if not after then reject("invalid JSON: %s expected at byte %d", expected, at) end
   if text:find("[^ \t\r\n]", after) then reject "invalid JSON: there is text after the value" end
   return convert(text:sub(first, after - 1), schema or NONE)
 end

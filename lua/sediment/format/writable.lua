@@ -2,6 +2,7 @@
 local binary = require "sediment.format.binary"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local reject = require("sediment.changelog.text").reject
 local windowed = require "sediment.format.windowed"
 
 local writable = {}
@@ -30,9 +31,7 @@ function writable.new(name)
   local function checked(convert)
     return function(bytes)
       local result = convert(bytes)
-      if result then return result end
-      local problem = "the format %s needs %s, got %d bytes"
-      error(core.error(problem:format(name, codec.stored, #bytes), "invalid_record"), 0)
+      return result or reject("the format %s needs %s, got %d bytes", name, codec.stored, #bytes)
     end
   end
   local function encode(given)

@@ -2,6 +2,7 @@
 -- own, plus the member `referenced`; see FORMAT.md.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local quote = require "sediment.base.json_quote"
 
 local bundle = {}
 
@@ -124,11 +125,6 @@ function bundle.resolve(schema, find)
   schema.referenced = state.list
   return linked
 end
-
-local ESCAPES = { ['"'] = '\\"', ["\\"] = "\\\\" }
-for byte = 0, 31 do ESCAPES[string.char(byte)] = ("\\u%04x"):format(byte) end
-
-local function quote(text) return '"' .. text:gsub('[%c"\\]', ESCAPES) .. '"' end
 
 local function members_of(schema)
   local references = {}

@@ -2,6 +2,8 @@
 --
 -- A Connect schema is a tree without unions, and has no name for some of Avro's logical types. Such
 -- a part is converted by the decoder instead, and is described as "string" or "any".
+local quoted = require "sediment.base.json_quote"
+
 local avro_connect = {}
 
 local TEXT_MAX, DEPTH_MAX = 1024 * 1024, 40
@@ -10,14 +12,6 @@ local TYPES = {
   bytes = "bytes", rest = "bytes", string = "string", enum = "string", record = "struct",
   array = "array", map = "map",
 }
-
----@param text string
----@return string
-local function quoted(text)
-  return '"' .. text:gsub('[%c"\\]', function(c)
-    return c:byte() < 128 and ("\\u%04x"):format(c:byte()) or c
-  end) .. '"'
-end
 
 ---@class sediment.serde.connect_writer
 ---@field parts string[]

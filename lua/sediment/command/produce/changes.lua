@@ -1,10 +1,10 @@
 -- Reads the change events of Debezium and Maxwell for `produce --changelog`.
-local Envelopes = require "sediment.changelog.envelopes"
 local Reader = require "sediment.changelog.reader"
 local core = require "sediment.core"
 local dumps = require "sediment.command.produce.dumps"
 local json_members = require "sediment.command.produce.json_members"
 local must = require("sediment.base.check").or_throw
+local registry = require "sediment.registry"
 local text = require "sediment.changelog.text"
 
 local changes = {}
@@ -137,7 +137,7 @@ end
 ---@param bytes string
 ---@return string
 function changes.fetched(reader, bytes)
-  if Envelopes.is_framed(bytes) then must(reader.values.schemas:fetch(bytes)) end
+  if registry.is_framed(bytes) then must(reader.values.schemas:fetch(bytes)) end
   return bytes
 end
 

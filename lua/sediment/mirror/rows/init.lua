@@ -7,6 +7,7 @@ local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local keys = require "sediment.changelog.keys"
+local last_header = require "sediment.base.last_header"
 local letters = require "sediment.mirror.letters"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
@@ -111,7 +112,7 @@ end
 ---@param record table
 ---@return sediment.mirror.event?
 function Rows:decode(record)
-  if position.header(record.headers, "__value_schema_id") then
+  if last_header(record.headers, "__value_schema_id") then
     call.fail("unsupported", "a schema id in the header __value_schema_id is not supported")
   end
   local change = self.reader:read(prepare(self, record.value))

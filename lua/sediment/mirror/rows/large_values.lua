@@ -1,6 +1,7 @@
 -- Finds the row from which an event's unchanged large values are taken. With several partitions,
 -- that row may not have been read yet. Failures are raised as error objects.
 local core = require "sediment.core"
+local last_header = require "sediment.base.last_header"
 local placeholders = require "sediment.changelog.placeholders"
 local position = require "sediment.changelog.position"
 local reader = require "sediment.mirror.reader"
@@ -113,7 +114,7 @@ end
 ---@param event sediment.mirror.event
 ---@return string?
 function LargeValues:before_deletion(event)
-  if not position.header(event.record.headers, NEW_KEY) then return nil end
+  if not last_header(event.record.headers, NEW_KEY) then return nil end
   local own = self.rows.writer:get(event.key)
   if not (is_latest(self, event, own) or has_read_others(self, event)) then return "wait" end
   self.waits[event.record.partition] = nil
@@ -158,7 +159,7 @@ end
 ---@param event sediment.mirror.event
 ---@return string?
 function LargeValues:fill(event)
-  local change, header = event.change, position.header(event.record.headers, OLD_KEY)
+  local change, header = event.change, last_header(event.record.headers, OLD_KEY)
   local old_key = self.rows.reader:other_key(header, event.parts)
   local own = self.rows.writer:get(event.key)
   -- A restarted connector repeats events, and this one must not take the values of a later row.

@@ -1,6 +1,7 @@
 -- Writes a row mirror's rows, and reads them back, also before they are committed.
 -- Failures are raised as error objects.
 local Chunk = require "sediment.mirror.chunk"
+local last_header = require "sediment.base.last_header"
 local must = require("sediment.base.check").or_throw
 local partitioner = require "sediment.base.partitioner"
 local position = require "sediment.changelog.position"
@@ -74,7 +75,7 @@ function Writer:scan(visit, only, from_ms)
     if from or not from_ms then
       target:scan(p, function(_, key, value, _, headers)
         session.pace(record_size(key, value, headers))
-        local at = position.header(headers)
+        local at = last_header(headers, position.HEADER)
         if key then visit(key, value or false, at, target:is_ours(headers)) end
       end, session.sleep, from)
     end
@@ -90,7 +91,7 @@ local function from_table(self, key)
   if version then
     local offset = record.offset
     for _, _, _, _, headers in target.log:records(record.partition, offset, offset + 1) do
-      version.position = position.header(headers)
+      version.position = last_header(headers, position.HEADER)
       if not target:is_ours(headers) then version.row = "{}" end
     end
   end
