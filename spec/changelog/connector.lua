@@ -81,6 +81,14 @@ local function delete(self, id, headers)
   self:send(self:key(id), nil, headers)
 end
 
+--- All events of a snapshot have one position.
+function Connector:snapshot(ids)
+  self:advance()
+  for i, id in ipairs(ids) do
+    self:send(self:key(id), self:value("r", Connector.row(id, "n"), i == #ids and "last" or "true"))
+  end
+end
+
 function Connector:delete(id)
   self:advance(self.is_one_transaction)
   delete(self, id)

@@ -36,9 +36,10 @@ describe("a row mirror", function()
 
   local function rows() return cases.rows_of(target.store, "t") end
 
-  local function purge()
+  local function purge(site)
+    local topic = assert((site or source).store:topic "t")
     for _ = 1, 3 do
-      assert(source.topic:roll() and source.topic:compact())
+      assert(topic:roll() and topic:compact())
       support.now = support.now + DAY
     end
   end
@@ -100,10 +101,91 @@ describe("a row mirror", function()
     connector:put("c", 3, "Cy")
     assert.matches("without a snapshot", mirror())
     assert.same({ ["1"] = row(1, "Ana"), ["2"] = row(2, "Bo"), ["3"] = row(3, "Cy") }, rows())
-    connector:put("r", 2, "Bo", nil, "first")
-    connector:put("r", 3, "Cy", nil, "last")
+    connector:snapshot { 2, 3 }
     assert.equal("", mirror())
-    assert.same({ ["2"] = row(2, "Bo"), ["3"] = row(3, "Cy") }, rows())
+    assert.same({ ["2"] = row(2, "n"), ["3"] = row(3, "n") }, rows())
+  end)
+
+  it("warns of the rows that a new snapshot lacks, until they are deleted", function()
+    create { partitions = 3 }
+    connector:snapshot { 1, 2, 3, 4 }
+    connector:put("c", 5, "Ana")
+    assert.equal("", mirror())
+    connector:snapshot { 1, 3, 4, 5 }
+    connector:put("c", 6, "Bo")
+    for _ = 1, 2 do assert.matches("snapshot lacks some older rows %(1, .*key .2.%)", mirror()) end
+    connector:delete(2)
+    assert.equal("", mirror())
+  end)
+
+  for _, is_bare in ipairs { false, true } do
+    it("warns while rows have old columns" .. (is_bare and ", without schemas" or ""), function()
+      create { partitions = 3 }
+      connector.is_bare = is_bare
+      for id = 1, 3 do connector:put("c", id, "Ana") end
+      connector.fields[1] = Connector.field("id", "int64")
+      connector:put("u", 1, "Bo")
+      assert.equal("", mirror())
+      connector.fields[4] = Connector.field("age", "int32")
+      connector:put("u", 1, "Bo", 'null,"age":1')
+      for _ = 1, 2 do assert.matches("still have the old ones %(2, .*key .2.%)", mirror()) end
+      connector:put("u", 2, "Bo", 'null,"age":1')
+      connector:delete(3)
+      assert.equal("", mirror())
+    end)
+  end
+
+  it("warns once of a default that may be NULL, unless the converter keeps NULL", function()
+    create {}
+    connector.fields[3] = '{"type":"string","optional":true,"default":"none","field":"bio"}'
+    local function warns(bio)
+      connector:put("c", 1, "Ana", bio)
+      local _, logged = sites.mirror(source, target, nil, { changelog = "debezium" })
+      return logged:find "'bio' has its default" ~= nil
+    end
+    assert.same({ false, true, false }, { warns '"a"', warns '"none"', warns '"none"' })
+    source, target = sites.new(), sites.new()
+    connector.topic = assert(source.store:topic("t", { retention_ms = -1 }))
+    assert.same({ false, false }, { warns "null", warns '"none"' })
+  end)
+
+  it("warns of a moved key's event that is older than a purged tombstone", function()
+    create { partitions = 2 }
+    connector.is_held = true
+    local late = connector:put("c", 1, "Ana")
+    connector.is_held, late.partition = false, 1 - late.partition
+    connector:delete(1)
+    connector:put("c", 2, "Bo")
+    assert.equal("", mirror())
+    purge(target)
+    connector:deliver(late)
+    assert.matches("deleted rows may have returned", mirror())
+  end)
+
+  it("warns if the source may have purged a tombstone under a new key type", function()
+    create { cleanup_policy = "compact" }
+    connector:put("c", 1, "Ana")
+    connector:widen()
+    connector:delete(1)
+    connector:put("c", 2, "Bo")
+    assert.equal("", mirror())
+    purge()
+    target = sites.new()
+    assert.matches("deleted rows may have returned", mirror())
+    connector:snapshot { 2 }
+    assert.matches("^a new snapshot lacks[^\n]*$", mirror())
+  end)
+
+  it("replaces the placeholder of an array of decimals", function()
+    create {}
+    connector.fields[3] = ('{"type":"array","field":"bio","items":%s}'):format(
+      Connector.field("", "bytes", "org.apache.kafka.connect.data.Decimal", '{"scale":"2"}'))
+    local base64 = require("sediment.format.binary").formats.base64.text
+    local items = PLACEHOLDER:sub(2, -2):gsub(".", function(c) return ',"' .. base64(c) .. '"' end)
+    connector:put("c", 1, "Ana", '["AeJA"]')
+    connector:put("u", 1, "Bo", "[" .. items:sub(2) .. "]")
+    mirror()
+    assert.same({ ["1"] = row(1, "Bo", '["1234.56"]') }, rows())
   end)
 
   it("stops at a placeholder that it cannot replace, or makes a dead letter", function()
@@ -243,6 +325,12 @@ describe("a row mirror", function()
     before_each(function()
       create {}
       connector:put("c", 1, "Ana")
+    end)
+
+    it("at Avro's JSON encoding", function()
+      connector.is_bare = true
+      connector:send(connector:key(2), connector:value("c", '{"d.t.Value":{"id":2}}'))
+      assert.error_matches(mirror, "Avro's JSON encoding")
     end)
 
     it("at a table without a key", function()

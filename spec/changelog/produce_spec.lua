@@ -104,6 +104,35 @@ describe("produce --changelog", function()
     end
   end)
 
+  it("rejects the columns of --key in another order than the topic's", function()
+    connector:put("c", 1, "Ana")
+    local rows = { ['{"id":1,"name":"Ana"}'] = row(1, "Ana") }
+    loads(rows, "--key=id,name")
+    assert.matches("a row would have two keys", (produce "--key=name,id"))
+    loads(rows, "--key=id,name")
+  end)
+
+  it("warns of rows that a snapshot lacks, of changed columns and of defaults", function()
+    connector:snapshot { 1, 2 }
+    for _ = 1, 2 do assert.not_matches("warning", (produce())) end
+    connector.records = {}
+    connector:snapshot { 1 }
+    assert.matches("snapshot lacks older rows.*key .2", (produce()))
+    connector.records = {}
+    connector.fields[4] = '{"type":"int32","optional":true,"default":0,"field":"age"}'
+    connector:put("u", 1, "Bo", 'null,"age":0')
+    assert.matches("columns have changed.*'age' has its default", (produce()))
+  end)
+
+  it("warns if partitions were added among more keys than it remembers", function()
+    connector.is_bare, connector.count = true, 2
+    for id = 1, 10100 do connector:put("c", id, "n") end
+    assert.not_matches("warning", (produce "--key=id"))
+    connector.count = 3
+    for id = 1, 20 do connector:put("u", id, "m") end
+    assert.matches("too many keys to order", (produce "--key=id"))
+  end)
+
   it("orders a truncation among more rows than it remembers, or fails", function()
     connector.is_bare, connector.count = true, 2
     local function send(id)

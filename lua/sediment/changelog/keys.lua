@@ -25,8 +25,11 @@ local function columns_of(parts)
   return table.concat(words, ",")
 end
 
--- Equal for keys whose bytes are equal whenever their values are.
-local function shape_of(bytes, parts)
+--- Equal for keys whose bytes are equal whenever their values are.
+---@param bytes string
+---@param parts? sediment.changelog.key
+---@return string
+function keys.shape(bytes, parts)
   if bytes:byte() == 0 then return core.digest("", { { key = bytes:sub(1, 5) } }) end
   if parts and parts.schema then return parts.schema.id end
   local marks = {}
@@ -43,7 +46,7 @@ end
 ---@param count integer of the source's partitions
 function keys.note_place(state, record, parts, count)
   if state.moves then return end
-  local shape = count == 1 and "1" or shape_of(record.key, parts) .. ":" .. count
+  local shape = count == 1 and "1" or keys.shape(record.key, parts) .. ":" .. count
   state.shape = state.shape or shape
   local is_usual = shape == state.shape
     and (count == 1 or partitioner.partition("murmur2", record.key, count) == record.partition)

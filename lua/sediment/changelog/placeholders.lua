@@ -15,12 +15,31 @@ local PAIR = ('{"%s":"%s"}'):format(WORD, WORD)
 -- core.json_rewrite looks only for texts of 30 to 400 bytes.
 local FORMS = { ["[" .. CODES .. "]"] = true, [PAIR] = true }
 FORMS["[" .. CODES:gsub("%d+", "%0.0") .. "]"] = true
+FORMS["[" .. CODES:gsub("%d+", '"%0"') .. "]"] = true
 FORMS['"' .. PAIR:gsub('"', '\\"') .. '"'] = true
 for _, word in ipairs { WORD, BASE64, HEX, UUID } do
   FORMS['"' .. word .. '"'], FORMS['["' .. word .. '"]'] = word ~= UUID, true
 end
 
 placeholders.WORD, placeholders.FORMS = WORD, FORMS
+
+local function significant(array) return (array:gsub('[]["0.]', "")) end
+
+--- In an array of decimals the placeholder depends on the scale, so this gives it a fixed form.
+---@param row string
+---@param plan sediment.changelog.plan
+---@return string
+function placeholders.normalize(row, plan)
+  local names, values = text.split(row)
+  local has_changed = false
+  for i, name in ipairs(names) do
+    local convert = values[i]:byte() == 91 and #values[i] > #CODES and plan.columns[name]
+    if convert and significant(convert(values[i]) or "") == significant(CODES) then
+      values[i], has_changed = "[" .. CODES .. "]", true
+    end
+  end
+  return has_changed and text.join(names, values) or row
+end
 
 --- Returns the names of a row's columns that have a placeholder.
 ---@param row string JSON text without white space

@@ -98,4 +98,15 @@ function position.is_same_change(a, b)
   return a:match(SOURCE) == b:match(SOURCE)
 end
 
+--- Whether an event was sent before a snapshot, all of whose events have one place in the log.
+---@param a string
+---@param snapshot string the position of its last event
+---@return boolean
+function position.predates(a, snapshot)
+  local _, _, a_record_ms, _, a_lsn, a_sequence = parse(a)
+  local _, _, record_ms, _, lsn, sequence = parse(snapshot)
+  return (a_lsn ~= lsn or a_sequence ~= sequence) and order(a_record_ms, record_ms) ~= 1
+    and position.compare(a, snapshot) < 0
+end
+
 return position

@@ -18,6 +18,8 @@ local DELETED = { ['"true"'] = true, ["true"] = true }
 ---@field op? string the JSON text of the event's operation; nil for a flattened row
 ---@field source? table<string, string> the JSON texts of some members of the event's `source`
 ---@field row? string the JSON text of the new row
+---@field raw_row? string the same, before any conversion
+---@field is_wrapped? boolean see WRAPPED
 ---@field plan? sediment.changelog.plan
 ---@field has_placeholders? boolean
 ---@field schema? table set by `change`, like the next
@@ -35,6 +37,9 @@ local DELETED = { ['"true"'] = true, ["true"] = true }
 ---@field allows_null? boolean a key with a null column is a JSON object, and no error
 local Reader = {}
 Reader.__index = Reader
+
+Reader.WRAPPED = "the event is in Avro's JSON encoding, which wraps values in the names of their "
+  .. "types; read the binary records with --registry"
 
 ---@param options? { schemas: table?, is_raw: boolean?, allows_null: boolean? }
 ---@return sediment.changelog.reader
@@ -128,8 +133,9 @@ end
 local function with_row(self, change, raw, plan)
   -- A snapshot reads every value, so there the word is the column's own.
   local kept = change.op ~= '"r"' and placeholders.FORMS or nil
+  if kept and plan and plan.has_arrays then raw = placeholders.normalize(raw, plan) end
   change.row, change.has_placeholders = types.rewrite(raw, not self.is_raw and plan or nil, kept)
-  change.plan = plan
+  change.plan, change.raw_row = plan, raw
   return change
 end
 
@@ -166,6 +172,11 @@ function Reader.is_event(members, schema)
   return has_source and members.op:find '^"%l"$' ~= nil or has_rows and ACTIONS[members.op] ~= nil
 end
 
+local function is_wrapped(row)
+  local name = row:match '^{%s*"([%w_.]*)"%s*:%s*{'
+  return name and ("." .. name):find "%.Value$" and not text.split(row)[2]
+end
+
 --- Returns nil for an event that changes no row.
 ---@param members table<string, string> of its payload
 ---@param schema? sediment.changelog.schema
@@ -183,6 +194,8 @@ function Reader:event(members, schema)
   if (members.after or ""):byte() ~= OBJECT then
     text.reject "the event lacks the new row as a JSON object"
   end
+  change.is_wrapped = not schema and is_wrapped(members.after) or nil
+  if change.is_wrapped and not self.is_raw then text.reject(Reader.WRAPPED) end
   return with_row(self, change, members.after, schema and schema.row)
 end
 

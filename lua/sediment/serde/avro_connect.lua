@@ -2,6 +2,7 @@
 --
 -- A Connect schema is a tree without unions, and has no name for some of Avro's logical types. Such
 -- a part is converted by the decoder instead, and is described as "string" or "any".
+local core = require "sediment.core"
 local quoted = require "sediment.base.json_quote"
 
 local avro_connect = {}
@@ -24,6 +25,17 @@ local function add(w, text)
   w.parts[#w.parts + 1], w.size = text, w.size + #text
 end
 
+--- Avro spells bytes and containers in another way, so {} only says that those have a default.
+---@param t sediment.serde.avro_type
+---@return string
+local function default_of(t)
+  local value = t.source and t.source["connect.default"]
+  if value == nil or type(value) == "userdata" then return "" end
+  local is_plain = t.base ~= "bytes" and type(value) ~= "table"
+  local text = type(value) == "number" and core.number_text(value) or tostring(value)
+  return ',"default":' .. (is_plain and quoted(text) or "{}")
+end
+
 ---@param t sediment.serde.avro_type
 ---@return string
 local function annotations(t)
@@ -36,7 +48,7 @@ local function annotations(t)
   table.sort(list)
   local name = t.connect_name or t.base == "record" and t.name
   return (name and ',"name":' .. quoted(name) or "") ..
-    (list[1] and ',"parameters":{' .. table.concat(list, ",") .. "}" or "")
+    (list[1] and ',"parameters":{' .. table.concat(list, ",") .. "}" or "") .. default_of(t)
 end
 
 local describe

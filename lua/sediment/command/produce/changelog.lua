@@ -1,4 +1,5 @@
 -- --changelog: applies the change events of Debezium or Maxwell to a topic of rows.
+local Audit = require "sediment.command.produce.audit"
 local Reader = require "sediment.changelog.reader"
 local Truncations = require "sediment.command.produce.truncations"
 local call = require "sediment.admin.call"
@@ -27,6 +28,7 @@ local OUTDATED = "note: the dump lacks some offsets, and a placeholder was fille
 ---@field sink sediment.sink
 ---@field reader sediment.changelog.reader
 ---@field truncations sediment.truncations
+---@field audit sediment.load_audit
 ---@field reported table<table, true> the schemas whose types it has warned about
 ---@field rows? sediment.table the topic's, once a placeholder has needed one
 ---@field moved? { row: string?, position: string } the last row whose key has changed
@@ -205,6 +207,7 @@ local function apply_to_row(load, change)
   local time, at = time_of(sink, change), position_of(load, change)
   local was_loaded = load.truncations:position(key) ~= nil
   if not load.truncations:admit(key, at, change) then return end
+  load.audit:note(key, at, change)
   if not change.row then
     local is_move = change.dump and (change.dump.headers or ""):find("__debezium.newkey", 1, true)
     if is_move then load.moved = { row = stored_row(load, key), position = at } end
@@ -309,7 +312,8 @@ local function note_offset(load, dump)
 end
 
 ---@param sink sediment.sink
----@return fun(names: string[], values: string[])
+---@return fun(names: string[], values: string[]) apply
+---@return fun() finish
 return function(sink)
   local policy = sink.config["cleanup.policy"]
   local options = { schemas = registry.of(sink.store), is_raw = sink.given.types ~= "logical" }
@@ -317,11 +321,12 @@ return function(sink)
   local load = {
     sink = sink, reader = Reader.new(options), truncations = Truncations.new(sink),
     reported = setmetatable({}, { __mode = "k" }), count = 0, cache = {}, offsets = {},
+    audit = Audit.new(sink),
   }
   if policy ~= "" and not policy:find "compact" then
     sink:warn "the topic is not compacted, so retention may delete rows; set cleanup.policy=compact"
   end
-  return function(names, values)
+  local function apply(names, values)
     local change = changes.read(sink, load.reader, names, values)
     if change and change.dump then note_offset(load, change.dump) end
     if not change or is_redundant(load, change) then return end
@@ -337,4 +342,5 @@ return function(sink)
       load.truncations:apply(position_of(load, change), change, time_of(sink, change))
     end
   end
+  return apply, function() load.audit:finish(load.truncations) end
 end

@@ -122,10 +122,11 @@ end
 ---@param sink sediment.sink
 return function(source, sink)
   local stream, given = { source = source, sink = sink, buffer = "", at = 1 }, sink.given
-  local in_array, append, apply = false, nil, given.changelog and changelog(sink)
+  local in_array, append, apply, finish = false, nil, nil, nil
+  if given.changelog then apply, finish = changelog(sink) end
   sink.line = 1
   for c in peek, stream do
-    if c == "" and not in_array then return end
+    if c == "" and not in_array then break end
     if c == "{" then
       local after, names, values = read_object(stream)
       if apply then
@@ -144,4 +145,5 @@ return function(source, sink)
       reject(stream, stream.at, in_array and "an object or ']'" or "an object")
     end
   end
+  if finish then finish() end
 end

@@ -3,7 +3,10 @@
 --
 -- Memory is bounded: it has the positions of the latest keys, and the timestamps tell the rest.
 local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
+local dumps = require "sediment.command.produce.dumps"
 local formats = require "sediment.command.formats"
+local placement = require "sediment.command.produce.placement"
 local position = require "sediment.changelog.position"
 local text = require "sediment.command.text"
 
@@ -12,6 +15,8 @@ local UNORDERED = "rows before this truncation are newer than it, and it cannot 
   .. "the events by source.ts_ms, or use `sediment copy --changelog` on their topic"
 local MOVED = "the schema of the keys has changed, so a row's events may be in several partitions, "
   .. "and there are too many keys to order them; use `sediment copy --changelog` on their topic"
+local MAY_HAVE_MOVED = "a row's events may be in several partitions, and there are too many keys "
+  .. "to order them; sort the events by source.ts_ms, or use `sediment copy --changelog`"
 
 ---@class sediment.truncations
 ---@field sink sediment.sink
@@ -22,6 +27,7 @@ local MOVED = "the schema of the keys has changed, so a row's events may be in s
 ---@field is_spread? boolean the input has several partitions
 ---@field key_schema? string
 ---@field has_new_keys? boolean it has changed
+---@field is_in_place fun(key: string?, p: number?): boolean
 ---@field newest_ms number of the rows
 ---@field truncated? string the position of the newest truncation
 local Truncations = {}
@@ -30,8 +36,9 @@ Truncations.__index = Truncations
 ---@param sink sediment.sink
 ---@return sediment.truncations
 function Truncations.new(sink)
-  return setmetatable({ sink = sink, recent = {}, earlier = {}, count = 0, newest_ms = 0 },
-    Truncations)
+  return setmetatable({
+    sink = sink, recent = {}, earlier = {}, count = 0, newest_ms = 0, is_in_place = placement(),
+  }, Truncations)
 end
 
 --- Returns the position of a key's last change, if it is among the latest keys.
@@ -57,8 +64,13 @@ function Truncations:admit(key, at, change)
   local latest = self:position(key)
   local has_moved = latest and position.partition(latest) ~= position.partition(at)
   self.is_spread = self.is_spread or not at:find "^0:"
-  if not latest and self.has_forgotten and self.is_spread and self.has_new_keys then
-    self.sink.reject(MOVED)
+  local dump = change.dump or {}
+  local bytes = dump.partition and check.catch(dumps.key, self.sink, dump)
+  local is_in_place = self.is_in_place(bytes, tonumber(dump.partition or ""))
+  if not latest and self.has_forgotten and self.is_spread then
+    if self.has_new_keys then self.sink.reject(MOVED) end
+    local is_newest = change.time and change.time >= self.newest_ms
+    if not (is_in_place or is_newest) then self.sink:warn(MAY_HAVE_MOVED) end
   end
   if latest and has_moved and position.compare(at, latest) < 0 then return false end
   if self.count == KEYS then

@@ -1,16 +1,19 @@
 -- A row mirror: it turns Debezium's events into a compacted topic of rows (docs/changelogs.md).
 -- Failures are raised as error objects.
+local Audit = require "sediment.mirror.rows.audit"
 local LargeValues = require "sediment.mirror.rows.large_values"
 local Reader = require "sediment.changelog.reader"
 local Writer = require "sediment.mirror.rows.writer"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local facts = require "sediment.mirror.rows.facts"
 local keys = require "sediment.changelog.keys"
 local last_header = require "sediment.base.last_header"
 local letters = require "sediment.mirror.letters"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
+local revivals = require "sediment.mirror.rows.revivals"
 local text = require "sediment.changelog.text"
 
 local must = call.must
@@ -46,6 +49,7 @@ local REPARTITIONED = "topic '%s' of the target has gained partitions, so its ro
 ---@field schemas table
 ---@field writer sediment.mirror.row_writer
 ---@field large_values sediment.mirror.large_values
+---@field audit sediment.mirror.audit
 ---@field columns table see keys.check_columns
 ---@field reported table<table, true> the schemas whose unknown types it has warned about
 ---@field deleted? table the last record, if that was a deletion
@@ -80,12 +84,18 @@ function Rows.new(session)
     session = session, schemas = schemas, reader = Reader.new { schemas = schemas }, columns = {},
     writer = Writer.new(session), reported = setmetatable({}, { __mode = "k" }),
   }, Rows)
-  self.large_values = LargeValues.new(self)
+  self.large_values, self.audit = LargeValues.new(self), Audit.new(session, self.writer)
   return self
 end
 
---- Warns if the source does not have every row.
-function Rows:report() self.session.warn("incomplete", INCOMPLETE[self.session.state.lacks]) end
+--- Call at the end of each pass. It warns if the rows may differ from the database's.
+function Rows:report()
+  local session = self.session
+  session.warn("incomplete", INCOMPLETE[session.state.lacks])
+  session.warn("tables", facts.of(session.state).name == "*" and MIXED or nil)
+  revivals.report(session)
+  self.audit:report()
+end
 
 --- Call at the start of each pass.
 function Rows:check()
@@ -133,10 +143,11 @@ end
 
 local function note_table(self, source)
   local state, name = self.session.state, (source.db or "") .. (source.schema or "") .. source.table
-  if name == self.table and state.table then return end
+  local known = facts.of(state).name
+  if name == self.table and known then return end
   local digest = core.digest("", { { key = name } }):sub(1, 8)
-  self.table, state.table = name, (state.table or digest) == digest and digest or "*"
-  if state.table == "*" then self.session.warn("tables", MIXED) end
+  self.table = name
+  facts.set(state, "name", (known or digest) == digest and digest or "*")
 end
 
 local function report_types(self, plan)
@@ -150,6 +161,7 @@ local function is_superseded(self, event)
   local truncated = event.change.action == "put" and state.truncated
   if truncated and position.compare(event.position, truncated) < 0 then return true end
   local latest = state.moves and self.writer:recent_position(event.key, event.ms)
+  if state.moves and not latest and event.change.row then revivals.check(self.session, event.ms) end
   return latest and position.partition(latest) ~= event.record.partition
     and position.compare(event.position, latest) < 0
 end
@@ -157,7 +169,9 @@ end
 local function meet_truncation(self, event)
   local state = self.session.state
   if state.truncated and position.compare(event.position, state.truncated) <= 0 then return nil end
-  if state.table == "*" then text.reject "a truncation would also delete other tables' rows" end
+  if facts.of(state).name == "*" then
+    text.reject "a truncation would also delete other tables' rows"
+  end
   if self.session.chunk.count > 0 or next(self.writer.pending) then return "commit" end
   self.truncation = event
   return "truncate"
@@ -179,6 +193,7 @@ local function apply(self, record)
   if change.action == "truncate" then return meet_truncation(self, event) end
   if event.parts then keys.check_columns(state, event.parts, change, self.columns) end
   keys.note_place(state, record, event.parts, session.source.count)
+  revivals.note(session, event)
   if change.plan and not self.reported[change.plan] then report_types(self, change.plan) end
   if state.lacks == "snapshot" and Reader.ends_snapshot(change) then
     state.lacks, state.reconcile = nil, "keys"
@@ -189,7 +204,8 @@ local function apply(self, record)
     or change.action == "delete" and self.large_values:before_deletion(event)
   if obstacle then return obstacle ~= "skip" and obstacle or nil end
   if state.skipped then self.large_values:forget_skipped(event.key) end
-  self.writer:put(event.key, change.row, event.position, event.ms)
+  local layout = change.row and self.audit:note(event)
+  self.writer:put(event.key, change.row, event.position, event.ms, layout)
 end
 
 --- Adds the rows of a record buffer to the chunk. Returns how many records it has taken, and why it

@@ -8,6 +8,7 @@ local position = require "sediment.changelog.position"
 local record_size = require "sediment.base.record_size"
 
 local RECENT_KEYS = 100000
+local LAYOUT_HEADER = "sediment.columns"
 
 ---@class sediment.mirror.version
 ---@field row string|false false for a deletion
@@ -42,10 +43,12 @@ end
 ---@param row? string
 ---@param at string its position
 ---@param ms number
-function Writer:put(key, row, at, ms)
+---@param layout? string see Audit:note
+function Writer:put(key, row, at, ms, layout)
   local session = self.session
   local target, headers = session.target, { { position.HEADER, at } }
   headers[2] = target.source_id and { Chunk.SOURCE_HEADER, target.source_id }
+  headers[#headers + 1] = layout and { LAYOUT_HEADER, layout }
   local record = { key = key, value = row, timestamp = math.max(1, ms), headers = headers }
   session.chunk:add(target.name, partition_of(self, key), record)
   self.pending[key] = { row = row or false, position = at }
@@ -63,8 +66,8 @@ function Writer:settle(is_dropped)
   if self.added > RECENT_KEYS then self.recent, self.added = nil, 0 end
 end
 
---- Calls `visit(key, row or false, position, is_ours)` for the committed records of the target.
----@param visit fun(key: string, row: string|false, at: string?, is_ours: boolean)
+--- Calls `visit(key, row or false, position, is_ours, layout)` for the target's committed records.
+---@param visit fun(key: string, row: string|false, at: string?, is_ours: boolean, layout: string?)
 ---@param only? string a key whose partition is enough
 ---@param from_ms? number skips records before the first one of that time
 function Writer:scan(visit, only, from_ms)
@@ -76,7 +79,8 @@ function Writer:scan(visit, only, from_ms)
       target:scan(p, function(_, key, value, _, headers)
         session.pace(record_size(key, value, headers))
         local at = last_header(headers, position.HEADER)
-        if key then visit(key, value or false, at, target:is_ours(headers)) end
+        local layout = last_header(headers, LAYOUT_HEADER)
+        if key then visit(key, value or false, at, target:is_ours(headers), layout) end
       end, session.sleep, from)
     end
   end

@@ -1,0 +1,118 @@
+-- Warns of rows that the database may have changed without an event: those from before a schema
+-- change, and those that a new snapshot lacks. It deletes none, because a snapshot with a filter
+-- looks like a complete one. Failures are raised as error objects.
+local Reader = require "sediment.changelog.reader"
+local check = require "sediment.base.check"
+local columns = require "sediment.changelog.columns"
+local core = require "sediment.core"
+local facts = require "sediment.mirror.rows.facts"
+local position = require "sediment.changelog.position"
+
+local PAUSE_MS, LONGEST_PAUSE_MS = 10000, 86400000
+local WARNINGS = {
+  altered = "the table's columns have changed, and some rows still have the old ones (%d, such as "
+    .. "the key %s). To update them, let the connector take a new snapshot",
+  unlisted = "a new snapshot lacks some older rows (%d, such as the key %s). Unless it had a "
+    .. "filter, the database has deleted them: delete the source's topic and take another snapshot",
+}
+
+---@class sediment.mirror.audit
+---@field session sediment.mirror.session
+---@field writer sediment.mirror.row_writer
+---@field due_ms number of the next scan
+---@field pause_ms number after that; it doubles, since a scan reads the whole target
+---@field begun table<integer, table> the progress in which each partition has had a row
+local Audit = {}
+Audit.__index = Audit
+
+---@param session sediment.mirror.session
+---@param writer sediment.mirror.row_writer
+---@return sediment.mirror.audit
+function Audit.new(session, writer)
+  return setmetatable({
+    session = session, writer = writer, due_ms = 0, pause_ms = PAUSE_MS, begun = {},
+  }, Audit)
+end
+
+local function suspect(self, name)
+  facts.set(self.session.state, name, "1")
+  self.due_ms, self.pause_ms = 0, PAUSE_MS
+end
+
+-- A table's first snapshot has nothing before it, and needs no scan.
+local function note_snapshot(self, event, known)
+  local state, at, p = self.session.state, event.position, event.record.partition
+  local is_oldest = self.begun[p] ~= state and position.compare(at, known.oldest or at) <= 0
+  local is_end = Reader.ends_snapshot(event.change)
+    and not position.predates(at, known.snapshot or at)
+  self.begun[p] = state
+  if is_oldest then facts.set(state, "oldest", at) end
+  if is_end then facts.set(state, "snapshot", at) end
+  local snapshot = (is_oldest or is_end) and known.snapshot
+  if snapshot and position.predates(known.oldest, snapshot) then suspect(self, "unlisted") end
+end
+
+-- Events do not show the converter's setting, so a lasting warning might never end.
+local function note_defaults(session, change, layout)
+  local name = columns.defaulted(change)
+  if name == nil then return end
+  facts.set(session.state, "defaults", name and layout or "kept")
+  if name then session.notify("warning: " .. columns.DEFAULTED:format(name)) end
+end
+
+--- Call for each row that is written. Returns its layout, unless that is the first row's.
+---@param event sediment.mirror.event
+---@return string?
+function Audit:note(event)
+  local state, change = self.session.state, event.change
+  local known, layout = facts.of(state), columns.layout(change.row, change.plan)
+  if layout ~= known.layout then
+    if known.first and not known.altered then suspect(self, "altered") end
+    facts.set(state, "first", known.first or layout)
+    facts.set(state, "layout", layout)
+  end
+  note_snapshot(self, event, known)
+  if known.defaults ~= "kept" and known.defaults ~= layout then
+    note_defaults(self.session, change, layout)
+  end
+  return layout ~= known.first and layout or nil
+end
+
+-- Returns the keys for each warning, as sets.
+local function scan(self, known)
+  local layouts, older, newest, current = {}, {}, nil, nil
+  self.writer:scan(function(key, row, at, is_ours, layout)
+    at = row and is_ours and at or nil
+    older[key] = at and known.unlisted and position.predates(at, known.snapshot) or nil
+    layouts[key] = at and known.altered and (layout or known.first)
+    if at and known.altered and position.compare(at, newest or at) >= 0 then
+      newest, current = at, layouts[key]
+    end
+  end)
+  for key, layout in pairs(layouts) do layouts[key] = layout ~= current or nil end
+  return { altered = layouts, unlisted = older }
+end
+
+--- Call at the end of a pass.
+function Audit:report()
+  local session, known = self.session, facts.of(self.session.state)
+  local is_suspect = (known.altered or known.unlisted) and known.name ~= "*"
+  local is_busy = session.is_held or session.state.reconcile
+  if is_suspect and (is_busy or core.monotonic_ms() < self.due_ms) then return end
+  local found = is_suspect and scan(self, known)
+  for name, warning in pairs(WARNINGS) do
+    local count, least = 0, nil
+    for key in pairs(found and found[name] or {}) do
+      count, least = count + 1, least and least < key and least or key
+    end
+    session.warn(name, least and warning:format(count, check.shown(least)))
+    if known[name] and not least then
+      facts.set(session.state, name, nil)
+      session.is_changed = true
+    end
+  end
+  self.due_ms = core.monotonic_ms() + self.pause_ms
+  self.pause_ms = math.min(2 * self.pause_ms, LONGEST_PAUSE_MS)
+end
+
+return Audit
