@@ -86,6 +86,7 @@ static char *parse_number(sdm_output *o, char *p) {
     return end + strspn(end, "0123456789.eE+-");
   }
   if (overflows) {
+    o->is_digits = true;
     o->sink->text(o, p, (size_t)(end - p));
   } else {
     o->sink->integer(o, n);

@@ -48,6 +48,7 @@ struct sdm_output {
   sdm_room text, scratch; /* the JSON sink's result; one value at a time */
   int64_t items_left, text_left;
   int depth;
+  bool is_digits;          /* the last text stands for an integer */
   const char *error;       /* the first one */
   const sdm_member *field; /* the innermost one with that error, or NULL */
 };

@@ -63,6 +63,36 @@ describe("a format with schemas", function()
       assert.matches("row mirror", support.raised(store.kv, store, "t", { key_format = "connect" }))
     end)
 
+    local function warnings()
+      return select(2, sediment("get", "t", "2", "--key-format=connect")),
+        (select(2, sediment("dump", "t", "--key-format=connect")))
+    end
+
+    it("warns once compaction may have brought back a row", function()
+      assert(topic:append(key("int64", 2), nil) and topic:append(key("int64", 3), "{}"))
+      for _, said in ipairs { warnings() } do assert.not_matches("warning", said) end
+      support.now = require("sediment").now()
+      topic = assert(support.open(directory .. "/store"):topic "t")
+      for _ = 1, 3 do
+        assert(topic:roll() and topic:compact())
+        support.now = support.now + 86400000
+      end
+      for _, said in ipairs { warnings() } do assert.matches("can reappear", said) end
+    end)
+
+    it("reports keys of two types, and erases neither", function()
+      assert(topic:append(key("int32", 2):gsub('"id"', '"order"'), "{}"))
+      for _, said in ipairs { warnings() } do assert.matches("count as one key", said) end
+      assert.matches("ambiguous", (select(2, sediment("erase", "t", "2", "--key-format=connect"))))
+      assert.equal(4, topic:latest())
+    end)
+
+    it("erases a spelling before the log start", function()
+      assert(topic:alter { cleanup_policy = "compact,delete", retention_ms = -1 })
+      assert(topic:delete_records(1))
+      assert.matches("^2 values erased", (sediment("erase", "t", "1", "--key-format=connect")))
+    end)
+
     it("lets get and erase cover every spelling", function()
       assert.matches("%-%-key%-format connect", (select(2, sediment("get", "t", "1"))))
       assert.equal(1, select(3, sediment("erase", "t", "1")))

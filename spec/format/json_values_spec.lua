@@ -21,6 +21,38 @@ describe("a value in a named format", function()
     end)
   end
 
+  it("is written back with the large integers and the union's branch of Avro", function()
+    local function record(name)
+      return ('{"type":"record","name":"%s","fields":[{"name":"n","type":%s}]}'):format(name,
+        '{"type":"array","items":["long","string"]}')
+    end
+    local schema = ("[%s,%s]"):format(record "x.A", record "x.B")
+    local codec = assert(require("sediment.serde").compile { text = schema })
+    local value = assert(codec:decode("\2\4\0\130\128\128\128\128\128\128\32\2\32"
+      .. "9007199254740995\0"))
+    local site = sites.new {}
+    assert(site.store:kv("copies", { format = "json" }):put("k", value))
+    assert.equal('k={"x.B":{"n":[9007199254740993,"9007199254740995"]}}',
+      support.words(site.store:topic("copies"):records()))
+  end)
+
+  it("is written back with its large integers after a job's restart", function()
+    local site, text = sites.new {}, '[99999999999999999999,"99999999999999999998"]'
+    disk.write(site.path .. ".lua", ([[return { topics = { "t" }, group = "g", format = "json",
+      checkpoint = true, on_record = function(r, state)
+        state.first = state.first or r.value
+        local store = assert(require("sediment").open(%q))
+        assert(store:kv("copies", { format = "json" }):put("k", state.first))
+        store:close()
+      end }]]):format(site.path))
+    finally(function() os.remove(site.path .. ".lua") end)
+    for _ = 1, 2 do
+      assert(site.topic:append("k", text))
+      support.succeeded(scripts.sediment("/", "run", site.path .. ".lua", "--store", site.path))
+    end
+    assert.equal(("k=" .. text):rep(2, " "), support.words(site.store:topic("copies"):records()))
+  end)
+
   it("can be kept in a job's checkpoint, which depends on the format", function()
     local site = sites.new {}
     assert(site.topic:append("k", '{"tags":["a"]}'))

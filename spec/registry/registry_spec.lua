@@ -81,8 +81,9 @@ describe("the schema registry", function()
     local schemas = open({ url = url }, path)
     assert.equal("not_found", code_of(schemas:codec(framed(1))))
     assert(schemas:fetch(framed(1)))
-    assert(open({ url = url .. "/" }, path):fetch(framed(1)))
     assert.equal("/schemas/ids/1\n", disk.read(dir .. "/requests"))
+    serve("/schemas/ids/1", "", { status = 503 })
+    assert(open({ url = url .. "/" }, path):fetch(framed(1)))
     assert(support.open(path):backup(backup))
     assert.equal('{"a":1}', decoded(open(nil, backup), framed(1)))
     assert.equal("unavailable", code_of(open(nil, backup):fetch(framed(2))))
@@ -90,6 +91,15 @@ describe("the schema registry", function()
       assert.is_false(registry.is_framed(bytes))
       assert.equal("invalid_record", code_of(schemas:fetch(bytes)))
     end
+  end)
+
+  it("notices that an id was reused", function()
+    local path = support.path()
+    for _ = 1, 2 do assert(open({ url = url }, path):fetch(framed(1))) end
+    serve("/schemas/ids/1", { schema = B })
+    local schemas = open({ url = url, timeout_ms = 60000 }, path)
+    for _ = 1, 2 do assert.equal("exists", code_of(schemas:fetch(framed(1)))) end
+    assert(open({ url = url, name = "new" }, path):fetch(framed(1)))
   end)
 
   it("keeps schemas in memory for a read-only store", function()

@@ -84,7 +84,7 @@ static int report_records(lua_State *L, sdm_file_scan *scan, const sdm_batch *b)
   while ((rc = sdm_file_scan_record(scan, &r)) == 1) {
     if (r.key_size < 0) continue;
     lua_pushlstring(L, r.key, (size_t)r.key_size);
-    lua_rawget(L, 4);
+    if (lua_istable(L, 4)) lua_rawget(L, 4);
     if (lua_toboolean(L, -1)) {
       lua_pushvalue(L, 3);
       lua_pushlstring(L, r.key, (size_t)r.key_size);
@@ -104,7 +104,7 @@ static int report_all(lua_State *L, sdml_held *held, sdm_file_scan *scan) {
   int rc = 0;
   held->memory = scan;
   while (rc >= 0 && (rc = sdm_file_scan_batch(scan, &b, &position)) == 1) {
-    if (lua_istable(L, 4))
+    if (lua_toboolean(L, 4))
       rc = report_records(L, scan, &b);
     else
       report_batch(L, &b, position);
@@ -117,7 +117,8 @@ static int report_all(lua_State *L, sdml_held *held, sdm_file_scan *scan) {
 
 /* core.scan_file(store, path, visit [, keys]) -> true
 ** Calls visit(batch) for each batch. With a set of keys, calls visit(key, offset, has_data,
-** transactional) for each of their records instead. A tombstone's headers count as data. */
+** transactional) for each of their records instead. A tombstone's headers count as data.
+** `true` stands for all keys. */
 static int scan_file(lua_State *L) {
   sdm_file_scan *scan = NULL;
   lua_settop(L, 4);

@@ -5,7 +5,7 @@
 #include "serde/output.h"
 #include "serde/spelling.h"
 
-enum { ROOMS = 5, SMALL = 4096, TYPE_WIDTH = 5, MEMBER_WIDTH = 5 };
+enum { ROOMS = 5, DIGITS = 6, SMALL = 4096, TYPE_WIDTH = 5, MEMBER_WIDTH = 5 };
 #define PROGRAM lua_upvalueindex(1)
 #define NAMES lua_upvalueindex(2)
 #define ARRAY_META lua_upvalueindex(3)
@@ -40,6 +40,7 @@ static void push_integer(sdm_output *o, int64_t n) {
   if (LUA_VERSION_NUM >= 503 || (n > -(1LL << 53) && n < 1LL << 53)) {
     sdml_pushint(o->context, n);
   } else {
+    o->is_digits = true;
     push_text(o, text, (size_t)(sdm_spell_signed(text, n) - text));
   }
 }
@@ -61,7 +62,26 @@ static void push_table(sdm_output *o, bool is_object, int expected) {
   lua_setmetatable(L, -2);
 }
 
+/* Lists the table and the key that get an integer as a string. */
+static void note_digits(lua_State *L, int position) {
+  if (lua_isnil(L, DIGITS)) {
+    lua_createtable(L, 4, 0);
+    lua_replace(L, DIGITS);
+  }
+  int count = (int)lua_rawlen(L, DIGITS);
+  lua_pushvalue(L, position == 0 ? -3 : -2);
+  lua_rawseti(L, DIGITS, count + 1);
+  if (position == 0) {
+    lua_pushvalue(L, -2);
+  } else {
+    lua_pushinteger(L, position);
+  }
+  lua_rawseti(L, DIGITS, count + 2);
+}
+
 static void put(sdm_output *o, int position) {
+  if (o->is_digits) note_digits(o->context, position);
+  o->is_digits = false;
   if (position == 0) {
     lua_rawset(o->context, -3);
   } else {
@@ -87,7 +107,8 @@ static bool decode(sdm_output *o, const sdm_type *type, const char *p, size_t si
          sdm_output_fail(o, "it is not one JSON value in UTF-8 with at most 150 levels of nesting");
 }
 
-/* run(bytes, position, type, mode) -> value | nil, the problem, the name of its field or nil */
+/* run(bytes, position, type, mode) -> value, the list of note_digits or nil
+** | nil, the problem, the name of its field or nil */
 static int run(lua_State *L) {
   const program *code = lua_touserdata(L, PROGRAM);
   size_t size;
@@ -96,7 +117,7 @@ static int run(lua_State *L) {
   luaL_argcheck(L, at >= 1 && (size_t)at <= size + 1, 2, "outside the bytes");
   luaL_argcheck(L, root >= 0 && root < code->count, 3, "unknown type");
   lua_settop(L, ROOMS - 1);
-  lua_pushnil(L);
+  lua_settop(L, DIGITS);
   char text[SMALL], scratch[SMALL];
   sdm_output o = {.sink = mode == AS_LUA ? &LUA_SINK : &SDM_JSON_SINK,
                   .allocate = allocate,
@@ -105,7 +126,8 @@ static int run(lua_State *L) {
                   .scratch = {scratch, 0, SMALL}};
   if (decode(&o, &code->types[root], bytes + at - 1, size + 1 - (size_t)at, mode == AS_FULL_JSON)) {
     if (mode != AS_LUA) lua_pushlstring(L, o.text.data, o.text.size);
-    return 1;
+    lua_pushvalue(L, DIGITS);
+    return 2;
   }
   lua_settop(L, 0);
   lua_pushnil(L);

@@ -2,7 +2,7 @@
 -- it here, so that a table with format = "json" writes such a value back unchanged.
 local function weak() return setmetatable({}, { __mode = "k" }) end
 
-return {
+local marks = {
   ---@type table<table, true>
   arrays = weak(),
   --- Marks an array too, for a decoder that cannot fill `arrays`.
@@ -12,3 +12,16 @@ return {
   ---@type table<table, table<any, string>> the real strings of those tables
   quoted = weak(),
 }
+
+--- Notes which strings of a table stand for integers.
+---@param t table
+---@param digits table<any, string>
+function marks.set_digits(t, digits)
+  local strings = {}
+  for key, item in pairs(t) do
+    if type(item) == "string" and #item > 15 and not digits[key] then strings[key] = item end
+  end
+  marks.digits[t], marks.quoted[t] = digits, strings
+end
+
+return marks

@@ -20,11 +20,11 @@ local function add_fetch(self, store)
   local schemas, known, unknown = registry.of(store), {}, {}
   function self.is_ready(bytes)
     local id = id_of(bytes)
-    return not id or known[id] or unknown[id] ~= nil
+    return not id or known[id] and schemas:is_ready(bytes) or unknown[id] ~= nil
   end
   function self.fetch(bytes)
     local id = id_of(bytes)
-    if not id or known[id] then return true end
+    if not id or known[id] and schemas:is_ready(bytes) then return true end
     local done, message, code = schemas:fetch(bytes) ---@type any, any, string?
     if done then done, message, code = schemas:codec(bytes) end
     if not done and code ~= "invalid_record" then return nil, message, code end
@@ -46,6 +46,7 @@ end
 function described.connect(part)
   local self, reader = { name = "connect" }, Reader.new { allows_null = true }
   function self.text(bytes) return (reader[part](reader, bytes)) end
+  function self.parts(bytes) return reader:key(bytes) end
   function self.value(bytes)
     local text, schema = reader:value(bytes)
     return text and lua_value(text, schema)
@@ -89,10 +90,11 @@ function described.registry(part, store)
       return must(assert(codec)[method](codec, bytes, at))
     end
   end
-  local function key(bytes)
+  function self.parts(bytes)
     if not registry.is_framed(bytes) then must(schemas:codec(bytes)) end
-    return (reader:key(bytes))
+    return reader:key(bytes)
   end
+  local function key(bytes) return (self.parts(bytes)) end
   self.text, self.value = part == "key" and key or decoder "json", decoder "decode"
   return self
 end

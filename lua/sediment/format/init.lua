@@ -12,6 +12,7 @@ local format = {}
 ---@field text fun(bytes: string): string? for keys and for output; nil is a deletion
 ---@field value fun(bytes: string): any for Lua programs; nil is a deletion
 ---@field encode? fun(given: any): string?, string? the bytes, or nil and the problem
+---@field parts? fun(bytes: string): string, sediment.changelog.key? `text` and the fields of a key
 ---@field is_number? boolean
 ---@field has_keyless_events? boolean a record without a key can change the rows
 --- Gets the schema of the bytes. A bad record is no failure here, since decoding reports it.

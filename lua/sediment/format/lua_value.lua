@@ -40,14 +40,6 @@ local function fields_of(schema)
   return fields
 end
 
-local function note_digits(t, digits)
-  local strings = {}
-  for key, item in pairs(t) do
-    strings[key] = type(item) == "string" and not digits[key] and item or nil
-  end
-  marks.digits[t], marks.quoted[t] = digits, strings
-end
-
 local function convert(text, schema)
   if type(schema) ~= "table" then schema = NONE end
   local first = text:sub(1, 1)
@@ -66,7 +58,7 @@ local function convert(text, schema)
     end
     result[name or i] = value
   end
-  if digits then note_digits(result, digits) end
+  if digits then marks.set_digits(result, digits) end
   return first == "[" and setmetatable(result, ARRAY) or result
 end
 

@@ -18,16 +18,21 @@ local serde = require "sediment.serde"
 ---@field codecs table<integer, table> the results of serde.compile
 ---@field unknown table<integer, string> the messages for ids that the registry did not know
 ---@field unknown_until integer
+---@field trusted table<integer, number> until when each chosen schema needs no confirmation
+---@field offline_until number none does, after the registry has failed to respond
 local Schemas = {}
 Schemas.__index = Schemas
 
 local FRAME_SIZE, UNKNOWN_MS = 5, 5000
+local TRUSTED_MS = 60000
 local NOT_FRAMED = "not in the schema registry's framing: a zero byte and a 4-byte schema id"
   .. " (an id in a header is not supported)"
 local NOT_SAVED = "schema %d is not saved; pass the option registry (--registry URL), or import it "
   .. "with `sediment schemas --import`"
 local CONFLICT = "schema %d of %s differs from schema %d of %s, and records do not name their "
   .. "registry; use a store for each registry, or choose one with registry.name"
+local REUSED = "schema %d of %s differs from the saved one, so the registry has reused its ids; "
+  .. "for the records that were written since, give it a new registry.name"
 local must = check.or_throw
 
 --- Returns the schema id of framed bytes.
@@ -46,7 +51,7 @@ end
 function Schemas.new(endpoint, locate, is_mirror)
   return setmetatable({
     endpoint = endpoint, is_mirror = is_mirror, saved = Saved.new(locate), chosen = {}, codecs = {},
-    unknown = {}, unknown_until = 0,
+    unknown = {}, unknown_until = 0, trusted = {}, offline_until = 0,
   }, Schemas)
 end
 
@@ -122,15 +127,44 @@ local function download(self, id)
   return must(nil, message, code)
 end
 
+local function is_trusted(self, id)
+  return not self.endpoint
+    or core.monotonic_ms() < math.max(self.trusted[id] or 0, self.offline_until)
+end
+
+-- A registry that was emptied assigns its ids anew. Saved schemas also serve during an outage, and
+-- in place of one that the registry garbles, so only another valid schema is a failure.
+local function confirm(self, schema)
+  local id, timeout_ms = schema.id, math.ceil(self.endpoint.timeout_ms / 10)
+  local endpoint = check.copy_with(self.endpoint, "timeout_ms", timeout_ms)
+  local scheduler = self.saved.locate().scheduler
+  if not (scheduler:can_yield() or scheduler:allows "wait") then return end
+  local present, _, code = check.catch(client.download, endpoint, id, scheduler)
+  if present and not bundle.same(present, schema) and serde.compile(bundle.resolve(present)) then
+    must(nil, REUSED:format(id, endpoint.url), "exists")
+  end
+  self.trusted[id] = core.monotonic_ms() + TRUSTED_MS
+  if code == "unavailable" then self.offline_until = self.trusted[id] end
+end
+
+--- Whether `fetch` has nothing to do for framed bytes.
+---@param bytes string
+---@return boolean
+function Schemas:is_ready(bytes)
+  local id = Schemas.id_of(bytes)
+  return self.chosen[id] ~= nil and is_trusted(self, id)
+end
+
 --- Returns the bundle of an id, which is fetched if necessary. Raises error objects.
 ---@param id integer
 ---@return sediment.registry.schema
 function Schemas:obtain(id)
   local schema = self.chosen[id] or find(self, id)
+  if schema and not is_trusted(self, id) then confirm(self, schema) end
   if schema then return schema end
   schema = download(self, id)
   self:add(schema)
-  self.chosen[id] = schema
+  self.chosen[id], self.trusted[id] = schema, core.monotonic_ms() + TRUSTED_MS
   return schema
 end
 
@@ -140,7 +174,7 @@ end
 function Schemas:fetch(bytes)
   local id = Schemas.id_of(bytes)
   if not id then return nil, NOT_FRAMED, "invalid_record" end
-  if self.chosen[id] then return true end
+  if self.chosen[id] and is_trusted(self, id) then return true end
   local schema, message, code = check.catch(self.obtain, self, id)
   if not schema then return nil, message, code end
   return true

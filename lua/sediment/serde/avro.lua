@@ -26,6 +26,21 @@ local function is_array(value) return type(value) == "table" and getmetatable(va
 
 local function is_object(value) return type(value) == "table" and getmetatable(value) == nil end
 
+--- Several records in a union may have the same fields, so each is wrapped in its name.
+---@param branches table[]
+---@return table[] branches
+local function with_names(branches)
+  local records = {}
+  for _, branch in ipairs(branches) do
+    records[#records + 1] = branch.type.kind == "record" and branch or nil
+  end
+  for _, branch in ipairs(records[2] and records or {}) do
+    local field = { name = branch.type.name, type = branch.type }
+    branch.type = { kind = "record", base = "record", members = { field } }
+  end
+  return branches
+end
+
 local compile
 
 ---@param c sediment.serde.avro_compiler
@@ -124,7 +139,7 @@ function compile(c, source, namespace, depth)
       members[i] = { type = compile(c, branch, namespace, depth + 1) }
       if members[i].type.kind == "union" then reject "a union contains a union" end
     end
-    return { kind = "union", base = "union", members = members }
+    return { kind = "union", base = "union", members = with_names(members) }
   end
   if not is_object(source) then return find(c, source, namespace) end
   local kind = source.type

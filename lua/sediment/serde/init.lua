@@ -36,13 +36,25 @@ local function failure(codec, problem, field)
     "invalid_record"
 end
 
+---@param places any[] pairs of a table and a key
+local function mark_digits(places)
+  local by_table = {}
+  for i = 1, #places, 2 do
+    local t, key = places[i], places[i + 1]
+    by_table[t] = by_table[t] or {}
+    by_table[t][key] = t[key]
+  end
+  for t, digits in pairs(by_table) do marks.set_digits(t, digits) end
+end
+
 ---@param bytes string
 ---@param at? integer
 ---@return any value, string? message, string? code
 function Codec:decode(bytes, at)
-  local value, problem, field = self.run(bytes, at or 1, 0, AS_LUA)
-  if value ~= nil then return value end
-  return failure(self, problem, field)
+  local value, detail, field = self.run(bytes, at or 1, 0, AS_LUA)
+  if value == nil then return failure(self, detail, field) end
+  if detail then mark_digits(detail) end
+  return value
 end
 
 ---@param bytes string

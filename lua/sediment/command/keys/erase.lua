@@ -81,13 +81,14 @@ local function show(report, key_format)
 end
 
 --- Erases every spelling of the keys. The report names the absent keys as the command line has.
+---@param store sediment.store
 ---@param topic sediment.topic
 ---@param given table
 ---@param key_format? sediment.format
 ---@param advance function
 ---@return sediment.erasure
-local function erase_named(topic, given, key_format, advance)
-  local names = naming.spellings(topic, key_format, given.keys)
+local function erase_named(store, topic, given, key_format, advance)
+  local names = naming.spellings(topic, key_format, given, store)
   local is_present = {}
   -- Without a match, the report comes from keys that the format cannot have, which erases nothing.
   for _, name in ipairs(not next(names) and given.keys or {}) do names["\255" .. name] = name end
@@ -119,7 +120,7 @@ function erase.execute(given)
   return stores.with(given, { appends_to = { given.topic } }, function(store)
     local topic, key_format = call.must(store:topic(given.topic)), formats.open(store, given)
     local report = meter.run(given, function(advance)
-      return erase_named(topic, given, key_format, advance)
+      return erase_named(store, topic, given, key_format, advance)
     end)
     local problem = doubt(topic, key_format, report.absent)
     if given.json then

@@ -1,4 +1,5 @@
 -- sediment get
+local Spellings = require "sediment.format.spellings"
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
@@ -54,7 +55,8 @@ end
 ---@param key_format? sediment.format
 ---@param value_format? sediment.format
 local function look_up(topic, given, key_format, value_format)
-  local wanted = naming.wanted(key_format, given.key)
+  local seen = { all = Spellings.new(), own = Spellings.new() }
+  local wanted = naming.wanted(key_format, given.key, seen)
   local function decoded(r)
     r.key = formats.key_text(key_format, r.key)
     r.value = formats.value_text(value_format, r.value, r.partition, r.offset)
@@ -83,6 +85,8 @@ local function look_up(topic, given, key_format, value_format)
   end
   if given.history then return 0 end
   decoded(record)
+  local doubt = naming.doubt(topic, seen)
+  if doubt then text.complain("sediment get", "warning: " .. doubt) end
   if partitions[2] then
     local list = table.concat(partitions, ", ", 1, math.min(#partitions, 10))
       .. (partitions[11] and ", ..." or "")

@@ -1,6 +1,9 @@
 -- From a key on the command line to the stored keys, and hints for a key that was not found.
+local Spellings = require "sediment.format.spellings"
+local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local files = require "sediment.admin.files"
 local normalize = require("sediment.format.field_order").normalize
 local formats = require "sediment.command.formats"
 local keys = require "sediment.admin.keys"
@@ -10,12 +13,15 @@ local naming = {}
 
 local QUIET = { on_progress = function() end }
 local CACHED_KEYS = 10000
+local AMBIGUOUS = "nothing was erased, because key '%s' is ambiguous: %s. List the stored keys "
+  .. "with `sediment cat --key-format base64`, and erase them with that format"
 
 --- Returns the stored key, or a test of stored keys if the format has several spellings.
 ---@param format? sediment.format
 ---@param name string
+---@param seen? { all: sediment.format.spellings, own: sediment.format.spellings } gets the keys
 ---@return string|fun(key: string?): boolean
-function naming.wanted(format, name)
+function naming.wanted(format, name, seen)
   if not format or format.encode then
     return formats.encoder(format and format.name, "key", "usage")(name) --[[@as string]]
   end
@@ -27,19 +33,49 @@ function naming.wanted(format, name)
       if count == CACHED_KEYS then matches, count = {}, 0 end
       matches[key] = normalize(formats.key_text(format, key) or "") == name
       count = count + 1
+      if seen then seen.all:add(format, key) end
+      if seen and matches[key] then seen.own:add(format, key) end
     end
     return matches[key]
+  end
+end
+
+--- Returns why the row that `wanted` has found may be the wrong one, if there is a reason.
+---@param topic sediment.topic
+---@param seen table see `wanted`
+---@return string?
+function naming.doubt(topic, seen)
+  if seen.own.conflict or not seen.all.has_several then return seen.own.conflict end
+  local config = not call.is_local(topic) and call.must(topic:config())
+  local has_purged = config and config["cleanup.policy"]:find "compact"
+  for p = 0, config and -1 or call.must(topic:partitions()) - 1 do
+    local start, message, floor = core.bounds(topic, p)
+    has_purged = call.must(start, message, floor) <= floor or has_purged
+  end
+  return has_purged and Spellings.PURGED or nil
+end
+
+-- Files also have the records before the log start, and those of segments that await deletion.
+local function scan_files(store, topic_name, visit)
+  for _, directory in ipairs(files.directories(store)) do
+    local paths = directory.topic == topic_name and files.paths(store, directory.name)
+    for _, path in ipairs(paths or {}) do
+      if path:find "/%d+%.log[^/]*$" then
+        files.unless_missing(core.scan_file(store, path, visit, true))
+      end
+    end
   end
 end
 
 --- Returns the name of each stored key that one of the names stands for.
 ---@param topic sediment.topic
 ---@param format? sediment.format
----@param names string[]
+---@param given { topic: string, keys: string[] }
+---@param store sediment.store
 ---@return table<string, string>
-function naming.spellings(topic, format, names)
+function naming.spellings(topic, format, given, store)
   local found, is_wanted = {}, {}
-  for _, name in ipairs(names) do
+  for _, name in ipairs(given.keys) do
     is_wanted[normalize(name)] = name
     if not format or format.encode then found[naming.wanted(format, name)] = name end
   end
@@ -49,6 +85,19 @@ function naming.spellings(topic, format, names)
     local name = key and formats.key_text(format, key)
     if name then found[key] = is_wanted[normalize(name)] end
   end)
+  scan_files(store, given.topic, function(key)
+    local name, message, code = check.catch(formats.key_text, format, key)
+    -- The log no longer has such a key, so it need not fit the format.
+    if code == "invalid_record" then return end
+    found[key] = is_wanted[normalize(call.must(name, message, code))]
+  end)
+  local by_name = {}
+  for key, name in pairs(found) do
+    local own = by_name[name] or Spellings.new()
+    by_name[name] = own
+    own:add(format, key)
+    if own.conflict then call.fail("invalid_record", AMBIGUOUS, name, own.conflict) end
+  end
   return found
 end
 

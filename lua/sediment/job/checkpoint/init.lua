@@ -14,6 +14,7 @@ local keyed = require "sediment.job.keyed"
 local location = require "sediment.job.checkpoint.location"
 local proposal = require "sediment.job.checkpoint.proposal"
 local resume = require "sediment.job.checkpoint.resume"
+local saved_marks = require "sediment.format.saved_marks"
 
 local must, position_of = check.or_throw, inputs.position
 
@@ -93,7 +94,11 @@ end
 ---@param state table
 ---@param saved? table
 local function restore(self, state, saved)
-  local function decode() self.file:decode(anchors.emptied(state, assert(saved).anchors)) end
+  local function decode()
+    local tables = anchors.emptied(state, assert(saved).anchors)
+    self.file:decode(tables)
+    saved_marks.restore(assert(saved).digits, tables)
+  end
   self.roots, self.paths = anchors.find(state)
   self.fields = Fields.new(self.script.source, saved)
   if not self.script.key then return self.fields:restore(state, saved and decode) end
@@ -258,6 +263,11 @@ function Checkpoint:write(extra)
   saved.group, saved.file, saved.digest = self.location.group, script.file, script.digest
   saved.rebuild, saved.incomplete_log = script.rebuild, self.incomplete_log
   saved.resetting = self.resetting
+  saved.digits = saved_marks.collect(function()
+    local tables = roots_of(self)
+    self.file:digest(tables) -- This appends the others.
+    return tables
+  end)
   for name, value in pairs(extra) do saved[name] = value end
   saved.fields, saved.key_fields = self.fields.common ~= false and (self.fields.common or {}),
     self.fields.by_key
