@@ -1,5 +1,7 @@
 -- Changes on a real broker that a mirror must notice. spec/kafka/mirroring runs this.
+local core = require "sediment.core"
 local patient = require "kafka.patient"
+local progress = require "sediment.mirror.progress"
 local real = require "kafka.real"
 local relay = require "kafka.relay"
 local sediment = require "sediment"
@@ -83,6 +85,88 @@ describe("a mirror", function()
       sites.mirror(other, there, "other")
     end
     run_until(function() return sites.words(there):find "a=v b=v" end)
+  end)
+
+  local function warnings(...) return table.concat(sites.mirror(...).warnings) end
+
+  -- Mirrors once, and lets `change` rewrite each progress that is saved.
+  local function with_progress(change, ...)
+    local encode = progress.encode
+    rawset(progress, "encode", function(state)
+      state = progress.decode(encode(state))
+      for _, place in pairs(state.places) do change(state, place) end
+      return encode(state)
+    end)
+    local ok, why = pcall(sites.mirror, ...)
+    rawset(progress, "encode", encode)
+    assert(ok, why)
+  end
+
+  for _, when in ipairs { "before", "after" } do
+    it("with the progress of 0.3.0 notices a target refilled " .. when .. " its start", function()
+      put(here, "own")
+      with_progress(function(state, place)
+        state.landmark, place.samples, place.sent, place.sent_digest = nil, nil, nil, nil
+      end, here, there, "edge")
+      if when == "after" then
+        start(here, there, "edge")
+        assert.same({ {}, "k=own" }, { mirror:stats().warnings, sites.words(there) })
+      end
+      recreate()
+      for _ = 1, 5 do put(there, "other") end
+      if when == "before" then start(here, there, "edge") end
+      run_until(function() return sites.words(there) == ("k=other "):rep(5) .. "k=own" end)
+    end)
+  end
+
+  it("warns about a source that has no record left to recognize it by", function()
+    put(there, "old")
+    sites.mirror(there, here)
+    recreate()
+    put(there, "never mirrored")
+    assert(there.topic:delete_records(1, 0))
+    assert.matches("could identify it", warnings(there, here))
+  end)
+
+  it("deletes a key that was purged under a delete.retention.ms that it never saw", function()
+    assert(there.topic:alter { cleanup_policy = "compact" })
+    for _, key in ipairs { "gone", "kept" } do
+      assert(there.topic:append(key, "v", { partition = 0 }))
+    end
+    with_progress(function(_, place) place.read_ms = core.wall_ms() - 60000 end, there, here)
+    assert(there.topic:alter {
+      delete_retention_ms = 0, segment_ms = 1, min_cleanable_dirty_ratio = 0,
+    })
+    assert(there.topic:append("gone", nil, { partition = 0 }))
+    assert(real.await(120, function()
+      put(there, "tick")
+      there.topic:wait(there.topic:latest(0), 200, 0)
+      return not sites.words(there):find "gone"
+    end))
+    assert(there.topic:alter { delete_retention_ms = 86400000 })
+    sites.mirror(there, here)
+    assert.matches("gone%-$", sites.words(here))
+  end)
+
+  for _, second in ipairs { "edge", "middle" } do
+    it("warns when that of the " .. second .. " opens a second path", function()
+      local from = { edge = here, middle = sites.new() }
+      local first = second == "edge" and "middle" or "edge"
+      put(here, "1")
+      sites.mirror(here, from.middle, "edge", { name = "inner" })
+      assert.not_matches("twice", warnings(from[first], there, first))
+      assert.matches("'edge' arrive in the target twice", warnings(from[second], there, second))
+    end)
+  end
+
+  it("warns about writes of a key that have crossed", function()
+    for name, site in pairs { here = here, there = there } do
+      assert(site.topic:alter { cleanup_policy = "compact" })
+      put(site, name)
+    end
+    sites.mirror(here, there, "here")
+    assert.matches("both have written 1 keys", warnings(there, here, "there"))
+    assert.matches("both have written 1 keys", warnings(here, there, "here"))
   end)
 
   it("notices a source that was reloaded to the same offsets between two polls", function()

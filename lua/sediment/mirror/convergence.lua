@@ -18,6 +18,8 @@ local TOMBSTONES, TOMBSTONE_BYTES = 5000, 256 * 1024
 local QUIET_MS, EMPTY_MS, REFILL_MS = 3000, 10000, 60000
 local ABSENT = "topic '%s' of the target lacks %d keys of the source. Other writers may have "
   .. "deleted them, so they are not sent again; a new source id sends all keys"
+local FOLLOWED = "the source was rebuilt or restored and lacks keys that were mirrored, so they "
+  .. "are deleted in topic '%s' of the target too"
 local RETAINED = "the sites differ: topic '%s' of the target has %d keys that the source has "
   .. "received and no longer has. Their tombstones may have been purged before they were mirrored"
 
@@ -139,6 +141,9 @@ function convergence.run(session, save)
     retained = retained + count_returned(way_back, p, found)
     -- The other site may have the only copy of what a rebuilt one has lost.
     local stale = is_mutual and state.recreated_ms and {} or stale_keys(found, after_ms)
+    if state.recreated_ms and not is_mutual and next(found.only_target) then
+      session.warn("followed", FOLLOWED:format(target.name))
+    end
     delete_keys(session, p, stale, save)
     deleted = deleted + #stale
     if checked then state.places[p].checked = math.min(checked, state.places[p].position) end

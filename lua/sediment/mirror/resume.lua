@@ -9,6 +9,7 @@ local mirror_status = require "sediment.admin.mirror_status"
 local origins = require "sediment.mirror.origins"
 local progress = require "sediment.mirror.progress"
 local samples = require "sediment.mirror.samples"
+local upgrade = require "sediment.mirror.upgrade"
 
 local resume = {}
 
@@ -27,6 +28,9 @@ local UNPROVEN = "topic '%s' of the source has another id, and only some of its 
   .. "compared; it is taken for the same log, so earlier records are not sent again"
 local UNDONE = "topic '%s' of the source has lost records that were mirrored, as after a power "
   .. "failure or a rollback; the target keeps them"
+local TRIMMED = "topic '%s' of the source has deleted all records that could identify it. It is "
+  .. "taken for the same log; if it was recreated, its deleted records were never mirrored"
+local DOUBTS = { unproven = UNPROVEN, undone = UNDONE, trimmed = TRIMMED }
 local TAKEN = "topic '%s' of the target belongs to a mirror without a source id"
 local DELETED = "topic '%s' of the target was deleted, and the source no longer has %.0f of the "
   .. "offsets that were mirrored; they count as lost"
@@ -129,7 +133,7 @@ local function judge_import(session, state)
   return verdict
 end
 
--- Returns "same", "unknown", "unproven", "undone", "rewound" or "other", for the whole topic.
+-- Returns "same", "unknown", "unproven", "undone", "trimmed", "rewound" or "other", for the topic.
 local function judge(session, state)
   local source, found = session.source, {}
   for p, place in pairs(state.places) do
@@ -138,6 +142,10 @@ local function judge(session, state)
     local may_be_undone = verdict == "unknown" and place.last and not source.is_cluster
     if may_be_undone and place.last >= must(source.log:earliest(p)) then
       found.undone = found.undone or not source.log:may_compact(p)
+    end
+    if verdict == "unknown" and place.last and source.is_cluster and not source.is_compacted then
+      -- A log start after the position is reported as a loss.
+      found.trimmed = found.trimmed or must(source.log:earliest(p)) <= place.position
     end
   end
   if source.id ~= state.id then
@@ -149,6 +157,7 @@ local function judge(session, state)
     return "rewound"
   end
   if found.rewound or found.other and found.same then return "rewound" end
+  if found.trimmed and not (found.same or found.other) then return "trimmed" end
   return found.other and "other" or found.undone and "undone" or found.unknown and "unknown"
     or "same"
 end
@@ -195,6 +204,7 @@ local function after_loss(session, state)
   local is_there = state.landmark and landmark.is_there(session.target, state.landmark)
   if is_there == false then lost = math.max(lost or 0, 1) end
   state.landmark = is_there and state.landmark or session.arrivals.found
+  lost = lost or upgrade.missing(session, state)
   if not lost then return state end
   if lost == 0 then
     -- A local row is more likely erased than lost, and must not return.
@@ -317,8 +327,7 @@ function resume.progress(session, text)
     return after_replacement(session, state, verdict)
   end
   if verdict == "unknown" and source.is_compacted then progress.doubt_source(state) end
-  local doubt = verdict == "unproven" and UNPROVEN or verdict == "undone" and UNDONE
-  if doubt then session.warn("source", doubt:format(source.log.name)) end
+  if DOUBTS[verdict] then session.warn("source", DOUBTS[verdict]:format(source.log.name)) end
   for _, place in pairs(verdict == "undone" and state.places or {}) do place.digest = nil end
   state.id, state.origin = source.id, source.origin
   state.path = session.rows and path_of(source)

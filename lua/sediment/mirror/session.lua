@@ -353,6 +353,7 @@ function Session:step(bytes_most)
   if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
   if count > 0 then self.moved_ms = core.wall_ms() end
   self.is_caught_up = is_first and self.cursor >= #self.ends and not (self.rows and self.is_held)
+  self.sieve:review(self.cursor >= #self.ends)
   self.stepped_ms = core.monotonic_ms()
   -- Otherwise a slow link would carry the last batches again after each pass.
   self.verified_ms = self.verified_ms + self.stepped_ms - began_ms

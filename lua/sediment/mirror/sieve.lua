@@ -1,7 +1,9 @@
 -- Decides which of the records that a mirror has read are sent, and with which codec.
 -- Failures are raised as error objects.
+local Audit = require "sediment.mirror.audit"
 local Chunk = require "sediment.mirror.chunk"
 local Echoes = require "sediment.mirror.echoes"
+local Paths = require "sediment.mirror.paths"
 local Replay = require "sediment.mirror.replay"
 local Rivals = require "sediment.mirror.rivals"
 local call = require "sediment.admin.call"
@@ -9,19 +11,14 @@ local compression = require "sediment.mirror.compression"
 local origins = require "sediment.mirror.origins"
 local registry = require "sediment.registry"
 
-local LOOP = "the source has records with this mirror's own source id '%s': two mirrors share the "
-  .. "id, or the records travel in a loop"
-local TWICE = "the records of source '%s' arrive in the target twice: from its own mirror, and "
-  .. "through this one"
-
 ---@class sediment.mirror.sieve
 ---@field session sediment.mirror.session
 ---@field rivals sediment.mirror.rivals
 ---@field replay sediment.mirror.replay
 ---@field echoes sediment.mirror.echoes
 ---@field carry_schemas fun(records: any): true?, string?, string?
----@field writers? table<string, table> the mirrors that write to a local target
----@field twice? string one of their ids that this mirror forwards too
+---@field audit sediment.mirror.audit
+---@field paths sediment.mirror.paths
 ---@field has_echoes? boolean so the target has writers of its own
 local Sieve = {}
 Sieve.__index = Sieve
@@ -32,22 +29,13 @@ function Sieve.new(session)
   return setmetatable({
     session = session, rivals = Rivals.new(session), replay = Replay.new(session),
     echoes = Echoes.new(session.source, session.target),
+    audit = Audit.new(session), paths = Paths.new(session),
     carry_schemas =
       registry.carrier(session.source.log.store, session.target.store, session.job.registry),
   }, Sieve)
 end
 
--- On a cluster, it would take a download of the ledger to find a second path.
-local function mind_paths(self, id)
-  local session = self.session
-  if id == session.job.source_id then return session.warn("loop", LOOP:format(id)) end
-  if session.target.is_cluster or not session.target.source_id then return end
-  self.writers = self.writers or origins.writers(session.target.log)
-  if not self.twice and self.writers[id] then self.twice = id end
-  if self.twice == id then session.warn("paths", TWICE:format(id)) end
-end
-
-local function select_echoes(self, records, skipped)
+local function select_echoes(self, p, records, skipped)
   local carriers, state = records:carriers(Chunk.SOURCE_HEADER), self.session.state
   for id, is_echo in pairs(self.echoes:find(carriers)) do
     if is_echo then
@@ -58,8 +46,10 @@ local function select_echoes(self, records, skipped)
   for id, indexes in pairs(carriers) do
     local cluster = self.echoes.clusters[id]
     if cluster then origins.forward(state, id, cluster) end
-    if not skipped[indexes[#indexes]] then mind_paths(self, id) end
+    local last = indexes[#indexes]
+    if not skipped[last] then self.paths:forward(id, p, records:record(last).timestamp) end
   end
+  self.audit:note(p, records, skipped)
 end
 
 -- A cluster's producer has one codec, so the first compressed records need a new session.
@@ -78,7 +68,7 @@ end
 function Sieve:apply(p, records, bytes)
   if #records == 0 then return end
   local session, skipped = self.session, {}
-  select_echoes(self, records, skipped)
+  select_echoes(self, p, records, skipped)
   self.replay:select(p, records, skipped)
   self.rivals:select(p, records, skipped)
   if next(skipped) then records:remove(skipped) end
@@ -89,6 +79,14 @@ function Sieve:apply(p, records, bytes)
   choose_codec(session, records)
   call.must(self.carry_schemas(records))
   session.watch:note(p, records)
+  self.paths:note(p, records)
+end
+
+--- Call after each step.
+---@param is_over boolean the pass has ended
+function Sieve:review(is_over)
+  self.audit:check(is_over)
+  if is_over then self.paths:check() end
 end
 
 function Sieve:close() self.rivals:close() end

@@ -17,6 +17,8 @@ local SHARE = 0.9
 -- Each sample can cost the download of a batch.
 local SAMPLES_PER_TOPIC = 4
 local CONFIG_MS = 30000
+-- A purge takes two runs of a broker's cleaner, which by default pauses for 15 seconds.
+local UNWATCHED_MS = 10000
 
 ---@class sediment.mirror.source
 ---@field log table its end; see ends.lua
@@ -28,6 +30,7 @@ local CONFIG_MS = 30000
 ---@field config table
 ---@field reading? { p: integer, reader: any, start: integer }
 ---@field config_ms? number when the configs were read
+---@field opened_ms integer by the wall clock
 ---@field cuts? sediment.mirror.cuts of a cluster
 local Source = {}
 Source.__index = Source
@@ -45,7 +48,7 @@ function Source.cluster_id(store) return (must(kafka().cluster_id(store)):gsub("
 function Source.open(store, path, name)
   local log = ends.stored(store, must(store:topic(name)), name, path)
   local self = setmetatable({ log = log, is_cluster = log.is_cluster }, Source)
-  self.id = log:id() or Source.cluster_id(store)
+  self.id, self.opened_ms = log:id() or Source.cluster_id(store), core.wall_ms()
   self.origin, self.cuts = log:origin(), log.is_cluster and Cuts.new(log) or nil
   self:refresh()
   return self
@@ -173,6 +176,11 @@ local function may_have_missed_deletion(self, p, place)
   return math.abs(core.wall_ms() - place.read_ms) >= SHARE * self.config["delete.retention.ms"]
 end
 
+-- A cluster does not say what delete.retention.ms was while the mirror was away.
+local function was_unwatched(self, place)
+  return self.is_cluster and self.is_compacted and self.opened_ms - place.read_ms >= UNWATCHED_MS
+end
+
 --- Reads the next records of a partition into an empty record buffer, and advances `place`.
 --- Returns their size, whether the partition is read to `to`, and whether a deletion may have been
 --- missed. Returns nil and the log start instead if that has passed the position.
@@ -207,7 +215,8 @@ function Source:read(p, place, to, records, room, bytes_left)
   if is_over or is_overtaken or start > place.position then self:stop_reading() end
   if start > place.position then return nil, start end
   must(count, bytes, code)
-  local has_missed = has_gap and may_have_missed_deletion(self, p, place)
+  local has_missed = has_gap
+    and (may_have_missed_deletion(self, p, place) or was_unwatched(self, place))
   -- The digest tells an import from another topic, where there are topic ids.
   local keeps_digest = not (self.is_cluster or self.is_compacted)
   if #records > 0 then samples.note(place, records, start_at_open, keeps_digest) end

@@ -214,8 +214,16 @@ end
 --- A log that has lost a commit marker hides its later records until its producer commits again.
 ---@param p integer
 ---@param f function
-function Target:scan_uncommitted(p, f)
+---@param since_ms? number begins at the first record with at least this timestamp
+function Target:scan_uncommitted(p, f, since_ms)
   local range = { partition = p, isolation = self.is_cluster and "uncommitted" or nil }
+  if since_ms then
+    local topic = self.log.topic
+    -- A cluster finds no record after an open transaction, which may end during the search.
+    local stable = self.is_cluster and must(kafka().ends(topic, p + 1, false))[p + 1]
+    range.from = must(topic:offset_for_time(math.max(since_ms, 0), p)) or stable
+    if not range.from then return end
+  end
   local next_record, _, _, reader = self.log.topic:records(range)
   for offset, key, value, timestamp, headers in next_record do
     if f(offset, key, value, timestamp, headers) then break end
