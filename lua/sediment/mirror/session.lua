@@ -4,21 +4,15 @@
 -- A *pass* mirrors all partitions up to the log ends that it has found at its start.
 local Arrivals = require "sediment.mirror.arrivals"
 local Chunk = require "sediment.mirror.chunk"
-local Rows = require "sediment.mirror.rows"
-local Sieve = require "sediment.mirror.sieve"
-local Watch = require "sediment.mirror.watch"
+local RecordSender = require "sediment.mirror.record_sender"
+local RowSender = require "sediment.mirror.row_sender"
 local call = require "sediment.admin.call"
-local check = require "sediment.base.check"
-local comparison = require "sediment.mirror.rows.comparison"
-local convergence = require "sediment.mirror.convergence"
 local core = require "sediment.core"
 local crash_points = require "sediment.base.crash_points"
 local landmark = require "sediment.mirror.landmark"
 local letters = require "sediment.mirror.letters"
-local origins = require "sediment.mirror.origins"
 local progress = require "sediment.mirror.progress"
 local resume = require "sediment.mirror.resume"
-local suspect = require "sediment.mirror.suspect"
 
 local must = call.must
 
@@ -39,6 +33,7 @@ local REJECTIONS = {
 ---@field source sediment.mirror.source
 ---@field target sediment.mirror.target
 ---@field arrivals sediment.mirror.arrivals
+---@field sender sediment.mirror.record_sender|sediment.mirror.row_sender
 ---@field sieve sediment.mirror.sieve
 ---@field rows? sediment.mirror.rows replaces the sieve and the watch in a row mirror
 ---@field watch sediment.mirror.watch
@@ -91,7 +86,7 @@ local function save(self)
   local bytes = self.chunk.bytes
   self.is_unsynced = may_lose
   self.chunk:clear()
-  if self.rows then self.rows.writer:settle(not done) end
+  self.sender:settle(not done)
   if not done then
     swap_sent(self.state.places, expected)
     return nil, message, code, is_unknown
@@ -114,8 +109,8 @@ function Session.new(fields)
   local self = setmetatable(fields, Session)
   self.chunk, self.piece, self.room, self.notices = Chunk.new(), core.buffer(), ANY_COUNT, {}
   self.arrivals, self.moved_ms = Arrivals.new(self.target), core.wall_ms()
-  self.sieve, self.watch, self.pause_ms = Sieve.new(self), Watch.new(self), 0
-  self.rows = self.job.changelog and Rows.new(self) or nil
+  self.pause_ms = 0
+  self.sender = self.job.changelog and RowSender.new(self, save) or RecordSender.new(self)
   self.refreshed_ms = core.monotonic_ms()
   self.verified_ms, self.stepped_ms, self.surveyed_ms = self.refreshed_ms, self.refreshed_ms, 0
   return self
@@ -128,7 +123,7 @@ function Session:begin()
   local text = self.target.ledger:get ""
   self.state, self.saved_ms = resume.progress(self, text), core.monotonic_ms()
   self.target.copied = progress.copied(self.state)
-  if self.rows then self.rows:check() else origins.is_mutual(self) end
+  self.sender:begin()
   self.saved = progress.encode(self.state)
   if self.saved ~= text then must(save(self)) end
   return true
@@ -144,36 +139,25 @@ local function skip_lost(self, p, start)
     table.insert(self.notices, LOST:format(place.position, start - 1, source.log.name, p))
   end
   place.position, self.is_changed = start, true
-  state.lacks = self.rows and "events" or nil
   state.reconcile = state.reconcile or source.is_compacted and "keys" or nil
 end
 
-local function note_head(self, p, piece)
-  self.head = piece:record(1, self.source.log.name, p)
+--- Call before the piece is added to the chunk.
+---@param p integer
+function Session:note_head(p)
+  if self.chunk.count > 0 then return end
+  self.head = self.piece:record(1, self.source.log.name, p)
   self.oldest_ms = self.head.timestamp >= 0 and self.head.timestamp or nil
 end
 
--- Returns whether it has stopped early, and if so whether the pass leaves the partition.
-local function add_rows(self, p, bytes, before)
-  local chunk, piece = self.chunk, self.piece
-  if chunk.count == 0 then note_head(self, p, piece) end
-  local taken, obstacle = self.rows:add(p, piece, before.position)
-  chunk.count, chunk.bytes = chunk.count + taken, chunk.bytes + (taken > 0 and bytes or 0)
-  self.state.records = self.state.records + taken
-  if not obstacle then return false end
-  local place = self.state.places[p]
-  before.gap, before.gap_end = place.gap, place.gap_end
-  self.source:unread(place, before, piece, taken + 1)
-  if obstacle == "truncate" then self.rows:truncate(save) end
-  chunk.is_full, self.is_held = obstacle == "commit", self.is_held or obstacle == "wait"
-  return true, obstacle == "wait"
-end
-
--- Returns whether the partition is read to the end of the pass.
-local function read_piece(self, p, bytes_left)
+--- Returns the size of the piece, and whether the partition is read to the end of the pass.
+--- Returns nil if it has skipped lost records instead.
+---@param p integer
+---@param bytes_left integer
+---@return integer?, boolean?
+function Session:read_piece(p, bytes_left)
   local state, chunk, piece, source = self.state, self.chunk, self.piece, self.source
-  local was_changed = self.is_changed
-  local before = check.copy_with(state.places[p], "position", state.places[p].position)
+  local position = state.places[p].position
   piece:clear()
   local bytes, is_over, has_missed = source:read(p, state.places[p], self.ends[p + 1], piece,
     math.min(self.room - chunk.count, ANY_COUNT), math.min(bytes_left, PIECE_BYTES))
@@ -181,21 +165,8 @@ local function read_piece(self, p, bytes_left)
   if source.is_unverified then progress.doubt_source(state) end
   source.is_unverified = false
   state.reconcile = state.reconcile or has_missed and "keys" or nil
-  self.is_changed = self.is_changed or state.places[p].position > before.position
-  if not self.rows then self.sieve:apply(p, piece, bytes) end
-  if #piece == 0 then return is_over end
-  if self.rows then
-    local has_stopped, leaves = add_rows(self, p, bytes, before)
-    if not has_stopped then return is_over end
-    self.is_changed = was_changed or #piece > 0 or not leaves
-    return leaves
-  end
-  if chunk.count == 0 then note_head(self, p, piece) end
-  self.target:mind_retention(piece)
-  chunk:extend(self.target, p, piece, bytes)
-  state.records = state.records + #piece
-  self.pace(bytes)
-  return is_over
+  self.is_changed = self.is_changed or state.places[p].position > position
+  return bytes, is_over --[[@as boolean]]
 end
 
 local function fill_chunk(self, bytes_most)
@@ -204,7 +175,7 @@ local function fill_chunk(self, bytes_most)
     and not chunk.is_full do
     local p = self.cursor
     local is_over = places[p].position >= self.ends[p + 1]
-    if is_over or read_piece(self, p, bytes_most - chunk.bytes) then
+    if is_over or self.sender:add(p, bytes_most - chunk.bytes) then
       self.source:stop_reading()
       places[p].read_ms, self.cursor = self.is_held and places[p].read_ms or self.began_ms, p + 1
     end
@@ -227,7 +198,7 @@ end
 local function read_again(self, cursor, room)
   self.source:stop_reading()
   self.chunk:clear()
-  if self.rows then self.rows.writer:settle(true) end
+  self.sender:settle(true)
   self.state, self.notices = progress.decode(self.saved), {}
   self.cursor, self.room = cursor, room
 end
@@ -236,8 +207,7 @@ end
 -- is sent alone at once.
 local function commit_chunk(self, cursor)
   local count, next_room = self.chunk.count, self.next_room
-  local index = count > 1 and not self.rows
-    and suspect.find(self.chunk, self.target, self.rejection)
+  local index = count > 1 and self.sender:suspect()
   self.next_room = index and math.max(2 * index, LEAST_ROOM) or nil
   if index then return read_again(self, cursor, math.max(1, index - 1)) end
   local done, message, code, is_unknown = save(self)
@@ -296,14 +266,6 @@ local function check_in_place(self, log)
   must(done, message, code)
 end
 
-local function match_target(self)
-  local count = self.source.count
-  if self.grown ~= count then self.target:grow(count) end
-  self.grown = count
-  self.watch:check()
-  self.target:review_retention()
-end
-
 local function begin_pass(self)
   local source, places = self.source, self.state.places
   check_in_place(self, source.log)
@@ -314,7 +276,7 @@ local function begin_pass(self)
   local began_ms, ends, overlap = core.wall_ms(), source:ends(places)
   self.began_ms, self.ends, self.cursor, self.is_held = began_ms, ends, 0, overlap == "held"
   if overlap == "split" then self.warn("split", SPLIT) end
-  if self.rows then self.rows:check() else match_target(self) end
+  self.sender:check()
   local is_grown, is_shorter = not places[source.count - 1], false
   for p = 0, source.count - 1 do
     places[p] = places[p] or resume.new_place(source, p, 0)
@@ -352,25 +314,24 @@ function Session:step(bytes_most)
   local must_show = self.is_awaited and self.is_unseen or self.is_unsynced
   if count > 0 or self.is_changed or is_old or must_show then commit_chunk(self, cursor) end
   if count > 0 then self.moved_ms = core.wall_ms() end
-  self.is_caught_up = is_first and self.cursor >= #self.ends and not (self.rows and self.is_held)
-  self.sieve:review(self.cursor >= #self.ends)
+  self.is_caught_up = is_first and self.cursor >= #self.ends
+  self.sender:review(self.cursor >= #self.ends)
   self.stepped_ms = core.monotonic_ms()
   -- Otherwise a slow link would carry the last batches again after each pass.
   self.verified_ms = self.verified_ms + self.stepped_ms - began_ms
   if self.cursor < #self.ends then return bytes, false end
   self.cursor, self.oldest_ms = nil, nil
   if bytes < PIECE_BYTES then self.chunk:clear(true) end
-  local compare = self.rows and comparison.run or convergence.run
+  local compare = self.sender.compare
   local is_complete = not self.is_held and (not self.state.reconcile or compare(self, save))
-  if self.rows then self.rows:report() end
+  self.sender:report()
   return bytes, is_complete
 end
 
 function Session:close()
   self.chunk:clear(true)
   self.piece:free()
-  self.sieve:close()
-  if self.rows then self.rows:close() end
+  self.sender:close()
 end
 
 return Session

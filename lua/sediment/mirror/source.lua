@@ -31,6 +31,7 @@ local UNWATCHED_MS = 10000
 ---@field reading? { p: integer, reader: any, start: integer }
 ---@field config_ms? number when the configs were read
 ---@field opened_ms integer by the wall clock
+---@field is_unverified? boolean the last mirrored record was missing when a read began
 ---@field cuts? sediment.mirror.cuts of a cluster
 local Source = {}
 Source.__index = Source
