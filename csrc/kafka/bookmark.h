@@ -18,7 +18,10 @@ void sdk_bookmark_keep(sdk_client *c, const char *topic);
 /* Asks for a group's commits, once no transaction is pending on them. */
 int sdk_bookmark_request(sdk_client *c, const char *group, sdk_request **out);
 
-/* The offset of the bookmarked record, or -1 unless its producer directly preceded this one. */
-int64_t sdk_bookmark_offset(const sdk_client *c, const sdk_request *r, const char *topic);
+/* The offset of the bookmarked record, or -1. */
+int64_t sdk_bookmark_offset(const sdk_request *r, const char *topic, sdk_commit *found);
+
+/* The metadata of this producer, or of the epoch before. Returns its size, or 0 if unknown. */
+size_t sdk_bookmark_producer(const sdk_client *c, bool is_previous, char text[SDK_BOOKMARK_TEXT]);
 
 #endif

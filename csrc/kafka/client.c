@@ -339,3 +339,26 @@ void sdk_refresh_topic(sdk_client *c, const char *topic) {
   sdk_refresh(c->pipeline_producer, topic, left_until(until));
   sdk_refresh(c->transactional_producer, topic, left_until(until));
 }
+
+/* ---- idle traffic ---- */
+
+enum { MANY_PARTITIONS = 32 };
+
+sdk_setting sdk_quiet_setting(const sdk_client *c) {
+  static const char NAME[] = "topic.metadata.refresh.interval.ms";
+  /* Brokers close a connection that is idle for 10 minutes. */
+  return (sdk_setting){sdk_number_of(c, NAME) == SDK_REFRESH_MS ? NAME : NULL, "540000"};
+}
+
+void sdk_quiet_close_readers(sdk_client *c) {
+  for (int i = 0; i < SDK_READERS * SDK_IDLE_MAX; i++) {
+    rd_kafka_t **rk = &c->idle[i / SDK_IDLE_MAX][i % SDK_IDLE_MAX];
+    if (*rk) sdk_handle_end(*rk, false);
+    *rk = NULL;
+  }
+}
+
+void sdk_quiet_readers(sdk_client *c, size_t partitions) {
+  if (partitions >= MANY_PARTITIONS && sdm_monotonic_ms() - c->read_ms >= SDK_REFRESH_MS)
+    sdk_quiet_close_readers(c);
+}

@@ -74,4 +74,18 @@ void sdk_refresh_topic(sdk_client *c, const char *topic);
 /* Stops producers and what is idle; records that wait are given up. What came from the client keeps its own part alive. */
 void sdk_client_close(sdk_client *c);
 
+/* A handle never forgets a topic, so those refreshes would be most of an idle client's traffic. */
+
+/* For a handle that is given explicit partitions, and refreshes its metadata after a failure. This
+** must be its last setting: it ends the list if the caller has chosen another interval. */
+sdk_setting sdk_quiet_setting(const sdk_client *c);
+
+/* Call after a request about a topic. If that has many partitions and nothing was read lately, this
+** closes the handles that readers have left. */
+void sdk_quiet_readers(sdk_client *c, size_t partitions);
+
+void sdk_quiet_close_readers(sdk_client *c);
+
+enum { SDK_BOOKMARK_TEXT = 64 };        /* see bookmark.h */
+
 #endif

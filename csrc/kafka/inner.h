@@ -15,7 +15,7 @@ typedef struct sdk_note {
   char text[400];
 } sdk_note;
 
-enum { SDK_CODECS = 5, SDK_PRODUCERS = 2 * SDK_CODECS, SDK_IDLE_MAX = 4, SDK_READERS = 8, SDK_BOOKMARK_TEXT = 64 };
+enum { SDK_CODECS = 5, SDK_PRODUCERS = 2 * SDK_CODECS, SDK_IDLE_MAX = 4, SDK_READERS = 8 };
 
 typedef struct sdk_bookmark {             /* see bookmark.h */
   bool is_prepared, has_epoch;
@@ -44,6 +44,7 @@ struct sdk_client {
   rd_kafka_t *asking_stable;              /* for where committed records end, made when it is first needed */
   rd_kafka_t *producers[SDK_PRODUCERS];   /* by codec, then again for batches; made when they are first needed */
   rd_kafka_t *idle[SDK_READERS][SDK_IDLE_MAX];      /* handles that readers have left, by their flags */
+  int64_t read_ms;                        /* when the last one was left */
   sdk_pipeline *pipeline;                 /* made when it is first needed */
   rd_kafka_t *pipeline_producer;
   sdk_transactor *transactor;             /* created by the first transaction */

@@ -65,6 +65,7 @@ static int count_partitions(sdk_client *c, const char *topic, bool led, const st
   }
   if (t->partition_cnt == 0) return sdk_fail(c, RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE, NULL, "topic '%s'", topic);
   *count = t->partition_cnt;
+  sdk_quiet_readers(c, (size_t)*count);
   return sdk_well(c);
 }
 
@@ -197,7 +198,7 @@ int sdk_bounds(sdk_client *c, const char *topic, int32_t partition, int timeout_
 
 /* Not by the handle that reads: its fetch at the end may be held by the broker, and questions behind it wait. */
 static int asking_for(sdk_client *c, bool uncommitted, rd_kafka_t **out) {
-  static const sdk_setting stable[] = { { "isolation.level", "read_committed" }, { NULL, NULL } };
+  const sdk_setting stable[] = { { "isolation.level", "read_committed" }, sdk_quiet_setting(c), { NULL, NULL } };
   int rc = uncommitted || c->asking_stable ? 0 : sdk_handle_new(c, RD_KAFKA_CONSUMER, NULL, stable, &c->asking_stable);
   *out = uncommitted ? c->asking : c->asking_stable;
   return rc;
@@ -211,6 +212,7 @@ int sdk_ends(sdk_client *c, bool uncommitted, sdk_place *places, size_t count, i
   if (rc < 0) return rc;
   rd_kafka_resp_err_t err = ask_all(rk, places, count, RD_KAFKA_OFFSET_END, timeout_ms, &at);
   if (err) return sdk_fail_at(c, err, "", places[at].topic, places[at].partition, timeout_ms);
+  sdk_quiet_readers(c, count);
   return sdk_well(c);
 }
 

@@ -16,13 +16,19 @@ void sdk_client_close(sdk_client *c) {
     if (c->producers[i]) sdk_producer_stop(c->producers[i]);
     c->producers[i] = NULL;
   }
-  for (int i = 0; i < SDK_READERS * SDK_IDLE_MAX; i++)
-    end_handle(&c->idle[i / SDK_IDLE_MAX][i % SDK_IDLE_MAX]);
+  sdk_quiet_close_readers(c);
   sdk_requests_end(c);
   end_handle(&c->asking);
   end_handle(&c->asking_groups);
   end_handle(&c->asking_stable);
   sdk_client_release(c);
+}
+
+static int start_asking(sdk_client *c) {
+  /* of the log, and not to the last stable offset */
+  const sdk_setting to_the_end[] = {
+      {"isolation.level", "read_uncommitted"}, sdk_quiet_setting(c), {NULL, NULL}};
+  return sdk_watched_handle_new(c, RD_KAFKA_CONSUMER, NULL, to_the_end, &c->asking);
 }
 
 int sdk_client_new(const char *servers, const sdk_setting *settings, size_t count,
@@ -31,9 +37,7 @@ int sdk_client_new(const char *servers, const sdk_setting *settings, size_t coun
   if (!c) return sdm_no_memory();
   c->references = 1;
   int rc = sdk_client_prepare(c, servers, settings, count, timeout_ms);
-  /* of the log, and not to the last stable offset */
-  const sdk_setting to_the_end[] = {{"isolation.level", "read_uncommitted"}, {NULL, NULL}};
-  if (rc == 0) rc = sdk_watched_handle_new(c, RD_KAFKA_CONSUMER, NULL, to_the_end, &c->asking);
+  if (rc == 0) rc = start_asking(c);
   if (rc < 0)
     sdk_client_close(c);
   else

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/mem.h"
 #include "kafka/fetching.h"
 #include "kafka/inner.h"
@@ -61,6 +62,7 @@ static int take_handle(sdk_client *c, int flags, rd_kafka_t **out) {
 }
 
 static void leave_handle(sdk_client *c, int flags, rd_kafka_t *rk) {
+  c->read_ms = sdm_monotonic_ms();
   for (int i = 0; !c->closed && i < SDK_IDLE_MAX; i++) {
     if (c->idle[flags][i]) continue;
     c->idle[flags][i] = rk;

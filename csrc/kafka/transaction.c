@@ -124,11 +124,14 @@ static int start_producer(sdk_client *c, const char *id) {
   snprintf(record, sizeof record, "%lld", (long long)(record_ms < limit_ms ? record_ms : limit_ms));
   snprintf(request, sizeof request, "%lld",
            (long long)(request_ms < limit_ms ? request_ms : limit_ms));
-  sdk_setting settings[5] = {{"transactional.id", id}, {"socket.timeout.ms", request}};
+  sdk_setting settings[6] = {{"transactional.id", id}, {"socket.timeout.ms", request}};
   sdk_setting *next = settings + 2;
   if (record_ms > limit_ms || c->transfer_extra_ms > 0)
     *next++ = (sdk_setting){"message.timeout.ms", record};
-  if (c->bookmark.is_prepared) *next = (sdk_setting){"debug", "eos"};
+  if (c->bookmark.is_prepared) { /* A mirror's producer. */
+    *next++ = (sdk_setting){"debug", "eos"};
+    *next = sdk_quiet_setting(c);
+  }
   stop_producer(c);
   c->bookmark.has_epoch = false;
   c->transactor->phase = INITIALIZING;

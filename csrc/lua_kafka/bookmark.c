@@ -16,7 +16,7 @@ int sdkl_keep_bookmark(lua_State *L) {
   return 0;
 }
 
-/* core.bookmark(store, transactional id, topic name) -> offset or -1 | nil, message, code */
+/* core.bookmark(store, group, topic name) -> offset, producer | -1 | nil, message, code */
 int sdkl_bookmark(lua_State *L) {
   lua_settop(L, 3);
   sdkl_store *s = sdkl_store_check(L, 1);
@@ -24,6 +24,18 @@ int sdkl_bookmark(lua_State *L) {
   sdkl_request *r = sdkl_new_request(L);
   int rc = sdkl_question(L, s, r, sdk_bookmark_request, group);
   if (rc < 0) return sdml_fail(L, rc);
-  sdml_pushint(L, sdk_bookmark_offset(s->client, r->request, topic));
-  return sdkl_drop_request(r, 1);
+  sdk_commit found;
+  int64_t offset = sdk_bookmark_offset(r->request, topic, &found);
+  sdml_pushint(L, offset);
+  if (offset < 0 || found.metadata_size == 0) return sdkl_drop_request(r, 1);
+  lua_pushlstring(L, found.metadata, found.metadata_size);
+  return sdkl_drop_request(r, 2);
+}
+
+/* core.bookmark_producer(store [, is_previous]) -> its id and epoch as text | nil */
+int sdkl_bookmark_producer(lua_State *L) {
+  char text[SDK_BOOKMARK_TEXT];
+  size_t size = sdk_bookmark_producer(sdkl_store_check(L, 1)->client, lua_toboolean(L, 2), text);
+  lua_pushstring(L, size > 0 ? text : NULL);
+  return 1;
 }

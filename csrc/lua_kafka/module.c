@@ -16,6 +16,14 @@ static int core_idle(lua_State *L) {
   return 0;
 }
 
+/* core.quiet(store, partitions): see sdk_quiet_readers */
+static int core_quiet(lua_State *L) {
+  sdkl_store *s = sdkl_store_check(L, 1);
+  size_t partitions = (size_t)sdml_int(L, 2, 2, "partitions");
+  if (sdkl_is_here(s)) sdk_quiet_readers(s->client, partitions);
+  return 0;
+}
+
 /* core.check_setting(name, text) -> true | nil, reason, kind */
 static int core_check_setting(lua_State *L) {
   sdk_rejection why;
@@ -64,6 +72,7 @@ static void add_functions(lua_State *L) {
     { "open", sdkl_store_open }, { "life", sdkl_store_life }, { "check_open", core_check_open }, { "topic_of", sdkl_topic_open }, { "name", sdkl_topic_name },
     { "partitioner", sdkl_partitioner }, { "ends", sdkl_ends }, { "offsets_at", sdkl_offsets_at }, { "allow_transfers", core_allow_transfers },
     { "prepare_bookmark", sdkl_prepare_bookmark }, { "keep_bookmark", sdkl_keep_bookmark }, { "bookmark", sdkl_bookmark },
+    { "bookmark_producer", sdkl_bookmark_producer }, { "quiet", core_quiet },
     { "store_of", sdkl_store_of }, { "check_setting", core_check_setting }, { "cluster_id", sdkl_cluster_id }, { "never_resend", sdkl_never_resend },
     { "replicas", sdkl_replicas }, { "bounds", sdkl_bounds }, { "create_topic", sdkl_create_topic }, { "grow_topic", sdkl_grow_topic }, { "set_configs", sdkl_set_configs },
     { "describe", sdkl_describe }, { "groups", sdkl_groups }, { "group", sdkl_group }, { "delete_group", sdkl_delete_group },

@@ -144,6 +144,7 @@ sdk_place *sdkl_places(lua_State *L, int index, size_t *count);                /
 int sdkl_prepare_bookmark(lua_State *L);
 int sdkl_keep_bookmark(lua_State *L);
 int sdkl_bookmark(lua_State *L);
+int sdkl_bookmark_producer(lua_State *L);
 
 /* ---- transaction.c ---- */
 int sdkl_pack_record(lua_State *L);

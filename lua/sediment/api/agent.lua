@@ -218,6 +218,10 @@ function tasks.backend(number, method, ...)
   backend[method](backend, ...)
 end
 
+function tasks.quiet(partitions)
+  if store then core.quiet(store, partitions) end
+end
+
 --- A reader is stopped explicitly, since LuaJIT's compiled code can keep it from being collected.
 function tasks.drop(number)
   local object = objects[number]

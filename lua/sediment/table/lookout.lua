@@ -6,8 +6,7 @@
 local core = require "sediment.core"
 local idle_polls = require "sediment.base.idle_polls"
 
--- In polls, and at most in milliseconds.
-local SURVEY_POLLS, SURVEY_MS, UPDATE_POLLS, UPDATE_MS = 8, 10000, 40, 60000
+local SURVEY_POLLS, UPDATE_POLLS = 8, 40
 local GAP_MS, VERIFY_MS = 2000, 3600 * 1000
 
 ---@class sediment.table.survey
@@ -37,7 +36,7 @@ end
 
 ---@param poll_ms integer
 ---@return integer
-function Lookout.survey_interval_ms(poll_ms) return math.min(SURVEY_POLLS * poll_ms, SURVEY_MS) end
+function Lookout.survey_interval_ms(poll_ms) return SURVEY_POLLS * poll_ms end
 
 --- Whether unchanged answers no longer show that the topic is the verified one.
 ---@param gap_ms number since the previous answer
@@ -91,7 +90,7 @@ end
 local function update_interval_ms(state, poll_ms)
   local config = state.log.changed_config(state.topic) or {}
   local retention_ms = tonumber(config["delete.retention.ms"]) or math.huge
-  return math.min(UPDATE_POLLS * poll_ms, UPDATE_MS, retention_ms / 4)
+  return math.min(UPDATE_POLLS * poll_ms, retention_ms / 4)
 end
 
 --- Returns the time between two checks of an idle topic, and between two updates.

@@ -142,7 +142,8 @@ local function rely_on(lookout, state, list, timeout_ms, owner)
   local came, message, code = state.log.wait_any(list, 0, owner)
   if came ~= false then return came, message, code end
   local wakes = lookout.wakes
-  pause(state, math.min(timeout_ms, FOLLOWER_MS), function()
+  local _, rest_ms = Lookout.intervals_ms(state, math.floor(#list / 3))
+  pause(state, math.min(timeout_ms, math.max(FOLLOWER_MS, rest_ms)), function()
     return not lookout.is_resting or lookout.wakes ~= wakes or is_interrupted(state, list, owner)
   end)
   return false

@@ -115,6 +115,11 @@ function Agents:begin(task, ...)
   return question(self, agent, self.timeout_ms, task, ...)
 end
 
+--- Gives a task to the agents that get no requests while the store is idle, and does not wait.
+function Agents:tell_spare(task, ...)
+  for i = 2, #self.common do core.ask(self.common[i], nil, task, ...) end
+end
+
 -- What one call of the program asks, one thing after the other: all of it within the store's time.
 local Errand = {}
 Errand.__index = Errand

@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local table_options = require "sediment.table.options"
 local connection = require "sediment.kafka.threaded.connection"
+local core = require "sediment.core"
 local new_log = require "sediment.kafka.table.log"
 local objects = require "sediment.kafka.objects"
 local offline = require "sediment.kafka.table.offline"
@@ -14,7 +15,17 @@ local watch = require "sediment.kafka.threaded.watch"
 local client = { known_topic = topics.new }
 local log = new_log(client)
 
-function client.request(topic, ...) return topic.store.agents:ask("log_request", topic.name, ...) end
+local QUIET_MS = 5000
+local quiet_ms = setmetatable({}, { __mode = "k" }) -- by topic, when that is due again
+
+function client.request(topic, name, ...)
+  local agents, now = topic.store.agents, core.monotonic_ms()
+  if name == "ends" and now >= (quiet_ms[topic] or 0) then -- See sdk_quiet_readers.
+    quiet_ms[topic] = now + QUIET_MS
+    agents:tell_spare("quiet", (...))
+  end
+  return agents:ask("log_request", topic.name, name, ...)
+end
 
 function client.owner(topic) return topic.store, topic.name end
 
