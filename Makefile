@@ -523,6 +523,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
 	@$(MAKE) bench-tables
 	@$(MAKE) bench-transactions
+	@$(MAKE) bench-jobs
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
 	@$(MAKE) bench-reads
 	@$(MAKE) bench-wakeups
@@ -580,6 +581,14 @@ bench-transactions:  ## compare transactions with SQLite and LMDB
 	@mkdir -p build/bench/data
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" '$(LUAJIT)' bench/tables/transactions.lua
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/jobs.lua
+
+.PHONY: bench-jobs
+bench-jobs:  ## compare jobs that keep their state in tables or windows with release 0.3.0
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@release=$$(sh tools/build-commit.sh 2397bd57 '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
+	  '$(LUAJIT)' bench/job_state.lua "$$release"
 
 .PHONY: bench-wakeups
 bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0

@@ -84,7 +84,7 @@ slow_cases() {
 
 # What exercises the interpreter. The rest tests the C core, nginx or the project's own files.
 portable_specs() {
-    for feature in api command consumer dict log mirror registry rules serde store table \
+    for feature in api command consumer dict job log mirror registry rules serde store table \
         transaction; do
         ls spec/$feature/*_spec.lua
     done | grep -vE '/(model|oversize|many_segments|shared_build|handover|copy_source|memory)_spec'

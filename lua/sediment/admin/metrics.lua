@@ -6,6 +6,8 @@ local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local group_status = require "sediment.admin.group_status"
+local job_metrics = require "sediment.admin.jobs"
+local job_status = require "sediment.local.job_status"
 local mirrors = require "sediment.admin.mirrors"
 local positions = require "sediment.admin.positions"
 local tiering = require "sediment.admin.tiering"
@@ -152,6 +154,16 @@ local function add_mirrors(lines, list, now)
   end
 end
 
+local function add_jobs(lines, jobs, groups)
+  for _, metric in ipairs(next(jobs) and job_metrics or {}) do
+    head(lines, metric[1], metric[2], metric[3])
+    for _, group in ipairs(call.sorted_keys(jobs)) do
+      local value = metric[4](jobs[group], groups[group] or { members = 0 })
+      if value then lines[#lines + 1] = ("sediment_%s{group=%s} %s"):format(metric[1], quoted(group), number(value)) end
+    end
+  end
+end
+
 local function add_status(lines, status, now)
   gauge(lines, "disk_free_bytes", "Free space on the store's file system.", status.free_bytes)
   gauge(lines, "disk_size_bytes", "Used plus free space on the store's file system.", status.total_bytes)
@@ -242,6 +254,7 @@ local function text_of(store, labels)
   add_groups(lines, found, stats.topics)
   add_retention_used(lines, limited)
   add_mirrors(lines, mirrored, now)
+  add_jobs(lines, call.must(job_status.all(store)), found)
   add_status(lines, call.must(core.store_status(store)), now)
   gauge(lines, "topics", "Topics.", topics)
   gauge(lines, "partitions", "Partitions.", #list)

@@ -1,7 +1,7 @@
 -- The status of a mirror, which it keeps as the metadata of a group's commits in a local store.
 -- docs/format.md specifies the text.
 local core = require "sediment.core"
-local unicode = require "sediment.base.unicode"
+local status_text = require "sediment.base.status_text"
 
 local mirror_status = {}
 
@@ -25,23 +25,13 @@ mirror_status.MARK = "mirror 1"
 ---@field home? string the machine and directory in which it was written; since release 0.4.0
 ---@field warnings? string[] absent without any
 
-local TEXTS = { "name", "role", "peer", "state", "error", "source_id", "home" }
-local NUMBERS = { "records", "errors", "lost", "rejected", "lag", "oldest_ms", "success_ms" }
-local METADATA_MAX = 4096
-local TEXT_MAX = 400 -- Escaping can triple it.
-local OMITTED = "see the mirror's log"
+local LAYOUT = {
+  mark = mirror_status.MARK, omitted = "see the mirror's log",
+  texts = { "name", "role", "peer", "state", "error", "source_id", "home" },
+  numbers = { "records", "errors", "lost", "rejected", "lag", "oldest_ms", "success_ms" },
+}
 
-local function escape(text)
-  return (text:gsub("[^!-$&-~]", function(c) return ("%%%02X"):format(c:byte()) end))
-end
-
-local function unescape(text)
-  return (text:gsub("%%(%x%x)", function(hex) return string.char(tonumber(hex, 16)) end))
-end
-
----@param text string
----@return string
-function mirror_status.shorten(text) return unicode.abbreviate(text, TEXT_MAX) end
+mirror_status.shorten = status_text.shorten
 
 ---@param path string of the other store
 ---@param topic string
@@ -62,40 +52,15 @@ end
 
 ---@param status sediment.mirror_status
 ---@return string
-function mirror_status.encode(status)
-  local words = { mirror_status.MARK }
-  for _, name in ipairs(TEXTS) do
-    local text = status[name]
-    if text then words[#words + 1] = name .. "=" .. escape(mirror_status.shorten(text)) end
-  end
-  for _, name in ipairs(NUMBERS) do
-    if status[name] then words[#words + 1] = ("%s=%.0f"):format(name, status[name]) end
-  end
-  local text, warnings = table.concat(words, " "), status.warnings or {}
-  for i, warning in ipairs(warnings) do
-    local word = " warning=" .. escape(mirror_status.shorten(warning))
-    local room = METADATA_MAX - #text - (#warnings - i) * #" warning="
-    text = text .. (#word <= room and word or " warning=")
-  end
-  return text
-end
+function mirror_status.encode(status) return status_text.encode(LAYOUT, status) end
 
 --- Returns nil for metadata that is not a status.
 ---@param metadata? string
 ---@return sediment.mirror_status?
 function mirror_status.decode(metadata)
-  if not (metadata and metadata:find("^" .. mirror_status.MARK .. " ")) then return nil end
-  local fields, status = {}, { records = 0, errors = 0, lost = 0, rejected = 0 }
-  for name, value in metadata:gmatch "([a-z_]+)=([!-~]*)" do fields[name] = value end
-  for _, name in ipairs(TEXTS) do status[name] = fields[name] and unescape(fields[name]) end
-  for _, name in ipairs(NUMBERS) do
-    status[name] = tonumber((fields[name] or ""):match "^%d+$" or "") or status[name]
-  end
-  for warning in metadata:gmatch " warning=([!-~]*)" do
-    status.warnings = status.warnings or {}
-    table.insert(status.warnings, warning == "" and OMITTED or unescape(warning))
-  end
-  return status.name and status.role and status.peer and status.state and status or nil
+  local counts = { records = 0, errors = 0, lost = 0, rejected = 0 }
+  local status = status_text.decode(LAYOUT, metadata, counts)
+  return status and status.name and status.role and status.peer and status or nil
 end
 
 return mirror_status

@@ -2,6 +2,7 @@
 -- needs librdkafka.
 local backend = require "sediment.kafka.backend"
 local classes = require "sediment.api.classes"
+local cluster_job = require "sediment.api.cluster_job"
 local core = require "sediment.core"
 local kafka_core = require "sediment.kafka.core"
 local objects = require "sediment.kafka.objects"
@@ -12,6 +13,8 @@ local threaded = require "sediment.kafka.threaded.store"
 local plain = classes.plain(function(row)
   local kind, name = row[1], row[2]
   if row.cluster then return objects.unsupported(kind, name, row.cluster) end
+  if name == "job" then return cluster_job end
+  if name == "window" then return row.call end
   return backend[kind][name] or kafka_core[kind][name]
 end)
 local scheduled = classes.handles(threaded, plain)

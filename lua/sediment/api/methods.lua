@@ -10,6 +10,7 @@
 --   opens_topics  it finds topics by name, so those that were declared before a fork come first
 --   defer         returns its result instead, in a host that has not forked yet
 --   runs_function it calls the program's function, whose errors must pass through unchanged
+--   takes_handle  it has two arguments, and gets the store's handle after them
 --   is_iterator   it raises its failures
 --   cluster       why a cluster does not support it. Otherwise kafka/backend.lua or the cluster's
 --                 C module has a function of that name.
@@ -26,6 +27,7 @@ local erase = require "sediment.admin.erase"
 local explain = require "sediment.admin.explain"
 local first_use = require "sediment.local.first_use"
 local groups = require "sediment.local.groups"
+local hosted = require "sediment.job.hosted"
 local kv = require "sediment.table.kv"
 local metrics = require "sediment.admin.metrics"
 local new_events = require "sediment.local.events"
@@ -81,6 +83,9 @@ return {
   { "store", "consumer", cost = "short", call = consumer.open, opens_topics = true },
   { "store", "transaction", cost = "wait", call = transaction,
     only_if = syncs("transaction", 2), runs_function = true },
+  { "store", "job", cost = "short", call = hosted.open_local, opens_topics = true,
+    yields = always, takes_handle = true },
+  { "store", "window", cost = "short", call = hosted.no_window },
   { "store", "groups", cost = "short", call = groups.names },
   { "store", "group", cost = "short", call = groups.describe },
   { "store", "delete_group", cost = "short", call = groups.delete },

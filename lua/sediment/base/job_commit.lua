@@ -22,10 +22,21 @@ job_commit.MOVED = "moved job"
 ---@field first? integer the state is not empty, and counts the partition's records from here on
 ---@field start? integer the same for a state that is empty
 ---@field floor? integer a purge floor past the offset, of tombstones whose keys the job never read
+---@field serial? integer numbers the commits of a job without a checkpoint, which has these too:
+---@field epoch? integer the serial with which it last started again
+---@field schema? string a digest of the script's
+---@field resetting? boolean its tables have yet to be cleared
+---@field incomplete? boolean they were kept although the log could not rebuild them
+---@field time? integer it has read all that was appended before this Unix time
+---@field id? string the topic's id in hexadecimal, in a local store
+---@field witness? string the offset and the digest of a record, on a cluster
 
-local FLAGS = { "ticked", "done", "feedback", "tracked", "erased", "pruned", "altered", "flushed" }
-local TEXTS = { "script", "state", "outputs", "own" }
-local OFFSETS = { "first", "start", "floor" }
+local FLAGS = {
+  "ticked", "done", "feedback", "tracked", "erased", "pruned", "altered", "flushed", "resetting",
+  "incomplete",
+}
+local TEXTS = { "script", "state", "outputs", "own", "schema", "id", "witness" }
+local OFFSETS = { "first", "start", "floor", "serial", "epoch", "time" }
 
 ---@param metadata? string
 ---@return sediment.job.commit? commit nil unless an exactly-once job has made it

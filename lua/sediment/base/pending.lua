@@ -264,13 +264,23 @@ function pending.watch_all() watched, pending.is_watched = watched or {}, true e
 
 function pending.is_watching() return watched ~= nil end
 
-local function confirm(reports)
+--- How many appends have failed that neither on_done nor wait has reported.
+function pending.failures(reports) return reports and reports.untold + reports.unhandled or 0 end
+
+-- Waits for the appends in flight, and fails if there are more such failures than `known`.
+local function confirm(reports, known)
   local done, message, code = true, nil, nil
   if pending.count(reports) > 0 then done, message, code = pending.flush(reports) end
   if not done then return nil, message, code end
-  if reports.untold + reports.unhandled > 0 then return nil, "append_async failed: " .. reports.failure[1], reports.failure[2] end
-  if pending.count(reports) == 0 then watched[reports], reports.unconfirmed = nil, nil end
+  if pending.failures(reports) > known then return nil, "append_async failed: " .. reports.failure[1], reports.failure[2] end
+  if pending.count(reports) == 0 then reports.unconfirmed = nil end
   return true
+end
+
+--- The same for one store, whose other users may keep appending.
+function pending.confirm(reports, known)
+  if not reports then return true end
+  return confirm(reports, known)
 end
 
 --- Waits for the appends in flight, and for those that their callbacks begin. Fails if one has
@@ -281,8 +291,9 @@ function pending.confirm_all()
     for reports in pairs(watched) do list[#list + 1] = reports end
     if not list[1] then return true end
     for _, reports in ipairs(list) do
-      local done, message, code = confirm(reports)
+      local done, message, code = confirm(reports, 0)
       if not done then return nil, message, code end
+      if pending.count(reports) == 0 then watched[reports] = nil end
     end
   end
   return nil, ("append_async: on_done is still appending after %d rounds"):format(CONFIRM_ROUNDS), "busy"

@@ -4,6 +4,7 @@ local sediment = require "sediment"
 local core = require "sediment.core"
 local arguments = require "sediment.command.arguments"
 local impact = require "sediment.command.impact"
+local job_script = require "sediment.job.script"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
 local pending = require "sediment.base.pending"
@@ -23,7 +24,7 @@ Calls the script's on_record for each record of its topics. In a store, the scri
 commits every commit_every records and at the end, and the next run resumes there. Delivery is at
 least once: if a run is killed, uncommitted records are redelivered. With checkpoint = true, the
 script's state is saved with each commit; with exactly_once = true, so are the records that it
-writes. See docs/cli.md for the script format.]]
+writes. See docs/jobs.md for the script format.]]
 
 --- The clock that jobs are given. Tests set another.
 run.clock = { monotonic_ms = core.monotonic_ms, wall_ms = core.wall_ms }
@@ -72,6 +73,7 @@ end
 
 local function host_of(self, given)
   local host = { clock = run.clock, should_stop = core.caught_signal, flush_output = output.flush, describe = describe }
+  host.confirm_appends, host.has_failed_append, host.catches_signals = pending.confirm_all, pending.has_unconfirmed_failure, true
   function host.output_failure() return output.failure end
   function host.notify(message)
     if self.progress then self.progress:erase() end
@@ -90,23 +92,24 @@ local function host_of(self, given)
   return host
 end
 
-local function last_words(self, letters, group)
+local function last_words(self, report, group)
+  local letters, late = report.dead_letters, report.late > 0 and (", %s late"):format(text.grouped(report.late)) or ""
   local aside = letters > 0 and (", %s put aside in %s"):format(text.grouped(letters), self.script.dead_letter) or ""
-  return aside .. (self.store and group and "; committed for group " .. text.escaped(group) or "")
+  return late .. aside .. (self.store and group and "; committed for group " .. text.escaped(group) or "")
 end
 
 local function perform(self, given)
   local commits = self.script.checkpoint or self.store and not given.no_commit
   local group = commits and (given.group or self.script.group) or nil
-  if self.script.checkpoint then core.remedy("resync", " (resync)") end -- The run rebuilds its state, or says what to do instead.
-  if self.script.exactly_once then core.retain_freed_memory() end
+  if self.script.checkpoint or self.script.exactly_once then core.remedy("resync", " (resync)") end -- The run rebuilds its state, or says what to do instead.
+  if self.script.exactly_once and self.script.checkpoint then core.retain_freed_memory() end
   local report, message, code = runner.run(self.script, {
     store = self.store, partition = given.partition, open_partition = sediment.open_partition, group = group,
     from = given.from, follow = given.follow, keep_state = given.keep_state, state_dir = given.state_dir,
   }, host_of(self, given))
   if self.progress then self.progress:erase() end
   if not report and code ~= "signal" then return nil, message, code end
-  if report then self.progress:finish(last_words(self, report.dead_letters, group)) end
+  if report then self.progress:finish(last_words(self, report, group)) end
   local signal = core.caught_signal()
   return signal and 128 + signal or 0
 end
@@ -114,7 +117,7 @@ end
 local function over_store(self, store, given)
   self.store = store
   if #self.script.reads == 0 then
-    return nil, self.script.chunk .. ": no input topic: set topics or from to a topic other than dead_letter"
+    return nil, self.script.chunk .. ": " .. job_script.NO_INPUT
   end
   local done, message, code = make_topics(self)
   if not done then return nil, message, code end
@@ -147,7 +150,7 @@ function run.execute(given)
       "and the next run writes it again")
   end
   if given.no_commit then self.script.checkpoint, self.script.exactly_once = false, false end
-  if given.keep_state and (not self.script.checkpoint or given.from and given.from ~= "committed") then
+  if given.keep_state and (not (self.script.checkpoint or self.script.exactly_once) or given.from and given.from ~= "committed") then
     return nil, "--keep-state requires checkpoint = true, and cannot be combined with --from or --no-commit", "usage"
   end
   pending.watch_all()
@@ -155,7 +158,8 @@ function run.execute(given)
   if given.partition then return over_partition(self, given) end
   local function on_readonly() text.complain("sediment run", "no write access: the store is opened read-only") end
   local options = { appends_to = "all", on_readonly = given.no_commit and not self.script.dead_letter and on_readonly }
-  if self.script.exactly_once then options.transactional_id = "sediment.run." .. (given.group or self.script.group) end
+  if self.script.exactly_once then options.transactional_id = runner.transactional_id(given.group or self.script.group) end
+  if self.script.exactly_once and not self.script.checkpoint then options.state_dir = given.state_dir end
   return stores.with(given, options, function(store) return over_store(self, store, given) end)
 end
 

@@ -31,6 +31,20 @@ function record_tables.fill_buffered(f, source, list, room, bytes_left, topic, p
   return move_to_list(buffer, list, topic, p, f(source, buffer, room, bytes_left, topic, p))
 end
 
+local function call_each_until(cursor, is_over, buffer, last, f, state, topic, p)
+  repeat
+    f(buffer:record(cursor.at, topic, p), state)
+    cursor.at = cursor.at + 1
+  until cursor.at > last or is_over()
+end
+
+--- Like `call`, for a function that may yield. It asks `is_over` after each record.
+function record_tables.call_until(is_over, buffer, first, last, handler, ...)
+  local cursor = { at = first }
+  local _, failure = xpcall(call_each_until, handler, cursor, is_over, buffer, last, ...)
+  return cursor.at, failure
+end
+
 local ffi = compiled.ffi
 if not ffi then return record_tables end
 

@@ -12,6 +12,10 @@ local must = require("sediment.base.check").or_throw
 ---@field from any where to start instead of resuming
 ---@field script_store any the store that the script is given
 ---@field saves_state? boolean so a commit must not follow a failed call, or `on_done`
+---@field undoes_records? boolean a failed record leaves no trace, so a commit may follow it
+---@field resumes_from? string what the next run resumes from, for messages
+---@field outbox? sediment.job.outbox
+---@field windows? sediment.window.set
 ---@field holds_output? boolean until the commit
 ---@field replay? sediment.job.replay the state is being rebuilt, until `end_replay` is called
 ---@field resetting? boolean the state has started again, and `on_reset` has yet to be committed
@@ -26,7 +30,8 @@ Committer.__index = Committer
 ---@return sediment.job.committer
 function Committer.new(class, script, source, options, host)
   return setmetatable({
-    script = script, source = source, options = options, host = host, script_store = options.store,
+    script = script, source = source, options = options, host = host,
+    script_store = options.script_store or options.store,
     from = options.from ~= "committed" and options.from or nil,
   }, class)
 end
@@ -42,6 +47,10 @@ function Committer:open()
   must(self.source:seek(self.from))
   if known then self.host.on_moved(group, known.offsets) end
 end
+
+--- The state that `init` is given.
+---@return table
+function Committer.new_state(_) return {} end
 
 --- Positions the source, and returns the function to call for each record.
 ---@param state table as the script's `init` left it

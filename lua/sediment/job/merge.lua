@@ -73,6 +73,9 @@ local function poll(self, timeout_ms)
     -- A partition that was revoked and assigned again is reread from its commit.
     if queue.records[tail] and record.offset <= queue.records[tail].offset then clear(queue) end
     queue.last, queue.bytes, queue.drained = queue.last + 1, queue.bytes + size, false
+    -- A record from the future would hold up its partition until the rest of that is late.
+    local is_early = self.is_from_future and self.is_from_future(record.timestamp)
+    record.due = is_early and -1 or record.timestamp
     queue.records[queue.last], largest = record, math.max(largest, size)
     if queue.bytes >= self.capacity then full[queue] = true end
   end
@@ -85,7 +88,7 @@ local function poll(self, timeout_ms)
 end
 
 local function is_before(a, b)
-  local x, y = a.records[a.first].timestamp, b.records[b.first].timestamp
+  local x, y = a.records[a.first].due, b.records[b.first].due
   return x < y or x == y and a.rank < b.rank
 end
 
@@ -173,12 +176,13 @@ local function read(self, max, timeout_ms)
     self.is_caught_up = heap ~= nil and not heap[1]
     if not spans then
       poll(self, 0)
+      if self.pace then self.pace() end
     elseif spans[1] or not self.follow then
       return spans
     else
       if not self.is_caught_up and not self.wait_until then begin_wait(self) end
       local now = core.monotonic_ms()
-      if has_waited and now >= deadline then return spans end
+      if has_waited then return spans end
       poll(self, math.max(0, math.min(deadline, self.wait_until or deadline) - now))
       has_waited = true
     end
@@ -251,11 +255,12 @@ function Merge.is_done() return false end
 ---@param inner table a source of a store
 ---@param script table
 ---@param follow? boolean
+---@param pace? fun() lets other coroutines run
 ---@return table source
-return function(inner, script, follow)
+return function(inner, script, follow, pace)
   local self = {
     inner = inner, follow = follow, idle_ms = script.idle_ms, ranks = {}, by_topic = {},
-    queues = {}, poll_max = 1, is_merged = true, is_caught_up = false,
+    queues = {}, poll_max = 1, is_merged = true, is_caught_up = false, pace = pace,
   }
   for rank, topic in ipairs(script.reads) do self.ranks[topic], self.by_topic[topic] = rank, {} end
   inner.consumer.backend:read_into(nil)

@@ -5,6 +5,7 @@
 -- is dropped. Failures are raised as error objects.
 local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
+local coalescing = require "sediment.job.coalescing"
 local history = require "sediment.job.history"
 local inputs = require "sediment.job.checkpoint.inputs"
 local job_commit = require "sediment.base.job_commit"
@@ -15,6 +16,7 @@ local OwnTopics = require "sediment.job.own_topics"
 local proposal = require "sediment.job.checkpoint.proposal"
 local Replay = require "sediment.job.replay"
 local resume = require "sediment.job.checkpoint.resume"
+local Windows = require "sediment.job.window.set"
 
 local must = check.or_throw
 
@@ -46,6 +48,10 @@ local REPLAY = "the state is older than the committed output; " ..
 ---@field length integer the outbox's length before the current record
 ---@field bytes integer and its size
 ---@field full integer the size at which the outbox is committed
+---@field is_tight? boolean `full` was lowered for a call with a large output
+---@field least_full integer
+---@field windows sediment.window.set
+---@field index integer of the current record in the source's buffer
 ---@field retry_at? integer the size before a call whose output did not fit after it
 ---@field stopped boolean the current record was not begun, because a commit must come first
 local Once = setmetatable({ holds_output = true }, Checkpoint)
@@ -56,29 +62,26 @@ local function set(map, topic, p, value)
   map[topic][p] = value
 end
 
+--- On a cluster, it stops an earlier instance and ends its transaction, before the script opens its
+--- tables. Locally the lock does that.
 function Once:open()
   local outbox = Outbox.new(self.options.store)
-  self.outbox, self.own, self.warn = outbox, OwnTopics.new(outbox), output_warnings(self)
-  self.script_store = new_store(outbox, self.own)
-  self.length, self.bytes, self.stopped, self.full = 0, 0, false, FULL
+  self.outbox, self.own, self.warn = outbox, OwnTopics.new(outbox), output_warnings.new(self)
+  self.windows, outbox.pace = Windows.new(self), self.host.pace
+  self.script_store = new_store(outbox, self.own, self.windows)
+  self.length, self.bytes, self.stopped, self.full, self.least_full = 0, 0, false, FULL, Outbox.FULL
   function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end
   Checkpoint.open(self)
-  self.identity = must(self.file:fingerprint { resume.settings(self.script) })
+  self.identity = self.file and must(self.file:fingerprint { resume.settings(self.script) })
+  if self.location.kind ~= "cluster" then return end
+  self.cluster = require "sediment.kafka.cluster_group"(self.options.store, self.options.group)
+  must(self.options.store:transaction(function() end))
 end
 
 function Once:close()
+  self.outbox:close()
   if self.cluster then self.cluster.close() end
   Checkpoint.close(self)
-end
-
---- On a cluster, it first stops an earlier instance and ends its transaction. Locally the lock
---- does that.
-function Once:begin(state)
-  if self.location.kind == "cluster" and not self.cluster then
-    self.cluster = require "sediment.kafka.cluster_group"(self.options.store, self.options.group)
-    must(self.options.store:transaction(function() end))
-  end
-  return Checkpoint.begin(self, state)
 end
 
 local function discard(self)
@@ -114,6 +117,8 @@ local function is_empty(state)
   return true
 end
 
+Once.is_empty = is_empty
+
 local function collect(self)
   history.collect(self.history, self.outbox.targets, self.replay ~= nil)
 end
@@ -128,7 +133,8 @@ local function needs_no_state(self, input, commit, offset)
     or self.previous and self.previous.schema == (self.script.schema or "")
   return commit.feedback and not (commit.ticked or commit.erased or commit.first)
     and input.start <= offset and offset <= input.log_end
-    and has_same_schema and commit.state == self:fingerprint()
+    and (has_same_schema and commit.state == self:fingerprint()
+      or commit.serial and not commit.resetting and is_empty(self.roots[1]))
 end
 
 -- A replay rebuilds the state without a deleted key, but cannot take the key out of the output.
@@ -169,10 +175,10 @@ local function resume_partition(self, input, committed, saved, is_outdated)
   set(self.commits, input.topic, input.partition, committed)
 end
 
---- Compares the restored or empty state with the group's commits.
+--- The first part of `resume`.
 ---@param saved? table
-function Once:resume(saved)
-  local commits, starts_again = self.location.commits(), self.from ~= nil or self.resetting
+function Once:forget_commits(saved)
+  local starts_again = self.from ~= nil or self.resetting
   self.history = saved and saved.history or history.new(not saved)
   self.history.outputs = (self.previous and self.previous.history or self.history).outputs
   self.replay, self.is_done, self.commits = nil, false, {}
@@ -180,8 +186,23 @@ function Once:resume(saved)
   for topic, partitions in pairs(self.from ~= nil and must(self.source:positions()) or {}) do
     for p, offset in pairs(partitions) do self:position(topic, p).first = offset end
   end
+  self.repeats_output = self.from ~= nil and not self.script.on_reset
+end
+
+--- The last part. `init` runs in every run, but its output belongs to the first.
+---@param has_run any
+function Once:resume_output(has_run)
+  if has_run then discard(self) end
+  resume_topics(self)
+  self.windows:begin()
+end
+
+--- Compares the restored or empty state with the group's commits.
+---@param saved? table
+function Once:resume(saved)
+  local commits, starts_again = self.location.commits(), self.from ~= nil or self.resetting
+  self:forget_commits(saved)
   self.lacks_commits = not next(commits) or not (saved or starts_again)
-  self.repeats_output = self.from ~= nil and not self.resetting
   local is_outdated = not (saved and (self.options.keep_state
     or job_commit.has_token(commits, saved.token)))
   for _, input in ipairs(starts_again and {} or self.backlog) do
@@ -189,10 +210,8 @@ function Once:resume(saved)
     if committed then resume_partition(self, input, committed, saved, is_outdated) end
   end
   self.unsaved = self.unsaved or self.lacks_commits
-  -- `init` runs in every run, but its output belongs to the first.
+  self:resume_output(saved or next(self.commits))
   local replay = self.replay
-  if saved or next(self.commits) then discard(self) end
-  resume_topics(self)
   if not replay then return end
   self.outbox.is_muted, self.history.unproven = true, not self.history.tracked or nil
   -- A replay that may prove inexact must not have replaced a checkpoint by then.
@@ -235,8 +254,15 @@ local function send(self, consumer, commits)
     if consumer then tx:commit_offsets(consumer, commits) end
   end)
   self.outbox:clear()
-  self.length, self.bytes, self.full = 0, 0, math.max(self.full, Outbox.FULL)
+  self.is_tight = false
+  self.length, self.bytes, self.full = 0, 0, math.max(self.full, self.least_full)
 end
+
+--- Completes the commit of one partition.
+---@type fun(self, commit: sediment.job.commit, position: sediment.checkpoint.position)
+Once.describe = function() end
+
+Once.persist = proposal.commit
 
 local function commits_of(self, token, marks)
   local past, commits, has_state = self.history, {}, not is_empty(self.roots[1])
@@ -251,6 +277,7 @@ local function commits_of(self, token, marks)
       commit.first = has_state and (position.first or 0) or nil
       commit.floor = (position.floor or -1) >= position.offset and position.floor or nil
       commit.start = not has_state and position.first or nil
+      self:describe(commit, position)
       set(commits, topic, p, { offset = position.offset, metadata = job_commit.format(commit) })
     end
   end
@@ -261,6 +288,9 @@ end
 ---@param has_moved boolean
 function Once:save(offsets, has_moved)
   must(nil, self.retry_at and "the output does not fit into one transaction", "too_large")
+  must(nil, self.outbox.failure, "script")
+  self.windows:note_activity()
+  coalescing.apply(self.outbox)
   collect(self)
   self.unsaved = self.unsaved or has_moved or next(self.own.deleted) ~= nil
   if self.outbox.length == 0 and not self.unsaved then return end
@@ -274,7 +304,7 @@ function Once:save(offsets, has_moved)
     return
   end
   local needs_another = self.own:needs_another_commit(extra.own)
-  proposal.commit(self, extra, function(token)
+  self:persist(extra, function(token)
     local commits = commits_of(self, token, extra.own)
     if not self.cluster then must(consumer:assignment()) end -- It learns of added partitions.
     send(self, consumer, commits)
@@ -289,8 +319,12 @@ function Once:recommit()
   transact(self, function(tx) tx:commit_offsets(self.cluster, self.commits) end)
 end
 
+--- Coalescing may make room instead, unless a call is known to need the whole transaction.
 function Once:must_commit()
-  return self.outbox.bytes >= self.full or self.retry_at ~= nil
+  local outbox = self.outbox
+  if outbox.bytes < self.full then return self.retry_at ~= nil end
+  coalescing.apply(outbox)
+  return outbox.bytes >= self.full / 2 or self.retry_at ~= nil or self.is_tight
 end
 
 local function has_writes(outbox)
@@ -304,6 +338,9 @@ function Once:has_output() return has_writes(self.outbox) or next(self.own.delet
 function Once:recover(message, code)
   local size = self.retry_at
   self.full, self.retry_at, self.interruption = size or self.full, nil, nil
+  self.is_tight = size ~= nil
+  self.outbox:close()
+  self.windows:forget()
   discard(self)
   forget_reads(self)
   -- A table of a deleted topic may fail before the commit has checked it.
@@ -334,10 +371,10 @@ local function stop_for_commit(self)
   error "a commit must come first"
 end
 
---- Wraps `on_record`, to stop before a record when the outbox is full. With `key`, what `init`
---- writes counts only for a key's first state.
+--- Wraps `on_record`, to stop before a record when the outbox is full or windows must close.
+--- With `key`, what `init` writes counts only for a key's first state.
 function Once:handler(script, states)
-  local outbox, loans = self.outbox, self.outbox.loans
+  local outbox, loans, windows = self.outbox, self.outbox.loans, self.windows
   local function init(state, store, name)
     local length, bytes = outbox.length, outbox.bytes
     script.init(state, store, name)
@@ -348,8 +385,8 @@ function Once:handler(script, states)
   local on_record, upgrade = Checkpoint.handler(self, wrapped, states)
   return function(record, state)
     local bytes = outbox.bytes
-    if bytes >= self.full or self.retry_at then stop_for_commit(self) end
-    self.length, self.bytes = outbox.length, bytes
+    if bytes >= self.full or self.retry_at or windows.is_due then stop_for_commit(self) end
+    self.length, self.bytes, self.index = outbox.length, bytes, self.index + 1
     if self.is_done and not outbox.is_muted then self.is_done = false end
     if loans.short then loans:end_call() end
     on_record(record, state)
@@ -362,6 +399,14 @@ function Once:undo_record()
   self.stopped = false
   collect(self) -- An inexact replay is no failure of the record.
   return has_failed
+end
+
+--- Calls one on_close. Returns false if there was none to call.
+---@return boolean
+function Once:close_window()
+  self.bytes = self.outbox.bytes
+  self.outbox.loans:end_call()
+  return self.windows:close_next()
 end
 
 function Once:flush(hook)
@@ -389,6 +434,7 @@ end
 function Once:reset(hook)
   collect(self)
   function self.outbox.on_full() send(self) end
+  self.windows:clear()
   Checkpoint.reset(self, hook)
   self.outbox.on_full = nil
   forget_reads(self)

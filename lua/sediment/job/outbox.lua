@@ -4,6 +4,7 @@
 local Loans = require "sediment.job.loans"
 local Target = require "sediment.job.target"
 local check = require "sediment.base.check"
+local coalescing = require "sediment.job.coalescing"
 local conditions = require "sediment.job.conditions"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
@@ -15,11 +16,14 @@ local usage = require "sediment.base.usage"
 local MIB = 1024 * 1024
 local LIMIT = 15 * MIB -- A transaction holds 16 MiB, with its offsets.
 local FRAMING = 32
+local PACE_ITEMS = 4 * 128 -- between two calls of `pace`
 local BATCH_BYTES = 1000000 -- librdkafka's default batch.size
 local COMMIT_MS = 10000 -- more than sending takes
 local IN_REPLAY = "exactly_once: a replay cannot both read and write topic '%s'"
 local DURING_COMMIT = "exactly_once: on_change cannot write while the job commits to its table; "
   .. "write where the script changes the key instead"
+local OUTSIDE = "exactly_once: only the job's own functions can write through its store; "
+  .. "elsewhere use the program's store"
 local ENTANGLED = "on_change has used a key of table %s after a write that was taken back; "
   .. "update its table before the record writes"
 
@@ -30,6 +34,9 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field previous? sediment.job.version
 ---@field last? table<integer, sediment.job.version> see winner.lua
 ---@field is_read? boolean `entry` or `record` has returned its offset
+---@field count? number the sum, if `incr` has written it
+---@field touch? integer where the target's `touched` has its key
+---@field size? integer what it counts for, if its table coalesces
 ---@field is_dropped? boolean it was taken back
 
 ---@class sediment.job.outbox
@@ -49,6 +56,13 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field callbacks { length: integer, call: function }[] of append_async
 ---@field failures table[] its pending objects that have failed and have no callback
 ---@field is_muted boolean writes are checked, and dropped
+---@field is_paused? boolean the job is not calling its script, so a write would be another's
+---@field owns_tables? boolean no other program writes the tables that the job writes
+---@field has_replaced? boolean coalescing would drop some writes
+---@field undone integer how often writes were taken back
+---@field failure? string stops the job even if the script catches it or has dead letters
+---@field followers table[] the script's tables that work in the background
+---@field pace? fun() lets other coroutines run during long work
 ---@field on_overflow fun() is called before a write fails to fit
 ---@field on_full? fun() makes room instead of failing
 local Outbox = { FULL = 4 * MIB }
@@ -58,10 +72,12 @@ Outbox.__index = Outbox
 ---@return sediment.job.outbox
 function Outbox.new(store)
   local is_local = getmetatable(store).__name == "sediment.store"
+  local clock = not is_local and require("sediment.kafka.core").life(store).clock or core.wall_ms
   return setmetatable({
     store = store, writes = {}, length = 0, bytes = 0, targets = {}, callbacks = {}, failures = {},
     conditions = {}, reactions = {}, is_muted = false, is_sending = false, is_local = is_local,
-    now = is_local and function() return core.now(store) end or core.wall_ms, loans = Loans.new(),
+    now = is_local and function() return core.now(store) end or clock, loans = Loans.new(),
+    undone = 0, followers = {},
   }, Outbox)
 end
 
@@ -77,8 +93,17 @@ end
 
 -- ---- writing ----
 
+--- Raises a usage error that is the script's fault rather than the record's.
+---@param message string
+function Outbox:fail(message)
+  self.failure = message
+  usage.raise(message)
+end
+
 local function push(self, target, key, value, extra, size)
   if self.is_sending then usage.raise(DURING_COMMIT) end
+  if self.is_paused then usage.raise(OUTSIDE) end
+  if self.on_full and self.pace and self.length % PACE_ITEMS == 0 then self.pace() end
   if self.bytes + size > LIMIT and self.on_full then self.on_full() end
   if self.bytes + size > LIMIT then
     self.on_overflow()
@@ -93,6 +118,7 @@ end
 -- As append writes a number: the shortest form that preserves it.
 local function text_of(n)
   if type(n) ~= "number" then return n or nil end
+  if n % 1 == 0 and n > 0 and n < 2 ^ 31 then return ("%d"):format(n) end -- LuaJIT compiles this.
   local text = core.key(n)
   for digits = 15, 17 do
     if tonumber(text or "") ~= n then text = ("%." .. digits .. "g"):format(n) end
@@ -118,7 +144,7 @@ function Outbox:version(method, target, key, value, options, deadline)
   end
   local size, message, code = target:check(method, key, value, options)
   if not size then return nil, message, code end
-  local version = { text = text_of(value) }
+  local version = { text = text_of(value), state = nil, previous = nil, size = nil, touch = nil }
   if options and next(options) then
     version.deadline = deadlines.of(options, self.now())
     version.options = deep_copy(options.ttl and deadlines.fix(options, version.deadline) or options)
@@ -127,16 +153,20 @@ function Outbox:version(method, target, key, value, options, deadline)
   return version, size
 end
 
+-- A key need not be listed again while no view has read its last entry.
 local function show(target, key, version)
-  version.previous, target.versions[key] = target.versions[key], version
-  target.touched[#target.touched + 1], version.is_dropped = key, nil
+  local previous = target.versions[key]
+  local touch = previous and previous.touch > target.noted and previous.touch or #target.touched + 1
+  version.previous, version.touch, target.versions[key], target.touched[touch] =
+    previous, touch, version, key
 end
 
 ---@param target sediment.job.target
 ---@param key? string
 ---@param version sediment.job.version
 ---@param size integer
-function Outbox:write(target, key, version, size)
+---@param coalesces? boolean
+function Outbox:write(target, key, version, size, coalesces)
   target.has_output = true
   -- A replay drops the write, so a loop that waits to read it would never end.
   if self.is_muted and target.is_read then usage.raise(IN_REPLAY:format(target.name)) end
@@ -145,6 +175,9 @@ function Outbox:write(target, key, version, size)
   if not (key and target.has_table) then return end
   show(target, key, version)
   if version.previous and version.previous.deadline then version.written_at = self.now() end
+  if not coalesces then return end
+  version.size = size + FRAMING
+  if coalescing.replaces(version) then self.has_replaced = true end
 end
 
 local function plain_timestamp(target, options)
@@ -244,9 +277,11 @@ function Outbox:truncate(length, bytes)
     local target, key, version = writes[i], writes[i + 1], writes[i + 3]
     if key and target.has_table then
       if version.previous ~= target.versions[key] then self.entangled = target.name end
+      version.is_dropped = nil
       show(target, key, version)
     end
   end
+  self.undone = self.undone + 1
   self.entangled = self.entangled or reactions.entangled(self, length)
 end
 
@@ -259,6 +294,12 @@ function Outbox:clear()
   for i = 1, self.length do writes[i] = false end
   self.length, self.bytes, self.conditions, self.is_sending = 0, 0, {}, false
   self.reactions, self.entangled = {}, nil
+end
+
+--- Discards the writes, and ends the background work of the script's tables.
+function Outbox:close()
+  self:clear()
+  while self.followers[1] do table.remove(self.followers):close() end
 end
 
 -- Watchers take a record that is dated after the key's deadline for an expiry. So a renewal keeps
@@ -285,6 +326,7 @@ function Outbox:send(tx)
   for i = 1, self.length, 4 do
     local target, extra = writes[i], writes[i + 3]
     local topic, key, value = target.topic, writes[i + 1] or nil, writes[i + 2] or nil
+    if self.pace and i % PACE_ITEMS == 1 then self.pace() end
     if not extra then
       appenders[topic] = appenders[topic] or transaction.appender(tx, topic)
       appenders[topic](key, value)

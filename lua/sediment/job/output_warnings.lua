@@ -1,6 +1,8 @@
 -- Warns once about each output topic of an exactly-once job that is likely to be wrong.
 local check = require "sediment.base.check"
 
+local output_warnings = {}
+
 local IS_INPUT = "warning: the job writes to topic '%s', which it also reads; " ..
   "list its input topics in the script's `from`"
 local HAS_RECORDS = "warning: group '%s' has no commits of this job, but its output topic '%s' " ..
@@ -22,10 +24,18 @@ local function has_records(topic, is_cluster)
   return false
 end
 
+--- A job may lack the permission to read its output.
+---@param topic sediment.topic
+---@param is_cluster any
+---@return boolean
+function output_warnings.may_have_records(topic, is_cluster)
+  return check.catch(has_records, topic, is_cluster) ~= false
+end
+
 --- Returns a function to call before each transaction.
 ---@param run sediment.job.once
 ---@return fun()
-return function(run)
+function output_warnings.new(run)
   local checked, is_default_input, is_vague = {}, {}, {}
   for _, name in ipairs(run.script.reads) do is_default_input[name] = not run.script.from end
   return function()
@@ -37,13 +47,15 @@ return function(run)
       if target.has_output and not checked[name] then
         checked[name] = true
         if is_default_input[name] then run.notify(IS_INPUT:format(name)) end
-        -- A job may lack the permission to read its output.
         local warning = run.lacks_commits and HAS_RECORDS:format(run.options.group, name)
-          or run.repeats_output and run.history.reads[name] and IS_REPEATED:format(name)
-        if warning and check.catch(has_records, target.topic, run.cluster) ~= false then
+          or run.repeats_output and run.history.reads[name] and not target.has_windows
+          and IS_REPEATED:format(name)
+        if warning and output_warnings.may_have_records(target.topic, run.cluster) then
           run.notify(warning)
         end
       end
     end
   end
 end
+
+return output_warnings

@@ -6,15 +6,18 @@ local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local Committer = require "sediment.job.committer"
 local dead_letters = require "sediment.job.dead_letters"
+local ends = require "sediment.job.ends"
 local Expiry = require "sediment.job.expiry"
 local formats = require "sediment.job.formats"
+local late_records = require "sediment.job.window.late"
 local merge = require "sediment.job.merge"
 local offsets = require "sediment.local.offsets"
 local Once = require "sediment.job.once"
-local pending = require "sediment.base.pending"
 local record_tables = require "sediment.consumer.record_tables"
 local sources = require "sediment.job.source"
+local Stateless = require "sediment.job.stateless"
 local unicode = require "sediment.base.unicode"
+local window_order = require "sediment.job.window.order"
 
 local runner = {}
 
@@ -28,6 +31,7 @@ local MESSAGE_SHOWN = 4096 -- bytes of a failed record's error
 
 local NEEDS_FROM = { resync = true, offset_out_of_range = true }
 local REPLAY_FAILED = "warning: %d of the replayed records failed; a replay writes no dead letters"
+local SALVAGED = "earlier records are committed; the next run resumes there"
 local REDELIVERED = "the records since the last commit are delivered again by the next run"
 
 ---@class sediment.job.progress
@@ -42,12 +46,18 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field notify fun(message: string)
 ---@field flush_output fun(): true?, string?, string? what the script has written to files
 ---@field output_failure fun(): string? why one of those writes has failed
+---@field confirm_appends fun(): true?, string?, string? waits for those of append_async
+---@field has_failed_append fun(): any since the last call of that
+---@field catches_signals? boolean the process is the job's, so a debug hook may end a wait
+---@field slice_ms? integer under a scheduler: how long a step works
+---@field pace? fun() and what lets other coroutines run within one
 ---@field progress fun(lag: fun(): integer?): sediment.job.progress
 ---@field describe fun(record: table): string
 ---@field on_moved fun(group: string, replaced: table) `from` has replaced a group's commits
 
 ---@class sediment.job.options
 ---@field store? any
+---@field script_store? any what the script gets instead, unless it has `exactly_once`
 ---@field partition? string a standalone partition directory to read instead
 ---@field open_partition? function opens that
 ---@field group? string without it, nothing is committed
@@ -76,7 +86,7 @@ end
 
 -- Appends come first because their callbacks may print.
 local function write_out(self, is_last)
-  if self.options.group or is_last then must(pending.confirm_all()) end
+  if self.options.group or is_last then must(self.host.confirm_appends()) end
   self.committer:deliver()
   if self.dead then must(self.dead:flush()) end
   must(self.host.flush_output())
@@ -92,7 +102,7 @@ local function commit(self, is_last)
   if not handled and (self.options.group or is_last) then self.expiry:check_positions() end
   self.committer:commit(handled)
   self.handled, self.since, self.changed, self.commit_at = {}, 0, false, nil
-  self.committed_letters = self.letters
+  for name, count in pairs(self.counts) do self.committed[name] = count end
   return true
 end
 
@@ -128,12 +138,12 @@ end
 ---@return true?, string?, string?
 local function send_dead_letter(self, record, failure)
   local also, code = "", "script"
-  if self.dead then
+  if self.dead and not self.outbox.failure then
     local done, why
     done, why, code = self.dead:append(record, failure)
     if done then
-      local counter = self.committer.replay and "replay_failures" or "letters"
-      self[counter] = self[counter] + 1
+      if self.committer.replay then self.replay_failures = self.replay_failures + 1
+      else self.counts.dead_letters = self.counts.dead_letters + 1 end
       return true
     end
     also = ("\n  and it cannot be written to the dead-letter topic %s: %s"):format(
@@ -148,8 +158,10 @@ local function handle(self, span, first)
   local buffer, topic, p, began = self.source.buffer, span.topic, span.partition, self.now()
   local last = math.min(span.last, first + self.stride - 1)
   if self.formats then last = must(formats.fetch(self.formats, buffer, span, first, last)) end
-  local at, failure = record_tables.call(
-    buffer, first, last, self.script.handler, self.on_record, self.state, topic, p)
+  self.calling, self.committer.index = span, first - 1
+  local at, failure =
+    self.call(buffer, first, last, self.script.handler, self.on_record, self.state, topic, p)
+  self.calling = nil
   must(nil, self.host.output_failure(), "io")
   local is_sent, message, code
   if failure and self.committer:undo_record() then
@@ -160,74 +172,117 @@ local function handle(self, span, first)
     self.handled[topic] = self.handled[topic] or {}
     self.handled[topic][p], self.since = buffer:offset(at - 1) + 1, self.since + at - first
     note_change(self)
+    self.counts.records = self.counts.records + at - first
     self.progress:add_many(at - first, (buffer:measure(first, at - 1)))
   end
+  self.record_failed = message ~= nil
   must(nil, message, code)
   self.stride = self.now() - began < STRIDE_MS and math.min(FAST_READ, 2 * self.stride) or 1
   return at
 end
 
--- Returns false if the host stops the run. The rest is then still in hand, as after a failure.
-local function handle_all(self, spans)
-  self.in_hand = true
-  for _, span in ipairs(spans) do
-    local at = span.first
-    while at <= span.last do
-      if self.host.should_stop() then return false end
-      at = handle(self, span, at)
-      keep_time(self)
-    end
+local function must_pause(self) return self.host.should_stop() or self.now() >= self.pause_at end
+
+-- Returns false if it has to pause first. So do the next two.
+local function close_windows(self)
+  while self.windows and self.windows.is_due and self.committer:close_window() do
+    note_change(self)
+    if self.committer:must_commit() then commit(self) end
+    if must_pause(self) then return false end
   end
-  self.in_hand = false
   return true
 end
 
-local function read(self)
+-- After a pause or a failure, the rest is still in hand.
+local function handle_all(self)
+  while close_windows(self) and not self.host.should_stop() do
+    local span = self.in_hand[self.span]
+    if not span then
+      self.in_hand = false
+      return true
+    end
+    span.first = handle(self, span, span.first)
+    if span.first > span.last then self.span = self.span + 1 end
+    keep_time(self)
+    if must_pause(self) then break end
+  end
+  return false
+end
+
+local function follow_clock(self)
+  while self.windows and not self.committer.replay and self.windows:follow_clock(self.source) do
+    note_change(self)
+    if not close_windows(self) then return false end
+  end
+  return true
+end
+
+local function read(self, wake_at)
   local every, most, now = self.script.commit_every, math.max(READ, self.stride), self.now()
   if every then most = math.min(most, every - self.since % every) end
-  local wake_at = math.min(now + SLICE_MS, self.tick_at or math.huge, self.commit_at or math.huge)
+  wake_at = math.min(wake_at, self.tick_at or math.huge, self.commit_at or math.huge)
   local timeout_ms = self.options.follow and math.max(1, wake_at - now) or 0
+  self.outbox.is_paused = self.host.pace ~= nil
   local ok, spans, message, code =
     pcall(catch, self.committer.read, self.committer, most, timeout_ms)
+  self.outbox.is_paused = false
   if not ok then must(nil, tostring(spans), "script") end -- `on_corrupt` has raised it.
-  return must(spans, message, code)
+  must(spans, message, code)
+  if self.windows then window_order.check(self.source, spans) end
+  self.expiry:check_read(spans)
+  return spans
 end
 
 -- Reads and handles some records. Returns whether the run continues.
-local function step(self)
-  local spans, every = read(self), self.script.commit_every
-  self.expiry:check_read(spans)
-  if not handle_all(self, spans) then return false end
-  if every and self.since > 0 and (self.since >= every or #spans == 0) then
+local function step(self, until_ms, wait_ms)
+  local function allow_slice()
+    self.pause_at = math.min(until_ms, self.now() + (self.host.slice_ms or math.huge))
+  end
+  allow_slice()
+  if not close_windows(self) then return not self.host.should_stop() end
+  if not self.in_hand then
+    self.in_hand, self.span = read(self, math.min(until_ms, self.now() + wait_ms)), 1
+    allow_slice()
+  end
+  local count, every = #self.in_hand, self.script.commit_every
+  if not (handle_all(self) and follow_clock(self)) then return not self.host.should_stop() end
+  if every and self.since > 0 and (self.since >= every or count == 0) then
     commit_if_affordable(self)
   end
   keep_time(self)
   self.progress:tick()
   if self.host.should_stop() then return false end
-  if self.committer.replay then return #spans > 0 end
-  if self.options.follow or #spans > 0 and not self.committer:is_at_end() then return true end
+  if self.committer.replay then return count > 0 end
+  if self.options.follow or count > 0 and not self.committer:is_at_end() then return true end
   -- A member of a cluster's group has no partitions during a rebalance, which looks like the end.
   local backend = self.source.consumer and self.source.consumer.backend
-  return backend and backend.await_rebalance and must(backend:await_rebalance())
+  return backend and backend.await_rebalance and must(backend:await_rebalance()) or false
 end
 
-local function work(self)
-  self.replay_failures = 0
-  repeat until not step(self)
-  if not self.committer.replay or self.host.should_stop() then return true end
+local function work(self, ...)
+  if step(self, ...) then return true end
+  if not self.committer.replay or self.host.should_stop() then return false end
   commit(self) -- `on_commit` sees the last replayed records while its output is still dropped.
   if self.replay_failures > 0 then self.host.notify(REPLAY_FAILED:format(self.replay_failures)) end
   self.committer:end_replay()
-  return work(self)
+  return true
 end
 
 -- ---- a run ----
 
 local function begin(self)
   local script, committer, follow = self.script, self.committer, self.options.follow
-  self.state, self.handled, self.since, self.in_hand = {}, {}, 0, false
-  if committer.holds_output then self.letters = self.committed_letters end
+  self.state, self.handled, self.since, self.in_hand = committer:new_state(), {}, 0, false
+  self.replay_failures, self.record_failed, self.has_begun = 0, false, true
+  for name, count in pairs(committer.holds_output and self.committed or {}) do
+    self.counts[name] = count
+  end
   if not script.key then call_hook(self, "init", committer.script_store) end
+  self.windows = committer.windows and committer.windows.list[1] and committer.windows
+  if self.windows then
+    self.source, self.windows.on_late = window_order.source(self), late_records(self)
+    committer.source = self.source
+  end
   self.on_record = committer:begin(self.state)
   self.progress = self.host.progress(function() return self.source:lag() end)
   self.expiry =
@@ -262,40 +317,113 @@ end
 
 -- Commits what was handled before a failure, if that is safe. Returns what to add to its message.
 local function salvage(self, message, code)
+  local is_undone =
+    self.record_failed and self.committer.undoes_records and self.script.commit_every
+  if is_undone and catch(commit, self) then return "\n  " .. SALVAGED end
   -- The failed call may have changed the state halfway, so it must not be saved.
   if self.committer.saves_state then
     local is_explained = code == "resync" or code == "policy"
-    return is_explained and "" or "\n  the next run resumes from the last checkpoint"
+    return is_explained and "" or "\n  the next run resumes from the last "
+      .. self.committer.resumes_from
   end
   local advice = NEEDS_FROM[code] and "\n  (--from earliest starts over)" or ""
   if not self.source.group or not self.script.commit_every then return advice end
   -- The script may have failed on the report of an append that belongs to an earlier record.
-  if self.hook_failed or pending.has_unconfirmed_failure() then
+  if self.hook_failed or self.host.has_failed_append() then
     return advice .. "\n  " .. REDELIVERED
   end
   local done, why = catch(commit, self)
-  if done then why = "earlier records are committed; the next run resumes there" end
+  if done then why = SALVAGED end
   return advice .. "\n  " .. (why == message and REDELIVERED or why)
 end
 
-local function attempt(self)
-  begin(self)
-  local done, message, code = catch(work, self)
-  if not done then return nil, message .. salvage(self, message, code), code end
-  finish(self)
-  return { dead_letters = self.letters }
+-- Returns true instead of a failure if the run can begin again.
+local function attempt(self, f, ...)
+  self.outbox.is_paused = false
+  local result, message, code = catch(f, self, ...)
+  if message and f == work then message = message .. salvage(self, message, code) end
+  self.outbox.is_paused = true
+  if not message then return result or false end
+  local recovers, why, what = catch(self.committer.recover, self.committer, message, code)
+  if code == window_order.NEEDS_MERGE then recovers, self.committer.interruption = true, nil end
+  if not recovers then return nil, why or message, what or code end
+  self.has_begun = false
+  return true
 end
 
-local function perform(self)
-  local committer, name = self.committer, self.script.dead_letter
-  committer:open()
-  if name and self.options.store then
-    self.dead = must(dead_letters.open(committer.script_store, name, self.host.notify))
+--- One run of a job. After a method has returned a failure, only `close` may be called.
+---@class sediment.job.run
+---@field source table
+---@field committer table
+---@field script table
+---@field committed { records: integer, dead_letters: integer, late: integer }
+---@field package has_begun? boolean
+---@field package changed? boolean
+---@field package in_hand table[]|false
+---@field package span integer the first of those that has a record left
+---@field package windows? sediment.window.set
+local Run = {}
+Run.__index = Run
+
+--- Calls `init`, and finds where to resume.
+---@return true?, string?, string?
+function Run:begin()
+  while not self.has_begun do
+    local result, message, code = attempt(self, begin)
+    if result == nil then return nil, message, code end
   end
-  while true do
-    local report, message, code = catch(attempt, self)
-    if report or not committer:recover(message, code) then return report, message, code end
+  return true
+end
+
+--- Does some work. Returns false at the end of the topics, or if the host stops the run.
+---@param until_ms? number by the host's monotonic clock
+---@param wait_ms? integer for records
+---@return boolean?, string?, string?
+function Run:step(until_ms, wait_ms)
+  local done, message, code = self:begin()
+  if not done then return nil, message, code end
+  return attempt(self, work, until_ms or math.huge, wait_ms or SLICE_MS)
+end
+
+--- Whether all that the source has delivered has had its effect.
+---@return boolean?
+function Run:is_settled()
+  return self.has_begun
+    and not (self.in_hand or self.committer.replay or self.windows and self.windows.is_due)
+end
+
+--- Commits now, unless the script commits only at its end.
+---@return boolean?, string?, string?
+function Run:commit()
+  if not (self.has_begun and self.changed and self.script.commit_every) then return true end
+  return attempt(self, commit)
+end
+
+--- The offsets that the script has yet to get.
+---@return integer
+function Run:lag()
+  local lag, positions = 0, must(self.source:positions())
+  for name, partitions in pairs(ends.of(self.source.topics)) do
+    for p, position in pairs(positions[name] or {}) do
+      lag = lag + math.max(0, (partitions[p] or 0) - position)
+    end
   end
+  for _, span in ipairs(self.in_hand or {}) do lag = lag + span.last + 1 - span.first end
+  return lag
+end
+
+--- Calls `on_done`, and commits. Returns true if the run has to begin again instead.
+---@return boolean?, string?, string?
+function Run:finish()
+  if not self.has_begun then return true end
+  local result, message, code = attempt(self, finish)
+  return result and not self.has_begun, message, code
+end
+
+---@return true?, string?, string?
+function Run:close()
+  self.committer:close()
+  return self.source:close()
 end
 
 local function open_source(script, options, host)
@@ -304,37 +432,74 @@ local function open_source(script, options, host)
   end
   if options.group then offsets.make_permanent(options.store, options.group) end
   local source, message, code = sources.of_store(options.store, {
-    topics = script.reads, group = not script.checkpoint and options.group or nil,
-    on_corrupt = script.on_corrupt, isolation = script.isolation,
+    topics = script.reads, on_corrupt = script.on_corrupt, isolation = script.isolation,
+    group = not (script.checkpoint or script.exactly_once) and options.group or nil,
   }, host)
   if not source then return nil, message, host.should_stop() and "signal" or code end
-  return script.order and merge(source, script, options.follow) or source
+  return script.order and merge(source, script, options.follow, host.pace) or source
 end
 
---- Runs a job to the end of its topics, or until the host stops it. The code is "signal" if the
---- host has done so before the job began.
+local function open_committer(self)
+  local committer, name = self.committer, self.script.dead_letter
+  committer:open()
+  self.outbox = committer.outbox or {}
+  if name and self.options.store then
+    self.dead = must(dead_letters.open(committer.script_store, name, self.host.notify))
+  end
+  return self
+end
+
+local function close_unless_done(run, ok, result, ...)
+  if ok and result then return result end
+  run:close()
+  if not ok then error(result, 0) end
+  return nil, ...
+end
+
+--- Takes the job's lock or joins its group. The code is "signal" if the host stops it meanwhile.
 ---@param script table
 ---@param options sediment.job.options
 ---@param host sediment.job.host
----@return { dead_letters: integer }? report, string? message, string? code
-function runner.run(script, options, host)
+---@return sediment.job.run? run, string? message, string? code
+function runner.open(script, options, host)
   local formatted, chosen, failure = catch(formats.apply, script, options.store, options.partition)
   if not formatted then return nil, chosen, failure end
   script = formatted
   local source, why, what = open_source(script, options, host)
   if not source then return nil, why, what end
-  local class = script.exactly_once and Once or script.checkpoint and Checkpoint or Committer
-  local committer = Committer.new(class, script, source, options, host)
-  local ok, report, message, code = pcall(catch, perform, {
-    script = script, options = options, host = host, source = source, committer = committer,
-    now = host.clock.monotonic_ms, stride = 1, letters = 0, committed_letters = 0, formats = chosen,
-  })
-  committer:close()
-  local closed
-  closed, why, what = source:close()
-  if not ok then error(report, 0) end
-  if report and not closed then return nil, why, what end
-  return report, message, code
+  local class = script.exactly_once and (script.checkpoint and Once or Stateless)
+    or script.checkpoint and Checkpoint or Committer
+  local run = setmetatable({
+    script = script, options = options, host = host, source = source, formats = chosen,
+    committer = Committer.new(class, script, source, options, host), call = record_tables.call,
+    now = host.clock.monotonic_ms, stride = 1, counts = { records = 0, dead_letters = 0, late = 0 },
+    committed = { records = 0, dead_letters = 0, late = 0 },
+  }, Run)
+  if host.slice_ms then
+    local function is_over() return run.now() >= run.pause_at end
+    function run.call(...) return record_tables.call_until(is_over, ...) end
+  end
+  return close_unless_done(run, pcall(catch, open_committer, run))
 end
+
+local function to_end(run)
+  repeat until not must(run:step()) and not must(run:finish())
+  return true
+end
+
+--- Runs a job to the end of its topics, or until the host stops it. It takes what `open` takes.
+---@return table? counts, string? message, string? code
+function runner.run(...)
+  local run, message, code = runner.open(...)
+  if not run then return nil, message, code end
+  local done
+  done, message, code = close_unless_done(run, pcall(catch, to_end, run))
+  if done then done, message, code = run:close() end
+  return done and run.committed or nil, message, code
+end
+
+---@param group string
+---@return string
+function runner.transactional_id(group) return "sediment.run." .. group end
 
 return runner

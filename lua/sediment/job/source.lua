@@ -51,7 +51,7 @@ local WAITS = "group '%s' is waiting for its members; a killed member is removed
 -- Opens a consumer. On a cluster a group waits for a member that was killed until its session is over; the host is notified. What waits
 -- runs Lua now and then, where a hook sees signals.
 local function join(store, options, host)
-  if not host then return store:consumer(options) end
+  if not (host and host.catches_signals) then return store:consumer(options) end
   local began, told = core.monotonic_ms(), not options.group
   local function look()
     if host.should_stop() then

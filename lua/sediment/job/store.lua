@@ -6,6 +6,7 @@ local partitioner = require "sediment.base.partitioner"
 local proxy = require "sediment.job.proxy"
 local reactions = require "sediment.job.reactions"
 local tables = require "sediment.job.tables"
+local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.job.transaction"
 
 local UNKNOWN = require("sediment.table.access").UNCOMMITTED
@@ -128,7 +129,10 @@ function Topic:alter(...)
 end
 
 function Store:topic(name, ...)
-  local real, message, code = self.real:topic(name, ...)
+  local yields = self.outbox.pace and type((...)) == "table"
+  local real, message, code
+  if yields then real, message, code = tasks.define_topic(self.real, name, ...)
+  else real, message, code = self.real:topic(name, ...) end
   if not real then return nil, message, code end
   local target = self.outbox:target(name, real)
   local topic = { real = real, outbox = self.outbox, target = target, append = append, batches = 0 }
@@ -146,13 +150,16 @@ local function open_table(self, method, name, options)
   local real, message, code = self.real[method](self.real, name, options)
   if not real then return nil, message, code end
   local plain, keys = keyed.unwrap(real)
-  state = tables.new(plain, self.outbox)
+  state = tables.new(plain, self.outbox, options and options.coalesce)
+  if options and options.follow then table.insert(self.outbox.followers, plain) end
   if on_change then state.target.is_read = true end
   return keyed.wrap(state, keys)
 end
 
 function Store:table(name, options) return open_table(self, "table", name, options) end
 function Store:kv(name, options) return open_table(self, "kv", name, options) end
+
+function Store:window(name, options) return self.windows:open(self, name, options) end
 
 function Store:consumer(options)
   local consumer, message, code = self.real:consumer(options)
@@ -178,7 +185,9 @@ function Store.import() error("import: exactly_once cannot cover it; use `sedime
 
 ---@param outbox sediment.job.outbox
 ---@param own sediment.job.own_topics
+---@param windows sediment.window.set
 ---@return table
-return function(outbox, own)
-  return setmetatable({ real = outbox.store, outbox = outbox, own = own }, StoreClass)
+return function(outbox, own, windows)
+  local self = { real = outbox.store, outbox = outbox, own = own, windows = windows }
+  return setmetatable(self, StoreClass)
 end

@@ -22,6 +22,7 @@ local UNCOMMITTED, to_key = access.UNCOMMITTED, class.to_key
 ---@class sediment.job.table
 ---@field name string
 ---@field unreported integer the changes that a transaction has applied, for `update` and `wait`
+---@field coalesces boolean
 ---@field real table
 ---@field view sediment.job.view
 ---@field outbox sediment.job.outbox
@@ -111,11 +112,11 @@ function tables.write(self, method, key, text, options)
     tables.write(self, "delete", key, nil, { timestamp = options.timestamp })
   end
   version.state, self.target.is_written = self.real, true
-  self.outbox:write(self.target, key, version, size)
+  self.outbox:write(self.target, key, version, size, self.coalesces)
   return UNCOMMITTED, UNCOMMITTED
 end
 
---- The commit checks that the key is unchanged.
+--- The commit checks that the key is unchanged. A cluster cannot, and relies on the job's fencing.
 ---@param self sediment.job.table
 ---@param state table
 ---@param key string
@@ -123,10 +124,11 @@ end
 ---@param instant? sediment.table.instant
 ---@return any, any, string?
 function tables.modify(self, state, key, change, instant)
-  if not state.log.has_conditional_append then return changes.unsupported(change) end
+  local is_checked = state.log.has_conditional_append
+  if not (is_checked or self.outbox.owns_tables) then return changes.unsupported(change) end
   self.target.is_read, self.target.has_output = true, true -- Even if it fails, as in a replay.
   local own, since, message, code = self.view:own(key), nil, nil, nil
-  if not own then since, message, code = write.read_positions(state) end
+  if is_checked and not own then since, message, code = write.read_positions(state) end
   if message then return nil, message, code end
   local done, text, options, offset, p, deadline = changes.resolve(change, state, key, own, instant)
   if not done then return done, text, options end
@@ -166,9 +168,24 @@ function Own:put(key, value, options) return record(self, "put", key, value, opt
 function Own:add(key, value, options) return record(self, "add", key, value, options) end
 function Own:delete(key, options) return record(self, "delete", key, nil, options) end
 
-function Own:incr(key, step, options)
-  return atomic.incr(tables.modify, self, self.real, to_key(key, "incr"),
-    atomic.incr_arguments(access.JOB, step, options))
+-- A counter that the job has already written needs no condition.
+function Own:incr(key, by, options)
+  key = to_key(key, "incr")
+  local step, init, ms, sync = atomic.incr_arguments(access.JOB, by, options)
+  local own = self.view:own(key)
+  local sum = own and own.state == self.real and not own.deadline and own.count
+    and atomic.sum(own.count, step)
+  local done, message, code
+  if sum then
+    done, message, code = tables.write(self, "incr", key, sum)
+  else
+    sum, message, code = atomic.incr(tables.modify, self, self.real, key, step, init, ms, sync)
+    done = sum
+  end
+  if not done then return nil, message, code end
+  own = not self.real.format and self.target.versions[key] or nil
+  if own then own.count = sum end
+  return sum
 end
 
 function Own:expire(key, ttl, options)
@@ -184,6 +201,14 @@ end
 
 -- ---- the class ----
 
+-- An update cannot change what the job has written, and on a cluster it is a request.
+local function needs_update(self, name, key)
+  local target = self.target
+  if target.has_output and self.outbox.owns_tables and not target.is_local then return false end
+  local own = name == "get" and target.versions[key]
+  return not (own and own.state)
+end
+
 for name, row in pairs(methods.ROWS) do
   assert((row.job == "own") == (Own[name] ~= nil), "a job's table:" .. name .. " defies its row")
   local call = Own[name] or function(self, ...) return self.real[name](self.real, ...) end
@@ -192,7 +217,9 @@ for name, row in pairs(methods.ROWS) do
     if getmetatable(self) ~= Table then check.bad_receiver(self, Table.__name, name, 2) end
     if needs_open and self.real.closed then error("use after close: the table is closed", 2) end
     if reads then self.target.is_read = true end
-    if row.raises and self.real.is_current then freshness.before_read(self.real, name) end
+    if row.raises and self.real.is_current and needs_update(self, name, a) then
+      freshness.before_read(self.real, name)
+    end
     return call(self, a, b, c)
   end
 end
@@ -202,13 +229,14 @@ Table.__pairs, Table.__close = Table.pairs, Table.close
 
 ---@param real table
 ---@param outbox sediment.job.outbox
+---@param coalesces? boolean
 ---@return sediment.job.table
-function tables.new(real, outbox)
+function tables.new(real, outbox, coalesces)
   local target = outbox:target(real.name, real.topic)
   outbox:index(target)
   return setmetatable({
     name = real.name, real = real, view = View.new(real, target, outbox), outbox = outbox,
-    target = target, unreported = 0,
+    target = target, unreported = 0, coalesces = coalesces or false,
   }, Table)
 end
 

@@ -22,6 +22,8 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field has_table? boolean the script has opened one, so the next two are kept
 ---@field versions table<string, sediment.job.version> the uncommitted writes
 ---@field touched string[] each key whose entry there has changed, in order
+---@field noted integer no view has read that list beyond this index
+---@field has_windows? boolean
 ---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
 ---@field writer? table a table that the commit in flight writes through
 ---@field updated? table that of the last commit, which shows it
@@ -39,6 +41,7 @@ Target.__index = Target
 function Target.new(store, name, now, is_local)
   return setmetatable({
     store = store, name = name, now = now, is_local = is_local, versions = {}, touched = {},
+    noted = 0,
   }, Target)
 end
 
@@ -59,7 +62,7 @@ end
 --- After a commit, or when its writes are discarded.
 function Target:clear()
   if self.touched[1] then self.versions, self.touched, self.updated = {}, {}, self.writer end
-  self.writer, self.is_count_old = nil, true
+  self.writer, self.is_count_old, self.noted = nil, true, 0
 end
 
 --- For choosing a key's partition. A cluster is asked once per commit.

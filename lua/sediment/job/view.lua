@@ -147,6 +147,7 @@ function View:refresh()
     if not (ok and is_complete) then forget(self) end
   end
   self.cursor = self.cursor or state.new_cursor(state, "")
+  self.target.noted = #touched
   for i = self.seen + 1, #touched do
     note(self, touched[i])
     self.seen = i

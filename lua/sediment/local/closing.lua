@@ -39,6 +39,7 @@ function closing.close(...)
     append_queue.finish(life)
     for wait in pairs(life.disk_waits) do keep(wait, pcall(wait[1], wait[2], wait[3])) end
   end
+  for owner, release in pairs(is_store and life.on_close or {}) do release(owner) end
   return core.store.close(...)
 end
 

@@ -6,6 +6,7 @@
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local group = require "sediment.local.group"
+local job_status = require "sediment.local.job_status"
 local offsets = require "sediment.local.offsets"
 local retention_groups = require "sediment.base.retention_groups"
 
@@ -102,7 +103,10 @@ function groups.delete(store, name)
     local removed
     removed, message, code = core.checkpoint_remove(store, name)
     if not removed then return nil, message, code end
-    if not next(all) and removed == 0 then return groups.not_found(name) end
+    local had_status
+    had_status, message, code = job_status.delete(store, name)
+    if had_status == nil then return nil, message, code end
+    if not next(all) and removed == 0 and not had_status then return groups.not_found(name) end
     return commits:forget()
   end)
 end
@@ -159,7 +163,7 @@ end
 
 -- How many offsets of one group went.
 local function expire_group(store, name, g, now, keep_ms)
-  if name == core.life(store).permanent_group or not may_be_due(g, now, keep_ms) then return 0 end
+  if offsets.is_permanent(store, name) or not may_be_due(g, now, keep_ms) then return 0 end
   local awaited, why, what = is_awaited(store, name, g)
   if awaited == nil then return nil, why, what end
   if awaited and not next(g.stale) then return 0 end

@@ -85,6 +85,10 @@ function handles.forward(row, plain)
     end
     if not object and row.is_iterator then check.or_throw(nil, message, code) end
     if not object then return nil, message, code end
+    if row.takes_handle then
+      local first, second = ...
+      return plain(object, first, second, self)
+    end
     local blocks = not call or self.scheduler:mode(call, row.cost) == "block"
     if blocks and row.make_way and append_queue[1] then row.make_way(object, ...) end
     if not call then return plain(object, ...) end

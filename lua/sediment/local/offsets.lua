@@ -234,7 +234,15 @@ end
 
 --- Exempts from expiry what is committed for the group through this handle. A cluster's brokers apply their own rule.
 function offsets.make_permanent(store, group)
-  if getmetatable(store).__name == "sediment.store" then core.life(store).permanent_group = group end
+  if getmetatable(store).__name ~= "sediment.store" then return end
+  local life = core.life(store)
+  life.permanent_groups = life.permanent_groups or {}
+  life.permanent_groups[group] = true
+end
+
+function offsets.is_permanent(store, group)
+  local set = core.life(store).permanent_groups
+  return set ~= nil and set[group] == true
 end
 
 --- Whether { topic = { [partition] = commit } } has a commit that exempts its group from expiry.
@@ -305,7 +313,7 @@ function Commits:put(list, add)
   if not topic then return nil, message, code end
   self.topic = topic
   local records, now = {}, core.now(self.store)
-  local permanent = core.life(self.store).permanent_group == self.group
+  local permanent = offsets.is_permanent(self.store, self.group)
   for i, commit in ipairs(list) do
     commit.timestamp, commit.permanent = now, permanent or commit.permanent
     records[i] = { key = offsets.key(self.group, commit.topic, commit.partition), value = offsets.value(commit) }

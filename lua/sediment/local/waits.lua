@@ -18,11 +18,11 @@ local c_delete = core.topic.delete_records
 local function scheduler_of(topic) return Scheduler.of(core.life(topic)) end
 
 --- core.wait_any, which yields where it can. Returns "over" if the scheduler is stopping or
---- `owner` is closed, and true if `has_changed` does.
+--- `owner` is closed or interrupted, and true if `has_changed` does.
 ---@param scheduler sediment.scheduler
 ---@param list any[] a topic, a partition and an offset for each partition
 ---@param timeout_ms number
----@param owner { closed: boolean, life: table }
+---@param owner { closed: boolean, life: table, is_interrupted?: fun(): any }
 ---@param has_changed? fun(): boolean
 ---@return boolean|"over"|nil, string?, string?
 function waits.any(scheduler, list, timeout_ms, owner, has_changed)
@@ -40,7 +40,8 @@ function waits.any(scheduler, list, timeout_ms, owner, has_changed)
     end
     came, message, code = core.wait_any(list, 0)
     if came ~= false then return true end
-    came = scheduler:stopping() and "over" or has_changed ~= nil and has_changed()
+    local is_over = scheduler:stopping() or owner.is_interrupted and owner.is_interrupted()
+    came = is_over and "over" or has_changed ~= nil and has_changed()
     return came
   end, timeout_ms, owner)
   return came, message, code

@@ -85,7 +85,7 @@ function Reporter:write(status, state)
   for p = 0, must(topic:partitions()) - 1 do
     list[p + 1] = {
       topic = self.topic, partition = p, topic_id = id, offset = offset_of(self, topic, p, state),
-      metadata = mirror_status.MARK,
+      metadata = mirror_status.MARK, permanent = true,
     }
   end
   if self.role == "source" then measure(topic, list, status) end
@@ -93,12 +93,7 @@ function Reporter:write(status, state)
   local saved = check.copy_with(status, "source_id", self.source_id)
   saved.home = self.home
   list[1].metadata = mirror_status.encode(saved)
-  local before = life.permanent_group
-  life.permanent_group = self.group
-  local ok, done, message, code = pcall(self.commits.put, self.commits, list)
-  life.permanent_group = before
-  if not ok then error(done, 0) end
-  must(done, message, code)
+  must(self.commits:put(list))
 end
 
 return Reporter

@@ -12,7 +12,7 @@ local guard = {}
 local CALLS_PER_SLICE = 256
 
 -- The position of the options.
-local TAKES_CALLBACKS = { table = 2, kv = 2, consumer = 1, append_async = 3 }
+local TAKES_CALLBACKS = { table = 2, kv = 2, consumer = 1, job = 1, append_async = 3 }
 local TARGET = {}
 
 local calls, proxy_classes = 0, {}

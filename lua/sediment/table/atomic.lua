@@ -67,6 +67,8 @@ local function sum_of(a, b)
   return to_integer and to_integer(sum) or sum
 end
 
+atomic.sum = sum_of
+
 ---@param modify sediment.table.modify
 ---@param writer any
 ---@param state table

@@ -17,7 +17,7 @@ kv.TOPIC_CONFIG = {
 
 local OPTIONS = {
   format = true, decode = true, on_change = true, follow = true, ordered = true, offline = true,
-  key_format = true, shared = true,
+  key_format = true, shared = true, coalesce = true,
 }
 
 local function problem_of(given)

@@ -74,6 +74,7 @@ local CHECKS = {
   shared = check_boolean, follow = check_boolean, format = check_format, at = check_at, cache_bytes = check_count,
   decode = check_function, on_change = check_function, index = check_functions,
   snapshot = check_snapshot, schema = check_schema, snapshot_every = check_every,
+  coalesce = check_boolean,                -- Outside a job, each write is a commit of its own.
   key_format = check_format, ordered = check_boolean, offline = check_boolean,
   prefix = function(name, value) return expect("string", name, value) end,
 }

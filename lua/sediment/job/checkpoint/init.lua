@@ -23,6 +23,9 @@ local KEEP_ALIVE_MS = 15000 -- A broker's offsets.retention.minutes is at least 
 -- How old an idle job lets its saved `caught_up` get, where that matters. It is well below the
 -- delete.retention.ms of store:kv.
 local CAUGHT_UP_S = 1200
+local SLOW_MS = 1000
+local SLOW = "saving the checkpoint took %.1f s, which delays each commit; to save only what " ..
+  "changes, keep the state in tables, with exactly_once = true and checkpoint = false"
 
 ---@class sediment.checkpoint: sediment.job.committer
 ---@field notify fun(message: string)
@@ -49,8 +52,9 @@ local CAUGHT_UP_S = 1200
 ---@field edited boolean the script differs from the one that saved the checkpoint
 ---@field unsaved boolean
 ---@field is_touched? boolean the script may have changed its state since the last commit
+---@field is_slow? boolean the job has reported that saving takes long
 ---@field digest? string of the saved state
-local Checkpoint = setmetatable({ saves_state = true }, Committer)
+local Checkpoint = setmetatable({ saves_state = true, resumes_from = "checkpoint" }, Committer)
 Checkpoint.__index = Checkpoint
 
 local function now_ms(self) return self.host.clock.monotonic_ms() end
@@ -90,10 +94,20 @@ local function seek(self, saved)
   end
 end
 
----@param self sediment.checkpoint
+--- As resume.load.
+---@return table? saved, string? reason
+function Checkpoint:load()
+  proposal.settle(self)
+  if self.from ~= nil then return nil, "--from replaces the checkpoint" end
+  return resume.load(self, self.interruption)
+end
+
+---@return string
+function Checkpoint:state_digest() return self.file:digest(roots_of(self)) end
+
 ---@param state table
 ---@param saved? table
-local function restore(self, state, saved)
+function Checkpoint:restore(state, saved)
   local function decode()
     local tables = anchors.emptied(state, assert(saved).anchors)
     self.file:decode(tables)
@@ -119,17 +133,17 @@ end
 
 --- Also replaces the contents of `state`, if there is a usable checkpoint.
 function Checkpoint:begin(state)
-  local script, from, saved = self.script, self.from, nil
-  local reason = "--from replaces the checkpoint" ---@type string?
-  proposal.settle(self)
   self.began, self.backlog = unix_time(self), self.location.inputs()
-  if from == nil then saved, reason = resume.load(self, self.interruption) end
-  restore(self, state, saved)
+  local saved, reason = self:load()
+  local script, from = self.script, self.from
+  self:restore(state, saved)
   local before = saved or {}
   self.budget, self.digest, self.saved_caught_up = Budget.new(now_ms(self)), nil, before.caught_up
   self.caught_up, self.incomplete_log = before.caught_up or self.began, before.incomplete_log
   self.edited = before.digest ~= nil and before.digest ~= script.digest
-  self.resetting = script.on_reset and (before.resetting or reason ~= nil and not saved) or nil
+  local can_reset = script.on_reset
+    or self.windows and self.windows.list[1] and (from ~= nil or before.resetting)
+  self.resetting = can_reset and (before.resetting or reason ~= nil and not saved) or nil
   local is_urgent = reason ~= nil or saved ~= nil and saved.rebuild ~= script.rebuild
   -- Another job that finds nothing to read does not claim the checkpoint; a moved script does.
   self.unsaved = is_urgent or not before.file or self.edited ~= (before.file ~= script.file)
@@ -162,7 +176,7 @@ function Checkpoint:reset(hook)
 end
 
 function Checkpoint:tick(hook)
-  if not (self.digest or self.is_touched) then self.digest = self.file:digest(roots_of(self)) end
+  if not (self.digest or self.is_touched) then self.digest = self:state_digest() end
   hook()
 end
 
@@ -278,9 +292,14 @@ function Checkpoint:write(extra)
       header[#header + 1] = { partitions[0].id, p, is_kept and NEVER or inputs.checked(position) }
     end
   end
+  local began = now_ms(self)
   local digest, message, code = self.file:save(header, { saved }, roots_of(self))
   self.digest = must(digest, message and "cannot save the checkpoint: " .. message, code)
   self.unsaved, self.saved_caught_up = false, self.caught_up
+  local took_ms = now_ms(self) - began
+  if took_ms <= SLOW_MS or self.is_slow then return end
+  self.is_slow = true
+  self.notify(SLOW:format(took_ms / 1000))
 end
 
 --- Unlike a consumer, the reader of a directory does not notice that compaction overtakes it.
@@ -297,7 +316,7 @@ local function has_changed(self)
   if self.needs_caught_up and self.caught_up >= (self.saved_caught_up or 0) + CAUGHT_UP_S then
     return true
   end
-  return not self.digest or self.digest ~= self.file:digest(roots_of(self))
+  return not self.digest or self.digest ~= self:state_digest()
 end
 
 ---@param offsets table<string, table<integer, integer>> they are already in `positions`
@@ -351,18 +370,21 @@ function Checkpoint:open()
   local options, group = self.options, assert(self.options.group)
   self.notify = self.host.notify
   if options.store then
-    self.location = location.of_store(options.store, self.script.reads, group, options)
+    self.location =
+      location.of_store(options.store, self.script.reads, group, options, self.script.checkpoint)
   else
     self.location = location.of_directory(self.source, group, options)
   end
-  self.file = must(core.checkpoint_open(self.location.store, self.location.name))
+  local store = self.location.store
+  self.file = store and must(core.checkpoint_open(store, self.location.name))
   self.group_offsets = self.location.committer and self.location.committer()
 end
 
 function Checkpoint:close()
   if self.group_offsets then self.group_offsets:close() end
   if self.file then self.file:close() end
-  if self.location and self.location.kind ~= "store" then self.location.store:close() end
+  local own_store = self.location and self.location.kind ~= "store" and self.location.store
+  if own_store then own_store:close() end
 end
 
 return Checkpoint

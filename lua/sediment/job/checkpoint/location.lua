@@ -56,8 +56,9 @@ end
 ---@param topics string[]
 ---@param group string
 ---@param given sediment.job.options
+---@param has_file boolean
 ---@return sediment.checkpoint.location
-function location.of_store(store, topics, group, given)
+function location.of_store(store, topics, group, given, has_file)
   local is_cluster = getmetatable(store).__name ~= "sediment.store"
   local self = { kind = "store", store = store, name = group, group = group }
   function self.inputs(names) return inputs.of_store(store, names or topics, is_cluster) end
@@ -78,7 +79,7 @@ function location.of_store(store, topics, group, given)
   if is_cluster then
     local id = must(require("sediment.kafka.core").cluster_id(store))
     self.kind, self.name = "cluster", id .. "\0" .. group
-    self.store = open_state_directory(given.state_dir)
+    self.store = has_file and open_state_directory(given.state_dir)
   end
   return self
 end

@@ -148,7 +148,7 @@ function resume.load(run, interruption)
     "\n  (--from earliest starts over)", code)
   local saved = run.file:decode {}
   run.previous = saved
-  if saved.file and saved.file ~= run.script.file then
+  if saved.file and run.script.file and saved.file ~= run.script.file then
     run.notify(("warning: the checkpoint was written by %s, not by %s; if these are different " ..
       "jobs, give each its own group"):format(saved.file, run.script.file))
   end
@@ -164,5 +164,7 @@ function resume.load(run, interruption)
   adapt(run, saved)
   return saved, reason
 end
+
+resume.changed_log, resume.loss, resume.adapt = changed_log, loss_of, adapt
 
 return resume

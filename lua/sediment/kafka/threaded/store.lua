@@ -66,6 +66,12 @@ function Store:kv(name, options)
   return kv.open(self, name, options, self.scheduler)
 end
 
+-- A script's functions cannot run on a worker thread.
+function Store.job()
+  return nil, "job: not supported on a Kafka cluster under a scheduler; copy the input to a local store with a mirror " ..
+    "(sediment.mirror), and run the job there", "unsupported"
+end
+
 Store.transaction = transaction.method(begin_transaction)
 Store.pending = after(connection.usable, "pending", function(self) return append_async.pending(self.writer) end)
 Store.deliver = after(connection.usable, "deliver", function(self, _, ms) return append_async.deliver(self.writer, ms) end)

@@ -1,0 +1,22 @@
+-- The metrics of the jobs that programs host.
+local function field(name) return function(job) return job[name] end end
+
+-- A process that is killed leaves its status, but not its place in the group.
+local function is_running(job, group)
+  return job.state == "running" and group.members > 0 and 1 or 0
+end
+
+--- Each is { name, type, help, function(job, group) that returns the value or nil }.
+return {
+  { "job_running", "gauge", "1 if a process runs the job.", is_running },
+  { "job_failed", "gauge", "1 if an error has stopped the job.",
+    function(job) return job.state == "failed" and 1 or 0 end },
+  { "job_records_total", "counter", "Records that the current run has committed.",
+    field "records" },
+  { "job_dead_letters_total", "counter", "Of those, the records on which the script failed.",
+    field "dead_letters" },
+  { "job_late_records_total", "counter", "Of those, the records that were late for a window.",
+    field "late" },
+  { "job_warnings", "gauge", "Warnings of the current run.",
+    function(job) return #(job.warnings or {}) end },
+}

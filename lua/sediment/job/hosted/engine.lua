@@ -1,0 +1,254 @@
+-- Runs a job of store:job step by step: it takes the lock, starts the run, and keeps the status.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local ends = require "sediment.job.ends"
+local job_status = require "sediment.local.job_status"
+local new_host = require "sediment.job.hosted.host"
+local runner = require "sediment.job.runner"
+
+local must = check.or_throw
+
+local STANDBY_MS, AWAITED_MS, REPORT_MS, WARNINGS_MAX = 250, 10, 1000, 10
+local FROM_APPLIED = "the option from was applied at an earlier start, so the job resumes"
+
+---@class sediment.job.engine: sediment.service.engine
+---@field script table
+---@field options sediment.job.options
+---@field store any the program's
+---@field life table of that
+---@field now fun(): integer its clock
+---@field scheduler sediment.scheduler
+---@field connect? fun(): any, string?, string? on a cluster: returns the store that the run uses
+---@field stats table
+---@field lock any
+---@field run? sediment.job.run
+---@field goal? sediment.job.offsets of the current pass
+---@field passes integer
+---@field completed integer
+---@field notices string[]
+---@field applied_from? string
+---@field has_stood_by? boolean
+---@field published? { text: string, state: string, from: string?, at: integer }
+local Engine = {}
+Engine.__index = Engine
+
+-- The runner's advice names the command's flags.
+local function in_library_terms(message)
+  return (message:gsub("%-%-keep%-state", "keep_state = true")
+    :gsub("%-%-from (%l+est)", 'from = "%1"'):gsub("%-%-from", "the option from")
+    :gsub("%-%-state%-dir", "state_dir"))
+end
+
+---@param message string
+function Engine:notify(message)
+  message = in_library_terms(message)
+  table.insert(self.notices, message)
+  local warning, old = message:match "^warning: (.*)", self.stats.warnings
+  if not warning then return end
+  self.stats.warnings = table.move(old, math.max(1, #old - WARNINGS_MAX + 2), #old, 1, {})
+  table.insert(self.stats.warnings, warning)
+end
+
+local function set_state(self, state, message, code)
+  local stats = self.stats
+  if message and state ~= "standby" and state ~= stats.state then
+    table.insert(self.notices, message .. (state == "failed" and "; stopped" or "; retrying"))
+  end
+  stats.state, stats.error, stats.code = state, message, code
+end
+
+local function publish(self)
+  if not self.lock then return end
+  local last, state, now = self.published or {}, self.stats.state, core.monotonic_ms()
+  local is_urgent = last.state ~= state or last.from ~= self.applied_from
+  if not is_urgent and now - last.at < REPORT_MS then return end
+  local text = job_status.encode(check.copy_with(self.stats, "from", self.applied_from))
+  if text ~= last.text then
+    must(job_status.write(self.store, self.script.group, text, is_urgent))
+  end
+  self.published = { text = text, state = state, from = self.applied_from, at = now }
+end
+
+local function unlock(self)
+  if self.lock then self.lock:close() end
+  if self.life.on_close then self.life.on_close[self] = nil end
+  self.lock, self.published = nil, nil
+end
+
+local function end_run(self)
+  local run, store = self.run, self.options.store
+  if run then
+    for name, count in pairs(run.committed) do self.stats[name] = count end
+    pcall(run.close, run)
+  end
+  self.run, self.options.store = nil, self.store
+  if store ~= self.store then pcall(store.close, store) end
+end
+
+-- The locks would otherwise keep the store open until the job is collected.
+local function on_store_close(self)
+  if self.run and self.run.committer.file then self.run.committer.file:close() end
+  unlock(self)
+end
+
+-- ---- starting ----
+
+local function input_topics(self)
+  local topics = {}
+  for _, name in ipairs(self.script.reads) do topics[name] = must(self.store:topic(name)) end
+  return topics
+end
+
+local function stand_by(self, status, message)
+  local has_failed = status and status.state == "failed"
+  self.has_stood_by = true
+  set_state(self, "standby", has_failed and status.error or message,
+    has_failed and status.code or nil)
+end
+
+-- Returns whether this process runs the job.
+local function lead(self)
+  if self.connect or self.lock then return true end
+  local lock, message, code = core.checkpoint_open(self.store, "\0job " .. self.script.group)
+  self.lock = code ~= "busy" and must(lock, message, code) or nil
+  local status = must(job_status.all(self.store))[self.script.group]
+  if not lock then return stand_by(self, status) end
+  self.applied_from = status and status.from
+  self.life.on_close = self.life.on_close or setmetatable({}, { __mode = "k" })
+  self.life.on_close[self] = on_store_close
+  return true
+end
+
+local function text_of(from)
+  if type(from) == "table" then return ("@%.0f"):format(from.time) end
+  return type(from) == "number" and ("%.0f"):format(from) or from
+end
+
+-- Every worker passes the same options, and a takeover must not move the job again.
+local function options_of(self)
+  local from = text_of(self.options.from)
+  local may_take_over = self.has_stood_by or self.scheduler ~= Scheduler.blocking
+  if not (from and may_take_over and from == self.applied_from) then return self.options end
+  self:notify(FROM_APPLIED)
+  return check.copy_with(self.options, "from")
+end
+
+local function start(self)
+  if not lead(self) then return end
+  local _, message, code = check.catch(input_topics, self)
+  -- In the background, another worker or a mirror may be about to create the input.
+  if code == "unknown_topic" and self.scheduler ~= Scheduler.blocking then
+    return set_state(self, "retrying", message, code)
+  end
+  if self.connect then self.options.store = must(self.connect()) end
+  local run
+  run, message, code = runner.open(self.script, options_of(self), new_host(self))
+  if code == "busy" then -- `sediment run` has the group.
+    end_run(self)
+    unlock(self)
+    return stand_by(self, nil, message)
+  end
+  self.run = must(run, message, code)
+  self.run.source.consumer.backend.is_interrupted = function()
+    return self.is_wanted or self.is_stopping
+  end
+  must(self.run:begin())
+  self.applied_from = text_of(self.options.from)
+  set_state(self, "running")
+  publish(self)
+end
+
+-- ---- steps ----
+
+-- A standby, or one member of a cluster's group, learns of the other partitions from the commits.
+local function has_reached(self, goal)
+  local run = self.run
+  if run and not run:is_settled() then return false end
+  local positions = run and must(run.source:positions()) or {}
+  if ends.reached(goal, positions) then return true end
+  if run and not run.source.group then return false end
+  return ends.reached(goal, ends.with_commits(self.store, self.script.group, positions))
+end
+
+local function work(self, is_awaited, until_ms)
+  if not self.run then start(self) end
+  local run, is_new = self.run, is_awaited and not self.goal
+  if is_new then
+    local topics = run and run.source.topics or check.catch(input_topics, self)
+    self.goal, self.passes = topics and ends.of(topics), self.passes + (topics and 1 or 0)
+  end
+  if run then must(run:step(until_ms, is_new and 1 or self.goal and AWAITED_MS)) end
+  if self.goal and has_reached(self, self.goal) then
+    if run then must(run:commit()) end
+    if not run or run:is_settled() then self.goal, self.completed = nil, self.passes end
+  end
+  return run and 0 or is_awaited and AWAITED_MS or STANDBY_MS
+end
+
+local function fail(self, raised)
+  local code = type(raised) == "table" and raised.code
+  local message = code and raised.message or check.bare(tostring(raised))
+  end_run(self)
+  if self.life.closed then return set_state(self, "stopped") end
+  set_state(self, "failed", code == "script" and message or in_library_terms(message),
+    code == "usage" and "policy" or code or "io")
+end
+
+-- A cluster is asked for the lag only when the program gets control again.
+local function measure(self, is_resting)
+  for name, count in pairs(self.run.committed) do self.stats[name] = count end
+  local now = core.monotonic_ms()
+  if not is_resting and (self.connect or now < (self.measure_at or 0)) then return end
+  self.stats.lag, self.measure_at = self.run:lag(), now + STANDBY_MS
+end
+
+-- In the background, a failed job keeps its lock, so that the other workers do not fail in turn.
+local function perform(self, f, ...)
+  local ok, delay_ms, completed = true, nil, self.completed ---@type boolean, any, integer
+  if self.stats.state ~= "failed" then ok, delay_ms = pcall(f, self, ...) end
+  if not ok then fail(self, delay_ms) end
+  if self.run then pcall(measure, self, f ~= work or completed ~= self.completed) end
+  if self.published and (f ~= work or completed ~= self.completed) then self.published.at = 0 end
+  pcall(publish, self) -- The next step tries again.
+  if self.stats.state == "failed" and self.scheduler == Scheduler.blocking then unlock(self) end
+  local notices = self.notices
+  self.notices = {}
+  return {
+    stats = check.copy_with(self.stats, "name"), delay_ms = ok and delay_ms or REPORT_MS,
+    notices = notices, passes = self.passes, completed = self.completed,
+  }
+end
+
+function Engine:step(is_awaited, until_ms)
+  self.is_wanted = false
+  return perform(self, work, is_awaited, until_ms)
+end
+
+function Engine:rest()
+  return perform(self, function()
+    if self.run then must(self.run:commit()) end
+    return 0
+  end)
+end
+
+function Engine:close()
+  self.is_stopping = true
+  local step = perform(self, function()
+    if self.run and not self.life.closed then must(self.run:finish()) end
+    end_run(self)
+    set_state(self, "stopped")
+  end)
+  unlock(self)
+  return step
+end
+
+---@param fields table the first fields of the class, up to `connect`
+---@return sediment.job.engine
+function Engine.new(fields)
+  fields.stats = { state = "standby", records = 0, dead_letters = 0, late = 0, warnings = {} }
+  fields.notices, fields.passes, fields.completed = {}, 0, 0
+  return setmetatable(fields, Engine)
+end
+
+return Engine

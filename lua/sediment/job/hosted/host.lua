@@ -1,0 +1,49 @@
+-- What job/runner.lua needs from a program that hosts a job. Unlike the command's host, it leaves
+-- the process's signals, files and hooks alone.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local pending = require "sediment.base.pending"
+
+local SLICE_MS = 4
+
+local function nothing() end
+local function succeed() return true end
+
+local NO_PROGRESS = { add_many = nothing, tick = nothing, erase = nothing }
+
+local function describe(record)
+  local key = record.key and check.shown(record.key):gsub("%c", "?") or "none"
+  return ("%s-%d@%.0f, key %s"):format(record.topic, record.partition, record.offset, key)
+end
+
+-- A script's own coroutine must not get the scheduler's yields.
+local function new_pace(scheduler)
+  local thread, resumed_ms = coroutine.running(), 0
+  return function()
+    if core.monotonic_ms() - resumed_ms < SLICE_MS or coroutine.running() ~= thread then return end
+    if scheduler:can_yield() then scheduler:sleep(1) end
+    resumed_ms = core.monotonic_ms()
+  end
+end
+
+--- Call it in the coroutine that runs the job.
+---@param engine sediment.job.engine
+---@return sediment.job.host
+return function(engine)
+  local scheduler, life = engine.scheduler, engine.life
+  local is_scheduled = scheduler ~= Scheduler.blocking
+  -- An exactly-once job has its own appends in its outbox.
+  local function reports() return not engine.script.exactly_once and life.reports or nil end
+  local known = pending.failures(reports())
+  return {
+    clock = { monotonic_ms = core.monotonic_ms, wall_ms = engine.now },
+    should_stop = function() return engine.is_stopping or life.closed or scheduler:stopping() end,
+    notify = function(message) engine:notify(message) end,
+    confirm_appends = function() return pending.confirm(reports(), known) end,
+    has_failed_append = function() return reports() and life.reports.unconfirmed end,
+    flush_output = succeed, output_failure = nothing, on_moved = nothing, describe = describe,
+    progress = function() return NO_PROGRESS end,
+    slice_ms = is_scheduled and SLICE_MS or nil, pace = is_scheduled and new_pace(scheduler) or nil,
+  }
+end

@@ -1,0 +1,135 @@
+-- store:job, which docs/jobs.md describes: its arguments and its topics.
+local Engine = require "sediment.job.hosted.engine"
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local cluster_configs = require "sediment.base.cluster_configs"
+local consumer_options = require "sediment.consumer.options"
+local core = require "sediment.core"
+local job_script = require "sediment.job.script"
+local service = require "sediment.scheduler.service"
+local tasks = require "sediment.scheduler.tasks"
+local tiering = require "sediment.admin.tiering"
+local usage = require "sediment.base.usage"
+
+local hosted = {}
+
+local Job = service.class "job"
+
+function Job:__tostring() return ("sediment.job (%s)"):format(self.name) end
+
+local OPTIONS = { from = true, keep_state = "boolean", state_dir = "string" }
+local GROUP_MAX = 32000
+local NO_CHECKPOINTS = "job: saving a checkpoint would block the scheduler; keep the state in " ..
+  "tables, with exactly_once = true and checkpoint = false"
+local DIFFERS = "topic '%s' differs from the script's definition in %s, and is left as it is"
+
+--- What differs between a local store and a cluster.
+---@class sediment.job.backend
+---@field life table
+---@field now fun(): integer
+---@field read_configs function as cluster_configs.read_locally
+---@field define_topic function as store:topic
+---@field handle? table the program's object, if that is not the store itself
+---@field connect? fun(script: table, options: table): any, string?, string? see the engine
+
+local function take_script(given, read_configs)
+  if type(given) ~= "table" then usage.reject("job", 1, "table expected, got " .. type(given)) end
+  local info = type(given.on_record) == "function" and debug.getinfo(given.on_record, "S")
+  local script, problem = job_script.new(given, info and info.short_src or "script",
+    { configs = read_configs })
+  if not script then return usage.reject("job", 1, assert(problem)) end
+  if not script.group or script.group == "" or #script.group > GROUP_MAX then
+    usage.reject("job", 1, "group: a name expected, got " .. check.shown(script.group))
+  end
+  if not script.reads[1] then usage.reject("job", 1, job_script.NO_INPUT) end
+  -- Its text is unknown, so a checkpoint takes it for edited in every run.
+  script.source, script.digest = "", core.random_id()
+  return script
+end
+
+local function take_options(given, script)
+  if given == nil then given = {} end
+  usage.check_options("job", 2, given, OPTIONS)
+  local ok, from = true, nil
+  if given.from ~= nil and check.keyword(given.from) ~= "committed" then
+    ok, from = pcall(consumer_options.target, given.from)
+  end
+  if not ok then usage.reject("job", 2, "from: " .. tostring(from):match "'seek' %((.*)%)$") end
+  if given.keep_state and (from or not (script.checkpoint or script.exactly_once)) then
+    usage.reject("job", 2, "keep_state requires checkpoint or exactly_once, and excludes from")
+  end
+  return {
+    group = script.group, follow = true, from = from, keep_state = given.keep_state,
+    state_dir = given.state_dir,
+  }
+end
+
+local function difference(topic, definition)
+  local config, count = topic:config() or definition.config, definition.partitions
+  if count and count ~= topic:partitions() then return "partitions" end
+  for name, value in pairs(definition.config) do
+    if config[name] ~= value then return name end
+  end
+end
+
+local function create_topics(engine, define)
+  for _, definition in ipairs(engine.script.definitions) do
+    local topic, message, code = engine.store:topic(definition.name)
+    local differs = topic and difference(topic, definition)
+    if differs then engine:notify(DIFFERS:format(definition.name, differs)) end
+    if code == "unknown_topic" then
+      topic, message, code =
+        usage.relay("job", pcall(define, engine.store, definition.name, definition.given))
+    end
+    if not topic then return nil, message, code end
+  end
+  return true
+end
+
+---@param store any
+---@param given table the script
+---@param given_options? sediment.job_options
+---@param backend sediment.job.backend
+---@return sediment.job?, string?, string?
+function hosted.open(store, given, given_options, backend)
+  local script, life = assert(take_script(given, backend.read_configs)), backend.life
+  local options, scheduler = take_options(given_options, script), Scheduler.of(life)
+  if script.checkpoint and scheduler ~= Scheduler.blocking then
+    return nil, NO_CHECKPOINTS, "unsupported"
+  end
+  options.store, options.script_store = store, backend.handle
+  local engine = Engine.new {
+    script = script, options = options, store = store, life = life, now = backend.now,
+    scheduler = scheduler,
+    connect = backend.connect and function() return backend.connect(script, options) end,
+  }
+  local done, message, code = create_topics(engine, backend.define_topic)
+  if not done then return nil, message, code end
+  return service.start(setmetatable({
+    name = script.group, label = "job " .. check.shown(script.group), engine = engine,
+    scheduler = scheduler, is_orphaned = function() return life.closed end,
+  }, Job), engine.stats)
+end
+
+--- store:job of a local store.
+---@param store any
+---@param script table
+---@param options? sediment.job_options
+---@param handle? table
+---@return sediment.job?, string?, string?
+function hosted.open_local(store, script, options, handle)
+  check.store(store, "job")
+  local function is_tiered() return tiering.of(store) ~= nil end
+  return hosted.open(store, script, options, {
+    life = core.life(store), now = function() return core.now(store) end, handle = handle,
+    read_configs = function(configs) return cluster_configs.read_locally(configs, is_tiered) end,
+    define_topic = tasks.define_topic,
+  })
+end
+
+--- store:window of every store but that of an exactly-once job.
+function hosted.no_window()
+  usage.raise "window: call it on the store that init gets in a job with exactly_once = true"
+end
+
+return hosted

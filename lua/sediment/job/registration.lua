@@ -1,0 +1,73 @@
+-- Records which topics a job without a checkpoint has read and written. Its offsets can expire, or
+-- be deleted with its group or its input, and it must then not take the next run for its first.
+-- Failures are raised as error objects.
+local check = require "sediment.base.check"
+local job_topic = require "sediment.base.job_topic"
+local output_warnings = require "sediment.job.output_warnings"
+local tasks = require "sediment.scheduler.tasks"
+
+local must = check.or_throw
+
+local DENIED = "warning: without access to topic %s, the job cannot detect expired offsets: %s"
+local LOST = "its offsets in topic '%s' are gone, but its output topic '%s' has records; " ..
+  "the group was deleted or has expired, or that input was recreated"
+
+---@class sediment.job.registration
+---@field run sediment.job.stateless
+---@field key string
+---@field topic? sediment.topic
+---@field text string the inputs and the outputs
+local Registration = {}
+Registration.__index = Registration
+
+local function if_permitted(self, f)
+  local _, message, code = check.catch(f)
+  if code ~= "unauthorized" and code ~= "policy" then return must(nil, message, code) end
+  self.topic = nil
+  self.run.notify(DENIED:format(job_topic.NAME, message))
+end
+
+---@param run sediment.job.stateless
+---@return sediment.job.registration
+function Registration.open(run)
+  local store = run.options.store
+  local self = { run = run, key = "topics/" .. run.options.group, text = " " }
+  if_permitted(self, function()
+    local define = run.cluster and store.topic or tasks.define_topic
+    self.topic = store:topic(job_topic.NAME)
+      or must(define(store, job_topic.NAME, job_topic.CONFIG))
+    for _, key, value in self.topic:records { partition = 0 } do
+      if key == self.key then self.text = value or " " end
+    end
+  end)
+  return setmetatable(self, Registration)
+end
+
+--- Returns why the job would repeat its output if it read a topic from its start, or nil.
+---@param input string a topic for which the group has no commits
+---@return string?
+function Registration:objection(input)
+  local inputs, outputs = self.text:match "^(%S*) ?(%S*)"
+  if not ("," .. inputs .. ","):find("," .. input .. ",", 1, true) then return nil end
+  for name in outputs:gmatch "[^,]+" do
+    local topic, message, code = self.run.options.store:topic(name)
+    local is_used = code ~= "unknown_topic"
+      and output_warnings.may_have_records(must(topic, message, code), self.run.cluster)
+    if is_used then return LOST:format(input, name) end
+  end
+end
+
+--- Call it once the group has commits for all inputs.
+function Registration:update()
+  local outputs = {}
+  for name in pairs(self.run.history.outputs) do outputs[#outputs + 1] = name end
+  table.sort(outputs)
+  local text = table.concat(self.run.script.reads, ",") .. " " .. table.concat(outputs, ",")
+  if text == self.text or not self.topic then return end
+  if_permitted(self, function()
+    must(self.run:append_durably(self.topic, self.key, text))
+    self.text = text
+  end)
+end
+
+return Registration

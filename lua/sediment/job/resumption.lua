@@ -1,0 +1,129 @@
+-- Decides whether a job without a checkpoint resumes from its group's commits, starts again, or
+-- must stop. Its tables are cleared unasked only if the log can rebuild them. Failures are raised
+-- as error objects.
+local history = require "sediment.job.history"
+local inputs = require "sediment.job.checkpoint.inputs"
+local job_commit = require "sediment.base.job_commit"
+local must = require("sediment.base.check").or_throw
+local resume = require "sediment.job.checkpoint.resume"
+
+local resumption = {}
+
+local STOP = [[
+the job cannot continue as one uninterrupted run: %s
+  its tables are unchanged; choose one:
+    --keep-state     continues with the tables as they are
+    --from earliest  empties the windows, calls on_reset, and writes all the output again]]
+local MOVED = "warning: `groups --seek` has moved the job; its tables and its output are " ..
+  "unchanged, so records that it reads again count twice"
+local UNCHECKED = "warning: release 0.3.0 made the last commit; if its checkpoint has a state, " ..
+  "the job continues without that"
+local HAD_STATE = "its state is in a checkpoint, but the script now has checkpoint = false"
+
+--- Raises because neither resuming nor starting again is safe.
+---@param reason string
+function resumption.stop(reason) must(nil, STOP:format(reason), "policy") end
+
+-- A topic that the script no longer reads keeps an older commit.
+local function newest_of(commits)
+  local newest
+  for _, partitions in pairs(commits) do
+    for _, each in pairs(partitions) do
+      local commit = job_commit.parse(each.metadata)
+      if commit and (not newest or (commit.serial or 0) > (newest.serial or 0)) then
+        newest = commit
+      end
+    end
+  end
+  return newest or {}
+end
+
+local function byte_of(digits) return string.char(tonumber(digits, 16)) end
+
+local function position_of(committed, commit)
+  local offset, digest = (commit.witness or ""):match "^(%d+):(%w+)$"
+  return {
+    offset = committed.offset, floor = commit.floor or committed.purge_floor or -1,
+    first = commit.start or commit.first, id = commit.id and commit.id:gsub("%x%x", byte_of),
+    witness = offset and { offset = tonumber(offset), digest = digest },
+  }
+end
+
+-- Returns what a checkpoint's metadata would say, and whether the group was moved.
+local function saved_of(run, commits, last)
+  local saved, is_moved = { positions = {}, history = history.new(true) }, false
+  for _, input in ipairs(run.backlog) do
+    local committed = (commits[input.topic] or {})[input.partition]
+    local commit = committed and (job_commit.parse(committed.metadata) or {})
+    if commit and (commit.serial or math.huge) >= (last.epoch or 0) then
+      saved.positions[input.topic] = saved.positions[input.topic] or {}
+      saved.positions[input.topic][input.partition] = position_of(committed, commit)
+      is_moved = is_moved or committed.metadata == job_commit.MOVED
+    end
+  end
+  history.merge(saved.history, last)
+  saved.history.tracked, saved.caught_up = true, last.time or run.began
+  saved.resetting, saved.incomplete_log, saved.last = last.resetting, last.incomplete, last
+  return saved, is_moved
+end
+
+local function is_at_start(run, saved)
+  for _, input in ipairs(run.backlog) do
+    local position = inputs.position(saved.positions, input)
+    if position and position.offset > input.start then return false end
+  end
+  return true
+end
+
+local function had_state(run, last)
+  if last.serial or last.state then return last.first ~= nil or last.erased end
+  if not (run.file and run.file:load()) then return last.token and run.notify(UNCHECKED) end
+  run.file:decode {}
+  return not run.is_empty(run.file:decode {})
+end
+
+local function lost_offsets(run, commits)
+  for _, topic in ipairs(run.script.reads) do
+    local reason = not commits[topic] and run.registration:objection(topic)
+    if reason then return reason end
+  end
+end
+
+--- As resume.load. It also sets the run's `serial` and `epoch`.
+---@param run sediment.job.stateless
+---@return table? saved
+---@return string? reason
+function resumption.load(run)
+  local commits = run.location.commits()
+  local last = newest_of(commits)
+  local saved, is_moved = saved_of(run, commits, last)
+  run.serial, run.epoch, run.previous = last.serial or 0, last.epoch, saved
+  if run.from ~= nil then return nil, "--from moves the job" end
+  if is_moved and is_at_start(run, saved) then
+    run.from = "earliest"
+    return nil, "`groups --seek` has moved the job to the log start"
+  end
+  if is_moved then run.notify(MOVED) end
+  local lost = lost_offsets(run, commits)
+  if not (lost or next(commits)) then return nil, run.interruption end
+  local has_new_schema = last.serial and last.schema ~= run.schema
+  local reason = lost or has_new_schema and "the script's schema has changed"
+    or had_state(run, last) and HAD_STATE
+    or resume.changed_log(saved, run.backlog, run.began) or run.interruption
+  if not reason then return saved end
+  local loss = resume.loss(run, saved)
+  if run.options.keep_state then
+    saved.incomplete_log = (lost or loss) and true
+    resume.adapt(run, saved)
+    return saved, reason
+  end
+  if lost then resumption.stop(lost) end
+  if not run.script.on_reset then resumption.stop(reason .. ", and it has no on_reset") end
+  if loss and not has_new_schema then
+    resumption.stop(reason .. ", and the log cannot rebuild its tables: " .. loss)
+  end
+  if loss then run.notify("warning: the new state is incomplete: " .. loss) end
+  return nil, reason
+end
+
+return resumption

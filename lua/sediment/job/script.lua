@@ -1,0 +1,220 @@
+-- Checks the table that describes a job, and calls its functions.
+local check = require "sediment.base.check"
+local cluster_configs = require "sediment.base.cluster_configs"
+local core = require "sediment.core"
+local offsets = require "sediment.local.offsets"
+local records = require "sediment.format.records"
+
+local script = {}
+
+local Script = {}
+Script.__index = Script
+
+-- ---- calling ----
+
+local function message_of(raised)
+  if type(raised) == "string" then return raised end
+  local meta = type(raised) == "table" and getmetatable(raised)
+  if meta and meta.__tostring or type(raised) == "number" then return tostring(raised) end
+  return "an error that is a " .. type(raised)
+end
+
+--- Returns a handler for xpcall, which adds the line of the innermost of the script's functions.
+---@param chunk string the script's name, as Lua's messages have it
+---@return fun(raised: any): string
+function script.handler(chunk)
+  return function(raised)
+    local message = check.bare(message_of(raised))
+    if message:sub(1, #chunk + 1) == chunk .. ":" then return message end
+    for level = 2, math.huge do
+      local info = debug.getinfo(level, "Sl")
+      if not info then break end
+      if (info.source == "@" .. chunk or info.short_src == chunk) and info.currentline > 0 then
+        return ("%s:%d: %s"):format(chunk, info.currentline, message)
+      end
+    end
+    return chunk .. ": " .. message
+  end
+end
+
+--- Returns true and the function's result, or nil, message, "script" if it raises an error.
+---@param self table
+---@param f function
+---@return true?, any, string?
+function Script.call(self, f, ...)
+  local ok, result = xpcall(f, self.handler, ...)
+  if ok then return true, result end
+  return nil, result, "script"
+end
+
+-- ---- definitions ----
+
+--- How the configs of topics are read.
+---@class sediment.job.readers
+---@field configs? function as cluster_configs.read_locally, which is the default
+---@field policy? fun(configs: table): table?, any separates the file of a policy script from them
+
+local function definition_of(name, given, readers)
+  local configs, policy = given, nil
+  if readers.policy then configs, policy = readers.policy(given) end
+  if not configs then return nil, policy end
+  local ok, config, partitions, replication, usable, ignored =
+    pcall(readers.configs or cluster_configs.read_locally, configs)
+  if not ok then return nil, check.bare(config) end
+  return {
+    name = name, config = config, partitions = partitions, replication = replication,
+    given = usable or configs, policy = policy, ignored = ignored,
+  }
+end
+
+--- Checks the configs of topics, and returns their definitions in the order of their names.
+---@param topics table<any, any>
+---@param readers sediment.job.readers
+---@return table[]? definitions, string? message
+function script.definitions(topics, readers)
+  local list = {}
+  for name, given in pairs(topics) do
+    if type(name) ~= "string" then
+      return nil, ("topic names must be strings, got a %s"):format(type(name))
+    elseif type(given) ~= "table" then
+      return nil, ("topic '%s': a table of configs expected, got %s"):format(name, type(given))
+    elseif name == offsets.TOPIC then
+      return nil, ("topic '%s': the name is reserved for internal use"):format(name)
+    end
+    local legal, why = core.check_topic_name(name)
+    if not legal then return nil, why end
+    local definition, message = definition_of(name, given, readers)
+    if not definition then return nil, ("topic '%s': %s"):format(name, message) end
+    list[#list + 1] = definition
+  end
+  table.sort(list, function(a, b) return a.name < b.name end)
+  return list
+end
+
+-- ---- fields ----
+
+local FIELDS = {
+  topics = "table", from = "table", group = "string", key = "function", init = "function",
+  on_record = "function", on_done = "function", commit_every = "number", dead_letter = "string",
+  on_corrupt = "function", isolation = "word", checkpoint = "boolean", schema = "string",
+  rebuild = "boolean", order = "word", idle_ms = "number", on_tick = "function", tick_ms = "number",
+  on_commit = "function", on_reset = "function", exactly_once = "boolean", key_format = "format",
+  format = "format",
+}
+local WORDS = {
+  commit_every = { [false] = "false" }, on_corrupt = { fail = '"fail"', skip = '"skip"' },
+  isolation = { committed = '"committed"', uncommitted = '"uncommitted"' },
+  order = { timestamp = '"timestamp"' },
+}
+
+local function field_names()
+  local names = {}
+  for name in pairs(FIELDS) do names[#names + 1] = name end
+  table.sort(names)
+  return table.concat(names, ", ")
+end
+
+local function field_problem(name, value)
+  local is, words = FIELDS[name], WORDS[name]
+  if not is then
+    return ("unknown field '%s'; the fields are %s"):format(tostring(name), field_names())
+  end
+  if type(value) == is or is == "format" or words and words[value] then return nil end
+  local may = { is ~= "word" and is or nil }
+  for _, word in pairs(words or {}) do may[#may + 1] = word end
+  table.sort(may)
+  return ("%s: %s expected, got %s"):format(name, table.concat(may, " or "), check.shown(value))
+end
+
+local function problem_of(given)
+  for name, value in pairs(given) do
+    local problem = field_problem(name, value)
+    if problem then return problem end
+  end
+  if not given.on_record then return "on_record: function expected, got nil" end
+  if given.key and given.exactly_once and not given.checkpoint then
+    return "key: with checkpoint = false there is no state to select; use a table"
+  end
+  for _, name in ipairs(given.checkpoint == nil and { "schema", "rebuild", "on_reset" } or {}) do
+    if given[name] ~= nil then return name .. ": requires checkpoint = true" end
+  end
+  local every = given.commit_every
+  if every and (every < 1 or every % 1 ~= 0) then
+    return "commit_every: an integer of 1 or more, or false, expected"
+  end
+  if given.idle_ms and not given.order then return 'idle_ms: requires order = "timestamp"' end
+  if given.tick_ms and not given.on_tick then return "tick_ms: requires on_tick" end
+  for name, least in pairs { idle_ms = 0, tick_ms = 1 } do
+    local ms = given[name]
+    if ms and not (check.whole(ms) and ms >= least) then
+      return ("%s: an integer of %d or more expected"):format(name, least)
+    end
+  end
+end
+
+local function names_in(list, what)
+  local names = {}
+  for i, name in ipairs(list) do
+    if type(name) ~= "string" then
+      return nil, ("%s: [%d]: a topic's name expected, got %s"):format(what, i, check.shown(name))
+    end
+    names[i] = name
+  end
+  return names
+end
+
+-- What is read: `from`, or else all of `topics` but the one for dead letters.
+local function to_read(given, names, definitions)
+  local list, seen = {}, {}
+  local function add(name)
+    if not seen[name] then list[#list + 1], seen[name] = name, true end
+  end
+  local from, message = names_in(given.from or names, "from")
+  if not from then return nil, message end
+  for _, name in ipairs(from) do
+    if given.from or name ~= given.dead_letter then add(name) end
+  end
+  for _, d in ipairs(given.from and {} or definitions) do
+    if d.name ~= given.dead_letter then add(d.name) end
+  end
+  if seen[given.dead_letter] then return nil, "dead_letter: must not be an input topic" end
+  if given.dead_letter == offsets.TOPIC then
+    return nil, "dead_letter: must not be the consumer offsets topic"
+  end
+  return list
+end
+
+local function take_topics(self, readers)
+  local names, message = names_in(self.topics or {}, "topics")
+  if not names then return message end
+  local defined = {}
+  for name, config in pairs(self.topics or {}) do
+    if type(name) == "string" then defined[name] = config end
+  end
+  self.definitions, message = script.definitions(defined, readers)
+  if self.definitions then self.reads, message = to_read(self, names, self.definitions) end
+  return message or records.problem(self, self.reads)
+end
+
+script.NO_INPUT = "no input topic: set topics or from to a topic other than dead_letter"
+
+--- Returns the fields with their defaults, the `definitions` of topics, and the input as `reads`.
+---@param given table it is not changed
+---@param chunk string
+---@param readers sediment.job.readers
+---@return table? script, string? message
+function script.new(given, chunk, readers)
+  local self = {}
+  for name in pairs(FIELDS) do self[name] = given[name] end -- It may inherit some.
+  for name, value in pairs(given) do self[name] = value end
+  if check.whole(self.schema) then self.schema = core.key(self.schema) end
+  if self.exactly_once and self.checkpoint == nil then self.checkpoint = true end
+  local problem = problem_of(self) or take_topics(self, readers)
+  if problem then return nil, problem end
+  self.chunk, self.handler, self.has_commit_every = chunk, script.handler(chunk), true
+  if self.commit_every == nil then self.commit_every, self.has_commit_every = 1000, false end
+  self.idle_ms, self.tick_ms = math.floor(self.idle_ms or 500), math.floor(self.tick_ms or 1000)
+  return setmetatable(self, Script)
+end
+
+return script

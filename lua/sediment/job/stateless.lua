@@ -1,0 +1,109 @@
+-- The committer for `exactly_once = true, checkpoint = false`. The job's tables and its group's
+-- commits are all that it has, so one transaction saves everything. Failures are raised as error
+-- objects.
+local Once = require "sediment.job.once"
+local Registration = require "sediment.job.registration"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local resumption = require "sediment.job.resumption"
+local waits = require "sediment.local.waits"
+
+local must = check.or_throw
+
+local INTERVAL_MS = 100 -- Each commit syncs, and coalescing gains from larger ones.
+local FULL = 1024 * 1024 -- The writes take about five times as much memory.
+local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be written; " ..
+  "keep the value in a table of store:kv"
+
+---@class sediment.job.stateless: sediment.job.once
+---@field registration sediment.job.registration
+---@field schema string a digest of the script's
+---@field serial integer of the last commit
+---@field epoch? integer of the first commit since the job last started again
+---@field committed_at integer
+local Stateless = setmetatable({ undoes_records = true, resumes_from = "commit" }, Once)
+Stateless.__index = Stateless
+
+function Stateless:open()
+  Once.open(self)
+  self.outbox.owns_tables = true
+  if self.script.commit_every then self.full, self.least_full = FULL, FULL end
+  self.schema = core.digest("", { { value = self.script.schema or "" } })
+  self.registration, self.committed_at = Registration.open(self), self.host.clock.monotonic_ms()
+end
+
+-- ---- the state ----
+
+function Stateless:new_state()
+  return setmetatable({}, { __newindex = function() self.outbox:fail(NO_STATE) end })
+end
+
+function Stateless:restore(state) self.roots = { state } end
+function Stateless.fingerprint() return "" end
+function Stateless.state_digest() return "" end
+
+Stateless.load = resumption.load
+
+function Stateless:resume(saved)
+  local last = saved and saved.last or {}
+  self:forget_commits(saved)
+  if not saved then self.epoch = self.serial + 1 end
+  if not self.resetting then self.own:merge(last.own) end
+  self.is_done, self.digest, self.unsaved = last.done or false, "", true
+  self.lacks_commits = not (saved or self.from ~= nil or self.resetting)
+  self:resume_output(saved ~= nil)
+end
+
+-- ---- commits ----
+
+function Stateless:may_commit()
+  return self.script.has_commit_every
+    or self.host.clock.monotonic_ms() - self.committed_at >= INTERVAL_MS
+end
+
+local function hex(byte) return ("%02x"):format(byte:byte()) end
+
+function Stateless:describe(commit, position)
+  local witness = position.witness
+  commit.state, commit.script, commit.schema = nil, nil, self.schema
+  commit.serial, commit.epoch, commit.time = self.serial, self.epoch, self.caught_up
+  commit.resetting, commit.incomplete = self.resetting, self.incomplete_log
+  commit.id = position.id and position.id:gsub(".", hex)
+  commit.witness = witness and ("%.0f:%s"):format(witness.offset, witness.digest)
+end
+
+-- The output must not outlive its input in a power failure.
+local function flush_inputs(self)
+  for name, topic in pairs(self.source.topics) do
+    for p, position in pairs(self.positions[name]) do
+      if position.flushed ~= position.offset then must(waits.flush(topic, p)) end
+      position.flushed = position.offset
+    end
+  end
+end
+
+function Stateless:persist(_, transact)
+  must(nil, next(self.roots[1]) ~= nil and NO_STATE or nil, "script") -- rawset has no hook.
+  if not self.cluster then flush_inputs(self) end
+  self.serial = self.serial + 1
+  transact("none")
+  self.unsaved, self.saved_caught_up = false, self.caught_up
+  self.committed_at = self.host.clock.monotonic_ms()
+  self.registration:update()
+end
+
+--- The commit also says since when the job has been caught up.
+function Stateless:recommit()
+  if not (self.is_touched or self:has_output()) then self:save({}, true) end
+end
+
+---@param topic sediment.topic
+---@param key string
+---@param value string
+---@return any, any, string?
+function Stateless:append_durably(topic, key, value)
+  local append = self.cluster and topic.append or waits.append
+  return append(topic, key, value, { partition = 0, sync = true })
+end
+
+return Stateless

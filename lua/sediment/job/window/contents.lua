@@ -1,0 +1,132 @@
+-- The table of a store:window. docs/format.md specifies its keys:
+--
+--   t             the settings, and the watermark: every window that ends by then is complete
+--   w<end><key>   the value of a window for which on_close has not been called
+local check = require "sediment.base.check"
+local codec = require "sediment.table.codec"
+local format = require "sediment.format"
+local tables = require "sediment.job.tables"
+local usage = require "sediment.base.usage"
+
+local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..
+  '"watermark":%.0f,"active_ms":%.0f}'
+local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "$"
+local DIGITS = 13
+
+---@class sediment.window.header
+---@field job string a digest of the group's name
+---@field size integer
+---@field step integer
+---@field format string
+---@field watermark integer
+---@field active_ms integer when a record was last added, by the store's clock
+
+---@class sediment.window.contents
+---@field table sediment.job.table
+---@field decode function
+---@field encode function
+---@field last_end? integer with `last_prefix`: most records are in the window of the previous one
+---@field last_prefix? string
+local Contents = {}
+Contents.__index = Contents
+
+local function same(text) return text end
+
+local function only_text(value)
+  if type(value) == "string" or type(value) == "number" then return value end
+  error("string expected, got " .. type(value), 0)
+end
+
+---@param of_job sediment.job.table without a format
+---@param name string the format of the values
+---@return sediment.window.contents?, string?, string?
+function Contents.new(of_job, name)
+  local named = name ~= "json" and name ~= "string" and format.new("value", name) or nil
+  local chosen, message, code = codec.new(of_job.name, { format = name, is_fresh = true }, named)
+  if not chosen then return nil, message, code end
+  local self = { table = of_job, decode = chosen.decode or same }
+  self.encode = chosen.encode or only_text
+  return (setmetatable(self, Contents))
+end
+
+local function write(self, key, text)
+  self.table.target.is_read = true
+  check.or_throw(tables.write(self.table, text and "put" or "delete", key, text))
+end
+
+--- Returns nil if the table is empty, and false if it has something other than windows.
+---@return sediment.window.header|false|nil
+function Contents:header()
+  local text = self.table.view:get "t"
+  if not text and not self.table.view:range { limit = 1 }() then return nil end
+  local job, size, step, name, watermark, active_ms = (text or ""):match(HEADER_PATTERN)
+  return job ~= nil and {
+    job = job, size = tonumber(size), step = tonumber(step), format = name,
+    watermark = tonumber(watermark), active_ms = tonumber(active_ms),
+  }
+end
+
+---@param h sediment.window.header
+function Contents:set_header(h)
+  write(self, "t", HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms))
+end
+
+local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish)) end
+
+local function store(self, key, ...)
+  if select("#", ...) == 0 then usage.reject("add", 3, "fold has returned nothing") end
+  if ... == nil then return write(self, key, nil) end
+  local ok, text = pcall(self.encode, (...))
+  if not ok then usage.reject("add", 3, "the result of fold: " .. check.bare(text)) end
+  write(self, key, text)
+end
+
+--- Every value goes through its format, so that a fold sees the same one with or without a commit.
+---@param finish integer the end of the window
+---@param key string
+---@param fold function
+---@param record table
+function Contents:fold(finish, key, fold, record)
+  if finish ~= self.last_end then self.last_end, self.last_prefix = finish, prefix_of(finish) end
+  key = self.last_prefix .. key
+  local text = self.table.view:get(key)
+  store(self, key, fold(text and self.decode(text, key, -1, -1), record))
+end
+
+local function end_of(stored) return tonumber(stored:sub(2, DIGITS + 1)) end
+
+--- The end of the first or the last window in the table.
+---@param is_last? boolean
+---@return integer?
+function Contents:outermost(is_last)
+  local stored = self.table.view:range { prefix = "w", reverse = is_last, limit = 1 }()
+  return stored and end_of(stored) --[[@as integer?]]
+end
+
+--- The stored keys and values of the first windows that end by the watermark, alternating.
+---@param watermark integer
+---@param limit integer
+---@return string[]
+function Contents:complete(watermark, limit)
+  local list, options = {}, { from = "w", to = prefix_of(watermark + 1), limit = limit }
+  for stored, text in self.table.view:range(options) do
+    list[#list + 1], list[#list + 2] = stored, text
+  end
+  return list
+end
+
+--- Deletes one of those.
+---@param stored string
+---@param text string
+---@return string key, any value, integer finish
+function Contents:take(stored, text)
+  write(self, stored, nil)
+  return stored:sub(DIGITS + 2), self.decode(text, stored, -1, -1), end_of(stored) --[[@as integer]]
+end
+
+--- It may take several transactions, so the header goes last.
+function Contents:clear()
+  for stored in self.table.view:range { reverse = true } do write(self, stored, nil) end
+end
+
+return Contents

@@ -1,0 +1,100 @@
+-- store:window: assigns records to windows by their timestamps. `add` only moves the watermark;
+-- set.lua closes the windows between records, so that a failure there is not the record's.
+local check = require "sediment.base.check"
+local to_key = require("sediment.table.class").to_key
+local usage = require "sediment.base.usage"
+
+local LATE = "late record: its window from %s in '%s' has closed"
+local FUTURE = "record from the future: its timestamp, %.0f, is more than grace_ms after the " ..
+  "clock, so it is treated as late in '%s'"
+local UNDATED = "record without a timestamp: it is treated as late in '%s'"
+
+---@class sediment.window: sediment.window.header
+---@field package name string
+---@field package set sediment.window.set
+---@field package contents sediment.window.contents
+---@field package grace integer
+---@field package on_late? function
+---@field package undone integer|false the outbox's count when the watermark was last read
+---@field package is_active boolean a record was added since the set last looked
+---@field package is_due boolean it may have complete windows
+local Window = { __name = "sediment.window" }
+Window.__index = Window
+
+function Window:__tostring() return ("sediment.window (%s)"):format(self.name) end
+
+local windows = { class = Window }
+
+-- Windows start at the multiples of the step.
+local function last_end_by(self, time) return time - (time - self.size) % self.step end
+
+--- Reads the watermark again if writes were taken back. Without one, the next record sets it.
+---@param self table
+function windows.refresh(self)
+  local outbox = self.set.outbox
+  if self.undone == outbox.undone then return end
+  local header = self.contents:header()
+  self.undone, self.watermark = outbox.undone, header and header.watermark or -math.huge
+end
+
+--- Completes the windows that end by that time.
+---@param self table
+---@param time integer
+function windows.advance(self, time)
+  if time < self.watermark + self.step then return end
+  self.watermark, self.is_due, self.set.is_due = last_end_by(self, time), true, true
+  self.contents:set_header(self)
+end
+
+local function late(self, key, record, kind, message)
+  self.set:note_late(self, key, record, not self.on_late and message)
+  if self.on_late then self.on_late(record, key, kind) end
+  return true
+end
+
+local function check_arguments(self, record, fold)
+  check.receiver(self, Window, "add", 3)
+  if type(record) ~= "table" or type(record.timestamp) ~= "number" then
+    usage.reject("add", 2, "a record, or a table with a timestamp in milliseconds, expected")
+  elseif type(fold) ~= "function" then
+    usage.reject("add", 3, "function expected, got " .. type(fold))
+  elseif not self.set.has_begun then
+    usage.raise "add: a window cannot be used in init"
+  end
+end
+
+--- Replaces the value of each open window of the record by `fold(value, record)`.
+---@param key string|integer
+---@param record { timestamp: number }
+---@param fold fun(value: any, record: table): any
+---@return true
+function Window:add(key, record, fold)
+  check_arguments(self, record, fold)
+  key = to_key(key, "add")
+  local timestamp, step = record.timestamp, self.step
+  if timestamp < 0 or timestamp ~= timestamp then
+    return late(self, key, record, "undated", UNDATED:format(self.name))
+  end
+  local time = self.set:at_most_now(timestamp)
+  if timestamp > time + self.grace then
+    return late(self, key, record, "future", FUTURE:format(timestamp, self.name))
+  end
+  windows.refresh(self)
+  -- A producer whose clock is ahead must not use up the grace of the others.
+  windows.advance(self, math.floor(time) - self.grace)
+  self.is_active, timestamp = true, math.floor(timestamp)
+  local first = last_end_by(self, timestamp) + step
+  local open = math.max(first, self.watermark + step)
+  if step == self.size and open == first then -- Without a loop, LuaJIT keeps the caller's trace.
+    self.contents:fold(first, key, fold, record)
+    return true
+  end
+  for finish = open, timestamp + self.size, step do
+    self.contents:fold(finish, key, fold, record)
+  end
+  if open == first then return true end
+  local start = os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor((first - self.size) / 1000))
+  return late(self, key, record, "late", LATE:format(start, self.name))
+end
+
+return windows

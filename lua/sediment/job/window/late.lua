@@ -1,0 +1,39 @@
+-- Counts a run's late records, and makes dead letters of those that no on_late takes.
+local dead_letters = require "sediment.job.dead_letters"
+
+local WARNING = "warning: some records are too late for the windows in topic '%s', or dated in " ..
+  "the future; they are in topic '%s'"
+
+--- Returns the function `on_late` of a set of windows.
+---@param run table from job/runner.lua
+---@return fun(window: string, stand_in: table, message: string|false)
+return function(run)
+  local committer, queues = run.committer, {}
+  local outbox = committer.outbox
+
+  -- Neither a dead letter of its own nor a pcall in the script must hide the loss.
+  local function must(result, why)
+    return result or outbox:fail("cannot write a late record to its topic: " .. why)
+  end
+
+  local function queue_of(window)
+    if not queues[window] then
+      queues[window] = run.dead
+        or must(dead_letters.open(committer.script_store, window .. ".late", run.host.notify))
+      run.host.notify(WARNING:format(window, queues[window].name))
+    end
+    return queues[window]
+  end
+
+  local function count() run.counts.late = run.counts.late + 1 end
+
+  return function(window, stand_in, message)
+    if message then
+      local span = run.calling -- The buffer has the record as it came, without its formats.
+      local record = span and run.source.buffer:record(committer.index, span.topic, span.partition)
+      must(queue_of(window):append(record or stand_in, message))
+    end
+    -- A callback is taken back with the writes of a record that fails.
+    table.insert(outbox.callbacks, { length = outbox.length, call = count })
+  end
+end

@@ -1,0 +1,198 @@
+-- The windows of one run: opening them, and closing them by the watermark or the clock. The
+-- watermark is in the table, so a commit may fall between any two calls of on_close. Failures are
+-- raised as error objects.
+local Contents = require "sediment.job.window.contents"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local ends = require "sediment.job.ends"
+local take_options = require "sediment.job.window.options"
+local usage = require "sediment.base.usage"
+local windows = require "sediment.job.window"
+
+local must = check.or_throw
+
+local BATCH = 64 -- windows that one range reads
+local TABLE = { coalesce = true }
+local SETTINGS = { { "size", "size_ms" }, { "step", "step_ms" }, { "format", "format" } }
+local FOREIGN = "window: topic '%s' has %s; give the window a topic of its own"
+local CHANGED = "the %s of the windows in topic '%s' has changed from %s to %s; undo that, " ..
+  "use another topic, or empty the windows with --from"
+local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so records would be " ..
+  "added twice; empty the windows with --from"
+
+---@class sediment.window.set
+---@field outbox sediment.job.outbox
+---@field run sediment.job.once
+---@field list table[]
+---@field has_begun boolean `init` has returned
+---@field is_due boolean some windows may be complete, and must close before the next record
+---@field clock number the latest reading of the store's clock
+---@field on_late fun(topic: string, record: table, message: string|false) set by the runner
+local Set = {}
+Set.__index = Set
+
+---@param run sediment.job.once
+---@return sediment.window.set
+function Set.new(run)
+  local self = { run = run, outbox = run.outbox, list = {}, has_begun = false, is_due = false }
+  self.clock = -math.huge
+  return setmetatable(self, Set)
+end
+
+--- Call it before `init` runs again.
+function Set:forget() self.list, self.has_begun, self.is_due = {}, false, false end
+
+--- store:window
+---@param store table the job's
+---@param name string
+---@param given sediment.window_options
+---@return sediment.window?, string?, string?
+function Set:open(store, name, given)
+  if type(name) ~= "string" then
+    usage.reject("window", 1, "name: string expected, got " .. type(name))
+  end
+  local window = take_options(given)
+  if self.has_begun or self.run.script.key then
+    self.outbox:fail "window: open it in init, in a script without the field `key`"
+  end
+  for _, other in ipairs(self.list) do
+    if other.name == name then return nil, FOREIGN:format(name, "another window"), "exists" end
+  end
+  local of_job, message, code = store:kv(name, TABLE)
+  if of_job then window.contents, message, code = Contents.new(of_job, window.format) end
+  if not window.contents then return nil, message, code end
+  local header = window.contents:header()
+  window.job = core.digest("", { { value = self.run.options.group } })
+  if header == false or header and header.job ~= window.job then
+    return nil, FOREIGN:format(name, header and "another group's windows" or "other keys"), "exists"
+  end
+  window.name, window.set, window.undone, window.is_active = name, self, false, false
+  window.active_ms = header and header.active_ms or self.outbox.now()
+  window.quiet_since, window.is_due, window.closing = self.run.host.clock.monotonic_ms(), true, {}
+  of_job.target.has_windows = true
+  table.insert(self.list, window)
+  return (setmetatable(window, windows.class))
+end
+
+--- Call it once the run knows where it resumes.
+function Set:begin()
+  local run = self.run
+  for _, window in ipairs(run.resetting and {} or self.list) do
+    local header = window.contents:header()
+    for _, setting in ipairs(header and SETTINGS or {}) do
+      local old, new = header[setting[1]], window[setting[1]]
+      must(nil, old ~= new and CHANGED:format(setting[2], window.name, old, new) or nil, "policy")
+    end
+    if header and run.lacks_commits and not run.options.keep_state then
+      must(nil, ORPHANED:format(window.name, run.options.group), "policy")
+    end
+  end
+  self.has_begun, self.is_due = true, self.list[1] ~= nil
+end
+
+function Set:clear()
+  for _, window in ipairs(self.list) do
+    window.contents:clear()
+    window.undone = false
+  end
+end
+
+--- The timestamp, or the store's time if that is earlier.
+---@param timestamp number
+---@return number
+function Set:at_most_now(timestamp)
+  if timestamp > self.clock then self.clock = self.outbox.now() end
+  return math.min(timestamp, self.clock)
+end
+
+---@param window table
+---@param key string
+---@param record table
+---@param message string|false that of its dead letter, if it is to have one
+function Set:note_late(window, key, record, message)
+  local value = record.value
+  value = (type(value) == "string" or type(value) == "number") and tostring(value) or ""
+  local stand_in = { topic = window.name, partition = -1, offset = -1, key = key, value = value }
+  self.on_late(window.name, stand_in, message)
+end
+
+-- ---- closing ----
+
+local function close(window, stored, text)
+  local key, value, finish = window.contents:take(stored, text)
+  window.on_close(key, value, finish - window.size, finish)
+end
+
+-- Returns false if no window is complete.
+local function close_one(self, window)
+  if not window.closing[window.at or 1] then
+    windows.refresh(window)
+    window.closing, window.at = window.contents:complete(window.watermark, BATCH), 1
+    window.is_due = #window.closing == 2 * BATCH
+  end
+  local stored, text = window.closing[window.at], window.closing[window.at + 1]
+  if not stored then return false end
+  window.at = window.at + 2
+  local done, message, code = self.run.script:call(close, window, stored, text)
+  if done then return true end
+  must(nil, ("%s\n  in on_close of window %s in topic '%s'"):format(
+    message, check.shown(stored), window.name), code)
+end
+
+--- Calls one on_close, or else clears `is_due` and returns false.
+---@return boolean
+function Set:close_next()
+  for _, window in ipairs(self.list) do
+    local may_have = window.is_due or window.closing[window.at]
+    if may_have and close_one(self, window) then return true end
+  end
+  self.is_due = false
+  return false
+end
+
+-- ---- idle inputs ----
+
+--- Notes which windows have had a record. The table keeps that time, because a job that runs
+--- from cron is never idle for long.
+function Set:note_activity()
+  for _, window in ipairs(self.list) do
+    if window.idle and window.is_active then
+      window.is_active, window.goal, window.first_end = false, nil, nil
+      window.active_ms, window.quiet_since = self.outbox.now(), self.run.host.clock.monotonic_ms()
+      windows.refresh(window)
+      if window.watermark > -math.huge then window.contents:set_header(window) end
+    end
+  end
+end
+
+local function is_overdue(self, window, now)
+  local quiet_ms = self.run.host.clock.monotonic_ms() - window.quiet_since
+  if math.max(quiet_ms, now - window.active_ms) < window.idle then return false end
+  window.first_end = window.first_end or window.contents:outermost() or math.huge
+  return window.first_end + window.grace <= now
+end
+
+--- Lets the clock complete windows, once the job has read all that came before that time. Call it
+--- only when every record that was read has been handled.
+---@param source table
+---@return boolean has_advanced
+function Set:follow_clock(source)
+  self:note_activity()
+  for _, window in ipairs(self.list) do
+    local now = window.idle and not window.goal and self.outbox.now()
+    if now and is_overdue(self, window, now) then
+      window.goal = { time = now, ends = ends.of(source.topics) }
+    end
+    if window.goal and ends.reached(window.goal.ends, must(source:positions())) then
+      -- Later windows stay usable, as for the next file of old records.
+      local time = math.min(window.goal.time - window.grace, window.contents:outermost(true) or 0)
+      window.goal, window.first_end = nil, nil
+      windows.refresh(window)
+      windows.advance(window, time)
+      return true
+    end
+  end
+  return false
+end
+
+return Set

@@ -1,0 +1,79 @@
+-- The status that store:job publishes for other processes. docs/format.md specifies its records.
+local Scheduler = require "sediment.scheduler"
+local core = require "sediment.core"
+local job_topic = require "sediment.base.job_topic"
+local open_table = require "sediment.local.table"
+local status_text = require "sediment.base.status_text"
+local tasks = require "sediment.scheduler.tasks"
+local waits = require "sediment.local.waits"
+
+local job_status = {}
+
+---@class sediment.job_status
+---@field state "running"|"retrying"|"failed"|"stopped"
+---@field records integer
+---@field dead_letters integer
+---@field late integer
+---@field error? string
+---@field code? string
+---@field from? string the option of that name, once it has been applied
+---@field warnings? string[]
+
+local PREFIX = "status/"
+local LAYOUT = {
+  mark = "job 1", texts = { "state", "error", "code", "from" },
+  numbers = { "records", "dead_letters", "late" }, omitted = "see the job's log",
+}
+
+---@param status sediment.job_status
+---@return string
+function job_status.encode(status) return status_text.encode(LAYOUT, status) end
+
+-- Standbys ask twice a second, so the table stays with the store.
+local function current(store)
+  local life = core.life(store)
+  if life.job_statuses and life.job_statuses:update() then return life.job_statuses end
+  local message, code
+  life.job_statuses, message, code =
+    open_table(store, job_topic.NAME, { prefix = PREFIX }, Scheduler.blocking)
+  return life.job_statuses, message, code
+end
+
+---@param store any a local one
+---@return table<string, sediment.job_status>? by_group, string? message, string? code
+function job_status.all(store)
+  local all = {}
+  local state, message, code = current(store)
+  if not state then return code == "unknown_topic" and all or nil, message, code end
+  for key, text in state:pairs() do all[key:sub(#PREFIX + 1)] = status_text.decode(LAYOUT, text) end
+  return all
+end
+
+--- It yields if it syncs and the caller can.
+---@param store any
+---@param group string
+---@param text string
+---@param sync boolean
+---@return any, any, string?
+function job_status.write(store, group, text, sync)
+  local topic, message, code = store:topic(job_topic.NAME)
+  if code == "unknown_topic" then
+    topic, message, code = tasks.define_topic(store, job_topic.NAME, job_topic.CONFIG)
+  end
+  if not topic then return nil, message, code end
+  local append = sync and waits.append or topic.append
+  return append(topic, PREFIX .. group, text, { partition = 0, sync = sync })
+end
+
+--- Returns false if the group has no status.
+---@param store any
+---@param group string
+---@return any, any, string?
+function job_status.delete(store, group)
+  local state, message, code = current(store)
+  if not state and code ~= "unknown_topic" then return nil, message, code end
+  if not (state and state:get(PREFIX .. group)) then return false end
+  return state:delete(PREFIX .. group)
+end
+
+return job_status

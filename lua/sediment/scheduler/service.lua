@@ -1,0 +1,210 @@
+-- The life cycle of a mirror or a job. Under a scheduler a coroutine runs its engine's steps;
+-- otherwise the methods `run` and `wait` do.
+local Scheduler = require "sediment.scheduler"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+
+---@class sediment.service.step
+---@field stats table with `state`, and after a failure `error` and `code`
+---@field delay_ms integer until the next step
+---@field notices string[] for the log
+---@field passes integer how many have begun; each covers the records that existed then
+---@field completed integer the last of them that has ended
+
+---@class sediment.service.engine
+---@field step fun(self, is_awaited: boolean, until_ms?: number): sediment.service.step?
+---@field rest? fun(self): sediment.service.step no step follows until the program asks for one
+---@field close fun(self): sediment.service.step?
+---@field is_stopping? boolean
+---@field is_wanted? boolean a caller has begun to wait; the engine may clear it
+
+---@class sediment.service
+---@field kind "mirror"|"job"
+---@field name string
+---@field label string for the log
+---@field engine sediment.service.engine
+---@field scheduler sediment.scheduler
+---@field owns_scheduler? boolean
+---@field is_orphaned fun(): any whether a store that it was given is closed
+---@field last sediment.service.step
+---@field goal integer the pass that a caller waits for
+---@field due_ms number of the next step
+---@field thread? thread|true the one that is in a step
+---@field is_running? boolean in the background
+---@field is_closed? boolean
+
+local service = {}
+
+local SLICE_MS = 100
+
+local function note(self, step)
+  if not step then return end
+  local is_news = self.last.completed < self.goal or step.stats.state ~= self.last.stats.state
+  self.last, self.due_ms = step, core.monotonic_ms() + step.delay_ms
+  for _, notice in ipairs(step.notices) do
+    self.scheduler:log(("sediment: %s: %s"):format(self.label, notice))
+  end
+  if is_news then self.scheduler:notify() end
+end
+
+local function call_engine(self, method, ...)
+  self.thread = coroutine.running() or true
+  local ok, step = pcall(self.engine[method], self.engine, ...)
+  self.thread = nil
+  if not ok then error(step, 0) end
+  note(self, step)
+end
+
+-- Whether the caller is one of a job's own functions.
+local function is_inside(self)
+  return self.thread
+    and (self.scheduler == Scheduler.blocking or self.thread == coroutine.running())
+end
+
+-- Without a scheduler, nothing runs that could notice it earlier.
+local function close_if_orphaned(self)
+  if self.scheduler == Scheduler.blocking and self.is_orphaned() then self:close() end
+end
+
+---@param self sediment.service
+---@return any
+function service.is_over(self)
+  return self.is_closed or self.scheduler:stopping() or self.is_orphaned()
+end
+
+local function run_steps(self)
+  while not service.is_over(self) do
+    call_engine(self, "step", self.last.completed < self.goal)
+    self.scheduler:await(function(arm)
+      arm()
+      return service.is_over(self)
+    end, math.max(1, self.last.delay_ms))
+  end
+end
+
+local function run_in_background(self)
+  local ok, raised = pcall(run_steps, self)
+  call_engine(self, "close")
+  local stats = self.last.stats
+  if not ok then stats.state, stats.error, stats.code = "failed", tostring(raised), "io" end
+  if stats.state ~= "failed" then stats.state = "stopped" end
+  self.is_running = false
+  self.scheduler:notify()
+  if self.owns_scheduler then self.scheduler.poller:close() end
+  if not ok then error(raised, 0) end
+end
+
+local function run_here(self, has_ended, until_ms)
+  if has_ended() then return end
+  repeat
+    if core.monotonic_ms() >= self.due_ms then
+      call_engine(self, "step", self.last.completed < self.goal, until_ms)
+    end
+    local now = core.monotonic_ms()
+    if now < self.due_ms and now < until_ms and not has_ended() then
+      core.sleep_ms(math.min(self.due_ms, until_ms, now + SLICE_MS) - now)
+    end
+  until now >= until_ms or has_ended()
+  if self.engine.rest and not self.is_closed then call_engine(self, "rest") end
+  if self.is_closed then call_engine(self, "close") end
+end
+
+-- Returns true once `is_done` does, false after the timeout, or the failure.
+local function wait_until(self, method, is_done, timeout_ms)
+  if is_inside(self) then error(method .. ": a job cannot wait for itself", 3) end
+  close_if_orphaned(self)
+  local function has_ended()
+    local state = self.last.stats.state
+    return is_done() or state == "failed" or state == "stopped" or self.is_closed
+  end
+  if self.scheduler == Scheduler.blocking then
+    run_here(self, has_ended, core.monotonic_ms() + (timeout_ms or math.huge))
+  elseif self.scheduler:mode(method, "wait", 3) == "yield" then
+    self.scheduler:await(function(arm) return arm() or has_ended() end, timeout_ms)
+  else
+    local text = "%s: the %s runs in the background, so call this where it can yield"
+    error(text:format(method, self.kind), 3)
+  end
+  local stats = self.last.stats
+  if is_done() then return true end
+  if stats.state == "failed" then return nil, stats.error, stats.code end
+  if has_ended() then return nil, "the " .. self.kind .. " was closed", "closed" end
+  return false
+end
+
+local function close(self)
+  local was_closed = self.is_closed
+  self.is_closed, self.engine.is_stopping = true, true
+  self.scheduler:notify()
+  if is_inside(self) then return end
+  if self.scheduler == Scheduler.blocking then
+    if not was_closed then call_engine(self, "close") end
+  elseif self.is_running and self.scheduler:can_yield() then
+    self.scheduler:await(function(arm) return arm() or not self.is_running end)
+  end
+end
+
+--- Returns a class with `wait`, `run`, `stats` and `close`, as docs/api.md describes them.
+---@param kind "mirror"|"job"
+---@return table
+function service.class(kind)
+  local Class = { __name = "sediment." .. kind, kind = kind }
+  Class.__index = Class
+
+  function Class.wait(self, timeout_ms)
+    check.receiver(self, Class, "wait", 2)
+    check.timeout("wait", 1, timeout_ms, 2)
+    -- A step that is in flight may have begun another pass.
+    local goal = self.last.passes + (self.is_running and 2 or 1)
+    self.goal, self.engine.is_wanted = goal, true
+    self.scheduler:notify()
+    local function is_done() return self.last.completed >= goal end
+    local done, message, code = wait_until(self, "wait", is_done, timeout_ms)
+    if done ~= false then return done, message, code end
+    local stats = self.last.stats
+    local why = stats.error or stats.state == "standby" and "another process runs the " .. kind
+    return nil, "the " .. kind .. " has not caught up" .. (why and ": " .. why or ""), "timeout"
+  end
+
+  function Class.run(self, timeout_ms)
+    check.receiver(self, Class, "run", 2)
+    check.timeout("run", 1, timeout_ms, 2)
+    local done, message, code = wait_until(self, "run", function() return false end, timeout_ms)
+    if done == false or code == "closed" then return true end
+    return nil, message, code
+  end
+
+  function Class.stats(self)
+    check.receiver(self, Class, "stats", 2)
+    close_if_orphaned(self)
+    return check.copy_with(self.last.stats, "name", self.name)
+  end
+
+  function Class.close(self)
+    check.receiver(self, Class, "close", 2)
+    local before = self.last.stats.state
+    close(self)
+    -- A job commits as it closes, which can fail.
+    local stats = self.last.stats
+    if kind == "mirror" or stats.state ~= "failed" or before == "failed" then return true end
+    return nil, stats.error, stats.code
+  end
+
+  Class.__close = Class.close
+  return Class
+end
+
+--- Completes an object of such a class, and starts its background work.
+---@param self table
+---@param stats table until the first step
+---@return any, string?, string?
+function service.start(self, stats)
+  self.goal, self.due_ms, self.is_running = 0, 0, self.scheduler ~= Scheduler.blocking
+  self.last = { stats = stats, passes = 0, completed = 0, delay_ms = 0 }
+  if self.is_running and not self.scheduler:spawn(run_in_background, self) then
+    return nil, self.kind .. ": the scheduler cannot start background work here", "unsupported"
+  end
+  return self
+end
+
+return service

@@ -1,0 +1,121 @@
+-- store:job without a scheduler; spec/job has the cases that need a local store.
+local contract = require "contract.store"
+local support = require "support"
+
+local PATIENCE_MS = 60000
+local store, input, names, jobs
+
+before_each(function()
+  names, jobs = {}, {}
+  for name in ("group counts windows out dead"):gmatch "%S+" do
+    names[name] = contract.fresh(name)
+  end
+  input, store, names.input = contract.topic { partitions = 2, retention_ms = -1 }
+end)
+
+after_each(function()
+  for _, job in ipairs(jobs) do job:close() end
+end)
+
+-- Each job has a directory of its own, as in a new container.
+local function start(script, options)
+  script.group, script.topics, options = names.group, { names.input }, options or {}
+  options.state_dir = support.foreign() .. "state"
+  jobs[#jobs + 1] = assert(store:job(script, options))
+  return jobs[#jobs]
+end
+
+local function counter(seen)
+  local counts
+  return {
+    exactly_once = true, checkpoint = false,
+    init = function(_, own) counts = assert(own:kv(names.counts, { coalesce = true })) end,
+    on_record = function(r)
+      if seen then seen[#seen + 1] = r.value end
+      assert(counts:incr(r.key, assert(tonumber(r.value)), { init = 0 }))
+    end,
+  }
+end
+
+local function count(key)
+  local counts = assert(store:table(names.counts))
+  return counts:get(key), counts:close() and nil
+end
+
+local function drain(job) assert(assert(job:wait(PATIENCE_MS)) and job:close()) end
+
+it("resumes from its tables and offsets alone, and replays nothing", function()
+  for i = 1, 20 do assert(input:append("k" .. i % 4, i)) end
+  drain(start(counter()))
+  local seen = {}
+  assert(input:append("k0", 100))
+  local job = start(counter(seen))
+  assert(job:wait(PATIENCE_MS))
+  assert.same({ { "100" }, "160" }, { seen, count "k0" })
+  assert.same({ "running", 1, 0 }, { job:stats().state, job:stats().records, job:stats().lag })
+end)
+
+it("stops at a failed record, and keeps what came before", function()
+  for _, value in ipairs { 1, 2, "x", 4 } do assert(input:append("k", value)) end
+  local job = start(counter())
+  assert.matches("in record .*@2", contract.fails("script", job:wait(PATIENCE_MS)))
+  assert.same({ "failed", "3" }, { job:stats().state, count "k" })
+  local script = counter()
+  script.dead_letter = names.dead
+  drain(start(script))
+  assert.equal("7", (count "k"))
+end)
+
+it("never lets two instances count one record", function()
+  assert(input:append("k", 1))
+  local old, new = start(counter()), start(counter())
+  assert(old:wait(PATIENCE_MS) and new:wait(PATIENCE_MS) and input:append("k", 2))
+  if contract.kind == "cluster" then contract.fails("fenced", old:wait(PATIENCE_MS))
+  else assert.equal("standby", new:stats().state) end
+  assert(old:close())
+  drain(new)
+  assert.equal("3", (count "k"))
+end)
+
+it("does not count its input again when its offsets are gone", function()
+  assert(input:append("k", 1))
+  drain(start(counter()))
+  assert(store:delete_group(names.group))
+  local message = contract.fails("policy", start(counter()):wait(PATIENCE_MS))
+  assert.matches("offsets .* are gone", message)
+  drain(start(counter(), { from = "latest" }))
+  assert.equal("1", (count "k"))
+end)
+
+it("closes windows over transactional input in several partitions", function()
+  local producer = contract.open { transactional_id = names.input }
+  local topic = assert(producer:topic(names.input))
+  assert(producer:transaction(function(tx)
+    for i = 0, 11 do
+      tx:append(topic, "k", "", { timestamp = 1000 + i * 250, partition = i % 2 })
+    end
+  end))
+  for p = 0, 1 do contract.await(function() return #support.contents(input, p) == 6 end) end
+  local window
+  drain(start {
+    exactly_once = true, checkpoint = false, order = "timestamp", idle_ms = 50,
+    init = function(_, own)
+      local out = assert(own:topic(names.out, {}))
+      window = assert(own:window(names.windows, {
+        size_ms = 1000, idle_ms = 0,
+        on_close = function(_, sum, from) assert(out:append(from, sum)) end,
+      }))
+    end,
+    on_record = function(r) window:add(r.key, r, function(n) return (n or 0) + 1 end) end,
+  })
+  assert.equal("1000=4 2000=4 3000=4", support.words(store:topic(names.out):records()))
+end)
+
+it("runs a script without exactly_once", function()
+  for round = 1, 2 do
+    local seen = {}
+    assert(input:append("k", round))
+    drain(start { on_record = function(r) seen[#seen + 1] = tonumber(r.value) end })
+    assert.same({ round }, seen)
+  end
+end)

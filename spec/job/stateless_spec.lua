@@ -1,0 +1,218 @@
+-- Jobs with their state in tables, and the life cycle of store:job without a scheduler.
+local disk = require "disk"
+local fixture = require "job.fixture"
+local positions = require "sediment.admin.positions"
+local scripts = require "scripts"
+local support = require "support"
+
+local drain, fails, contents = fixture.drain, fixture.fails, fixture.contents
+local store, input, counts
+
+local function clear()
+  for key in counts:pairs() do assert(counts:delete(key)) end
+end
+
+local function counter(more)
+  return fixture.script({
+    init = function(_, own) counts = assert(own:kv("counts", { coalesce = true })) end,
+    on_record = function(r)
+      assert(r.value and counts:incr(r.key, 1, { init = 0 }) or counts:delete(r.key))
+      assert(r.value ~= "bad", "a bad record")
+    end,
+  }, more)
+end
+
+local function fill(keys)
+  for key in keys:gmatch "%S" do assert(input:append(key, "v")) end
+end
+
+describe("a job without a checkpoint", function()
+  before_each(function() store, input = fixture.begin() end)
+  after_each(fixture.cleanup)
+
+  it("logs each key once per commit, however many writes that has", function()
+    fill(("ab"):rep(200))
+    assert(input:append("a", "bad"))
+    local padding = (" "):rep(50000) -- Together they exceed a transaction.
+    local function on_record(r)
+      assert(counts:put(r.key, (counts:get(r.key) or 0) + 1 .. padding) and r.value ~= "bad")
+    end
+    local script = counter { commit_every = false, dead_letter = "dead", on_record = on_record }
+    assert.equal(1, drain(script).dead_letters)
+    assert.equal("a=200b=200", (fixture.words "counts":gsub(" ", "")))
+  end)
+
+  it("stops at a write to its state, even with dead letters or pcall", function()
+    fill "a"
+    local function write(_, state) state.n = 1 end
+    for _, f in ipairs {
+      write, function(...) pcall(write, ...) end, function(_, state) rawset(state, 1, 1) end,
+    } do
+      fails("script", "`state` is not saved", counter { on_record = f, dead_letter = "dead" })
+    end
+    assert.equal("", fixture.words "dead")
+    assert.matches("no state to select", support.raised(store.job, store, counter { key = print }))
+  end)
+
+  it("starts again for a new schema, if it can clear its tables", function()
+    fill "aab"
+    assert(drain(counter()))
+    fails("policy", "schema has changed.*no on_reset.*keep_state = true", counter { schema = 2 })
+    fails("script", "in on_reset", counter { schema = 2, on_reset = error })
+    assert.equal(3, drain(counter { schema = 2, on_reset = clear }).records)
+    assert.equal(0, drain(counter { schema = 3 }, { keep_state = true }).records)
+    assert.equal(0, drain(counter { schema = 3 }).records)
+    assert.same({ a = "2", b = "1" }, contents "counts")
+  end)
+
+  it("does not keep a key whose tombstone it has missed", function()
+    assert(input:alter { cleanup_policy = "compact" })
+    fill "ab"
+    assert(drain(counter()) and input:append("a", nil))
+    fill "c"
+    support.purge(input)
+    fails("policy", "resync", counter())
+    fails("policy", "cannot rebuild", counter { on_reset = clear, rebuild = false })
+    assert(drain(counter { on_reset = clear }))
+    assert.same({ b = "1", c = "1" }, contents "counts")
+    assert.equal(0, drain(counter()).records)
+  end)
+
+  it("notices that its table or its input was recreated", function()
+    fill "aa"
+    assert(drain(counter()) and store:delete_topic "counts")
+    fails("policy", "'counts'.*recreated", counter())
+    assert(drain(counter { on_reset = clear }) and store:delete_topic "t")
+    input = assert(store:topic("t", {}))
+    fill "aaa"
+    fails("policy", "offsets in topic 't' are gone", counter { on_reset = clear })
+    assert(drain(counter(), { keep_state = true }))
+    assert.same({ a = "5" }, contents "counts")
+  end)
+
+  it("follows groups --seek, and warns about records that it has missed", function()
+    fill "a"
+    assert(input:append("a", "bad"))
+    fill "b"
+    fails("script", "a bad record", counter())
+    positions.seek(store, "g", 2, { topics = { "t" } })
+    assert.matches("has moved the job", drain(counter()).warnings[1])
+    fill "cd"
+    assert(input:delete_records(4))
+    assert.matches("offsets 3 to 3 were deleted", drain(counter()).warnings[1])
+    assert.same({ a = "1", b = "1", d = "1" }, contents "counts")
+  end)
+
+  it("takes over from a checkpoint and back, unless that has a state", function()
+    for _, checkpoint in ipairs { true, false, true } do
+      fill "a"
+      assert(drain(counter { checkpoint = checkpoint }))
+    end
+    assert.same({ a = "3" }, contents "counts")
+    fill "a"
+    assert(drain(counter { checkpoint = true, on_record = function(_, s) s.n = 1 end }))
+    fails("policy", "its state is in a checkpoint", counter())
+  end)
+
+  it("is named once by a job whose checkpoint is slow", function()
+    fill "abc"
+    local directory = support.foreign()
+    disk.write(directory .. "s.lua", [[
+      local now = 0
+      require("sediment.command.run").clock.monotonic_ms = function()
+        now = now + 1500
+        return now
+      end
+      return { topics = { "t" }, checkpoint = true, commit_every = 1, on_record = type }]])
+    local _, said = support.succeeded(
+      scripts.sediment(directory, "run", "s.lua", "--store", fixture.path))
+    assert.equal(1, select(2, said:gsub("checkpoint = false", "")))
+  end)
+end)
+
+describe("store:job", function()
+  before_each(function() store, input = fixture.begin() end)
+  after_each(fixture.cleanup)
+
+  it("rejects bad arguments, and leaves the script as it was", function()
+    local function rejects(pattern, ...)
+      assert.matches(pattern, support.raised(store.job, store, ...))
+    end
+    rejects("table expected", "s.lua")
+    rejects("group: a name expected", { topics = { "t" }, on_record = print })
+    rejects("unknown field 'on_recrod'", counter { on_recrod = print })
+    rejects("no input topic", counter { topics = {} })
+    rejects("from: an offset", counter(), { from = "yesterday" })
+    rejects("unknown option 'follow'", counter(), { follow = true })
+    fails("unknown_topic", "missing", counter { topics = { "missing" } })
+    local script = { group = "h", topics = { "t" }, exactly_once = true, on_record = print }
+    assert(drain(script))
+    assert.is_nil(script.checkpoint)
+  end)
+
+  it("shows a failure in the log, its stats and the metrics, until the group is deleted", function()
+    local job = assert(store:job(counter()))
+    assert(job:wait())
+    assert.matches('sediment_job_running{group="g"} 1', store:metrics())
+    assert(input:append("a", "bad"))
+    assert.is_nil((job:run()))
+    assert.matches("job 'g': .*a bad record", fixture.log)
+    assert.same({ "failed", "script" }, { job:stats().state, job:stats().code })
+    assert(job:close())
+    local reader = support.open(fixture.path, { readonly = true })
+    assert.matches('job_running{group="g"} 0\n.*job_failed{group="g"} 1', reader:metrics())
+    assert(store:delete_group "g")
+    assert.is_nil((reader:metrics():find "sediment_job_"))
+  end)
+
+  it("rejects writes through its store from outside its functions", function()
+    local job = assert(store:job(counter()))
+    for _, method in ipairs { "wait", "close" } do
+      assert(job[method](job))
+      assert.matches("only the job's own functions", support.raised(counts.put, counts, "k", 1))
+    end
+  end)
+
+  it("can be closed by its script, and ends with its store", function()
+    fill "aaa"
+    local job, calls = nil, 0
+    job = assert(store:job(counter {
+      on_record = function() job:close() end, on_done = function() calls = calls + 1 end,
+    }))
+    assert(job:run())
+    assert.same({ "stopped", 1, 1 }, { job:stats().state, job:stats().records, calls })
+    job = assert(store:job(counter()))
+    assert(job:wait() and input:append("a", "v") and store:close())
+    fixture.store = support.open(fixture.path)
+    assert.equal(1, drain(counter()).records)
+    assert.equal("stopped", job:stats().state)
+  end)
+
+  it("does not apply from again when a standby takes over", function()
+    fill "a"
+    local first = assert(store:job(counter(), { from = "latest" }))
+    local second = assert(store:job(counter(), { from = "latest" }))
+    assert(first:wait() and second:wait() and input:append("b", "v"))
+    assert.equal("timeout", select(3, second:wait(0)))
+    assert(first:close() and second:wait() and second:close())
+    assert.same({ b = "1" }, contents "counts")
+  end)
+
+  it("keeps the commits of several jobs, and the host's debug hook", function()
+    fill "a"
+    local function hook() end
+    local jobs = {}
+    debug.sethook(hook, "", 1e9)
+    for i = 1, 2 do
+      jobs[i] = assert(store:job { group = "g" .. i, topics = { "t" }, on_record = hook })
+      assert(jobs[i]:wait())
+    end
+    local found = debug.gethook()
+    debug.sethook()
+    fill "b"
+    assert(jobs[1]:wait() and jobs[1]:close() and jobs[2]:close() and found == hook)
+    support.now = support.now + 30 * 86400000
+    assert(support.open(fixture.path):maintain())
+    assert.same({ "g1", "g2" }, store:groups())
+  end)
+end)

@@ -1,0 +1,135 @@
+local fixture = require "job.fixture"
+local support = require "support"
+
+local drain, fails, words = fixture.drain, fixture.fails, fixture.words
+local store, input, window, out
+
+local function sum(total, r) return (total or 0) + assert(tonumber(r.value)) end
+
+local function job(options, more)
+  return fixture.script({
+    init = function(_, own)
+      out = assert(own:topic("out", {}))
+      local all = { size_ms = 100 }
+      function all.on_close(key, value, start) assert(out:append(key .. start, value)) end
+      for name, value in pairs(options or {}) do all[name] = value end
+      window = assert(own:window("w", all))
+    end,
+    on_record = function(r) window:add(r.key, r, sum) end,
+  }, more)
+end
+
+-- "a120" is a record of the key a, at 120 ms.
+local function fill(text, p)
+  for key, timestamp in text:gmatch "(%a)(%d+)" do
+    assert(input:append(key, 1, { timestamp = tonumber(timestamp), partition = p }))
+  end
+end
+
+describe("a window", function()
+  before_each(function() store, input = fixture.begin() end)
+  after_each(fixture.cleanup)
+
+  for _, checkpoint in ipairs { false, true } do
+    local kind = { checkpoint = checkpoint }
+
+    it("closes once after its grace, with checkpoint = " .. tostring(checkpoint), function()
+      fill "a100 b150 a219 a199"
+      assert(drain(job({ grace_ms = 20 }, kind)))
+      assert.equal("", words "out")
+      fill "a220 b199"
+      assert.equal(1, drain(job({ grace_ms = 20 }, kind)).late)
+      assert.same({ "a100=2 b100=1", "b=1" }, { words "out", words "w.late" })
+      assert.matches("too late.*'w.late'", fixture.log)
+      assert.equal(2, store:kv("w"):count())
+    end)
+
+    it("is emptied by from, with checkpoint = " .. tostring(checkpoint), function()
+      fill "a100 a200 a300 a400"
+      assert(drain(job({}, kind)))
+      fails("policy", "size_ms .* from 100 to 200", job({ size_ms = 200 }, kind))
+      assert(store:delete_topic "out" and store:delete_group "g")
+      fails("policy", "from", job({}, kind))
+      assert(drain(job({ size_ms = 200 }, kind), { from = "earliest" }))
+      assert.equal("a0=1 a200=2", words "out")
+    end)
+  end
+
+  it("hops, and reports a record that only some of its windows get", function()
+    local late = {}
+    fill "a110 a160 a120 a500"
+    assert(drain(job { step_ms = 50, on_late = function(r, ...) late = { r.offset, ... } end }))
+    assert.same({ "a50=1 a100=3 a150=1", { 2, "a", "late" } }, { words "out", late })
+  end)
+
+  it("merges partitions, and lets no record from the future hold one up", function()
+    assert(input:alter { partitions = 2, message_timestamp_after_max_ms = 2 ^ 50 })
+    fill(("a100 a%.0f a200 a300"):format(support.now * 2), 0)
+    fill("a110 a210 a310 a410", 1)
+    assert.equal(1, drain(job({}, { dead_letter = "dead" })).late)
+    assert.same({ "a100=2 a200=2 a300=2", "a=1" }, { words "out", words "dead" })
+  end)
+
+  it("begins to merge when its input gains a partition", function()
+    fill "a100"
+    local running = assert(store:job(job()))
+    assert(running:wait() and input:alter { partitions = 2 })
+    fill("a200 a300", 0)
+    fill("a110 a210", 1)
+    assert(running:wait() and running:close())
+    assert.equal("a100=2 a200=2", words "out")
+  end)
+
+  it("keeps its grace when a producer's clock is ahead", function()
+    local now = support.now
+    fill(("a%.0f a%.0f"):format(now + 50, now - 10))
+    assert.equal(0, drain(job { grace_ms = 50 }).late)
+  end)
+
+  it("closes by the clock when it is idle, also in a later run", function()
+    fill "a100"
+    assert(drain(job { idle_ms = "1h" }) and words "out" == "")
+    support.now = support.now + 3600000
+    fill "a150"
+    assert(drain(job { idle_ms = "1h" }) and words "out" == "")
+    support.now = support.now + 3600000
+    assert(drain(job { idle_ms = "1h" }))
+    assert.equal("a100=2", words "out")
+    fill "a199 a200"
+    assert.equal(1, drain(job { idle_ms = "1h" }).late)
+  end)
+
+  it("takes back a failed record's time, and stops if on_close fails", function()
+    fill "a100"
+    assert(input:append("a", "bad", { timestamp = 900 }))
+    fill "a150 a200"
+    fails("script", "in on_close", job({ on_close = error }, { dead_letter = "dead" }))
+    assert(drain(job({}, { dead_letter = "dead" })))
+    assert.same({ "a100=2", "a=bad" }, { words "out", words "dead" })
+  end)
+
+  it("closes more windows than a transaction holds, across failures", function()
+    for i = 1, 400 do assert(input:append(i, 1, { timestamp = 100 })) end
+    fill "a200"
+    local calls, large = 0, ("x"):rep(50000)
+    local function on_close(key)
+      calls = calls + 1
+      assert(calls ~= 300 and out:append(key, large))
+    end
+    fails("script", "in on_close", job { on_close = on_close })
+    assert(store:topic("out"):latest() > 0 and drain(job { on_close = on_close }))
+    assert.same({ 400, 400 }, { store:topic("out"):latest(), store:table("out"):count() })
+  end)
+
+  it("rejects what would lose results", function()
+    fill "a100"
+    assert.matches("exactly_once", support.raised(store.window, store, "w", {}))
+    fails("script", "size_ms: a duration", job { size_ms = 0 })
+    fails("script", "must not exceed", job { step_ms = 101 })
+    fails("script", "cannot be written", job { format = "registry" })
+    local function forgetful(r) window:add(r.key, r, function() end) end
+    fails("script", "returned nothing", job({}, { on_record = forgetful }))
+    assert(drain(job()))
+    fails("script", "another group's windows", job({}, { group = "h" }))
+  end)
+end)
