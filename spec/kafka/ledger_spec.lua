@@ -1,4 +1,5 @@
 -- How mirrors share __sediment_mirrors on a real broker. spec/kafka/mirroring runs this.
+local core = require "sediment.core"
 local kafka = require "sediment.kafka.core"
 local patient = require "kafka.patient"
 local real = require "kafka.real"
@@ -11,6 +12,7 @@ local LEDGER, PATIENCE_MS, HISTORY_BYTES = "__sediment_mirrors", 120000, 2000000
 describe("mirrors that share a cluster", function()
   local link, source, topic, name, cluster, mirrors, logged
   local stderr, bookmark = io.stderr, kafka.bookmark
+  local write_note, monotonic_ms = core.write_note, core.monotonic_ms
 
   before_each(function()
     support.now = sediment.now()
@@ -22,7 +24,7 @@ describe("mirrors that share a cluster", function()
 
   after_each(function()
     rawset(io, "stderr", stderr)
-    kafka.bookmark = bookmark
+    kafka.bookmark, core.write_note, core.monotonic_ms = bookmark, write_note, monotonic_ms
     for _, mirror in ipairs(mirrors) do mirror:close() end
     real.close_all()
     relay.close_all()
@@ -52,9 +54,9 @@ describe("mirrors that share a cluster", function()
     return table.concat(list, " ")
   end
 
-  local function add_history()
+  local function add_history(bytes)
     local records = {}
-    for i = 1, HISTORY_BYTES / 500 do
+    for i = 1, (bytes or HISTORY_BYTES) / 500 do
       records[i] = { key = name .. "-other/" .. i, value = ("x"):rep(450) }
     end
     assert(assert(cluster:topic(LEDGER)):append_batch(records))
@@ -82,6 +84,64 @@ describe("mirrors that share a cluster", function()
     send "3"
     assert.equal("1 2 3", keys())
     assert.is_nil(table.concat(logged):find "lost")
+  end)
+
+  local function deny_group()
+    kafka.bookmark = function() return nil, "denied", "unauthorized" end
+  end
+
+  it("read nothing before their last commit after a transaction was left open", function()
+    send "1"
+    add_history()
+    local mirror = start { timeout_ms = 2000 }
+    assert(mirror:wait(PATIENCE_MS))
+    link:cut_at(relay.END_TXN)
+    assert(topic:append("2", "v"))
+    local before = mirror:stats().errors
+    assert(real.await(60, function() return mirror:run(1) and mirror:stats().errors > before end))
+    mirror:close()
+    link:restore()
+    add_history(HISTORY_BYTES / 10)
+    local bytes, errors = send "3"
+    assert.is_true(bytes < HISTORY_BYTES / 3 or errors > mirror:stats().errors, bytes)
+    assert.equal("1 2 3", keys())
+  end)
+
+  it("restart without the history and without the permission for the group", function()
+    deny_group()
+    send "1"
+    local idle = start()
+    assert(idle:wait(PATIENCE_MS))
+    idle:close()
+    add_history()
+    local bytes, errors = send "2"
+    assert.is_true(bytes < HISTORY_BYTES / 10 or errors > 0, bytes)
+    assert.equal("1 2", keys())
+  end)
+
+  it("distrust a local bookmark after another run, and one that a kill has left", function()
+    deny_group()
+    send "1"
+    core.write_note = function() end
+    send "2"
+    core.write_note = write_note
+    local mirror = start()
+    assert(mirror:wait(PATIENCE_MS))
+    core.write_note = function() end
+    assert(topic:append("3", "v"))
+    assert(mirror:wait(PATIENCE_MS))
+    mirror:close()
+    send "4"
+    assert.equal("1 2 3 4", keys())
+  end)
+
+  it("commit once an hour while idle, so that the bookmark does not expire", function()
+    local mirror = start()
+    assert(mirror:wait(PATIENCE_MS))
+    local before = link:counts().requests[relay.END_TXN]
+    core.monotonic_ms = function() return monotonic_ms() + 3600 * 1000 end
+    assert(mirror:wait(PATIENCE_MS))
+    assert.is_true(link:counts().requests[relay.END_TXN] > before)
   end)
 
   it("shorten the history that 0.3.0 has configured", function()

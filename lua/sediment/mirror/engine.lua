@@ -102,6 +102,7 @@ local function end_session(self)
   if self.source then pcall(self.source.close, self.source) end
   if self.session then
     self.owned = self.session.target.ledger.written or self.owned
+    self.session.target.ledger:close()
     self.session:close()
   end
   self.session, self.source = nil, nil
@@ -127,7 +128,7 @@ local function open_session(self)
   if self.owned then self.owned = target.ledger:check_owner(self.token, self.owned) end
   self.is_fenced = self.owned == false
   if self.is_fenced then call.fail("fenced", TAKEN_OVER, target.name) end
-  self.owned = target.ledger:claim(self.token)
+  self.owned = target.ledger:claim(self.token, connections:home() or connections.stores.state)
   fields.source, fields.target = source, target
   return Session.new(fields)
 end
@@ -219,6 +220,11 @@ local function work(self, is_awaited)
   end
   local session = self.session --[[@as sediment.mirror.session]]
   if not (session.state or session:begin()) then return IDLE_MS end
+  -- Steps between two polls of a wide topic keep the status fresh, and notice a caller that waits.
+  local rest_ms = session.stepped_ms + session.pause_ms - core.monotonic_ms()
+  if session.pause_ms > LONGEST_IDLE_MS and rest_ms > 0 and not is_awaited then
+    return session.pause_ms, rest_ms
+  end
   if self.is_idle then self.source:wait(self.scheduler, session.ends, IDLE_MS) end
   if not session.cursor then self.passes = self.passes + 1 end
   self.began_ms, session.is_awaited = core.monotonic_ms(), is_awaited
@@ -226,6 +232,7 @@ local function work(self, is_awaited)
   local took_ms = core.monotonic_ms() - self.began_ms
   if bytes > 0 and took_ms < FAST_MS then self.connections:allow_time(false) end
   tune(self, bytes, took_ms)
+  session.target.ledger:renew(session.saved)
   set_state(self, "running")
   self.failures, self.stats.success_ms = 0, core.wall_ms()
   self.is_idle = bytes == 0 and not session.cursor
@@ -234,7 +241,7 @@ local function work(self, is_awaited)
   if self.is_idle and self.source.is_cluster then
     local poll_ms = idle_polls.interval_ms(self.job.topic, self.source.count)
     local is_urgent = is_awaited or session.is_held
-    return is_urgent and IDLE_MS or math.max(IDLE_MS, math.min(poll_ms, LONGEST_IDLE_MS))
+    return is_urgent and IDLE_MS or math.max(IDLE_MS, poll_ms)
   end
   self.is_idle = self.is_idle and not is_awaited
   return self.is_idle and 1 or math.max(1, self.job.linger_ms - took_ms)
@@ -282,13 +289,14 @@ end
 ---@return sediment.mirror.step
 function Engine:step(is_awaited)
   local ok, delay_ms, completed = true, REPORT_MS, self.completed ---@type boolean, any, integer
-  if self.stats.state ~= "failed" then ok, delay_ms = pcall(work, self, is_awaited) end
+  local rest_ms
+  if self.stats.state ~= "failed" then ok, delay_ms, rest_ms = pcall(work, self, is_awaited) end
   note_progress(self)
   self.is_changed = self.warnings:publish(self.stats) or self.is_changed
   if not ok then delay_ms = fail(self, delay_ms) end
   if self.session then self.session.pause_ms = delay_ms end
   report(self, is_awaited and self.is_changed and self.completed > completed)
-  return result(self, delay_ms)
+  return result(self, math.min(rest_ms or delay_ms, LONGEST_IDLE_MS))
 end
 
 ---@return sediment.mirror.step

@@ -20,6 +20,7 @@ local EXPIRIES = "the source's keys expire, and other sources write to topic '%s
 ---@field described_ms integer when the target's configs were read
 ---@field compared? table the source's configs at the last comparison
 ---@field count? integer and its partitions
+---@field target_count integer of partitions; a cluster is asked only with its configs
 ---@field has_keys? boolean the source has records with keys
 ---@field has_sent_expiry? boolean since the ledger was searched for other sources
 ---@field searched_ms number
@@ -59,8 +60,10 @@ local function compare(self)
   warn("timestamps", mismatches.timestamps(source.config, target.config))
   warn("expiry", expires and target.config["key.expiry"]
     and mismatches.expiry(source.config, target.config) or nil)
-  local placement =
-    mismatches.placement(source.count, must(target.log:count()), self.partitioners:names())
+  if not (target.is_cluster and self.compared and self.count == source.count) then
+    self.target_count = must(target.log:count())
+  end
+  local placement = mismatches.placement(source.count, self.target_count, self.partitioners:names())
   warn("placement", placement and has_keys(self) and placement or nil)
   self.compared, self.count = source.config, source.count
 end
