@@ -38,7 +38,7 @@ local progress = {}
 ---@field rows? integer the target's partitions; this and the rest are for a row mirror (rows/)
 ---@field lacks? "events"|"snapshot" why the source does not have every row
 ---@field truncated? string the position of the newest truncation
----@field table? string a digest of the table's name, or * for several
+---@field table? string what is known of the table; see rows/facts.lua
 ---@field columns? string of the key
 ---@field shape? string of the keys' bytes
 ---@field skipped? string digests of the keys whose last event is a dead letter
