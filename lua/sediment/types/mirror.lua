@@ -1,6 +1,12 @@
 ---@meta
 -- Annotations (LuaCATS) for sediment.mirror (docs/mirroring.md). Nothing requires this file.
 
+---@class sediment.mirror
+---@field run fun(self, timeout_ms?: integer): true?, string?, sediment.code?
+---@field wait fun(self, timeout_ms?: integer): true?, string?, sediment.code?
+---@field stats fun(self): sediment.mirror_stats
+---@field close fun(self): true
+
 ---@class sediment.mirror_options
 ---@field source sediment.store|string a store, a directory or a cluster's address
 ---@field target sediment.store|string
