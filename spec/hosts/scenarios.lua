@@ -721,6 +721,54 @@ function scenarios.mirror()
   os.execute(("rm -rf '%s'"):format(directory))
 end
 
+-- The job, and then its store, is closed while a record is half handled.
+function scenarios.job_yields_across_close()
+  local held, is_holding
+  local function open_job(on)
+    local counts
+    return assert(on:job {
+      group = name, topics = { name }, exactly_once = true, checkpoint = false,
+      init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
+      on_record = function(record)
+        assert(counts:incr("before", 1, { init = 0 }))
+        is_holding = record.key == held
+        eventually(function() return record.key ~= held end)
+        assert(counts:incr("after", 1, { init = 0 }))
+      end,
+    })
+  end
+  local function hold(key, on)
+    held, is_holding = key, false
+    assert(topic:append_batch { { key = "a" }, { key = key }, { key = "z" } })
+    local job = open_job(on)
+    eventually(function() return is_holding end)
+    return job
+  end
+  local function counted()
+    local counts = assert(store:table(name .. "-counts"))
+    equal(counts:get "before", counts:get "after")
+    return tonumber((counts:get "after"))
+  end
+
+  local job = hold("first", store)
+  local closed, is_closed = start(function() return job:close() end)
+  equal(false, is_closed())
+  held = nil
+  equal(true, closed())
+  equal("stopped", job:stats().state)
+  assert(counted() >= 2)
+  equal(counted(), job:stats().records)
+
+  local other = open()
+  job = hold("second", other)
+  local standby = open_job(store)
+  assert(other:close())
+  held = nil
+  eventually(function() return job:stats().state == "stopped" end)
+  assert(standby:wait() and standby:close())
+  equal(6, counted())
+end
+
 function scenarios.unyielding()
   for i = 1, 5000 do topic:append(i, "v") end
   string.gsub("x", "x", function()

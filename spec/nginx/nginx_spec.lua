@@ -359,10 +359,14 @@ describe("resty.sediment", function()
       return found
     end
 
+    local IN_JOB_SPEC = { job = true, window = true }
+
     it("has every method of the plain module", function()
       local said = documented()
       for _, object in ipairs { store, topic } do
-        for name in pairs(getmetatable(object).__index) do assert(said["log " .. name], name .. " is not in docs/openresty.md") end
+        for name in pairs(getmetatable(object).__index) do
+          assert(said["log " .. name] or IN_JOB_SPEC[name], name .. " is not in docs/openresty.md")
+        end
       end
     end)
 
@@ -376,7 +380,8 @@ describe("resty.sediment", function()
       end
       assert.equal(12 * 78, count)
       for where in pairs(said) do
-        assert(found[where] or where:find "^ssl", where .. " was not tried")
+        local is_exempt = where:find "^ssl" or IN_JOB_SPEC[where:match " (.*)"]
+        assert(found[where] or is_exempt, where .. " was not tried")
       end
     end)
   end)
