@@ -51,8 +51,8 @@ local function run(tree, kind, input, name, coalesces)
   runs = runs + 1
   local command = "unset LUA_PATH LUA_CPATH; %s %s/bin/sediment run -q --store %s/store " ..
     "--group g%d %s/job.lua %s %s %s %s %s 2>&1"
-  local pipe = assert(io.popen(command:format(arg[-1], tree, directory, runs, directory, kind, input,
-    name or "counts" .. runs, tree == ".", coalesces)))
+  local pipe = assert(io.popen(command:format(arg[-1], tree, directory, runs, directory, kind,
+    input, name or ("counts" .. runs), tree == ".", coalesces)))
   local said = pipe:read "*a"
   pipe:close()
   local seconds, kilobytes = said:match "([%d.]+)\t(%d+)\n$"
@@ -107,7 +107,7 @@ with_store(function(store)
   end
 end)
 measure {
-  { name = "commits of 1,000 of 20,000 keys", kind = "put", input = "small-input", table = "small" },
+  { name = "commit 1,000 of 20,000 keys", kind = "put", input = "small-input", table = "small" },
   { name = "  of 2,000,000 keys", kind = "put", input = "large-input", table = "large", against = 1,
     target = "(target 3x, and 30 MB)" },
 }

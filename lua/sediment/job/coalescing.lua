@@ -1,22 +1,61 @@
--- `coalesce = true`: drops the writes of an outbox that later ones have replaced. Call it only
--- between two calls of the script, because no write can be taken back afterwards.
+-- `coalesce = true`: keeps only the last of a key's writes in an outbox.
 local coalescing = {}
+
+local GROWTH_MAX = 64 -- bytes; the outbox checks larger writes against its limit
+
+--- Gives the key's buffered write a new value, which saves allocating another. Only a whole record
+--- can take that back, so `may_edit` ends with the record or at its first savepoint.
+---@param outbox sediment.job.outbox
+---@param of sediment.job.table
+---@param key string
+---@param text? string
+---@return boolean is_done
+function coalescing.edit(outbox, of, key, text)
+  local target = of.target
+  local version = target.versions[key]
+  if not (text and version and version.size and version.text and version.state == of.real)
+    or version.deadline or version.options or version.is_read then
+    return false
+  end
+  local growth, edits, n = #text - #version.text, outbox.edits, outbox.edit_count
+  if growth > GROWTH_MAX or version.size + growth > target.safe_bytes then return false end
+  edits[n + 1], edits[n + 2], edits[n + 3], edits[n + 4] = target, key, version, version.text
+  version.text, version.size = text, version.size + growth
+  if version.count then version.count = nil end
+  outbox.edit_count, outbox.bytes = n + 4, outbox.bytes + growth
+  target:touch(key)
+  return true
+end
+
+--- Takes back the edits of the current record. Truncating the outbox restores its size.
+---@param outbox sediment.job.outbox
+function coalescing.undo(outbox)
+  local edits = outbox.edits
+  for i = outbox.edit_count, 4, -4 do
+    local version, text = edits[i - 1], edits[i]
+    version.size, version.text, version.count = version.size + #text - #version.text, text, nil
+    edits[i - 3]:touch(edits[i - 2])
+  end
+  outbox.edit_count, outbox.may_edit = 0, false
+end
 
 --- Whether a write makes the previous one of its key unnecessary. An append does not, since it may
 --- go to another partition.
 ---@param version sediment.job.version
 ---@return boolean
-function coalescing.replaces(version)
+local function replaces(version)
   return version.size ~= nil and version.previous ~= nil and version.previous.size ~= nil
 end
 
+--- Drops the writes that later ones have replaced. Call it only between two calls of the script,
+--- because no write can be taken back afterwards.
 ---@param outbox sediment.job.outbox
 function coalescing.apply(outbox)
   if not outbox.has_replaced then return end
   local writes, to = outbox.writes, 0
   for i = 4, outbox.length, 4 do
     local version = writes[i]
-    if type(version) == "table" and coalescing.replaces(version) then
+    if type(version) == "table" and replaces(version) then
       local replaced = version.previous
       outbox.bytes, replaced.size = outbox.bytes - replaced.size, 0
       version.previous, version.written_at = replaced.previous, replaced.written_at

@@ -389,11 +389,14 @@ function Once:handler(script, states)
     self.length, self.bytes, self.index = outbox.length, bytes, self.index + 1
     if self.is_done and not outbox.is_muted then self.is_done = false end
     if loans.short then loans:end_call() end
+    outbox.edit_count, outbox.may_edit = 0, not (outbox.has_reactions or script.key)
     on_record(record, state)
+    outbox.edit_count, outbox.may_edit = 0, false
   end, upgrade
 end
 
 function Once:undo_record()
+  coalescing.undo(self.outbox)
   local has_failed = not self.stopped
   if has_failed then self.outbox:truncate(self.length, self.bytes) end
   self.stopped = false

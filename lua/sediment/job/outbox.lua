@@ -4,12 +4,12 @@
 local Loans = require "sediment.job.loans"
 local Target = require "sediment.job.target"
 local check = require "sediment.base.check"
-local coalescing = require "sediment.job.coalescing"
 local conditions = require "sediment.job.conditions"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local deep_copy = require "sediment.base.deep_copy"
 local reactions = require "sediment.job.reactions"
+local small_integers = require "sediment.base.small_integers"
 local transaction = require "sediment.transaction"
 local usage = require "sediment.base.usage"
 
@@ -35,7 +35,6 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field last? table<integer, sediment.job.version> see winner.lua
 ---@field is_read? boolean `entry` or `record` has returned its offset
 ---@field count? number the sum, if `incr` has written it
----@field touch? integer where the target's `touched` has its key
 ---@field size? integer what it counts for, if its table coalesces
 ---@field is_dropped? boolean it was taken back
 
@@ -58,7 +57,11 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field is_muted boolean writes are checked, and dropped
 ---@field is_paused? boolean the job is not calling its script, so a write would be another's
 ---@field owns_tables? boolean no other program writes the tables that the job writes
----@field has_replaced? boolean coalescing would drop some writes
+---@field has_replaced? boolean coalescing may drop some writes
+---@field edits any[] with the next two: see coalescing.edit
+---@field edit_count integer
+---@field may_edit boolean
+---@field has_reactions? boolean a table has on_change, whose writes outlive their record
 ---@field undone integer how often writes were taken back
 ---@field failure? string stops the job even if the script catches it or has dead letters
 ---@field followers table[] the script's tables that work in the background
@@ -77,7 +80,7 @@ function Outbox.new(store)
     store = store, writes = {}, length = 0, bytes = 0, targets = {}, callbacks = {}, failures = {},
     conditions = {}, reactions = {}, is_muted = false, is_sending = false, is_local = is_local,
     now = is_local and function() return core.now(store) end or clock, loans = Loans.new(),
-    undone = 0, followers = {},
+    undone = 0, edits = {}, edit_count = 0, may_edit = false, followers = {},
   }, Outbox)
 end
 
@@ -118,8 +121,9 @@ end
 -- As append writes a number: the shortest form that preserves it.
 local function text_of(n)
   if type(n) ~= "number" then return n or nil end
-  if n % 1 == 0 and n > 0 and n < 2 ^ 31 then return ("%d"):format(n) end -- LuaJIT compiles this.
-  local text = core.key(n)
+  local text = small_integers.text(n)
+  if text then return text end
+  text = core.key(n)
   for digits = 15, 17 do
     if tonumber(text or "") ~= n then text = ("%." .. digits .. "g"):format(n) end
   end
@@ -144,7 +148,7 @@ function Outbox:version(method, target, key, value, options, deadline)
   end
   local size, message, code = target:check(method, key, value, options)
   if not size then return nil, message, code end
-  local version = { text = text_of(value), state = nil, previous = nil, size = nil, touch = nil }
+  local version = { text = text_of(value), state = nil, previous = nil, size = nil }
   if options and next(options) then
     version.deadline = deadlines.of(options, self.now())
     version.options = deep_copy(options.ttl and deadlines.fix(options, version.deadline) or options)
@@ -153,12 +157,9 @@ function Outbox:version(method, target, key, value, options, deadline)
   return version, size
 end
 
--- A key need not be listed again while no view has read its last entry.
 local function show(target, key, version)
-  local previous = target.versions[key]
-  local touch = previous and previous.touch > target.noted and previous.touch or #target.touched + 1
-  version.previous, version.touch, target.versions[key], target.touched[touch] =
-    previous, touch, version, key
+  version.previous, target.versions[key] = target.versions[key], version
+  target:touch(key)
 end
 
 ---@param target sediment.job.target
@@ -177,7 +178,7 @@ function Outbox:write(target, key, version, size, coalesces)
   if version.previous and version.previous.deadline then version.written_at = self.now() end
   if not coalesces then return end
   version.size = size + FRAMING
-  if coalescing.replaces(version) then self.has_replaced = true end
+  if version.previous then self.has_replaced = true end
 end
 
 local function plain_timestamp(target, options)
@@ -243,7 +244,7 @@ end
 function Outbox:savepoint()
   local on_full = self.on_full
   if on_full and self.bytes >= Outbox.FULL then on_full() end
-  self.on_full = nil
+  self.on_full, self.may_edit = nil, false
   return self.length, self.bytes, on_full
 end
 
@@ -336,7 +337,7 @@ function Outbox:send(tx)
     elseif extra.state then
       target.writer = extra.state
       local options = options_of(target, extra, now)
-      transaction.write(tx, extra.state, key --[[@as string]], value, options)
+      transaction.write(tx, extra.state, key --[[@as string]], extra.text, options)
     else
       tx:append(topic, key, value, options_of(target, extra, now))
     end

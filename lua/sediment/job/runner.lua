@@ -228,7 +228,7 @@ local function read(self, wake_at)
   self.outbox.is_paused = false
   if not ok then must(nil, tostring(spans), "script") end -- `on_corrupt` has raised it.
   must(spans, message, code)
-  if self.windows then window_order.check(self.source, spans) end
+  if self.windows then window_order.check(self.source, assert(spans)) end
   self.expiry:check_read(spans)
   return spans
 end
@@ -358,6 +358,7 @@ end
 ---@field script table
 ---@field committed { records: integer, dead_letters: integer, late: integer }
 ---@field package has_begun? boolean
+---@field package pause_at number when the current step must end
 ---@field package changed? boolean
 ---@field package in_hand table[]|false
 ---@field package span integer the first of those that has a record left

@@ -214,7 +214,7 @@ function script.new(given, chunk, readers)
   self.chunk, self.handler, self.has_commit_every = chunk, script.handler(chunk), true
   if self.commit_every == nil then self.commit_every, self.has_commit_every = 1000, false end
   self.idle_ms, self.tick_ms = math.floor(self.idle_ms or 500), math.floor(self.tick_ms or 1000)
-  return setmetatable(self, Script)
+  return (setmetatable(self, Script))
 end
 
 return script

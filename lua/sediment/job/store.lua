@@ -142,6 +142,7 @@ end
 local function open_table(self, method, name, options)
   local on_change, state = type(options) == "table" and options.on_change, nil
   if type(on_change) == "function" then
+    self.outbox.has_reactions, self.outbox.may_edit = true, false
     options = check.copy_with(options, "on_change", function(...)
       if not state then return on_change(...) end -- Each opening reports these again.
       return reactions.call(self.outbox, on_change, ...)

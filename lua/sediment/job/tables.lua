@@ -5,6 +5,7 @@ local atomic = require "sediment.table.atomic"
 local changes = require "sediment.table.change"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
+local coalescing = require "sediment.job.coalescing"
 local deadlines = require "sediment.table.deadlines"
 local expiry = require "sediment.table.expiry"
 local freshness = require "sediment.table.freshness"
@@ -12,6 +13,7 @@ local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
 local retention = require "sediment.table.retention"
+local small_integers = require "sediment.base.small_integers"
 local usage = require "sediment.base.usage"
 local write = require "sediment.table.write"
 
@@ -103,6 +105,11 @@ end
 ---@param options? table
 ---@return integer?, any, string?
 function tables.write(self, method, key, text, options)
+  -- An in-memory table must first decode and index the value.
+  if self.coalesces and not options and self.outbox.may_edit and self.real.map then
+    local bytes = type(text) == "string" and text or small_integers.text(text)
+    if coalescing.edit(self.outbox, self, key, bytes) then return UNCOMMITTED, UNCOMMITTED end
+  end
   local version, size, code = self.outbox:version(method, self.target, key, text, options,
     options and deadlines.only(options, self.outbox.now))
   if not version then return nil, size, code end
@@ -173,6 +180,7 @@ function Own:incr(key, by, options)
   key = to_key(key, "incr")
   local step, init, ms, sync = atomic.incr_arguments(access.JOB, by, options)
   local own = self.view:own(key)
+  ---@type any
   local sum = own and own.state == self.real and not own.deadline and own.count
     and atomic.sum(own.count, step)
   local done, message, code

@@ -22,6 +22,7 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field has_table? boolean the script has opened one, so the next two are kept
 ---@field versions table<string, sediment.job.version> the uncommitted writes
 ---@field touched string[] each key whose entry there has changed, in order
+---@field listed table<string, integer> where that list last got each key for a write
 ---@field noted integer no view has read that list beyond this index
 ---@field has_windows? boolean
 ---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
@@ -41,7 +42,7 @@ Target.__index = Target
 function Target.new(store, name, now, is_local)
   return setmetatable({
     store = store, name = name, now = now, is_local = is_local, versions = {}, touched = {},
-    noted = 0,
+    noted = 0, listed = {},
   }, Target)
 end
 
@@ -62,7 +63,15 @@ end
 --- After a commit, or when its writes are discarded.
 function Target:clear()
   if self.touched[1] then self.versions, self.touched, self.updated = {}, {}, self.writer end
-  self.writer, self.is_count_old, self.noted = nil, true, 0
+  self.writer, self.is_count_old, self.noted, self.listed = nil, true, 0, {}
+end
+
+--- Tells the views that the key's uncommitted value has changed.
+---@param key string
+function Target:touch(key)
+  if (self.listed[key] or 0) > self.noted then return end -- No view has read its last entry.
+  local index = #self.touched + 1
+  self.touched[index], self.listed[key] = key, index
 end
 
 --- For choosing a key's partition. A cluster is asked once per commit.

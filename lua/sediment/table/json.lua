@@ -7,6 +7,7 @@
 -- rejects what would not read back as it was written. Programs rely on store:table doing neither.
 local core = require "sediment.core"
 local marks = require "sediment.base.json_marks"
+local small_integers = require "sediment.base.small_integers"
 
 local json = {}
 
@@ -353,12 +354,16 @@ function json.new(module, is_strict)
   local read, null = core.json_read, cjson.decode "null"
   local array_meta = getmetatable(cjson.decode "[]")
   local function decode_text(text)
+    local count = small_integers.value(text)
+    if count then return count end
     local value, places = read(text, null, array_meta, arrays, spellings)
     if value == nil then return decode(cjson, text, is_strict) end
     if places then convert_deferred(cjson, places, is_strict) end
     return value
   end
   return decode_text, function(value)
+    local count = small_integers.text(value)
+    if count then return count end
     local e = {
       cjson = cjson, is_strict = is_strict, parts = {}, count = 0, coarse = {}, moved = {},
       moved_numbers = {},

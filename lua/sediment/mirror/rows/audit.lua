@@ -16,7 +16,7 @@ local WARNINGS = {
     .. "filter, the database has deleted them: delete the source's topic and take another snapshot",
 }
 
----@class sediment.mirror.audit
+---@class sediment.mirror.row_audit
 ---@field session sediment.mirror.session
 ---@field writer sediment.mirror.row_writer
 ---@field due_ms number of the next scan
@@ -27,7 +27,7 @@ Audit.__index = Audit
 
 ---@param session sediment.mirror.session
 ---@param writer sediment.mirror.row_writer
----@return sediment.mirror.audit
+---@return sediment.mirror.row_audit
 function Audit.new(session, writer)
   return setmetatable({
     session = session, writer = writer, due_ms = 0, pause_ms = PAUSE_MS, begun = {},

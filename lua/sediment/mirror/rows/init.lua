@@ -49,7 +49,7 @@ local REPARTITIONED = "topic '%s' of the target has gained partitions, so its ro
 ---@field schemas table
 ---@field writer sediment.mirror.row_writer
 ---@field large_values sediment.mirror.large_values
----@field audit sediment.mirror.audit
+---@field audit sediment.mirror.row_audit
 ---@field columns table see keys.check_columns
 ---@field reported table<table, true> the schemas whose unknown types it has warned about
 ---@field deleted? table the last record, if that was a deletion
