@@ -121,6 +121,45 @@ describe("a window", function()
     assert.same({ 400, 400 }, { store:topic("out"):latest(), store:table("out"):count() })
   end)
 
+  it("warns if its first results lack the records before it began", function()
+    assert(drain(job()))
+    fill "a100 a110"
+    assert.same({}, drain(job()).warnings)
+    assert.matches("first results", drain(job(), { from = 1 }).warnings[1])
+    assert(store:delete_topic "w")
+    assert(drain(job({}, { group = "h", init = type, on_record = type })))
+    assert.matches("first results", drain(job({}, { group = "h" })).warnings[1])
+  end)
+
+  it("warns about timestamps in seconds", function()
+    fill(("a%.0f"):format(support.now / 1000))
+    assert.matches("looks like seconds", drain(job()).warnings[1])
+  end)
+
+  it("stays idle beside late records, each of which is one dead letter", function()
+    local function twice(r) return window:add("x", r, sum), window:add("y", r, sum) end
+    fill "a200"
+    assert(drain(job { idle_ms = "1h" }))
+    support.now = support.now + 3600000
+    fill "a100"
+    assert.equal(1, drain(job({ idle_ms = "1h" }, { on_record = twice })).late)
+    assert.same({ "a200=1", "a=1" }, { words "out", words "w.late" })
+  end)
+
+  it("lets the clock close a shorter window before the one that it feeds", function()
+    fill "a100 a200 a300"
+    assert(drain(job({}, { init = function(_, own)
+      out = assert(own:topic("out", {}))
+      local long = assert(own:window("long", {
+        size_ms = 1000, idle_ms = 0, on_close = function(key, n) assert(out:append(key, n)) end,
+      }))
+      window = assert(own:window("w", { size_ms = 100, idle_ms = 0, on_close = function(key, n, at)
+        long:add(key, { timestamp = at, value = n }, sum)
+      end }))
+    end })))
+    assert.equal("a=3", words "out")
+  end)
+
   it("rejects what would lose results", function()
     fill "a100"
     assert.matches("exactly_once", support.raised(store.window, store, "w", {}))

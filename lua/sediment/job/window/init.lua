@@ -7,6 +7,9 @@ local usage = require "sediment.base.usage"
 local LATE = "late record: its window from %s in '%s' has closed"
 local FUTURE = "record from the future: its timestamp, %.0f, is more than grace_ms after the " ..
   "clock, so it is treated as late in '%s'"
+local SECONDS = "warning: a timestamp in the windows of '%s' looks like seconds; timestamps " ..
+  "are milliseconds, so it counts as a time in 1970"
+local DECADE_MS = 3650 * 86400000
 local UNDATED = "record without a timestamp: it is treated as late in '%s'"
 
 ---@class sediment.window: sediment.window.header
@@ -28,7 +31,7 @@ local windows = { class = Window }
 -- Windows start at the multiples of the step.
 local function last_end_by(self, time) return time - (time - self.size) % self.step end
 
---- Reads the watermark again if writes were taken back. Without one, the next record sets it.
+--- Reads the watermark again if writes were taken back.
 ---@param self table
 function windows.refresh(self)
   local outbox = self.set.outbox
@@ -44,6 +47,10 @@ function windows.advance(self, time)
   if time < self.watermark + self.step then return end
   self.watermark, self.is_due, self.set.is_due = last_end_by(self, time), true, true
   self.contents:set_header(self)
+  local is_in_seconds = time >= 1e9 and math.abs(time * 1000 - self.set.clock) < DECADE_MS
+  if self.has_warned or not is_in_seconds then return end
+  self.has_warned = true
+  self.set.run.notify(SECONDS:format(self.name))
 end
 
 local function late(self, key, record, kind, message)
@@ -82,9 +89,10 @@ function Window:add(key, record, fold)
   windows.refresh(self)
   -- A producer whose clock is ahead must not use up the grace of the others.
   windows.advance(self, math.floor(time) - self.grace)
-  self.is_active, timestamp = true, math.floor(timestamp)
+  timestamp = math.floor(timestamp)
   local first = last_end_by(self, timestamp) + step
   local open = math.max(first, self.watermark + step)
+  if open <= timestamp + self.size then self.is_active = true end
   if step == self.size and open == first then -- Without a loop, LuaJIT keeps the caller's trace.
     self.contents:fold(first, key, fold, record)
     return true

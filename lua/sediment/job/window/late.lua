@@ -27,12 +27,24 @@ return function(run)
 
   local function count() run.counts.late = run.counts.late + 1 end
 
+  -- A record can be late in several calls of `add`.
+  local last, is_noted = nil, {}
+  local function is_first(record, what)
+    if not record then return true end
+    local id =
+      ("%s-%d@%.0f %d"):format(record.topic, record.partition, record.offset, outbox.undone)
+    if id ~= last then last, is_noted = id, {} end
+    if is_noted[what] then return false end
+    is_noted[what] = true
+    return true
+  end
+
   return function(window, stand_in, message)
-    if message then
-      local span = run.calling -- The buffer has the record as it came, without its formats.
-      local record = span and run.source.buffer:record(committer.index, span.topic, span.partition)
-      must(queue_of(window):append(record or stand_in, message))
-    end
+    local span = run.calling -- The buffer has the record as it came, without its formats.
+    local record = span and run.source.buffer:record(committer.index, span.topic, span.partition)
+    local queue = message and queue_of(window)
+    if queue and is_first(record, queue) then must(queue:append(record or stand_in, message)) end
+    if not is_first(record, count) then return end
     -- A callback is taken back with the writes of a record that fails.
     table.insert(outbox.callbacks, { length = outbox.length, call = count })
   end

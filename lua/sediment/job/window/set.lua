@@ -16,7 +16,9 @@ local TABLE = { coalesce = true }
 local SETTINGS = { { "size", "size_ms" }, { "step", "step_ms" }, { "format", "format" } }
 local FOREIGN = "window: topic '%s' has %s; give the window a topic of its own"
 local CHANGED = "the %s of the windows in topic '%s' has changed from %s to %s; undo that, " ..
-  "use another topic, or empty the windows with --from"
+  "or empty the windows with --from"
+local PARTIAL = "warning: the windows in topic '%s' begin in the middle of the input, so their " ..
+  "first results lack the earlier records"
 local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so records would be " ..
   "added twice; empty the windows with --from"
 
@@ -74,6 +76,18 @@ function Set:open(store, name, given)
   return (setmetatable(window, windows.class))
 end
 
+-- The header tells later runs that the windows have had all records since.
+local function create(run, window)
+  local positions, is_partial = must(run.source:positions()), false
+  for _, input in ipairs(run.backlog) do
+    is_partial = is_partial or positions[input.topic][input.partition] > input.start
+  end
+  if is_partial then run.notify(PARTIAL:format(window.name)) end
+  window.undone = false
+  windows.refresh(window)
+  windows.advance(window, 0)
+end
+
 --- Call it once the run knows where it resumes.
 function Set:begin()
   local run = self.run
@@ -83,6 +97,7 @@ function Set:begin()
       local old, new = header[setting[1]], window[setting[1]]
       must(nil, old ~= new and CHANGED:format(setting[2], window.name, old, new) or nil, "policy")
     end
+    if not (header or run.replay) then create(run, window) end
     if header and run.lacks_commits and not run.options.keep_state then
       must(nil, ORPHANED:format(window.name, run.options.group), "policy")
     end
@@ -93,7 +108,7 @@ end
 function Set:clear()
   for _, window in ipairs(self.list) do
     window.contents:clear()
-    window.undone = false
+    create(self.run, window)
   end
 end
 
@@ -111,7 +126,10 @@ end
 ---@param message string|false that of its dead letter, if it is to have one
 function Set:note_late(window, key, record, message)
   local value = record.value
-  value = (type(value) == "string" or type(value) == "number") and tostring(value) or ""
+  if type(value) ~= "string" then
+    local ok, text = pcall(window.contents.encode, value)
+    value = tostring(ok and text or value)
+  end
   local stand_in = { topic = window.name, partition = -1, offset = -1, key = key, value = value }
   self.on_late(window.name, stand_in, message)
 end
@@ -172,6 +190,17 @@ local function is_overdue(self, window, now)
   return window.first_end + window.grace <= now
 end
 
+-- Later windows stay usable, as for the next file of old records. A shorter window closes first,
+-- because its on_close may add to this one.
+local function idle_time(self, window)
+  local time = math.min(window.goal.time - window.grace, window.contents:outermost(true) or 0)
+  for _, other in ipairs(self.list) do
+    local first_end = other.idle and other.size < window.size and other.contents:outermost()
+    if first_end then time = math.min(time, first_end - other.size) end
+  end
+  return time
+end
+
 --- Lets the clock complete windows, once the job has read all that came before that time. Call it
 --- only when every record that was read has been handled.
 ---@param source table
@@ -184,12 +213,11 @@ function Set:follow_clock(source)
       window.goal = { time = now, ends = ends.of(source.topics) }
     end
     if window.goal and ends.reached(window.goal.ends, must(source:positions())) then
-      -- Later windows stay usable, as for the next file of old records.
-      local time = math.min(window.goal.time - window.grace, window.contents:outermost(true) or 0)
+      local time = idle_time(self, window)
       window.goal, window.first_end = nil, nil
       windows.refresh(window)
       windows.advance(window, time)
-      return true
+      if self.is_due then return true end
     end
   end
   return false
