@@ -26,8 +26,10 @@ end
 
 function calls.is_kv(kind) return kind.ordered and not kind.shared end
 
-function calls.open(store, kind)
-  return assert(store[calls.is_kv(kind) and "kv" or "table"](store, "view", kind))
+function calls.open(store, kind, coalesce)
+  local options = { coalesce = not is_released and coalesce or nil }
+  for name, value in pairs(kind) do options[name] = value end
+  return assert(store[calls.is_kv(kind) and "kv" or "table"](store, "view", options))
 end
 
 local METHODS = {

@@ -18,9 +18,9 @@ function History.new(seed)
 end
 
 --- `other` is the second writer's store.
-function History:open(store, other)
+function History:open(store, other, coalesce)
   assert(other:topic("view", self.config))
-  self.store, self.state = store, calls.open(store, self.kind)
+  self.store, self.state = store, calls.open(store, self.kind, coalesce)
   self.other, self.others = other, assert(other:table("view", { format = self.kind.format }))
 end
 

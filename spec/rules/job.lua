@@ -14,7 +14,7 @@ local function use_clock(history)
 end
 
 -- Changes a key after the job has read and written it. The job must not overwrite that.
-local function race(history, seed)
+local function race(history, seed, coalesce)
   local state = history.state
   if seed % 2 == 0 then
     assert(state:incr("a/race", 1, { init = 0 }))
@@ -23,6 +23,7 @@ local function race(history, seed)
       tx:put(state, "a/race", (tx:get(state, "a/race") or 0) + 1)
     end))
   end
+  if coalesce then assert(state:put("a/race", 2)) end -- It replaces the write that has read.
   assert(history.others:put("a/race", 1000))
 end
 
@@ -40,17 +41,17 @@ local function run_step(history, step)
   if step.fails then history.oracle = before end
 end
 
-return function(seed)
+return function(seed, coalesce)
   local history, steps, done = History.new(seed), nil, 0
   use_clock(history)
   return {
     topics = { "t" }, exactly_once = true, dead_letter = "dead", commit_every = 7 + seed % 3 * 20,
     init = function(_, store)
-      history:open(store, assert(sediment.open("store", {})))
+      history:open(store, assert(sediment.open("store", {})), coalesce)
       steps = assert(store:topic("steps", {}))
     end,
     on_record = function(record)
-      if record.value == "race" then return race(history, seed) end
+      if record.value == "race" then return race(history, seed, coalesce) end
       if history.other:topic("steps"):latest() == done then
         history.oracle:commit()
         history.has_range = false

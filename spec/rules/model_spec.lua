@@ -43,26 +43,30 @@ for seed = 1, tonumber(os.getenv "SEEDS") or 2 * #calls.KINDS do
       end)
     end)
 
-    local function run_job()
-      local script = 'package.path = %q return require "rules.job"(%d)'
-      commands.write(script:format(package.path, seed))
+    local function run_job(coalesce)
+      local script = 'package.path = %q return require "rules.job"(%d, %s)'
+      commands.write(script:format(package.path, seed, tostring(coalesce)))
       return commands.run "-q"
     end
 
-    it("are right in a job", function()
-      local directory = commands.begin()
-      commands.fill(History.STEPS)
-      local now, expected = support.succeeded(run_job()):match "^(%d+)|(.*)"
-      history.now = tonumber(now)
-      check_log(directory .. "/store", expected)
-    end)
+    for _, coalesce in ipairs { false, true } do
+      local job = coalesce and "a job that coalesces" or "a job"
 
-    it("do not overwrite another writer's change in a job", function()
-      local _, store = commands.begin()
-      assert(commands.fill(0):append(nil, "race"))
-      local _, errors, status = run_job()
-      expect("a raced key", "1000", store:table("view"):get "a/race")
-      assert.same({ 1, true }, { status, errors:find "another writer" ~= nil })
-    end)
+      it("are right in " .. job, function()
+        local directory = commands.begin()
+        commands.fill(History.STEPS)
+        local now, expected = support.succeeded(run_job(coalesce)):match "^(%d+)|(.*)"
+        history.now = tonumber(now)
+        check_log(directory .. "/store", expected)
+      end)
+
+      it("do not overwrite another writer's change in " .. job, function()
+        local _, store = commands.begin()
+        assert(commands.fill(0):append(nil, "race"))
+        local _, errors, status = run_job(coalesce)
+        expect("a raced key", "1000", store:table("view"):get "a/race")
+        assert.same({ 1, true }, { status, errors:find "another writer" ~= nil })
+      end)
+    end
   end)
 end
