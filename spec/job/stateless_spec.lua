@@ -173,6 +173,17 @@ describe("store:job", function()
     end
   end)
 
+  it("warns of writes through the program's handles, and does not undo them", function()
+    local outer = assert(store:kv "counts")
+    fill "a"
+    fails("conflict", "another writer has changed key", counter { on_record = function(r)
+      assert(counts:put(r.key, (counts:get(r.key) or 0) + 1) and outer:put(r.key, 100))
+    end })
+    assert.matches("topic 'counts' has changed while the script", fixture.log)
+    assert(drain(counter()))
+    assert.equal("101", outer:get "a")
+  end)
+
   it("can be closed by its script, and ends with its store", function()
     fill "aaa"
     local job, calls = nil, 0

@@ -70,6 +70,16 @@ describe("a window", function()
     assert.same({ "a100=2 a200=2 a300=2", "a=1" }, { words "out", words "dead" })
   end)
 
+  for count = 1, 2 do
+    it("ignores a time that was in the future when it was appended: " .. count, function()
+      assert(input:alter { partitions = count })
+      fill("a100 b9000", 0)
+      for p = 0, count - 1 do fill(("a110"):rep(30) .. ("a210"):rep(30) .. "a9100", p) end
+      assert.equal(0, drain(job()).late)
+      assert.equal(("a100=%d a200=%d b9000=1"):format(1 + 30 * count, 30 * count), words "out")
+    end)
+  end
+
   it("begins to merge when its input gains a partition", function()
     fill "a100"
     local running = assert(store:job(job()))

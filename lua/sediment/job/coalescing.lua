@@ -17,6 +17,7 @@ function coalescing.edit(outbox, of, key, text)
     or version.deadline or version.options or version.is_read then
     return false
   end
+  outbox:check_caller()
   local growth, edits, n = #text - #version.text, outbox.edits, outbox.edit_count
   if growth > GROWTH_MAX or version.size + growth > target.safe_bytes then return false end
   edits[n + 1], edits[n + 2], edits[n + 3], edits[n + 4] = target, key, version, version.text

@@ -23,6 +23,7 @@ local POLL_MAX = 500
 ---@field released number the records before this offset need not wait for idle partitions
 ---@field seen? integer the log end when the present wait began
 ---@field drained boolean the partition had no unread record when it was last polled
+---@field time? integer the greatest plausible timestamp so far, in a job with windows
 ---@field paused boolean
 
 local Merge = {}
@@ -64,18 +65,26 @@ local function set_paused(self, queue, paused)
   queue.paused = paused
 end
 
+-- A record from the future would hold up its partition until the rest of that is late.
+local function due_of(self, queue, record, following)
+  local is_next = following and following.partition == record.partition
+    and following.topic == record.topic
+  if self.is_from_future(record, queue.time or 0, is_next and following) then return -1 end
+  queue.time = math.max(queue.time or 0, record.timestamp)
+  return record.timestamp
+end
+
 local function poll(self, timeout_ms)
   local list = must(self.consumer:poll { max = self.poll_max, timeout_ms = timeout_ms })
   local largest, full = 1, {}
-  for _, record in ipairs(list) do
+  for i, record in ipairs(list) do
     local queue = queue_of(self, record.topic, record.partition)
     local size, tail = record_size(record.key, record.value, record.headers), queue.last
     -- A partition that was revoked and assigned again is reread from its commit.
     if queue.records[tail] and record.offset <= queue.records[tail].offset then clear(queue) end
     queue.last, queue.bytes, queue.drained = queue.last + 1, queue.bytes + size, false
-    -- A record from the future would hold up its partition until the rest of that is late.
-    local is_early = self.is_from_future and self.is_from_future(record.timestamp)
-    record.due = is_early and -1 or record.timestamp
+    record.due =
+      self.is_from_future and due_of(self, queue, record, list[i + 1]) or record.timestamp
     queue.records[queue.last], largest = record, math.max(largest, size)
     if queue.bytes >= self.capacity then full[queue] = true end
   end

@@ -8,6 +8,7 @@ local conditions = require "sediment.job.conditions"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local deep_copy = require "sediment.base.deep_copy"
+local overwrites = require "sediment.job.overwrites"
 local reactions = require "sediment.job.reactions"
 local small_integers = require "sediment.base.small_integers"
 local transaction = require "sediment.transaction"
@@ -22,8 +23,8 @@ local COMMIT_MS = 10000 -- more than sending takes
 local IN_REPLAY = "exactly_once: a replay cannot both read and write topic '%s'"
 local DURING_COMMIT = "exactly_once: on_change cannot write while the job commits to its table; "
   .. "write where the script changes the key instead"
-local OUTSIDE = "exactly_once: only the job's own functions can write through its store; "
-  .. "elsewhere use the program's store"
+local OUTSIDE = "exactly_once: only the job's own functions can write through its store, in its "
+  .. "coroutine; elsewhere use the program's store"
 local ENTANGLED = "on_change has used a key of table %s after a write that was taken back; "
   .. "update its table before the record writes"
 
@@ -56,6 +57,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field failures table[] its pending objects that have failed and have no callback
 ---@field is_muted boolean writes are checked, and dropped
 ---@field is_paused? boolean the job is not calling its script, so a write would be another's
+---@field thread? thread under a scheduler, the coroutine that runs the job
 ---@field owns_tables? boolean no other program writes the tables that the job writes
 ---@field has_replaced? boolean coalescing may drop some writes
 ---@field edits any[] with the next two: see coalescing.edit
@@ -103,9 +105,15 @@ function Outbox:fail(message)
   usage.raise(message)
 end
 
-local function push(self, target, key, value, extra, size)
+--- Raises unless the caller may write now.
+function Outbox:check_caller()
+  local is_outside = self.is_paused or self.thread and self.thread ~= coroutine.running()
+  if is_outside then usage.raise(OUTSIDE) end
   if self.is_sending then usage.raise(DURING_COMMIT) end
-  if self.is_paused then usage.raise(OUTSIDE) end
+end
+
+local function push(self, target, key, value, extra, size)
+  self:check_caller()
   if self.on_full and self.pace and self.length % PACE_ITEMS == 0 then self.pace() end
   if self.bytes + size > LIMIT and self.on_full then self.on_full() end
   if self.bytes + size > LIMIT then
@@ -319,6 +327,7 @@ function Outbox:send(tx)
   self.is_sending = true
   if self.entangled then check.or_throw(nil, ENTANGLED:format(self.entangled), "conflict") end
   conditions.verify(tx, self.conditions)
+  for _, target in pairs(self.targets) do overwrites.verify(tx, target) end
   for _, target in pairs(self.is_local and {} or self.targets) do
     -- A broker applies max.message.bytes to each batch.
     local is_small = target.has_output and target.max_bytes < BATCH_BYTES

@@ -222,10 +222,8 @@ local function read(self, wake_at)
   if every then most = math.min(most, every - self.since % every) end
   wake_at = math.min(wake_at, self.tick_at or math.huge, self.commit_at or math.huge)
   local timeout_ms = self.options.follow and math.max(1, wake_at - now) or 0
-  self.outbox.is_paused = self.host.pace ~= nil
   local ok, spans, message, code =
     pcall(catch, self.committer.read, self.committer, most, timeout_ms)
-  self.outbox.is_paused = false
   if not ok then must(nil, tostring(spans), "script") end -- `on_corrupt` has raised it.
   must(spans, message, code)
   if self.windows then window_order.check(self.source, assert(spans)) end

@@ -12,6 +12,7 @@ local freshness = require "sediment.table.freshness"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
+local overwrites = require "sediment.job.overwrites"
 local retention = require "sediment.table.retention"
 local small_integers = require "sediment.base.small_integers"
 local usage = require "sediment.base.usage"
@@ -35,7 +36,11 @@ Table.__index = Table
 
 -- ---- reading ----
 
-function Own:get(key) return (self.view:get(to_key(key, "get"), true)) end
+function Own:get(key)
+  key = to_key(key, "get")
+  if self.outbox.owns_tables and not self.target.versions[key] then overwrites.note(self, key) end
+  return (self.view:get(key, true))
+end
 
 local function find(self, key)
   local value, offset, timestamp, p = self.view:find(key)

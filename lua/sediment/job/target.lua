@@ -23,6 +23,7 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field versions table<string, sediment.job.version> the uncommitted writes
 ---@field touched string[] each key whose entry there has changed, in order
 ---@field listed table<string, integer> where that list last got each key for a write
+---@field seen table<string, string|false> see overwrites.lua
 ---@field noted integer no view has read that list beyond this index
 ---@field has_windows? boolean
 ---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
@@ -42,7 +43,7 @@ Target.__index = Target
 function Target.new(store, name, now, is_local)
   return setmetatable({
     store = store, name = name, now = now, is_local = is_local, versions = {}, touched = {},
-    noted = 0, listed = {},
+    noted = 0, listed = {}, seen = {},
   }, Target)
 end
 
@@ -64,6 +65,7 @@ end
 function Target:clear()
   if self.touched[1] then self.versions, self.touched, self.updated = {}, {}, self.writer end
   self.writer, self.is_count_old, self.noted, self.listed = nil, true, 0, {}
+  self.seen = {}
 end
 
 --- Tells the views that the key's uncommitted value has changed.

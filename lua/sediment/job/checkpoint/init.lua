@@ -152,6 +152,7 @@ function Checkpoint:begin(state)
   self:resume(saved)
   if self.source.is_merged then must(self.source:note_end()) end
   local outcome = saved and "; keeping the state" or "; starting again from an empty state"
+  if not (saved or script.checkpoint or script.on_reset) then outcome = "; keeping its tables" end
   if reason then self.notify(reason .. outcome) end
   self.from = nil
   local on_record, upgrade = self:handler(script, state)

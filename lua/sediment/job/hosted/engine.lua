@@ -5,12 +5,15 @@ local core = require "sediment.core"
 local ends = require "sediment.job.ends"
 local job_status = require "sediment.local.job_status"
 local new_host = require "sediment.job.hosted.host"
+local watch_outer_writes = require "sediment.job.hosted.outer_writes"
+local offsets = require "sediment.local.offsets"
 local runner = require "sediment.job.runner"
 
 local must = check.or_throw
 
 local STANDBY_MS, AWAITED_MS, REPORT_MS, WARNINGS_MAX = 250, 10, 1000, 10
-local FROM_APPLIED = "the option from was applied at an earlier start, so the job resumes"
+local FROM_APPLIED = "the option from was applied at an earlier start, so the job resumes; " ..
+  "to move it again, stop it and use `sediment groups --seek`"
 
 ---@class sediment.job.engine: sediment.service.engine
 ---@field script table
@@ -142,6 +145,8 @@ local function start(self)
     return set_state(self, "retrying", message, code)
   end
   if self.connect then self.options.store = must(self.connect()) end
+  -- Joining the group would block for these syncs.
+  if self.life.scheduler then offsets.of_group(self.store, self.script.group):prepare(true) end
   local run
   run, message, code = runner.open(self.script, options_of(self), new_host(self))
   if code == "busy" then -- `sediment run` has the group.
@@ -154,6 +159,7 @@ local function start(self)
     return self.is_wanted or self.is_stopping
   end
   must(self.run:begin())
+  if self.script.exactly_once then watch_outer_writes(self.run, self.script) end
   self.applied_from = text_of(self.options.from)
   set_state(self, "running")
   publish(self)

@@ -68,6 +68,7 @@ local function check_arguments(self, record, fold)
   elseif not self.set.has_begun then
     usage.raise "add: a window cannot be used in init"
   end
+  self.set.outbox:check_caller()
 end
 
 --- Replaces the value of each open window of the record by `fold(value, record)`.
@@ -88,7 +89,10 @@ function Window:add(key, record, fold)
   end
   windows.refresh(self)
   -- A producer whose clock is ahead must not use up the grace of the others.
-  windows.advance(self, math.floor(time) - self.grace)
+  local next_at = self.watermark + step + self.grace
+  if time >= next_at and not self.set.outliers:is_current(timestamp, next_at) then
+    windows.advance(self, math.floor(time) - self.grace)
+  end
   timestamp = math.floor(timestamp)
   local first = last_end_by(self, timestamp) + step
   local open = math.max(first, self.watermark + step)

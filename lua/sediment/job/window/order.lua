@@ -1,25 +1,31 @@
 -- Windows need the records of several partitions in the order of time: read one after another, all
 -- but the first partition would be late. Failures are raised as error objects.
+local Outliers = require "sediment.job.window.outliers"
 local merge = require "sediment.job.merge"
 local must = require("sediment.base.check").or_throw
 
 local order = { NEEDS_MERGE = "needs_merge" }
 
-local MARGIN_MS = 60000 -- The record must still be from the future when it leaves its queue.
+local SKEW_MS = 5000 -- A producer whose clock is only this far ahead keeps its place in the order.
 
 --- Returns the source that a run with windows reads.
 ---@param run table from job/runner.lua
 ---@return table source
 function order.source(run)
-  local source, windows, count, grace = run.source, run.committer.windows, 0, 0
+  local source, windows, count, grace, size = run.source, run.committer.windows, 0, 0, math.huge
   for _, topic in pairs(source.topics) do count = count + must(topic:partitions()) end
   if count > 1 and not source.is_merged then
     must(source:resume_all())
     source = merge(source, run.script, run.options.follow, run.host.pace)
   end
-  for _, window in ipairs(windows.list) do grace = math.max(grace, window.grace) end
-  function source.is_from_future(timestamp)
-    return timestamp > windows:at_most_now(timestamp) + grace + MARGIN_MS
+  for _, window in ipairs(windows.list) do
+    grace, size = math.max(grace, window.grace), math.min(size, window.size)
+  end
+  windows.outliers = Outliers.new(run, grace + size)
+  function source.is_from_future(record, ...)
+    local is_ahead = record.timestamp > windows:at_most_now(record.timestamp) + grace + SKEW_MS
+    -- The clock may have passed it by the time it leaves its queue.
+    return is_ahead and windows.outliers:add(record) or windows.outliers:check(record, ...)
   end
   return source
 end

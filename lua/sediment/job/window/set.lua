@@ -25,6 +25,7 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 ---@class sediment.window.set
 ---@field outbox sediment.job.outbox
 ---@field run sediment.job.once
+---@field outliers sediment.window.outliers
 ---@field list table[]
 ---@field has_begun boolean `init` has returned
 ---@field is_due boolean some windows may be complete, and must close before the next record
@@ -173,6 +174,7 @@ end
 --- Notes which windows have had a record. The table keeps that time, because a job that runs
 --- from cron is never idle for long.
 function Set:note_activity()
+  self.clock = -math.huge -- The clock may have stepped back.
   for _, window in ipairs(self.list) do
     if window.idle and window.is_active then
       window.is_active, window.goal, window.first_end = false, nil, nil
@@ -207,6 +209,7 @@ end
 ---@return boolean has_advanced
 function Set:follow_clock(source)
   self:note_activity()
+  if source.is_caught_up then self.outliers.found = {} end
   for _, window in ipairs(self.list) do
     local now = window.idle and not window.goal and self.outbox.now()
     if now and is_overdue(self, window, now) then
