@@ -103,6 +103,17 @@ describe("a job without a checkpoint", function()
     assert.same({ a = "1", b = "1", d = "1" }, contents "counts")
   end)
 
+  it("notices offsets that another tool has replaced or deleted", function()
+    assert(input:alter { partitions = 2 })
+    for _ = 1, 2 do assert(input:append("a", "v", { partition = 1 })) end
+    assert(drain(counter()))
+    local commits = require("sediment.local.offsets").of_group(store, "g")
+    assert(commits:forget { t = { commits:all().t[1] } })
+    fails("policy", "are gone", counter())
+    assert(commits:put { { topic = "t", partition = 1, offset = 1 } })
+    assert.matches("count twice", drain(counter()).warnings[1])
+  end)
+
   it("takes over from a checkpoint and back, unless that has a state", function()
     for _, checkpoint in ipairs { true, false, true } do
       fill "a"

@@ -28,6 +28,7 @@ job_commit.MOVED = "moved job"
 ---@field resetting? boolean its tables have yet to be cleared
 ---@field incomplete? boolean they were kept although the log could not rebuild them
 ---@field time? integer it has read all that was appended before this Unix time
+---@field partitions? integer how many of the topic's have a commit
 ---@field id? string the topic's id in hexadecimal, in a local store
 ---@field witness? string the offset and the digest of a record, on a cluster
 
@@ -36,7 +37,7 @@ local FLAGS = {
   "incomplete",
 }
 local TEXTS = { "script", "state", "outputs", "own", "schema", "id", "witness" }
-local OFFSETS = { "first", "start", "floor", "serial", "epoch", "time" }
+local OFFSETS = { "first", "start", "floor", "serial", "epoch", "time", "partitions" }
 
 ---@param metadata? string
 ---@return sediment.job.commit? commit nil unless an exactly-once job has made it

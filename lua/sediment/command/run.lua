@@ -101,7 +101,9 @@ end
 local function perform(self, given)
   local commits = self.script.checkpoint or self.store and not given.no_commit
   local group = commits and (given.group or self.script.group) or nil
-  if self.script.checkpoint or self.script.exactly_once then core.remedy("resync", " (resync)") end -- The run rebuilds its state, or says what to do instead.
+  if self.script.checkpoint or self.script.exactly_once then
+    core.remedy("resync", " (resync)") -- The run rebuilds its state, or says what to do instead.
+  end
   if self.script.exactly_once and self.script.checkpoint then core.retain_freed_memory() end
   local report, message, code = runner.run(self.script, {
     store = self.store, partition = given.partition, open_partition = sediment.open_partition, group = group,

@@ -260,7 +260,7 @@ local function send(self, consumer, commits)
 end
 
 --- Completes the commit of one partition.
----@type fun(self, commit: sediment.job.commit, position: sediment.checkpoint.position)
+---@type fun(self, commit: sediment.job.commit, position: table, partitions: integer)
 Once.describe = function() end
 
 Once.persist = proposal.commit
@@ -278,7 +278,7 @@ local function commits_of(self, token, marks)
       commit.first = has_state and (position.first or 0) or nil
       commit.floor = (position.floor or -1) >= position.offset and position.floor or nil
       commit.start = not has_state and position.first or nil
-      self:describe(commit, position)
+      self:describe(commit, position, #partitions + 1)
       set(commits, topic, p, { offset = position.offset, metadata = job_commit.format(commit) })
     end
   end

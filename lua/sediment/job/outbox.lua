@@ -68,6 +68,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field failure? string stops the job even if the script catches it or has dead letters
 ---@field followers table[] the script's tables that work in the background
 ---@field pace? fun() lets other coroutines run during long work
+---@field on_table? fun(state: table) is called with each table that the script opens
 ---@field on_overflow fun() is called before a write fails to fit
 ---@field on_full? fun() makes room instead of failing
 local Outbox = { FULL = 4 * MIB }

@@ -43,13 +43,20 @@ function Registration.open(run)
   return setmetatable(self, Registration)
 end
 
+---@param role "input"|"output"
+---@param topic string
+---@return boolean
+function Registration:has(role, topic)
+  local list = self.text:match(role == "input" and "^%S*" or "%S*$")
+  return ("," .. list .. ","):find("," .. topic .. ",", 1, true) ~= nil
+end
+
 --- Returns why the job would repeat its output if it read a topic from its start, or nil.
----@param input string a topic for which the group has no commits
+---@param input string a topic in which the group lacks commits
 ---@return string?
 function Registration:objection(input)
-  local inputs, outputs = self.text:match "^(%S*) ?(%S*)"
-  if not ("," .. inputs .. ","):find("," .. input .. ",", 1, true) then return nil end
-  for name in outputs:gmatch "[^,]+" do
+  if not self:has("input", input) then return nil end
+  for name in self.text:match "%S*$":gmatch "[^,]+" do
     local topic, message, code = self.run.options.store:topic(name)
     local is_used = code ~= "unknown_topic"
       and output_warnings.may_have_records(must(topic, message, code), self.run.cluster)

@@ -13,11 +13,15 @@ local STOP = [[
 the job cannot continue as one uninterrupted run: %s
   its tables are unchanged; choose one:
     --keep-state     continues with the tables as they are
-    --from earliest  empties the windows, calls on_reset, and writes all the output again]]
-local MOVED = "warning: `groups --seek` has moved the job; its tables and its output are " ..
+    --from earliest  empties the windows, calls on_reset, and writes all the output again
+    --from latest    does the same, but skips what the log holds]]
+local MOVED = "warning: a seek of its group has moved the job; its tables and its output are " ..
   "unchanged, so records that it reads again count twice"
+local REREAD = "warning: the job reads each partition without a commit from its start; records " ..
+  "that it has read before count twice"
 local UNCHECKED = "warning: release 0.3.0 made the last commit; if its checkpoint has a state, " ..
   "the job continues without that"
+local REWOUND = "a seek of its group has moved the job to the log start"
 local HAD_STATE = "its state is in a checkpoint, but the script now has checkpoint = false"
 
 --- Raises because neither resuming nor starting again is safe.
@@ -59,6 +63,7 @@ local function saved_of(run, commits, last)
       saved.positions[input.topic] = saved.positions[input.topic] or {}
       saved.positions[input.topic][input.partition] = position_of(committed, commit)
       is_moved = is_moved or committed.metadata == job_commit.MOVED
+        or not commit.token and run.registration:has("input", input.topic) -- by Kafka's tools
     end
   end
   history.merge(saved.history, last)
@@ -82,9 +87,18 @@ local function had_state(run, last)
   return not run.is_empty(run.file:decode {})
 end
 
+local function is_incomplete(partitions)
+  local count, expected = 0, 1
+  for _, each in pairs(partitions or {}) do
+    local commit = job_commit.parse(each.metadata)
+    count, expected = count + 1, math.max(expected, commit and commit.partitions or 0)
+  end
+  return count < expected
+end
+
 local function lost_offsets(run, commits)
   for _, topic in ipairs(run.script.reads) do
-    local reason = not commits[topic] and run.registration:objection(topic)
+    local reason = is_incomplete(commits[topic]) and run.registration:objection(topic)
     if reason then return reason end
   end
 end
@@ -101,7 +115,7 @@ function resumption.load(run)
   if run.from ~= nil then return nil, "--from moves the job" end
   if is_moved and is_at_start(run, saved) then
     run.from = "earliest"
-    return nil, "`groups --seek` has moved the job to the log start"
+    return nil, REWOUND
   end
   if is_moved then run.notify(MOVED) end
   local lost = lost_offsets(run, commits)
@@ -114,6 +128,7 @@ function resumption.load(run)
   local loss = resume.loss(run, saved)
   if run.options.keep_state then
     saved.incomplete_log = (lost or loss) and true
+    if lost then run.notify(REREAD) end
     resume.adapt(run, saved)
     return saved, reason
   end

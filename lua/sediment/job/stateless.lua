@@ -12,6 +12,9 @@ local must = check.or_throw
 
 local INTERVAL_MS = 100 -- Each commit syncs, and coalescing gains from larger ones.
 local FULL = 1024 * 1024 -- The writes take about five times as much memory.
+local PATIENCE_MS = 10000
+local HIDDEN = "an open transaction in topic '%s' may hide the job's last commit; run it again " ..
+  "once that has ended"
 local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be written; " ..
   "keep the value in a table of store:kv"
 
@@ -24,9 +27,24 @@ local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be writ
 local Stateless = setmetatable({ undoes_records = true, resumes_from = "commit" }, Once)
 Stateless.__index = Stateless
 
+-- Another producer's open transaction hides what the job has committed after its start.
+local function await_commits(self, state)
+  local is_own = self.cluster and not state.time and self.registration:has("output", state.name)
+  if not is_own then return end
+  local until_ms = core.monotonic_ms() + PATIENCE_MS
+  for i, log_end in ipairs(must(state.log.ends(state.topic, state.partitions))) do
+    while (state:offset(i - 1) or log_end) < log_end do
+      if core.monotonic_ms() >= until_ms then self.outbox:fail(HIDDEN:format(state.name)) end
+      core.sleep_ms(10)
+      must(state.read_on(state))
+    end
+  end
+end
+
 function Stateless:open()
   Once.open(self)
   self.outbox.owns_tables = true
+  function self.outbox.on_table(state) await_commits(self, state) end
   if self.script.commit_every then self.full, self.least_full = FULL, FULL end
   self.schema = core.digest("", { { value = self.script.schema or "" } })
   self.registration, self.committed_at = Registration.open(self), self.host.clock.monotonic_ms()
@@ -63,11 +81,12 @@ end
 
 local function hex(byte) return ("%02x"):format(byte:byte()) end
 
-function Stateless:describe(commit, position)
+function Stateless:describe(commit, position, partitions)
   local witness = position.witness
   commit.state, commit.script, commit.schema = nil, nil, self.schema
   commit.serial, commit.epoch, commit.time = self.serial, self.epoch, self.caught_up
   commit.resetting, commit.incomplete = self.resetting, self.incomplete_log
+  commit.partitions = partitions
   commit.id = position.id and position.id:gsub(".", hex)
   commit.witness = witness and ("%.0f:%s"):format(witness.offset, witness.digest)
 end

@@ -151,6 +151,7 @@ local function open_table(self, method, name, options)
   local real, message, code = self.real[method](self.real, name, options)
   if not real then return nil, message, code end
   local plain, keys = keyed.unwrap(real)
+  if self.outbox.on_table then self.outbox.on_table(plain) end
   state = tables.new(plain, self.outbox, options and options.coalesce)
   if options and options.follow then table.insert(self.outbox.followers, plain) end
   if on_change then state.target.is_read = true end
