@@ -169,6 +169,20 @@ describe("the manual's examples", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("jobs.md: the job in nginx", function()
+    for _, block in ipairs(manual.blocks("docs/jobs.md", "lua")) do
+      disk.write(directory .. "/" .. block.code:match "^%-%- (%S+)", block.code)
+    end
+    assert.same({ "", 0 }, { scripts.run(directory, "fill.lua") })
+    local minutes = assert(support.open(directory .. "/shop"):topic("minutes", {}))
+    local conf = manual.blocks("docs/jobs.md", "nginx")[1].code:gsub("/var/lib/app", directory)
+    nginx = server.start { workers = 2, init_worker = conf:match "{(.*)}" }
+    assert(minutes:wait(5, 30000))
+    nginx:stop()
+    assert.matches("/page/0@22:14=134 visits", support.words(minutes:records()), 1, true)
+    assert.equal("", nginx:errors())
+  end)
+
   it("openresty.md: asynchronous logging", function()
     local store = start "Over a Kafka cluster"
     nginx:get "/page"

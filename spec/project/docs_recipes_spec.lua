@@ -15,7 +15,7 @@ describe("docs/recipes.md", function()
   before_each(function()
     directory = scripts.directory()
     for _, block in ipairs(blocks) do
-      local code = block.code:gsub("tick_ms = 1000", "tick_ms = 10")
+      local code = block.code:gsub('idle_ms = "10s"', "idle_ms = 10")
       disk.write(directory .. "/" .. code:match "^%-%- (%a+%.lua)", code)
     end
   end)
@@ -37,7 +37,8 @@ describe("docs/recipes.md", function()
   it("has programs of at most 20 lines, and jobs of at most 30", function()
     assert.equal(7, #blocks)
     for i, block in ipairs(blocks) do
-      assert.is_true(select(2, block.code:gsub("\n", "")) <= (i <= 4 and 20 or 30), block.heading)
+      local most = (i <= 4 or block.heading == "Per-minute totals") and 20 or 30
+      assert.is_true(select(2, block.code:gsub("\n", "")) <= most, block.heading)
     end
   end)
 
@@ -176,8 +177,8 @@ describe("docs/recipes.md", function()
   it("per-minute totals", function()
     local store = open "store"
     local sales, totals = store:topic("sales", {}), store:topic("totals", { retention_ms = -1 })
-    for i, amount in ipairs { "1", "2", "oops", "4", "8" } do
-      assert(sales:append(nil, amount, { timestamp = i * 25000 }))
+    for amount, second in ("1@25 4@61 2@59 oops@75 8@125 16@30"):gmatch "(%w+)@(%d+)" do
+      assert(sales:append("shop", amount, { timestamp = tonumber(second) * 1000 }))
     end
     local pipe, pid = scripts.start_sediment(directory, "run", "totals.lua", "-f", "--store=store")
     totals:wait(2, 30000)
@@ -185,8 +186,9 @@ describe("docs/recipes.md", function()
     pipe:read "*a"
     pipe:close()
     sediment("run", "totals.lua", "--store=store")
-    assert.equal("1970-01-01T00:00=3 1970-01-01T00:01=4 1970-01-01T00:02=8",
+    assert.equal("shop/1970-01-01T00:00=3 shop/1970-01-01T00:01=4 shop/1970-01-01T00:02=8",
       records(store, "totals"))
+    assert.equal("shop=oops shop=16", records(store, "bad-sales"))
   end)
 
   it("a mirror into SQLite", function()

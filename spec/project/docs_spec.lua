@@ -299,7 +299,7 @@ describe("docs/testing.md", function()
   end)
 end)
 
-describe("docs/cli.md", function()
+describe("docs/jobs.md and docs/cli.md", function()
   local root = scripts.root .. "/"
 
   -- Seconds and today's times differ from run to run, and a speed is told only by one that was slow.
@@ -333,25 +333,27 @@ describe("docs/cli.md", function()
 
   it("has programs that print what it says", function()
     local directory, count = scripts.directory(), 0
-    for kind, body in disk.read(root .. "docs/cli.md"):gmatch "```(%l+)\n(.-)```" do
+    local pages = disk.read(root .. "docs/jobs.md") .. disk.read(root .. "docs/cli.md")
+    for kind, body in pages:gmatch "```(%l+)\n(.-)```" do
       local name = body:match "^%-%- (%S+%.lua)\n"
       if name then disk.write(directory .. "/" .. name, body) end
-      assert(name or kind == "console", "a block that is neither a file nor a session")
+      if body:find "^%$ lua5.4 fill" then scripts.remove(directory .. "/shop") end -- on each page
+      assert(name or kind == "console" or kind == "nginx", "neither a file nor a session")
       for _, said in ipairs(kind == "console" and session(body) or {}) do
         assert.equal(steady(said[2]), steady(perform(directory, said[1])), said[1])
         count = count + 1
       end
     end
     scripts.remove(directory)
-    assert.equal(13, count)
+    assert.equal(20, count)
   end)
 
   it("names every field of a script, and every command", function()
-    local text = disk.read(root .. "docs/cli.md")
-    local fields = disk.read(root .. "lua/sediment/command/script.lua"):match "local FIELDS = (%b{})"
+    local text, jobs = disk.read(root .. "docs/cli.md"), disk.read(root .. "docs/jobs.md")
+    local fields = disk.read(root .. "lua/sediment/job/script.lua"):match "local FIELDS = (%b{})"
     local n = 0
     for name in fields:gmatch "([%l_]+) = \"" do
-      assert(text:find("| `" .. name .. "[ `]"), name .. " is not in docs/cli.md")
+      assert(jobs:find("| `" .. name .. "[ `]"), name .. " is not in docs/jobs.md")
       n = n + 1
     end
     assert.equal(23, n)

@@ -80,7 +80,7 @@ describe("README.md", function()
   end)
 
   it("lists the codes that there are", function()
-    local codes = { aborted = true, conflict = true, stale = true }     -- Only Lua code returns them.
+    local codes = { aborted = true, conflict = true, script = true, stale = true } -- Lua only.
     for name in disk.read(scripts.root .. "/csrc/base/err.h"):gmatch 'X%([%u_]+, %-%d+, "([%l_]+)"%)' do codes[name] = true end
     codes.misuse, codes.no_memory = nil, nil
     local section = api:match "\n## Error codes\n(.*)"
