@@ -162,6 +162,47 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} has new dead letters"
 
+      - alert: SedimentJobFailed
+        expr: sediment_job_failed == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Job {{ $labels.group }} has failed"
+
+      # Exclude the jobs that run periodically, and delete the group of a job that you retire.
+      - alert: SedimentJobNotRunning
+        expr: sediment_job_running == 0 unless sediment_job_failed == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Job {{ $labels.group }} is not running"
+
+      - alert: SedimentJobWarnings
+        expr: sediment_job_warnings > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.group }} has warnings"
+
+      # increase() alone misses what a new job counts before its first scrape.
+      - alert: SedimentJobDeadLetters
+        expr: >-
+          increase(sediment_job_dead_letters_total[1h]) > 0
+          or (sediment_job_dead_letters_total > 0
+            unless last_over_time(sediment_job_dead_letters_total[1d] offset 1h))
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.group }} has new dead letters"
+
+      - alert: SedimentJobLateRecords
+        expr: >-
+          increase(sediment_job_late_records_total[1h]) > 0
+          or (sediment_job_late_records_total > 0
+            unless last_over_time(sediment_job_late_records_total[1d] offset 1h))
+        labels: { severity: warning }
+        annotations:
+          summary: "Job {{ $labels.group }} has new late records"
+
       - alert: SedimentTierFailed
         expr: sediment_remote_failed == 1
         for: 5m

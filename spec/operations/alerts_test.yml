@@ -317,3 +317,71 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, store: s, group: a, topic: t }
             exp_annotations: { summary: "Mirror a of t has warnings" }
+
+  # After 10 minutes, job a is killed, b fails, and c restarts with a warning.
+  - interval: 1m
+    input_series:
+      - series: sediment_job_running{group="a"}
+        values: 1+0x9 0+0x20
+      - series: sediment_job_running{group="b"}
+        values: 1+0x9 0+0x20
+      - series: sediment_job_running{group="c"}
+        values: 1+0x9 0 0 1+0x18
+      - series: sediment_job_failed{group="a"}
+        values: 0+0x30
+      - series: sediment_job_failed{group="b"}
+        values: 0+0x9 1+0x20
+      - series: sediment_job_warnings{group="a"}
+        values: 0+0x30
+      - series: sediment_job_warnings{group="c"}
+        values: 0+0x11 1+0x18
+    alert_rule_test:
+      - { alertname: SedimentJobFailed, eval_time: 10m }
+      - alertname: SedimentJobFailed
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: b }
+            exp_annotations: { summary: "Job b has failed" }
+      - { alertname: SedimentJobNotRunning, eval_time: 14m }
+      - alertname: SedimentJobNotRunning
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: a }
+            exp_annotations: { summary: "Job a is not running" }
+      - { alertname: SedimentJobWarnings, eval_time: 16m }
+      - alertname: SedimentJobWarnings
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: c }
+            exp_annotations: { summary: "Job c has warnings" }
+
+  # Job a counts a record, and later restarts from 0. Job b has a count at its first scrape.
+  - interval: 1m
+    input_series:
+      - series: sediment_job_dead_letters_total{group="a"}
+        values: 0+0x9 1+0x64 0+0x20
+      - series: sediment_job_dead_letters_total{group="b"}
+        values: _x10 3+0x85
+      - series: sediment_job_late_records_total{group="a"}
+        values: 0+0x19 1+0x64 0+0x20
+      - series: sediment_job_late_records_total{group="b"}
+        values: _x20 3+0x85
+    alert_rule_test:
+      - { alertname: SedimentJobDeadLetters, eval_time: 9m }
+      - alertname: SedimentJobDeadLetters
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: a }
+            exp_annotations: { summary: "Job a has new dead letters" }
+          - exp_labels: { severity: warning, group: b }
+            exp_annotations: { summary: "Job b has new dead letters" }
+      - { alertname: SedimentJobDeadLetters, eval_time: 80m }
+      - { alertname: SedimentJobLateRecords, eval_time: 19m }
+      - alertname: SedimentJobLateRecords
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: a }
+            exp_annotations: { summary: "Job a has new late records" }
+          - exp_labels: { severity: warning, group: b }
+            exp_annotations: { summary: "Job b has new late records" }
+      - { alertname: SedimentJobLateRecords, eval_time: 90m }

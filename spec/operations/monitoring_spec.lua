@@ -38,6 +38,9 @@ describe("monitoring", function()
     local options = { source = store, target = support.path(), topic = "mirrored" }
     local mirror = assert(sediment.mirror(options))
     assert(source:append("k", "v") and mirror:wait(60000) and mirror:close())
+    local script = { group = "job", topics = { "mirrored" }, on_record = function() end }
+    local job = assert(store:job(script))
+    assert(job:wait(60000) and job:close())
     return store:metrics()
   end
 
