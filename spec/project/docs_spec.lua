@@ -304,7 +304,7 @@ describe("docs/jobs.md and docs/cli.md", function()
 
   -- Seconds and today's times differ from run to run, and a speed is told only by one that was slow.
   local function steady(said)
-    said = scripts.without_rate(said)
+    said = scripts.without_rate(said):gsub("%d+%.%d kB", "N kB") -- Batch boundaries change a size.
     return (said:gsub(" in %d+%.%d s", " in N s"):gsub("20[2-9]%d%-%d%d%-%d%dT%d%d:%d%d:%d%d%.%d%d%dZ", function(time)
       if not time:find "^2023" then return "NOW" end
     end))
