@@ -1,4 +1,4 @@
--- Of each currency the highest and the lowest rate of 27 years: a script for the command sediment (docs/cli.md).
+-- Of each currency the highest and the lowest rate of 27 years: a script for the command sediment (docs/jobs.md).
 --     sediment apply examples/extremes.lua --store extremes-store
 --     sediment run examples/extremes.lua [csv file] --store extremes-store
 -- Each run appends to the topic `history` the days that the file has and the topic has not. What it finds in them is kept in the topic

@@ -68,6 +68,20 @@ local CALLS = {
       repeat assert(c.mirror:wait()) until c.mirror:stats().records == 1
     end,
   },
+  job = {
+    before = fill,
+    function(c)
+      local window
+      local job = assert(c.store:job {
+        group = "g", topics = { "t" }, exactly_once = true, checkpoint = false,
+        init = function(_, store)
+          window = assert(store:window("w", { size_ms = 1, on_close = function() end }))
+        end,
+        on_record = function(record) window:add("k", record, function() return 1 end) end,
+      })
+      return assert(job:wait()) and job:close()
+    end,
+  },
   flush = { before = fill, function(c) return c.topic:flush() end },
   delete_records = { before = fill, function(c) return c.topic:delete_records(1) end },
   put = { before = open_table, function(c) return c.it:put("k", "v", EXPIRING) end },
