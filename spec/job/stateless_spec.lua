@@ -114,12 +114,33 @@ describe("a job without a checkpoint", function()
     assert.matches("count twice", drain(counter()).warnings[1])
   end)
 
+  it("warns once if it no longer opens a table of its state", function()
+    local renamed = counter { init = function(_, own) counts = assert(own:kv "renamed") end }
+    fill "a"
+    assert(drain(counter()))
+    fill "a"
+    assert.matches("no longer opens topic 'counts'", drain(renamed).warnings[1])
+    fill "a"
+    assert.same({}, drain(renamed).warnings)
+  end)
+
+  it("keeps the tables current that it only reads", function()
+    local prices, seen = assert(store:kv "prices"), nil
+    local job = assert(store:job(counter {
+      init = function(_, own) counts = assert(own:table "prices") end,
+      on_record = function(r) seen = counts:get(r.key) end,
+    }))
+    assert(job:wait() and prices:put("a", 5) and input:append("a", "v") and job:wait())
+    assert.equal("5", seen)
+  end)
+
   it("takes over from a checkpoint and back, unless that has a state", function()
     for _, checkpoint in ipairs { true, false, true } do
       fill "a"
       assert(drain(counter { checkpoint = checkpoint }))
     end
     assert.same({ a = "3" }, contents "counts")
+    fails("policy", "schema has changed", counter { schema = 2 })
     fill "a"
     assert(drain(counter { checkpoint = true, on_record = function(_, s) s.n = 1 end }))
     fails("policy", "its state is in a checkpoint", counter())
@@ -193,6 +214,22 @@ describe("store:job", function()
     assert.matches("topic 'counts' has changed while the script", fixture.log)
     assert(drain(counter()))
     assert.equal("101", outer:get "a")
+  end)
+
+  it("checks its first read of a key, in every kind of table", function()
+    local outer = assert(store:kv "counts")
+    fill "a"
+    for _, method in ipairs { "kv", "table" } do
+      fails("conflict", "another writer", counter {
+        init = function(_, own) counts = assert(own[method](own, "counts")) end,
+        on_record = function()
+          counts:entry "a"
+          assert(outer:put("a", method))
+          counts:get "a"
+          assert(counts:put("a", 1))
+        end,
+      })
+    end
   end)
 
   it("can be closed by its script, and ends with its store", function()

@@ -19,8 +19,8 @@ local MOVED = "warning: a seek of its group has moved the job; its tables and it
   "unchanged, so records that it reads again count twice"
 local REREAD = "warning: the job reads each partition without a commit from its start; records " ..
   "that it has read before count twice"
-local UNCHECKED = "warning: release 0.3.0 made the last commit; if its checkpoint has a state, " ..
-  "the job continues without that"
+local UNCHECKED = "warning: the checkpoint of the last commit is not at hand; the job " ..
+  "continues without its state, and assumes that its schema is unchanged"
 local REWOUND = "a seek of its group has moved the job to the log start"
 local HAD_STATE = "its state is in a checkpoint, but the script now has checkpoint = false"
 
@@ -80,11 +80,15 @@ local function is_at_start(run, saved)
   return true
 end
 
-local function had_state(run, last)
-  if last.serial or last.state then return last.first ~= nil or last.erased end
-  if not (run.file and run.file:load()) then return last.token and run.notify(UNCHECKED) end
-  run.file:decode {}
-  return not run.is_empty(run.file:decode {})
+-- Returns whether the schema has changed, and whether a checkpoint has a state that would be lost.
+local function compare_script(run, last)
+  if last.serial then return last.schema ~= run.schema, false end
+  if run.file and run.file:load() then
+    local has_new_schema = run.file:decode({}).schema ~= (run.script.schema or "")
+    return has_new_schema, last.first or not run.is_empty(run.file:decode {})
+  end
+  if last.token and (run.script.schema or not last.state) then run.notify(UNCHECKED) end
+  return false, last.first or last.erased
 end
 
 local function is_incomplete(partitions)
@@ -120,9 +124,9 @@ function resumption.load(run)
   if is_moved then run.notify(MOVED) end
   local lost = lost_offsets(run, commits)
   if not (lost or next(commits)) then return nil, run.interruption end
-  local has_new_schema = last.serial and last.schema ~= run.schema
+  local has_new_schema, had_state = compare_script(run, last)
   local reason = lost or has_new_schema and "the script's schema has changed"
-    or had_state(run, last) and HAD_STATE
+    or had_state and HAD_STATE
     or resume.changed_log(saved, run.backlog, run.began) or run.interruption
   if not reason then return saved end
   local loss = resume.loss(run, saved)

@@ -15,6 +15,10 @@ local FULL = 1024 * 1024 -- The writes take about five times as much memory.
 local PATIENCE_MS = 10000
 local HIDDEN = "an open transaction in topic '%s' may hide the job's last commit; run it again " ..
   "once that has ended"
+local ABANDONED = "warning: the job no longer opens topic '%s', which has some of its state; " ..
+  "that state is not used, and lacks the records from now on"
+local TOO_MANY = "warning: a commit has room to identify only %d of the job's %d tables, so the " ..
+  "next run would not notice if another was recreated"
 local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be written; " ..
   "keep the value in a table of store:kv"
 
@@ -23,6 +27,9 @@ local NO_STATE = "checkpoint = false: `state` is not saved, so it cannot be writ
 ---@field schema string a digest of the script's
 ---@field serial integer of the last commit
 ---@field epoch? integer of the first commit since the job last started again
+---@field lookups table<table, true> the tables whose reads do not update them
+---@field has_read? boolean
+---@field has_too_many? boolean
 ---@field committed_at integer
 local Stateless = setmetatable({ undoes_records = true, resumes_from = "commit" }, Once)
 Stateless.__index = Stateless
@@ -44,7 +51,10 @@ end
 function Stateless:open()
   Once.open(self)
   self.outbox.owns_tables = true
-  function self.outbox.on_table(state) await_commits(self, state) end
+  function self.outbox.on_table(state)
+    await_commits(self, state)
+    self.lookups[state] = not (state.kv or state.time) or nil
+  end
   if self.script.commit_every then self.full, self.least_full = FULL, FULL end
   self.schema = core.digest("", { { value = self.script.schema or "" } })
   self.registration, self.committed_at = Registration.open(self), self.host.clock.monotonic_ms()
@@ -53,6 +63,7 @@ end
 -- ---- the state ----
 
 function Stateless:new_state()
+  self.lookups = setmetatable({}, { __mode = "k" })
   return setmetatable({}, { __newindex = function() self.outbox:fail(NO_STATE) end })
 end
 
@@ -70,6 +81,20 @@ function Stateless:resume(saved)
   self.is_done, self.digest, self.unsaved = last.done or false, "", true
   self.lacks_commits = not (saved or self.from ~= nil or self.resetting)
   self:resume_output(saved ~= nil)
+end
+
+function Stateless:read(max, timeout_ms)
+  local spans = Once.read(self, max, timeout_ms)
+  for state in pairs(spans[1] and self.lookups or {}) do
+    local is_lookup = not (state.closed or self.outbox.targets[state.name].has_output)
+    if is_lookup then must(state.read_on(state)) end
+  end
+  -- A read that has led to no write is no reason for a conflict.
+  for _, target in pairs(self.outbox.targets) do
+    if not target.touched[1] then target.seen, target.seen_in = {}, {} end
+  end
+  self.has_read = self.has_read or spans[1] ~= nil
+  return spans
 end
 
 -- ---- commits ----
@@ -101,7 +126,22 @@ local function flush_inputs(self)
   end
 end
 
-function Stateless:persist(_, transact)
+local function review_marks(self, marks)
+  local count = 0
+  for name in pairs(marks) do
+    if self.has_read and not self.outbox.targets[name] then
+      marks[name] = nil
+      self.notify(ABANDONED:format(name))
+    end
+    count = count + (marks[name] and 1 or 0)
+  end
+  local _, saved = (self.own.format(marks) or ""):gsub(":", "")
+  if saved < count and not self.has_too_many then self.notify(TOO_MANY:format(saved, count)) end
+  self.has_too_many = saved < count
+end
+
+function Stateless:persist(extra, transact)
+  review_marks(self, extra.own)
   must(nil, next(self.roots[1]) ~= nil and NO_STATE or nil, "script") -- rawset has no hook.
   if not self.cluster then flush_inputs(self) end
   self.serial = self.serial + 1

@@ -38,11 +38,12 @@ Table.__index = Table
 
 function Own:get(key)
   key = to_key(key, "get")
-  if self.outbox.owns_tables and not self.target.versions[key] then overwrites.note(self, key) end
+  overwrites.note(self, key)
   return (self.view:get(key, true))
 end
 
 local function find(self, key)
+  overwrites.note(self, key)
   local value, offset, timestamp, p = self.view:find(key)
   if value == nil then return nil end
   if offset == UNCOMMITTED then
@@ -144,7 +145,7 @@ function tables.modify(self, state, key, change, instant)
   if message then return nil, message, code end
   local done, text, options, offset, p, deadline = changes.resolve(change, state, key, own, instant)
   if not done then return done, text, options end
-  if change.if_offset and own and own.previous and not own.is_read then
+  if change.if_offset and own and (own.previous or own.size) and not own.is_read then
     self.target.has_vague_condition = true
   end
   local written, where, why = tables.write(self, change.method, key, text, options)

@@ -23,7 +23,8 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field versions table<string, sediment.job.version> the uncommitted writes
 ---@field touched string[] each key whose entry there has changed, in order
 ---@field listed table<string, integer> where that list last got each key for a write
----@field seen table<string, string|false> see overwrites.lua
+---@field seen table<string, any> with the next: see overwrites.lua
+---@field seen_in table<string, table>
 ---@field noted integer no view has read that list beyond this index
 ---@field has_windows? boolean
 ---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
@@ -43,7 +44,7 @@ Target.__index = Target
 function Target.new(store, name, now, is_local)
   return setmetatable({
     store = store, name = name, now = now, is_local = is_local, versions = {}, touched = {},
-    noted = 0, listed = {}, seen = {},
+    noted = 0, listed = {}, seen = {}, seen_in = {},
   }, Target)
 end
 
@@ -65,7 +66,7 @@ end
 function Target:clear()
   if self.touched[1] then self.versions, self.touched, self.updated = {}, {}, self.writer end
   self.writer, self.is_count_old, self.noted, self.listed = nil, true, 0, {}
-  self.seen = {}
+  self.seen, self.seen_in = {}, {}
 end
 
 --- Tells the views that the key's uncommitted value has changed.

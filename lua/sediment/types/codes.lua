@@ -29,3 +29,4 @@
 ---| "timeout" # of a Kafka cluster: no answer within timeout_ms
 ---| "unauthorized" # by a Kafka cluster: who one is, or what one may do
 ---| "unsupported" # a codec that is not built in
+---| "script" # a function of a job has raised an error

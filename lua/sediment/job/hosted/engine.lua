@@ -241,7 +241,9 @@ end
 function Engine:close()
   self.is_stopping = true
   local step = perform(self, function()
-    if self.run and not self.life.closed then must(self.run:finish()) end
+    if self.run and not self.life.closed and must(self.run:finish()) then
+      must(nil, "the job has to start again, so its last output was not committed", "resync")
+    end
     end_run(self)
     set_state(self, "stopped")
   end)

@@ -3,7 +3,8 @@
 -- window, and moves no watermark. Failures are raised as error objects.
 local must = require("sediment.base.check").or_throw
 
-local WITNESSES = 50 -- Fewer old records in a row are taken for late ones.
+local WITNESSES = 50 -- Fewer old records are taken for late ones.
+local ALLIES = 10 -- of those may be ahead too, as if one of several clocks is wrong
 
 ---@class sediment.window.outliers
 ---@field run table from job/runner.lua
@@ -34,12 +35,12 @@ function Outliers:check(record, previous, following)
   local to = math.min(must(topic:latest(p)), record.offset + 4 * WITNESSES) -- Offsets have gaps.
   if to <= record.offset + WITNESSES then return false end
   if must(topic:earliest(p)) > record.offset then return false end
-  local is_ahead = true
+  local allies = 0
   for _, _, _, timestamp in topic:records { partition = p, from = record.offset + 1, to = to } do
     count = count + 1
-    if count <= WITNESSES and timestamp >= limit then is_ahead = false end
+    if count <= WITNESSES and timestamp >= limit then allies = allies + 1 end
   end
-  return is_ahead and count >= WITNESSES and self:add(record)
+  return allies <= ALLIES and count >= WITNESSES and self:add(record)
 end
 
 ---@param record table
