@@ -109,6 +109,17 @@ describe("a window", function()
     assert.equal(1, drain(job { idle_ms = "1h" }).late)
   end)
 
+  it("counts its idle time from when it got idle_ms", function()
+    assert(drain(job()))
+    support.now = support.now + 3600000
+    fill "a100"
+    assert(drain(job()) and drain(job { idle_ms = "1h" }))
+    assert.equal("", words "out")
+    support.now = support.now + 3600000
+    assert(drain(job { idle_ms = "1h" }))
+    assert.equal("a100=1", words "out")
+  end)
+
   it("takes back a failed record's time, and stops if on_close fails", function()
     fill "a100"
     assert(input:append("a", "bad", { timestamp = 900 }))
@@ -178,6 +189,8 @@ describe("a window", function()
     fails("script", "cannot be written", job { format = "registry" })
     local function forgetful(r) window:add(r.key, r, function() end) end
     fails("script", "returned nothing", job({}, { on_record = forgetful }))
+    local function failing(r) window:add(r.key, r, function() return nil, "no" end) end
+    fails("script", "fold failed: no", job({}, { on_record = failing }))
     assert(drain(job()))
     fails("script", "another group's windows", job({}, { group = "h" }))
   end)

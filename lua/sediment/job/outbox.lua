@@ -57,6 +57,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field failures table[] its pending objects that have failed and have no callback
 ---@field is_muted boolean writes are checked, and dropped
 ---@field is_paused? boolean the job is not calling its script, so a write would be another's
+---@field has_rejected? boolean a write of another coroutine, whose error may go unseen
 ---@field thread? thread under a scheduler, the coroutine that runs the job
 ---@field owns_tables? boolean no other program writes the tables that the job writes
 ---@field has_replaced? boolean coalescing may drop some writes
@@ -109,6 +110,7 @@ end
 --- Raises unless the caller may write now.
 function Outbox:check_caller()
   local is_outside = self.is_paused or self.thread and self.thread ~= coroutine.running()
+  if is_outside and self.thread then self.has_rejected = true end
   if is_outside then usage.raise(OUTSIDE) end
   if self.is_sending then usage.raise(DURING_COMMIT) end
 end

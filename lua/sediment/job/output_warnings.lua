@@ -9,6 +9,7 @@ local HAS_RECORDS = "warning: group '%s' has no commits of this job, but its out
   "already has records; if the job has run before, it may now repeat them"
 local IS_REPEATED = "warning: --from starts the job again, but its output topic '%s' still has " ..
   "the records of earlier runs; counters in it may count records twice"
+local REJECTED = "warning: a write through the job's store from another coroutine was rejected"
 local IS_VAGUE = "warning: if_offset = -1 cannot tell apart the uncommitted writes of a key in " ..
   "table '%s'; read the key's entry before each conditional write, and compare its value"
 
@@ -38,7 +39,10 @@ end
 function output_warnings.new(run)
   local checked, is_default_input, is_vague = {}, {}, {}
   for _, name in ipairs(run.script.reads) do is_default_input[name] = not run.script.from end
+  local has_warned = false
   return function()
+    if run.outbox.has_rejected and not has_warned then run.notify(REJECTED) end
+    has_warned = run.outbox.has_rejected or false
     for name, target in pairs(run.outbox.targets) do
       if target.has_vague_condition and not is_vague[name] then
         is_vague[name] = true

@@ -17,8 +17,8 @@ the job cannot continue as one uninterrupted run: %s
     --from latest    does the same, but skips what the log holds]]
 local MOVED = "warning: a seek of its group has moved the job; its tables and its output are " ..
   "unchanged, so records that it reads again count twice"
-local REREAD = "warning: the job reads each partition without a commit from its start; records " ..
-  "that it has read before count twice"
+local REREAD = "warning: the job reads each partition without a valid commit from its start; " ..
+  "records that it has read before count twice"
 local UNCHECKED = "warning: the checkpoint of the last commit is not at hand; the job " ..
   "continues without its state, and assumes that its schema is unchanged"
 local REWOUND = "a seek of its group has moved the job to the log start"
@@ -132,7 +132,7 @@ function resumption.load(run)
   local loss = resume.loss(run, saved)
   if run.options.keep_state then
     saved.incomplete_log = (lost or loss) and true
-    if lost then run.notify(REREAD) end
+    if lost or reason:find "recreated" then run.notify(REREAD) end
     resume.adapt(run, saved)
     return saved, reason
   end

@@ -394,7 +394,8 @@ end
 --- Commits now, unless the script commits only at its end.
 ---@return boolean?, string?, string?
 function Run:commit()
-  if not (self.has_begun and self.changed and self.script.commit_every) then return true end
+  local has_changed = self.changed or self.committer:has_output()
+  if not (self.has_begun and has_changed and self.script.commit_every) then return true end
   return attempt(self, commit)
 end
 

@@ -12,6 +12,7 @@ local runner = require "sediment.job.runner"
 local must = check.or_throw
 
 local STANDBY_MS, AWAITED_MS, REPORT_MS, WARNINGS_MAX = 250, 10, 1000, 10
+local LEAST_MS = 20
 local FROM_APPLIED = "the option from was applied at an earlier start, so the job resumes; " ..
   "to move it again, stop it and use `sediment groups --seek`"
 
@@ -177,6 +178,16 @@ local function has_reached(self, goal)
   return ends.reached(goal, ends.with_commits(self.store, self.script.group, positions))
 end
 
+-- A program that calls run(0) from its own loop must keep up with its input.
+local function take_steps(run, until_ms, wait_ms)
+  local now = core.monotonic_ms()
+  if not until_ms or until_ms > now + LEAST_MS then return must(run:step(until_ms, wait_ms)) end
+  repeat
+    local before = run.counts.records
+    must(run:step(now + LEAST_MS, math.min(wait_ms or LEAST_MS, until_ms - core.monotonic_ms())))
+  until run.counts.records == before or core.monotonic_ms() >= now + LEAST_MS
+end
+
 local function work(self, is_awaited, until_ms)
   if not self.run then start(self) end
   local run, is_new = self.run, is_awaited and not self.goal
@@ -184,7 +195,7 @@ local function work(self, is_awaited, until_ms)
     local topics = run and run.source.topics or check.catch(input_topics, self)
     self.goal, self.passes = topics and ends.of(topics), self.passes + (topics and 1 or 0)
   end
-  if run then must(run:step(until_ms, is_new and 1 or self.goal and AWAITED_MS)) end
+  if run then take_steps(run, until_ms, is_new and 1 or self.goal and AWAITED_MS) end
   if self.goal and has_reached(self, self.goal) then
     if run then must(run:commit()) end
     if not run or run:is_settled() then self.goal, self.completed = nil, self.passes end

@@ -19,7 +19,7 @@ local DIGITS = 13
 ---@field step integer
 ---@field format string
 ---@field watermark integer
----@field active_ms integer when a record was last added, by the store's clock
+---@field active_ms integer when a record was last added, by the store's clock; 0 without idle_ms
 
 ---@class sediment.window.contents
 ---@field table sediment.job.table
@@ -75,8 +75,10 @@ local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish))
 
 local function store(self, key, ...)
   if select("#", ...) == 0 then usage.reject("add", 3, "fold has returned nothing") end
-  if ... == nil then return write(self, key, nil) end
-  local ok, text = pcall(self.encode, (...))
+  local value, problem = ...
+  if value == nil and problem ~= nil then usage.raise("add: fold failed: " .. tostring(problem)) end
+  if value == nil then return write(self, key, nil) end
+  local ok, text = pcall(self.encode, value)
   if not ok then usage.reject("add", 3, "the result of fold: " .. check.bare(text)) end
   write(self, key, text)
 end

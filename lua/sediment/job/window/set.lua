@@ -69,8 +69,9 @@ function Set:open(store, name, given)
   if header == false or header and header.job ~= window.job then
     return nil, FOREIGN:format(name, header and "another group's windows" or "other keys"), "exists"
   end
-  window.name, window.set, window.undone, window.is_active = name, self, false, false
-  window.active_ms = header and header.active_ms or self.outbox.now()
+  window.name, window.set, window.undone = name, self, false
+  window.active_ms = window.idle and header and header.active_ms or 0
+  window.is_active = window.active_ms == 0
   window.quiet_since, window.is_due, window.closing = self.run.host.clock.monotonic_ms(), true, {}
   of_job.target.has_windows = true
   table.insert(self.list, window)
@@ -174,6 +175,7 @@ end
 --- Notes which windows have had a record. The table keeps that time, because a job that runs
 --- from cron is never idle for long.
 function Set:note_activity()
+  if self.run.resetting then return end -- The header is still that of the old windows.
   self.clock = -math.huge -- The clock may have stepped back.
   for _, window in ipairs(self.list) do
     if window.idle and window.is_active then
