@@ -104,7 +104,7 @@ static int report_all(lua_State *L, sdml_held *held, sdm_file_scan *scan) {
   int rc = 0;
   held->memory = scan;
   while (rc >= 0 && (rc = sdm_file_scan_batch(scan, &b, &position)) == 1) {
-    if (lua_toboolean(L, 4))
+    if (lua_istable(L, 4) || lua_isboolean(L, 4))
       rc = report_records(L, scan, &b);
     else
       report_batch(L, &b, position);
