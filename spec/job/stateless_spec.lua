@@ -35,7 +35,8 @@ describe("a job without a checkpoint", function()
     assert(input:append("a", "bad"))
     local padding = (" "):rep(50000) -- Together they exceed a transaction.
     local function on_record(r)
-      assert(counts:put(r.key, (counts:get(r.key) or 0) + 1 .. padding) and r.value ~= "bad")
+      local count = tonumber(counts:get(r.key) or 0) + 1
+      assert(counts:put(r.key, count .. padding) and r.value ~= "bad")
     end
     local script = counter { commit_every = false, dead_letter = "dead", on_record = on_record }
     assert.equal(1, drain(script).dead_letters)
