@@ -128,6 +128,19 @@ describe("a mirror", function()
     assert.matches("could identify it", warnings(there, here))
   end)
 
+  it("resumes silently after the records of an unchanged source have expired", function()
+    local expired_ms = os.time() * 1000 - 2 * 3600 * 1000
+    assert(there.topic:append("k", "old", { partition = 0, timestamp = expired_ms }))
+    sites.mirror(there, here)
+    assert(there.topic:alter { retention_ms = 3600 * 1000 })
+    assert(here.topic:alter { retention_ms = -1 })
+    assert(there.topic:delete_records(1, 0)) -- as retention does at its next check
+    assert(real.await(60, function() return there.topic:config()["retention.ms"] == 3600000 end))
+    put(there, "new")
+    assert.equal("", warnings(there, here))
+    assert.equal("k=old k=new", sites.words(here))
+  end)
+
   it("deletes a key that was purged under a delete.retention.ms that it never saw", function()
     assert(there.topic:alter { cleanup_policy = "compact" })
     for _, key in ipairs { "gone", "kept" } do

@@ -12,6 +12,7 @@ local progress = {}
 ---@field first_digest? string
 ---@field last? integer the offset of the last one
 ---@field last_digest? string
+---@field last_ms? integer its timestamp
 ---@field samples? string offsets and digests of a few records between those (samples.lua)
 ---@field digest? string of all of them
 ---@field sent? integer the least offset that the last record has in the target (arrivals.lua)
@@ -55,7 +56,7 @@ local FIELDS = {
 }
 local PLACE = {
   "position", "checked", "read_ms", "first", "first_digest", "last", "last_digest", "samples",
-  "digest", "sent", "sent_digest", "replay_end", "gap", "gap_end",
+  "digest", "sent", "sent_digest", "replay_end", "gap", "gap_end", "last_ms",
 }
 local IS_TEXT = {
   topic = true, id = true, origin = true, target_id = true, reconcile = true, first_digest = true,

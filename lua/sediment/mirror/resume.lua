@@ -133,6 +133,12 @@ local function judge_import(session, state)
   return verdict
 end
 
+-- Whether retention explains why the last mirrored record is gone. Release 0.3.0 saved no time.
+local function has_expired(source, place)
+  local retention_ms = source.config["retention.ms"]
+  return retention_ms >= 0 and core.wall_ms() - (place.last_ms or 0) >= retention_ms
+end
+
 -- Returns "same", "unknown", "unproven", "undone", "trimmed", "rewound" or "other", for the topic.
 local function judge(session, state)
   local source, found = session.source, {}
@@ -145,7 +151,8 @@ local function judge(session, state)
     end
     if verdict == "unknown" and place.last and source.is_cluster and not source.is_compacted then
       -- A log start after the position is reported as a loss.
-      found.trimmed = found.trimmed or must(source.log:earliest(p)) <= place.position
+      found.trimmed = found.trimmed
+        or must(source.log:earliest(p)) <= place.position and not has_expired(source, place)
     end
   end
   if source.id ~= state.id then

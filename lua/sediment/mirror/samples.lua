@@ -44,7 +44,9 @@ function samples.note(place, records, start, keeps_digest)
   if not place.first then
     place.first, place.first_digest, place.digest = records:offset(1), digest_of(records, 1), EMPTY
   end
-  place.last, place.last_digest = records:offset(count), digest_of(records, count)
+  local last = records:record(count)
+  place.last, place.last_ms = records:offset(count), last.timestamp
+  place.last_digest = core.digest("", { last }, true)
   place.digest = keeps_digest and place.digest and core.digest(place.digest, records, true) or nil
   local step = math.ceil(count / (KEPT + 1))
   for i = step, count, step do list[#list + 1] = { offset = records:offset(i), index = i } end
