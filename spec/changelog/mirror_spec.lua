@@ -188,6 +188,33 @@ describe("a row mirror", function()
     assert.same({ ["1"] = row(1, "Bo", '["1234.56"]') }, rows())
   end)
 
+  it("replaces a custom placeholder, and then stores the default one as a value", function()
+    create {}
+    connector.fields[3] = Connector.field("bio", "string", "io.debezium.data.Json")
+    connector:put("c", 1, "Ana", '"[1]"')
+    connector:put("u", 1, "Bo", '"n/a"')
+    connector:put("u", 2, PLACEHOLDER:sub(2, -2))
+    local expected = { ["1"] = row(1, "Bo", "[1]"), ["2"] = row(2, PLACEHOLDER:sub(2, -2)) }
+    mirror { placeholder = "n/a" }
+    assert.same(expected, rows())
+    local _, said, status = scripts.sediment("/", "copy", "--changelog", "debezium",
+      "--placeholder", "hex:6E2f61", source.path, "t", target.path, "users")
+    assert.equal(0, status, said)
+    assert.same(expected, cases.rows_of(target.store, "users"))
+  end)
+
+  it("rejects a malformed placeholder, and one without a changelog", function()
+    create {}
+    for _, bad in ipairs { "", "hex:", "hex:abc", "hex:zz" } do
+      assert.error_matches(function() mirror { placeholder = bad } end, "placeholder: .* expected")
+    end
+    local _, said, status =
+      scripts.sediment("/", "copy", "--placeholder", "x", source.path, "t", target.path, "t")
+    assert.same({ 2, true }, { status, said:find "placeholder requires %-%-changelog" ~= nil })
+    assert.error_matches(function() sites.mirror(source, target, nil, { placeholder = "x" }) end,
+      "requires the option changelog")
+  end)
+
   it("stops at a placeholder that it cannot replace, or makes a dead letter", function()
     create {}
     connector:put("c", 1, "Ana")

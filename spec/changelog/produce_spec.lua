@@ -53,6 +53,15 @@ describe("produce --changelog", function()
     assert.not_matches("warning", loads { ["2"] = row(2, "Bo", '"long"') })
   end)
 
+  it("replaces a custom placeholder, and names it if it cannot", function()
+    connector:put("c", 1, "Ana", '"long"')
+    connector:put("u", 1, "Bo", '"100%"')
+    connector:put("u", 2, "Cy", '"100%"')
+    local expected = { ["1"] = row(1, "Bo", '"long"'), ["2"] = row(2, "Cy", '"100%"') }
+    assert.matches("the placeholder 100%% instead", loads(expected, "--placeholder", "100%"))
+    assert.equal(2, select(2, produce("--placeholder", "hex:1")))
+  end)
+
   it("keeps the earlier value of a single column", function()
     connector:put("c", 1, "Ana", '"long"')
     connector:put("u", 1, "Bo", Connector.PLACEHOLDER)

@@ -84,6 +84,32 @@ describe("a changelog's column", function()
   end)
 end)
 
+describe("a custom placeholder", function()
+  -- The UUIDs are from Python's hashlib.
+  for setting, forms in pairs {
+    ["n/a"] = {
+      '"n\\/a"', '[ "n/a" ]', '"bi9h"', '"6e2f61"', "[110,47,97]", '{"n/a":"n/a"}',
+      '"{\\"n/a\\":\\"n/a\\"}"', '["274b6819-2b05-3e26-8f12-8ff63bfcd4a4"]',
+    },
+    ["hex:1ffbffe282"] = {
+      '"\\u001F\\uFFFD\\uFFFD\\uFFFD"', '"H/v/4oI="', '"H_v_4oI="', "[31,-5,-1,-30,-126]",
+    },
+    [("x"):rep(500)] = { '"' .. ("x"):rep(500) .. '"', '["86c489df-a7e7-3a48-ba06-b1860805b086"]' },
+  } do
+    it("is found in each of its forms: " .. setting:sub(1, 20), function()
+      local connector, reader = Connector.new(), Reader.new { placeholder = setting }
+      local function found(op, raw)
+        return reader:change(connector:value(op, Connector.row(1, "Ana", raw))).unavailable
+      end
+      for _, raw in ipairs(forms) do
+        assert.same({ "bio" }, found("u", raw), raw)
+        assert.is_nil(found("r", raw))
+      end
+      assert.is_nil(found("u", Connector.PLACEHOLDER))
+    end)
+  end
+end)
+
 describe("a changelog's key", function()
   it("is its column's text, or an object of several", function()
     local connector, reader = Connector.new(), Reader.new()

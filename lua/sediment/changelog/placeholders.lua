@@ -1,52 +1,119 @@
 -- Finds what Debezium's PostgreSQL connector sends instead of a large value that has not changed.
+local base64 = require "sediment.base.base64"
 local core = require "sediment.core"
+local name_uuid = require "sediment.changelog.name_uuid"
 local text = require "sediment.changelog.text"
+local types = require "sediment.changelog.types"
 
-local placeholders = {}
+local DEFAULT, REPLACEMENT = "__debezium_unavailable_value", "\239\191\189"
 
-local WORD = "__debezium_unavailable_value"
-local BASE64 = "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="
-local UUID = "b68a35a7-17ad-35b3-af2a-ae46edb4545a" -- of version 3, from the word
-local CODES = table.concat({ WORD:byte(1, -1) }, ",")
-local HEX = WORD:gsub(".", function(c) return ("%02x"):format(c:byte()) end)
-local PAIR = ('{"%s":"%s"}'):format(WORD, WORD)
+---@class sediment.changelog.placeholders
+---@field setting string the connector's unavailable.value.placeholder
+---@field codes string its bytes as Java's numbers, with commas
+---@field forms table<string, true> its JSON texts
+local Placeholders = {}
+Placeholders.__index = Placeholders
 
--- By the column's type: text or bytes, an array of those, of UUIDs or of numbers, and hstore.
--- core.json_rewrite looks only for texts of 30 to 400 bytes.
-local FORMS = { ["[" .. CODES .. "]"] = true, [PAIR] = true }
-FORMS["[" .. CODES:gsub("%d+", "%0.0") .. "]"] = true
-FORMS["[" .. CODES:gsub("%d+", '"%0"') .. "]"] = true
-FORMS['"' .. PAIR:gsub('"', '\\"') .. '"'] = true
-for _, word in ipairs { WORD, BASE64, HEX, UUID } do
-  FORMS['"' .. word .. '"'], FORMS['["' .. word .. '"]'] = word ~= UUID, true
+--- Returns the bytes that a value of unavailable.value.placeholder stands for, or nil and why not.
+---@param setting string
+---@return string?, string?
+function Placeholders.parse(setting)
+  local hex = setting:match "^hex:(.*)$"
+  if (hex or setting) == "" or hex and (#hex % 2 == 1 or hex:find "%X") then
+    return nil, "a text, or hex: and pairs of hexadecimal digits, expected"
+  end
+  return hex and hex:gsub("..", function(pair) return string.char(tonumber(pair, 16)) end)
+    or setting
 end
 
-placeholders.WORD, placeholders.FORMS = WORD, FORMS
+-- As Java decodes UTF-8: a stray byte, a surrogate or an incomplete sequence is one U+FFFD.
+local function decoded(bytes)
+  return (bytes:gsub("\237[\160-\191][\128-\191]?", "\255"):gsub("[\128-\255][\128-\191]*",
+    function(run)
+      for n = math.min(#run, 4), 2, -1 do
+        local head, rest = run:sub(1, n), REPLACEMENT:rep(#run - n)
+        if core.is_utf8(head) then return head .. rest end
+        if core.is_utf8(head .. "\128") or core.is_utf8(head .. "\128\128") then
+          return REPLACEMENT .. rest
+        end
+      end
+      return REPLACEMENT:rep(#run)
+    end))
+end
+
+---@param setting? string one that `parse` accepts
+---@return sediment.changelog.placeholders
+function Placeholders.new(setting)
+  setting = setting or DEFAULT
+  local bytes = assert(Placeholders.parse(setting))
+  local codes = bytes:gsub(".", function(c) return "," .. (c:byte() + 128) % 256 - 128 end):sub(2)
+  local hex = bytes:gsub(".", function(c) return ("%02x"):format(c:byte()) end)
+  local word, url_safe = decoded(bytes), base64(bytes):gsub("[+/]", { ["+"] = "-", ["/"] = "_" })
+  local pair = text.join({ word }, { text.quote(word) })
+  -- By the column's type: hstore, an array of UUIDs or of numbers, text, bytes, or their arrays.
+  local forms = { [pair] = true, [text.quote(pair)] = true }
+  forms['["' .. name_uuid(bytes) .. '"]'] = true
+  for _, item in ipairs { "%0", "%0.0", '"%0"' } do
+    forms["[" .. codes:gsub("[^,]+", item) .. "]"] = true
+  end
+  for _, spelling in ipairs { word, base64(bytes), url_safe, hex } do
+    forms[text.quote(spelling)], forms["[" .. text.quote(spelling) .. "]"] = true, true
+  end
+  return setmetatable({ setting = setting, codes = codes, forms = forms }, Placeholders)
+end
 
 local function significant(array) return (array:gsub('[]["0.]', "")) end
 
---- In an array of decimals the placeholder depends on the scale, so this gives it a fixed form.
----@param row string
----@param plan sediment.changelog.plan
----@return string
-function placeholders.normalize(row, plan)
+-- In an array of decimals the placeholder depends on the scale, so this gives it a fixed form.
+local function normalize(codes, row, plan)
   local names, values = text.split(row)
   local has_changed = false
   for i, name in ipairs(names) do
-    local convert = values[i]:byte() == 91 and #values[i] > #CODES and plan.columns[name]
-    if convert and significant(convert(values[i]) or "") == significant(CODES) then
-      values[i], has_changed = "[" .. CODES .. "]", true
+    local convert = values[i]:byte() == 91 and #values[i] > #codes and plan.columns[name]
+    if convert and significant(convert(values[i]) or "") == significant(codes) then
+      values[i], has_changed = "[" .. codes .. "]", true
     end
   end
   return has_changed and text.join(names, values) or row
 end
 
+-- Writers of JSON differ in their white space, and in what they escape.
+local function canonical(raw)
+  if not raw:find("\\", 1, true) then return core.json_minify(raw) end
+  if raw:byte() == 34 then return text.quote(core.json_unquote(raw) or "") end
+  local names, values = text.split(raw)
+  if values[2] then return raw end
+  values[1] = canonical(values[1])
+  return names[1] and text.join(names, values) or "[" .. values[1] .. "]"
+end
+
+--- Returns a row with its columns converted except for placeholders, and whether it has one.
+---@param row string
+---@param plan? sediment.changelog.plan
+---@param is_raw? boolean converts nothing
+---@return string, boolean
+function Placeholders:rewrite(row, plan, is_raw)
+  if plan and plan.has_arrays then row = normalize(self.codes, row, plan) end
+  if is_raw then plan = nil end
+  -- This is faster, but finds only texts of 30 to 400 bytes, in one spelling.
+  if self.setting == DEFAULT then return types.rewrite(row, plan, self.forms) end
+  local found, names, values = {}, text.split(row)
+  for i, raw in ipairs(values) do
+    local form = canonical(raw)
+    if self.forms[form] then found[i], values[i] = form, "null" end
+  end
+  if not next(found) then return types.rewrite(row, plan) end
+  names, values = text.split((types.rewrite(text.join(names, values), plan)))
+  for i, form in pairs(found) do values[i] = form end
+  return text.join(names, values), true
+end
+
 --- Returns the names of a row's columns that have a placeholder.
 ---@param row string JSON text without white space
 ---@return string[]
-function placeholders.columns(row)
+function Placeholders:columns(row)
   local found, names, values = {}, text.split(row)
-  for i, name in ipairs(names) do found[#found + 1] = FORMS[values[i]] and name or nil end
+  for i, name in ipairs(names) do found[#found + 1] = self.forms[values[i]] and name or nil end
   return found
 end
 
@@ -54,14 +121,14 @@ end
 ---@param row string
 ---@param previous? string|false
 ---@return string, string?
-function placeholders.replace(row, previous)
+function Placeholders:replace(row, previous)
   local members, missing = core.json_object(previous or nil) or {}, nil
   local names, values = text.split(row)
   for i, name in ipairs(names) do
-    values[i] = FORMS[values[i]] and members[name] or values[i]
-    missing = missing or FORMS[values[i]] and name or nil
+    values[i] = self.forms[values[i]] and members[name] or values[i]
+    missing = missing or self.forms[values[i]] and name or nil
   end
   return text.join(names, values), missing
 end
 
-return placeholders
+return Placeholders

@@ -1,8 +1,8 @@
 -- Reads the keys and values that Debezium writes: events or flattened rows, with or without a
 -- schema, as JSON or in registry framing. Failures are raised as error objects.
 local Envelopes = require "sediment.changelog.envelopes"
+local Placeholders = require "sediment.changelog.placeholders"
 local core = require "sediment.core"
-local placeholders = require "sediment.changelog.placeholders"
 local text = require "sediment.changelog.text"
 local types = require "sediment.changelog.types"
 
@@ -33,6 +33,7 @@ local DELETED = { ['"true"'] = true, ["true"] = true }
 ---@class sediment.changelog.reader
 ---@field keys sediment.changelog.envelopes
 ---@field values sediment.changelog.envelopes
+---@field placeholders sediment.changelog.placeholders
 ---@field is_raw? boolean it converts no types
 ---@field allows_null? boolean a key with a null column is a JSON object, and no error
 local Reader = {}
@@ -41,13 +42,14 @@ Reader.__index = Reader
 Reader.WRAPPED = "the event is in Avro's JSON encoding, which wraps values in the names of their "
   .. "types; read the binary records with --registry"
 
----@param options? { schemas: table?, is_raw: boolean?, allows_null: boolean? }
+---@param options? {schemas: table?, is_raw: boolean?, allows_null: boolean?, placeholder: string?}
 ---@return sediment.changelog.reader
 function Reader.new(options)
   options = options or {}
   local keys, values = Envelopes.new(options.schemas), Envelopes.new(options.schemas)
   return setmetatable({
     keys = keys, values = values, is_raw = options.is_raw, allows_null = options.allows_null,
+    placeholders = Placeholders.new(options.placeholder),
   }, Reader)
 end
 
@@ -132,9 +134,11 @@ end
 
 local function with_row(self, change, raw, plan)
   -- A snapshot reads every value, so there the word is the column's own.
-  local kept = change.op ~= '"r"' and placeholders.FORMS or nil
-  if kept and plan and plan.has_arrays then raw = placeholders.normalize(raw, plan) end
-  change.row, change.has_placeholders = types.rewrite(raw, not self.is_raw and plan or nil, kept)
+  if change.op == '"r"' then
+    change.row, change.has_placeholders = types.rewrite(raw, not self.is_raw and plan or nil)
+  else
+    change.row, change.has_placeholders = self.placeholders:rewrite(raw, plan, self.is_raw)
+  end
   change.plan, change.raw_row = plan, raw
   return change
 end
@@ -249,7 +253,7 @@ function Reader:change(bytes)
   local change = self:read(bytes)
   if not (change and change.row) then return change end
   change.schema = change.plan and change.plan.schema
-  change.unavailable = change.has_placeholders and placeholders.columns(change.row) or nil
+  change.unavailable = change.has_placeholders and self.placeholders:columns(change.row) or nil
   return change
 end
 

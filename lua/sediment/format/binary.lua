@@ -1,4 +1,5 @@
 -- The formats of Kafka's serializers, and of arbitrary bytes. Each maps bytes to text one to one.
+local base64 = require "sediment.base.base64"
 local core = require "sediment.core"
 
 --- Both functions return nil for an input that does not fit.
@@ -155,17 +156,7 @@ function binary.hex.bytes(text)
   return #text % 2 == 0 and not text:find "%X" and text:lower():gsub("..", FROM_HEX) or nil
 end
 
-local DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-
-local function quartet(group)
-  local a, b, c = group:byte(1, 3)
-  local n = a * 65536 + (b or 0) * 256 + (c or 0)
-  local function digit(unit) return DIGITS:byte(floor(n / unit) % 64 + 1) end
-  return char(digit(262144), digit(4096), b and digit(64) or 61, c and digit(1) or 61)
-end
-
 binary.base64 = { bytes = core.from_base64, stored = "any bytes", spelled = "base64 with padding" }
-
-function binary.base64.text(bytes) return (bytes:gsub("..?.?", quartet)) end
+binary.base64.text = base64
 
 return { formats = binary, double_text = double_text }

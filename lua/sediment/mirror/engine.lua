@@ -34,6 +34,7 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field source_id? string
 ---@field dead_letter? string
 ---@field changelog? "debezium"
+---@field placeholder? string
 ---@field registry? table as the option of `open`
 ---@field config table of a new target topic
 ---@field codec? string of a cluster's producer, once the source has had compressed records

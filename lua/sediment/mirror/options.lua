@@ -1,4 +1,5 @@
 -- Turns the options of sediment.mirror into a job. Usage errors are raised without a position.
+local Placeholders = require "sediment.changelog.placeholders"
 local Scheduler = require "sediment.scheduler"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
@@ -20,7 +21,7 @@ local KNOWN = {
   source = true, target = true, topic = "string", target_topic = "string", source_id = "string",
   name = "string", dead_letter = "string", config = "table", linger_ms = "number",
   source_options = "table", target_options = "table", scheduler = true, changelog = "string",
-  registry = "table",
+  registry = "table", placeholder = "string",
 }
 
 local function reject(format, ...)
@@ -76,6 +77,11 @@ local function check_values(given)
   if wrong then reject("%s", wrong) end
   if given.changelog and given.changelog ~= "debezium" then
     reject('changelog: "debezium" expected, got %s', check.shown(given.changelog))
+  end
+  if given.placeholder then
+    local _, why = Placeholders.parse(given.placeholder)
+    if why then reject("placeholder: %s", why) end
+    if not given.changelog then reject "placeholder: it requires the option changelog" end
   end
   if given.dead_letter == (given.target_topic or given.topic) then
     reject "dead_letter: it must differ from the target's topic"
@@ -179,6 +185,7 @@ function options.take(given, host_scheduler)
     target_topic = given.target_topic or given.topic, dead_letter = given.dead_letter,
     name = given.name or given.source_id or "sediment-mirror",
     config = config_of(given, target_handle), changelog = given.changelog,
+    placeholder = given.placeholder,
     registry = given.registry or source.options.registry or target.options.registry,
     linger_ms = given.linger_ms or LINGER_MS, state_dir = target.options.state_dir
     or source.options.state_dir,

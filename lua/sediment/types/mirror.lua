@@ -16,6 +16,7 @@
 ---@field name? string the mirror's group in a local source; default: `source_id`
 ---@field dead_letter? string the target's topic for records that it rejects
 ---@field changelog? "debezium" turns change events into rows
+---@field placeholder? string with `changelog`, the connector's unavailable.value.placeholder
 ---@field registry? table as for `open`; default: that of the source or the target
 ---@field config? table of the target topic, if the mirror creates it
 ---@field linger_ms? integer the least time between commits once it has caught up; default 100

@@ -3,6 +3,7 @@ local Engine = require "sediment.mirror.engine"
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
 local options = require "sediment.mirror.options"
+local placeholder = require "sediment.command.placeholder"
 local registry_option = require "sediment.command.registry"
 local shared_tables = require "sediment.command.shared_tables"
 local text = require "sediment.command.text"
@@ -31,6 +32,7 @@ function follow.define(command)
     :argname("TOPIC"):convert(arguments.name)
   command:option("--changelog", "Turn the change events of debezium into a topic of rows.")
     :argname("TOOL"):choices { "debezium" }
+  placeholder.define(command)
 end
 
 local function is_mirror(given) return given.follow or given.source_id or given.changelog end
@@ -38,7 +40,8 @@ local function is_mirror(given) return given.follow or given.source_id or given.
 ---@param given table
 ---@return boolean
 function follow.is_wanted(given)
-  return (is_mirror(given) or given.name or given.dead_letter) and true or false
+  return (is_mirror(given) or given.name or given.dead_letter or given.placeholder) and true
+    or false
 end
 
 local function job_of(given, configs)
@@ -47,7 +50,7 @@ local function job_of(given, configs)
     source = given.source, target = given.target, topic = given.topic, name = given.name,
     target_topic = given.target_topic, source_id = given.source_id, dead_letter = given.dead_letter,
     config = { replication = given.replication }, changelog = given.changelog,
-    registry = registry,
+    registry = registry, placeholder = given.placeholder,
     -- A target that only this command has open needs its maintenance.
     source_options = { background = false }, target_options = { background = given.follow == true },
   })
@@ -94,6 +97,7 @@ end
 ---@param configs table of the clusters' clients
 ---@return integer?, string?, string?
 function follow.execute(given, configs)
+  if placeholder.problem(given) then return nil, placeholder.problem(given), "usage" end
   if not is_mirror(given) then
     return nil, "--name and --dead-letter need --follow, --source-id or --changelog", "usage"
   end

@@ -12,7 +12,6 @@ local fields = require "sediment.command.produce.fields"
 local formats = require "sediment.command.formats"
 local keys = require "sediment.changelog.keys"
 local members = require "sediment.command.produce.json_members"
-local placeholders = require "sediment.changelog.placeholders"
 local position = require "sediment.changelog.position"
 local registry = require "sediment.registry"
 local text = require "sediment.changelog.text"
@@ -170,21 +169,22 @@ local function fill_placeholders(load, change, key, at, was_loaded)
   local moved = change.op == '"c"' and load.moved
   local row = moved and position.is_same_change(moved.position, at) and moved.row
     or stored_row(load, key)
-  local column = load.sink.given.value
+  local column, placeholders = load.sink.given.value, load.reader.placeholders
   if column then -- The earlier value is that column alone.
     local raw = members.field(load.sink, column, members.split(change.row))
-    change.value = placeholders.FORMS[raw] and not placeholders.FORMS[text.quote(row or "")] and row
-    if change.value or not placeholders.FORMS[raw] then return end
+    change.value = placeholders.forms[raw] and not placeholders.forms[text.quote(row or "")] and row
+    if change.value or not placeholders.forms[raw] then return end
     row = ""
   elseif row and load.has_gap and not (was_loaded or load.has_noted) then
     load.has_noted = true
     complain("sediment produce", OUTDATED)
   end
   local missing
-  change.row, missing = placeholders.replace(change.row, row)
+  change.row, missing = placeholders:replace(change.row, row)
   if not missing then return end
   local warning = "the row has the placeholder %s instead of an unchanged value of '%s'; %s"
-  load.sink:warn(warning, placeholders.WORD, missing, "in PostgreSQL, set REPLICA IDENTITY FULL")
+  load.sink:warn(warning, placeholders.setting, missing,
+    "in PostgreSQL, set REPLICA IDENTITY FULL")
 end
 
 local function report_types(load, plan)
@@ -316,7 +316,10 @@ end
 ---@return fun() finish
 return function(sink)
   local policy = sink.config["cleanup.policy"]
-  local options = { schemas = registry.of(sink.store), is_raw = sink.given.types ~= "logical" }
+  local options = {
+    schemas = registry.of(sink.store), is_raw = sink.given.types ~= "logical",
+    placeholder = sink.given.placeholder,
+  }
   ---@type sediment.changelog_load
   local load = {
     sink = sink, reader = Reader.new(options), truncations = Truncations.new(sink),

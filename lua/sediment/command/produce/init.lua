@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local formats = require "sediment.command.formats"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
+local placeholder = require "sediment.command.placeholder"
 local registry_option = require "sediment.command.registry"
 local Sink = require "sediment.command.produce.sink"
 local Source = require "sediment.command.produce.source"
@@ -68,6 +69,7 @@ function produce.define(command)
   option("--changelog", "TOOL", changelog):choices { "debezium", "maxwell" }
   local types = "With --changelog: logical converts decimals, dates, times and JSON; raw does not."
   option("--types", "MODE", types):choices { "logical", "raw" }
+  placeholder.define(command)
   registry_option.define(command)
   option("--table", "NAME", "With --changelog: only the events of this table.")
   option("-K --key-delimiter", "TEXT", "For lines: the key ends at this text."):convert(delimiter)
@@ -181,6 +183,7 @@ local function check_usage(given)
   end
   if given.changelog == "maxwell" and not given.key then return "--changelog requires --key" end
   if given.types and not given.changelog then return "--types requires --changelog" end
+  if placeholder.problem(given) then return placeholder.problem(given) end
   if given.table and not given.changelog then return "--table requires --changelog" end
   for name, inputs in pairs(APPLIES_TO) do
     if given[name] and not inputs:find(given.format) then

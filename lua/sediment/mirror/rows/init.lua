@@ -81,7 +81,8 @@ end
 function Rows.new(session)
   local schemas = schemas_of(session)
   local self = setmetatable({
-    session = session, schemas = schemas, reader = Reader.new { schemas = schemas }, columns = {},
+    session = session, schemas = schemas, columns = {},
+    reader = Reader.new { schemas = schemas, placeholder = session.job.placeholder },
     writer = Writer.new(session), reported = setmetatable({}, { __mode = "k" }),
   }, Rows)
   self.large_values, self.audit = LargeValues.new(self), Audit.new(session, self.writer)

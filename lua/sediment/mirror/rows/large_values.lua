@@ -2,7 +2,6 @@
 -- that row may not have been read yet. Failures are raised as error objects.
 local core = require "sediment.core"
 local last_header = require "sediment.base.last_header"
-local placeholders = require "sediment.changelog.placeholders"
 local position = require "sediment.changelog.position"
 local reader = require "sediment.mirror.reader"
 local text = require "sediment.changelog.text"
@@ -181,7 +180,7 @@ function LargeValues:fill(event)
   self.waits[event.record.partition] = nil
   if own and not old_key and may_be_outdated(self, event, event.key, own) then row = nil end
   local missing
-  change.row, missing = placeholders.replace(change.row, row)
+  change.row, missing = self.rows.reader.placeholders:replace(change.row, row)
   local session = self.rows.session
   if (session.state.skipped or ""):find "^%*" then session.warn("letters", FORGOTTEN) end
   if missing then text.reject(UNAVAILABLE, missing) end
