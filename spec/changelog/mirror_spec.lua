@@ -118,6 +118,37 @@ describe("a row mirror", function()
     assert.equal("", mirror())
   end)
 
+  it("warns once if an incremental snapshot reads rows again, until a complete one", function()
+    create { partitions = 3 }
+    for id = 1, 3 do connector:put("r", id, "Ana", nil, "incremental") end
+    assert.equal("", mirror())
+    for id = 1, 2 do connector:put("r", id, "Ana", nil, "incremental") end
+    local _, logged = sites.mirror(source, target, nil, { changelog = "debezium" })
+    assert.equal(1, select(2, logged:gsub("does not mark its end", "")))
+    assert.matches("initial or blocking snapshot", mirror())
+    connector:snapshot { 1, 2 }
+    assert.matches("^a new snapshot lacks[^\n]*key .3.[^\n]*$", mirror())
+    connector:delete(3)
+    connector:put("r", 1, "Ana", nil, "incremental")
+    assert.matches("does not mark its end", mirror())
+  end)
+
+  for _, name in ipairs { "__op", "__snapshot", "__source_snapshot" } do
+    it("warns if a snapshot of flattened rows reads them again: " .. name, function()
+      create {}
+      local read, changed = "true", "false"
+      if name == "__op" then read, changed = "r", "u" end
+      local function send(id, marker)
+        connector:send(connector:key(id), ('{"id":%d,"%s":"%s"}'):format(id, name, marker))
+      end
+      for id = 1, 2 do send(id, read) end
+      send(1, changed)
+      assert.equal("", mirror())
+      for _ = 1, 2 do send(3, read) end
+      assert.matches("does not mark its end", mirror())
+    end)
+  end
+
   for _, is_bare in ipairs { false, true } do
     it("warns while rows have old columns" .. (is_bare and ", without schemas" or ""), function()
       create { partitions = 3 }

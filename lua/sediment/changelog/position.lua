@@ -89,6 +89,11 @@ function position.partition(text)
   return p, offset
 end
 
+--- Returns when the connector has sent the event.
+---@param text string
+---@return number
+function position.record_ms(text) return select(3, parse(text)) or 0 end
+
 --- Whether two events are parts of one change, as the deletion and the insertion of a changed key.
 ---@param a string
 ---@param b string

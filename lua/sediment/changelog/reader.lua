@@ -12,6 +12,7 @@ local ACTIONS = {
   ['"m"'] = false,
 }
 local DELETED = { ['"true"'] = true, ["true"] = true }
+local STREAMED = { ['"false"'] = true, ["false"] = true, null = true }
 
 ---@class sediment.changelog.change
 ---@field action "put"|"delete"|"truncate"
@@ -22,6 +23,7 @@ local DELETED = { ['"true"'] = true, ["true"] = true }
 ---@field is_wrapped? boolean see WRAPPED
 ---@field plan? sediment.changelog.plan
 ---@field has_placeholders? boolean
+---@field is_open_snapshot? boolean the row is from a snapshot that does not mark its end
 ---@field schema? table set by `change`, like the next
 ---@field unavailable? string[]
 
@@ -195,6 +197,7 @@ function Reader:event(members, schema)
     "sequence", "lsn", "file", "pos", "row")
   local change = { action = action, op = members.op, source = source }
   if action ~= "put" then return change end
+  change.is_open_snapshot = source and source.snapshot == '"incremental"' or nil
   if (members.after or ""):byte() ~= OBJECT then
     text.reject "the event lacks the new row as a JSON object"
   end
@@ -235,6 +238,8 @@ function Reader:read(bytes)
   if Reader.is_event(members, schema) then return self:event(members, schema) end
   local change = self:flattened(payload --[[@as string]], schema)
   change.source = members.__table and { table = members.__table, db = members.__db }
+  local marker = members.__source_snapshot or members.__snapshot -- from the setting add.fields
+  change.is_open_snapshot = members.__op == '"r"' or not STREAMED[marker or "null"]
   return change
 end
 

@@ -9,6 +9,11 @@ local facts = require "sediment.mirror.rows.facts"
 local position = require "sediment.changelog.position"
 
 local PAUSE_MS, LONGEST_PAUSE_MS = 10000, 86400000
+local KNOWN_KEYS = 100000
+local REREAD = "a snapshot has read rows again, but it is incremental or flattened and does not "
+  .. "mark its end, so rows that were deleted while the connector was down may remain. To find "
+  .. "them, take an initial or blocking snapshot; for flattened rows, take it into a new topic and "
+  .. "mirror that to a new target"
 local WARNINGS = {
   altered = "the table's columns have changed, and some rows still have the old ones (%d, such as "
     .. "the key %s). To update them, let the connector take a new snapshot",
@@ -22,6 +27,8 @@ local WARNINGS = {
 ---@field due_ms number of the next scan
 ---@field pause_ms number after that; it doubles, since a scan reads the whole target
 ---@field begun table<integer, table> the progress in which each partition has had a row
+---@field keys? table<string, integer> some of the target's, with the offset that has added each
+---@field key_count integer
 local Audit = {}
 Audit.__index = Audit
 
@@ -31,6 +38,7 @@ Audit.__index = Audit
 function Audit.new(session, writer)
   return setmetatable({
     session = session, writer = writer, due_ms = 0, pause_ms = PAUSE_MS, begun = {},
+    key_count = 0,
   }, Audit)
 end
 
@@ -50,6 +58,41 @@ local function note_snapshot(self, event, known)
   if is_end then facts.set(state, "snapshot", at) end
   local snapshot = (is_oldest or is_end) and known.snapshot
   if snapshot and position.predates(known.oldest, snapshot) then suspect(self, "unlisted") end
+end
+
+local function remember(self, key, offset)
+  local is_known = self.keys[key] ~= nil
+  if is_known == (offset ~= nil) or offset and self.key_count == KNOWN_KEYS then return end
+  self.keys[key], self.key_count = offset, self.key_count + (offset and 1 or -1)
+end
+
+-- A snapshot reads every row, so a sample of the keys is enough, and keeps the memory bounded.
+local function is_in_target(self, event)
+  if not self.keys then
+    self.keys, self.key_count = {}, 0
+    self.writer:scan(function(key, row, _, is_ours)
+      remember(self, key, row and is_ours and -1 or nil)
+    end)
+    for key, version in pairs(self.writer.pending) do
+      remember(self, key, version.row and -1 or nil)
+    end
+  end
+  -- The events of a rejected chunk are read twice.
+  return (self.keys[event.key] or event.record.offset) ~= event.record.offset
+end
+
+-- Partitions are read in any order, so the times decide which snapshot was the last.
+local function has_reread(known)
+  local ended_ms = known.snapshot and position.record_ms(known.snapshot) or -math.huge
+  return known.reread_ms ~= nil and tonumber(known.reread_ms) > ended_ms
+end
+
+local function note_reread(self, event, known)
+  if event.change.is_open_snapshot and (has_reread(known) or is_in_target(self, event)) then
+    local ms = math.max(event.record.timestamp, tonumber(known.reread_ms or 0) or 0)
+    facts.set(self.session.state, "reread_ms", ("%.0f"):format(ms))
+  end
+  if self.keys then remember(self, event.key, event.record.offset) end
 end
 
 -- Events do not show the converter's setting, so a lasting warning might never end.
@@ -72,6 +115,7 @@ function Audit:note(event)
     facts.set(state, "layout", layout)
   end
   note_snapshot(self, event, known)
+  note_reread(self, event, known)
   if known.defaults ~= "kept" and known.defaults ~= layout then
     note_defaults(self.session, change, layout)
   end
@@ -96,6 +140,7 @@ end
 --- Call at the end of a pass.
 function Audit:report()
   local session, known = self.session, facts.of(self.session.state)
+  session.warn("reread", has_reread(known) and REREAD or nil)
   local is_suspect = (known.altered or known.unlisted) and known.name ~= "*"
   local is_busy = session.is_held or session.state.reconcile
   if is_suspect and (is_busy or core.monotonic_ms() < self.due_ms) then return end
