@@ -102,6 +102,21 @@ describe("the schema registry", function()
     assert(open({ url = url, name = "new" }, path):fetch(framed(1)))
   end)
 
+  it("warns once per outage that a saved schema was not compared", function()
+    local path, stderr, logged = support.path(), io.stderr, {}
+    assert(open({ url = url }, path):fetch(framed(1)))
+    local schemas = open({ url = url, timeout_ms = 60000 }, path)
+    rawset(io, "stderr", { write = function(_, text) logged[#logged + 1] = text end })
+    finally(function() rawset(io, "stderr", stderr) end)
+    for _, step in ipairs { { 200, 0 }, { 503, 1 }, { 503, 1 }, { 200, 1 }, { 401, 2 } } do
+      serve("/schemas/ids/1", { schema = A }, { status = step[1] })
+      schemas.trusted, schemas.offline_until = {}, 0 -- as after a minute
+      assert(schemas:fetch(framed(1)))
+      assert.equal(step[2], #logged)
+    end
+    assert.matches("warning: saved schema 1 could not be compared with .*HTTP 503", logged[1])
+  end)
+
   it("keeps schemas in memory for a read-only store", function()
     local path = support.path()
     support.open(path):close()

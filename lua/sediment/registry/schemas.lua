@@ -20,6 +20,7 @@ local serde = require "sediment.serde"
 ---@field unknown_until integer
 ---@field trusted table<integer, number> until when each chosen schema needs no confirmation
 ---@field offline_until number none does, after the registry has failed to respond
+---@field has_warned? boolean of the current outage
 local Schemas = {}
 Schemas.__index = Schemas
 
@@ -33,6 +34,8 @@ local CONFLICT = "schema %d of %s differs from schema %d of %s, and records do n
   .. "registry; use a store for each registry, or choose one with registry.name"
 local REUSED = "schema %d of %s differs from the saved one, so the registry has reused its ids; "
   .. "for the records that were written since, give it a new registry.name"
+local NOT_COMPARED = "sediment: warning: saved schema %d could not be compared with %s (%s); saved "
+  .. "schemas are used meanwhile, and are wrong if the registry has reused their ids"
 local must = check.or_throw
 
 --- Returns the schema id of framed bytes.
@@ -139,10 +142,15 @@ local function confirm(self, schema)
   local endpoint = check.copy_with(self.endpoint, "timeout_ms", timeout_ms)
   local scheduler = self.saved.locate().scheduler
   if not (scheduler:can_yield() or scheduler:allows "wait") then return end
-  local present, _, code = check.catch(client.download, endpoint, id, scheduler)
+  local present, message, code = check.catch(client.download, endpoint, id, scheduler)
   if present and not bundle.same(present, schema) and serde.compile(bundle.resolve(present)) then
     must(nil, REUSED:format(id, endpoint.url), "exists")
   end
+  local has_failed = not present and code ~= "invalid_record"
+  if has_failed and not (self.has_warned or scheduler:stopping()) then
+    scheduler:log(NOT_COMPARED:format(id, endpoint.url, message))
+  end
+  self.has_warned = has_failed
   self.trusted[id] = core.monotonic_ms() + TRUSTED_MS
   if code == "unavailable" then self.offline_until = self.trusted[id] end
 end
@@ -163,6 +171,7 @@ function Schemas:obtain(id)
   if schema and not is_trusted(self, id) then confirm(self, schema) end
   if schema then return schema end
   schema = download(self, id)
+  self.has_warned = false
   self:add(schema)
   self.chosen[id], self.trusted[id] = schema, core.monotonic_ms() + TRUSTED_MS
   return schema
