@@ -36,6 +36,29 @@ describe("a value in a named format", function()
       support.words(site.store:topic("copies"):records()))
   end)
 
+  it("keeps every digit of a copied integer, which JSON text writes as a number", function()
+    local site = sites.new {}
+    local copies = assert(site.store:kv("copies", { format = "json" }))
+    local texts = assert(site.store:kv "copies")
+    local function written(value)
+      assert(copies:put("k", value))
+      return (texts:get "k")
+    end
+    local ids = { "9007199254740992", "9007199254740993", "-9223372036854775808" }
+    for _, id in ipairs(ids) do assert(site.topic:append("k", '{"id":' .. id .. "}")) end
+    for _, format in ipairs { "json", "connect" } do
+      local options = { group = format, topics = { "t" }, format = format }
+      local records = assert(assert(site.store:consumer(options)):poll())
+      for i, id in ipairs(ids) do
+        local row = records[i].value
+        assert.equal(id, written { n = row.id }:match '^{"n":"?(.-)"?}$')
+        assert.equal('{"row":{"id":' .. id .. "}}", written { row = row })
+        assert(texts:put("k", ('{"n":%s}'):format(row.id)))
+        assert.equal('{"n":' .. id .. "}", written((copies:get "k")))
+      end
+    end
+  end)
+
   it("is written back with its large integers after a job's restart", function()
     local site, text = sites.new {}, '[99999999999999999999,"99999999999999999998"]'
     disk.write(site.path .. ".lua", ([[return { topics = { "t" }, group = "g", format = "json",
