@@ -166,6 +166,19 @@ describe("a row mirror", function()
     end)
   end
 
+  it("does not scan its target again once a warning is resolved", function()
+    create {}
+    connector:snapshot { 1, 2 }
+    connector:snapshot { 1 }
+    assert.matches("snapshot lacks", mirror())
+    connector:delete(2)
+    assert.equal("", mirror())
+    local scan = spy.on(require "sediment.mirror.rows.writer", "scan")
+    finally(function() scan:revert() end)
+    mirror()
+    assert.equal(0, #scan.calls)
+  end)
+
   it("warns once of a default that may be NULL, unless the converter keeps NULL", function()
     create {}
     connector.fields[3] = '{"type":"string","optional":true,"default":"none","field":"bio"}'

@@ -58,7 +58,7 @@ function Sender:review(_)
   if self.session.is_held then self.session.is_caught_up = false end
 end
 
-function Sender:report() self.rows:report() end
+function Sender:report() self.rows:report(self.save) end
 
 function Sender:close() self.rows:close() end
 

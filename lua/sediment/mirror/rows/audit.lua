@@ -137,14 +137,15 @@ local function scan(self, known)
   return { altered = layouts, unlisted = older }
 end
 
---- Call at the end of a pass.
+--- Call at the end of a pass. Returns whether the progress must be saved.
+---@return boolean
 function Audit:report()
   local session, known = self.session, facts.of(self.session.state)
   session.warn("reread", has_reread(known) and REREAD or nil)
   local is_suspect = (known.altered or known.unlisted) and known.name ~= "*"
   local is_busy = session.is_held or session.state.reconcile
-  if is_suspect and (is_busy or core.monotonic_ms() < self.due_ms) then return end
-  local found = is_suspect and scan(self, known)
+  if is_suspect and (is_busy or core.monotonic_ms() < self.due_ms) then return false end
+  local found, is_resolved = is_suspect and scan(self, known), false
   for name, warning in pairs(WARNINGS) do
     local count, least = 0, nil
     for key in pairs(found and found[name] or {}) do
@@ -153,11 +154,12 @@ function Audit:report()
     session.warn(name, least and warning:format(count, check.shown(least)))
     if known[name] and not least then
       facts.set(session.state, name, nil)
-      session.is_changed = true
+      is_resolved = true
     end
   end
   self.due_ms = core.monotonic_ms() + self.pause_ms
   self.pause_ms = math.min(2 * self.pause_ms, LONGEST_PAUSE_MS)
+  return is_resolved
 end
 
 return Audit

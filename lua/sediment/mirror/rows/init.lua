@@ -90,12 +90,14 @@ function Rows.new(session)
 end
 
 --- Call at the end of each pass. It warns if the rows may differ from the database's.
-function Rows:report()
+---@param save fun(session: sediment.mirror.session): any
+function Rows:report(save)
   local session = self.session
   session.warn("incomplete", INCOMPLETE[session.state.lacks])
   session.warn("tables", facts.of(session.state).name == "*" and MIXED or nil)
   revivals.report(session)
-  self.audit:report()
+  -- A mirror that exits now has no later commit, and would scan again at its next start.
+  if self.audit:report() then must(save(session)) end
 end
 
 --- Call at the start of each pass.
