@@ -73,7 +73,9 @@ end
 function keys.purge_floors(topic)
   local floors = {}
   for p = 0, call.is_local(topic) and must(topic:partitions()) - 1 or -1 do
-    floors[p] = select(3, must(core.bounds(topic, p)))
+    local start, message, floor = core.bounds(topic, p)
+    must(start, message, floor)
+    floors[p] = floor
   end
   return floors
 end
