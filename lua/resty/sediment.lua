@@ -19,6 +19,7 @@ if not ngx then error('resty.sediment works only in nginx; use require "sediment
 local sediment = require "sediment"
 local Scheduler = require "sediment.scheduler"
 local background = require "resty.sediment.background"
+local isolate = require "resty.sediment.isolate"
 local linger = require "resty.sediment.linger"
 local new_mirror = require "sediment.mirror"
 local new_open = require "sediment.api.open"
@@ -40,7 +41,7 @@ end
 local scheduler = Scheduler.new {
   mode = phase.mode, before_fork = phase.before_fork, prefix = "resty.",
   wait = wakeups.wait, condition = condition, spawn = background.start, stopping = background.stopping,
-  request = request.current, has_thread = request.has_thread, linger = linger,
+  request = request.current, has_thread = request.has_thread, linger = linger, isolate = isolate,
   pause = function() ngx.sleep(0) end,
   log = function(message) ngx.log(ngx.ERR, message) end,
 }

@@ -1,7 +1,6 @@
 -- Runs long-lived work as light threads of one timer, since nginx limits the running timers. The
 -- threads are reused, because nginx frees them only when their timer ends.
 local core = require "sediment.core"
-local get_request = require("resty.core.base").get_request
 local semaphore = require "ngx.semaphore"
 local vm = require "resty.sediment.vm"
 
@@ -11,8 +10,15 @@ local RETRY_MS, IDLE_SECONDS, TEMPORARY_WATCH_SECONDS = 1000, 3600, 0.1
 
 local queue, watchers = {}, {}
 local threads, idle, busy = 0, 0, 0
-local alarm, own_request
+local alarm
 local requested_ms, watching = -RETRY_MS, false
+
+--- Marks the current timer as background work, which does not keep a temporary VM in use.
+function background.adopt() ngx.ctx[background] = true end
+
+local function call_watchers()
+  for watcher in pairs(watchers) do watcher() end
+end
 
 local function work()
   threads = threads + 1
@@ -24,6 +30,7 @@ local function work()
       local ok, failure = pcall(job)
       if not ok then ngx.log(ngx.ERR, "sediment: ", tostring(failure)) end
       busy = busy - 1
+      if ngx.worker.exiting() then call_watchers() end -- nginx may have dropped their last timer.
     else
       idle = idle + 1
       alarm:wait(IDLE_SECONDS)
@@ -31,12 +38,7 @@ local function work()
     end
   end
   threads, requested_ms = threads - 1, -RETRY_MS
-  if threads == 0 then own_request = nil end
   if idle > 0 then alarm:post(1) end
-end
-
-local function call_watchers()
-  for watcher in pairs(watchers) do watcher() end
 end
 
 -- Takes the place of the periodic timer, which cannot be cancelled and would keep the VM for ever.
@@ -53,7 +55,8 @@ local function run(premature)
   -- nginx runs premature timers just before it polls, and would not notice a posted semaphore.
   if premature and queue[1] then ngx.sleep(0.001) end
   if threads > 0 or not queue[1] then return end
-  alarm, own_request = assert(semaphore.new()), get_request()
+  alarm = assert(semaphore.new())
+  background.adopt()
   work()
 end
 
@@ -73,7 +76,7 @@ function background.watch(watcher) watchers[watcher] = true end
 function background.stopping()
   if ngx.worker.exiting() then return true end
   if not vm.is_temporary() then return false end
-  if get_request() == own_request then return not vm.has_users() end
+  if ngx.ctx[background] then return not vm.has_users() end
   vm.use()
   return false
 end
@@ -83,7 +86,7 @@ end
 function background.start(job)
   queue[#queue + 1] = job
   if vm.is_temporary() then
-    if get_request() ~= own_request then vm.use() end
+    if not ngx.ctx[background] then vm.use() end
     if not watching then queue[#queue + 1], watching = watch_temporary, true end
   end
   if threads > 0 then return alarm:post(1) end

@@ -68,7 +68,6 @@ function Once:open()
   local outbox = Outbox.new(self.options.store)
   self.outbox, self.own, self.warn = outbox, OwnTopics.new(outbox), output_warnings.new(self)
   self.windows, outbox.pace = Windows.new(self), self.host.pace
-  outbox.thread = self.host.pace and coroutine.running()
   self.script_store = new_store(outbox, self.own, self.windows)
   self.length, self.bytes, self.stopped, self.full, self.least_full = 0, 0, false, FULL, Outbox.FULL
   function outbox.on_overflow() self.retry_at = self.bytes > 0 and self.bytes or nil end

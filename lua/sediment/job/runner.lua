@@ -337,7 +337,7 @@ end
 
 -- Returns true instead of a failure if the run can begin again.
 local function attempt(self, f, ...)
-  self.outbox.is_paused = false
+  self.outbox.is_paused, self.outbox.thread = false, self.host.pace and coroutine.running()
   local result, message, code = catch(f, self, ...)
   if message and f == work then message = message .. salvage(self, message, code) end
   self.outbox.is_paused = true

@@ -18,6 +18,7 @@ local HOSTS = {
 --- "block", or nil and why the call is rejected. Without `call` it is only a query.
 ---@field wait? fun(fd: integer, timeout_ms: integer, events: any) without it, waiters poll
 ---@field spawn? fun(f: function): boolean? false if it cannot
+---@field isolate? fun(f: function): true?, string?, string? see Scheduler:isolate
 ---@field pause? fun()
 ---@field stopping? fun(): boolean
 ---@field linger? fun(step: sediment.linger_step): boolean for background work once the host is
@@ -132,6 +133,21 @@ function Scheduler:spawn(work, argument)
     local ok, failure = pcall(work, argument)
     if not ok then self:log("sediment: " .. tostring(failure)) end
   end) ~= false
+end
+
+--- How long a function given to `isolate` should keep taking new work.
+Scheduler.RENEW_MS = 1000
+
+--- For background work that calls the program's functions. Calls `f` and waits for it, in nginx in
+--- a new timer, whose memory is freed afterwards. `f` may therefore run in another coroutine.
+--- The code is "script" if `f` was ended without unwinding, and "busy" if it could not start.
+--- What `f` raises is raised again.
+---@param f function
+---@return true?, string?, string?
+function Scheduler:isolate(f)
+  if self.host.isolate then return self.host.isolate(f) end
+  f()
+  return true
 end
 
 --- See Poller:await. The caller must be able to yield, as for `sleep`.

@@ -15,6 +15,8 @@ local core = require "sediment.core"
 ---@field step fun(self, is_awaited: boolean, until_ms?: number): sediment.service.step?
 ---@field rest? fun(self): sediment.service.step no step follows until the program asks for one
 ---@field close fun(self): sediment.service.step?
+---@field interrupt? fun(self, message: string, code: string): sediment.service.step reports a
+--- failure of Scheduler:isolate. Only an engine that has this method is isolated.
 ---@field is_stopping? boolean
 ---@field is_wanted? boolean a caller has begun to wait; the engine may clear it
 
@@ -30,12 +32,18 @@ local core = require "sediment.core"
 ---@field goal integer the pass that a caller waits for
 ---@field due_ms number of the next step
 ---@field thread? thread|true the one that is in a step
+---@field request? any the timer of that thread, if it is isolated
+---@field steps integer calls of the engine that have ended
 ---@field is_running? boolean in the background
 ---@field is_closed? boolean
 
 local service = {}
 
+--- How long `close` waits for one step of a job, which may itself be waiting for the caller.
+service.patience_ms = 10000
+
 local SLICE_MS = 100
+local STILL_BUSY = "the job is still in one of its functions or a commit, and stops after that"
 
 local function note(self, step)
   if not step then return end
@@ -50,15 +58,16 @@ end
 local function call_engine(self, method, ...)
   self.thread = coroutine.running() or true
   local ok, step = pcall(self.engine[method], self.engine, ...)
-  self.thread = nil
+  self.thread, self.steps = nil, self.steps + 1
   if not ok then error(step, 0) end
   note(self, step)
 end
 
--- Whether the caller is one of a job's own functions.
+-- Whether the caller is one of a job's own functions, or a light thread of one.
 local function is_inside(self)
   return self.thread
-    and (self.scheduler == Scheduler.blocking or self.thread == coroutine.running())
+    and (self.scheduler == Scheduler.blocking or self.thread == coroutine.running()
+      or self.request and self.request == self.scheduler.host.request())
 end
 
 -- Without a scheduler, nothing runs that could notice it earlier.
@@ -72,19 +81,49 @@ function service.is_over(self)
   return self.is_closed or self.scheduler:stopping() or self.is_orphaned()
 end
 
-local function run_steps(self)
-  while not service.is_over(self) do
+local function pause(self)
+  self.scheduler:await(function(arm)
+    arm()
+    return service.is_over(self)
+  end, math.max(1, self.last.delay_ms))
+end
+
+local function run_steps(self, until_ms)
+  while not service.is_over(self) and core.monotonic_ms() < until_ms do
     call_engine(self, "step", self.last.completed < self.goal)
-    self.scheduler:await(function(arm)
-      arm()
-      return service.is_over(self)
-    end, math.max(1, self.last.delay_ms))
+    pause(self)
   end
 end
 
+-- Returns true if it has closed the engine. A failed engine calls none of the program's functions.
+local function run_isolated(self)
+  local scheduler, has_closed = self.scheduler, false
+  local function work()
+    self.request = scheduler.host.isolate and scheduler.host.request()
+    run_steps(self, core.monotonic_ms() + Scheduler.RENEW_MS)
+    if not service.is_over(self) then return end
+    call_engine(self, "close")
+    has_closed = true
+  end
+  while self.engine.interrupt and not has_closed and self.last.stats.state ~= "failed" do
+    local done, message, code = scheduler:isolate(work)
+    self.request = nil
+    if not done then
+      self.engine.is_stopping = service.is_over(self)
+      call_engine(self, "interrupt", message, code)
+      pause(self)
+    end
+  end
+  return has_closed
+end
+
 local function run_in_background(self)
-  local ok, raised = pcall(run_steps, self)
-  call_engine(self, "close")
+  local has_closed
+  local ok, raised = pcall(function()
+    has_closed = run_isolated(self)
+    run_steps(self, math.huge)
+  end)
+  if not has_closed then call_engine(self, "close") end
   local stats = self.last.stats
   if not ok then stats.state, stats.error, stats.code = "failed", tostring(raised), "io" end
   if stats.state ~= "failed" then stats.state = "stopped" end
@@ -132,6 +171,7 @@ local function wait_until(self, method, is_done, timeout_ms)
   return false
 end
 
+-- Returns true if it has given up waiting.
 local function close(self)
   local was_closed = self.is_closed
   self.is_closed, self.engine.is_stopping = true, true
@@ -140,7 +180,12 @@ local function close(self)
   if self.scheduler == Scheduler.blocking then
     if not was_closed then call_engine(self, "close") end
   elseif self.is_running and self.scheduler:can_yield() then
-    self.scheduler:await(function(arm) return arm() or not self.is_running end)
+    local function has_stopped(arm) return arm() or not self.is_running end
+    repeat
+      local steps = self.kind == "job" and self.steps
+      if self.scheduler:await(has_stopped, steps and service.patience_ms or nil) then return end
+    until self.thread and self.steps == steps
+    return true
   end
 end
 
@@ -183,7 +228,7 @@ function service.class(kind)
   function Class.close(self)
     check.receiver(self, Class, "close", 2)
     local before = self.last.stats.state
-    close(self)
+    if close(self) then return nil, STILL_BUSY, "timeout" end
     -- A job commits as it closes, which can fail.
     local stats = self.last.stats
     if kind == "mirror" or stats.state ~= "failed" or before == "failed" then return true end
@@ -200,7 +245,7 @@ end
 ---@return any, string?, string?
 function service.start(self, stats)
   self.goal, self.due_ms, self.is_running = 0, 0, self.scheduler ~= Scheduler.blocking
-  self.last = { stats = stats, passes = 0, completed = 0, delay_ms = 0 }
+  self.last, self.steps = { stats = stats, passes = 0, completed = 0, delay_ms = 0 }, 0
   if self.is_running and not self.scheduler:spawn(run_in_background, self) then
     return nil, self.kind .. ": the scheduler cannot start background work here", "unsupported"
   end

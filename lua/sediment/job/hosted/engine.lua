@@ -26,6 +26,7 @@ local FROM_APPLIED = "the option from was applied at an earlier start, so the jo
 ---@field connect? fun(): any, string?, string? on a cluster: returns the store that the run uses
 ---@field stats table
 ---@field lock any
+---@field thread? thread of the current step
 ---@field run? sediment.job.run
 ---@field goal? sediment.job.offsets of the current pass
 ---@field passes integer
@@ -189,7 +190,7 @@ local function take_steps(run, until_ms, wait_ms)
 end
 
 local function work(self, is_awaited, until_ms)
-  if not self.run then start(self) end
+  if self.run then set_state(self, "running") else start(self) end
   local run, is_new = self.run, is_awaited and not self.goal
   if is_new then
     local topics = run and run.source.topics or check.catch(input_topics, self)
@@ -222,6 +223,7 @@ end
 
 -- In the background, a failed job keeps its lock, so that the other workers do not fail in turn.
 local function perform(self, f, ...)
+  self.thread = coroutine.running()
   local ok, delay_ms, completed = true, nil, self.completed ---@type boolean, any, integer
   if self.stats.state ~= "failed" then ok, delay_ms = pcall(f, self, ...) end
   if not ok then fail(self, delay_ms) end
@@ -246,6 +248,15 @@ function Engine:rest()
   return perform(self, function()
     if self.run then must(self.run:commit()) end
     return 0
+  end)
+end
+
+-- A step that was ended halfway is never committed, and its record is no dead letter.
+function Engine:interrupt(message, code)
+  return perform(self, function()
+    if code ~= "busy" or self.is_stopping then error { message = message, code = code } end
+    set_state(self, "retrying", message, code)
+    return REPORT_MS
   end)
 end
 

@@ -18,16 +18,16 @@ local function describe(record)
 end
 
 -- A script's own coroutine must not get the scheduler's yields.
-local function new_pace(scheduler)
-  local thread, resumed_ms = coroutine.running(), 0
+local function new_pace(engine)
+  local scheduler, resumed_ms = engine.scheduler, 0
   return function()
-    if core.monotonic_ms() - resumed_ms < SLICE_MS or coroutine.running() ~= thread then return end
+    if core.monotonic_ms() - resumed_ms < SLICE_MS then return end
+    if coroutine.running() ~= engine.thread then return end
     if scheduler:can_yield() then scheduler:sleep(1) end
     resumed_ms = core.monotonic_ms()
   end
 end
 
---- Call it in the coroutine that runs the job.
 ---@param engine sediment.job.engine
 ---@return sediment.job.host
 return function(engine)
@@ -44,6 +44,6 @@ return function(engine)
     has_failed_append = function() return reports() and life.reports.unconfirmed end,
     flush_output = succeed, output_failure = nothing, on_moved = nothing, describe = describe,
     progress = function() return NO_PROGRESS end,
-    slice_ms = is_scheduled and SLICE_MS or nil, pace = is_scheduled and new_pace(scheduler) or nil,
+    slice_ms = is_scheduled and SLICE_MS or nil, pace = is_scheduled and new_pace(engine) or nil,
   }
 end
