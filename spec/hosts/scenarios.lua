@@ -122,6 +122,13 @@ function scenarios.transaction()
   end
 end
 
+function scenarios.cluster_job()
+  local job, message, code = store:job { group = name, topics = { name }, on_record = error }
+  equal(nil, job)
+  equal("unsupported", code)
+  assert(message:find "sediment%.mirror", message)
+end
+
 function scenarios.cluster_transaction()
   local own = open { transactional_id = name }
   local events, state = assert(own:topic(name)), assert(own:table(name))

@@ -51,6 +51,16 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       end)
     end
 
+    it("fails a job, which resumes once there is space", function()
+      if mountable == nil then mountable = run(fs, "true") == 0 end
+      if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+      for _, kind in ipairs { "tables", "checkpoint", "plain" } do
+        local case = ("%s spec/full_disk/job.lua %s %d")
+          :format(LUA, kind, rawget(_G, "jit") and 0 or 120)
+        assert.equal("nothing is lost\n", (select(2, run(fs, case))), kind)
+      end
+    end)
+
     it("is freed by a commit of a group in retention.groups", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
       if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
