@@ -535,6 +535,7 @@ describe("resty.sediment over a cluster", function()
                         ["watcher:poll"] = true, ["watcher:poll(0)"] = true }
 
     local function is_refused(phase, call)
+      if call == "job" or call == "window" then return call == "window" end -- `job` returns unsupported.
       if phase == "init" then return call ~= "open" and call ~= "topic" and call ~= "kv" and not (OF_NONE[call] or OF_TABLES[call]) end
       if call == "close" then return phase ~= "init_worker" and phase ~= "exit_worker" end
       return not (WAITS_NOT[call] or OF_NONE[call] or MAY_WAIT[phase])
@@ -542,15 +543,16 @@ describe("resty.sediment over a cluster", function()
 
     it("does what the documentation says", function()
       local all
-      nginx, all = phase_server(PATH)
+      nginx, all = phase_server.run(PATH)
       local count = 0
       for phase, call, message in all do
         local where = phase .. " " .. call
         assert.equal(is_refused(phase, call), message ~= "", where .. ": " .. message)
-        if message ~= "" then assert.matches(": not in ", message) end
+        local reason = MAY_WAIT[phase] and phase_server.reason(where) or ": not in "
+        if message ~= "" then assert.matches(reason, message) end
         count = count + 1
       end
-      assert.equal(12 * 78, count)
+      assert.equal(12 * 80, count)
     end)
   end)
 

@@ -351,7 +351,7 @@ describe("resty.sediment", function()
 
     local function outcomes()
       local all
-      nginx, all = phase_server(path)
+      nginx, all = phase_server.run(path)
       local found = {}
       for phase, call, message in all do
         found[phase .. " " .. call] = message
@@ -359,13 +359,11 @@ describe("resty.sediment", function()
       return found
     end
 
-    local IN_JOB_SPEC = { job = true, window = true }
-
     it("has every method of the plain module", function()
       local said = documented()
       for _, object in ipairs { store, topic } do
         for name in pairs(getmetatable(object).__index) do
-          assert(said["log " .. name] or IN_JOB_SPEC[name], name .. " is not in docs/openresty.md")
+          assert(said["log " .. name], name .. " is not in docs/openresty.md")
         end
       end
     end)
@@ -375,14 +373,11 @@ describe("resty.sediment", function()
       for where, message in pairs(found) do
         local cell = assert(said[where], where .. " is not in docs/openresty.md")
         assert.equal(cell:find "^raises" ~= nil, message ~= "", where .. ": " .. message)
-        if message ~= "" then assert.matches(": not in ", message) end
+        if message ~= "" then assert.matches(phase_server.reason(where), message) end
         count = count + 1
       end
-      assert.equal(12 * 78, count)
-      for where in pairs(said) do
-        local is_exempt = where:find "^ssl" or IN_JOB_SPEC[where:match " (.*)"]
-        assert(found[where] or is_exempt, where .. " was not tried")
-      end
+      assert.equal(12 * 80, count)
+      for where in pairs(said) do assert(found[where] or where:find "^ssl", where .. " was not tried") end
     end)
   end)
 end)

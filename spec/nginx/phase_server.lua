@@ -3,7 +3,15 @@
 local disk = require "disk"
 local server = require "nginx.server"
 
-return function(path)
+local phase_server = {}
+
+--- The pattern of the error that "PHASE CALL" raises, if it does.
+function phase_server.reason(where)
+  local is_window = where:find " window$" and not where:find "^init "
+  return is_window and "window: call it on the store that init gets" or ": not in "
+end
+
+function phase_server.run(path)
   local nginx = server.start {
     workers = 1,
     http = ([[
@@ -31,3 +39,5 @@ return function(path)
   assert(tried == "tried\n", tried)
   return nginx, disk.read(nginx.folder .. "/outcomes"):gmatch "([^\t\n]+)\t([^\t]+)\t([^\n]*)\n"
 end
+
+return phase_server

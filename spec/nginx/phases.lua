@@ -82,6 +82,11 @@ local CALLS = {
   { "consumer:records{follow=true}", function() return consumer() and consumer():records { follow = true, timeout_ms = 1 } () end },
   { "commit(nil,{sync=true})", function() return consumer() and assert(consumer():commit(nil, { sync = true })) end },
   { "consumer:close", function() return consumer() and assert(consumer():close()) end },
+  { "job", function()
+    local job, message, code = store:job { group = "job", topics = { "t" }, on_record = type }
+    return unless_unsupported(job and job:stats() and job:close(), message, code)
+  end },
+  { "window", function() return store:window("w", {}) end },
   { "groups", function() return store:groups() end },
   { "group", function() return store:group "g" end },
   { "delete_group", function() return store:delete_group "none" end },

@@ -304,11 +304,23 @@ describe("docs/jobs.md and docs/cli.md", function()
 
   -- Seconds and today's times differ from run to run, and a speed is told only by one that was slow.
   local function steady(said)
-    said = scripts.without_rate(said):gsub("%d+%.%d kB", "N kB") -- Batch boundaries change a size.
+    said = scripts.without_rate(said)
     return (said:gsub(" in %d+%.%d s", " in N s"):gsub("20[2-9]%d%-%d%d%-%d%dT%d%d:%d%d:%d%d%.%d%d%dZ", function(time)
       if not time:find "^2023" then return "NOW" end
     end))
   end
+
+  -- Runs a program with a stopped clock: a batch that is written for its age would change sizes.
+  local TIMELESS = [[
+    local sediment = require "sediment"
+    local open, now = sediment.open, sediment.now()
+    function sediment.open(path, options)
+      options = options or {}
+      options.background, options.clock = false, function() return now end
+      return open(path, options)
+    end
+    dofile(arg[1])
+  ]]
 
   local function perform(directory, line)
     local words = {}
@@ -317,7 +329,10 @@ describe("docs/jobs.md and docs/cli.md", function()
       local said, complaint = scripts.sediment(directory, (table.unpack or unpack)(words, 2))
       return said .. complaint
     end
-    if words[1] == "lua5.4" then return (scripts.run(directory, words[2])) end
+    if words[1] == "lua5.4" then
+      disk.write(directory .. "/timeless.lua", TIMELESS)
+      return (scripts.run(directory, "timeless.lua", words[2]))
+    end
     return scripts.shell("cd '" .. directory .. "' && " .. line .. " 2>&1")
   end
 
