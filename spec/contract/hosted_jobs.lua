@@ -77,6 +77,43 @@ it("never lets two instances count one record", function()
   assert.equal("3", (count "k"))
 end)
 
+-- As in release 0.3.0.
+it("keeps running when a new script with a checkpoint fails in init", function()
+  local function script(init)
+    return { exactly_once = true, init = init, on_record = function() end }
+  end
+  local old = start(script())
+  assert(input:append("k", 1) and old:wait(PATIENCE_MS))
+  local new = start(script(function() error "a bug" end))
+  if contract.kind == "cluster" then contract.fails("script", new:wait(PATIENCE_MS)) end
+  assert(input:append("k", 2))
+  assert(old:wait(PATIENCE_MS))
+  assert.equal(2, old:stats().records)
+end)
+
+it("sees in its tables what the previous instance has committed during init", function()
+  local function script(after_init)
+    local counts
+    return {
+      exactly_once = true,
+      init = function(_, own)
+        assert(own:topic(names.counts, { cleanup_policy = "compact" }))
+        counts = assert(own:table(names.counts))
+        after_init()
+      end,
+      on_record = function(r) assert(counts:put(r.key, (tonumber(counts:get(r.key)) or 0) + 1)) end,
+    }
+  end
+  local old = start(script(function() end))
+  assert(input:append("k", 1) and old:wait(PATIENCE_MS))
+  local function advance() assert(input:append("k", 1) and old:wait(PATIENCE_MS)) end
+  local new = start(script(contract.kind == "cluster" and advance or function() end))
+  if contract.kind ~= "cluster" then advance() old:close() end
+  assert(new:wait(PATIENCE_MS) and input:append("k", 1))
+  drain(new)
+  assert.equal("3", (count "k"))
+end)
+
 it("does not count its input again when its offsets are gone", function()
   assert(input:append("k", 1))
   drain(start(counter()))

@@ -37,6 +37,7 @@ local REPLAY = "the state is older than the committed output; " ..
 ---@field history sediment.job.history
 ---@field own sediment.job.own_topics
 ---@field cluster? table commits the offsets on a cluster
+---@field unfenced? table[] until `fence`: the tables that an earlier instance may still write
 ---@field commits table<string, table<integer, table>> the group's, for the input partitions
 ---@field lacks_commits boolean the run began without knowing how far the output goes
 ---@field repeats_output boolean --from has started it again, and nothing clears its output
@@ -62,8 +63,6 @@ local function set(map, topic, p, value)
   map[topic][p] = value
 end
 
---- On a cluster, it stops an earlier instance and ends its transaction, before the script opens its
---- tables. Locally the lock does that.
 function Once:open()
   local outbox = Outbox.new(self.options.store)
   self.outbox, self.own, self.warn = outbox, OwnTopics.new(outbox), output_warnings.new(self)
@@ -75,7 +74,27 @@ function Once:open()
   self.identity = self.file and must(self.file:fingerprint { resume.settings(self.script) })
   if self.location.kind ~= "cluster" then return end
   self.cluster = require "sediment.kafka.cluster_group"(self.options.store, self.options.group)
+  self.unfenced = {}
+  function outbox.on_table(state)
+    if self.unfenced then table.insert(self.unfenced, state) end
+  end
+end
+
+--- On a cluster, stops an earlier instance and ends its transaction. Locally the lock does that.
+function Once:fence()
+  local tables = self.unfenced
+  if not tables then return end
   must(self.options.store:transaction(function() end))
+  self.unfenced = nil
+  for _, state in ipairs(tables) do
+    if not (state.closed or state.time) then must(state.read_on(state)) end
+  end
+end
+
+--- It fences only now, so that a script whose `init` fails leaves the running instance alone.
+function Once:begin(state)
+  self:fence()
+  return Checkpoint.begin(self, state)
 end
 
 function Once:close()

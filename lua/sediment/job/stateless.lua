@@ -50,6 +50,7 @@ end
 
 function Stateless:open()
   Once.open(self)
+  self:fence() -- The tables that `init` opens are the whole state.
   self.outbox.owns_tables = true
   function self.outbox.on_table(state)
     await_commits(self, state)

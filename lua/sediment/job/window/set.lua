@@ -61,6 +61,7 @@ function Set:open(store, name, given)
   for _, other in ipairs(self.list) do
     if other.name == name then return nil, FOREIGN:format(name, "another window"), "exists" end
   end
+  self.run:fence() -- The windows are read only once.
   local of_job, message, code = store:kv(name, TABLE)
   if of_job then window.contents, message, code = Contents.new(of_job, window.format) end
   if not window.contents then return nil, message, code end
