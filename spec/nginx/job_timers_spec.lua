@@ -102,6 +102,62 @@ describe("a job's functions in nginx", function()
     assert.equal("", nginx:errors())
   end)
 
+  it("do not accumulate the memory of cosockets", function()
+    start()
+    local growth = run [[
+      local function resident_kb()
+        collectgarbage()
+        local file = assert(io.open "/proc/self/status")
+        return tonumber(file:read("*a"):match "RssAnon:%s*(%d+)"), file:close()
+      end
+      require("sediment.scheduler").RENEW_MS = 20
+      local address = "unix:" .. ngx.config.prefix() .. "socket"
+      local job = copy("g", function()
+        for _ = 1, 4 do
+          local socket = ngx.socket.tcp()
+          assert(socket:connect(address) and socket:send "PUT /none HTTP/1.1\r\n\r\n")
+          assert(socket:receive "*a" and socket:close())
+        end
+      end)
+      local function round(count)
+        for _ = 1, count / 100 do
+          for _ = 1, 100 do assert(input:append(nil, "v")) end
+          assert(job:wait())
+          collectgarbage()
+        end
+        return (resident_kb())
+      end
+      local before = round(1000)
+      return round(5000) - before
+    ]]
+    assert.is_true(assert(tonumber(growth), growth) < 4000, growth)
+  end)
+
+  it("do not keep the VM of a request with lua_code_cache off", function()
+    nginx = server.start { workers = 1, server = RUN, http = "lua_code_cache off;" }
+    assert.equal("true", run(INIT .. [[
+      return copy("g", nil, function() ngx.log(ngx.ERR, "done") end):wait()
+    ]]))
+    for _ = 1, 3000 do
+      if nginx:errors():find "done" then break end
+      require("system").sleep(0.01)
+    end
+    assert.matches("done", nginx:errors())
+  end)
+
+  it("are reported as stopped if a table's callback ends the shared timer", function()
+    start()
+    assert.equal("true", run [[
+      followed = store:table("in", { follow = true, on_change = function() ngx.exit(0) end })
+      assert(input:append("k", "v"))
+      eventually(function()
+        local file = assert(io.open(ngx.config.prefix() .. "error.log"))
+        return file:read("*a"):find "%[error%][^\n]*ngx.exit[^\n]*reload", file:close()
+      end)
+      return true
+    ]])
+  end)
+
   it("may replace ngx.ctx", function()
     start()
     assert.equal("a", run [[

@@ -8,13 +8,26 @@ local background = {}
 
 local RETRY_MS, IDLE_SECONDS, TEMPORARY_WATCH_SECONDS = 1000, 3600, 0.1
 
+local EXITED = "sediment: ngx.exit in a callback has stopped this worker's background work, " ..
+  "including its jobs, mirrors and followed tables; remove the call and reload"
+
 local queue, watchers = {}, {}
 local threads, idle, busy = 0, 0, 0
-local alarm
+local alarm, alive
 local requested_ms, watching = -RETRY_MS, false
 
---- Marks the current timer as background work, which does not keep a temporary VM in use.
-function background.adopt() ngx.ctx[background] = true end
+-- nginx does not report that a timer was ended, but it removes the timer's waiters from semaphores.
+local function stay(sign)
+  repeat until sign:wait(IDLE_SECONDS)
+end
+
+--- Marks the current timer as background work, which does not keep a temporary VM in use. It waits
+--- for a post to `sign`, whose count is negative until then, or until nginx ends the timer.
+---@param sign any a semaphore
+function background.adopt(sign)
+  ngx.ctx[background] = true
+  ngx.thread.spawn(stay, sign)
+end
 
 local function call_watchers()
   for watcher in pairs(watchers) do watcher() end
@@ -38,6 +51,7 @@ local function work()
     end
   end
   threads, requested_ms = threads - 1, -RETRY_MS
+  if threads == 0 then alive:post(1) end
   if idle > 0 then alarm:post(1) end
 end
 
@@ -55,14 +69,18 @@ local function run(premature)
   -- nginx runs premature timers just before it polls, and would not notice a posted semaphore.
   if premature and queue[1] then ngx.sleep(0.001) end
   if threads > 0 or not queue[1] then return end
-  alarm = assert(semaphore.new())
-  background.adopt()
+  alarm, alive = assert(semaphore.new()), assert(semaphore.new())
+  background.adopt(alive)
   work()
 end
 
 -- nginx drops timers when too many are running, so a periodic one takes over in that case. nginx
 -- also runs it when the worker begins to exit.
 local function watch(premature)
+  if threads > 0 and alive and alive:count() >= 0 then
+    alive = nil
+    ngx.log(ngx.ERR, EXITED)
+  end
   call_watchers()
   run(premature)
 end

@@ -3,20 +3,14 @@
 local background = require "resty.sediment.background"
 local semaphore = require "ngx.semaphore"
 
-local CHECK_SECONDS, IDLE_SECONDS = 0.25, 3600
+local CHECK_SECONDS = 0.25
 local EXITED = "ngx.exit was called in one of its functions; raise an error or return instead"
 local NO_TIMER = "nginx cannot start a timer for its functions; raise lua_max_running_timers or " ..
   "lua_max_pending_timers"
 
--- nginx does not report that a timer was ended, but it removes the timer's waiters from semaphores.
-local function stay(alive)
-  repeat until alive:wait(IDLE_SECONDS)
-end
-
 local function run(premature, call)
   if call.is_cancelled then return end
-  ngx.thread.spawn(stay, call.alive)
-  background.adopt()
+  background.adopt(call.alive)
   -- nginx runs premature timers just before it polls, and would not notice a posted semaphore.
   if premature then ngx.sleep(0.001) end
   call.has_started = true
