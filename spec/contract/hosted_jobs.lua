@@ -114,6 +114,26 @@ it("sees in its tables what the previous instance has committed during init", fu
   assert.equal("3", (count "k"))
 end)
 
+it("stops if another writer changes a key that it has read and written", function()
+  local script, counts = counter(), nil
+  function script.init(_, own) counts = assert(own:kv(names.counts)) end
+  function script.on_record(r)
+    local sum = (counts:get "k" or 0) + 1
+    if r.value ~= "alone" then
+      local other = assert(store:table(names.counts))
+      assert(other:put(r.value, 100) and other:close())
+    end
+    assert(counts:put("k", sum) and counts:delete "k" and counts:put("k", sum))
+  end
+  local job = start(script)
+  for _, value in ipairs { "alone", "another key", "alone" } do
+    assert(input:append("k", value) and job:wait(PATIENCE_MS))
+  end
+  assert.equal("3", (count "k"))
+  assert(input:append("k", "k"))
+  assert.matches("another writer has changed", contract.fails("conflict", job:wait(PATIENCE_MS)))
+end)
+
 it("does not count its input again when its offsets are gone", function()
   assert(input:append("k", 1))
   drain(start(counter()))

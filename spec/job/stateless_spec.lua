@@ -233,6 +233,43 @@ describe("store:job", function()
     end
   end)
 
+  for name, read in pairs {
+    get = function() return counts:get "a" end,
+    pairs = function() return counts:pairs()() end,
+    range = function() return counts:range()() end,
+    floor = function() return counts:floor "b" end,
+  } do
+    it("notices a change of a key that it has read by " .. name, function()
+      local outer = assert(store:kv "counts")
+      fill "a"
+      for _, options in ipairs { {}, { ttl = "1h" } } do
+        for _, method in ipairs { "put", "delete" } do
+          assert(outer:put("a", 1, options) and outer:put("z", 1))
+          fails("conflict", 'another writer has changed key .a', counter { on_record = function()
+            assert(read())
+            assert(method == "put" and outer:put("a", 5, options) or outer:delete "a")
+            assert(counts:get "z" and counts:put("a", 2))
+          end })
+          assert.equal(method == "put" and "5" or nil, (outer:get "a"))
+        end
+      end
+    end)
+  end
+
+  it("has no conflict with expiry, or with a writer of other keys", function()
+    local outer = assert(store:kv "counts")
+    assert(outer:put("gone", 1, { ttl = 1 }) and outer:put("a", 1, { ttl = 100 }))
+    support.now = support.now + 1
+    fill "a"
+    assert(drain(counter { on_record = function()
+      assert(counts:pairs()() and not counts:get "gone")
+      support.now = support.now + 100
+      assert(store:maintain() and outer:put("other", 1))
+      assert(counts:put("a", 2) and counts:put("gone", 2))
+    end }))
+    assert.same({ a = "2", gone = "2", other = "1" }, contents "counts")
+  end)
+
   it("can be closed by its script, and ends with its store", function()
     fill "aaa"
     local job, calls = nil, 0

@@ -1,6 +1,7 @@
 -- What a job's commit must find unchanged. A job cannot run its records again, so only a change by
 -- another writer counts: neither a deadline that passes nor the tombstone that follows it.
 local SortedKeys = require "sediment.table.shared.sorted_keys"
+local access = require "sediment.table.access"
 local check = require "sediment.base.check"
 local deadlines = require "sediment.table.deadlines"
 local shown_key = require "sediment.table.shown_key"
@@ -10,6 +11,8 @@ local conditions = {}
 
 local must = check.or_throw
 local ANY_TIME = -1
+local CHANGED = "another writer has changed key %s of table %s since the job read it"
+local OVERWRITTEN = CHANGED .. "; the job's commit may have overwritten that change"
 
 --- A key or a range that was read. The live keys of a range have conditions of their own.
 ---@class sediment.job.condition
@@ -23,6 +26,42 @@ local ANY_TIME = -1
 ---@field low? string with `high`: the range
 ---@field high? string
 ---@field length? integer of the outbox, with the writes that depend on it
+
+--- A job without a checkpoint has read the table, so each key that it writes must be unchanged.
+---@class sediment.job.table_condition: sediment.job.condition
+---@field live? table<string, integer|false> the deadlines of the keys that it has read, if any
+--- key can expire; other keys' tombstones then change nothing that it has seen
+---@field timestamps table<string, integer> of those with a deadline, in a tiered topic
+
+---@param state table
+---@return integer[]
+function conditions.positions(state)
+  local since = {}
+  for p = 0, state.partitions - 1 do since[p + 1] = state:offset(p) or 0 end
+  return since
+end
+
+--- Call it before a read that has no condition of its own.
+---@param of sediment.job.table
+---@param key? string
+---@param is_live? boolean an iteration has already returned that key
+function conditions.note(of, key, is_live)
+  local state, target = of.real, of.target
+  local read = target.reads[state]
+  if not read then
+    if not of.outbox.owns_tables or state.time or state:is_inside() then return end
+    of.view:own "" -- It catches up with the last commit.
+    read = { state = state, since = conditions.positions(state), timestamps = {} }
+    target.reads[state], read.live = read, target.has_expiry and {} or nil
+  end
+  local live = read.live
+  if not (live and key) or live[key] ~= nil or target.versions[key] then return end
+  local is_held, deadline = state.holds(state, key)
+  if is_held or is_live then live[key] = deadline or false end
+  if deadline and target.is_tiered then
+    read.timestamps[key] = select(3, state.find(state, key, false, deadlines.IGNORED))
+  end
+end
 
 local function scan(state, p, from, to, found)
   from = math.max(from, must(state.topic:earliest(p)))
@@ -89,11 +128,43 @@ local function changed_in_range(list, read, cache)
   end
 end
 
+local function conflict(text, key, state)
+  if key then must(nil, text:format(shown_key(key), state.name), "conflict") end
+end
+
+local function is_overwritten(read, key, records)
+  local deadline = read.live and read.live[key]
+  local entry = { state = read.state, deadline = deadline, timestamp = read.timestamps[key] }
+  local is_permanent = not read.live or deadline == false
+  for _, record in ipairs(records) do
+    if is_permanent or not (record.deleted_at and is_expiry(entry, record.deleted_at)) then
+      return true
+    end
+  end
+  return false
+end
+
+local function overwritten_key(tx, read, versions)
+  local state = read.state
+  for key in pairs(versions) do
+    if access.covers(state, key) then
+      local deadline = read.live and read.live[key]
+      local ended_at = deadline or read.live and deadline == nil and ANY_TIME or nil
+      transaction.call(tx, "depend_on_key", state, key, ended_at)
+    end
+  end
+  for key, records in pairs(appended({ read }, state, {}).records) do
+    if versions[key] and access.covers(state, key) and is_overwritten(read, key, records) then
+      return key
+    end
+  end
+end
+
 --- Raises `conflict` unless all of them hold, and makes the transaction depend on that.
 ---@param tx sediment.transaction before it has written anything
----@param list sediment.job.condition[]
-function conditions.verify(tx, list)
-  local cache = {}
+---@param outbox sediment.job.outbox
+function conditions.verify(tx, outbox)
+  local list, cache = outbox.conditions, {}
   for _, read in ipairs(list) do
     local key
     if read.key then
@@ -104,9 +175,46 @@ function conditions.verify(tx, list)
       transaction.call(tx, "depend_on_range", read)
       key = changed_in_range(list, read, cache)
     end
-    if key then
-      local text = "another writer has changed key %s of table %s since the job read it"
-      must(nil, text:format(shown_key(key), read.state.name), "conflict")
+    conflict(CHANGED, key, read.state)
+  end
+  for _, target in pairs(outbox.is_local and outbox.targets or {}) do
+    for state, read in pairs(next(target.versions) and target.reads or {}) do
+      conflict(CHANGED, not state.closed and overwritten_key(tx, read, target.versions), state)
+    end
+  end
+end
+
+-- A cluster's keys expire without a tombstone, so any record beyond the job's own is a change.
+local function surplus_key(outbox, target, read)
+  local state, writes, own, ends = read.state, outbox.writes, {}, {}
+  local surplus, found = 0, { records = {}, keys = SortedKeys.new() }
+  for i = 1, outbox.length, 4 do
+    if writes[i] == target then
+      own[writes[i + 1]], surplus = (own[writes[i + 1]] or 0) + 1, surplus - 1
+    end
+  end
+  for p = 0, state.partitions - 1 do
+    ends[p] = state:offset(p) and must(state.topic:latest(p)) or 0
+    -- The commit's marker takes one offset.
+    surplus = surplus + math.max(0, ends[p] - (read.since[p + 1] or 0) - 1)
+  end
+  if surplus == 0 then return nil end
+  for p, to in pairs(ends) do scan(state, p, read.since[p + 1] or 0, to, found) end
+  for key, records in pairs(found.records) do
+    local counts = {} -- A write also deletes its key in other partitions.
+    for _, record in ipairs(own[key] and access.covers(state, key) and records or {}) do
+      counts[record.partition] = (counts[record.partition] or 0) + 1
+      if counts[record.partition] > own[key] then return key end
+    end
+  end
+end
+
+--- A cluster has no conditional commit, so this raises `conflict` afterwards.
+---@param outbox sediment.job.outbox committed, and not yet cleared
+function conditions.verify_committed(outbox)
+  for _, target in pairs(outbox.is_local and {} or outbox.targets) do
+    for state, read in pairs(next(target.versions) and target.reads or {}) do
+      conflict(OVERWRITTEN, not state.closed and surplus_key(outbox, target, read), state)
     end
   end
 end

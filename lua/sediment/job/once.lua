@@ -6,6 +6,7 @@
 local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local coalescing = require "sediment.job.coalescing"
+local conditions = require "sediment.job.conditions"
 local history = require "sediment.job.history"
 local inputs = require "sediment.job.checkpoint.inputs"
 local job_commit = require "sediment.base.job_commit"
@@ -272,9 +273,11 @@ local function send(self, consumer, commits)
     self.outbox:send(tx)
     if consumer then tx:commit_offsets(consumer, commits) end
   end)
+  local _, message, code = check.catch(conditions.verify_committed, self.outbox)
   self.outbox:clear()
   self.is_tight = false
   self.length, self.bytes, self.full = 0, 0, math.max(self.full, self.least_full)
+  must(nil, message, code)
 end
 
 --- Completes the commit of one partition.

@@ -8,7 +8,6 @@ local conditions = require "sediment.job.conditions"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local deep_copy = require "sediment.base.deep_copy"
-local overwrites = require "sediment.job.overwrites"
 local reactions = require "sediment.job.reactions"
 local small_integers = require "sediment.base.small_integers"
 local transaction = require "sediment.transaction"
@@ -186,6 +185,7 @@ function Outbox:write(target, key, version, size, coalesces)
   push(self, target, key, version.text, version, size)
   if not (key and target.has_table) then return end
   show(target, key, version)
+  if version.deadline then target.has_expiry = self.is_local end -- The commit sets key.expiry.
   if version.previous and version.previous.deadline then version.written_at = self.now() end
   if not coalesces then return end
   version.size = size + FRAMING
@@ -329,8 +329,7 @@ function Outbox:send(tx)
   local writes, stamped, appenders, now = self.writes, {}, {}, self.now()
   self.is_sending = true
   if self.entangled then check.or_throw(nil, ENTANGLED:format(self.entangled), "conflict") end
-  conditions.verify(tx, self.conditions)
-  for _, target in pairs(self.targets) do overwrites.verify(tx, target) end
+  conditions.verify(tx, self)
   for _, target in pairs(self.is_local and {} or self.targets) do
     -- A broker applies max.message.bytes to each batch.
     local is_small = target.has_output and target.max_bytes < BATCH_BYTES

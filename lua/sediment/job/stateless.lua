@@ -92,7 +92,7 @@ function Stateless:read(max, timeout_ms)
   end
   -- A read that has led to no write is no reason for a conflict.
   for _, target in pairs(self.outbox.targets) do
-    if not target.touched[1] then target.seen, target.seen_in = {}, {} end
+    if not target.touched[1] then target.reads = {} end
   end
   self.has_read = self.has_read or spans[1] ~= nil
   return spans

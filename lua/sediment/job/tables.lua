@@ -6,13 +6,13 @@ local changes = require "sediment.table.change"
 local check = require "sediment.base.check"
 local class = require "sediment.table.class"
 local coalescing = require "sediment.job.coalescing"
+local conditions = require "sediment.job.conditions"
 local deadlines = require "sediment.table.deadlines"
 local expiry = require "sediment.table.expiry"
 local freshness = require "sediment.table.freshness"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
-local overwrites = require "sediment.job.overwrites"
 local retention = require "sediment.table.retention"
 local small_integers = require "sediment.base.small_integers"
 local usage = require "sediment.base.usage"
@@ -38,12 +38,12 @@ Table.__index = Table
 
 function Own:get(key)
   key = to_key(key, "get")
-  overwrites.note(self, key)
+  conditions.note(self, key)
   return (self.view:get(key, true))
 end
 
 local function find(self, key)
-  overwrites.note(self, key)
+  conditions.note(self, key)
   local value, offset, timestamp, p = self.view:find(key)
   if value == nil then return nil end
   if offset == UNCOMMITTED then
@@ -62,32 +62,58 @@ function Own:record(key)
 end
 
 function Own:ttl(key)
-  local value, _, timestamp, _, deadline = self.view:find(to_key(key, "ttl"))
+  key = to_key(key, "ttl")
+  conditions.note(self, key)
+  local value, _, timestamp, _, deadline = self.view:find(key)
   return value ~= nil and retention.time_left(self.real, deadline, timestamp) or nil
 end
 
-function Own:count(name, place) return self.view:count(name, place) end
-function Own:lookup(name, place) return self.view:lookup(name, place) end
+local function noted(self, key, ...)
+  if key then conditions.note(self, key, true) end
+  return key, ...
+end
+
+local function noting(self, iterator)
+  return function()
+    conditions.note(self)
+    return noted(self, iterator())
+  end
+end
+
+function Own:count(name, place)
+  conditions.note(self)
+  return self.view:count(name, place)
+end
+
+function Own:lookup(name, place)
+  conditions.note(self)
+  return noting(self, self.view:lookup(name, place))
+end
+
 function Own:stats() return check.copy_with(self.real:stats(), "keys", self.view:count()) end
 
 function Own:pairs(options)
-  return freshness.each_step(self.real, self.view:pairs(class.prefix_of(options)))
+  conditions.note(self)
+  return freshness.each_step(self.real, noting(self, self.view:pairs(class.prefix_of(options))))
 end
 
 function Own:range(options)
-  return freshness.each_step(self.real, self.view:range(ordered.options(self.real, 1, options)))
+  conditions.note(self)
+  options = ordered.options(self.real, 1, options)
+  return freshness.each_step(self.real, noting(self, self.view:range(options)))
 end
 
 local function nearest(self, method, key)
   local real = self.real
+  conditions.note(self)
   if not (real.ordered and self.target.has_output) then return real[method](real, key) end
   key = to_key(key, method)
   if method == "ceiling" then return self.view:range { from = key }() end
   return self.view:range { to = key .. "\0", reverse = true }()
 end
 
-function Own:floor(key) return nearest(self, "floor", key) end
-function Own:ceiling(key) return nearest(self, "ceiling", key) end
+function Own:floor(key) return noted(self, nearest(self, "floor", key)) end
+function Own:ceiling(key) return noted(self, nearest(self, "ceiling", key)) end
 
 function Own:update()
   local count, message, code = self.real:update()
@@ -129,7 +155,7 @@ function tables.write(self, method, key, text, options)
   return UNCOMMITTED, UNCOMMITTED
 end
 
---- The commit checks that the key is unchanged. A cluster cannot, and relies on the job's fencing.
+--- The commit checks that the key is unchanged. On a cluster, that follows the commit.
 ---@param self sediment.job.table
 ---@param state table
 ---@param key string
@@ -140,6 +166,7 @@ function tables.modify(self, state, key, change, instant)
   local is_checked = state.log.has_conditional_append
   if not (is_checked or self.outbox.owns_tables) then return changes.unsupported(change) end
   self.target.is_read, self.target.has_output = true, true -- Even if it fails, as in a replay.
+  if not is_checked then conditions.note(self) end
   local own, since, message, code = self.view:own(key), nil, nil, nil
   if is_checked and not own then since, message, code = write.read_positions(state) end
   if message then return nil, message, code end

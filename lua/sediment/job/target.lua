@@ -23,8 +23,9 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field versions table<string, sediment.job.version> the uncommitted writes
 ---@field touched string[] each key whose entry there has changed, in order
 ---@field listed table<string, integer> where that list last got each key for a write
----@field seen table<string, any> with the next: see overwrites.lua
----@field seen_in table<string, table>
+---@field reads table<table, sediment.job.table_condition> by table, since the last commit
+---@field has_expiry? boolean maintenance writes tombstones for its keys
+---@field is_tiered? boolean
 ---@field noted integer no view has read that list beyond this index
 ---@field has_windows? boolean
 ---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
@@ -44,7 +45,7 @@ Target.__index = Target
 function Target.new(store, name, now, is_local)
   return setmetatable({
     store = store, name = name, now = now, is_local = is_local, versions = {}, touched = {},
-    noted = 0, listed = {}, seen = {}, seen_in = {},
+    noted = 0, listed = {}, reads = {},
   }, Target)
 end
 
@@ -54,6 +55,8 @@ function Target:configure()
   self.max_bytes = math.min(number "max.message.bytes", number "segment.bytes") - BATCH_FRAMING
   self.safe_bytes, self.count = self.max_bytes * 0.75 - BATCH_FRAMING, nil
   self.is_compacted = tostring(config["cleanup.policy"]):find "compact" ~= nil
+  self.has_expiry = self.has_expiry or self.is_local and config["key.expiry"] == true
+  self.is_tiered = config["remote.storage.enable"] == true
   local function limit(side)
     if config["message.timestamp.type"] == "LogAppendTime" then return math.huge end
     return math.min(number("message.timestamp." .. side .. ".max.ms"),
@@ -66,7 +69,7 @@ end
 function Target:clear()
   if self.touched[1] then self.versions, self.touched, self.updated = {}, {}, self.writer end
   self.writer, self.is_count_old, self.noted, self.listed = nil, true, 0, {}
-  self.seen, self.seen_in = {}, {}
+  self.reads = {}
 end
 
 --- Tells the views that the key's uncommitted value has changed.

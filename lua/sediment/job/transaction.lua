@@ -2,6 +2,7 @@
 -- which then depends on each key that it has both read and written, and on the ranges that it has
 -- read in a table that it has written.
 local access = require "sediment.table.access"
+local conditions = require "sediment.job.conditions"
 local freshness = require "sediment.table.freshness"
 local ranges = require "sediment.transaction.ranges"
 local tables = require "sediment.job.tables"
@@ -31,13 +32,13 @@ local function start_reading(use, state)
     if not count then return nil, message, code end
     use.of_job.unreported = use.of_job.unreported + count
   end
-  use.since = {}
-  for p = 0, state.partitions - 1 do use.since[p + 1] = state:offset(p) or 0 end
+  use.since = conditions.positions(state)
   return true
 end
 
 local function read(self, use, state, key, is_in_range)
   local view = use.of_job.view
+  if not use.since then conditions.note(use.of_job) end
   local value, offset, timestamp, p, deadline = view:find(key, self)
   if use.since and not view:own(key) and access.covers(state, key) then
     use.keys[key] = use.keys[key] or {
@@ -61,6 +62,7 @@ function Attempt:range(state, options)
   local use = self.tables[state]
   local done, message, code = start_reading(use, state)
   if not done then return nil, message, code end
+  if not use.since then conditions.note(use.of_job) end
   return true, use.of_job.view:range(options, {
     get = function(key) return read(self, use, state, key, true) end,
     advance = ranges.track(use.ranges, state, options),

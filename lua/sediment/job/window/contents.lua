@@ -4,6 +4,7 @@
 --   w<end><key>   the value of a window for which on_close has not been called
 local check = require "sediment.base.check"
 local codec = require "sediment.table.codec"
+local conditions = require "sediment.job.conditions"
 local format = require "sediment.format"
 local tables = require "sediment.job.tables"
 local usage = require "sediment.base.usage"
@@ -91,6 +92,7 @@ end
 function Contents:fold(finish, key, fold, record)
   if finish ~= self.last_end then self.last_end, self.last_prefix = finish, prefix_of(finish) end
   key = self.last_prefix .. key
+  conditions.note(self.table, key)
   local text = self.table.view:get(key)
   store(self, key, fold(text and self.decode(text, key, -1, -1), record))
 end
