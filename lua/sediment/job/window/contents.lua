@@ -6,6 +6,7 @@ local check = require "sediment.base.check"
 local codec = require "sediment.table.codec"
 local conditions = require "sediment.job.conditions"
 local format = require "sediment.format"
+local snapshots = require "sediment.job.window.snapshots"
 local tables = require "sediment.job.tables"
 local usage = require "sediment.base.usage"
 
@@ -13,6 +14,8 @@ local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..
   '"watermark":%.0f,"active_ms":%.0f}'
 local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "$"
 local DIGITS = 13
+local EDITED = "add: fold has changed the record, which other windows and on_late get too; " ..
+  "change a copy, or change it before add"
 
 ---@class sediment.window.header
 ---@field job string a digest of the group's name
@@ -94,7 +97,9 @@ function Contents:fold(finish, key, fold, record)
   key = self.last_prefix .. key
   conditions.note(self.table, key)
   local text = self.table.view:get(key)
+  local list, length = snapshots.take(record)
   store(self, key, fold(text and self.decode(text, key, -1, -1), record))
+  if not snapshots.holds(list, length) then self.table.outbox:fail(EDITED) end
 end
 
 local function end_of(stored) return tonumber(stored:sub(2, DIGITS + 1)) end
