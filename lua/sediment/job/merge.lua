@@ -67,24 +67,23 @@ end
 
 -- A record from the future would hold up its partition until the rest of that is late.
 local function due_of(self, queue, record, following)
-  local is_next = following and following.partition == record.partition
-    and following.topic == record.topic
-  if self.is_from_future(record, queue.time or 0, is_next and following) then return -1 end
+  if self.is_from_future(record, queue.time or 0, following) then return -1 end
   queue.time = math.max(queue.time or 0, record.timestamp)
   return record.timestamp
 end
 
 local function poll(self, timeout_ms)
   local list = must(self.consumer:poll { max = self.poll_max, timeout_ms = timeout_ms })
-  local largest, full = 1, {}
+  local largest, full, at = 1, {}, 0
+  local function following(i) return list[at + i] end
   for i, record in ipairs(list) do
+    at = i
     local queue = queue_of(self, record.topic, record.partition)
     local size, tail = record_size(record.key, record.value, record.headers), queue.last
     -- A partition that was revoked and assigned again is reread from its commit.
     if queue.records[tail] and record.offset <= queue.records[tail].offset then clear(queue) end
     queue.last, queue.bytes, queue.drained = queue.last + 1, queue.bytes + size, false
-    record.due =
-      self.is_from_future and due_of(self, queue, record, list[i + 1]) or record.timestamp
+    record.due = self.is_from_future and due_of(self, queue, record, following) or record.timestamp
     queue.records[queue.last], largest = record, math.max(largest, size)
     if queue.bytes >= self.capacity then full[queue] = true end
   end

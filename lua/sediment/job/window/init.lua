@@ -20,6 +20,7 @@ local UNDATED = "record without a timestamp: it is treated as late in '%s'"
 ---@field package on_late? function
 ---@field package undone integer|false the outbox's count when the watermark was last read
 ---@field package is_active boolean a record was added since the set last looked
+---@field package suspects integer how many times in a row outliers.lua has found in payloads
 ---@field package is_due boolean it may have complete windows
 local Window = { __name = "sediment.window" }
 Window.__index = Window
@@ -90,7 +91,9 @@ function Window:add(key, record, fold)
   windows.refresh(self)
   -- A producer whose clock is ahead must not use up the grace of the others.
   local next_at = self.watermark + step + self.grace
-  if time >= next_at and not self.set.outliers:is_current(timestamp, next_at) then
+  if time < next_at then
+    self.suspects = 0
+  elseif not self.set.outliers:is_current(self, timestamp, next_at) then
     windows.advance(self, math.floor(time) - self.grace)
   end
   timestamp = math.floor(timestamp)

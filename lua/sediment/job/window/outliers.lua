@@ -1,15 +1,19 @@
 -- A record that was dated in the future when it was appended may be in the past when a job reads
--- it. The clock cannot tell then, but the records after it can. Such an outlier goes into its own
--- window, and moves no watermark. Failures are raised as error objects.
+-- it. The clock cannot tell then, but the records after it can, or for a time in its payload its
+-- own timestamp. Such an outlier goes into its own window, and moves no watermark. Failures are
+-- raised as error objects.
 local must = require("sediment.base.check").or_throw
 
-local WITNESSES = 50 -- Fewer old records are taken for late ones.
+local WITNESSES = 50 -- Fewer old records are taken for late ones, unless the log ends.
 local ALLIES = 10 -- of those may be ahead too, as if one of several clocks is wrong
+local AHEAD = "warning: a time that was added to the windows of '%s' is far ahead of its " ..
+  "record's timestamp, so it closes no window"
 
 ---@class sediment.window.outliers
 ---@field run table from job/runner.lua
 ---@field gap integer by which an outlier is ahead of its neighbors
 ---@field found table<string, true> by a merge, which has read them ahead
+---@field read? { topic: string, partition: integer, from: integer, to: integer, times: table }
 local Outliers = {}
 Outliers.__index = Outliers
 
@@ -24,23 +28,52 @@ local function id_of(record)
   return ("%s-%d@%.0f"):format(record.topic, record.partition, record.offset)
 end
 
+-- In a sparse log each record is far ahead, so most must be cleared without a read.
+local function has_allies(record, limit, following)
+  for i = 1, ALLIES + 1 do
+    local other = following(i)
+    local is_ally = other and other.timestamp >= limit
+      and other.partition == record.partition and other.topic == record.topic
+    if not is_ally then return false end
+  end
+  return true
+end
+
+-- Returns the timestamps of the next records by offset, and where they end.
+local function times_after(self, record)
+  local read, p, from = self.read, record.partition, record.offset + 1
+  local is_known = read and read.topic == record.topic and read.partition == p and read.from <= from
+  if is_known and from + 3 * WITNESSES <= read.to then return read.times, read.to end
+  local topic = self.run.source.topics[record.topic]
+  local to, times = math.min(must(topic:latest(p)), from + 4 * WITNESSES), {} -- Offsets have gaps.
+  if is_known and to == read.to then return read.times, to end
+  if to <= from or must(topic:earliest(p)) > record.offset then return times, from end
+  for offset, _, _, timestamp in topic:records { partition = p, from = from, to = to } do
+    times[offset] = timestamp
+  end
+  self.read = { topic = record.topic, partition = p, from = from, to = to, times = times }
+  return times, to
+end
+
 ---@param record table
 ---@param previous number a time that its partition had reached
----@param following? table the next record, if it is at hand
+---@param following fun(i: integer): table? the next records, as far as they are at hand
 ---@return boolean
 function Outliers:check(record, previous, following)
-  local limit, p = record.timestamp - self.gap, record.partition
-  if previous >= limit or following and following.timestamp >= limit then return false end
-  local topic, count = self.run.source.topics[record.topic], 0
-  local to = math.min(must(topic:latest(p)), record.offset + 4 * WITNESSES) -- Offsets have gaps.
-  if to <= record.offset + WITNESSES then return false end
-  if must(topic:earliest(p)) > record.offset then return false end
-  local allies = 0
-  for _, _, _, timestamp in topic:records { partition = p, from = record.offset + 1, to = to } do
-    count = count + 1
-    if count <= WITNESSES and timestamp >= limit then allies = allies + 1 end
+  local limit = record.timestamp - self.gap
+  if previous >= limit or has_allies(record, limit, following) then return false end
+  -- A few records are witnesses only if they are nearer to the earlier ones than to this.
+  local middle = previous > self.gap and math.min(limit, (previous + record.timestamp) / 2) or limit
+  local times, to = times_after(self, record)
+  local count, allies, old, ends_old = 0, 0, 0, false
+  for offset = record.offset + 1, to - 1 do
+    local time = count < WITNESSES and times[offset]
+    if time then
+      count, ends_old = count + 1, time < middle
+      allies, old = allies + (time >= limit and 1 or 0), old + (ends_old and 1 or 0)
+    end
   end
-  return allies <= ALLIES and count >= WITNESSES and self:add(record)
+  return allies <= ALLIES and (count == WITNESSES or old > allies or ends_old) and self:add(record)
 end
 
 ---@param record table
@@ -50,16 +83,33 @@ function Outliers:add(record)
   return true
 end
 
---- Whether that is the timestamp of the record that the script is handling, and an outlier.
+-- A long series means that the records' timestamps are what is wrong.
+local function is_ahead(self, window, lead)
+  if lead <= self.gap or window.suspects >= ALLIES then return false end
+  window.suspects = window.suspects + 1
+  if not window.has_outliers then self.run.host.notify(AHEAD:format(window.name)) end
+  window.has_outliers = true
+  return true
+end
+
+--- Whether a time that the script adds for the record that it is handling is an outlier.
+---@param window table
 ---@param timestamp number
 ---@param previous number
 ---@return boolean
-function Outliers:is_current(timestamp, previous)
+function Outliers:is_current(window, timestamp, previous)
   local span, source, index = self.run.calling, self.run.source, self.run.committer.index
   local record = span and source.buffer:record(index, span.topic, span.partition)
-  if not record or record.timestamp ~= timestamp then return false end
+  if not record then return false end
+  if record.timestamp ~= timestamp then
+    return record.timestamp >= 0
+      and is_ahead(self, window, timestamp - math.max(previous, record.timestamp))
+  end
   return self.found[id_of(record)] or not source.is_merged
-    and self:check(record, previous, index < span.last and source.buffer:record(index + 1) or nil)
+    and self:check(record, previous, function(i)
+      return index + i <= span.last and source.buffer:record(index + i, span.topic, span.partition)
+        or nil
+    end)
 end
 
 return Outliers

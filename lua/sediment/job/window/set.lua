@@ -70,7 +70,7 @@ function Set:open(store, name, given)
   if header == false or header and header.job ~= window.job then
     return nil, FOREIGN:format(name, header and "another group's windows" or "other keys"), "exists"
   end
-  window.name, window.set, window.undone = name, self, false
+  window.name, window.set, window.undone, window.suspects = name, self, false, 0
   window.active_ms = window.idle and header and header.active_ms or 0
   window.is_active = window.active_ms == 0
   window.quiet_since, window.is_due, window.closing = self.run.host.clock.monotonic_ms(), true, {}
