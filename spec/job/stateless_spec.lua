@@ -91,6 +91,27 @@ describe("a job without a checkpoint", function()
     assert.same({ a = "5" }, contents "counts")
   end)
 
+  it("notices that a table that it only writes was deleted", function()
+    local function on_record(r) assert(counts:put(r.key, r.value)) end
+    fill "a"
+    assert(drain(counter { on_record = on_record }) and store:delete_topic "counts")
+    fails("policy", "'counts'.*deleted", counter { on_record = on_record })
+    assert(drain(counter { on_record = on_record, on_reset = clear }))
+    assert.same({ a = "v" }, contents "counts")
+  end)
+
+  it("is not repeated without a warning by an older checkpoint of its group", function()
+    local old = { group = "g", topics = { "t" }, checkpoint = true, on_record = type }
+    fill "a"
+    assert(drain(old))
+    fill "b"
+    assert.same({}, drain(old).warnings)
+    fill "c"
+    assert(drain(counter()))
+    assert.matches("checkpoint is older than.*t%-0", drain(old).warnings[1])
+    assert.same({}, drain(old).warnings)
+  end)
+
   it("follows groups --seek, and warns about records that it has missed", function()
     fill "a"
     assert(input:append("a", "bad"))

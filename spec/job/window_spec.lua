@@ -80,6 +80,97 @@ describe("a window", function()
     end)
   end
 
+  for count = 1, 2 do
+    for name, case in pairs {
+      ["near the log's end"] = { "b9000", 1 },
+      ["twice"] = { "b9000 b9001", 30 },
+      ["three times, near the log's end"] = { "b9000 b9001 b9002", 1 },
+    } do
+      it(("ignores such a time %s: %d"):format(name, count), function()
+        assert(input:alter { partitions = count })
+        fill("a100 " .. case[1] .. ("a110"):rep(case[2]) .. ("a210"):rep(case[2]), 0)
+        assert.equal(0, drain(job()).late)
+        assert.equal(("a100=%d"):format(1 + case[2]), words "out")
+      end)
+    end
+  end
+
+  describe("with the time in the payload", function()
+    local function on_record(r)
+      window:add(r.key, { timestamp = tonumber(r.value), value = 1 }, sum)
+    end
+
+    it("ignores a time that is far ahead of its record's", function()
+      for i, time in ipairs { 100, 9000, 9001, 110, 200 } do
+        assert(input:append("a", time, { timestamp = 200 + i }))
+      end
+      local stats = drain(job({}, { on_record = on_record }))
+      assert.same({ 0, "a100=2", 1 }, { stats.late, words "out", #stats.warnings })
+    end)
+
+    it("follows the payload if all of its times are ahead", function()
+      for i = 1, 20 do assert(input:append("a", 1000 * i, { timestamp = 1 })) end
+      assert.equal(0, drain(job({}, { on_record = on_record })).late)
+      assert.equal(19, store:topic("out"):latest())
+    end)
+  end)
+
+  it("stops if a fold edits its record, even with dead letters", function()
+    assert(input:append("a", '{"n":1,"list":[1]}', { timestamp = 100 }))
+    for _, edit in ipairs {
+      function(r) r.key = "b" end, function(r) r.key = nil end, function(r) r.seen = true end,
+      function(r) r.value.n = 2 end, function(r) table.insert(r.value.list, 2) end,
+    } do
+      local function on_record(r)
+        r.cycle = r
+        window:add(r.key, r, function() return edit(r) or 1 end)
+      end
+      fails("script", "fold has changed the record",
+        job({ step_ms = 50 }, { on_record = on_record, format = "json", dead_letter = "dead" }))
+    end
+  end)
+
+  it("keeps whole floats apart from integers", function()
+    local got = {}
+    local function on_record(r)
+      window:add("number", r, function(n) return (n or 2.0) * 65536 end)
+      window:add("table", r, function(t)
+        t = t or { count = 0, list = { 2.0 } }
+        t.count, t.list[1] = t.count + 1, t.list[1] * 65536
+        return t
+      end)
+    end
+    local function on_close(key, v) got[key] = v end
+    fill "a100 a101 a102"
+    assert(drain(job({ on_close = on_close }, { on_record = on_record })))
+    fill "a103 a200"
+    assert(drain(job({ on_close = on_close }, { on_record = on_record })))
+    assert.same({ 2 ^ 65, 2 ^ 65, "4" }, { got.number, got.table.list[1], got.table.count .. "" })
+  end)
+
+  it("is named by erase if it has the key", function()
+    local users = assert(store:kv "users")
+    fill "a100"
+    assert(users:put("a", 1) and users:put("0a", 1) and drain(job()))
+    assert.same({ "t", "w" }, assert(store:topic("users"):erase "a").other_topics)
+    assert.same({}, assert(store:topic("users"):erase "0a").other_topics)
+  end)
+
+  it("warns once about output that retention would delete at once", function()
+    local function on_close(key, value, start)
+      assert(out:append(key, value, { timestamp = start, headers = start > 200 and {} or nil }))
+    end
+    for _, text in ipairs { "a100 a200 a300", "a400" } do
+      fill(text)
+      local warnings = drain(job({ on_close = on_close }, { commit_every = 1 })).warnings
+      assert.equal(1, #warnings)
+      assert.matches("topic 'out'.*retention.ms", warnings[1])
+    end
+    assert(store:topic("out"):alter { retention_ms = -1 })
+    fill "a500"
+    assert.same({}, drain(job { on_close = on_close }).warnings)
+  end)
+
   it("begins to merge when its input gains a partition", function()
     fill "a100"
     local running = assert(store:job(job()))

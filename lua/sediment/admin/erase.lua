@@ -13,6 +13,7 @@ local erase = {}
 local must, ATTEMPTS = call.must, 20
 local OWN_SUFFIXES = { [""] = true, [".cleaned"] = true, [".swap"] = true, [".deleted"] = true }
 local NOT_ERASED = "the keys are deleted but not erased: "
+local WINDOW_KEY = "^w" .. ("%d"):rep(13) .. "(.*)$"
 -- Compaction removes the value that would show a mirror that the tombstone is no expiry.
 local ERASED = { { "sediment.erased" } }
 
@@ -218,6 +219,21 @@ local function verify(job, directory, p, present)
   end
 end
 
+--- The keys of open windows have a prefix; see docs/format.md.
+---@param job sediment.erasure_job
+---@param topic sediment.topic
+---@param p integer
+---@return boolean
+local function has_open_window(job, topic, p)
+  if not must(topic:config())["cleanup.policy"]:find "compact" then return false end
+  for _, stored, value in topic:records { partition = p } do
+    local key = (stored or ""):match(WINDOW_KEY)
+    if not key and stored ~= "t" then return false end
+    if value and job.keys[key] then return true end
+  end
+  return false
+end
+
 --- Other topics, such as dead letters, may hold copies. They are reported but not changed.
 ---@param job sediment.erasure_job
 ---@param directory sediment.partition_directory
@@ -229,7 +245,8 @@ local function may_hold_copies(job, directory)
   job.report.files = job.report.files + (found and found.files or 0)
   -- Segments in the remote tier are not searched.
   local evicted = topic and core.evicted_size(topic, directory.partition) or 0
-  return not found or found.first ~= nil or evicted > 0
+  if not found or found.first ~= nil or evicted > 0 then return true end
+  return topic ~= nil and check.catch(has_open_window, job, topic, directory.partition) ~= false
 end
 
 --- Directories that belong to no topic, such as a copy of a partition, are only reported too.

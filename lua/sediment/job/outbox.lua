@@ -163,6 +163,7 @@ function Outbox:version(method, target, key, value, options, deadline)
     version.deadline = deadlines.of(options, self.now())
     version.options = deep_copy(options.ttl and deadlines.fix(options, version.deadline) or options)
     version.headers = version.options.headers
+    if not self.is_muted then target:note_time(options.timestamp) end
   end
   return version, size
 end
@@ -219,7 +220,9 @@ function Outbox:append(method, target, key, value, options)
     if not size then return nil, message, code end
   end
   target.has_output = true
-  if not self.is_muted then push(self, target, key, value, timestamp, size) end
+  if self.is_muted then return true end
+  if timestamp then target:note_time(timestamp) end
+  push(self, target, key, value, timestamp, size)
   return true
 end
 

@@ -9,6 +9,8 @@ local HAS_RECORDS = "warning: group '%s' has no commits of this job, but its out
   "already has records; if the job has run before, it may now repeat them"
 local IS_REPEATED = "warning: --from starts the job again, but its output topic '%s' still has " ..
   "the records of earlier runs; counters in it may count records twice"
+local EXPIRED = "warning: the job dates records of topic '%s' further back than its " ..
+  "retention.ms, so they may be deleted at once; raise that, or omit the timestamp"
 local REJECTED = "warning: a write through the job's store from another coroutine was rejected"
 local IS_VAGUE = "warning: if_offset = -1 cannot tell apart the uncommitted writes of a key in " ..
   "table '%s'; read the key's entry before each conditional write, and compare its value"
@@ -37,7 +39,7 @@ end
 ---@param run sediment.job.once
 ---@return fun()
 function output_warnings.new(run)
-  local checked, is_default_input, is_vague = {}, {}, {}
+  local checked, is_default_input, is_vague, has_expired = {}, {}, {}, {}
   for _, name in ipairs(run.script.reads) do is_default_input[name] = not run.script.from end
   local has_warned = false
   return function()
@@ -47,6 +49,10 @@ function output_warnings.new(run)
       if target.has_vague_condition and not is_vague[name] then
         is_vague[name] = true
         run.notify(IS_VAGUE:format(name))
+      end
+      if target.has_expired and run.windows.list[1] and not has_expired[name] then
+        has_expired[name] = true
+        run.notify(EXPIRED:format(name))
       end
       if target.has_output and not checked[name] then
         checked[name] = true

@@ -1,10 +1,10 @@
--- The topics that an exactly-once job both reads and writes. They are part of its state, so each
--- commit records a mark by which a recreated one is detected (marks.lua). Failures are raised as
--- error objects.
+-- The topics that an exactly-once job both reads and writes, and without a checkpoint all tables
+-- that it writes. They are part of its state, so each commit records a mark by which a recreated
+-- one is detected (marks.lua). Failures are raised as error objects.
 local must = require("sediment.base.check").or_throw
 local topic_marks = require "sediment.job.marks"
 
-local CHANGED = "topic '%s', which the job reads and writes, was deleted or recreated"
+local CHANGED = "topic '%s', which has some of the job's state, was deleted or recreated"
 
 ---@alias sediment.job.marks table<string, string>
 
@@ -53,8 +53,9 @@ function OwnTopics:check(past, checks_all)
       marks[name] = new
     end
   end
-  for name in pairs(outbox.targets) do
-    if past and past.reads[name] and past.outputs[name] and not self.marks[name] then
+  for name, target in pairs(outbox.targets) do
+    local is_state = past and (past.reads[name] or outbox.owns_tables and target.has_table)
+    if past and is_state and past.outputs[name] and not self.marks[name] then
       marks[name] = measure(outbox, name)
     end
   end

@@ -17,6 +17,8 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field is_compacted boolean
 ---@field max_age number of a timestamp, in milliseconds
 ---@field max_lead number
+---@field retention number how long a record is kept after the timestamp that it is given
+---@field has_expired? boolean the script has written an older one
 ---@field count? integer of partitions
 ---@field is_count_old? boolean
 ---@field has_table? boolean the script has opened one, so the next two are kept
@@ -63,6 +65,9 @@ function Target:configure()
       number "message.timestamp.difference.max.ms") -- Before Kafka 4.
   end
   self.max_age, self.max_lead = limit "before", limit "after"
+  local expires = tostring(config["cleanup.policy"]):find "delete" and number "retention.ms" >= 0
+    and config["message.timestamp.type"] ~= "LogAppendTime"
+  self.retention = expires and number "retention.ms" or math.huge
 end
 
 --- After a commit, or when its writes are discarded.
@@ -94,6 +99,13 @@ end
 function Target:accepts_time(timestamp)
   local lead = timestamp - self.now()
   return timestamp == -1 or lead <= self.max_lead and -lead <= self.max_age
+end
+
+--- Call it with the timestamp that a write was given.
+---@param timestamp any
+function Target:note_time(timestamp)
+  if type(timestamp) ~= "number" or timestamp < 0 or self.retention == math.huge then return end
+  self.has_expired = self.has_expired or self.now() - timestamp > self.retention
 end
 
 local function size_of(item)

@@ -91,7 +91,7 @@ function codec.new(topic, options, format)
   if options.format ~= "json" then return { decode = own, encode = false } end
   local found, cjson = pcall(require, "cjson")
   if not found then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
-  local decode, encode = json.new(cjson, options.is_fresh)
+  local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats)
   return { decode = decoder(topic, decode), encode = encode }
 end
 

@@ -196,6 +196,7 @@ end
 ---@class sediment.json.encoder
 ---@field cjson table
 ---@field is_strict? boolean
+---@field keeps_floats? boolean
 ---@field parts string[]
 ---@field count integer
 ---@field coarse table<table, table<number, string|boolean>>
@@ -227,6 +228,9 @@ local function encode_number(e, number, parent, key)
   local text = spelling and spelling.value == number and spelling.text
   if number ~= number then return e.cjson.encode(number) end
   if not is_coarse(number) then
+    if e.keeps_floats and number % 1 == 0 then
+      return math_type(number) == "float" and ("%.0f.0"):format(number) or number_text(number)
+    end
     -- An integer, or an equal member of an object, is more likely new than moved.
     local may_have_moved = spelled and e.is_strict and type(key) == "number" and number % 1 ~= 0
     if text or not (parent and may_have_moved) then return text or number_text(number) end
@@ -343,12 +347,23 @@ local function encode(e, value, parent, key, depth)
   add(e, separator == "{" and "{}" or "}")
 end
 
+---@param t table decoded
+local function restore_floats(t)
+  for key, spelling in next, spellings[t] or {} do
+    if spelling.text:find "%.0$" then t[key] = tonumber(spelling.text) end
+  end
+  for _, item in next, t do
+    if type(item) == "table" then restore_floats(item) end
+  end
+end
+
 --- Both functions raise what they cannot convert.
 ---@param module table lua-cjson
 ---@param is_strict? boolean
+---@param keeps_floats? boolean 2.0 reads back as a float, whose products do not wrap around
 ---@return fun(text: string): any decode
 ---@return fun(value: any): string encode
-function json.new(module, is_strict)
+function json.new(module, is_strict, keeps_floats)
   local cjson = module.new() -- The program's settings must not change what is stored.
   if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
   local read, null = core.json_read, cjson.decode "null"
@@ -361,12 +376,19 @@ function json.new(module, is_strict)
     if places then convert_deferred(cjson, places, is_strict) end
     return value
   end
-  return decode_text, function(value)
+  local function decode_floats(text)
+    local value = decode_text(text)
+    if not text:find(".0", 1, true) then return value end
+    if type(value) == "table" then restore_floats(value) end
+    return type(value) == "number" and tonumber(text) or value
+  end
+  keeps_floats = keeps_floats and math_type ~= nil
+  return keeps_floats and decode_floats or decode_text, function(value)
     local count = small_integers.text(value)
-    if count then return count end
+    if count then return keeps_floats and math_type(value) == "float" and count .. ".0" or count end
     local e = {
       cjson = cjson, is_strict = is_strict, parts = {}, count = 0, coarse = {}, moved = {},
-      moved_numbers = {},
+      moved_numbers = {}, keeps_floats = keeps_floats,
     }
     encode(e, value, nil, nil, 1)
     local text = table.concat(e.parts)

@@ -23,6 +23,8 @@ local KEEP_ALIVE_MS = 15000 -- A broker's offsets.retention.minutes is at least 
 -- How old an idle job lets its saved `caught_up` get, where that matters. It is well below the
 -- delete.retention.ms of store:kv.
 local CAUGHT_UP_S = 1200
+local OLDER = "warning: the checkpoint is older than the group's commits, which it replaces; " ..
+  "%s-%d: offsets %.0f to %.0f are read again, so their output may be repeated"
 local SLOW_MS = 1000
 local SLOW = "saving the checkpoint took %.1f s, which delays each commit; to save only what " ..
   "changes, keep the state in tables, with exactly_once = true and checkpoint = false"
@@ -120,9 +122,27 @@ function Checkpoint:restore(state, saved)
   if next(state) == nil then self.fields = Fields.new(self.script.source) end
 end
 
+-- A run saves its checkpoint before it commits, unless it has passed only a gap in the offsets.
+local function has_record(self, input, from, to)
+  local iterate, state = self.source.topics[input.topic]:records {
+    partition = input.partition, from = from, to = to, isolation = self.script.isolation,
+  }
+  return iterate(state) ~= nil
+end
+
 --- Is called with the restored metadata, if any, before anything is read or saved.
----@type fun(self, saved: table?)
-Checkpoint.resume = function() end
+---@param saved? table
+function Checkpoint:resume(saved)
+  local commits = saved and self.location.commits and self.location.commits() or {}
+  for _, input in ipairs(self.backlog) do
+    local commit = (commits[input.topic] or {})[input.partition]
+    local offset = self:committed(input.topic, input.partition)
+    local is_ahead = commit and commit.offset > offset and commit.offset <= input.log_end
+    if is_ahead and check.catch(has_record, self, input, offset, commit.offset) then
+      return self.notify(OLDER:format(input.topic, input.partition, offset, commit.offset - 1))
+    end
+  end
+end
 
 ---@param script table
 ---@param state table

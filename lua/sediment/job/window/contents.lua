@@ -46,7 +46,8 @@ end
 ---@return sediment.window.contents?, string?, string?
 function Contents.new(of_job, name)
   local named = name ~= "json" and name ~= "string" and format.new("value", name) or nil
-  local chosen, message, code = codec.new(of_job.name, { format = name, is_fresh = true }, named)
+  local options = { format = name, is_fresh = true, keeps_floats = true }
+  local chosen, message, code = codec.new(of_job.name, options, named)
   if not chosen then return nil, message, code end
   local self = { table = of_job, decode = chosen.decode or same }
   self.encode = chosen.encode or only_text
