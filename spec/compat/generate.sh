@@ -44,3 +44,4 @@ for ending in closed killed; do
 done
 [ "$version" -lt 3 ] || generate "tiered-$version" write_tiered closed
 [ "$version" -lt 4 ] || generate "journal-$version" write_journal killed
+[ ! -d "$checkout/lua/sediment/job/window" ] || generate "windows-$version" write_windows closed
