@@ -258,6 +258,13 @@ describe("a window", function()
     assert.same({ "a200=1", "a=1" }, { words "out", words "w.late" })
   end)
 
+  it("keeps a late value that has no input record", function()
+    local function on_done() window:add("b", { timestamp = 100, value = { 1 } }, sum) end
+    fill "a200"
+    assert(drain(job({}, { on_done = on_done })))
+    assert.equal("b=[1]", words "w.late")
+  end)
+
   it("lets the clock close a shorter window before the one that it feeds", function()
     fill "a100 a200 a300"
     assert(drain(job({}, { init = function(_, own)

@@ -32,6 +32,12 @@ function bytes.varint(n)
   return table.concat(out) .. char(n)
 end
 
+local function hex_digits(c) return ("%02x"):format(byte(c)) end
+
+---@param s string
+---@return string
+function bytes.hex(s) return (s:gsub(".", hex_digits)) end
+
 --- A string behind its length.
 function bytes.text(s) return bytes.i16(#s) .. s end
 

@@ -1,6 +1,7 @@
 -- Marks by which a job recognizes a topic. Locally that is its id. A cluster's topic ids are
 -- unknown, so there it is a lower bound of the topic's length, and a witness: the last record of
 -- its longest partition. Failures are raised as error objects.
+local bytes = require "sediment.base.bytes"
 local core = require "sediment.core"
 local inputs = require "sediment.job.checkpoint.inputs"
 local must = require("sediment.base.check").or_throw
@@ -8,8 +9,6 @@ local must = require("sediment.base.check").or_throw
 local marks = {}
 
 local FORMAT, PATTERN = "p%do%.0ft%.0fd%s", "^%d+p(%d+)o(%d+)t(%d+)d(%w+)$"
-
-local function hex(byte) return ("%02x"):format(byte:byte()) end
 
 local function log_of(topic, p, log_end)
   return {
@@ -46,7 +45,7 @@ end
 ---@return string mark
 ---@return boolean is_same_topic as `old`
 function marks.of_local(topic, old)
-  local mark = "x" .. core.topic_id(topic):gsub(".", hex)
+  local mark = "x" .. bytes.hex(core.topic_id(topic))
   return mark, mark == old
 end
 

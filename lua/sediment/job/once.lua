@@ -104,11 +104,6 @@ function Once:close()
   Checkpoint.close(self)
 end
 
-local function discard(self)
-  self.outbox:clear()
-  self.outbox.is_muted, self.outbox.callbacks, self.bytes = false, {}, 0
-end
-
 -- A job that has lost one of its own topics starts again if it has `on_reset`, and otherwise stops.
 local function check_topics(self, past)
   local marks, reason = self.own:check(past)
@@ -212,7 +207,7 @@ end
 --- The last part. `init` runs in every run, but its output belongs to the first.
 ---@param has_run any
 function Once:resume_output(has_run)
-  if has_run then discard(self) end
+  if has_run then self.outbox:discard() end
   resume_topics(self)
   self.windows:begin()
 end
@@ -360,10 +355,9 @@ function Once:has_output() return has_writes(self.outbox) or next(self.own.delet
 function Once:recover(message, code)
   local size = self.retry_at
   self.full, self.retry_at, self.interruption = size or self.full, nil, nil
-  self.is_tight = size ~= nil
+  self.is_tight, self.bytes = size ~= nil, 0
   self.outbox:close()
   self.windows:forget()
-  discard(self)
   forget_reads(self)
   -- A table of a deleted topic may fail before the commit has checked it.
   if TABLE_FAILURES[code] then

@@ -282,7 +282,8 @@ function Outbox:truncate(length, bytes)
     local target, key = writes[i], writes[i + 1]
     if key and target.has_table then
       assert(target.versions[key] == writes[i + 3], "writes are taken back in reverse order")
-      target.versions[key], target.touched[#target.touched + 1] = writes[i + 3].previous, key
+      target.versions[key] = writes[i + 3].previous
+      target:touch(key)
       writes[i + 3].is_dropped = true
     end
   end
@@ -311,9 +312,15 @@ function Outbox:clear()
   self.reactions, self.entangled = {}, nil
 end
 
---- Discards the writes, and ends the background work of the script's tables.
-function Outbox:close()
+--- Drops the writes and their callbacks.
+function Outbox:discard()
   self:clear()
+  self.is_muted, self.callbacks = false, {}
+end
+
+--- Also ends the background work of the script's tables.
+function Outbox:close()
+  self:discard()
   while self.followers[1] do table.remove(self.followers):close() end
 end
 

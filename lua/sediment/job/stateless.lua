@@ -3,8 +3,10 @@
 -- objects.
 local Once = require "sediment.job.once"
 local Registration = require "sediment.job.registration"
+local bytes = require "sediment.base.bytes"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local freshness = require "sediment.table.freshness"
 local resumption = require "sediment.job.resumption"
 local waits = require "sediment.local.waits"
 
@@ -38,14 +40,9 @@ Stateless.__index = Stateless
 local function await_commits(self, state)
   local is_own = self.cluster and not state.time and self.registration:has("output", state.name)
   if not is_own then return end
-  local until_ms = core.monotonic_ms() + PATIENCE_MS
-  for i, log_end in ipairs(must(state.log.ends(state.topic, state.partitions))) do
-    while (state:offset(i - 1) or log_end) < log_end do
-      if core.monotonic_ms() >= until_ms then self.outbox:fail(HIDDEN:format(state.name)) end
-      core.sleep_ms(10)
-      must(state.read_on(state))
-    end
-  end
+  local done, message, code = freshness.reach_ends(state, PATIENCE_MS, state.read_on)
+  if code == "busy" then self.outbox:fail(HIDDEN:format(state.name)) end
+  must(done, message, code)
 end
 
 function Stateless:open()
@@ -105,15 +102,13 @@ function Stateless:may_commit()
     or self.host.clock.monotonic_ms() - self.committed_at >= INTERVAL_MS
 end
 
-local function hex(byte) return ("%02x"):format(byte:byte()) end
-
 function Stateless:describe(commit, position, partitions)
   local witness = position.witness
   commit.state, commit.script, commit.schema = nil, nil, self.schema
   commit.serial, commit.epoch, commit.time = self.serial, self.epoch, self.caught_up
   commit.resetting, commit.incomplete = self.resetting, self.incomplete_log
   commit.partitions = partitions
-  commit.id = position.id and position.id:gsub(".", hex)
+  commit.id = position.id and bytes.hex(position.id)
   commit.witness = witness and ("%.0f:%s"):format(witness.offset, witness.digest)
 end
 

@@ -17,6 +17,7 @@ local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local cluster_configs = require "sediment.base.cluster_configs"
 local core = require "sediment.core"
+local hex = require("sediment.base.bytes").hex
 local inheritance = require "sediment.mirror.inheritance"
 local local_api = require "sediment.api.local"
 local must = check.or_throw
@@ -96,8 +97,6 @@ function Stored:configs()
   end
   return own
 end
-
-local function hex(bytes) return (bytes:gsub(".", function(c) return ("%02x"):format(c:byte()) end)) end
 
 function Stored:id() return not self.is_cluster and hex(core.topic_id(self.topic)) or nil end
 

@@ -3,6 +3,7 @@
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local hex = require("sediment.base.bytes").hex
 local mirror_status = require "sediment.admin.mirror_status"
 local offsets = require "sediment.local.offsets"
 
@@ -54,10 +55,6 @@ local function offset_of(self, topic, p, state)
   if state and state.places[p] then return state.places[p].position end
   local commit = must(self.commits:get(self.topic, p, id))
   return commit and commit.offset or 0
-end
-
-local function hex(bytes)
-  return (bytes:gsub(".", function(c) return ("%02x"):format(c:byte()) end))
 end
 
 -- The source's own log tells the lag even while the target is unreachable.

@@ -32,15 +32,19 @@ local function patience_ms(state)
   return (scheduler == Scheduler.blocking or scheduler:can_yield()) and PATIENCE_MS or BLOCKING_MS
 end
 
--- An update stops at an open transaction. On a cluster, one that was acknowledged stays open until
--- its markers are written.
-local function reach_ends(state)
+--- An update stops at an open transaction. On a cluster, one that was acknowledged stays open until
+--- its markers are written. The code is "busy" if that takes too long.
+---@param state table
+---@param wait_ms integer
+---@param update fun(state: table): any, string?, string?
+---@return true?, string?, string?
+function freshness.reach_ends(state, wait_ms, update)
   local ends, message, code = unless_closed(state, state.log.ends(state.topic, state.partitions))
   if not ends then return nil, message, code end
-  local until_ms = core.monotonic_ms() + patience_ms(state)
+  local until_ms = core.monotonic_ms() + wait_ms
   local p = first_behind(state, ends)
   while p do
-    local done, why, its_code = catch_up(state)
+    local done, why, its_code = update(state)
     if not done then return nil, why, its_code end
     p = first_behind(state, ends)
     if not p then break end
@@ -64,7 +68,7 @@ function freshness.update(state)
   if sum and sum == state.current_sum then return true end
   state.verified_ms = -math.huge -- Without topic ids, only a record shows a recreated topic.
   done, message, code = catch_up(state)
-  if done then done, message, code = reach_ends(state) end
+  if done then done, message, code = freshness.reach_ends(state, patience_ms(state), catch_up) end
   state.current_sum = done and state.topic == topic and sum or false
   return done, message, code
 end

@@ -55,7 +55,7 @@ function windows.advance(self, time)
 end
 
 local function late(self, key, record, kind, message)
-  self.set:note_late(self, key, record, not self.on_late and message)
+  self.set.on_late(self, key, record, not self.on_late and message)
   if self.on_late then self.on_late(record, key, kind) end
   return true
 end

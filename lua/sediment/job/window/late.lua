@@ -4,9 +4,21 @@ local dead_letters = require "sediment.job.dead_letters"
 local WARNING = "warning: some records are too late for the windows in topic '%s', or dated in " ..
   "the future; they are in topic '%s'"
 
+--- `message` is that of the dead letter, if the record is to have one.
+---@alias sediment.window.late fun(window: table, key: string, given: table, message: string|false)
+
+-- What on_close or a hook adds has no input record.
+local function stand_in(window, key, value)
+  if type(value) ~= "string" then
+    local ok, text = pcall(window.contents.encode, value)
+    value = tostring(ok and text or value)
+  end
+  return { topic = window.name, partition = -1, offset = -1, key = key, value = value }
+end
+
 --- Returns the function `on_late` of a set of windows.
 ---@param run table from job/runner.lua
----@return fun(window: string, stand_in: table, message: string|false)
+---@return sediment.window.late
 return function(run)
   local committer, queues = run.committer, {}
   local outbox = committer.outbox
@@ -39,11 +51,13 @@ return function(run)
     return true
   end
 
-  return function(window, stand_in, message)
+  return function(window, key, given, message)
     local span = run.calling -- The buffer has the record as it came, without its formats.
     local record = span and run.source.buffer:record(committer.index, span.topic, span.partition)
-    local queue = message and queue_of(window)
-    if queue and is_first(record, queue) then must(queue:append(record or stand_in, message)) end
+    local queue = message and queue_of(window.name)
+    if queue and is_first(record, queue) then
+      must(queue:append(record or stand_in(window, key, given.value), message))
+    end
     if not is_first(record, count) then return end
     -- A callback is taken back with the writes of a record that fails.
     table.insert(outbox.callbacks, { length = outbox.length, call = count })

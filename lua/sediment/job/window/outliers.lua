@@ -42,11 +42,13 @@ end
 -- Returns the timestamps of the next records by offset, and where they end.
 local function times_after(self, record)
   local read, p, from = self.read, record.partition, record.offset + 1
-  local is_known = read and read.topic == record.topic and read.partition == p and read.from <= from
-  if is_known and from + 3 * WITNESSES <= read.to then return read.times, read.to end
+  if read and (read.topic ~= record.topic or read.partition ~= p or read.from > from) then
+    read = nil
+  end
+  if read and from + 3 * WITNESSES <= read.to then return read.times, read.to end
   local topic = self.run.source.topics[record.topic]
   local to, times = math.min(must(topic:latest(p)), from + 4 * WITNESSES), {} -- Offsets have gaps.
-  if is_known and to == read.to then return read.times, to end
+  if read and to == read.to then return read.times, to end
   if to <= from or must(topic:earliest(p)) > record.offset then return times, from end
   for offset, _, _, timestamp in topic:records { partition = p, from = from, to = to } do
     times[offset] = timestamp

@@ -30,7 +30,7 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 ---@field has_begun boolean `init` has returned
 ---@field is_due boolean some windows may be complete, and must close before the next record
 ---@field clock number the latest reading of the store's clock
----@field on_late fun(topic: string, record: table, message: string|false) set by the runner
+---@field on_late sediment.window.late set by the runner
 local Set = {}
 Set.__index = Set
 
@@ -121,20 +121,6 @@ end
 function Set:at_most_now(timestamp)
   if timestamp > self.clock then self.clock = self.outbox.now() end
   return math.min(timestamp, self.clock)
-end
-
----@param window table
----@param key string
----@param record table
----@param message string|false that of its dead letter, if it is to have one
-function Set:note_late(window, key, record, message)
-  local value = record.value
-  if type(value) ~= "string" then
-    local ok, text = pcall(window.contents.encode, value)
-    value = tostring(ok and text or value)
-  end
-  local stand_in = { topic = window.name, partition = -1, offset = -1, key = key, value = value }
-  self.on_late(window.name, stand_in, message)
 end
 
 -- ---- closing ----

@@ -51,8 +51,8 @@ function snapshots.holds(list, length)
     at = at + 2
     for key, value in next, t do
       local old = list[at + 2]
-      local is_same = rawequal(old, value) or old ~= old and value ~= value
-      if not (is_same and at < last and rawequal(list[at + 1], key)) then return false end
+      local is_same = old == value or old ~= old and value ~= value -- NaN
+      if not is_same or list[at + 1] ~= key then return false end
       at = at + 2
     end
     if at ~= last then return false end
