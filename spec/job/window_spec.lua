@@ -95,6 +95,13 @@ describe("a window", function()
     end
   end
 
+  it("takes a few older records after its first for late ones, unless they are far", function()
+    fill "a9000 a8800"
+    assert.equal(1, drain(job()).late)
+    fill "a90000 a9100"
+    assert.equal(0, drain(job(), { from = 2 }).late)
+  end)
+
   describe("with the time in the payload", function()
     local function on_record(r)
       window:add(r.key, { timestamp = tonumber(r.value), value = 1 }, sum)

@@ -6,6 +6,7 @@ local must = require("sediment.base.check").or_throw
 
 local WITNESSES = 50 -- Fewer old records are taken for late ones, unless the log ends.
 local ALLIES = 10 -- of those may be ahead too, as if one of several clocks is wrong
+local FAR = 10 -- gaps; without an earlier time, a few nearer records are taken for late ones
 local AHEAD = "warning: a time that was added to the windows of '%s' is far ahead of its " ..
   "record's timestamp, so it closes no window"
 
@@ -65,7 +66,8 @@ function Outliers:check(record, previous, following)
   local limit = record.timestamp - self.gap
   if previous >= limit or has_allies(record, limit, following) then return false end
   -- A few records are witnesses only if they are nearer to the earlier ones than to this.
-  local middle = previous > self.gap and math.min(limit, (previous + record.timestamp) / 2) or limit
+  local middle = previous > self.gap and math.min(limit, (previous + record.timestamp) / 2)
+    or record.timestamp - FAR * self.gap
   local times, to = times_after(self, record)
   local count, allies, old, ends_old = 0, 0, 0, false
   for offset = record.offset + 1, to - 1 do
