@@ -5,6 +5,7 @@
 #include "table/tree.h"
 
 enum { SLOTS_MIN = 128, WASTE_MIN = 256 << 10, WASTE_HOT = 4 << 20 };
+enum { CHURN_SLOTS = 4096, CHURN_SLOTS_HOT = 32768 }; /* They count as waste. */
 enum { GROWTH_STEP = 8, GROWTH_MAX = 10 }; /* The margin absorbs changes in the estimate. */
 
 /* A table that is being built grows faster, since nobody reads it yet. */
@@ -17,8 +18,17 @@ static uint64_t slots_for(const sdm_table_state *s) {
 ** writes. */
 static uint64_t spare_bytes(const sdm_table_state *s) { return s->is_hot ? WASTE_HOT : WASTE_MIN; }
 
+static uint64_t slots_allowed(const sdm_table_state *s) {
+  uint64_t needed = slots_for(s), most = s->is_hot ? CHURN_SLOTS_HOT : CHURN_SLOTS;
+  return needed > most ? needed : most;
+}
+
+/* A deleted key keeps its slot until the next rewrite, so short-lived keys would soon fill a small
+** table. It gets spare slots in proportion to those that the last file has lost in that way. */
 void sdm_table_choose_size(const sdm_table_state *s, uint64_t extra_bytes, sdm_table_header *h) {
-  h->slot_count = slots_for(s);
+  uint64_t kept = s->keys + s->extended, lost = s->slots_used > kept ? s->slots_used - kept : 0;
+  uint64_t wanted = slots_for(s) + 4 * lost;
+  h->slot_count = wanted < slots_allowed(s) ? wanted : slots_allowed(s);
   h->heap_limit = 4 * (spare_bytes(s) + s->live_bytes + extra_bytes);
 }
 
@@ -41,7 +51,8 @@ bool sdm_table_presize(const sdm_table_state *s, double fraction_read, sdm_table
 
 /* The thresholds leave room for the writes that arrive during the rewrite. */
 bool sdm_table_needs_rewrite(const sdm_table_header *h, const sdm_table_state *s) {
-  bool presized = !s->ready && h->slot_count > slots_for(s); /* Its spare slots are not waste. */
+  /* The spare slots of a presized file are not waste. */
+  bool presized = !s->ready && h->slot_count > slots_allowed(s);
   uint64_t slots = presized ? slots_for(s) : h->slot_count;
   uint64_t size = slots * 8 + s->heap_used, needed = slots_for(s) * 8 + s->live_bytes;
   return s->next_seed != 0 || s->tree.order == SDM_TABLE_CONVERTING ||

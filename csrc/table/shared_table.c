@@ -203,7 +203,7 @@ int sdm_table_force_rewrite(sdm_table *t) {
 static int start_rewrite(sdm_table *t) {
   sdm_table_header h = t->file->header;
   if (h.partitions < t->identity.partitions) h.partitions = t->identity.partitions;
-  if (t->writes >= HOT_WRITES) t->file->state.is_hot = 1;
+  t->file->state.is_hot = t->writes >= HOT_WRITES;
   sdm_table_choose_size(&t->file->state, t->file->rejected_bytes, &h);
   bool presized = !t->short_of_space && sdm_table_presize(&t->file->state, t->fraction_read, &h);
   assign(&t->next, NULL);

@@ -72,7 +72,7 @@ typedef struct sdm_table_state {
   uint64_t keys, live_bytes, changes;
   uint32_t extended;                      /* the keys whose entries are */
   uint16_t was_extended;                  /* 1 once any was */
-  uint16_t is_hot;                        /* 1 once a handle has made many writes */
+  uint16_t is_hot;                        /* 1 if a handle with many writes began the rewrite */
   int64_t forgotten_ms;                   /* the latest timestamp of a forgotten tombstone */
   uint16_t is_blurred, has_blurred_goals; /* span.h */
   uint32_t ready;               /* 1 once the build has reached the end of every partition */

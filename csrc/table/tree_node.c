@@ -211,7 +211,8 @@ static uint32_t clamp(uint64_t n, uint32_t min, uint32_t max) {
 
 /* The queue has more nodes than it needs, so that a reader seldom finds one of its nodes reused. */
 int sdm_node_reserve(sdm_table_file *f, uint32_t count) {
-  uint64_t scale = f->header.slot_count / 64;
+  uint64_t slots = f->header.slot_count, busy = 4 * f->state.keys; /* Spare slots need no nodes. */
+  uint64_t scale = (busy < slots ? busy : slots) / 64;
   while (f->state.tree.free.count < count + clamp(scale, 2, 256)) {
     uint32_t added = clamp(scale, 6, 64);
     uint64_t position = 0;

@@ -74,6 +74,50 @@ describe("building a shared table", function()
     assert.is_true(largest < 1.5 * 3000 * (13 + 80) + 350000)
   end)
 
+  -- Calls `write` with 1 to `rounds`. Returns how many files it has seen, and the largest size.
+  local function watch(rounds, write)
+    local files, largest, last = 0, 0, nil
+    for i = 1, rounds do
+      write(i)
+      if i % 20 == 0 then
+        local seed, size = inspect()
+        files, largest, last = files + (seed ~= last and 1 or 0), math.max(largest, size), seed
+      end
+    end
+    return files, largest
+  end
+
+  for _, kind in ipairs { "unordered", "ordered" } do
+    local options, value = { shared = true, ordered = kind == "ordered" }, ("v"):rep(150)
+
+    it("seldom replaces the file of a small " .. kind .. " table with short-lived keys", function()
+      local state = assert(store:table("t", options))
+      local function churn(i) assert(state:put("k" .. i, "v") and state:delete("k" .. i)) end
+      assert.is_true(select(2, watch(200, churn)) < 50000)
+      local files, largest = watch(20000, churn)
+      assert.is_true(files <= 15, files .. " files")
+      assert.is_true(largest < 350000, largest .. " bytes")
+    end)
+
+    it("keeps a larger " .. kind .. " file only while transactions keep it hot #slow", function()
+      local state = assert(store:table("t", options))
+      local function churn(i)
+        assert(store:transaction(function(tx) tx:put(state, "k" .. i, value) end))
+        assert(store:transaction(function(tx) tx:delete(state, "k" .. i) end))
+      end
+      watch(28000, churn)
+      local files, largest = watch(30000, churn)
+      assert.is_true(files <= 4, files .. " files")
+      assert.is_true(largest < 350000 + 5500000, largest .. " bytes")
+
+      state:close()
+      state = assert(support.open(path):table("t", options))
+      local function overwrite() assert(state:put("k", value:rep(10))) end
+      watch(4000, overwrite)
+      assert.is_true(select(2, watch(1000, overwrite)) < 350000)
+    end)
+  end
+
   -- A key that is never written again keeps each rewrite from skipping the start of the heap.
   for _, first in ipairs { 0, 1 } do
     it(("bounds the file of a busy table with %d idle keys #slow"):format(first), function()
