@@ -1,4 +1,5 @@
-/* The record header that ends a key's life: a time in decimal milliseconds (docs/format.md). */
+/* The record headers that end a key's life and that delay a record: times in decimal milliseconds
+** (docs/format.md). */
 #ifndef SDM_FORMAT_DEADLINE_H
 #define SDM_FORMAT_DEADLINE_H
 
@@ -6,6 +7,7 @@
 #include "format/batch.h"
 
 #define SDM_DEADLINE_NAME "sediment.expires"
+#define SDM_DUE_NAME "sediment.due"
 #define SDM_DEADLINE_MAX ((int64_t)1 << 53) /* Up to here, every Lua has it exactly. */
 
 enum {
@@ -40,13 +42,21 @@ static inline int64_t sdm_record_deadline(const sdm_record *r) {
   return deadline;
 }
 
-/* Encodes the header, and returns its size. Each length is a varint of one byte. */
-static inline int32_t sdm_deadline_encode(uint8_t out[SDM_DEADLINE_HEADER_MAX], int64_t deadline) {
-  uint8_t *value = out + 2 + SDM_DEADLINE_NAME_SIZE, *end = sdm_put_decimal(value, deadline);
-  out[0] = 2 * SDM_DEADLINE_NAME_SIZE;
-  memcpy(out + 1, SDM_DEADLINE_NAME, SDM_DEADLINE_NAME_SIZE);
+_Static_assert(sizeof SDM_DUE_NAME <= sizeof SDM_DEADLINE_NAME, "either header fits");
+
+/* Encodes one of the two headers, and returns its size. Each length is a varint of one byte. */
+static inline int32_t sdm_time_header_encode(uint8_t out[SDM_DEADLINE_HEADER_MAX], const char *name,
+                                             int64_t ms) {
+  size_t name_size = strlen(name);
+  uint8_t *value = out + 2 + name_size, *end = sdm_put_decimal(value, ms);
+  out[0] = (uint8_t)(2 * name_size);
+  memcpy(out + 1, name, name_size);
   value[-1] = (uint8_t)(2 * (end - value));
   return (int32_t)(end - out);
+}
+
+static inline int32_t sdm_deadline_encode(uint8_t out[SDM_DEADLINE_HEADER_MAX], int64_t deadline) {
+  return sdm_time_header_encode(out, SDM_DEADLINE_NAME, deadline);
 }
 
 #endif

@@ -17,7 +17,7 @@ enum { KEY_IN_SCRATCH = 1, VALUE_IN_SCRATCH = 2, HEADERS_IN_SCRATCH = 4 };
 enum { CAPACITY_KEPT = 65536, SCRATCH_KEPT = 1 << 20 };    /* what a topic keeps for its next batch */
 
 /* Upvalues of a function that gathers a batch: the names of a record's fields. */
-enum { UP_KEY = 1, UP_VALUE, UP_TIMESTAMP, UP_HEADERS, UP_TTL, UP_WITH_PARTITION };
+enum { UP_KEY = 1, UP_VALUE, UP_TIMESTAMP, UP_HEADERS, UP_TTL, UP_DELAY, UP_WITH_PARTITION };
 
 /* Appends up to UNCHECKED bytes are cheap to encode, and the log rejects them with their exact size. The others are the least framing. */
 enum { UNCHECKED = 4 << 20, RECORD_FRAMING = 7, HEADER_FRAMING = 2 };
@@ -263,11 +263,10 @@ static int gather_headers(lua_State *L, const gathering *g, int index, sdm_recor
 }
 
 /* The record's other headers are copied, unless they are still at the end of the scratch buffer. */
-static int add_deadline(lua_State *L, const gathering *g, sdm_record *r, int64_t deadline) {
+static int add_time(lua_State *L, const gathering *g, sdm_record *r, const char *name, int64_t ms) {
   uint8_t header[SDM_DEADLINE_HEADER_MAX];
-  char where[40];
-  if (r->key_size < 0 || r->value_size < 0) return sdml_refuse(L, g->arg, "%sttl: the record needs a key and a value", place(g, where, sizeof where));
-  size_t size = (size_t)r->headers_size, from = (uintptr_t)r->headers, added = (size_t)sdm_deadline_encode(header, deadline);
+  size_t size = (size_t)r->headers_size, from = (uintptr_t)r->headers;
+  size_t added = (size_t)sdm_time_header_encode(header, name, ms);
   if (size + added > INT32_MAX) return too_large(g, "headers", size + added);
   if (size > 0 && from + size != g->scratch->size) {
     if (sdm_buf_reserve(g->scratch, size) < 0) luaL_error(L, "not enough memory");
@@ -278,8 +277,21 @@ static int add_deadline(lua_State *L, const gathering *g, sdm_record *r, int64_t
   r->headers_size += (int32_t)added;
   r->header_count++;
   r->offset |= HEADERS_IN_SCRATCH;
-  g->budget->o->has_ttl = true;
   return charge(g->budget, added);
+}
+
+/* The headers of the options delay and ttl; 0 means none. */
+static inline int add_times(lua_State *L, const gathering *g, sdm_record *r, int64_t due,
+                            int64_t deadline) {
+  char where[40];
+  int rc = due != 0 ? add_time(L, g, r, SDM_DUE_NAME, due) : 0;
+  if (rc != 0 || deadline == 0) return rc;
+  if (r->key_size < 0 || r->value_size < 0) {
+    return sdml_refuse(L, g->arg, "%sttl: the record needs a key and a value",
+                       place(g, where, sizeof where));
+  }
+  g->budget->o->has_ttl = true;
+  return add_time(L, g, r, SDM_DEADLINE_NAME, deadline);
 }
 
 /* ---- records ---- */
@@ -307,13 +319,13 @@ static int64_t timestamp_at(lua_State *L, const gathering *g, int index) {
 static int refuse_field(lua_State *L, const gathering *g, int index) {
   char key[100];
   sdml_show_key(L, index, key, sizeof key);
-  return sdml_refuse(L, g->arg, "record %zu: unknown field %s; key=, value=, timestamp=, headers=, ttl= expected", g->i, key);
+  return sdml_refuse(L, g->arg, "record %zu: unknown field %s; key=, value=, timestamp=, headers=, ttl=, delay= expected", g->i, key);
 }
 
 /* The record in the table on top. Field names are interned strings and compare by address: the same string is the same pointer. */
 static int gather_record(lua_State *L, const gathering *g, const char *const *names, sdm_record *r) {
   int record = lua_gettop(L), rc = 0;
-  int64_t deadline = g->budget->o->deadline;
+  int64_t deadline = g->budget->o->deadline, due = g->budget->o->due;
   begin_record(r, g->now);
   lua_pushnil(L);
   while (rc == 0 && lua_next(L, record)) {
@@ -323,10 +335,11 @@ static int gather_record(lua_State *L, const gathering *g, const char *const *na
     else if (name == names[2]) r->timestamp = timestamp_at(L, g, record + 2);
     else if (name == names[3]) rc = gather_headers(L, g, record + 2, r);
     else if (name == names[4]) deadline = sdml_deadline_after(L, g->arg, record + 2, g->now);
+    else if (name == names[5]) due = sdml_due_after(L, g->arg, record + 2, g->now);
     else return refuse_field(L, g, -2);
     lua_pop(L, 1);
   }
-  return rc == 0 && deadline != 0 ? add_deadline(L, g, r, deadline) : rc;
+  return rc == 0 ? add_times(L, g, r, due, deadline) : rc;
 }
 
 static void make_room(lua_State *L, sdml_gathered *t, size_t count) {
@@ -372,8 +385,8 @@ static int gather_batch(lua_State *L, sdml_gathered *t, size_t count, int64_t no
   budget b = { o, 0, UNCHECKED };
   gathering g = { 2, 0, &t->scratch, now, &b };
   size_t met = 0;
-  const char *names[5];
-  for (int i = 0; i < 5; i++) names[i] = lua_tostring(L, lua_upvalueindex(UP_KEY + i));
+  const char *names[UP_DELAY];
+  for (int i = 0; i < UP_DELAY; i++) names[i] = lua_tostring(L, lua_upvalueindex(UP_KEY + i));
   luaL_checkstack(L, 12, "records");
   sdm_buf_clear(&t->scratch);
   if (charge(&b, (uint64_t)count * RECORD_FRAMING) < 0) return SDM_TOO_LARGE;
@@ -421,22 +434,23 @@ static int take_common(lua_State *L, int arg, int which, const taking *t) {
   if (which == 0) return sdml_number_of_partition(L, arg, -1, &t->o->partition);
   if (which == 1 && sdml_bool(L, arg, -1, "sync")) t->o->flags |= SDM_SYNC;
   if (which == 2) t->o->deadline = sdml_deadline_after(L, arg, -1, t->g->now);
+  if (which == 3) t->o->due = sdml_due_after(L, arg, -1, t->g->now);
   return 0;
 }
 
 static int take_append(lua_State *L, int arg, int which, void *into) {
   taking *t = into;
-  if (which < 3) return take_common(L, arg, which, t);
-  if (which == 3) t->record->timestamp = sdml_int(L, arg, -1, "timestamp");
-  if (which == 4) return gather_headers(L, t->g, lua_gettop(L), t->record);
-  if (which == 5 && !lua_isfunction(L, -1)) return sdml_refuse(L, arg, "on_done: function expected, got %s", sdml_type(L, -1));
+  if (which < 4) return take_common(L, arg, which, t);
+  if (which == 4) t->record->timestamp = sdml_int(L, arg, -1, "timestamp");
+  if (which == 5) return gather_headers(L, t->g, lua_gettop(L), t->record);
+  if (which == 6 && !lua_isfunction(L, -1)) return sdml_refuse(L, arg, "on_done: function expected, got %s", sdml_type(L, -1));
   return 0;
 }
 
 static int take_batch(lua_State *L, int arg, int which, void *into) {
   static const char *const codecs[] = { "none", "gzip", "snappy", "lz4", "zstd" };
   taking *t = into;
-  if (which < 3) return take_common(L, arg, which, t);
+  if (which < 4) return take_common(L, arg, which, t);
   const char *codec = sdml_text(L, arg, -1, "compression");
   for (int i = 0; i < 5; i++) {
     if (!sdm_is_word(codec, codecs[i])) continue;
@@ -449,8 +463,8 @@ static int take_batch(lua_State *L, int arg, int which, void *into) {
 /* ---- the arguments of append and append_batch ---- */
 
 int sdml_gather_one(lua_State *L, sdml_gathered *t, int64_t now, sdm_record *r, sdml_append_options *o) {
-  static const char *const names[] = { "partition", "sync", "ttl", "timestamp", "headers", NULL };
-  static const char *const async_names[] = { "partition", "sync", "ttl", "timestamp", "headers", "on_done", NULL };
+  static const char *const names[] = { "partition", "sync", "ttl", "delay", "timestamp", "headers", NULL };
+  static const char *const async_names[] = { "partition", "sync", "ttl", "delay", "timestamp", "headers", "on_done", NULL };
   budget b = { o, 0, UNCHECKED };
   gathering g = { 2, 0, &t->scratch, now, &b };
   taking taken = { o, &g, r };
@@ -461,13 +475,13 @@ int sdml_gather_one(lua_State *L, sdml_gathered *t, int64_t now, sdm_record *r, 
   if (rc == 0) rc = gather_bytes(L, &g, 3, VALUE_IN_SCRATCH, r);
   g.arg = 4;
   if (rc == 0 && !lua_isnoneornil(L, 4)) rc = sdml_options(L, 4, o->async ? async_names : names, take_append, &taken);
-  if (rc == 0 && o->deadline != 0) rc = add_deadline(L, &g, r, o->deadline);
+  if (rc == 0) rc = add_times(L, &g, r, o->due, o->deadline);
   if (rc == 0) settle(r, t->scratch.data);
   return rc;
 }
 
 int sdml_gather_batch(lua_State *L, sdml_gathered *t, int64_t now, size_t *count, sdml_append_options *o) {
-  static const char *const names[] = { "partition", "sync", "ttl", "compression", NULL };
+  static const char *const names[] = { "partition", "sync", "ttl", "delay", "compression", NULL };
   if (!lua_istable(L, 2)) return sdml_refuse(L, 2, "records: an array of records expected, got %s", sdml_type(L, 2));
   *count = lua_rawlen(L, 2);
   int rc = sdml_options(L, 3, names, take_batch, &(taking){ o, &(gathering){ .now = now }, NULL });
@@ -480,6 +494,7 @@ void sdml_push_batch_function(lua_State *L, lua_CFunction f, bool with_partition
   lua_pushliteral(L, "timestamp");
   lua_pushliteral(L, "headers");
   lua_pushliteral(L, "ttl");
+  lua_pushliteral(L, "delay");
   lua_pushboolean(L, with_partition);
   lua_pushcclosure(L, f, UP_WITH_PARTITION);
 }

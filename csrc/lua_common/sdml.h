@@ -117,6 +117,7 @@ typedef struct sdml_append_options {
   size_t (*size_limit)(void *target, sdm_codec codec);   /* given, or NULL: the most uncompressed bytes that one append to `target` can have */
   void *target;
   int64_t deadline;                       /* by the option ttl, or 0 */
+  int64_t due;                            /* by the option delay, or 0 */
   bool has_ttl;                           /* any record has one */
 } sdml_append_options;
 
@@ -131,6 +132,10 @@ bool sdml_wants_partition(lua_State *L);                                   /* in
 
 /* The deadline by the ttl at `index`, or 0 for none. Raises for a bad one in argument `arg`. */
 int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now);
+/* The same for a delay: when the record is due. */
+int64_t sdml_due_after(lua_State *L, int arg, int index, int64_t now);
+/* core.duration_ms(value) -> milliseconds, which can be 0 | nil, what is wrong */
+int sdml_duration_ms(lua_State *L);
 void sdml_push_deadline(lua_State *L, int64_t deadline);                   /* nil for 0 */
 int sdml_ttl_ms(lua_State *L);                                             /* core.ttl_ms(ttl) -> milliseconds or nil, what is wrong or nil */
 int sdml_deadline_in(lua_State *L);                                        /* core.deadline(headers) -> milliseconds or nil */

@@ -1,4 +1,4 @@
-/* The option ttl, and deadlines in the headers that Lua has read. */
+/* The options ttl and delay, and deadlines in the headers that Lua has read. */
 #include <math.h>
 #include <string.h>
 
@@ -10,17 +10,14 @@
 #define TTL_MAX_MS (SDM_DEADLINE_MAX >> 1)
 enum { DURATION_BYTES_MAX = 100 };
 
-/* Returns NULL, or what is wrong. */
-static const char *parse_ttl(lua_State *L, int index, int64_t *ms) {
+/* Returns NULL, or why it is malformed. Rounds up; -1 stands for NaN and all negative numbers. */
+static const char *parse_amount(lua_State *L, int index, int64_t *ms) {
   static const char EXPECTED[] = "a duration such as \"30m\", or milliseconds, expected";
-  sdm_amount amount = {0};
-  *ms = 0;
-  if (!lua_toboolean(L, index)) return NULL;
+  sdm_amount amount = {-1, NULL};
   if (lua_type(L, index) == LUA_TNUMBER) {
     double n = lua_tonumber(L, index);
-    if (n == HUGE_VAL) return NULL;
     if (n > (double)TTL_MAX_MS) amount.value = INT64_MAX;
-    if (n > 0 && n <= (double)TTL_MAX_MS) amount.value = (int64_t)n + (n > (double)(int64_t)n);
+    if (n >= 0 && n <= (double)TTL_MAX_MS) amount.value = (int64_t)n + (n > (double)(int64_t)n);
   } else {
     size_t size = 0;
     const char *text = lua_type(L, index) == LUA_TSTRING ? lua_tolstring(L, index, &size) : NULL;
@@ -29,18 +26,59 @@ static const char *parse_ttl(lua_State *L, int index, int64_t *ms) {
       return amount.ambiguity ? amount.ambiguity : EXPECTED;
     }
   }
-  if (amount.value <= 0) return "more than 0 expected; false means no deadline";
-  if (amount.value > TTL_MAX_MS) return "too long; false means no deadline";
   *ms = amount.value;
   return NULL;
+}
+
+/* These two return NULL, or what is wrong. */
+static const char *parse_duration(lua_State *L, int index, int64_t *ms) {
+  const char *problem = parse_amount(L, index, ms);
+  if (problem) return problem;
+  return *ms < 0 ? "0 or more expected" : *ms > TTL_MAX_MS ? "too long" : NULL;
+}
+
+static const char *parse_ttl(lua_State *L, int index, int64_t *ms) {
+  int64_t amount = 0;
+  *ms = 0;
+  if (!lua_toboolean(L, index)) return NULL;
+  if (lua_type(L, index) == LUA_TNUMBER && lua_tonumber(L, index) == HUGE_VAL) return NULL;
+  const char *problem = parse_amount(L, index, &amount);
+  if (problem) return problem;
+  if (amount <= 0) return "more than 0 expected; false means no deadline";
+  if (amount > TTL_MAX_MS) return "too long; false means no deadline";
+  *ms = amount;
+  return NULL;
+}
+
+static int64_t time_after(int64_t now, int64_t ms) {
+  if (ms == 0) return 0;
+  return now > SDM_DEADLINE_MAX - ms ? SDM_DEADLINE_MAX : now + ms > 0 ? now + ms : 1;
 }
 
 int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now) {
   int64_t ms;
   const char *problem = parse_ttl(L, index, &ms);
   if (problem) sdml_refuse(L, arg, "ttl: %s", problem);
-  if (ms == 0) return 0;
-  return now > SDM_DEADLINE_MAX - ms ? SDM_DEADLINE_MAX : now + ms > 0 ? now + ms : 1;
+  return time_after(now, ms);
+}
+
+int64_t sdml_due_after(lua_State *L, int arg, int index, int64_t now) {
+  int64_t ms = 0;
+  const char *problem = lua_toboolean(L, index) ? parse_duration(L, index, &ms) : NULL;
+  if (problem) sdml_refuse(L, arg, "delay: %s", problem);
+  return time_after(now, ms);
+}
+
+int sdml_duration_ms(lua_State *L) {
+  int64_t ms = 0;
+  const char *problem = parse_duration(L, 1, &ms);
+  if (!problem) {
+    sdml_pushint(L, ms);
+    return 1;
+  }
+  lua_pushnil(L);
+  lua_pushstring(L, problem);
+  return 2;
 }
 
 int sdml_ttl_ms(lua_State *L) {

@@ -1,6 +1,6 @@
 ---@meta
 -- Annotations (LuaCATS) and reference of what the C module offers; types/report.lua has what maintenance and verification report,
--- types/pending.lua appends that are not waited for. Nothing requires this file.
+-- types/append.lua the options of appends, types/pending.lua appends that are not waited for. Nothing requires this file.
 -- resty/sediment/dict.lua annotates the shared dict.
 --
 -- Common to all methods
@@ -366,15 +366,6 @@ function store:close() end
 ---@class sediment.topic
 local topic = {}
 
----@alias sediment.ttl string|number|false a duration such as "30m", or milliseconds; false: no deadline
-
----@class sediment.append_options
----@field ttl? sediment.ttl tables hide the key after this time
----@field timestamp? integer milliseconds since the epoch; default: the store's clock; -1: none
----@field headers? { [1]: string, [2]: string? }[]|table<string, string|number|(string|number)[]> pairs, or values by name
----@field partition? integer default: by the topic's partitioner; in turn for records without key
----@field sync? boolean survive the loss of power on return
-
 ---Appends a record. On return every process can read it and it survives the death of any process; with sync=true, or after
 ---flush, the loss of power, too.
 ---@param key string|number|nil nil is refused (`invalid_record`) under compact
@@ -396,17 +387,9 @@ function topic:append(key, value, options) end
 ---@return sediment.code? code `busy`: too much is under way, or too many results wait for an on_done; deliver, then try again
 function topic:append_async(key, value, options) end
 
----@class sediment.record
----@field ttl? sediment.ttl
----@field key? string|number
----@field value? string|number
----@field timestamp? integer
----@field headers? { [1]: string, [2]: string? }[]|table<string, string|number|(string|number)[]>
-
 ---Appends records as a batch of their own: all or nothing, one partition.
----@param records sediment.record[]
----@param options? { partition?: integer, sync?: boolean, ttl?: sediment.ttl, compression?: "none"|"gzip"|"snappy"|"lz4"|"zstd" } without
----partition, all keys must belong to the same one
+---@param records sediment.batch_record[]
+---@param options? sediment.batch_options
 ---@return integer? first_offset
 ---@return integer|string last_offset or the message
 ---@return sediment.code? code as append's, and `unsupported`

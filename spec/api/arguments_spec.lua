@@ -96,7 +96,7 @@ describe("arguments", function()
     end)
 
     it("take options by name only", function()
-      raises("bad argument #3 to 'append' %(unknown option 'timstamp'; there are partition, sync, ttl, timestamp, headers%)",
+      raises("bad argument #3 to 'append' %(unknown option 'timstamp'; there are partition, sync, ttl, delay, timestamp, headers%)",
              function() topic:append("k", "v", { timstamp = 1 }) end)
       raises("bad argument #3 to 'append' %(table of options expected, got number%)", function() topic:append("k", "v", 5) end)
       raises("bad argument #3 to 'append' %(option names must be strings", function() topic:append("k", "v", { 5 }) end)
@@ -161,7 +161,7 @@ describe("arguments", function()
 
     it("are refused with the number of the record", function()
       local function batch(second) return function() topic:append_batch { { key = "k" }, second } end end
-      local fields = "; key=, value=, timestamp=, headers=, ttl= expected%)"
+      local fields = "; key=, value=, timestamp=, headers=, ttl=, delay= expected%)"
       raises("bad argument #1 to 'append_batch' %(record 2: unknown field 'vale'" .. fields, batch { vale = 1 })
       raises("record 2: key: string or integer expected, got table", batch { key = {} })
       raises("record 2: timestamp: an integer within 2^53 expected, got 0.5", batch { timestamp = 0.5 })

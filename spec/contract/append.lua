@@ -155,3 +155,50 @@ it("sends a key of a batch where append does, in a topic that has grown by anoth
   end
   assert.is_true(topic:latest(0) < 21)
 end)
+
+it("sets sediment.due with the option delay, in every kind of append", function()
+  local name = contract.fresh()
+  local store = contract.open { clock = function() return T end, transactional_id = name }
+  local topic = assert(store:topic(name, {}))
+  assert(topic:append(nil, nil, { delay = "5m" }))
+  assert(topic:append("k", "v", { delay = 1, sync = true, ttl = 7, headers = { h = 1 } }))
+  assert(topic:append_async(nil, "v", { delay = 2 }):wait())
+  assert(topic:append_batch({
+    { headers = { h = 1 }, value = 1 }, { delay = 4 }, { delay = false }, { delay = 0 },
+  }, { delay = 3 }))
+  assert(store:transaction(function(tx) tx:append(topic, nil, "v", { delay = 5 }) end))
+  local function at(kind, ms) return { "sediment." .. kind, ("%.0f"):format(T + ms) } end
+  local headers, h = {}, { "h", "1" }
+  for i, record in ipairs(support.collect(topic:records())) do headers[i] = record.headers or {} end
+  assert.same({
+    { at("due", 300000) }, { h, at("due", 1), at("expires", 7) }, { at("due", 2) },
+    { h, at("due", 3) }, { at("due", 4) }, {}, {}, { at("due", 5) },
+  }, headers)
+end)
+
+it("sets sediment.due under a scheduler, with sync", function()
+  if not require("hosts.loops").load_luv() then return pending "needs luv" end
+  local topic, _, name = contract.topic()
+  local start = require("sediment").now()
+  local store = contract.open { scheduler = "luv", transactional_id = name }
+  local ok, problem = false, "it has not finished"
+  assert(coroutine.resume(coroutine.create(function()
+    ok, problem = pcall(function()
+      local own, options = assert(store:topic(name)), { delay = "1h", sync = true }
+      assert(own:append(nil, "v", options))
+      assert(own:append_async(nil, "v", options):wait())
+      assert(own:append_batch({ {}, { delay = "2h" } }, options))
+      assert(store:transaction(function(tx) tx:append(own, nil, "v", { delay = "3h" }) end,
+        { sync = true }))
+    end)
+    store:close()
+  end)))
+  require("luv").run()
+  assert(ok, problem)
+  local hours = {}
+  for i, record in ipairs(support.collect(topic:records())) do
+    assert.equal("sediment.due", record.headers[1][1])
+    hours[i] = math.floor((record.headers[1][2] - start) / 3600000)
+  end
+  assert.same({ 1, 1, 1, 2, 3 }, hours)
+end)

@@ -10,8 +10,12 @@ local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.job.transaction"
 
 local UNKNOWN = require("sediment.table.access").UNCOMMITTED
-local BATCH = { compression = "string", partition = "any", sync = "boolean", ttl = "any" }
-local FIELDS = { headers = true, key = true, timestamp = true, ttl = true, value = true }
+local BATCH = {
+  compression = "string", delay = "any", partition = "any", sync = "boolean", ttl = "any",
+}
+local FIELDS = {
+  delay = true, headers = true, key = true, timestamp = true, ttl = true, value = true,
+}
 
 local Topic, Store = {}, { transaction = transaction }
 local TopicClass, StoreClass = proxy("sediment.topic", Topic), proxy("sediment.store", Store)
@@ -76,6 +80,8 @@ function Topic:append_batch(records, options)
     for _, r in ipairs(records) do
       local given = { partition = p, timestamp = r.timestamp, headers = r.headers, ttl = r.ttl }
       if r.ttl == nil and r.value ~= nil then given.ttl = options and options.ttl end
+      given.delay = r.delay
+      if r.delay == nil then given.delay = options and options.delay end
       local done, why, what = self.outbox:append("append_batch", self.target, r.key, r.value, given)
       if not done then return nil, why, what end
     end

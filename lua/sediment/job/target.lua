@@ -172,6 +172,7 @@ function Target:check(method, key, value, options)
   if not done then return nil, message, code end
   size = size_of(key) + size_of(value)
   if options then size = size + size_of(options.headers) + (options.ttl and DEADLINE_BYTES or 0) end
+  if options and options.delay then size = size + DEADLINE_BYTES end -- Its header is no larger.
   if self.is_local or not rejection(self, key, size, options) then return size end
   self:configure()
   message, code = rejection(self, key, size, options)

@@ -41,7 +41,7 @@ local STARVED = "other writers keep changing the transaction's keys, or they kee
 -- A commit compares stored keys, so it would miss a change under another spelling.
 local SPELLINGS = "a transaction cannot use a table whose key_format is connect or registry"
 local OPTIONS = { retries = "count", sync = "boolean" }
-local APPEND = { headers = true, partition = true, timestamp = true, ttl = true }
+local APPEND = { delay = true, headers = true, partition = true, timestamp = true, ttl = true }
 -- These failures may come from values that never existed together.
 local DUE_TO_READS = {
   aborted = true, conflict = true, invalid_record = true, not_found = true, too_large = true,

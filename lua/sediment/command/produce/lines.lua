@@ -29,7 +29,7 @@ local function append_chunk(sink, chunk, from)
   local given = sink.given
   local key, delimiter = given.key, given.key_delimiter
   local lacks_key = not (key or delimiter) and sink.config["cleanup.policy"]:find "compact"
-  if sink.is_local and not (given.header[1] or given.ttl or lacks_key) then
+  if sink.is_local and not (given.header[1] or given.ttl or given.delay or lacks_key) then
     local lines, records, rest, message, code =
       core.append_lines(sink.topic, chunk, given.partition, from, key, delimiter, given.tombstones)
     sink.line, sink.count = sink.line + lines - (rest and 0 or 1), sink.count + records

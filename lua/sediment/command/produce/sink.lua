@@ -55,7 +55,7 @@ function Sink.new(store, topic, given)
     warned = {},
     encode_key = formats.encoder(given.key_format, "key", "invalid_record"),
     encode_value = formats.encoder(given.value_format, "value", "invalid_record"),
-    options = { partition = given.partition },
+    options = { partition = given.partition, delay = given.delay },
   }, Sink)
 end
 

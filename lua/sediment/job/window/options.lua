@@ -15,8 +15,7 @@ local function reject(problem) usage.reject("window", 2, problem) end
 
 local function duration(given, name, least)
   local value = given[name]
-  local is_zero = value == 0 or type(value) == "string" and value:find "^0+ ?m?[smhd]?$"
-  local ms = is_zero and 0 or value ~= nil and core.ttl_ms(value)
+  local ms = core.duration_ms(value)
   if ms and ms >= least and ms <= LONGEST_MS then return ms end
   reject(('%s: a duration from %d ms to ten years expected, such as 60000 or "1m", got %s')
     :format(name, least, check.shown(value)))

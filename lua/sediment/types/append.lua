@@ -1,0 +1,36 @@
+---@meta
+-- The records and options of appends.
+
+--- A duration such as "30m", or milliseconds; false means no deadline.
+---@alias sediment.ttl string|number|false
+
+--- A duration such as "5m", or milliseconds; 0 and false mean no delay.
+---@alias sediment.delay string|number|false
+
+--- Pairs, or values by name.
+---@alias sediment.given_headers
+---| { [1]: string, [2]: string? }[]
+---| table<string, string|number|(string|number)[]>
+
+---@class sediment.append_options
+---@field ttl? sediment.ttl tables hide the key after this time
+---@field delay? sediment.delay a queue delivers the record only after this time
+---@field timestamp? integer milliseconds since the epoch; default: the store's clock; -1: none
+---@field headers? sediment.given_headers
+---@field partition? integer default: by the topic's partitioner; in turn for records without a key
+---@field sync? boolean wait until the record is durable
+
+---@class sediment.batch_record
+---@field ttl? sediment.ttl
+---@field delay? sediment.delay
+---@field key? string|number
+---@field value? string|number
+---@field timestamp? integer
+---@field headers? sediment.given_headers
+
+---@class sediment.batch_options
+---@field partition? integer without it, all keys must map to the same one
+---@field sync? boolean
+---@field ttl? sediment.ttl for each record that has none of its own
+---@field delay? sediment.delay likewise
+---@field compression? "none"|"gzip"|"snappy"|"lz4"|"zstd"
