@@ -7,8 +7,8 @@ local root = (arg[1] or ".") .. "/lua"
 -- Layers of the same rank do not use each other.
 local RANK = {
   base = 1, scheduler = 2, serde = 2, registry = 3, changelog = 4, format = 5, table = 6,
-  consumer = 7, transaction = 8, ["local"] = 9, kafka = 9, admin = 10, job = 11, api = 12,
-  mirror = 13, command = 14, resty = 15,
+  consumer = 7, transaction = 8, ["local"] = 9, kafka = 9, queue = 10, admin = 11, job = 12,
+  api = 13, mirror = 14, command = 15, resty = 16,
 }
 -- Public modules whose names do not show their layer.
 local PLACED = {

@@ -57,7 +57,7 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
         luajit/log/compiled_spec | luajit/log/append_async_spec | luajit/transaction/* | \
         luajit/table/table_spec | luajit/table/direct_spec | luajit/table/shared_spec | \
         luajit/table/ordered_spec | luajit/table/expiry_spec | luajit/store/fork_spec | \
-        luajit/serde/* | luajit/table/json_read_spec | \
+        luajit/queue/* | luajit/serde/* | luajit/table/json_read_spec | \
         luajit/store/handover_spec | luajit/recovery/file_size_limit_spec) suite=quick ;;
     *) suite=full ;;
     esac
@@ -84,8 +84,8 @@ slow_cases() {
 
 # What exercises the interpreter. The rest tests the C core, nginx or the project's own files.
 portable_specs() {
-    for feature in api command consumer dict job log mirror registry rules serde store table \
-        transaction; do
+    for feature in api command consumer dict job log mirror queue registry rules serde store \
+        table transaction; do
         ls spec/$feature/*_spec.lua
     done | grep -vE '/(model|oversize|many_segments|shared_build|handover|copy_source|memory)_spec'
     ls spec/cleaner/policy*_spec.lua spec/cleaner/erase_spec.lua spec/cleaner/explain_spec.lua \
@@ -159,7 +159,7 @@ specs tsan tsan spec/api/agents_spec.lua spec/tiering/lifecycle_spec.lua \
 c_tests asan asan
 # The other directories run the binding in child processes, which have no sanitizer.
 for feature in log recovery cleaner interop store table transaction mirror consumer api tiering s3 \
-    registry serde; do
+    registry serde queue; do
     specs asan asan spec/$feature/*_spec.lua
 done
 if command -v musl-gcc > /dev/null; then

@@ -162,6 +162,41 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.group }} of {{ $labels.topic }} has new dead letters"
 
+      - alert: SedimentQueueBacklog
+        expr: sediment_queue_backlog > 10000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.group }} of {{ $labels.topic }} has a large backlog"
+
+      - alert: SedimentQueueOld
+        expr: sediment_queue_oldest_age_seconds > 15 * 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.group }} of {{ $labels.topic }} has an old unfinished record"
+
+      - alert: SedimentQueueDeadLetters
+        expr: sediment_queue_dead_letters > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.group }} of {{ $labels.topic }} has dead letters"
+
+      - alert: SedimentQueueLoss
+        expr: >
+          increase(sediment_queue_lost_records_total[1h]) > 0
+          or increase(sediment_queue_resets_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Queue {{ $labels.group }} of {{ $labels.topic }} may have lost records"
+
+      - alert: SedimentQueueUnreadable
+        expr: sediment_queue_unreadable == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The state of queue {{ $labels.group }} of {{ $labels.topic }} cannot be read"
+
       - alert: SedimentJobFailed
         expr: sediment_job_failed == 1
         for: 1m

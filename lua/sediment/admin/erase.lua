@@ -5,6 +5,7 @@ local check = require "sediment.base.check"
 local checkpoints = require "sediment.admin.checkpoints"
 local core = require "sediment.core"
 local files = require "sediment.admin.files"
+local queues = require "sediment.admin.queues"
 local retention_groups = require "sediment.base.retention_groups"
 local units = require "sediment.admin.units"
 
@@ -320,6 +321,7 @@ function erase.topic(topic, keys, options)
   end
   must(core.purge(topic))
   checkpoints.erase(job, next(present) ~= nil)
+  queues.erase(job, others)
   for _, directory in ipairs(files.directories(job.store)) do
     if directory.topic ~= job.name then
       if step(may_hold_copies, directory) then others[directory.topic] = true end

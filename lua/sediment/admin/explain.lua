@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local key_fates = require "sediment.admin.key_fates"
 local keys = require "sediment.admin.keys"
 local loss = require "sediment.admin.loss"
+local queues = require "sediment.admin.queues"
 local reasons = require "sediment.admin.reasons"
 local retention_groups = require "sediment.base.retention_groups"
 local tiering = require "sediment.admin.tiering"
@@ -248,6 +249,8 @@ function explain.topic(topic, given)
     end
   end
   if result.tier then result.tier.warning = reasons.tier(result.tier.role, tier_failure) end
+  local copies = queues.copies(store, context.name, context.key)
+  result.queues = copies[1] and copies or nil
   if options.set then result.loss = loss.total(store, context.name, cuts, context.config) end
   return result
 end

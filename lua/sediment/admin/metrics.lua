@@ -10,6 +10,7 @@ local job_metrics = require "sediment.admin.jobs"
 local job_status = require "sediment.local.job_status"
 local mirrors = require "sediment.admin.mirrors"
 local positions = require "sediment.admin.positions"
+local queues = require "sediment.admin.queues"
 local tiering = require "sediment.admin.tiering"
 local unicode = require "sediment.base.unicode"
 
@@ -164,6 +165,17 @@ local function add_jobs(lines, jobs, groups)
   end
 end
 
+local function add_queues(lines, list)
+  for _, metric in ipairs(list[1] and queues.METRICS or {}) do
+    head(lines, metric[1], metric[2], metric[3])
+    for _, stats in ipairs(list) do
+      local value = metric[4](stats)
+      local labels = ("{group=%s,topic=%s}"):format(quoted(stats.group), quoted(stats.topic))
+      if value then lines[#lines + 1] = ("sediment_%s%s %s"):format(metric[1], labels, number(value)) end
+    end
+  end
+end
+
 local function add_status(lines, status, now)
   gauge(lines, "disk_free_bytes", "Free space on the store's file system.", status.free_bytes)
   gauge(lines, "disk_size_bytes", "Used plus free space on the store's file system.", status.total_bytes)
@@ -255,6 +267,7 @@ local function text_of(store, labels)
   add_retention_used(lines, limited)
   add_mirrors(lines, mirrored, now)
   add_jobs(lines, call.must(job_status.all(store)), found)
+  add_queues(lines, queues.stats(store))
   add_status(lines, call.must(core.store_status(store)), now)
   gauge(lines, "topics", "Topics.", topics)
   gauge(lines, "partitions", "Partitions.", #list)

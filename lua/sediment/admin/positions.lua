@@ -5,6 +5,7 @@ local group_status = require "sediment.admin.group_status"
 local job_commit = require "sediment.base.job_commit"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
+local queues = require "sediment.admin.queues"
 local retention_groups = require "sediment.base.retention_groups"
 local tiering = require "sediment.admin.tiering"
 
@@ -190,7 +191,9 @@ function positions.seek(store, group, to, options)
       moves[#moves + 1], commits[name][p] = move, { offset = move.offset, metadata = metadata }
     end
   end
-  if options.dry_run then return moves end
+  if queues.seek(store, group, moves, to == "latest", options.dry_run) or options.dry_run then
+    return moves
+  end
   if call.is_local(store) and offsets.has_permanent(must(offsets.of_group(store, group):all())) then
     offsets.make_permanent(store, group)
   end

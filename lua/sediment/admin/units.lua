@@ -43,4 +43,9 @@ end
 ---@return string
 function units.percent(ratio) return ("%.1f"):format(ratio * 100):gsub("%.0$", "") .. "%" end
 
+--- A duration in whole seconds.
+---@param ms number
+---@return string
+function units.age(ms) return ms < 1000 and "0s" or units.duration(math.floor(ms / 1000) * 1000) end
+
 return units

@@ -31,10 +31,12 @@ local hosted = require "sediment.job.hosted"
 local kv = require "sediment.table.kv"
 local metrics = require "sediment.admin.metrics"
 local new_events = require "sediment.local.events"
+local open_queue = require "sediment.queue"
 local open_table = require "sediment.local.table"
 local partitioning = require "sediment.admin.partitioning"
 local pending = require "sediment.base.pending"
 local policy = require "sediment.admin.policy"
+local queues = require "sediment.admin.queues"
 local remote = require "sediment.local.remote"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.local.transaction"
@@ -86,9 +88,11 @@ return {
   { "store", "job", cost = "short", call = hosted.open_local, opens_topics = true,
     yields = always, takes_handle = true },
   { "store", "window", cost = "short", call = hosted.no_window },
+  { "store", "queue", cost = "short", call = open_queue, opens_topics = true, yields = always,
+    cluster = "mirror the topic into a local store, and queue it there" },
   { "store", "groups", cost = "short", call = groups.names },
   { "store", "group", cost = "short", call = groups.describe },
-  { "store", "delete_group", cost = "short", call = groups.delete },
+  { "store", "delete_group", cost = "short", call = queues.delete_group },
   { "store", "pending", cost = "short", call = async.pending },
   { "store", "deliver", cost = "short", call = async.deliver },
   { "store", "stats", cost = "short" },

@@ -9,6 +9,7 @@ local seek = {}
 
 local PURGED = "warning: tombstones after the new offset were compacted away; "
   .. "a consumer that keeps state may have missed deletions and should discard it"
+local DISCARDED = "the move also discards %s that the queue has taken and not finished"
 local CHECKPOINT = "warning: the group's script resumes from its checkpoint, not from these "
   .. "offsets; move it with `sediment run --from`"
 
@@ -42,9 +43,9 @@ function seek.execute(given)
   return stores.with(given, { readonly = given.dry_run }, function(store)
     local options = { topics = given.topic, partition = given.partition, dry_run = given.dry_run }
     local rows = { { "topic", "partition", "previous", "new", "lag" } }
-    local purged = false
+    local purged, discarded = false, 0
     for i, move in ipairs(positions.seek(store, given.group, given.seek, options)) do
-      purged = purged or move.purge_floor ~= nil
+      purged, discarded = purged or move.purge_floor ~= nil, discarded + (move.discarded or 0)
       if given.json then json.print(move) end
       local previous, p =
         move.previous and text.grouped(move.previous) or "-", text.value(move.partition)
@@ -52,6 +53,9 @@ function seek.execute(given)
     end
     if not given.json then text.print_rows(rows, { false, true, true, true, true }) end
     if purged then text.complain("sediment groups", PURGED) end
+    if discarded > 0 then
+      text.complain("sediment groups", DISCARDED:format(text.count(discarded, "record")))
+    end
     if not given.dry_run and positions.has_checkpoint(store, given.group) then
       text.complain("sediment groups", CHECKPOINT)
     end

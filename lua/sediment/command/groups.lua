@@ -7,6 +7,7 @@ local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 local group_status = require "sediment.admin.group_status"
 local mirrors = require "sediment.admin.mirrors"
+local queues = require "sediment.admin.queues"
 
 local groups = { summary = "List, describe, move or delete consumer groups." }
 
@@ -121,10 +122,15 @@ function groups.execute(given)
     if not given.group then return list(store, given.json) end
     if not given.delete then return describe(store, given.group, given.json) end
     local known = store:group(given.group)
+    local deleted = queues.stats(store, nil, given.group)
     local done, message, code = store:delete_group(given.group)
     if not done then return nil, message, code end
     local commits = known and impact.commits(known.offsets) or "its committed offsets"
     text.complain("sediment groups", ("deleted group '%s' with %s"):format(text.escaped(given.group), commits))
+    for _, queue in ipairs(deleted) do
+      local tasks = queue.error and "its tasks" or text.count(queue.pending + queue.delayed, "unfinished task")
+      text.complain("sediment groups", ("deleted its queue on '%s' with %s; the dead letters are retained"):format(queue.topic, tasks))
+    end
     return 0
   end)
 end

@@ -5,6 +5,8 @@
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local policies = require "sediment.command.policies"
+local queues = require "sediment.admin.queues"
+local retention_groups = require "sediment.base.retention_groups"
 local text = require "sediment.command.text"
 
 local plan = {}
@@ -40,9 +42,19 @@ local function check_known(definition, described)
   return true
 end
 
+-- A queue adds its group to retention.groups, and would lose its backlog without that.
+local function with_queues(names, held)
+  local config = { ["retention.groups"] = names or "" }
+  local list = retention_groups.of(config)
+  for _, queue in ipairs(held) do
+    if not retention_groups.has(config, queue.group) then list[#list + 1] = queue.group end
+  end
+  return table.concat(list, ",")
+end
+
 -- What of a topic differs: { kind = "alter", name=, set = { config = value }, reset = { config, ... }, lines = { text, ... } }; "same" when
 -- nothing does. nil, message, code.
-local function compare(topic, definition, options)
+local function compare(topic, definition, options, held)
   local name, set, lines, back, reset = definition.name, {}, {}, {}, options.reset
   local described, message, code = topic:describe()
   local known
@@ -54,6 +66,7 @@ local function compare(topic, definition, options)
   end
   for _, config in ipairs(sorted(described)) do
     local new, old = definition.config[config], described[config]
+    if config == "retention.groups" and held[1] and (new or reset) then new = with_queues(new, held) end
     if new ~= nil and new ~= old.value then
       set[config] = new
       lines[#lines + 1] = ("~ %s: %s %s (%s) -> %s"):format(name, config, text.value(old.value), old.source, text.value(new))
@@ -128,7 +141,7 @@ local function step_of(store, definition, options)
     local fit, why, what = fits(definition, topic)
     if not fit then return nil, why, what end
   end
-  if topic then step, message, code = compare(topic, definition, options)
+  if topic then step, message, code = compare(topic, definition, options, queues.list(store, definition.name))
   elseif code == "unknown_topic" then step = new_topic(definition) end
   if not step then return nil, message, code end
   if options.only_tell and step.kind ~= "make" then return step end

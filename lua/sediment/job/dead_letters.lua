@@ -5,13 +5,13 @@
 -- A letter that is too large would block the job for good. Its error message is shortened first,
 -- then the topic's limits are raised; the record itself is truncated only as a last resort.
 local compose = require "sediment.base.dead_letter"
+local raise_limits = require "sediment.base.size_limits"
 local record_size = require "sediment.base.record_size"
 local unicode = require "sediment.base.unicode"
 
 local dead_letters = {}
 
 local MESSAGE_MAX, FIELD_MAX = 4096, 256
-local MIB, BATCH_MAX = 1024 * 1024, 2147483647
 local RETRIES, RETRY_MS = 10, 200
 
 -- The codes with which a cluster declines a config change; other failures may be transient.
@@ -40,21 +40,11 @@ end
 ---@param letter sediment.dead_letter
 ---@return true? ok, string? message, string? code
 function Queue:grow(letter)
-  -- The margin covers a codec that expands incompressible data.
-  local size = record_size(letter.key, letter.value, letter.headers) * 1.25
-  local needed = math.min(BATCH_MAX, math.ceil(size / MIB) * MIB)
-  local config, why, code = self.topic:config()
-  if not config then return nil, why, code end
-  for _, name in ipairs { "max.message.bytes", "segment.bytes" } do
-    if config[name] < needed then
-      local done
-      done, why, code = self.topic:alter { [name] = needed }
-      if not done then return nil, why, code end
-      self.notify(("raised %s of topic '%s' from %d to %d to fit a dead letter"):format(
-        name, self.name, config[name], needed))
-    end
-  end
-  return true
+  local size = record_size(letter.key, letter.value, letter.headers)
+  return raise_limits(self.topic, size, function(config, old, new)
+    self.notify(("raised %s of topic '%s' from %d to %d to fit a dead letter"):format(
+      config, self.name, old, new))
+  end)
 end
 
 ---@private

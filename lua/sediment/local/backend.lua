@@ -11,6 +11,7 @@ local consumer_options = require "sediment.consumer.options"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
 local offsets = require "sediment.local.offsets"
+local queue_commit = require "sediment.base.queue_commit"
 local remote = require "sediment.local.remote"
 local Poller = require "sediment.scheduler.poller"
 local Scheduler = require "sediment.scheduler"
@@ -24,6 +25,7 @@ Backend.__index = Backend
 local MAX_BYTES = 50 * 1024 * 1024                       -- Kafka's fetch.max.bytes
 local TURN_BYTES, RECORD_BYTES = 48 * 1024, 100           -- the least that a record counts for
 local SLICE, LONE_SLICE = 50, 500                        -- milliseconds between looks for members; for new partitions alone
+local IS_QUEUE = "group '%s' belongs to a queue; use store:queue, or choose another group"
 
 -- Local calls need no deadline.
 function Backend:call(_, _, f, ...) return f(self, ...) end
@@ -400,6 +402,14 @@ local function begin(self)
   return done or code == "fenced" or nil, message, code
 end
 
+-- A queue's commits only follow its cursors, so a consumer would skip its unfinished tasks and let retention delete its backlog.
+local function on_joined(self, members)
+  local all, message, code = self.commits:all()
+  if not all then return nil, message, code end
+  if queue_commit.topics(all)[1] or group.has_subscriber(members, false) then return nil, IS_QUEUE:format(self.group), "exists" end
+  return self.commits:note_empty(false)
+end
+
 -- store:consumer{...}; described in sediment/types.lua.
 local function open(store, options)
   check.store(store, "consumer")
@@ -428,7 +438,7 @@ local function open(store, options)
   local message, code
   self.member, message, code = group.join(store, self.group, given.topics, {
     count_of = function(name) return Share.count_of(self, name) end,
-    joined = function() return self.commits:note_empty(false) end,
+    joined = function(members) return on_joined(self, members) end,
     emptied = function() return self.commits:note_empty(true) end,
   })
   if not self.member then return nil, message, code end

@@ -229,7 +229,7 @@ local function take_part(self, roster)
   if not find(alive, self.id) then
     local done
     done, message, code = join(self, roster, alive)
-    if done then done, message, code = self.hooks.joined() end
+    if done then done, message, code = self.hooks.joined(alive) end
     if not done then return nil, message, code end
   end
   for _, topic in ipairs(self.topics) do counts[topic] = counts[topic] or self.count_of(topic) end
@@ -258,7 +258,7 @@ local function is_current(self)
 end
 
 --- Joins a group as one more member that wants these topics. `hooks`: count_of(topic) tells how many partitions a topic has, 0 when it is
---- missing; joined() and emptied() are called under the group's lock when this one has come, and when it goes and nobody is left, and
+--- missing; joined(members) and emptied() run under the group's lock when this one has come, and when it goes and nobody is left, and
 --- answer true, or nil, message, code.
 function group.join(store, name, topics, hooks)
   local roster, message, code = core.roster(store, name)
@@ -272,6 +272,14 @@ function group.join(store, name, topics, hooks)
   if done then return self end
   roster:close()
   return nil, message, code
+end
+
+--- Whether one of the members is a consumer; with `false`, whether one is a queue's worker, which subscribes to nothing.
+function group.has_subscriber(members, subscribes)
+  for _, m in ipairs(members) do
+    if (m.topics[1] ~= nil) == (subscribes ~= false) then return true end
+  end
+  return false
 end
 
 --- Looks whether anything has changed, and has `assignment`, { topic = { [p] = number } }, tell what is. True if it looked anew, false if

@@ -87,8 +87,8 @@ function groups.describe(store, name)
   return { members = members, offsets = commits }
 end
 
---- store:delete_group(name) -> true
-function groups.delete(store, name)
+--- store:delete_group(name) -> true. `delete_more` is called before the commits are deleted, and fails as this does.
+function groups.delete(store, name, delete_more)
   check.store(store, "delete_group")
   check_name("delete_group", name)
   if #name > NAME_MAX then return groups.not_found(name) end
@@ -101,6 +101,8 @@ function groups.delete(store, name)
     local all, message, code = commits:all()
     if not all then return nil, message, code end
     local removed
+    removed, message, code = delete_more()
+    if not removed then return nil, message, code end
     removed, message, code = core.checkpoint_remove(store, name)
     if not removed then return nil, message, code end
     local had_status

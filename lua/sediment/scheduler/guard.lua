@@ -69,9 +69,9 @@ local function guard_callbacks(options)
   return copy
 end
 
--- The function of a transaction gets a guarded `tx`.
+-- The function of a transaction gets a guarded `tx`. That of queue:work may yield too.
 local function first_argument(name, f)
-  if name ~= "transaction" or type(f) ~= "function" then return target_of(f) end
+  if name ~= "transaction" and name ~= "work" or type(f) ~= "function" then return target_of(f) end
   return function(tx) return resumed(pcall(f, guard_result(name, tx))) end
 end
 

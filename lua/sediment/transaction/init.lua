@@ -31,6 +31,7 @@ local transaction = {}
 ---@class sediment.transaction
 ---@field package attempt sediment.transaction.attempt|false
 ---@field package failure table|false
+---@field package leases table[]|false of the tasks that it acknowledges
 ---@field package calls integer not returned yet; another coroutine may be suspended in one
 local Tx = { __name = "sediment.transaction" }
 Tx.__index = Tx
@@ -40,6 +41,7 @@ local RETRIES, NONE = 1000, {}
 local STARVED = "other writers keep changing the transaction's keys, or they keep expiring"
 -- A commit compares stored keys, so it would miss a change under another spelling.
 local SPELLINGS = "a transaction cannot use a table whose key_format is connect or registry"
+local OTHER_STORE = "a task of this store expected; in an exactly-once job, use queue:ack"
 local OPTIONS = { retries = "count", sync = "boolean" }
 local APPEND = { delay = true, headers = true, partition = true, timestamp = true, ttl = true }
 -- These failures may come from values that never existed together.
@@ -227,6 +229,31 @@ function Tx:commit_offsets(consumer, what)
   return true
 end
 
+--- Finishes a queue's task with the commit. If its lease is lost, the transaction is `fenced`.
+---@param task sediment.task
+---@return true
+function Tx:ack(task)
+  local attempt, lease = attempt_of(self, "ack"), type(task) == "table" and rawget(task, "lease")
+  local kind = getmetatable(lease)
+  if type(kind) ~= "table" or kind.__name ~= "sediment.lease" then
+    usage.reject("ack", 1, "a task expected, got " .. check.shown(task))
+  end
+  lease = lease --[[@as table]]
+  if attempt.life ~= lease.state.life then usage.reject("ack", 1, OTHER_STORE) end
+  if lease.state.table.closed then usage.raise "use after close: the queue is closed" end
+  self.leases = self.leases or {}
+  table.insert(self.leases --[[@as table]], lease)
+  must(self, true)
+  return true
+end
+
+-- This comes after the function, so that a renewal of the lease during it is no conflict.
+local function remove_tasks(tx)
+  for _, lease in ipairs(tx.leases) do
+    if not lease:remove(tx) then must(tx, attempt_of(tx, "ack") and nil, lease.FENCED, "fenced") end
+  end
+end
+
 ---@param method string
 ---@return nil, string, string
 function transaction.unsupported(method)
@@ -278,7 +305,7 @@ function transaction.append_span(tx, ...) transaction.call(tx, "append_span", ..
 ---@param attempt sediment.transaction.attempt
 ---@return sediment.transaction
 function transaction.open(attempt)
-  return setmetatable({ attempt = attempt, failure = false, calls = 0 }, Tx)
+  return setmetatable({ attempt = attempt, failure = false, leases = false, calls = 0 }, Tx)
 end
 
 ---@param tx sediment.transaction
@@ -332,6 +359,10 @@ local function run(begin, store, f, options, left, reads)
   local tx, done, outcome = transaction.open(attempt), false, nil ---@type any, boolean?, any
   local ok, count, results = pack(pcall(f, tx))
   local _ = split_trace()
+  if ok and tx.leases then
+    local is_removed, raised = pcall(remove_tasks, tx)
+    if not is_removed then ok, results = false, { raised } end
+  end
   reads = attempt.reads
   if ok or tx.failure and tx.failure == results[1] then
     done, message, code, outcome = transaction.finish(tx, options.sync)
@@ -339,6 +370,9 @@ local function run(begin, store, f, options, left, reads)
     local is_stale = attempt:is_stale()
     transaction.abort(tx)
     if not is_stale then error(results[1], 0) end
+  end
+  if tx.leases and (done or outcome == "committed") then
+    for _, lease in ipairs(tx.leases) do lease.is_finished = true end
   end
   if done and count == 0 then return true end
   if done then return true, unpack(results, 1, count) end

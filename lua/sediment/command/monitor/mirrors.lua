@@ -16,7 +16,7 @@ local function state_of(mirror, now)
   return is_overdue and "stalled" or mirror.state
 end
 
-local function age(ms) return ms < 1000 and "0s" or units.duration(math.floor(ms / 1000) * 1000) end
+local age = units.age
 
 local function add_problems(list, mirror, now)
   local function add(format, ...)

@@ -1,6 +1,7 @@
 -- The page of `sediment report`. It has no scripts; long lists are folded into <details>.
 local html = require "sediment.command.monitor.html"
 local mirrors = require "sediment.command.monitor.mirrors"
+local queues = require "sediment.command.monitor.queues"
 local plan_command = require "sediment.command.storage.plan"
 local text = require "sediment.command.text"
 local timeline = require "sediment.command.monitor.timeline"
@@ -206,6 +207,7 @@ function page.render(path, plan)
   local write, parts = html.writer()
   local alerts, risks, rows = alerts_of(plan), plan_command.risks(plan.groups_at_risk), 0
   mirrors.add_problems(risks, plan)
+  queues.add_problems(risks, plan)
   local function rank(t) return t.topic:find "^__" and -1 or t.actual or 0 end
   table.sort(plan.topics, function(a, b)
     if rank(a) == rank(b) then return a.topic < b.topic end
@@ -231,6 +233,7 @@ function page.render(path, plan)
     write "</section>"
   end
   mirrors.write(write, plan)
+  queues.write(write, plan)
   write_disk(write, plan)
   if plan.tier then write_tier(write, plan) end
   write '<p class="legend"><small>Segments by partition and record time:'

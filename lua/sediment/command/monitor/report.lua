@@ -7,14 +7,15 @@ local group_status = require "sediment.admin.group_status"
 local meter = require "sediment.command.meter"
 local mirrors = require "sediment.admin.mirrors"
 local page = require "sediment.command.monitor.page"
+local queues = require "sediment.admin.queues"
 local stores = require "sediment.command.stores"
 
 local report = { summary = "Write an HTML report of the store." }
 
 report.description = [[
 Writes one self-contained page with each partition's segments on a time axis, the retention
-boundary, consumer positions, mirrors, disk use against the plan, and the explanations. It contains
-no keys or values.]]
+boundary, consumer positions, mirrors, queues, disk use against the plan, and the explanations. It
+contains no keys or values.]]
 
 local must = call.must
 
@@ -60,7 +61,7 @@ local function gather(store, advance)
   local plan, positions = capacity.plan(store)
   plan.now, plan.groups_at_risk = core.now(store), without_internal_groups(plan.groups_at_risk)
   local groups = must(group_status.all(store))
-  plan.mirrors = {}
+  plan.mirrors, plan.queues = {}, queues.stats(store)
   for i, t in ipairs(plan.topics) do
     local topic = must(store:topic(t.topic))
     local function on_progress(done, total) advance(i - 1 + done / total, #plan.topics) end

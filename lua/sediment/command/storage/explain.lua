@@ -17,6 +17,8 @@ will be removed if nothing more is appended, and the setting that would change t
 nothing. On a cluster, only --set retention.ms is supported.]]
 
 local must = call.must
+local QUEUE = "The queue of group '%s' has copies of %s in topic '%s'. A copy stays there "
+  .. "until its task is finished and that topic is compacted."
 local TIERS = { ["local"] = "local", both = "local and remote", remote = "remote" }
 
 ---@param command table
@@ -100,6 +102,10 @@ local function show(result, key)
       key and ("There are no records with the key '%s'."):format(text.escaped(key))
         or "There are no records."
     )
+  end
+  for _, queue in ipairs(result.queues or {}) do
+    local count = text.count(queue.records, "unfinished record")
+    print_wrapped("Note:", QUEUE:format(queue.group, count, queue.state_topic))
   end
   if any and result.maintenance.warning then print_wrapped("Note:", result.maintenance.warning) end
   if result.tier and result.tier.warning then print_wrapped("Note:", result.tier.warning) end

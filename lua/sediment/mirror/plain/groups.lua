@@ -2,8 +2,11 @@
 local compare = require "sediment.mirror.plain.compare"
 local numbers = require "sediment.base.numbers"
 local group_status = require "sediment.admin.group_status"
+local queues = require "sediment.admin.queues"
 
 local groups = {}
+
+local HAS_TASKS = "group '%s' is a queue with unfinished tasks, which its offsets have passed: finish them, or use backup"
 
 local function without_members(store, name, where)
   local known, message, code = group_status.of(store, name)
@@ -31,6 +34,9 @@ function groups.to_carry(names, source)
   if not found then return nil, message, code end
   for _, name in ipairs(names) do
     if not next(found[name]) then return nil, ("group '%s' has no committed offsets for '%s'"):format(name, source.name), "not_found" end
+    local stats = queues.stats(source.store, source.name, name)[1]
+    if stats and (stats.error or stats.pending + stats.delayed > 0) then return nil, HAS_TASKS:format(name), "busy" end
+    for _, commit in pairs(stats and found[name] or {}) do commit.metadata = nil end       -- A queue in the target starts from these.
   end
   return found
 end

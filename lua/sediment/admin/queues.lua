@@ -1,0 +1,207 @@
+-- The queues of a local store, for monitoring and for the commands that affect them.
+-- Failures are raised as error objects.
+local Scheduler = require "sediment.scheduler"
+local State = require "sediment.queue.state"
+local call = require "sediment.admin.call"
+local check = require "sediment.base.check"
+local dead_letters = require "sediment.queue.dead_letters"
+local groups = require "sediment.local.groups"
+local layout = require "sediment.queue.layout"
+local membership = require "sediment.local.group"
+local offsets = require "sediment.local.offsets"
+local queue_commit = require "sediment.base.queue_commit"
+local queue_group = require "sediment.queue.group"
+local repairs = require "sediment.queue.repairs"
+local stats_of = require "sediment.queue.stats"
+
+local queues = {}
+
+local must = call.must
+
+local HAS_WORKERS = "group '%s' has active members; stop them first"
+
+local function seconds(ms) return ms and ms / 1000 end
+local function field(name) return function(stats) return stats[name] end end
+
+--- Each is { name, type, help, function(stats) that returns the value or nil }.
+queues.METRICS = {
+  { "queue_backlog", "gauge", "Offsets that no worker has reached.", field "backlog" },
+  { "queue_leased_tasks", "gauge", "Tasks that a worker has.", field "leased" },
+  { "queue_waiting_tasks", "gauge", "Tasks that await a retry.", field "waiting" },
+  { "queue_delayed_records", "gauge", "Records that await their delay.", field "delayed" },
+  { "queue_oldest_age_seconds", "gauge", "How long the oldest unfinished record has been ready.",
+    function(stats) return seconds(stats.oldest_ms) end },
+  { "queue_dead_letters", "gauge", "Dead letters that were not offered again or deleted.",
+    field "dead_letters" },
+  { "queue_dead_letters_total", "counter", "Records that became dead letters.",
+    field "dead_letters_total" },
+  { "queue_expired_records_total", "counter", "Records whose ttl passed before they were finished.",
+    field "expired" },
+  { "queue_lost_records_total", "counter", "Offsets that were deleted before they were finished.",
+    field "lost" },
+  { "queue_resets_total", "counter", "Times that its topic or state was recreated or truncated.",
+    field "resets" },
+  { "queue_unreadable", "gauge", "1 if the queue's state is missing or cannot be read.",
+    function(stats) return stats.error and 1 or 0 end },
+}
+
+--- The store's queues, sorted. That of a deleted topic is listed until its commits expire.
+---@param store any
+---@param topic? string only those on this topic
+---@param group? string only those of this group
+---@return { topic: string, group: string }[]
+function queues.list(store, topic, group)
+  local list, all = {}, call.is_local(store) and must(offsets.all(store, group)) or {}
+  for _, name in ipairs(call.sorted_keys(all)) do
+    for _, its_topic in ipairs(queue_commit.topics(all[name].topics)) do
+      local queue = { topic = its_topic, group = name }
+      if not topic or its_topic == topic then list[#list + 1] = queue end
+    end
+  end
+  return list
+end
+
+-- Calls `f(state, identity)`, and returns its result, or nil, message, code.
+local function with_state(store, queue, f)
+  local state, message, code =
+    check.catch(State.open, store, queue.topic, queue.group, Scheduler.blocking)
+  if not state then return nil, message, code end
+  local result
+  result, message, code = check.catch(function()
+    local identity = state:identity(state.table:get(layout.IDENTITY))
+    if not identity then call.fail("unknown_topic", "topic '%s' is empty", state.name) end
+    return f(state, identity)
+  end)
+  state:close()
+  return result, message, code
+end
+
+-- A queue whose state was deleted has nothing to change.
+local function unless_missing(result, message, code)
+  if code == "unknown_topic" or code == "exists" then return nil end
+  return must(result, message, code)
+end
+
+--- As queue:stats. A queue whose state cannot be read has only `topic`, `group` and `error`.
+---@param store any
+---@param topic? string
+---@param group? string
+---@return table[]
+function queues.stats(store, topic, group)
+  local list = queues.list(store, topic, group)
+  for i, queue in ipairs(list) do
+    local stats, message = with_state(store, queue, stats_of)
+    list[i] = stats or check.copy_with(queue, "error", message)
+  end
+  return list
+end
+
+---@param store any
+---@param queue { topic: string, group: string }
+---@return table counts `retried` and `too_large`
+function queues.retry_dead(store, queue)
+  return must(with_state(store, queue, function(state, identity)
+    local retried, too_large = dead_letters.retry(state, identity.dead_letter)
+    must(state.table.topic:flush())
+    return { retried = retried, too_large = too_large }
+  end))
+end
+
+--- How many unfinished records each queue on a topic holds copies of, which retention and
+--- compaction do not remove.
+---@param store any
+---@param topic string
+---@param key? string only the records with this key
+---@return { group: string, state_topic: string, records: integer }[]
+function queues.copies(store, topic, key)
+  local list = {}
+  for _, queue in ipairs(queues.list(store, topic)) do
+    list[#list + 1] = unless_missing(with_state(store, queue, function(state)
+      local found = { group = queue.group, state_topic = state.name, records = 0 }
+      repairs.each_task(state, function(_, records)
+        for _, record in ipairs(records) do
+          if not key or record.key == key then found.records = found.records + 1 end
+        end
+      end)
+      return found
+    end))
+  end
+  return list
+end
+
+--- Removes erased keys from the tasks, so that no worker gets their values again. The log of a
+--- state keeps its copies until it is compacted, so the report names it.
+---@param job sediment.erasure_job
+---@param other_topics table<string, true>
+function queues.erase(job, other_topics)
+  local function is_erased(record) return record.value and job.keys[record.key] end
+  for _, queue in ipairs(queues.list(job.store, job.name)) do
+    unless_missing(with_state(job.store, queue, function(state)
+      local counts = repairs.remove(state, is_erased, true)
+      for _, p in ipairs(call.sorted_keys(counts)) do
+        job.report.lost = job.report.lost or {}
+        table.insert(job.report.lost,
+          { group = queue.group, topic = job.name, partition = p, records = counts[p] })
+      end
+      other_topics[state.name] = true
+      return must(state.table.topic:flush())
+    end))
+  end
+end
+
+--- Performs the moves of `groups --seek`, and returns false if the group has no queue.
+---@param store any
+---@param group string
+---@param moves table[]
+---@param is_latest boolean
+---@param is_dry_run? boolean
+---@return boolean
+function queues.seek(store, group, moves, is_latest, is_dry_run)
+  local list, by_topic = queues.list(store, nil, group), {}
+  if not list[1] then return false end
+  for _, queue in ipairs(list) do by_topic[queue.topic] = {} end
+  for _, move in ipairs(moves) do
+    if not by_topic[move.topic] then
+      call.fail("not_found", "group '%s' has queues, but none on topic '%s'", group, move.topic)
+    end
+    table.insert(by_topic[move.topic], move)
+  end
+  local function move_all(members)
+    if members > 0 then return nil, HAS_WORKERS:format(group), "busy" end
+    for _, queue in ipairs(list) do
+      local its = by_topic[queue.topic]
+      if its[1] then
+        must(with_state(store, queue, function(state)
+          repairs.seek(state, its, is_latest, is_dry_run)
+          return true
+        end))
+      end
+    end
+    return true
+  end
+  if is_dry_run then move_all(0) else must(membership.alone(store, group, move_all)) end
+  return true
+end
+
+-- Without the queue, a hold that it has added would keep every record of the topic.
+local function delete_queues(store, group)
+  for _, queue in ipairs(queues.list(store, nil, group)) do
+    local name = unless_missing(with_state(store, queue, function(state, identity)
+      local topic = identity.owns_hold and store:topic(queue.topic)
+      if topic then queue_group.set_hold(store, topic, group, false) end
+      return state.name
+    end))
+    if name then must(store:delete_topic(name)) end
+  end
+  return true
+end
+
+--- store:delete_group, which also deletes the state of the group's queues.
+---@param store any
+---@param group string
+---@return true?, string?, string?
+function queues.delete_group(store, group)
+  return groups.delete(store, group, function() return check.catch(delete_queues, store, group) end)
+end
+
+return queues

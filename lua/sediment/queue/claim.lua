@@ -1,0 +1,137 @@
+-- Chooses and leases the records of one task: due retries first, then delayed records that are due,
+-- then new ones. Failures are raised as error objects.
+local backlog = require "sediment.queue.backlog"
+local dead_letters = require "sediment.queue.dead_letters"
+local layout = require "sediment.queue.layout"
+
+local LEASE_EXPIRED = "the lease of attempt %d expired; its worker has crashed or was too slow"
+local ENTRY_BYTES = 100 -- Each entry also costs its key.
+-- After two crashes, or before the last attempt, a task is run alone if the caller asks for that.
+local SUSPECT_ATTEMPT = 3
+
+---@class sediment.queue.claim
+---@field options sediment.queue.options
+---@field max integer
+---@field records table[]
+---@field attempt integer
+---@field is_suspect boolean it may have crashed its last worker, and nothing joins it
+---@field has_more boolean the transaction was full, so another may find records
+---@field is_blocked boolean it takes no new records now, so appends do not matter
+---@field due number when a task or a delayed record can next be taken
+---@field message? string why a partition cannot be read
+---@field code? string
+---@field token? string the key of the lease
+---@field deadline? integer
+
+---@class sediment.queue.request
+---@field max integer
+---@field patience_ms number how long a suspect task is left for a worker that is idle
+
+local function size_at(claim, attempt, max)
+  return attempt >= claim.options.attempts and 1 or max
+end
+
+-- The records that do not fit stay due, in tasks that will.
+local function adopt(edit, claim, key, records, due, attempts, kind)
+  local live = {}
+  edit:delete(key)
+  for _, record in ipairs(records) do
+    if not edit:drops_expired(record) then live[#live + 1] = record end
+  end
+  local size = claim.max
+  table.move(live, 1, math.min(size, #live), #claim.records + 1, claim.records)
+  for first = size + 1, #live, size do
+    local rest = table.move(live, first, math.min(#live, first + size - 1), 1, {})
+    edit:put_task(due, math.min(attempts, claim.options.attempts - 1), kind, rest[1].offset,
+      layout.encode_task(rest, edit.now))
+  end
+end
+
+-- Returns false if the claim takes no more entries.
+local function take_entry(edit, claim, request, key, due, text)
+  local options, attempts, kind = claim.options, layout.attempts_of(key)
+  local records = layout.decode_task(text, edit.state.topic_name)
+  local has_crashed = kind == layout.LEASED
+  local is_dead = has_crashed and attempts >= options.attempts and not records[2]
+  local is_suspect = has_crashed and not is_dead
+    and attempts + 1 >= math.min(SUSPECT_ATTEMPT, options.attempts)
+  local joins = attempts + 1 == claim.attempt and #claim.records + #records <= claim.max
+  if claim.records[1] and not is_dead and (is_suspect or not joins) then return false end
+  if is_suspect and edit.now < due + request.patience_ms then
+    claim.due, claim.is_blocked = due + request.patience_ms, true
+    return false
+  end
+  claim.has_more = not edit:admits(#text + ENTRY_BYTES * #records)
+  if claim.has_more then return false end
+  if is_dead then
+    edit:delete(key)
+    dead_letters.add(edit, options.dead_letter, records, LEASE_EXPIRED:format(attempts))
+    return true
+  end
+  claim.attempt, claim.max = attempts + 1, size_at(claim, attempts + 1, request.max)
+  adopt(edit, claim, key, records, due, attempts, kind)
+  claim.is_suspect = is_suspect and claim.records[1] ~= nil
+  return not claim.is_suspect and #claim.records < claim.max
+end
+
+local function take_due(edit, claim, request, prefix)
+  local due = layout.due_of(prefix, (edit.table:ceiling(prefix))) or math.huge
+  if due <= edit.now then
+    local next_key = edit:keys(prefix)
+    repeat
+      local key = next_key()
+      due = layout.due_of(prefix, key) or math.huge
+      local text = due <= edit.now and edit.tx:get(edit.table, key)
+      if text and not take_entry(edit, claim, request, key, due, text) then return end
+    until due > edit.now
+  end
+  claim.due = math.min(claim.due, due)
+end
+
+-- While a destination is down, this keeps the backlog from using up its attempts.
+local function is_full(edit, claim, counts)
+  local readers = edit.state.readers
+  local room = claim.options.max_pending - (edit.table:count() - counts.others - counts.delayed)
+  -- Near the limit, the takes from different partitions must conflict too.
+  if room > 0 and room < #readers and readers[2] then
+    for _, reader in ipairs(readers) do edit.tx:get(edit.table, reader.key) end
+  end
+  return room <= 0
+end
+
+local function take_new(edit, claim, request, counts)
+  local state = edit.state
+  claim.attempt, claim.max = 1, size_at(claim, 1, request.max)
+  if counts.delayed > 0 then take_due(edit, claim, request, layout.DELAYED) end
+  local readers = state.readers
+  state.turn = state.turn + 1
+  for i = 1, #readers do
+    if claim.has_more or #claim.records >= claim.max then return end
+    backlog.take(edit, claim, readers[(state.turn + i) % #readers + 1])
+  end
+end
+
+---@param edit sediment.queue.edit
+---@param options sediment.queue.options
+---@param request sediment.queue.request
+---@return sediment.queue.claim
+return function(edit, options, request)
+  local records, counts = {}, edit:read_counts()
+  local claim = {
+    options = options, max = request.max, records = records, attempt = 1, is_suspect = false,
+    has_more = false, is_blocked = false, due = math.huge, token = nil, deadline = nil,
+  }
+  take_due(edit, claim, request, layout.TASKS)
+  if not (records[1] or claim.has_more or claim.is_blocked) then
+    claim.is_blocked = is_full(edit, claim, counts)
+    if not claim.is_blocked then take_new(edit, claim, request, counts) end
+  end
+  if records[1] then
+    claim.deadline = edit.now + options.lease_ms
+    claim.token = edit:put_task(claim.deadline, claim.attempt, layout.LEASED, records[1].offset,
+      layout.encode_task(records, edit.now))
+  elseif edit.bytes > 0 and not claim.message then
+    claim.has_more = true -- What it has moved changes what is due, and how much is pending.
+  end
+  return claim
+end

@@ -1,0 +1,146 @@
+-- One transaction on a queue's state. Every move of a record is one, so a record is always in one
+-- place: at or after the cursor, in one task, or finished. Failures are raised as error objects.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local layout = require "sediment.queue.layout"
+local range = require "sediment.table.shared.range"
+
+-- The bound of a task, and of what else a transaction moves with it. One record may be larger.
+local MOST_BYTES = 1024 * 1024
+
+---@class sediment.queue.edit
+---@field state sediment.queue.state
+---@field table any
+---@field tx sediment.transaction
+---@field now integer
+---@field bytes integer that it has moved
+---@field counts table<string, integer>|false once they are read
+---@field has_own_counts boolean whether they were copied, to be changed
+---@field warnings string[]|false for the log, after the commit
+local Edit = {}
+Edit.__index = Edit
+
+--- The first call also brings the table up to date.
+---@return table<string, integer>
+function Edit:read_counts()
+  if self.counts then return self.counts --[[@as table]] end
+  local state, text = self.state, self.tx:get(self.table, layout.COUNTS)
+  if text ~= state.counts_text or not state.counts then
+    state.counts, state.counts_text = layout.decode_counts(text), text
+  end
+  self.counts = state.counts
+  return state.counts
+end
+
+---@param name string
+---@param step integer
+function Edit:count(name, step)
+  local counts = self:read_counts()
+  if not self.has_own_counts then counts = check.copy_with(counts, name, counts[name]) end
+  counts[name] = counts[name] + step
+  self.counts, self.has_own_counts = counts, true
+end
+
+---@param format string
+---@param ... any
+function Edit:warn(format, ...)
+  self.warnings = self.warnings or {}
+  table.insert(self.warnings --[[@as table]], format:format(...))
+end
+
+--- Whether it can move this many more bytes, which then count.
+---@param bytes integer
+---@return boolean
+function Edit:admits(bytes)
+  if self.bytes > 0 and self.bytes + bytes > MOST_BYTES then return false end
+  self.bytes = self.bytes + bytes
+  return true
+end
+
+--- Writes or deletes a key that is no task. Those are counted, so that the rest are the tasks.
+---@param key string
+---@param value? string
+function Edit:set(key, value)
+  local step = (value and 1 or 0) - (self.tx:get(self.table, key) and 1 or 0)
+  if step ~= 0 then self:count("others", step) end
+  if value then self.tx:put(self.table, key, value) else self.tx:delete(self.table, key) end
+end
+
+--- Returns the new key, which no task has had before.
+---@param due number
+---@param attempts integer
+---@param kind string
+---@param offset integer
+---@param text string
+---@return string
+function Edit:put_task(due, attempts, kind, offset, text)
+  local key = layout.task_key(layout.TASKS, due, offset, self.state:unique(), attempts, kind)
+  self.tx:put(self.table, key, text)
+  return key
+end
+
+---@param due integer
+---@param record table
+function Edit:put_delayed(due, record)
+  local key =
+    layout.task_key(layout.DELAYED, due, record.offset, self.state:unique(), 0, layout.WAITING)
+  self.tx:put(self.table, key, layout.encode_task({ record }, self.now))
+  self:count("delayed", 1)
+end
+
+--- Deletes a task or a delayed record that it has read.
+---@param key string
+function Edit:delete(key)
+  self.tx:delete(self.table, key)
+  if key:sub(1, 1) == layout.DELAYED then self:count("delayed", -1) end
+end
+
+--- Iterates over the keys with a prefix. They are only hints, so read each with `tx:get`: a checked
+--- range would make all workers conflict.
+---@param prefix string
+---@param after? string
+---@return fun(): string?
+function Edit:keys(prefix, after)
+  return range.keys(self.table, after or prefix, prefix .. "~", false, false)
+end
+
+--- Whether a record's ttl has passed. It is then counted.
+---@param record table
+---@return boolean
+function Edit:drops_expired(record)
+  local deadline = record.headers and core.deadline(record.headers)
+  if not deadline or deadline > self.now then return false end
+  self:count("expired", 1)
+  return true
+end
+
+--- Runs `f(edit, a, b)` as a transaction, and returns true and its result.
+---@param state sediment.queue.state
+---@param f function
+---@return true?, any, string?
+function Edit.run(state, f, a, b)
+  local edit, result
+  local ok, done, message, code, outcome = pcall(state.transaction, state.store, function(tx)
+    if edit then state:give_way() end
+    edit = setmetatable({
+      state = state, table = state.table, tx = tx, now = core.now(state.store), bytes = 0,
+      counts = false, has_own_counts = false, warnings = false,
+    }, Edit)
+    result = f(edit, a, b)
+    if edit.has_own_counts then
+      tx:put(edit.table, layout.COUNTS, layout.encode_counts(edit.counts --[[@as table]]))
+    end
+  end)
+  if not ok and state.table.closed or not ok and state.life.closed then
+    return nil, "the queue was closed", "closed"
+  end
+  if not ok then return check.catch(error, done, 0) end
+  if not (done or outcome == "committed") then return nil, message, code end
+  if not done then state:warn(message) end
+  if edit.warnings then
+    for _, warning in ipairs(edit.warnings) do state:warn(warning) end
+  end
+  return true, result
+end
+
+return Edit

@@ -1,0 +1,103 @@
+-- A queue's consumer group. Its commits follow the cursors, so lag, alerts and retention.groups
+-- work as for a consumer. Failures are raised as error objects.
+local Edit = require "sediment.queue.edit"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local expiry = require "sediment.queue.expiry"
+local layout = require "sediment.queue.layout"
+local membership = require "sediment.local.group"
+local offsets = require "sediment.local.offsets"
+local queue_commit = require "sediment.base.queue_commit"
+local retention_groups = require "sediment.base.retention_groups"
+
+local group = { COMMIT_MS = 1000 }
+
+local must = check.or_throw
+
+-- This group's lock serializes the changes that queues make to retention.groups.
+local CONFIG_LOCK = "sediment queues"
+local HAS_CONSUMERS = "group '%s' has a running consumer; stop it, or choose another group"
+local IS_TAKEN = "group '%s' belongs to a job or a mirror; choose another group"
+local CANNOT_HOLD = "cannot add group '%s' to retention.groups of topic '%s': %s"
+
+--- Joins the group without asking for partitions. Returns the member and the group's commits.
+---@param store any
+---@param name string
+---@return any member, table commits
+function group.join(store, name)
+  local commits
+  local member = must(membership.join(store, name, {}, {
+    count_of = function() return 0 end,
+    emptied = function() return true end,
+    joined = function(members)
+      if membership.has_subscriber(members) then return nil, HAS_CONSUMERS:format(name), "busy" end
+      local message, code
+      commits, message, code = offsets.of_group(store, name):all()
+      for _, partitions in pairs(commits or {}) do
+        local commit = partitions[0] or select(2, next(partitions))
+        local is_queue = commit.metadata == queue_commit.METADATA
+        if not is_queue and (commit.permanent or (commit.metadata or ""):find "^mirror 1") then
+          return nil, IS_TAKEN:format(name), "exists"
+        end
+      end
+      return commits and true, message, code
+    end,
+  }))
+  return member, commits
+end
+
+--- Adds the group to the topic's retention.groups, or removes it. Returns whether that was needed.
+---@param store any
+---@param topic sediment.topic
+---@param name string
+---@param is_wanted boolean
+---@return boolean
+function group.set_hold(store, topic, name, is_wanted)
+  if retention_groups.has(must(topic:config()), name) == is_wanted then return false end
+  must(membership.alone(store, CONFIG_LOCK, function()
+    local names = {}
+    for _, other in ipairs(retention_groups.of(must(topic:config()))) do
+      if other ~= name then names[#names + 1] = other end
+    end
+    if is_wanted then names[#names + 1] = name end
+    if not names[1] then return topic:alter({}, { "retention.groups" }) end
+    local config = { retention_groups = table.concat(names, ",") }
+    local ok, done, message, code = pcall(topic.alter, topic, config)
+    if ok then return done, message, code end
+    return nil, CANNOT_HOLD:format(name, core.topic_name(topic), check.bare(done)), "policy"
+  end))
+  return true
+end
+
+--- Commits the cursors in a transaction, so that no power failure leaves a commit ahead of one.
+---@param edit sediment.queue.edit
+function group.commit_in(edit)
+  local state, tx, list, starts = edit.state, edit.tx, {}, {}
+  for i, reader in ipairs(state.readers) do
+    local p, topic = reader.partition, reader.topic
+    local cursor = layout.decode_cursor(tx:get(edit.table, reader.key), state.id)
+    list[i] = {
+      topic = state.topic_name, topic_id = core.topic_id(topic), partition = p, permanent = true,
+      offset = cursor and cursor.offset or 0, metadata = queue_commit.METADATA,
+    }
+    local start = topic:earliest(p)
+    starts[p] = list[i].offset == topic:latest(p) and start or nil
+  end
+  must(offsets.of_group(state.store, state.group):put(list, function(topic, key, value, p)
+    return tx:append(topic, key, value, { partition = p })
+  end))
+  if edit:read_counts().deadlines > 0 then expiry.forget_deleted(edit, starts) end
+end
+
+--- Commits if a cursor has moved. A commit that is behind only delays retention.
+---@param state sediment.queue.state
+---@return true?, string?, string?
+function group.commit(state)
+  if not (state.has_moved and state.readers[1]) then return true end
+  state.has_moved, state.committed_ms = false, core.now(state.store)
+  local done, message, code = Edit.run(state, group.commit_in)
+  state.has_moved = state.has_moved or not done
+  return done, message, code
+end
+
+return group

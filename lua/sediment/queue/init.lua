@@ -1,0 +1,153 @@
+-- store:queue, which docs/queues.md describes.
+local Scheduler = require "sediment.scheduler"
+local Work = require "sediment.queue.work"
+local check = require "sediment.base.check"
+local lease = require "sediment.queue.lease"
+local open = require "sediment.queue.open"
+local options = require "sediment.queue.options"
+local reason_of = require "sediment.queue.reason"
+local stats_of = require "sediment.queue.stats"
+local take = require "sediment.queue.take"
+local usage = require "sediment.base.usage"
+
+---@class sediment.queue
+---@field package state sediment.queue.state
+---@field package options sediment.queue.options
+---@field package life table
+---@field package works table<sediment.queue.work, true>
+---@field package closed boolean
+local Queue = { __name = "sediment.queue" }
+Queue.__index = Queue
+
+local NO_REASON = "no reason was given"
+local IN_BACKGROUND = "timeout_ms: under a scheduler, work runs until the queue is closed"
+
+function Queue:__tostring()
+  return ("sediment.queue (%s)"):format(self.closed and "closed" or self.state.name)
+end
+
+-- The tasks of `work` can still be finished after the close.
+local function check_open(self, method, is_finishing)
+  check.receiver(self, Queue, method, 3)
+  if self.life.closed then error("use after close: the store is closed", 3) end
+  if self.closed and not (is_finishing and next(self.works)) then
+    error("use after close: the queue is closed", 3)
+  end
+end
+
+local function lease_of(self, method, task)
+  local own = lease.of(task)
+  if not own or own.state.life ~= self.life or own.state.name ~= self.state.name then
+    usage.reject(method, 1, "a task of this queue expected, got " .. check.shown(task))
+  end
+  own = own --[[@as sediment.queue.lease]]
+  own.state = self.state -- The handle that took it may have been closed.
+  return own
+end
+
+--- Leases up to `max` records. Returns just nil if there are none within `timeout_ms`.
+---@param given? { max?: integer, timeout_ms?: number|string }
+---@return sediment.task? task, string? message, sediment.code? code
+function Queue:take(given)
+  check_open(self, "take")
+  local max, timeout_ms = options.take(given)
+  if timeout_ms > 0 then self.state.scheduler:mode("take", "wait", 2) end
+  return take.task(self.state, self.options, { max = max, patience_ms = 0 }, timeout_ms, self)
+end
+
+--- Finishes a task.
+---@param task sediment.task
+---@return true? ok, string? message, sediment.code? code
+function Queue:ack(task)
+  check_open(self, "ack", true)
+  return lease.ack(lease_of(self, "ack", task))
+end
+
+--- Gives a task back for a later attempt, or after the last one rejects it.
+---@param task sediment.task
+---@param given? { delay?: number|string, reason?: any }
+---@return true? ok, string? message, sediment.code? code
+function Queue:retry(task, given)
+  check_open(self, "retry", true)
+  local own, delay_ms, reason = lease_of(self, "retry", task), options.retry(given)
+  return lease.retry(own, delay_ms, reason_of(reason or NO_REASON))
+end
+
+--- Makes a task's records dead letters.
+---@param task sediment.task
+---@param reason? any
+---@return true? ok, string? message, sediment.code? code
+function Queue:reject(task, reason)
+  check_open(self, "reject", true)
+  return lease.reject(lease_of(self, "reject", task), reason_of(reason or NO_REASON))
+end
+
+--- Lets a task's lease end `ms` from now; by default, `lease_ms`.
+---@param task sediment.task
+---@param ms? number|string
+---@return true? ok, string? message, sediment.code? code
+function Queue:extend(task, ms)
+  check_open(self, "extend", true)
+  lease_of(self, "extend", task)
+  return lease.extend(task, options.duration("extend", 2, "ms", ms, 0, self.options.lease_ms))
+end
+
+--- Calls `f` for each task. It is acknowledged if `f` returns, and retried if `f` raises an error.
+---@param f fun(task: sediment.task)
+---@param given? { max?: integer, concurrency?: integer, timeout_ms?: any, shutdown_ms?: any }
+---@return true? ok, string? message, sediment.code? code
+function Queue:work(f, given)
+  check_open(self, "work")
+  if type(f) ~= "function" then usage.reject("work", 1, "function expected, got " .. type(f)) end
+  local checked = options.work(given)
+  if checked.timeout_ms < math.huge and self.state.scheduler ~= Scheduler.blocking then
+    usage.reject("work", 2, IN_BACKGROUND)
+  end
+  return Work.start(self, f, checked)
+end
+
+---@return sediment.queue_stats? stats, string? message, sediment.code? code
+function Queue:stats()
+  check_open(self, "stats", true)
+  return check.catch(stats_of, self.state)
+end
+
+local function stop_work(self)
+  local scheduler, works, patience_ms = self.state.scheduler, {}, 0
+  for work in pairs(self.works) do
+    works[#works + 1], patience_ms = work, math.max(patience_ms, work.shutdown_ms)
+  end
+  scheduler:notify()
+  for _, work in ipairs(works) do
+    work:hand_over()
+    if work:is_inside() then patience_ms = 0 end
+  end
+  if patience_ms == 0 or not scheduler:can_yield() then return end
+  scheduler:await(function(arm) return arm() or not next(self.works) end, patience_ms)
+end
+
+--- Stops `work`, and commits the group's offsets.
+---@return true? ok, string? message, sediment.code? code
+function Queue:close()
+  check.receiver(self, Queue, "close", 2)
+  if self.closed then return true end
+  self.closed = true
+  stop_work(self)
+  return open.release(self.state)
+end
+
+Queue.__close = Queue.close
+
+--- store:queue
+---@param store any
+---@param topic string
+---@param given sediment.queue_options
+---@return sediment.queue?, string?, string?
+return function(store, topic, given)
+  check.store(store, "queue")
+  local checked = options.queue(topic, given)
+  local state, message, code = check.catch(open.acquire, store, topic, checked)
+  if not state then return nil, message, code end
+  local self = { state = state, options = checked, life = state.life, works = {}, closed = false }
+  return (setmetatable(self, Queue))
+end

@@ -1,0 +1,240 @@
+-- The keys and values of a queue's state, which docs/format.md specifies.
+-- A value that cannot be decoded is raised as an error object.
+local core = require "sediment.core"
+local last_header = require "sediment.base.last_header"
+
+local layout = {
+  IDENTITY = "q", COUNTS = "n",
+  TASKS = "m", DELAYED = "w", DEADLINES = "x", -- prefixes
+  LEASED = "l", WAITING = "r",
+  LAST_MS = 9999999999999, -- A time has 13 digits in a key.
+}
+
+local UNREADABLE = "the queue's state is corrupt, or of a later release"
+local COUNTS = { "others", "delayed", "deadlines", "dead", "buried", "expired", "lost", "resets" }
+local concat, format, sub = table.concat, string.format, string.sub
+
+local function require_that(condition)
+  if not condition then error(core.error(UNREADABLE, "corrupt"), 0) end
+end
+
+---@param topic string
+---@param group string
+---@param suffix "state"|"dead"
+---@return string
+function layout.topic_name(topic, group, suffix) return topic .. "." .. group .. "." .. suffix end
+
+-- ---- the identity and the counts ----
+
+---@class sediment.queue.identity
+---@field topic string
+---@field group string
+---@field dead_letter string
+---@field owns_hold boolean the queue has added its group to retention.groups
+
+---@param identity sediment.queue.identity
+---@return string
+function layout.encode_identity(identity)
+  return format("queue 1 %s %s %s %d", identity.topic, identity.group, identity.dead_letter,
+    identity.owns_hold and 1 or 0)
+end
+
+--- Returns nil for any other text.
+---@param text? string
+---@return sediment.queue.identity?
+function layout.decode_identity(text)
+  local topic, group, dead_letter, hold = (text or ""):match "^queue 1 (%S+) (%S+) (%S+) ([01])"
+  return topic and { topic = topic, group = group, dead_letter = dead_letter,
+    owns_hold = hold == "1" }
+end
+
+---@param counts table<string, integer>
+---@return string
+function layout.encode_counts(counts)
+  local words = {}
+  for i, name in ipairs(COUNTS) do words[i] = format("%d", counts[name]) end
+  return concat(words, " ")
+end
+
+---@param text? string
+---@return table<string, integer>
+function layout.decode_counts(text)
+  local counts, next_word = {}, (text or ""):gmatch "%S+"
+  for _, name in ipairs(COUNTS) do
+    counts[name] = tonumber(text and (next_word() or "") or 0)
+    require_that(counts[name])
+  end
+  return counts
+end
+
+-- ---- cursors ----
+
+---@class sediment.queue.cursor
+---@field id string the topic's, in hexadecimal
+---@field offset integer the next that nobody has taken
+---@field cleaned integer the cleaned end when the cursor was placed; earlier gaps are no loss
+---@field doubt integer a tombstone before it may belong to a value that the queue never read
+
+---@param p integer
+---@return string
+function layout.cursor_key(p) return format("c%d", p) end
+
+--- That of the dead letters which have not been offered again.
+---@param p integer
+---@return string
+function layout.dead_cursor_key(p) return format("e%d", p) end
+
+---@param id string
+---@param offset integer
+---@param cleaned integer
+---@param doubt integer
+---@return string
+function layout.encode_cursor(id, offset, cleaned, doubt)
+  return format("%s %d %d %d", id, offset, cleaned, doubt)
+end
+
+--- Returns nil if the cursor is missing, or is for an earlier topic of the same name.
+---@param text? string
+---@param id string
+---@return sediment.queue.cursor?
+function layout.decode_cursor(text, id)
+  if not text then return nil end
+  local its_id, offset, cleaned, doubt = text:match "^(%x+) (%d+) (%-?%d+) (%-?%d+)"
+  require_that(its_id)
+  if its_id ~= id then return nil end
+  return { id = id, offset = tonumber(offset), cleaned = tonumber(cleaned),
+    doubt = tonumber(doubt) }
+end
+
+--- The key under which the deadline of a record's key is remembered.
+---@param record table
+---@return string
+function layout.deadline_key(record)
+  return format("x%d.%s", record.partition, core.digest("", { { key = record.key } }))
+end
+
+-- ---- tasks ----
+
+---@param prefix string
+---@param due number
+---@param offset integer of the first record, which orders the tasks of one millisecond
+---@param unique string
+---@param attempts integer
+---@param kind string
+---@return string
+function layout.task_key(prefix, due, offset, unique, attempts, kind)
+  due = math.max(0, math.min(due, layout.LAST_MS))
+  return (format("%s%013d.%013d.%s.%d%s", prefix, due, offset, unique, attempts, kind))
+end
+
+--- Returns when a key with the prefix is due, and nil for any other key.
+---@param prefix string
+---@param key? string
+---@return integer?
+function layout.due_of(prefix, key)
+  if not key or sub(key, 1, 1) ~= prefix then return nil end
+  local due = tonumber(sub(key, 2, 14))
+  require_that(due)
+  return due --[[@as integer]]
+end
+
+---@param key string
+---@return integer attempts, string kind
+function layout.attempts_of(key)
+  local attempts, kind = key:match "%.(%d+)(%a)$"
+  require_that(attempts)
+  return tonumber(attempts) --[[@as integer]], kind
+end
+
+--- The time of a record's `delay`. A malformed header means none.
+---@param record table
+---@return integer?
+function layout.delay_of(record)
+  local text = record.headers and last_header(record.headers, "sediment.due")
+  local due = text and #text <= 20 and text:find "^%d+$" and tonumber(text)
+  return due and math.floor(math.min(due, layout.LAST_MS)) or nil
+end
+
+--- Since when a record can be offered.
+---@param record table
+---@param now integer
+---@return integer
+function layout.ready_ms(record, now)
+  return layout.delay_of(record) or record.timestamp >= 0 and record.timestamp or now
+end
+
+local function encode_record(record)
+  local key, value, headers = record.key, record.value, record.headers
+  local text = format("%d %d %d %d %d %d ", record.partition, record.offset, record.timestamp,
+    key and #key or -1, value and #value or -1, headers and #headers or 0)
+    .. (key or "") .. (value or "")
+  if not headers then return text end
+  local parts = { text }
+  for i, header in ipairs(headers) do
+    parts[i + 1] = format("%d %d ", #header[1], header[2] and #header[2] or -1)
+      .. header[1] .. (header[2] or "")
+  end
+  return (concat(parts))
+end
+
+--- A task's value, which has a copy of its records.
+---@param records table[]
+---@param now integer
+---@return string
+function layout.encode_task(records, now)
+  local since = layout.ready_ms(records[1], now)
+  if not records[2] then return format("1 %d ", since) .. encode_record(records[1]) end
+  local parts = { "" }
+  for i = 1, #records do
+    parts[i + 1] = encode_record(records[i])
+    since = math.min(since, layout.ready_ms(records[i], now))
+  end
+  parts[1] = format("1 %d ", since)
+  return (concat(parts))
+end
+
+--- Returns since when the task's oldest record is ready, and where the records begin.
+---@param text string
+---@return integer since_ms, integer at
+function layout.task_head(text)
+  local since, at = text:match "^1 (%d+) ()"
+  require_that(since)
+  return tonumber(since) --[[@as integer]], at
+end
+
+local function slice(text, at, size)
+  require_that(at)
+  size = tonumber(size)
+  if size < 0 then return nil, at end
+  require_that(at + size - 1 <= #text)
+  return sub(text, at, at + size - 1), at + size
+end
+
+---@param text string
+---@param topic string
+---@return table[] records as consumer:poll returns them
+function layout.decode_task(text, topic)
+  local records, at = {}, select(2, layout.task_head(text))
+  while at <= #text do
+    local p, offset, timestamp, key_size, value_size, count
+    p, offset, timestamp, key_size, value_size, count, at =
+      text:match("^(%d+) (%d+) (%-?%d+) (%-?%d+) (%-?%d+) (%d+) ()", at)
+    local record = { topic = topic }
+    record.key, at = slice(text, at, key_size)
+    record.value, at = slice(text, at, value_size)
+    record.partition, record.offset = tonumber(p), tonumber(offset)
+    record.timestamp, record.headers = tonumber(timestamp), count ~= "0" and {} or nil
+    for i = 1, tonumber(count) do
+      local header = {}
+      key_size, value_size, at = text:match("^(%d+) (%-?%d+) ()", at)
+      header[1], at = slice(text, at, key_size)
+      header[2], at = slice(text, at, value_size)
+      record.headers[i] = header
+    end
+    records[#records + 1] = record
+  end
+  require_that(records[1])
+  return records
+end
+
+return layout

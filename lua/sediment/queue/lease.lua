@@ -1,0 +1,139 @@
+-- What a worker does with the task that it has taken. The task's key is the token of its lease:
+-- every move changes it, so a worker that finds the key still has the task.
+local Edit = require "sediment.queue.edit"
+local core = require "sediment.core"
+local dead_letters = require "sediment.queue.dead_letters"
+local layout = require "sediment.queue.layout"
+local must = require("sediment.base.check").or_throw
+
+local lease = {}
+
+local FENCED = "the task is finished, or another worker has taken it"
+local LONGEST_BACKOFF_MS, JITTER = 3600 * 1000, 0.2
+
+---@class sediment.task
+---@field records sediment.record[]
+---@field attempt integer counted from 1
+---@field deadline integer when it can be offered again
+---@field lease sediment.queue.lease private
+
+---@class sediment.queue.lease
+---@field state sediment.queue.state
+---@field options sediment.queue.options
+---@field token string
+---@field next_token? string of a renewal that may have committed in another coroutine
+---@field attempts integer what the task has used, if it fails
+---@field partition integer of its first record
+---@field offset integer
+---@field is_suspect boolean
+---@field is_finished? boolean by this worker
+local Lease = { __name = "sediment.lease" }
+Lease.__index = Lease
+
+--- Deletes the task in a transaction, and returns its value; nil if the lease is lost.
+---@param tx sediment.transaction
+---@return string?
+function Lease:remove(tx)
+  local state, token = self.state.table, self.token
+  local text = tx:get(state, token)
+  if not text and self.next_token then
+    token = self.next_token --[[@as string]]
+    text = tx:get(state, token)
+  end
+  if text then tx:delete(state, token) end
+  return text
+end
+
+Lease.FENCED = FENCED
+
+---@param state sediment.queue.state
+---@param claim sediment.queue.claim
+---@return sediment.task
+function lease.new_task(state, claim)
+  local own = setmetatable({
+    state = state, options = claim.options, token = claim.token, attempts = claim.attempt,
+    partition = claim.records[1].partition, offset = claim.records[1].offset,
+    is_suspect = claim.is_suspect, is_finished = false,
+  }, Lease)
+  local records = claim.records
+  return { records = records, attempt = claim.attempt, deadline = claim.deadline, lease = own }
+end
+
+--- Returns the lease of a task, and nil for any other value.
+---@param task any
+---@return sediment.queue.lease?
+function lease.of(task)
+  local own = type(task) == "table" and rawget(task, "lease")
+  return getmetatable(own) == Lease and own or nil
+end
+
+local function remove(edit, own)
+  local text = own:remove(edit.tx)
+  if not text then must(nil, FENCED, "fenced") end
+  return text
+end
+
+local function finish(own, f, argument)
+  local done, message, code = Edit.run(own.state, f, own, argument)
+  if not done then return nil, message, code end
+  own.is_finished = true
+  return true
+end
+
+-- The program may have changed the task's records, so these come from its value.
+local function bury(edit, own, reason)
+  local records = layout.decode_task(remove(edit, own), own.state.topic_name)
+  dead_letters.add(edit, own.options.dead_letter, records, reason)
+end
+
+local function give_back(edit, own, delay_ms)
+  edit:put_task(edit.now + delay_ms, own.attempts, layout.WAITING, own.offset, remove(edit, own))
+end
+
+local function renew(edit, own, ms)
+  local deadline, text = edit.now + ms, remove(edit, own)
+  own.next_token = edit:put_task(deadline, own.attempts, layout.LEASED, own.offset, text)
+  return { token = own.next_token, deadline = deadline }
+end
+
+-- The jitter does not use math.random, whose sequence is the program's.
+local function backoff_ms(first_ms, attempts)
+  local ms = math.min(first_ms * 2 ^ math.min(attempts - 1, 60),
+    math.max(first_ms, LONGEST_BACKOFF_MS))
+  return math.ceil(ms * (1 - JITTER * tonumber(core.random_id():sub(1, 4), 16) / 0xffff))
+end
+
+---@param own sediment.queue.lease
+---@return true?, string?, string?
+function lease.ack(own) return finish(own, remove) end
+
+---@param own sediment.queue.lease
+---@param reason string
+---@return true?, string?, string?
+function lease.reject(own, reason) return finish(own, bury, reason) end
+
+---@param own sediment.queue.lease
+---@param delay_ms? integer instead of the back-off
+---@param reason string
+---@return true?, string?, string?
+function lease.retry(own, delay_ms, reason)
+  if own.attempts >= own.options.attempts then return finish(own, bury, reason) end
+  return finish(own, give_back, delay_ms or backoff_ms(own.options.backoff_ms, own.attempts))
+end
+
+---@param task sediment.task
+---@param ms integer from now
+---@return true?, string?, string?
+function lease.extend(task, ms)
+  local own = task.lease
+  local done, renewed, code = Edit.run(own.state, renew, own, ms)
+  if not done then return nil, renewed, code end
+  own.token, task.deadline = renewed.token, renewed.deadline
+  return true
+end
+
+--- Makes the present attempt not count, from the task's next move on.
+---@param task sediment.task
+function lease.refund(task) task.lease.attempts = task.attempt - 1 end
+
+return lease

@@ -1,0 +1,125 @@
+-- What an operator changes in a queue's state: moving its cursors, and removing erased records.
+-- Failures are raised as error objects.
+local Edit = require "sediment.queue.edit"
+local Reader = require "sediment.queue.reader"
+local core = require "sediment.core"
+local group = require "sediment.queue.group"
+local layout = require "sediment.queue.layout"
+local must = require("sediment.base.check").or_throw
+
+local repairs = {}
+
+local function run(state, f, a, b)
+  local done, result, code = Edit.run(state, f, a, b)
+  must(done, result, code)
+  return result
+end
+
+-- A task keeps its key, so its worker can still finish it.
+local function remove_from(edit, key, is_removed)
+  local text, kept, removed = edit.tx:get(edit.table, key), {}, {}
+  for _, record in ipairs(text and layout.decode_task(text, edit.state.topic_name) or {}) do
+    table.insert(is_removed(record) and removed or kept, record)
+  end
+  if removed[1] and kept[1] then
+    edit.tx:put(edit.table, key, layout.encode_task(kept, edit.now))
+  elseif removed[1] then
+    edit:delete(key)
+  end
+  return removed
+end
+
+--- Calls `visit(key, records)` for each task and delayed record.
+---@param state sediment.queue.state
+---@param visit fun(key: string, records: table[])
+function repairs.each_task(state, visit)
+  must(state.table:update())
+  for _, prefix in ipairs { layout.TASKS, layout.DELAYED } do
+    for key, text in state.table:range { prefix = prefix } do
+      visit(key, layout.decode_task(text, state.topic_name))
+    end
+  end
+end
+
+--- Removes records from the tasks, and returns how many of each partition. Workers may move a task
+--- meanwhile, so it repeats until a pass finds none.
+---@param state sediment.queue.state
+---@param is_removed fun(record: table): any
+---@param is_loss? boolean they count as lost
+---@return table<integer, integer>
+function repairs.remove(state, is_removed, is_loss)
+  local counts = {}
+  local function remove(edit, key)
+    local removed = remove_from(edit, key, is_removed)
+    if is_loss and removed[1] then edit:count("lost", #removed) end
+    return removed
+  end
+  repeat
+    local has_found = false
+    repairs.each_task(state, function(key, records)
+      local has_any = false
+      for _, record in ipairs(records) do has_any = has_any or is_removed(record) end
+      has_found = has_found or has_any
+      for _, record in ipairs(has_any and run(state, remove, key) or {}) do
+        counts[record.partition] = (counts[record.partition] or 0) + 1
+      end
+    end)
+  until not has_found
+  return counts
+end
+
+local function is_in_log(state, record)
+  local reader = Reader.new(state.topic, state.topic_name, record.partition)
+  reader:seek(record.offset, 0)
+  local found = reader:peek(0)
+  reader:close()
+  return found and found.offset == record.offset and found.key == record.key
+    and found.value == record.value
+end
+
+local function place(edit, moves)
+  for _, move in ipairs(moves) do
+    local cleaned = select(4, core.bounds(edit.state.topic, move.partition))
+    edit:set(layout.cursor_key(move.partition),
+      layout.encode_cursor(edit.state.id, move.offset, cleaned or 0, 0))
+  end
+  group.commit_in(edit)
+end
+
+--- Moves cursors, while no worker runs. Sets `previous` in each move, and `discarded`: how many
+--- unfinished records it skips. A move back keeps the tasks whose records it will not read again.
+---@param state sediment.queue.state
+---@param moves table[] with partition and offset
+---@param is_latest boolean
+---@param is_dry_run? boolean
+function repairs.seek(state, moves, is_latest, is_dry_run)
+  local by_partition = {}
+  must(state:refresh())
+  for _, move in ipairs(moves) do
+    local text = state.table:get(layout.cursor_key(move.partition))
+    local cursor = layout.decode_cursor(text, state.id)
+    by_partition[move.partition], move.previous, move.discarded = move, cursor and cursor.offset, 0
+  end
+  local function is_skipped(record)
+    local move = by_partition[record.partition]
+    return move and (is_latest or move.offset > (move.previous or math.huge))
+  end
+  local function is_repeated(record)
+    local move = by_partition[record.partition]
+    return move and record.offset >= move.offset and is_in_log(state, record)
+  end
+  repairs.each_task(state, function(_, records)
+    for _, record in ipairs(records) do
+      local move = is_skipped(record) and by_partition[record.partition]
+      if move then move.discarded = move.discarded + 1 end
+    end
+  end)
+  if is_dry_run then return end
+  -- In this order, an interrupted seek loses nothing unasked, and repeating it completes it.
+  repairs.remove(state, is_skipped)
+  run(state, place, moves)
+  repairs.remove(state, is_repeated)
+  must(state.table.topic:flush())
+end
+
+return repairs

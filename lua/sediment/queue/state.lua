@@ -1,0 +1,135 @@
+-- What the handles of one queue share in a process: its table, its readers and its place in the
+-- group. Failures are raised as error objects.
+local Reader = require "sediment.queue.reader"
+local Scheduler = require "sediment.scheduler"
+local bytes = require "sediment.base.bytes"
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local layout = require "sediment.queue.layout"
+local open_table = require "sediment.local.table"
+local transaction = require "sediment.local.transaction"
+
+local must = check.or_throw
+
+local OTHER = "topic '%s' exists, and is not the state of this queue; choose another group"
+local TURN_MS = 1
+
+---@class sediment.queue.state
+---@field store any
+---@field life table
+---@field scheduler sediment.scheduler
+---@field transaction function
+---@field topic_name string
+---@field group string
+---@field name string of its own topic
+---@field table table the shared table of that topic
+---@field topic? sediment.topic|false false while it is missing
+---@field id string the topic's, in hexadecimal
+---@field readers sediment.queue.reader[]
+---@field config? table<string, any> the topic's
+---@field config_version? number
+---@field has_expiry? boolean
+---@field is_tiered? boolean
+---@field counts? table<string, integer> the last that were decoded
+---@field counts_text? string
+---@field turn integer which partition is read first
+---@field has_moved? boolean a cursor may be ahead of the group's commit
+---@field committed_ms number
+---@field last_checked? string see expiry.lua
+---@field last_warning? string
+---@field member? any
+---@field users integer handles and their background work
+---@field nonce string
+---@field serial integer
+local State = {}
+State.__index = State
+
+--- Opens the state of an existing queue, also in a read-only store.
+---@param store any
+---@param topic string
+---@param group string
+---@param scheduler? sediment.scheduler instead of the store's
+---@return sediment.queue.state
+function State.open(store, topic, group, scheduler)
+  local life, name = core.life(store), layout.topic_name(topic, group, "state")
+  return setmetatable({
+    store = store, life = life, scheduler = Scheduler.of(life), transaction = transaction,
+    topic_name = topic, group = group, name = name, readers = {}, turn = 0, users = 0,
+    table = must(open_table(store, name, { shared = true, ordered = true }, scheduler)),
+    nonce = core.random_id():sub(1, 10), serial = 0, committed_ms = -math.huge,
+  }, State)
+end
+
+--- Checks the value of the identity's key. Returns nil if the state is still empty.
+---@param text? string
+---@return sediment.queue.identity?
+function State:identity(text)
+  local found = layout.decode_identity(text)
+  if found and found.topic == self.topic_name and found.group == self.group then return found end
+  if self.table:count() > 0 then must(nil, OTHER:format(self.name), "exists") end
+end
+
+--- A word that no other key of a task has had.
+---@return string
+function State:unique()
+  self.serial = self.serial + 1
+  return (("%s%x"):format(self.nonce, self.serial))
+end
+
+--- A failure that persists is logged once.
+---@param message string
+function State:warn(message)
+  if message == self.last_warning then return end
+  self.last_warning = message
+  self.scheduler:log(("sediment: queue '%s' of group '%s': %s"):format(self.topic_name, self.group,
+    message))
+end
+
+--- Call after a conflict. All takes write one cursor, so workers are faster in turns than together.
+function State:give_way()
+  if self.scheduler:can_yield() then return self.scheduler:sleep(TURN_MS) end
+  if not self.life.scheduler then core.sleep_ms(TURN_MS) end
+end
+
+local function close_readers(self)
+  for _, reader in ipairs(self.readers) do reader:close() end
+  self.readers = {}
+end
+
+--- Follows a topic that was recreated, has gained partitions or has other configs. Returns whether
+--- the configs may have changed.
+---@return boolean?, string?, string?
+function State:refresh()
+  local count, message, code
+  if self.topic then count, message, code = self.topic:partitions() end
+  if not self.topic or code == "unknown_topic" then
+    close_readers(self)
+    local topic
+    topic, message, code = self.store:topic(self.topic_name)
+    self.topic, self.config_version = topic or false, nil
+    if not topic then return nil, message, code end
+    self.id = bytes.hex(core.topic_id(topic))
+    count, message, code = topic:partitions()
+  end
+  if not count then return nil, message, code end
+  local topic = self.topic --[[@as sediment.topic]]
+  for p = #self.readers, count - 1 do
+    self.readers[p + 1] = Reader.new(topic, self.topic_name, p)
+  end
+  local version = core.config_version(topic)
+  if version == self.config_version then return false end
+  self.config, message, code = topic:config()
+  if not self.config then return nil, message, code end
+  self.has_expiry, self.is_tiered = self.config["key.expiry"], self.config["remote.storage.enable"]
+  self.config_version = version
+  return true
+end
+
+function State:close()
+  if self.life.closed then return end
+  close_readers(self)
+  self.table:close()
+  if self.member then self.member:leave() end
+end
+
+return State

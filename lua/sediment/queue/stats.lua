@@ -1,0 +1,106 @@
+-- queue:stats. It only reads, so a read-only store has it too.
+-- Failures are raised as error objects.
+local Reader = require "sediment.queue.reader"
+local core = require "sediment.core"
+local dead_letters = require "sediment.queue.dead_letters"
+local layout = require "sediment.queue.layout"
+local must = require("sediment.base.check").or_throw
+
+-- Without a worker, delayed records stay in the topic, and may come before an older ready one.
+local MOST_PEEKED = 1000
+
+---@class sediment.queue_stats
+---@field topic string
+---@field group string
+---@field backlog integer offsets that no worker has reached
+---@field pending integer tasks that are leased or waiting
+---@field leased integer
+---@field waiting integer for a retry, also after a lease has expired
+---@field delayed integer records
+---@field oldest_ms integer how long the oldest unfinished record has been ready; 0 without one
+---@field dead_letter string the topic
+---@field dead_letters integer that were not offered again
+---@field dead_letters_total integer
+---@field expired integer records whose ttl had passed
+---@field lost integer offsets that were deleted before they were finished
+---@field resets integer how often the topic or the state was recreated or truncated
+
+-- A record that cannot be read has no age; `take` reports it.
+local function first_ready_ms(state, p, offset, now)
+  local reader, since = Reader.new(state.topic, state.topic_name, p), now
+  reader:seek(offset, 0)
+  for index = 0, MOST_PEEKED - 1 do
+    local record = reader:peek(index)
+    if not record then break end
+    since = math.min(since, layout.ready_ms(record, now))
+    if not layout.delay_of(record) then break end
+  end
+  reader:close()
+  return since
+end
+
+local function add_backlog(stats, state, now)
+  local since = now
+  for _, reader in ipairs(state.readers) do
+    local p, text = reader.partition, state.table:get(reader.key)
+    local cursor = layout.decode_cursor(text, state.id)
+    local start, log_end = must(state.topic:earliest(p)), must(state.topic:latest(p))
+    local offset = cursor and cursor.offset or 0
+    -- A worker may have taken the records that retention has deleted since the cursor was read.
+    if offset < start and must(state.table:update()) and state.table:get(reader.key) == text then
+      stats.lost = stats.lost + start - offset
+    end
+    if p == 0 and (not cursor or offset > log_end) then stats.resets = stats.resets + 1 end
+    offset = math.max(offset, start)
+    if offset < log_end then
+      stats.backlog = stats.backlog + log_end - offset
+      since = math.min(since, first_ready_ms(state, p, offset, now))
+    end
+  end
+  return since
+end
+
+local function add_tasks(stats, state, now)
+  local since = math.min(now, layout.due_of(layout.DELAYED, (state.table:ceiling "w")) or now)
+  for key, text in state.table:range { prefix = layout.TASKS } do
+    local is_leased = select(2, layout.attempts_of(key)) == layout.LEASED
+      and layout.due_of(layout.TASKS, key) > now
+    local name = is_leased and "leased" or "waiting"
+    stats[name], since = stats[name] + 1, math.min(since, (layout.task_head(text)))
+  end
+  stats.pending = stats.leased + stats.waiting
+  return since
+end
+
+-- Letters that were deleted no longer count.
+local function count_dead_letters(state, name, most)
+  local topic, message, code = state.store:topic(name)
+  if code == "unknown_topic" then return 0 end
+  local count = 0
+  for p = 0, must(must(topic, message, code):partitions()) - 1 do
+    local from, to = dead_letters.unread(topic, p, state.table:get(layout.dead_cursor_key(p)))
+    count = count + to - from
+  end
+  return math.min(count, most)
+end
+
+---@param state sediment.queue.state
+---@return sediment.queue_stats
+return function(state)
+  local is_fresh, message, code = state:refresh()
+  if code ~= "unknown_topic" then must(is_fresh, message, code) end
+  if is_fresh then state.config_version = nil end -- The next take must see the change too.
+  must(state.table:update())
+  local identity = state:identity(state.table:get(layout.IDENTITY))
+  local counts, now = layout.decode_counts(state.table:get(layout.COUNTS)), core.now(state.store)
+  local name = identity and identity.dead_letter
+    or layout.topic_name(state.topic_name, state.group, "dead")
+  local stats = {
+    topic = state.topic_name, group = state.group, backlog = 0, leased = 0, waiting = 0,
+    delayed = counts.delayed, dead_letter = name, dead_letters_total = counts.buried,
+    dead_letters = count_dead_letters(state, name, counts.dead), expired = counts.expired,
+    lost = counts.lost, resets = counts.resets,
+  }
+  stats.oldest_ms = now - math.min(add_backlog(stats, state, now), add_tasks(stats, state, now))
+  return stats
+end

@@ -1,0 +1,119 @@
+-- Takes a task, and waits for one.
+local Edit = require "sediment.queue.edit"
+local check = require "sediment.base.check"
+local choose = require "sediment.queue.claim"
+local core = require "sediment.core"
+local group = require "sediment.queue.group"
+local lease = require "sediment.queue.lease"
+local remote = require "sediment.local.remote"
+local waits = require "sediment.local.waits"
+
+local take = {}
+
+-- A wait that blocks notices added partitions and a clock step only when it ends.
+local BLOCKING_MS = 1000
+local HOLD_RESTORED = "added the group to the topic's retention.groups again, so that retention "
+  .. "deletes no record before it is taken"
+
+local function restore_hold(state)
+  local is_restored, message =
+    check.catch(group.set_hold, state.store, state.topic, state.group, true)
+  if is_restored or message then state:warn(message or HOLD_RESTORED) end
+  if message then state.config_version = nil end
+end
+
+local function claim_once(state, options, request)
+  local has_changed, message, code = state:refresh()
+  if has_changed then restore_hold(state) end
+  local done, claim, why = Edit.run(state, choose, options, request)
+  if not done then return nil, claim, why end
+  message, code = message or claim.message, code or claim.code
+  if claim.token then
+    if message and code ~= "would_block" then state:warn(message) end
+  elseif message and not claim.has_more then
+    return nil, message, code
+  end
+  return claim
+end
+
+--- One transaction. Returns a task, or false and what the next try should wait for.
+---@param state sediment.queue.state
+---@param options sediment.queue.options
+---@param request sediment.queue.request
+---@return sediment.task|false|nil, any, string?
+function take.once(state, options, request)
+  -- This comes first, so that it takes nothing from a lease.
+  local since_ms = state.has_moved and math.abs(core.now(state.store) - state.committed_ms) or 0
+  if since_ms >= group.COMMIT_MS then
+    group.commit(state)
+    if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
+  end
+  local claim, message, code = remote.call(state.store, claim_once, state, options, request)
+  if not claim then return nil, message, code end
+  if claim.token then return lease.new_task(state, claim) end
+  return false, claim
+end
+
+--- Where the logs end. Call it before the try that `wait` follows, so that no record is missed.
+---@param state sediment.queue.state
+---@return any[] a list for core.wait_any, which begins with the state's own topic
+function take.ends(state)
+  local own = state.table.topic
+  local list = { own, 0, own:latest(0) or 0 } ---@type any[]
+  for i, reader in ipairs(state.readers) do
+    local p = reader.partition
+    list[3 * i + 1], list[3 * i + 2], list[3 * i + 3] = reader.topic, p, reader.topic:latest(p) or 0
+  end
+  return list
+end
+
+--- Sleeps until another try may find a task. Returns "over" if the scheduler is stopping, or if
+--- `owner` is closed or interrupted. The next try reports any failure.
+---@param state sediment.queue.state
+---@param ends any[]
+---@param claim sediment.queue.claim of the last try
+---@param timeout_ms number
+---@param owner table as for waits.any
+---@return any
+function take.wait(state, ends, claim, timeout_ms, owner)
+  local store, scheduler, topic, count = state.store, state.scheduler, state.topic, #ends / 3 - 1
+  if claim.has_more then
+    if scheduler:can_yield() then scheduler:sleep(1) end
+    return true
+  end
+  local due = claim.due
+  if state.has_moved then due = math.min(due, state.committed_ms + group.COMMIT_MS) end
+  timeout_ms = math.min(timeout_ms, due - core.now(store))
+  if not scheduler:can_yield() then timeout_ms = math.min(timeout_ms, BLOCKING_MS) end
+  if claim.is_blocked then ends = { ends[1], ends[2], ends[3] } end
+  return (waits.any(scheduler, ends, math.max(0, timeout_ms), owner, function()
+    return core.now(store) >= due or topic and topic:partitions() ~= count or false
+  end))
+end
+
+--- Returns a task, or just nil after the timeout.
+---@param state sediment.queue.state
+---@param options sediment.queue.options
+---@param request sediment.queue.request
+---@param timeout_ms number
+---@param owner table
+---@return sediment.task?, string?, string?
+function take.task(state, options, request, timeout_ms, owner)
+  local task, claim, code = take.once(state, options, request)
+  if task then return task end
+  local until_ms, ends = core.monotonic_ms() + timeout_ms, nil
+  while task == false do
+    local left = until_ms - core.monotonic_ms()
+    if left <= 0 and not claim.has_more then return nil end
+    local is_over = (ends or claim.has_more)
+      and take.wait(state, ends or {}, claim, left, owner) == "over"
+    if owner.closed or state.life.closed then return nil, "the queue was closed", "closed" end
+    if is_over then return nil end
+    ends = take.ends(state)
+    task, claim, code = take.once(state, options, request)
+  end
+  if task then return task end
+  return nil, claim, code
+end
+
+return take

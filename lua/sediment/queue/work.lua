@@ -1,0 +1,266 @@
+-- queue:work. Under a scheduler, one coroutine waits for tasks and renews their leases. It starts a
+-- *runner* for each, which takes further tasks while there are any. So idle workers cost nothing,
+-- and in nginx no timer lives long.
+local Scheduler = require "sediment.scheduler"
+local core = require "sediment.core"
+local lease = require "sediment.queue.lease"
+local open = require "sediment.queue.open"
+local reason_of = require "sediment.queue.reason"
+local take = require "sediment.queue.take"
+
+local SLICE_MS, RETRY_MS = 4, 1000
+local LOST_LEASE = "a task has outlasted its lease, and another worker has it; raise lease_ms"
+local NO_BACKGROUND = "work: the scheduler cannot start background work here"
+local FAILED = "attempt %d of %s-%d@%d has failed: %s"
+
+---@class sediment.queue.work
+---@field queue table
+---@field state sediment.queue.state
+---@field options sediment.queue.options
+---@field scheduler sediment.scheduler
+---@field life table
+---@field f fun(task: sediment.task)
+---@field max integer
+---@field concurrency integer
+---@field timeout_ms number without a scheduler
+---@field shutdown_ms integer
+---@field tasks table<sediment.task, any> those that run, each with the caller's identity
+---@field runners integer
+---@field is_alone boolean a task runs that may crash the process, so no other starts
+---@field has_news boolean a runner has ended
+---@field paused_ms number nothing is taken before this, after a failure
+---@field logged_ms number of the last failure of `f` that was logged
+---@field closed boolean
+---@field is_interrupted fun(): any
+local Work = {}
+Work.__index = Work
+
+local function is_over(self)
+  return self.queue.closed or self.life.closed or self.scheduler:stopping()
+end
+
+-- A task that its own function has finished, or that was handed over, is not lost.
+local function check_result(self, task, done, message, code)
+  if code ~= "fenced" then return done, message, code end
+  if not (task.lease.is_finished or is_over(self)) then self.state:warn(LOST_LEASE) end
+  return true
+end
+
+-- Gives the task back without using up its attempt.
+local function release(self, task)
+  self.tasks[task] = nil
+  if self.life.closed then return true end
+  lease.refund(task)
+  return lease.retry(task.lease, 0, "")
+end
+
+-- An outage fails many tasks, so the log gets one a second.
+local function fail(self, task, raised)
+  local own, reason, now = task.lease, reason_of(raised), core.monotonic_ms()
+  if now - self.logged_ms >= RETRY_MS then
+    self.logged_ms = now
+    self.state:warn(FAILED:format(task.attempt, self.state.topic_name, own.partition, own.offset,
+      reason_of(raised, true)))
+  end
+  if self.scheduler ~= Scheduler.blocking and is_over(self) then return release(self, task) end
+  return lease.retry(own, nil, reason)
+end
+
+local function conclude(self, task, ok, raised)
+  if self.life.closed then return true end
+  if not ok then return check_result(self, task, fail(self, task, raised)) end
+  if task.lease.is_finished then return true end
+  return check_result(self, task, lease.ack(task.lease))
+end
+
+local function run_blocking(self)
+  local request = { max = self.max, patience_ms = 0 }
+  while not is_over(self) do
+    local task, message, code =
+      take.task(self.state, self.options, request, self.timeout_ms, self.queue)
+    if not task then return not message or nil, message, code end
+    local done, raised = pcall(self.f, task)
+    -- The standalone interpreter raises this at Ctrl-C.
+    if not done and type(raised) == "string" and raised:find "interrupted!$" then
+      release(self, task)
+      error(raised, 0)
+    end
+    done, message, code = conclude(self, task, done, raised)
+    if not done then return nil, message, code end
+  end
+  return true
+end
+
+-- ---- runners ----
+
+local function pause(self, message)
+  self.state:warn(message)
+  self.paused_ms = core.monotonic_ms() + RETRY_MS
+end
+
+local function identity(scheduler)
+  return scheduler.host.isolate and scheduler.host.request() or coroutine.running()
+end
+
+-- The work is done, so a result that cannot be written, as on a full disk, is written later.
+local function settle(self, task, ok, raised)
+  local done, message = conclude(self, task, ok, raised)
+  while not (done or is_over(self)) do
+    pause(self, message)
+    self.scheduler:await(function(arm) return arm() or is_over(self) end, RETRY_MS)
+    done, message = conclude(self, task, ok, raised)
+  end
+  self.tasks[task] = nil
+end
+
+local function run_tasks(self, runner)
+  local request, scheduler = { max = self.max, patience_ms = math.huge }, self.scheduler
+  local began_ms, me = core.monotonic_ms(), identity(scheduler)
+  local resumed_ms = began_ms
+  while runner.task and not is_over(self) do
+    self.tasks[runner.task] = me
+    settle(self, runner.task, pcall(self.f, runner.task))
+    runner.task = nil
+    if core.monotonic_ms() - resumed_ms >= SLICE_MS / self.runners then
+      scheduler:sleep(1)
+      resumed_ms = core.monotonic_ms()
+    end
+    if is_over(self) or self.is_alone or resumed_ms - began_ms >= Scheduler.RENEW_MS then return end
+    runner.task = take.once(self.state, self.options, request)
+  end
+end
+
+local function end_runner(self)
+  self.runners, self.has_news = self.runners - 1, true
+  self.is_alone = self.is_alone and self.runners > 0
+  self.scheduler:notify()
+end
+
+local function run(runner)
+  local self = runner.work
+  local ok, done, message, code =
+    pcall(self.scheduler.isolate, self.scheduler, function() run_tasks(self, runner) end)
+  if not ok or code == "busy" then pause(self, ok and message or reason_of(done, true)) end
+  if runner.task and code == "script" then
+    pcall(settle, self, runner.task, false, message)
+  elseif runner.task then
+    pcall(release, self, runner.task)
+  end
+  end_runner(self)
+end
+
+local function start_runner(self, task)
+  self.tasks[task], self.runners, self.is_alone = true, self.runners + 1, task.lease.is_suspect
+  if self.scheduler:spawn(run, { work = self, task = task }) then return end
+  pause(self, "the scheduler cannot start a worker")
+  release(self, task)
+  end_runner(self)
+end
+
+-- ---- the dispatcher ----
+
+local function running(self)
+  local list = {}
+  for task in pairs(self.tasks) do list[#list + 1] = task end
+  return list
+end
+
+-- Returns the time until the next renewal. A runner may take a task meanwhile.
+local function renew(self)
+  local lease_ms = self.options.lease_ms
+  local third = math.ceil(lease_ms / 3)
+  local next_ms = self.runners > 0 and third or math.huge
+  for _, task in ipairs(running(self)) do
+    local left = task.deadline - 2 * third - core.now(self.state.store)
+    if left <= 0 and self.tasks[task] then
+      local _, message, code = lease.extend(task, lease_ms)
+      if is_over(self) then return 0 end
+      if message and code ~= "fenced" then self.state:warn(message) end
+    else
+      next_ms = math.min(next_ms, math.max(1, left))
+    end
+  end
+  return next_ms
+end
+
+local function dispatch_once(self)
+  self.has_news = false
+  local timeout_ms, paused_ms = renew(self), self.paused_ms - core.monotonic_ms()
+  if is_over(self) then return end
+  if self.runners >= self.concurrency or self.is_alone or paused_ms > 0 then
+    self.scheduler:await(function(arm) return arm() or self.is_interrupted() end,
+      paused_ms > 0 and math.min(timeout_ms, paused_ms) or timeout_ms)
+    return
+  end
+  -- A slow task delays a suspect one by a lease at most.
+  local request = { max = self.max, patience_ms = self.runners > 0 and self.options.lease_ms or 0 }
+  local ends = take.ends(self.state)
+  local task, claim = take.once(self.state, self.options, request)
+  if task then return start_runner(self, task) end
+  if is_over(self) then return end
+  if task == nil then return pause(self, claim) end
+  take.wait(self.state, ends, claim, timeout_ms, self)
+end
+
+--- Lets other workers take the running tasks after `shutdown_ms`, without using up an attempt.
+function Work:hand_over()
+  for _, task in ipairs(running(self)) do
+    if self.life.closed then return end
+    if self.tasks[task] and task.lease.attempts == task.attempt then
+      lease.refund(task)
+      lease.extend(task, self.shutdown_ms)
+    end
+  end
+end
+
+local function dispatch(self)
+  while not is_over(self) do
+    local ok, raised = pcall(dispatch_once, self)
+    if not (ok or is_over(self)) then pause(self, reason_of(raised, true)) end
+  end
+  pcall(self.hand_over, self)
+  self.scheduler:await(function(arm) return arm() or self.runners == 0 end)
+end
+
+-- ---- the queue's interface ----
+
+--- Whether the caller is the function of one of its tasks.
+---@return boolean
+function Work:is_inside()
+  local me = identity(self.scheduler)
+  for _, runner in pairs(self.tasks) do
+    if runner == me then return true end
+  end
+  return false
+end
+
+local function finish(self, ok, ...)
+  self.queue.works[self] = nil
+  open.release(self.state)
+  self.scheduler:notify()
+  if not ok then error((...), 0) end
+  return ...
+end
+
+local function run_in_background(self) finish(self, pcall(dispatch, self)) end
+
+---@param queue table
+---@param f fun(task: sediment.task)
+---@param given table the checked options
+---@return true?, string?, string?
+function Work.start(queue, f, given)
+  local state = queue.state
+  local self = setmetatable({
+    queue = queue, state = state, options = queue.options, scheduler = state.scheduler,
+    life = state.life, f = f, max = given.max, concurrency = given.concurrency,
+    timeout_ms = given.timeout_ms, shutdown_ms = given.shutdown_ms, tasks = {}, runners = 0,
+    is_alone = false, has_news = false, paused_ms = 0, logged_ms = -math.huge, closed = false,
+  }, Work)
+  function self.is_interrupted() return self.has_news or is_over(self) end
+  state.users, queue.works[self] = state.users + 1, true
+  if self.scheduler == Scheduler.blocking then return finish(self, pcall(run_blocking, self)) end
+  if self.scheduler:spawn(run_in_background, self) then return true end
+  return finish(self, true, nil, NO_BACKGROUND, "unsupported")
+end
+
+return Work

@@ -1,0 +1,166 @@
+local disk = require "disk"
+local fixture = require "queue.fixture"
+local json = require "cjson"
+local scripts = require "scripts"
+local support = require "support"
+
+local add, counts, drain, open = fixture.add, fixture.counts, fixture.drain, fixture.open
+local pass, take, values = fixture.pass, fixture.take, fixture.values
+
+describe("operating a queue", function()
+  local store, topic, directory
+
+  before_each(function()
+    support.now = require("sediment").now()
+    store, topic = fixture.begin()
+    directory = fixture.path:gsub("/store$", "")
+  end)
+  after_each(fixture.cleanup)
+
+  local function command(line)
+    local words = {}
+    for word in (line .. (line:find "^copy" and "" or " --store store")):gmatch "%S+" do
+      words[#words + 1] = word
+    end
+    return scripts.sediment(directory, (rawget(table, "unpack") or rawget(_G, "unpack"))(words))
+  end
+
+  local function run(line) return support.succeeded(command(line)) end
+
+  local function fails(pattern, line)
+    local _, stderr, status = command(line)
+    assert.matches(pattern, stderr)
+    assert.is_true(status ~= 0)
+  end
+
+  -- One record in each state.
+  local function busy_queue(options)
+    add("dead", { headers = { own = "1" } })
+    add("waiting leased", { timestamp = support.now - 20 * 60000 })
+    add("delayed", { delay = "1h" })
+    local queue = open(options)
+    assert(queue:reject(take(queue), "why") and queue:retry(take(queue), { delay = "1h" }))
+    assert(queue:extend(take(queue), "1h") and not take(queue))
+    add "backlog"
+    return queue
+  end
+
+  it("shows it in the command, the metrics and the report", function()
+    busy_queue()
+    local stats = json.decode((run "queue t g --json"))
+    assert.is_true(stats.oldest_ms >= 20 * 60000)
+    stats.oldest_ms = nil
+    assert.same({
+      topic = "t", group = "g", workers = 1, backlog = 1, pending = 2, leased = 1, waiting = 1,
+      delayed = 1, dead_letter = "t.g.dead", dead_letters = 1, dead_letters_total = 1, expired = 0,
+      lost = 0, resets = 0,
+    }, stats)
+    assert.matches("\ng +1 +1 +1 +1 +1 +2%dm[^\n]* 1\ng: 1 dead letter in topic t.g.dead\n",
+      run "queue t")
+    local metrics = assert(store:metrics())
+    for name, value in pairs { backlog = 1, oldest_age_seconds = 1200, dead_letters = 1 } do
+      local line = ('\nsediment_queue_%s{group="g",topic="t"} %d\n'):format(name, value)
+      assert.truthy(metrics:find(line, 1, true), name)
+    end
+    local page = run "report -o -"
+    assert.matches("<h2>Queues</h2>", page)
+    assert.matches("of t has 1 dead letter", page)
+    assert.matches("of t has a record that is unfinished after 2", page)
+    fails("has no queue of group 'h'", "queue t h")
+    fails("no topic", "queue missing")
+    assert(store:delete_topic "t.g.state")
+    fails("cannot read the queue of group 'g'", "queue t")
+    assert.matches('queue_unreadable{group="g",topic="t"} 1', assert(store:metrics()))
+  end)
+
+  it("offers dead letters again, once and to their own group alone", function()
+    local queue = busy_queue { dead_letter = "all" }
+    local other = open { group = "h", dead_letter = "all" }
+    assert(other:reject(take(other, 2)) and drain(other) and drain(queue))
+    fails("needs a GROUP", "queue t --retry-dead")
+    assert.equal("1 dead letter offered again to group 'g'\n", run "queue t g --retry-dead")
+    assert.matches("^0 dead letters", run "queue t g --retry-dead")
+    pass(60000)
+    local task = take(queue, 10)
+    assert.same({ "dead", 1, 0, { { "own", "1" } } },
+      { values(task), task.attempt, task.records[1].offset, task.records[1].headers })
+    assert.same({ "", "delayed=1 dead_letters=2" }, { drain(other), counts(other) })
+    assert.equal(0, queue:stats().dead_letters)
+    assert(queue:reject(task))
+    assert.equal(1, json.decode((run "queue t g --retry-dead --json")).retried)
+    assert(store:topic("all"):delete_records(4))
+    assert.equal("delayed=1", counts(other))
+  end)
+
+  it("moves its state with groups --seek", function()
+    local queue = busy_queue()
+    fails("active members", "groups g --seek earliest -t t")
+    assert(queue:close() and topic:delete_records(2))
+    run "groups g --seek earliest -t t"
+    pass(2 * 3600000)
+    queue = open()
+    assert.equal("waiting leased delayed backlog", drain(queue))
+    add "x y"
+    assert(queue:retry(take(queue)) and queue:close())
+    assert.matches("discards 1 record", (select(2, run "groups g --seek latest -t t --dry-run")))
+    assert.equal(1, json.decode((run "queue t --json")).waiting)
+    run "groups g --seek latest -t t"
+    assert.equal("dead_letters=1", counts(open()))
+    assert.equal(7, store:group("g").offsets.t[0].offset)
+  end)
+
+  it("deletes its state and its own hold with the group", function()
+    assert(topic:alter { retention_groups = "named" })
+    local queue = busy_queue()
+    assert(open { group = "named" }:close())
+    fails("member", "groups g --delete")
+    assert(queue:close())
+    assert.matches("its queue on 't' with 3 unfinished tasks", (select(2, run "groups g --delete")))
+    assert(store:delete_group "named")
+    assert.same({ "__consumer_offsets", "t", "t.g.dead", "t.named.dead" }, store:topics())
+    assert.equal("named", topic:config()["retention.groups"])
+    assert.same({ "backlog=5", "" }, { counts(open()), fixture.log() })
+  end)
+
+  it("keeps its hold through apply", function()
+    open()
+    disk.write(directory .. "/topics.lua", "return { topics = { t = {} } }")
+    run "apply topics.lua --reset"
+    assert.equal("g", topic:config()["retention.groups"])
+    disk.write(directory .. "/topics.lua", 'return { topics = { t = { retention_groups = "a" } } }')
+    run "apply topics.lua"
+    assert.equal("a,g", topic:config()["retention.groups"])
+  end)
+
+  it("explains its copies, and offers no erased value", function()
+    assert(topic:alter { cleanup_policy = "compact" })
+    add "ana bo cy dee"
+    local queue = open()
+    local task = take(queue, 2)
+    assert.same({ { group = "g", state_topic = "t.g.state", records = 1 } },
+      assert(topic:explain { key = "ana" }).queues)
+    assert.matches("has copies of 2 unfinished records", run "explain t")
+    local report = assert(topic:erase { "ana", "cy" })
+    assert.same({ "t.g.state" }, report.other_topics)
+    assert.same({ group = "g", topic = "t", partition = 0, records = 1 }, report.lost[#report.lost])
+    assert(queue:retry(task, { delay = 0 }))
+    assert.equal("bo dee - -", drain(queue))
+  end)
+
+  it("is in a backup, and is not left behind by a copy of its group", function()
+    local queue = busy_queue()
+    assert(store:backup(directory .. "/backup") and queue:close())
+    fails("unfinished tasks", "copy store t target --group g")
+    pass(2 * 3600000)
+    local restored = open(nil, support.open(directory .. "/backup"))
+    assert.same({ "waiting leased delayed backlog", "dead_letters=1" },
+      { drain(restored), counts(restored) })
+    queue = open()
+    assert(drain(queue) and queue:close())
+    pass(-2 * 3600000)
+    add "next"
+    run "copy store t target --group g"
+    assert.equal("next", drain(open(nil, support.open(directory .. "/target"))))
+    assert.equal("", fixture.log())
+  end)
+end)
