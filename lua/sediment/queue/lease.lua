@@ -4,7 +4,6 @@ local Edit = require "sediment.queue.edit"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
 local layout = require "sediment.queue.layout"
-local must = require("sediment.base.check").or_throw
 
 local lease = {}
 
@@ -69,7 +68,8 @@ end
 
 local function remove(edit, own)
   local text = own:remove(edit.tx)
-  if not text then must(nil, FENCED, "fenced") end
+  -- nginx would log an error object, but this is only ever returned.
+  if not text then error({ message = FENCED, code = "fenced" }, 0) end
   return text
 end
 

@@ -29,6 +29,7 @@ local FAILED = "attempt %d of %s-%d@%d has failed: %s"
 ---@field is_alone boolean a task runs that may crash the process, so no other starts
 ---@field has_news boolean a runner has ended
 ---@field paused_ms number nothing is taken before this, after a failure
+---@field started_ms number when its last task started
 ---@field logged_ms number of the last failure of `f` that was logged
 ---@field closed boolean
 ---@field is_interrupted fun(): any
@@ -118,7 +119,7 @@ local function run_tasks(self, runner)
   local began_ms, me = core.monotonic_ms(), identity(scheduler)
   local resumed_ms = began_ms
   while runner.task and not is_over(self) do
-    self.tasks[runner.task] = me
+    self.tasks[runner.task], self.started_ms = me, core.monotonic_ms()
     settle(self, runner.task, pcall(self.f, runner.task))
     runner.task = nil
     if core.monotonic_ms() - resumed_ms >= SLICE_MS / self.runners then
@@ -151,6 +152,7 @@ end
 
 local function start_runner(self, task)
   self.tasks[task], self.runners, self.is_alone = true, self.runners + 1, task.lease.is_suspect
+  self.started_ms = core.monotonic_ms()
   if self.scheduler:spawn(run, { work = self, task = task }) then return end
   pause(self, "the scheduler cannot start a worker")
   release(self, task)
@@ -192,8 +194,12 @@ local function dispatch_once(self)
       paused_ms > 0 and math.min(timeout_ms, paused_ms) or timeout_ms)
     return
   end
-  -- A slow task delays a suspect one by a lease at most.
-  local request = { max = self.max, patience_ms = self.runners > 0 and self.options.lease_ms or 0 }
+  -- A suspect task waits for those that run, but only until the newest has run for a lease. Its own
+  -- due time does not matter, because that may have passed while no worker was running.
+  local patience_ms = self.started_ms + self.options.lease_ms - core.monotonic_ms()
+  local is_patient = self.runners > 0 and patience_ms > 0
+  if is_patient then timeout_ms = math.min(timeout_ms, patience_ms) end
+  local request = { max = self.max, patience_ms = is_patient and math.huge or 0 }
   local ends = take.ends(self.state)
   local task, claim = take.once(self.state, self.options, request)
   if task then return start_runner(self, task) end
@@ -255,6 +261,7 @@ function Work.start(queue, f, given)
     life = state.life, f = f, max = given.max, concurrency = given.concurrency,
     timeout_ms = given.timeout_ms, shutdown_ms = given.shutdown_ms, tasks = {}, runners = 0,
     is_alone = false, has_news = false, paused_ms = 0, logged_ms = -math.huge, closed = false,
+    started_ms = 0,
   }, Work)
   function self.is_interrupted() return self.has_news or is_over(self) end
   state.users, queue.works[self] = state.users + 1, true
