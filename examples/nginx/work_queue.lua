@@ -1,31 +1,44 @@
--- The workers are one consumer group, and each does the jobs of its partitions one after the other, from a timer.
---   jobs        key the job's name, value its text; kept until it is done       retention_ms = 0, retention_groups = "workers"
---   results     the last result of each job, kept for good                      cleanup_policy = "compact"
---
--- A job is committed once its result is durable, and retention deletes only what is committed. If a worker dies, another one takes over
--- its partitions and may repeat a job, so the work must be safe to do twice.
+-- All workers share one queue (docs/queues.md). A job can run twice if its worker crashes, but it
+-- writes one result.
+--   jobs      each job's name and text, until a worker has taken it
+--   results   the last result for each name
+--   origins   which job that result is from
 local sediment = require "resty.sediment"
 
 local work_queue = {}
 
 local ATTEMPTS = 3
-local GROUP = "workers"
+-- `handle` counts the attempts, so that a job that fails gets a result instead of a dead letter.
+local QUEUE = { group = "workers", attempts = math.huge, lease_ms = "5s", backoff_ms = 100 }
 
-local jobs, results, done
+local store, jobs, results, origins, queue
 
--- What is to be done with a job; raises when it cannot be.
+-- Your work goes here. It raises an error if it fails.
 local function work(text)
   ngx.sleep(0.005)
   if text == "fail" then error("it cannot be done", 0) end
   return ngx.md5(text)
 end
 
--- Only a failure of the store may raise from here on: the job is then repeated, so one caused by the job would block its partition.
-local function finish(name, result)
-  local offset, message, code = results:append(name, result, { sync = true })
-  if code == "too_large" then offset, message, code = results:append(name, "failed: the result is too large", { sync = true }) end
-  if code == "too_large" then return ngx.log(ngx.ERR, "work queue: job name is too large: ", message) end
-  assert(offset, message)
+-- A name moves to another partition only when partitions are added.
+local function is_newer(a, b)
+  if a.partition == b.partition then return a.offset > b.offset end
+  return a.timestamp > b.timestamp
+end
+
+-- Retries are not in order, so a newer job of this name may have finished first.
+local function finish(task, result)
+  local job = task.records[1]
+  local name = job.key or ("unnamed-%d-%d"):format(job.partition, job.offset)
+  local origin = { partition = job.partition, offset = job.offset, timestamp = job.timestamp }
+  return store:transaction(function(tx)
+    local last = tx:get(origins, name)
+    if not (last and is_newer(last, origin)) then
+      tx:put(origins, name, origin)
+      tx:put(results, name, result)
+    end
+    tx:ack(task)
+  end)
 end
 
 -- A job can return or raise any value, even one whose __tostring fails.
@@ -34,57 +47,36 @@ local function describe(value)
   return ok and type(text) == "string" and text or type(value)
 end
 
--- A job that fails goes to the end of the queue, until it has been tried often enough.
-local function handle(name, text, attempt)
-  local ok, result = pcall(work, text)
-  if ok then return finish(name, "done: " .. describe(result)) end
-  if attempt < ATTEMPTS then
-    local offset, message, code = jobs:append(name, text, { sync = true, headers = { attempt = attempt + 1 } })
-    if code ~= "too_large" then return assert(offset, message) end       -- The header can push a job over the limit.
-  end
-  finish(name, "failed: " .. describe(result):sub(1, 1000))
+local function handle(task)
+  local ok, value = false, "its last attempt did not finish" -- It may have crashed the worker.
+  if task.attempt <= ATTEMPTS then ok, value = pcall(work, task.records[1].value) end
+  if not ok and task.attempt < ATTEMPTS then error(value, 0) end
+  local result = ok and "done: " .. describe(value) or "failed: " .. describe(value):sub(1, 1000)
+  local done, message, code = finish(task, result)
+  if code == "too_large" then done, message, code = finish(task, "failed: result too large") end
+  if code == "too_large" then return queue:reject(task, message) end -- The name is too large.
+  assert(done, message)
 end
 
-local function attempt_of(headers)
-  for _, header in ipairs(headers or {}) do
-    if header[1] == "attempt" then return tonumber((header[2] or ""):match "^%d+$") or 1 end
-  end
-  return 1
-end
-
-local function consume(consumer)
-  while not ngx.worker.exiting() do
-    local job = assert(consumer:poll { max = 1, timeout_ms = 60000 })[1]
-    if job then
-      handle(job.key or ("unnamed-%d-%.0f"):format(job.partition, job.offset), job.value, attempt_of(job.headers))
-      local ok, message, code = consumer:commit()
-      assert(ok or code == "fenced", message)       -- After a rebalance, the partition's new owner repeats the job.
-    end
-  end
-end
-
--- After a failure, such as a full disk, a new consumer resumes at the last commit.
-local function run(premature, store)
+-- This fails while the disk is full, or while a consumer from before a reload has the group.
+local function start_work(premature)
   if premature then return end
-  local consumer
-  local ok, err = pcall(function()
-    consumer = assert(store:consumer { group = GROUP, topics = { "jobs" } })
-    consume(consumer)
-  end)
-  if consumer then consumer:close() end
-  if ok or ngx.worker.exiting() then return end
-  ngx.log(ngx.ERR, "work queue: ", tostring(err))
-  assert(ngx.timer.at(1, run, store))
+  local message
+  queue, message = store:queue("jobs", QUEUE)
+  if queue then return assert(queue:work(handle, { concurrency = 8 })) end
+  ngx.log(ngx.WARN, "work queue: ", message)
+  assert(ngx.timer.at(1, start_work))
 end
 
-function work_queue.start(folder)
-  local store = assert(sediment.open(folder))
-  -- A size cap would also delete jobs that are still waiting.
-  jobs = assert(store:topic("jobs", { retention_ms = 0, retention_groups = GROUP, retention_bytes = -1, segment_bytes = "64MiB" }))
-  if jobs:partitions() < ngx.worker.count() then assert(jobs:alter { partitions = ngx.worker.count() }) end
-  results = assert(store:topic("results", { cleanup_policy = "compact" }))
-  done = assert(store:table "results")
-  assert(ngx.timer.at(0, run, store))
+function work_queue.start(directory)
+  store = assert(sediment.open(directory))
+  jobs = assert(store:topic("jobs", {
+    retention_ms = 0, retention_groups = QUEUE.group, segment_bytes = "64MiB",
+    retention_bytes = -1, -- A size limit would also delete jobs that are waiting.
+  }))
+  results = assert(store:kv "results")
+  origins = assert(store:kv("origins", { format = "json" }))
+  start_work()
 end
 
 local METHODS = {
@@ -101,8 +93,8 @@ local METHODS = {
     ngx.say "accepted"
   end,
   GET = function(name)
-    assert(done:update())
-    local result = done:get(name)
+    local result, message = results:get(name)
+    assert(not message, message)
     if not result then return ngx.exit(404) end
     ngx.say(result)
   end,

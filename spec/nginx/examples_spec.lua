@@ -136,6 +136,76 @@ describe("an example for nginx", function()
     assert.same({ 6, 6 }, { results:latest(), jobs:earliest() })
   end)
 
+  describe("work_queue", function()
+    local path, store, jobs, results, nginx
+
+    before_each(function()
+      path, support.now = support.path(), os.time() * 1000
+      store = support.open(path)
+      jobs = store:topic("jobs", { partitions = 4, retention_ms = 0, retention_groups = "workers" })
+      results = store:topic("results", { cleanup_policy = "compact" })
+    end)
+    after_each(function() nginx:stop() end)
+
+    -- Each job is Lua code.
+    local function serve()
+      local source = disk.read(scripts.root .. "/examples/nginx/work_queue.lua")
+      source = source:gsub("ngx.sleep%b()", "do return loadstring(text)() end")
+      disk.write(folder .. ".lua", source)
+      nginx = server.start {
+        workers = 2, init_worker = ("dofile(%q).start(%q)"):format(folder .. ".lua", path),
+      }
+    end
+
+    local function outcome(count)
+      assert(results:wait(count - 1, 60000))
+      local deadline = os.time() + 60
+      repeat
+        local stats = scripts.sediment(path, "queue", "jobs", "--json")
+      until stats:find '"leased":0' and stats:find '"waiting":0' and stats:find '"backlog":0'
+        or os.time() > deadline
+      nginx:stop()
+      assert.equal(count, results:latest())
+      return store:table "results"
+    end
+
+    it("takes over from a consumer group, once its last member has left", function()
+      for p = 0, 3 do
+        assert(jobs:append("old" .. p, "return 'again'", { partition = p }))
+        assert(results:append("old" .. p, "done: once"))
+        assert(jobs:append("new" .. p, "return 1", { partition = p, headers = { attempt = 2 } }))
+      end
+      local consumer = assert(store:consumer { group = "workers", topics = { "jobs" } })
+      assert(consumer:poll() and consumer:commit { jobs = { [0] = 1, 1, 1, 1 } })
+      serve()
+      local deadline = os.time() + 60
+      repeat assert(os.time() < deadline) until nginx:log():find "has a running consumer"
+      assert(consumer:close())
+      local found = outcome(8)
+      for p = 0, 3 do
+        assert.same({ "done: once", "done: 1" }, { found:get("old" .. p), (found:get("new" .. p)) })
+      end
+    end)
+
+    it("keeps the result of the newer job, also from another partition", function()
+      local late = "while not require('resty.sediment').open(%q):kv('results'):get(%q) do "
+        .. "ngx.sleep(0.01) end error 'old'"
+      for name, p in pairs { same = 0, moved = 1 } do
+        assert(jobs:append(name, late:format(path, name), { partition = 0 }))
+        assert(jobs:append(name, "return 'new'", { partition = p, timestamp = support.now + p }))
+      end
+      serve()
+      local found = outcome(2)
+      assert.same({ "done: new", "done: new" }, { found:get "same", (found:get "moved") })
+    end)
+
+    it("reports a job that never returns as failed", function()
+      assert(jobs:append("exits", "ngx.exit(0)"))
+      serve()
+      assert.matches("^failed: ", outcome(1):get "exits")
+    end)
+  end)
+
   it("feature_flags shows every worker the same, also after a restart", function()
     local function checkouts()
       local counts = {}
