@@ -100,6 +100,7 @@ look_for_full() {
     have tarantool || missing wish tarantool 'a host with a scheduler of its own'
     has_module luv || missing wish lua-luv 'an event loop'
     has_module cqueues || missing wish lua-cqueues 'an event loop'
+    has_module socket || missing wish lua-socket 'sends the webhooks of docs/queues.md'
     have javac || missing wish default-jdk-headless 'runs a Kafka broker (JDK 17 or later)'
     have mvn || missing wish maven "fetches Kafka's jars"
     have python3 || missing need python3 "checks the broker's ports"
