@@ -71,7 +71,7 @@ local COMMANDS = {
   "schemas",
   "backup backup-ROUND", "verify --store backup-ROUND", "copy store requests copy",
   "import scratch backup-ROUND/rates-0", "produce scratch policy.lua --key k", "erase scratch k",
-  "put scratch k v", "delete scratch k",
+  "put scratch k v", "delete scratch k", "queue mail", "queue mail senders --retry-dead",
   "get rates USD", "dump rates", "segments requests --batches", "explain rates", "plan", "defaults",
   "compact rates", "metrics", "report -o report.html", "help", "completion bash", "tier",
   'restore "file://$PWD/tier" restored-ROUND', "topics scratch --delete",
@@ -111,6 +111,10 @@ describe("the exchange rates job, deployed", function()
     shell "chmod -R a+rX . && install -d -o nobody -g $(id -g nobody) -m 770 store tier"
     sediment 'defaults --set "remote.storage.url=file://$PWD/tier"'
     sediment "apply topics.lua"
+    shell(disk.lua() .. [[ -e 'local store = require("sediment").open "store"
+      assert(store:topic("mail", {}):append("k", "v"))
+      local queue = assert(store:queue("mail", { group = "senders" }))
+      assert(queue:reject(queue:take()) and store:close())']])
   end
 
   local function start_nginx()

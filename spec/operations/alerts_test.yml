@@ -385,3 +385,72 @@ tests:
           - exp_labels: { severity: warning, group: b }
             exp_annotations: { summary: "Job b has new late records" }
       - { alertname: SedimentJobLateRecords, eval_time: 90m }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_queue_backlog{group="g",topic="t"}
+        values: 10000+0x29 10001+0x19 0+0x9
+    alert_rule_test:
+      - { alertname: SedimentQueueBacklog, eval_time: 44m }
+      - alertname: SedimentQueueBacklog
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: g, topic: t }
+            exp_annotations: { summary: "Queue g of t has a large backlog" }
+      - { alertname: SedimentQueueBacklog, eval_time: 50m }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_queue_oldest_age_seconds{group="g",topic="t"}
+        values: 900+0x29 901+0x19 0+0x9
+    alert_rule_test:
+      - { alertname: SedimentQueueOld, eval_time: 34m }
+      - alertname: SedimentQueueOld
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: g, topic: t }
+            exp_annotations: { summary: "Queue g of t has an old unfinished record" }
+      - { alertname: SedimentQueueOld, eval_time: 50m }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_queue_dead_letters{group="g",topic="t"}
+        values: 0+0x29 1+0x19 0+0x9
+    alert_rule_test:
+      - { alertname: SedimentQueueDeadLetters, eval_time: 29m }
+      - alertname: SedimentQueueDeadLetters
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: g, topic: t }
+            exp_annotations: { summary: "Queue g of t has dead letters" }
+      - { alertname: SedimentQueueDeadLetters, eval_time: 50m }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_queue_lost_records_total{group="a",topic="t"}
+        values: 2+0x29 3+0x70
+      - series: sediment_queue_resets_total{group="b",topic="t"}
+        values: 0+0x29 1+0x70
+    alert_rule_test:
+      - { alertname: SedimentQueueLoss, eval_time: 29m }
+      - alertname: SedimentQueueLoss
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: a, topic: t }
+            exp_annotations: { summary: "Queue a of t may have lost records" }
+          - exp_labels: { severity: critical, group: b, topic: t }
+            exp_annotations: { summary: "Queue b of t may have lost records" }
+      - { alertname: SedimentQueueLoss, eval_time: 95m }
+
+  - interval: 1m
+    input_series:
+      - series: sediment_queue_unreadable{group="g",topic="t"}
+        values: 0+0x29 1+0x19 0+0x9
+    alert_rule_test:
+      - { alertname: SedimentQueueUnreadable, eval_time: 34m }
+      - alertname: SedimentQueueUnreadable
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: g, topic: t }
+            exp_annotations: { summary: "The state of queue g of t cannot be read" }
+      - { alertname: SedimentQueueUnreadable, eval_time: 50m }

@@ -40,6 +40,21 @@ describe("sediment report", function()
     end
   end)
 
+  it("shows a queue's figures and problems, but not why a task failed", function()
+    local path, store, topic = support.begin { retention_ms = -1 }
+    for _ = 1, 6 do assert(topic:append("SECRET", "SECRET")) end
+    local queue = assert(store:queue("t", { group = "senders", lease_ms = "36000d" }))
+    assert(queue:reject(queue:take(), "SECRET") and queue:take() and queue:take())
+    local html, cells = page_of(path), {}
+    for cell in html:match("<h2>Queues</h2>(.-)</table>"):gmatch '<td class="n">([^<\n]*)' do
+      cells[#cells + 1] = cell
+    end
+    table.remove(cells, 5) -- The age depends on the command's clock.
+    assert.same({ "3", "2", "0", "0", "1", "0" }, cells)
+    assert.matches("of t has 1 dead letter", html)
+    assert.not_matches("SECRET", html)
+  end)
+
   it("lets no name change the look of the text around it", function()
     local path, store, topic = support.begin { retention_bytes = 1 }
     local group = "`sediment x` 2020-01-01T00:00:00Z \226\128\174"
