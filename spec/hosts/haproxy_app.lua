@@ -244,6 +244,20 @@ function scenarios.is_held() return tostring(is_held) end
 function scenarios.resume() is_held = false end
 function scenarios.update() return assert(slow:update()) and slow:get "s" end
 
+local here = debug.getinfo(1, "S").source:match "^@(.*/)"
+for name, scenario in pairs(dofile(here .. "queue_scenarios.lua")) do
+  scenarios[name] = function()
+    scenario {
+      store = store, topic = assert(store:topic(name, {})), name = name, sleep = core.msleep,
+      spawn = core.register_task, open = function() return sediment.open("store", options) end,
+    }
+  end
+end
+
+function scenarios.idle_work()
+  assert(assert(store:queue("t", { group = "idle" })):work(error, { shutdown_ms = "1h" }))
+end
+
 local function run(path)
   local _, result = pcall(scenarios[path:match "[%w_]*$"])
   return tostring(result or "ok")

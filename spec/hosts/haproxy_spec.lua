@@ -98,6 +98,24 @@ describe("the scheduler haproxy", function()
     end)
   end
 
+  for name, options in pairs {
+    [""] = {}, [" without threads"] = { threads = false },
+    [" while it is preempted"] = { global = "tune.lua.forced-yield 7" },
+  } do
+    it("runs queues" .. name, function()
+      start(options)
+      for scenario in pairs(require "hosts.queue_scenarios") do
+        -- That one starts an interpreter, and the chroot has none.
+        if scenario ~= "queue_other_process" then
+          assert.equal("ok", haproxy:get(scenario), scenario)
+        end
+      end
+      assert.equal("ok", haproxy:get "idle_work")
+      haproxy:signal "USR1"
+      servers.eventually(function() return haproxy:has_ended() end)
+    end)
+  end
+
   it("lets HAProxy preempt a loop of calls", function()
     start {}
     assert.equal("ok", haproxy:get "busy_loop")

@@ -20,6 +20,20 @@ local function commit(c, options)
   return c.store:transaction(function(tx) tx:put(c.it, "k", "v", options) end, SYNC)
 end
 
+local function open_queue(c) return assert(c.store:queue("t", { group = "g" })) end
+
+local function use_queue(c)
+  local queue, is_done = open_queue(c), false
+  assert(queue:retry(assert(queue:take()), { delay = 0 }))
+  assert(queue:reject(assert(queue:take { timeout_ms = "1m" })))
+  for _ = 1, 2 do assert(c.topic:append("k", "v", SYNC)) end
+  local task = assert(queue:take())
+  assert(queue:extend(task) and queue:ack(task))
+  assert(queue:work(function() is_done = true end))
+  while not is_done do c.loop.sleep(1) end
+  return queue:stats() and queue:close()
+end
+
 -- `before` may block, and its result is `c.it`. `earlier` runs before a clean shutdown.
 local CALLS = {
   append = { function(c) return c.topic:append("k", "v", SYNC) end },
@@ -81,6 +95,15 @@ local CALLS = {
       })
       return assert(job:wait()) and job:close()
     end,
+  },
+  -- Adding the group to retention.groups is one of the syncs that docs/hosts.md lists.
+  queue = {
+    before = function(c) return fill(c) and c.topic:alter { retention_groups = "g" } end,
+    use_queue,
+  },
+  queue_restart = {
+    earlier = function(c) return fill(c) and open_queue(c) end,
+    use_queue,
   },
   flush = { before = fill, function(c) return c.topic:flush() end },
   delete_records = { before = fill, function(c) return c.topic:delete_records(1) end },

@@ -776,6 +776,22 @@ function scenarios.job_yields_across_close()
   equal(6, counted())
 end
 
+function scenarios.cluster_queue()
+  local queue, message, code = store:queue(name, { group = name })
+  equal(nil, queue)
+  equal("unsupported", code)
+  assert(message:find "mirror the topic", message)
+end
+
+for title, scenario in pairs(require "queue_scenarios") do
+  scenarios[title] = function()
+    scenario {
+      store = store, topic = topic, name = name, path = path, lua = arg[-1], open = open,
+      spawn = loop.spawn, sleep = loop.sleep,
+    }
+  end
+end
+
 function scenarios.unyielding()
   for i = 1, 5000 do topic:append(i, "v") end
   string.gsub("x", "x", function()

@@ -12,6 +12,9 @@ local SCENARIOS = {
   "background_snapshot", "no_write_overtakes", "arguments_are_read_at_the_call",
   "job_yields_across_close",
 }
+local QUEUE_SCENARIOS = {}
+for name in pairs(require "hosts.queue_scenarios") do table.insert(QUEUE_SCENARIOS, name) end
+table.sort(QUEUE_SCENARIOS)
 
 local function run(lua, words, program)
   return (scripts.shell(('eval "$(sh tools/env.sh %s)"; timeout 100 %s %s 2>&1')
@@ -36,6 +39,14 @@ for _, case in ipairs {
         support.damaged() -- Kafka cannot open a tiered directory.
         assert.equal(name .. " ok\n",
           run(lua, ("spec/hosts/scenarios.lua %s %s %s"):format(loop, path, name)))
+      end)
+    end
+
+    for _, name in ipairs(QUEUE_SCENARIOS) do
+      it("passes the scenario " .. name, function()
+        local output = run(lua,
+          ("spec/hosts/scenarios.lua %s %s %s"):format(loop, support.path(), name))
+        assert.equal(name .. " ok\n", (output:gsub("[^\n]*that the scenario expects\n", "")))
       end)
     end
   end)
