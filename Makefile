@@ -524,6 +524,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@$(MAKE) bench-tables
 	@$(MAKE) bench-transactions
 	@$(MAKE) bench-jobs
+	@$(MAKE) bench-queue
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' bench/produce.sh
 	@$(MAKE) bench-reads
 	@$(MAKE) bench-wakeups
@@ -589,6 +590,13 @@ bench-jobs:  ## compare jobs that keep their state in tables or windows with rel
 	@mkdir -p build/bench/data
 	@release=$$(sh tools/build-commit.sh 2397bd57 '$(CFLAGS)') && eval "$$(sh tools/env.sh '$(LUAJIT)')" && \
 	  '$(LUAJIT)' bench/job_state.lua "$$release"
+
+.PHONY: bench-queue
+bench-queue:  ## compare the work queue with SQLite, and with Redis and beanstalkd if installed
+	@sh tools/install-deps.sh bench
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; LUA_PATH="$${LUA_PATH%;;};bench/?.lua;;" '$(LUAJIT)' bench/queue/init.lua
 
 .PHONY: bench-wakeups
 bench-wakeups:  ## compare idle wake-ups, tailing delay and appends with release 0.2.0

@@ -1,0 +1,167 @@
+-- The queues that bench/queue/init.lua compares. None syncs a commit.
+local ffi = require "ffi" ---@type any
+local sediment = require "sediment"
+
+local systems = {}
+
+local BODY, LEASE_MS = ("m"):rep(100), 300000
+
+---@class bench.queue
+---@field put fun(delay?: string)
+---@field work fun(max: integer): integer takes and acknowledges, and returns how many messages
+---@field close fun()
+---@field pid? integer of its server
+
+---@param directory string
+---@return bench.queue
+function systems.sediment(directory)
+  local store = assert(sediment.open(directory .. "/store"))
+  local topic = assert(store:topic("work", {}))
+  local queue, options = assert(store:queue("work", { group = "g", lease_ms = LEASE_MS })), {}
+  return {
+    put = function(delay) assert(topic:append(nil, BODY, delay and { delay = delay })) end,
+    work = function(max)
+      options.max = max
+      local task, message = queue:take(options)
+      assert(not message, message)
+      return task and assert(queue:ack(task)) and #task.records or 0
+    end,
+    close = function() assert(store:close()) end,
+  }
+end
+
+ffi.cdef [[
+int sqlite3_open_v2(const char *path, void **db, int flags, const char *vfs);
+int sqlite3_close_v2(void *db);
+int sqlite3_busy_timeout(void *db, int ms);
+int sqlite3_exec(void *db, const char *sql, void *callback, void *argument, char **message);
+int sqlite3_prepare_v2(void *db, const char *sql, int size, void **statement, const char **tail);
+int sqlite3_bind_blob(void *statement, int i, const char *bytes, int size, void *destructor);
+int sqlite3_bind_int64(void *statement, int i, int64_t value);
+int sqlite3_column_int(void *statement, int i);
+const char *sqlite3_column_blob(void *statement, int i);
+int sqlite3_column_bytes(void *statement, int i);
+int sqlite3_step(void *statement);
+int sqlite3_reset(void *statement);
+int sqlite3_finalize(void *statement);
+]]
+
+local READWRITE_CREATE_NOMUTEX, ROW, DONE = 0x8006, 100, 101
+local SETUP = [[
+PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA cache_size = -65536;
+PRAGMA mmap_size = 1073741824; PRAGMA temp_store = MEMORY;
+CREATE TABLE IF NOT EXISTS tasks (id INTEGER PRIMARY KEY, due INTEGER, attempts INTEGER, body BLOB);
+CREATE INDEX IF NOT EXISTS tasks_due ON tasks (due);]]
+local STATEMENTS = {
+  begin = "BEGIN IMMEDIATE", commit = "COMMIT", put = "INSERT INTO tasks VALUES (NULL, ?, 0, ?)",
+  find = "SELECT id, attempts, body FROM tasks WHERE due <= ? ORDER BY due LIMIT ?",
+  lease = "UPDATE tasks SET due = ?, attempts = attempts + 1 WHERE id = ?",
+  ack = "DELETE FROM tasks WHERE id = ? AND attempts = ?",
+}
+
+---@param directory string
+---@return bench.queue
+function systems.sqlite(directory)
+  local C, out, sql = ffi.load "libsqlite3.so.0", ffi.new "void *[1]", {}
+  assert(C.sqlite3_open_v2(directory .. "/db", out, READWRITE_CREATE_NOMUTEX, nil) == 0)
+  local db = out[0]
+  C.sqlite3_busy_timeout(db, 60000)
+  assert(C.sqlite3_exec(db, SETUP, nil, nil, nil) == 0)
+  for name, text in pairs(STATEMENTS) do
+    assert(C.sqlite3_prepare_v2(db, text, -1, out, nil) == 0)
+    sql[name] = out[0]
+  end
+  local function bind(statement, first, second)
+    if first then C.sqlite3_bind_int64(statement, 1, first) end
+    if second then C.sqlite3_bind_int64(statement, 2, second) end
+  end
+  local function run(statement, first, second)
+    bind(statement, first, second)
+    assert(C.sqlite3_step(statement) == DONE)
+    C.sqlite3_reset(statement)
+  end
+  local function take(max)
+    local tasks, now, find = {}, sediment.now(), sql.find
+    run(sql.begin)
+    bind(find, now, max)
+    while C.sqlite3_step(find) == ROW do
+      local body = ffi.string(C.sqlite3_column_blob(find, 2), C.sqlite3_column_bytes(find, 2))
+      tasks[#tasks + 1] = { C.sqlite3_column_int(find, 0), C.sqlite3_column_int(find, 1) + 1, body }
+    end
+    C.sqlite3_reset(find)
+    for _, task in ipairs(tasks) do run(sql.lease, now + LEASE_MS, task[1]) end
+    run(sql.commit)
+    return tasks
+  end
+  C.sqlite3_bind_blob(sql.put, 2, BODY, #BODY, nil)
+  return {
+    put = function() run(sql.put, sediment.now()) end,
+    work = function(max)
+      local tasks = take(max)
+      if max > 1 then run(sql.begin) end
+      for _, task in ipairs(tasks) do run(sql.ack, task[1], task[2]) end
+      if max > 1 then run(sql.commit) end
+      return #tasks
+    end,
+    close = function()
+      for _, statement in pairs(sql) do C.sqlite3_finalize(statement) end
+      C.sqlite3_close_v2(db)
+    end,
+  }
+end
+
+-- Starts a server on a Unix socket, and returns a function that sends it a line.
+local function serve(directory, command)
+  local path = directory .. "/socket"
+  local pid = assert(io.popen(command:format(path) .. " > /dev/null 2>&1 & echo $!")):read "*n"
+  local client = require("socket.unix").stream()
+  for _ = 1, 500 do
+    if client:connect(path) then break end
+    require("socket").sleep(0.01)
+  end
+  local function send(line) assert(client:send(line .. "\r\n")) end
+  return client, send, { pid = pid, close = function() os.execute("kill -KILL " .. pid) end }
+end
+
+---@param directory string
+---@return bench.queue
+function systems.redis(directory)
+  local client, send, queue = serve(directory, "redis-server --port 0 --unixsocket %s --save '' "
+    .. "--appendonly yes --appendfsync no --dir " .. directory)
+  local function receive()
+    local kind, rest = assert(client:receive()):match "^(.)(.*)"
+    assert(kind ~= "-", rest)
+    if kind == "$" then return client:receive(rest + 2):sub(1, -3) end
+    local list = {}
+    for i = 1, kind == "*" and tonumber(rest) or 0 do list[i] = receive() end
+    return list
+  end
+  local function call(line) return receive(send(line)) end
+  call "XGROUP CREATE work g 0 MKSTREAM"
+  function queue.put() call("XADD work * body " .. BODY) end
+  function queue.work(max)
+    local ids, stream = {}, call("XREADGROUP GROUP g w COUNT " .. max .. " STREAMS work >")[1]
+    for i, entry in ipairs(stream and stream[2] or {}) do ids[i] = entry[1] end
+    if ids[1] then call("XACK work g " .. table.concat(ids, " ")) end
+    return #ids
+  end
+  return queue
+end
+
+---@param directory string
+---@return bench.queue
+function systems.beanstalkd(directory)
+  local client, send, queue = serve(directory, "beanstalkd -l unix:%s -F -b " .. directory)
+  local function call(line)
+    send(line)
+    return assert(client:receive())
+  end
+  function queue.put() call(("put 0 0 %d %d\r\n%s"):format(LEASE_MS / 1000, #BODY, BODY)) end
+  function queue.work()
+    local id = call("reserve-with-timeout 0"):match "^RESERVED (%d+)"
+    return id and client:receive(#BODY + 2) and call("delete " .. id) == "DELETED" and 1 or 0
+  end
+  return queue
+end
+
+return systems
