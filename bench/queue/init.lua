@@ -98,7 +98,7 @@ local function medians(runs)
   for _ = 1, tonumber(arg[1] or "5") do
     for i, run in ipairs(runs) do
       local directory = assert(io.popen "mktemp -d build/bench/data/queue.XXXXXX"):read "*l"
-      local pipe = start(run[2], directory, unpack(run, 3))
+      local pipe = start(run[2], directory, table.concat(run, " ", 3))
       local us, count = pipe:read("*n", "*n")
       pipe:close()
       os.execute("rm -rf " .. directory)
@@ -121,23 +121,24 @@ local function compare(heading, runs)
   end
 end
 
-local function with_servers(runs, count, max)
-  if has "redis-server" then runs[#runs + 1] = { "Redis streams", "alone", "redis", count, max } end
-  if has "beanstalkd" and max == 1 then
-    runs[#runs + 1] = { "beanstalkd", "alone", "beanstalkd", count, max }
+local function contest(case, own_count, count, max)
+  local runs = {
+    { "Sediment", case, "sediment", own_count, max },
+    { "SQLite, synchronous=NORMAL", case, "sqlite_normal", count, max },
+    { "SQLite, synchronous=OFF", case, "sqlite", count, max },
+  }
+  if case == "alone" and has "redis-server" then
+    runs[#runs + 1] = { "Redis streams", case, "redis", count, max }
+  end
+  if case == "alone" and max == 1 and has "beanstalkd" then
+    runs[#runs + 1] = { "beanstalkd", case, "beanstalkd", count, max }
   end
   return runs
 end
 
-compare("One worker", with_servers({
-  { "Sediment", "alone", "sediment", 200000, 1 }, { "SQLite", "alone", "sqlite", 20000, 1 },
-}, 10000, 1))
-compare("Four workers", {
-  { "Sediment", "together", "sediment", 200000 }, { "SQLite", "together", "sqlite", 20000 },
-})
-compare("100 records per task", with_servers({
-  { "Sediment", "alone", "sediment", 1000000, 100 }, { "SQLite", "alone", "sqlite", 30000, 100 },
-}, 30000, 100))
+compare("One worker", contest("alone", 200000, 15000, 1))
+compare("Four workers", contest("together", 200000, 15000, 1))
+compare("100 records per task", contest("alone", 1000000, 50000, 100))
 for _, kind in ipairs(arg[2] and {} or { "backlog", "delayed", "retries" }) do
   compare("Beside other records: " .. kind, {
     { "A thousand", "beside", kind, 1000 }, { "A million", "beside", kind, 1000000 },

@@ -48,7 +48,7 @@ int sqlite3_finalize(void *statement);
 
 local READWRITE_CREATE_NOMUTEX, ROW, DONE = 0x8006, 100, 101
 local SETUP = [[
-PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA cache_size = -65536;
+PRAGMA journal_mode = WAL; PRAGMA synchronous = %s; PRAGMA cache_size = -65536;
 PRAGMA mmap_size = 1073741824; PRAGMA temp_store = MEMORY;
 CREATE TABLE IF NOT EXISTS tasks (id INTEGER PRIMARY KEY, due INTEGER, attempts INTEGER, body BLOB);
 CREATE INDEX IF NOT EXISTS tasks_due ON tasks (due);]]
@@ -60,13 +60,14 @@ local STATEMENTS = {
 }
 
 ---@param directory string
+---@param synchronous? string with NORMAL, only checkpoints sync
 ---@return bench.queue
-function systems.sqlite(directory)
+function systems.sqlite(directory, synchronous)
   local C, out, sql = ffi.load "libsqlite3.so.0", ffi.new "void *[1]", {}
   assert(C.sqlite3_open_v2(directory .. "/db", out, READWRITE_CREATE_NOMUTEX, nil) == 0)
   local db = out[0]
   C.sqlite3_busy_timeout(db, 60000)
-  assert(C.sqlite3_exec(db, SETUP, nil, nil, nil) == 0)
+  assert(C.sqlite3_exec(db, SETUP:format(synchronous or "OFF"), nil, nil, nil) == 0)
   for name, text in pairs(STATEMENTS) do
     assert(C.sqlite3_prepare_v2(db, text, -1, out, nil) == 0)
     sql[name] = out[0]
@@ -109,6 +110,8 @@ function systems.sqlite(directory)
     end,
   }
 end
+
+function systems.sqlite_normal(directory) return systems.sqlite(directory, "NORMAL") end
 
 -- Starts a server on a Unix socket, and returns a function that sends it a line.
 local function serve(directory, command)

@@ -408,7 +408,7 @@ int sdm_table_committed(sdm_table *t, sdm_topic *topic, const sdm_record *record
     const sdm_record *r = &records[i];
     work += (int64_t)SDM_TABLE_ENTRY_COST + r->key_size + r->value_size + r->headers_size;
   }
-  t->writes += count;
+  t->writes += count + (uint64_t)work / 1024; /* Large values fill a file as many small ones do. */
   u.own_count = work <= SDM_TABLE_STEP / 3 ? count : 0; /* More are read back in several steps. */
   return step(t, &u, 0);
 }

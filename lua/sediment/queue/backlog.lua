@@ -91,7 +91,8 @@ end
 ---@param claim sediment.queue.claim
 ---@param reader sediment.queue.reader
 function backlog.take(edit, claim, reader)
-  if reader.from == reader.topic:latest(reader.partition) then return end
+  local may_be_read = reader.from >= reader.position
+  if may_be_read and reader.from == reader.topic:latest(reader.partition) then return end
   local text, cursor = read_cursor(edit, reader)
   -- The bounds come after the cursor, so that it is beyond them only if the log was truncated.
   local start, log_end, code, cleaned = core.bounds(reader.topic, reader.partition)
@@ -112,7 +113,7 @@ function backlog.take(edit, claim, reader)
   if text and after == cursor.offset then return end
   -- Until this has committed, the partition must not look read to its end.
   if offset ~= cursor.offset or not text then reader.from = -1 end
-  reader.cursor = { id = cursor.id, offset = after, cleaned = cursor.cleaned, doubt = doubt }
+  reader.cursor, cursor.offset, cursor.doubt = cursor, after, doubt
   reader.text = layout.encode_cursor(cursor.id, after, cursor.cleaned, doubt)
   edit.tx:put(edit.table, reader.key, reader.text)
   edit.state.has_moved = true

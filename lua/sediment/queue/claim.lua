@@ -11,6 +11,7 @@ local SUSPECT_ATTEMPT = 3
 
 ---@class sediment.queue.claim
 ---@field options sediment.queue.options
+---@field now integer
 ---@field max integer
 ---@field records table[]
 ---@field attempt integer
@@ -18,9 +19,9 @@ local SUSPECT_ATTEMPT = 3
 ---@field has_more boolean the transaction was full, so another may find records
 ---@field is_blocked boolean it takes no new records now, so appends do not matter
 ---@field due number when a task or a delayed record can next be taken
----@field message? string why a partition cannot be read
----@field code? string
----@field token? string the key of the lease
+---@field message string|false why a partition cannot be read
+---@field code string|false
+---@field token string|false the key of the lease
 ---@field deadline? integer
 
 ---@class sediment.queue.request
@@ -105,6 +106,10 @@ local function take_new(edit, claim, request, counts)
   if counts.delayed > 0 then take_due(edit, claim, request, layout.DELAYED) end
   local readers = state.readers
   state.turn = state.turn + 1
+  if readers[1] and not readers[2] and not claim.has_more and #claim.records < claim.max then
+    backlog.take(edit, claim, readers[1])
+    return
+  end
   for i = 1, #readers do
     if claim.has_more or #claim.records >= claim.max then return end
     backlog.take(edit, claim, readers[(state.turn + i) % #readers + 1])
@@ -117,10 +122,11 @@ end
 ---@return sediment.queue.claim
 return function(edit, options, request)
   local records, counts = {}, edit:read_counts()
-  local claim = {
-    options = options, max = request.max, records = records, attempt = 1, is_suspect = false,
-    has_more = false, is_blocked = false, due = math.huge, token = nil, deadline = nil,
-  }
+  local claim = edit.state.spare_claim or {}
+  edit.state.spare_claim, claim.token, claim.message, claim.code = false, false, false, false
+  claim.options, claim.max, claim.records, claim.attempt = options, request.max, records, 1
+  claim.now = edit.now
+  claim.is_suspect, claim.has_more, claim.is_blocked, claim.due = false, false, false, math.huge
   take_due(edit, claim, request, layout.TASKS)
   if not (records[1] or claim.has_more or claim.is_blocked) then
     claim.is_blocked = is_full(edit, claim, counts)

@@ -74,7 +74,7 @@ end
 ---@param text string
 ---@return string
 function Edit:put_task(due, attempts, kind, offset, text)
-  local key = layout.task_key(layout.TASKS, due, offset, self.state:unique(), attempts, kind)
+  local key = self.state:new_key(layout.TASKS, due, offset, attempts, kind)
   self.tx:put(self.table, key, text)
   return key
 end
@@ -82,8 +82,7 @@ end
 ---@param due integer
 ---@param record table
 function Edit:put_delayed(due, record)
-  local key =
-    layout.task_key(layout.DELAYED, due, record.offset, self.state:unique(), 0, layout.WAITING)
+  local key = self.state:new_key(layout.DELAYED, due, record.offset, 0, layout.WAITING)
   self.tx:put(self.table, key, layout.encode_task({ record }, self.now))
   self:count("delayed", 1)
 end
@@ -114,31 +113,38 @@ function Edit:drops_expired(record)
   return true
 end
 
+-- A state reuses its edit, since LuaJIT cannot compile the creation of a closure.
+local function new_edit(state)
+  local edit = setmetatable({ state = state, table = state.table }, Edit) ---@type any
+  function edit.body(tx)
+    if edit.tx then state:give_way() end
+    edit.tx, edit.now, edit.bytes = tx, core.now(state.store), 0
+    edit.counts, edit.has_own_counts, edit.warnings = false, false, false
+    edit.result = edit.f(edit, edit.a, edit.b) or false
+    if not edit.has_own_counts then return end
+    tx:put(edit.table, layout.COUNTS, layout.encode_counts(edit.counts))
+  end
+  return edit
+end
+
 --- Runs `f(edit, a, b)` as a transaction, and returns true and its result.
 ---@param state sediment.queue.state
 ---@param f function
 ---@return true?, any, string?
 function Edit.run(state, f, a, b)
-  local edit, result
-  local ok, done, message, code, outcome = pcall(state.transaction, state.store, function(tx)
-    if edit then state:give_way() end
-    edit = setmetatable({
-      state = state, table = state.table, tx = tx, now = core.now(state.store), bytes = 0,
-      counts = false, has_own_counts = false, warnings = false,
-    }, Edit)
-    result = f(edit, a, b)
-    if edit.has_own_counts then
-      tx:put(edit.table, layout.COUNTS, layout.encode_counts(edit.counts --[[@as table]]))
-    end
-  end)
+  local edit = state.spare_edit or new_edit(state)
+  state.spare_edit, edit.tx, edit.f, edit.a, edit.b = false, false, f, a or false, b or false
+  local ok, done, message, code, outcome = pcall(state.transaction, state.store, edit.body)
+  local result, warnings = edit.result, edit.warnings
+  state.spare_edit, edit.result, edit.a, edit.b = edit, false, false, false
   if not ok and state.table.closed or not ok and state.life.closed then
     return nil, "the queue was closed", "closed"
   end
   if not ok then return check.catch(error, done, 0) end
   if not (done or outcome == "committed") then return nil, message, code end
   if not done then state:warn(message) end
-  if edit.warnings then
-    for _, warning in ipairs(edit.warnings) do state:warn(warning) end
+  if warnings then
+    for _, warning in ipairs(warnings) do state:warn(warning) end
   end
   return true, result
 end

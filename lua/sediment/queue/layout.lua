@@ -118,13 +118,14 @@ end
 ---@param prefix string
 ---@param due number
 ---@param offset integer of the first record, which orders the tasks of one millisecond
----@param unique string
 ---@param attempts integer
 ---@param kind string
+---@param nonce string
+---@param serial integer
 ---@return string
-function layout.task_key(prefix, due, offset, unique, attempts, kind)
+function layout.task_key(prefix, due, offset, attempts, kind, nonce, serial)
   due = math.max(0, math.min(due, layout.LAST_MS))
-  return (format("%s%013d.%013d.%s.%d%s", prefix, due, offset, unique, attempts, kind))
+  return (format("%s%013d.%013d.%s%x.%d%s", prefix, due, offset, nonce, serial, attempts, kind))
 end
 
 --- Returns when a key with the prefix is due, and nil for any other key.
@@ -163,18 +164,19 @@ function layout.ready_ms(record, now)
   return layout.delay_of(record) or record.timestamp >= 0 and record.timestamp or now
 end
 
-local function encode_record(record)
-  local key, value, headers = record.key, record.value, record.headers
-  local text = format("%d %d %d %d %d %d ", record.partition, record.offset, record.timestamp,
-    key and #key or -1, value and #value or -1, headers and #headers or 0)
-    .. (key or "") .. (value or "")
-  if not headers then return text end
-  local parts = { text }
+local function encode_headers(headers)
+  local parts = {}
   for i, header in ipairs(headers) do
-    parts[i + 1] = format("%d %d ", #header[1], header[2] and #header[2] or -1)
+    parts[i] = format("%d %d ", #header[1], header[2] and #header[2] or -1)
       .. header[1] .. (header[2] or "")
   end
   return (concat(parts))
+end
+
+local function encode_sizes(record)
+  local key, value, headers = record.key, record.value, record.headers
+  return (format("%d %d %d %d %d %d ", record.partition, record.offset, record.timestamp,
+    key and #key or -1, value and #value or -1, headers and #headers or 0))
 end
 
 --- A task's value, which has a copy of its records.
@@ -182,12 +184,19 @@ end
 ---@param now integer
 ---@return string
 function layout.encode_task(records, now)
-  local since = layout.ready_ms(records[1], now)
-  if not records[2] then return format("1 %d ", since) .. encode_record(records[1]) end
-  local parts = { "" }
+  local first = records[1]
+  local since = layout.ready_ms(first, now)
+  if not (records[2] or first.headers) then
+    return format("1 %d ", since) .. encode_sizes(first) .. (first.key or "") .. (first.value or "")
+  end
+  local parts, n = core.new_list(3 * #records + 1), 1
+  parts[1] = ""
   for i = 1, #records do
-    parts[i + 1] = encode_record(records[i])
-    since = math.min(since, layout.ready_ms(records[i], now))
+    local record = records[i]
+    parts[n + 1], parts[n + 2] = encode_sizes(record), record.key or ""
+    parts[n + 3], n = record.value or "", n + 3
+    if record.headers then parts[n + 1], n = encode_headers(record.headers), n + 1 end
+    since = math.min(since, layout.ready_ms(record, now))
   end
   parts[1] = format("1 %d ", since)
   return (concat(parts))

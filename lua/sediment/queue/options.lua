@@ -102,6 +102,10 @@ end
 ---@param given any
 ---@return integer max, number timeout_ms
 function options.take(given)
+  -- The usual options are recognized without a loop, which would end LuaJIT's trace.
+  if type(given) == "table" and next(given) == "max" and next(given, "max") == nil then
+    return count("take", 1, "max", given.max), 0
+  end
   given = known("take", 1, given, TAKE)
   return count("take", 1, "max", given.max, 1), timeout("take", 1, given.timeout_ms, 0)
 end

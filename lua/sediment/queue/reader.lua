@@ -50,6 +50,7 @@ function Reader:seek(offset, cleaned)
     self.list, self.first, self.position, self.cleaned = {}, 1, offset, cleaned
   end
   local list, first = self.list, self.first
+  if list[first] and list[first].offset < offset then first = first + 1 end
   while list[first] and list[first].offset < offset do first = first + 1 end
   if first > AHEAD or first > 1 and not list[first] then
     self.list, first = table.move(list, first, #list, 1, {}), 1

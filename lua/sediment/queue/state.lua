@@ -39,6 +39,8 @@ local TURN_MS = 1
 ---@field last_warning? string
 ---@field member? any
 ---@field users integer handles and their background work
+---@field spare_edit? any
+---@field spare_claim? any
 ---@field nonce string
 ---@field serial integer
 local State = {}
@@ -69,11 +71,11 @@ function State:identity(text)
   if self.table:count() > 0 then must(nil, OTHER:format(self.name), "exists") end
 end
 
---- A word that no other key of a task has had.
+--- A key that no other task has had. The arguments are as for layout.task_key.
 ---@return string
-function State:unique()
+function State:new_key(prefix, due, offset, attempts, kind)
   self.serial = self.serial + 1
-  return (("%s%x"):format(self.nonce, self.serial))
+  return (layout.task_key(prefix, due, offset, attempts, kind, self.nonce, self.serial))
 end
 
 --- A failure that persists is logged once.

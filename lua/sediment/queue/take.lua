@@ -27,7 +27,7 @@ local function claim_once(state, options, request)
   if has_changed then restore_hold(state) end
   local done, claim, why = Edit.run(state, choose, options, request)
   if not done then return nil, claim, why end
-  message, code = message or claim.message, code or claim.code
+  message, code = message or claim.message, code or claim.code or nil
   if claim.token then
     if message and code ~= "would_block" then state:warn(message) end
   elseif message and not claim.has_more then
@@ -42,16 +42,19 @@ end
 ---@param request sediment.queue.request
 ---@return sediment.task|false|nil, any, string?
 function take.once(state, options, request)
-  -- This comes first, so that it takes nothing from a lease.
-  local since_ms = state.has_moved and math.abs(core.now(state.store) - state.committed_ms) or 0
-  if since_ms >= group.COMMIT_MS then
+  local claim, message, code = claim_once(state, options, request)
+  if code == "would_block" then
+    claim, message, code = remote.call(state.store, claim_once, state, options, request)
+  end
+  if not claim then return nil, message, code end
+  if state.has_moved and math.abs(claim.now - state.committed_ms) >= group.COMMIT_MS then
     group.commit(state)
     if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
   end
-  local claim, message, code = remote.call(state.store, claim_once, state, options, request)
-  if not claim then return nil, message, code end
-  if claim.token then return lease.new_task(state, claim) end
-  return false, claim
+  if not claim.token then return false, claim end
+  local task = lease.new_task(state, claim)
+  state.spare_claim, claim.records = claim, false
+  return task
 end
 
 --- Where the logs end. Call it before the try that `wait` follows, so that no record is missed.
