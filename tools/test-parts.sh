@@ -183,10 +183,13 @@ for lua in $lua54 $luajit; do
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/mirrors.lua 40"
     part "processes/bank_${lua##*/}" faults '' '' \
         "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/bank.lua 60"
+    part "processes/queue_${lua##*/}" faults '' '' \
+        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/queue.lua 30"
 done
 faults processes/table_steps '' table_steps '--every 11'
 faults sim/tiering '' tiering '--histories 4'
 faults sim/transactions asan transactions '--seed 4 --histories 3'
+faults sim/queue '' 5.4/queue '--seed 3'
 faults sim/expiry asan expiry '--histories 3'
 faults sim/owners '' owners '--histories 40'
 faults sim/tables asan tables '--histories 4'
