@@ -61,6 +61,12 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       end
     end)
 
+    it("fails a work queue's calls without effect, and the queue resumes", function()
+      if mountable == nil then mountable = run(fs, "true") == 0 end
+      if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+      assert.equal("nothing is lost\n", (select(2, run(fs, LUA .. " spec/full_disk/queue.lua"))))
+    end)
+
     it("is freed by a commit of a group in retention.groups", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
       if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
