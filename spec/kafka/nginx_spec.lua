@@ -530,7 +530,9 @@ describe("resty.sediment over a cluster", function()
     local MAY_WAIT = { init_worker = true, exit_worker = true, rewrite = true, access = true, content = true, timer = true }
     local OF_NONE = {}                    -- in a phase that cannot open a consumer there is none, and no table is saved in any
     for call in ([[poll poll{timeout_ms=} commit committed position seek pause resume assignment lag consumer:records{follow=true}
-                   commit(nil,{sync=true}) consumer:close snapshot]]):gmatch "%S+" do OF_NONE[call] = true end
+                   commit(nil,{sync=true}) consumer:close snapshot
+                   take take{timeout_ms=} ack retry reject extend queue:stats work
+                   queue:close]]):gmatch "%S+" do OF_NONE[call] = true end
     local OF_TABLES = { update = true, put = true, ["put{sync=true}"] = true, ["table:wait"] = true, ["table:wait(0)"] = true, get = true,
                         ["watcher:poll"] = true, ["watcher:poll(0)"] = true }
 
@@ -552,7 +554,7 @@ describe("resty.sediment over a cluster", function()
         if message ~= "" then assert.matches(reason, message) end
         count = count + 1
       end
-      assert.equal(12 * 80, count)
+      assert.equal(12 * 90, count)
     end)
   end)
 

@@ -11,6 +11,25 @@ local consumers = {}                      -- phase -> its consumer: some phases 
 
 local function consumer() return consumers[ngx.get_phase()] end
 
+local queues = {}                         -- the same for queues, each on a topic of its own
+
+-- Calls a method of this phase's queue with a new task.
+local function with_task(method)
+  return function()
+    local own = queues[ngx.get_phase()]
+    if not own then return end
+    assert(own.topic:append("k", "v"))
+    assert(own.queue[method](own.queue, assert(own.queue:take())))
+  end
+end
+
+local function with_queue(method, argument)
+  return function()
+    local own = queues[ngx.get_phase()]
+    if own then assert(not select(2, own.queue[method](own.queue, argument))) end
+  end
+end
+
 local function appends(tx) tx:append(topic, "k", "v") end
 
 local CALLS = {
@@ -86,6 +105,22 @@ local CALLS = {
     local job, message, code = store:job { group = "job", topics = { "t" }, on_record = type }
     return unless_unsupported(job and job:stats() and job:close(), message, code)
   end },
+  { "queue", function()
+    local name = "queue-" .. ngx.get_phase()
+    local _, own = pcall(store.topic, store, name, {}) -- `topic` has a row of its own.
+    local queue, message, code = store:queue(name, { group = name })
+    queues[ngx.get_phase()] = queue and { queue = queue, topic = own }
+    return unless_unsupported(queue, message, code)
+  end },
+  { "take", with_queue "take" },
+  { "take{timeout_ms=}", with_queue("take", { timeout_ms = 1 }) },
+  { "ack", with_task "ack" },
+  { "retry", with_task "retry" },
+  { "reject", with_task "reject" },
+  { "extend", with_task "extend" },
+  { "queue:stats", with_queue "stats" },
+  { "work", with_queue("work", type) },
+  { "queue:close", with_queue "close" },
   { "window", function() return store:window("w", {}) end },
   { "groups", function() return store:groups() end },
   { "group", function() return store:group "g" end },
