@@ -104,9 +104,10 @@ function scenarios.queue_close_hands_over(c)
   queue = open(c, { attempts = 1 })
   local task = assert(queue:take { timeout_ms = FOREVER })
   equal("a@1", shown(task))
+  assert(queue:ack(task))
   stage = "released"
   eventually(c, function() return stage == "ended" end)
-  assert(queue:ack(task) and is_drained(queue) and queue:close())
+  assert(is_drained(queue) and queue:close())
 end
 
 function scenarios.queue_close_inside(c)
@@ -131,12 +132,12 @@ end
 
 function scenarios.queue_close_store(c)
   local store, stage = c.open(), nil
-  local queue = open(c, { lease_ms = 100 }, store)
+  local queue = open(c, nil, store)
   assert(queue:work(function()
     stage = "held"
     eventually(c, function() return stage == "released" end)
     stage = "ended"
-  end))
+  end, { shutdown_ms = 20 }))
   assert(c.topic:append(nil, "a"))
   eventually(c, function() return stage end)
   local idle = assert(store:topic(c.name .. "-idle", {}) and store:queue(c.name .. "-idle", {
@@ -150,7 +151,7 @@ function scenarios.queue_close_store(c)
   eventually(c, function() return stage == "ended" end)
   assert(queue:close())
   queue = open(c)
-  equal("a@2", shown(assert(queue:take { timeout_ms = FOREVER })))
+  equal("a@1", shown(assert(queue:take { timeout_ms = FOREVER })))
   assert(queue:close())
 end
 

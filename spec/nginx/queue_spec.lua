@@ -104,6 +104,49 @@ describe("a queue in nginx", function()
     assert.equal("", run "return values 'in.g.dead'")
   end)
 
+  it("gives each task an empty ngx.ctx", function()
+    start [[fill(3)
+      assert(open {}:work(function(task)
+        ngx.ctx.value = ngx.ctx.value or task.records[1].value
+        assert(out:append(nil, ngx.ctx.value))
+      end))]]
+    assert.equal("1 2 3", run "return drained()")
+  end)
+
+  it("lets the first worker finish a task that another has taken since the hand-over", function()
+    start()
+    assert.equal("1@1 fenced", run [[fill(1)
+      local old, has_started, is_taken = open {}, false, false
+      assert(old:work(function(task)
+        has_started = true
+        eventually(function() return is_taken end)
+        assert(finish(task))
+      end, { shutdown_ms = 0 }))
+      eventually(function() return has_started end)
+      assert(old:close())
+      local task = assert(open {}:take { timeout_ms = 50000 })
+      is_taken = true
+      return drained() .. " " .. select(3, finish(task))]])
+  end)
+
+  it("does not take tasks that failed or were handed over for the cause of a crash", function()
+    start()
+    assert.equal("1@3 2@3", run [[fill(2)
+      local running, is_new = 0, false
+      local function handle(task)
+        if task.attempt < 3 then error "down" end
+        local was_new = is_new
+        running = running + 1
+        eventually(function() return running == 4 end)
+        return was_new and finish(task), "handed over"
+      end
+      assert(open { backoff_ms = 0 }:work(handle, { concurrency = 2, shutdown_ms = 0 }))
+      eventually(function() return running == 2 end)
+      is_new = queue:close()
+      assert(open {}:work(handle, { concurrency = 2 }))
+      return drained()]])
+  end)
+
   for name, main in pairs { [""] = "", [", with a timeout"] = "worker_shutdown_timeout 300ms;" } do
     it("hands tasks over at a reload without using an attempt" .. name, function()
       start([[local is_old = not exists "new"

@@ -52,10 +52,10 @@ describe("operating a queue", function()
     stats.oldest_ms = nil
     assert.same({
       topic = "t", group = "g", workers = 1, backlog = 1, pending = 2, leased = 1, waiting = 1,
-      delayed = 1, dead_letter = "t.g.dead", dead_letters = 1, dead_letters_total = 1, expired = 0,
-      lost = 0, resets = 0,
+      delayed = 1, dead_letter_topics = { "t.g.dead" }, dead_letters = 1, dead_letters_total = 1,
+      expired = 0, lost = 0, resets = 0,
     }, stats)
-    assert.matches("\ng +1 +1 +1 +1 +1 +2%dm[^\n]* 1\ng: 1 dead letter in topic t.g.dead\n",
+    assert.matches("\ng +1 +1 +1 +1 +1 +2%dm[^\n]* 1\ng: 1 dead letter in t.g.dead\n",
       run "queue t")
     local metrics = assert(store:metrics())
     for name, value in pairs { backlog = 1, oldest_age_seconds = 1200, dead_letters = 1 } do
@@ -92,6 +92,69 @@ describe("operating a queue", function()
     assert.equal("delayed=1", counts(other))
   end)
 
+  it("finds dead letters in any topic that a worker has used, but none from before", function()
+    add "old"
+    local queue = open()
+    assert(queue:reject(take(queue)) and queue:close() and store:delete_group "g")
+    add "own"
+    queue = open()
+    assert(queue:ack(take(queue)) and queue:reject(take(queue)))
+    add("other", { delay = 1 })
+    add("expires", { ttl = 5 })
+    pass(1)
+    local other = open { dead_letter = "elsewhere" }
+    assert(other:reject(take(other, 2)))
+    local stats = open():stats()
+    assert.equal(3, stats.dead_letters)
+    assert.same({ "elsewhere", "t.g.dead" }, stats.dead_letter_topics)
+    assert.matches("^2 dead letters.*\n1 not offered: expired", run "queue t --retry-dead")
+    pass(60000)
+    local task = take(queue, 5)
+    assert.is_true(values(task) == "other own" or values(task) == "own other")
+    assert.equal("leased=1 expired=1", counts(queue))
+    assert.is_nil(task.records[1].headers or task.records[2].headers)
+  end)
+
+  it("counts only its own letters in a shared topic", function()
+    add "a b"
+    local queue, other = open { dead_letter = "all" }, open { group = "h", dead_letter = "all" }
+    assert(queue:reject(take(queue)) and other:reject(take(other, 2)))
+    assert(store:topic("all"):delete_records(1))
+    assert.same({ "backlog=1", "dead_letters=2" }, { counts(queue), counts(other) })
+  end)
+
+  it("shows and deletes a queue whose topic was recreated", function()
+    assert(busy_queue():close() and store:delete_topic "t" and store:topic("t", {}))
+    assert(store:maintain())
+    assert.is_nil(store:group "g")
+    assert.matches('queue_resets_total{group="g",topic="t"} 1', assert(store:metrics()))
+    run "groups g --delete"
+    assert.is_nil(store:topic "t.g.state")
+  end)
+
+  it("offers no erased dead letter again", function()
+    assert(topic:alter { cleanup_policy = "compact" })
+    add "ana bo"
+    local queue = open()
+    assert(queue:reject(take(queue, 2)))
+    assert.same({ "t.g.dead", "t.g.state" }, assert(topic:erase "ana").other_topics)
+    assert.same({ "-", "dead_letters=1" }, { drain(queue), counts(queue) })
+    assert.matches("^1 dead letter", run "queue t --retry-dead")
+    pass(60000)
+    assert.same({ "bo", "" }, { drain(queue), counts(queue) })
+  end)
+
+  it("copies its cursor, although its worker has not committed", function()
+    add "a b c"
+    local pipe = support.start(fixture.path, [[
+      local queue = require("sediment").open(arg[1]):queue("t", { group = "g" })
+      assert(queue:ack(queue:take()) and queue:ack(queue:take()))
+      os.exit(0)]])
+    assert.equal("status 0\n", pipe:read "*a")
+    run "copy store t target --group g"
+    assert.equal("c", drain(open(nil, support.open(directory .. "/target"))))
+  end)
+
   it("moves its state with groups --seek", function()
     local queue = busy_queue()
     fails("active members", "groups g --seek earliest -t t")
@@ -116,7 +179,7 @@ describe("operating a queue", function()
     fails("member", "groups g --delete")
     assert(queue:close())
     assert.matches("its queue on 't' with 3 unfinished tasks", (select(2, run "groups g --delete")))
-    assert(store:delete_group "named")
+    assert.matches("retains all records until", (select(2, run "groups named --delete")))
     assert.same({ "__consumer_offsets", "t", "t.g.dead", "t.named.dead" }, store:topics())
     assert.equal("named", topic:config()["retention.groups"])
     assert.same({ "backlog=5", "" }, { counts(open()), fixture.log() })

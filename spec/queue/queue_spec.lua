@@ -152,6 +152,7 @@ describe("a queue", function()
     assert(queue:ack(second))
     assert.equal("x", values(take(queue)))
     assert.equal("backlog=1 leased=2 delayed=1", counts(queue))
+    assert.matches("^[^\n]*2 tasks are leased or await a retry[^\n]*\n$", fixture.log())
   end)
 
   it("commits the writes of tx:ack once, or not at all", function()
@@ -218,6 +219,35 @@ describe("a queue", function()
     assert.equal("backlog=1 dead_letters=1", counts(queue))
     assert(queue:work(function() end, { timeout_ms = 0 }))
     assert.equal("dead_letters=1", counts(queue))
+  end)
+
+  it("does not acknowledge a task whose function returns a failure or cannot finish it", function()
+    add "returned aborted rejected interrupted false"
+    local queue, runs = open { attempts = 2, backoff_ms = 0, dead_letter = "dead" }, {}
+    local dead = assert(store:topic "dead")
+    assert(queue:work(function(task)
+      local value = values(task)
+      runs[value] = task.attempt
+      if task.attempt == 2 then return end
+      if value == "returned" then return nil, "down" end
+      if value == "false" then return false end
+      if value == "interrupted" then error("the upload was interrupted!") end
+      if value == "aborted" then
+        store:transaction(function(tx) return tx:ack(task), tx:abort() end)
+      end
+      if value ~= "rejected" then return end
+      assert(dead:alter { cleanup_policy = "compact" } and not queue:reject(task))
+      assert(dead:alter { cleanup_policy = "delete" })
+    end, { timeout_ms = 0 }))
+    assert.same({ returned = 2, aborted = 2, rejected = 2, interrupted = 2, ["false"] = 1 }, runs)
+  end)
+
+  it("shows an age behind many delayed records, although no worker runs", function()
+    local queue = open()
+    for i = 1, 1000 do assert(topic:append(nil, i, { delay = 2 * DAY })) end
+    add "a"
+    pass(DAY)
+    assert.equal(DAY, queue:stats().oldest_ms)
   end)
 
   it("rejects bad arguments before it creates anything", function()

@@ -1,16 +1,18 @@
 -- The queues of a local store, for monitoring and for the commands that affect them.
 -- Failures are raised as error objects.
+local Reader = require "sediment.queue.reader"
 local Scheduler = require "sediment.scheduler"
 local State = require "sediment.queue.state"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
-local dead_letters = require "sediment.queue.dead_letters"
+local core = require "sediment.core"
 local groups = require "sediment.local.groups"
 local layout = require "sediment.queue.layout"
 local membership = require "sediment.local.group"
 local offsets = require "sediment.local.offsets"
 local queue_commit = require "sediment.base.queue_commit"
 local queue_group = require "sediment.queue.group"
+local redelivery = require "sediment.queue.redelivery"
 local repairs = require "sediment.queue.repairs"
 local stats_of = require "sediment.queue.stats"
 
@@ -45,19 +47,34 @@ queues.METRICS = {
     function(stats) return stats.error and 1 or 0 end },
 }
 
---- The store's queues, sorted. That of a deleted topic is listed until its commits expire.
+-- A queue's commits are deleted with its topic, but its state is not.
+local function identity_in(store, name)
+  local topic = name:find "%.state$" and core.peek_topic(store, name)
+  local first = topic and Reader.new(topic, name, 0):record_at(topic:earliest(0) or 0, true)
+  local found = first and first.key == layout.IDENTITY and layout.decode_identity(first.value)
+  return found and layout.topic_name(found.topic, found.group, "state") == name and found
+end
+
+--- The store's queues, sorted.
 ---@param store any
 ---@param topic? string only those on this topic
 ---@param group? string only those of this group
 ---@return { topic: string, group: string }[]
 function queues.list(store, topic, group)
-  local list, all = {}, call.is_local(store) and must(offsets.all(store, group)) or {}
-  for _, name in ipairs(call.sorted_keys(all)) do
-    for _, its_topic in ipairs(queue_commit.topics(all[name].topics)) do
-      local queue = { topic = its_topic, group = name }
-      if not topic or its_topic == topic then list[#list + 1] = queue end
-    end
+  if not call.is_local(store) then return {} end
+  local found, list = {}, {}
+  local function add(its_topic, its_group)
+    if its_topic ~= (topic or its_topic) or its_group ~= (group or its_group) then return end
+    found[its_group .. " " .. its_topic] = { topic = its_topic, group = its_group }
   end
+  for name, commits in pairs(must(offsets.all(store, group))) do
+    for _, its_topic in ipairs(queue_commit.topics(commits.topics)) do add(its_topic, name) end
+  end
+  for _, name in ipairs(must(store:topics())) do
+    local identity = identity_in(store, name)
+    if identity then add(identity.topic, identity.group) end
+  end
+  for i, key in ipairs(call.sorted_keys(found)) do list[i] = found[key] end
   return list
 end
 
@@ -98,12 +115,27 @@ end
 
 ---@param store any
 ---@param queue { topic: string, group: string }
----@return table counts `retried` and `too_large`
+---@return table counts `retried`, `expired` and `too_large`
 function queues.retry_dead(store, queue)
-  return must(with_state(store, queue, function(state, identity)
-    local retried, too_large = dead_letters.retry(state, identity.dead_letter)
-    must(state.table.topic:flush())
-    return { retried = retried, too_large = too_large }
+  return must(with_state(store, queue, function(state)
+    local counts = redelivery.retry(state)
+    return must(state.table.topic:flush()) and counts
+  end))
+end
+
+--- The cursors of a queue, by partition. Its group's commits may be behind them.
+---@param store any
+---@param queue { topic: string, group: string }
+---@return table<integer, { offset: integer }>
+function queues.cursors(store, queue)
+  return must(with_state(store, queue, function(state)
+    local cursors = {}
+    must(state:refresh())
+    for i, reader in ipairs(state.readers) do
+      local cursor = layout.decode_cursor(state.table:get(reader.key), state.id)
+      cursors[i - 1] = { offset = cursor and cursor.offset or 0 }
+    end
+    return cursors
   end))
 end
 
@@ -143,6 +175,7 @@ function queues.erase(job, other_topics)
         table.insert(job.report.lost,
           { group = queue.group, topic = job.name, partition = p, records = counts[p] })
       end
+      redelivery.erase(state, job.keys)
       other_topics[state.name] = true
       return must(state.table.topic:flush())
     end))
@@ -185,7 +218,8 @@ end
 
 -- Without the queue, a hold that it has added would keep every record of the topic.
 local function delete_queues(store, group)
-  for _, queue in ipairs(queues.list(store, nil, group)) do
+  local list = queues.list(store, nil, group)
+  for _, queue in ipairs(list) do
     local name = unless_missing(with_state(store, queue, function(state, identity)
       local topic = identity.owns_hold and store:topic(queue.topic)
       if topic then queue_group.set_hold(store, topic, group, false) end
@@ -193,7 +227,7 @@ local function delete_queues(store, group)
     end))
     if name then must(store:delete_topic(name)) end
   end
-  return true
+  return #list
 end
 
 --- store:delete_group, which also deletes the state of the group's queues.

@@ -8,8 +8,11 @@ local text = require "sediment.command.text"
 local group_status = require "sediment.admin.group_status"
 local mirrors = require "sediment.admin.mirrors"
 local queues = require "sediment.admin.queues"
+local retention_groups = require "sediment.base.retention_groups"
 
 local groups = { summary = "List, describe, move or delete consumer groups." }
+
+local STILL_HELD = "warning: '%s' retains all records until you remove the group from its retention.groups"
 
 function groups.define(command)
   command:argument("group", "The group to describe: its members, its commits, its lag."):argname("GROUP"):args "?"
@@ -130,6 +133,10 @@ function groups.execute(given)
     for _, queue in ipairs(deleted) do
       local tasks = queue.error and "its tasks" or text.count(queue.pending + queue.delayed, "unfinished task")
       text.complain("sediment groups", ("deleted its queue on '%s' with %s; the dead letters are retained"):format(queue.topic, tasks))
+      local topic = store:topic(queue.topic)
+      if topic and retention_groups.has(topic:config() or {}, given.group) then
+        text.complain("sediment groups", STILL_HELD:format(queue.topic))
+      end
     end
     return 0
   end)

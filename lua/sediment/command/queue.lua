@@ -32,7 +32,7 @@ local function add_notes(notes, stats)
     if count == 0 then return end
     notes[#notes + 1] = ("%s: " .. format):format(stats.group, text.count(count, noun))
   end
-  add(stats.dead_letters, "dead letter", "%s in topic " .. stats.dead_letter)
+  add(stats.dead_letters, "dead letter", "%s in " .. table.concat(stats.dead_letter_topics, ", "))
   add(stats.expired, "record", "%s expired unfinished")
   add(stats.lost, "record", "up to %s lost, deleted from the topic while unfinished")
   add(stats.resets, "time", "the topic or the queue's state was recreated or truncated %s")
@@ -77,6 +77,7 @@ local function retry_dead(store, given, list)
   else
     local count = text.count(result.retried, "dead letter")
     print(("%s offered again to group '%s'"):format(count, result.group))
+    if result.expired > 0 then print(text.grouped(result.expired) .. " not offered: expired") end
   end
   if result.too_large == 0 then return 0 end
   local count = text.count(result.too_large, "dead letter")

@@ -87,7 +87,7 @@ function groups.describe(store, name)
   return { members = members, offsets = commits }
 end
 
---- store:delete_group(name) -> true. `delete_more` is called before the commits are deleted, and fails as this does.
+--- store:delete_group(name) -> true. `delete_more` is called before the commits are deleted; it returns a count.
 function groups.delete(store, name, delete_more)
   check.store(store, "delete_group")
   check_name("delete_group", name)
@@ -100,15 +100,15 @@ function groups.delete(store, name, delete_more)
     local commits = offsets.of_group(store, name)
     local all, message, code = commits:all()
     if not all then return nil, message, code end
-    local removed
-    removed, message, code = delete_more()
-    if not removed then return nil, message, code end
+    local more, removed
+    more, message, code = delete_more()
+    if not more then return nil, message, code end
     removed, message, code = core.checkpoint_remove(store, name)
     if not removed then return nil, message, code end
     local had_status
     had_status, message, code = job_status.delete(store, name)
     if had_status == nil then return nil, message, code end
-    if not next(all) and removed == 0 and not had_status then return groups.not_found(name) end
+    if not next(all) and removed + more == 0 and not had_status then return groups.not_found(name) end
     return commits:forget()
   end)
 end

@@ -13,6 +13,8 @@ local RECREATED = "topic '%s' was deleted and created again. Any records of the 
   .. "not taken are lost; the queue continues at the start of the new one"
 local TRUNCATED = "%s-%d ends at offset %d, before the queue's cursor at %d; it was truncated or "
   .. "restored without the queue's state"
+local REPLACED = "%s-%d has other records before offset %d than the queue has taken; it was "
+  .. "restored without the queue's state. `sediment groups --seek` offers them"
 local LOST = "%s-%d: up to %d records that were not taken are lost, from offset %d on: %s"
 
 local function lose(edit, reader, from, count, cause)
@@ -31,7 +33,7 @@ local function read_cursor(edit, reader)
     edit:count("resets", 1)
     edit:warn(RECREATED, reader.name)
   end
-  return nil, { id = id, offset = 0, cleaned = 0, doubt = 0 }
+  return nil, { id = id, offset = 0, cleaned = 0, doubt = 0, timestamp = -1 }
 end
 
 local function offer(edit, claim, record, size, doubt)
@@ -59,10 +61,17 @@ local function after_failure(edit, claim, reader, offset, message, code)
   return offset
 end
 
--- Returns the new offset and doubt of the cursor.
+-- A log that was restored and has grown again is not too short, so its last record is compared.
+local function is_replaced(reader, cursor, start)
+  if cursor.timestamp < 0 or cursor.offset <= start then return false end
+  local last = reader:record_at(cursor.offset - 1)
+  return last and last.timestamp ~= cursor.timestamp
+end
+
+-- Returns the new offset, doubt and timestamp of the cursor.
 local function read(edit, claim, reader, cursor, offset, cleaned)
   local doubt, index, gaps, first_gap = cursor.doubt, 0, 0, nil
-  local records, max = claim.records, claim.max
+  local records, max, last = claim.records, claim.max, nil
   while #records < max do
     local record, message, code = reader:peek(index)
     local reached = record and record.offset or math.max(offset, reader.position)
@@ -79,12 +88,12 @@ local function read(edit, claim, reader, cursor, offset, cleaned)
       break
     end
     offer(edit, claim, record, size, doubt)
-    offset, index = reached + 1, index + 1
+    offset, index, last = reached + 1, index + 1, record
   end
   if gaps > 0 and cleaned > cursor.cleaned then
     lose(edit, reader, first_gap, gaps, "compaction has removed them")
   end
-  return offset, doubt
+  return offset, doubt, last and last.offset + 1 == offset and last.timestamp or -1
 end
 
 ---@param edit sediment.queue.edit
@@ -103,18 +112,22 @@ function backlog.take(edit, claim, reader)
   local offset = math.max(start, math.min(cursor.offset, log_end))
   if offset > cursor.offset then
     lose(edit, reader, cursor.offset, start - cursor.offset,
-      "retention or delete_records has deleted them")
+      "retention, delete_records or a power failure has removed them")
   elseif offset < cursor.offset then
     edit:count("resets", 1)
     edit:warn(TRUNCATED, reader.name, reader.partition, log_end, cursor.offset)
+  elseif reader.from < 0 and is_replaced(reader, cursor, start) then
+    edit:count("resets", 1)
+    edit:warn(REPLACED, reader.name, reader.partition, offset)
+    text = nil
   end
   reader:seek(offset, cleaned)
-  local after, doubt = read(edit, claim, reader, cursor, offset, cleaned)
+  local after, doubt, timestamp = read(edit, claim, reader, cursor, offset, cleaned)
   if text and after == cursor.offset then return end
   -- Until this has committed, the partition must not look read to its end.
   if offset ~= cursor.offset or not text then reader.from = -1 end
-  reader.cursor, cursor.offset, cursor.doubt = cursor, after, doubt
-  reader.text = layout.encode_cursor(cursor.id, after, cursor.cleaned, doubt)
+  reader.cursor, cursor.offset, cursor.doubt, cursor.timestamp = cursor, after, doubt, timestamp
+  reader.text = layout.encode_cursor(cursor.id, after, cursor.cleaned, doubt, timestamp)
   edit.tx:put(edit.table, reader.key, reader.text)
   edit.state.has_moved = true
 end

@@ -6,8 +6,6 @@ local layout = require "sediment.queue.layout"
 
 local LEASE_EXPIRED = "the lease of attempt %d expired; its worker has crashed or was too slow"
 local ENTRY_BYTES = 100 -- Each entry also costs its key.
--- After two crashes, or before the last attempt, a task is run alone if the caller asks for that.
-local SUSPECT_ATTEMPT = 3
 
 ---@class sediment.queue.claim
 ---@field options sediment.queue.options
@@ -15,6 +13,8 @@ local SUSPECT_ATTEMPT = 3
 ---@field max integer
 ---@field records table[]
 ---@field attempt integer
+---@field kind string
+---@field is_full boolean max_pending is reached
 ---@field is_suspect boolean it may have crashed its last worker, and nothing joins it
 ---@field has_more boolean the transaction was full, so another may find records
 ---@field is_blocked boolean it takes no new records now, so appends do not matter
@@ -52,10 +52,11 @@ end
 local function take_entry(edit, claim, request, key, due, text)
   local options, attempts, kind = claim.options, layout.attempts_of(key)
   local records = layout.decode_task(text, edit.state.topic_name)
-  local has_crashed = kind == layout.LEASED
+  local has_crashed = kind == layout.LEASED or kind == layout.LEASED_AGAIN
   local is_dead = has_crashed and attempts >= options.attempts and not records[2]
+  -- After two crashes in a row, or one before the last attempt, it is a task of its own.
   local is_suspect = has_crashed and not is_dead
-    and attempts + 1 >= math.min(SUSPECT_ATTEMPT, options.attempts)
+    and (kind == layout.LEASED_AGAIN or attempts + 1 >= options.attempts)
   local joins = attempts + 1 == claim.attempt and #claim.records + #records <= claim.max
   if claim.records[1] and not is_dead and (is_suspect or not joins) then return false end
   if is_suspect and edit.now < due + request.patience_ms then
@@ -71,6 +72,7 @@ local function take_entry(edit, claim, request, key, due, text)
   end
   claim.attempt, claim.max = attempts + 1, size_at(claim, attempts + 1, request.max)
   adopt(edit, claim, key, records, due, attempts, kind)
+  if has_crashed and claim.records[1] then claim.kind = layout.LEASED_AGAIN end
   claim.is_suspect = is_suspect and claim.records[1] ~= nil
   return not claim.is_suspect and #claim.records < claim.max
 end
@@ -125,16 +127,17 @@ return function(edit, options, request)
   local claim = edit.state.spare_claim or {}
   edit.state.spare_claim, claim.token, claim.message, claim.code = false, false, false, false
   claim.options, claim.max, claim.records, claim.attempt = options, request.max, records, 1
-  claim.now = edit.now
+  claim.now, claim.kind, claim.is_full = edit.now, layout.LEASED, false
   claim.is_suspect, claim.has_more, claim.is_blocked, claim.due = false, false, false, math.huge
   take_due(edit, claim, request, layout.TASKS)
   if not (records[1] or claim.has_more or claim.is_blocked) then
-    claim.is_blocked = is_full(edit, claim, counts)
+    claim.is_full = is_full(edit, claim, counts)
+    claim.is_blocked = claim.is_full
     if not claim.is_blocked then take_new(edit, claim, request, counts) end
   end
   if records[1] then
     claim.deadline = edit.now + options.lease_ms
-    claim.token = edit:put_task(claim.deadline, claim.attempt, layout.LEASED, records[1].offset,
+    claim.token = edit:put_task(claim.deadline, claim.attempt, claim.kind, records[1].offset,
       layout.encode_task(records, edit.now))
   elseif edit.bytes > 0 and not claim.message then
     claim.has_more = true -- What it has moved changes what is due, and how much is pending.

@@ -1,20 +1,43 @@
 -- Recognizes the tombstones that maintenance appends for expired records. They look like any other,
 -- so the queue remembers the deadline of each key until its next record.
+local Edit = require "sediment.queue.edit"
 local core = require "sediment.core"
 local layout = require "sediment.queue.layout"
+local must = require("sediment.base.check").or_throw
 
 local expiry = {}
 
-local MOST_CHECKED = 1000
+local MOST_CHECKED, MOST_WRITTEN = 5000, 1000
+-- A mirror's source and target each append a tombstone, so a deadline outlasts the first by a day.
+local SECOND_TOMBSTONE_MS = 86400000
+
+local function encode(deadline, record, ended_ms)
+  return ("%d %d %d %d"):format(deadline, record.timestamp, record.offset, ended_ms)
+end
 
 local function decode(text)
-  local deadline, timestamp, offset = text:match "^(%d+) (%-?%d+) (%d+)"
-  return tonumber(deadline) or 0, tonumber(timestamp), tonumber(offset) or 0
+  local deadline, timestamp, offset, ended_ms = text:match "^(%d+) (%-?%d+) (%d+) (%d+)"
+  return { deadline = tonumber(deadline) or 0, timestamp = tonumber(timestamp),
+    offset = tonumber(offset) or 0, ended_ms = tonumber(ended_ms) or 0 }
 end
 
 local function set(edit, key, old, new)
   edit:set(key, new)
   if not (old and new) then edit:count("deadlines", new and 1 or -1) end
+end
+
+local function deadline_of(record)
+  return record.key and record.value and record.headers and core.deadline(record.headers)
+end
+
+-- It has the deadline as its timestamp, unless the topic's configs prevent that.
+local function is_expiry(edit, tombstone, value)
+  local config, timestamp = edit.state.config, tombstone.timestamp
+  local may_be_later = config["message.timestamp.type"] == "LogAppendTime"
+    or config["message.timestamp.before.max.ms"] < edit.now - value.deadline
+  return timestamp == value.deadline or may_be_later and timestamp > value.deadline
+    or config["remote.storage.enable"] and timestamp == value.timestamp
+      and edit.now >= value.deadline
 end
 
 --- Call for each record that the cursor passes. Returns whether it is such a tombstone.
@@ -24,40 +47,69 @@ end
 ---@return boolean
 function expiry.is_tombstone(edit, record, doubt)
   if not record.key then return false end
-  local deadline = record.headers and record.value and core.deadline(record.headers)
+  local deadline = deadline_of(record)
   local key = (deadline or edit:read_counts().deadlines > 0) and layout.deadline_key(record)
   local old = key and edit.tx:get(edit.table, key)
-  if deadline or old then
-    set(edit, key, old, deadline and ("%d %d %d"):format(deadline, record.timestamp, record.offset))
+  local value = old and not record.value and decode(old)
+  if value and is_expiry(edit, record, value) then
+    set(edit, key, old, encode(value.deadline, value, edit.now))
+    return true
   end
-  if record.value then return false end
-  if old then
-    -- In a tiered topic it may have the timestamp of the value.
-    local its_deadline, timestamp = decode(old)
-    return record.timestamp >= its_deadline
-      or record.timestamp == timestamp and edit.now >= its_deadline and edit.state.is_tiered == true
-  end
+  if deadline or old then set(edit, key, old, deadline and encode(deadline, record, 0)) end
+  if record.value or old then return false end
   -- Compaction has removed unread values, which were reported. This may be all that is left of one.
   if record.offset >= doubt or record.headers or not edit.state.has_expiry then return false end
   edit:count("expired", 1)
   return true
 end
 
---- Forgets some deadlines whose records retention has deleted, since those get no tombstone.
+--- Forgets some deadlines that get no further tombstone, as when retention has deleted the record.
 ---@param edit sediment.queue.edit
 ---@param starts table<integer, integer> the log start of each partition that is read to its end
-function expiry.forget_deleted(edit, starts)
+function expiry.forget_old(edit, starts)
   local state, checked = edit.state, 0
   local next_key = edit:keys(layout.DEADLINES, state.last_checked)
   repeat
     local key = next_key() --[[@as string]]
-    local start = key and starts[tonumber(key:match "%d+")]
-    local old = start and start > 0 and edit.table:get(key)
-    if old and select(3, decode(old)) < start and edit.tx:get(edit.table, key) == old then
-      set(edit, key, old, nil)
+    local old = key and edit.table:get(key)
+    local value = old and decode(old)
+    local is_old = value and value.offset < (starts[tonumber(key:match "%d+")] or 0)
+    if value and value.ended_ms > 0 then
+      is_old = edit.now - value.ended_ms >= SECOND_TOMBSTONE_MS
     end
+    if is_old and edit.tx:get(edit.table, key) == old then set(edit, key, old, nil) end
     state.last_checked, checked = key, checked + 1
   until not key or checked == MOST_CHECKED
+end
+
+local function remember(edit, texts)
+  for key, text in pairs(texts) do
+    if not edit.tx:get(edit.table, key) then set(edit, key, nil, text) end
+  end
+end
+
+--- Remembers the deadlines before a cursor that was placed within the log.
+--- Failures are raised as error objects.
+---@param state sediment.queue.state
+---@param p integer
+---@param to integer
+function expiry.remember_before(state, p, to)
+  if not state.has_expiry or to <= must(state.topic:earliest(p)) then return end
+  local latest, texts, count = {}, {}, 0
+  for offset, key, value, timestamp, headers in state.topic:records { partition = p, to = to } do
+    local record = { partition = p, offset = offset, key = key, value = value, headers = headers,
+      timestamp = timestamp }
+    local deadline = deadline_of(record)
+    local text = deadline and encode(deadline, record, 0) or nil
+    if key then latest[layout.deadline_key(record)] = text end
+  end
+  for key, text in pairs(latest) do
+    texts[key], count = text, count + 1
+    if count % MOST_WRITTEN == 0 or not next(latest, key) then
+      must(Edit.run(state, remember, texts))
+      texts = {}
+    end
+  end
 end
 
 return expiry

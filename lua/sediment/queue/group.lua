@@ -86,7 +86,7 @@ function group.commit_in(edit)
   must(offsets.of_group(state.store, state.group):put(list, function(topic, key, value, p)
     return tx:append(topic, key, value, { partition = p })
   end))
-  if edit:read_counts().deadlines > 0 then expiry.forget_deleted(edit, starts) end
+  if edit:read_counts().deadlines > 0 then expiry.forget_old(edit, starts) end
 end
 
 --- Commits if a cursor has moved. A commit that is behind only delays retention.

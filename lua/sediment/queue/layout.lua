@@ -5,13 +5,15 @@ local last_header = require "sediment.base.last_header"
 
 local layout = {
   IDENTITY = "q", COUNTS = "n",
-  TASKS = "m", DELAYED = "w", DEADLINES = "x", -- prefixes
-  LEASED = "l", WAITING = "r",
+  TASKS = "m", DELAYED = "w", DEADLINES = "x", DEAD = "d", -- prefixes
+  -- The kinds of task: leased, leased after a lease had expired, handed over, and awaiting a retry.
+  LEASED = "l", LEASED_AGAIN = "c", HANDED_OVER = "h", WAITING = "r",
+  DUE_HEADER = "sediment.due",
   LAST_MS = 9999999999999, -- A time has 13 digits in a key.
 }
 
 local UNREADABLE = "the queue's state is corrupt, or of a later release"
-local COUNTS = { "others", "delayed", "deadlines", "dead", "buried", "expired", "lost", "resets" }
+local COUNTS = { "others", "delayed", "deadlines", "buried", "expired", "lost", "resets" }
 local concat, format, sub = table.concat, string.format, string.sub
 
 local function require_that(condition)
@@ -29,23 +31,20 @@ function layout.topic_name(topic, group, suffix) return topic .. "." .. group ..
 ---@class sediment.queue.identity
 ---@field topic string
 ---@field group string
----@field dead_letter string
 ---@field owns_hold boolean the queue has added its group to retention.groups
 
 ---@param identity sediment.queue.identity
 ---@return string
 function layout.encode_identity(identity)
-  return format("queue 1 %s %s %s %d", identity.topic, identity.group, identity.dead_letter,
-    identity.owns_hold and 1 or 0)
+  return format("queue 1 %s %s %d", identity.topic, identity.group, identity.owns_hold and 1 or 0)
 end
 
 --- Returns nil for any other text.
 ---@param text? string
 ---@return sediment.queue.identity?
 function layout.decode_identity(text)
-  local topic, group, dead_letter, hold = (text or ""):match "^queue 1 (%S+) (%S+) (%S+) ([01])"
-  return topic and { topic = topic, group = group, dead_letter = dead_letter,
-    owns_hold = hold == "1" }
+  local topic, group, hold = (text or ""):match "^queue 1 (%S+) (%S+) ([01])"
+  return topic and { topic = topic, group = group, owns_hold = hold == "1" }
 end
 
 ---@param counts table<string, integer>
@@ -74,23 +73,33 @@ end
 ---@field offset integer the next that nobody has taken
 ---@field cleaned integer the cleaned end when the cursor was placed; earlier gaps are no loss
 ---@field doubt integer a tombstone before it may belong to a value that the queue never read
+---@field timestamp integer of the record before `offset`, or -1
 
 ---@param p integer
 ---@return string
 function layout.cursor_key(p) return format("c%d", p) end
 
 --- That of the dead letters which have not been offered again.
+---@param topic string
 ---@param p integer
 ---@return string
-function layout.dead_cursor_key(p) return format("e%d", p) end
+function layout.dead_cursor_key(topic, p) return format("e%s %d", topic, p) end
+
+--- Marks a dead letter whose key was erased.
+---@param letter table
+---@return string
+function layout.erased_key(letter)
+  return format("z%s %d %d", letter.topic, letter.partition, letter.offset)
+end
 
 ---@param id string
 ---@param offset integer
 ---@param cleaned integer
----@param doubt integer
+---@param doubt? integer
+---@param timestamp? integer
 ---@return string
-function layout.encode_cursor(id, offset, cleaned, doubt)
-  return format("%s %d %d %d", id, offset, cleaned, doubt)
+function layout.encode_cursor(id, offset, cleaned, doubt, timestamp)
+  return (format("%s %d %d %d %d", id, offset, cleaned, doubt or 0, timestamp or -1))
 end
 
 --- Returns nil if the cursor is missing, or is for an earlier topic of the same name.
@@ -99,11 +108,12 @@ end
 ---@return sediment.queue.cursor?
 function layout.decode_cursor(text, id)
   if not text then return nil end
-  local its_id, offset, cleaned, doubt = text:match "^(%x+) (%d+) (%-?%d+) (%-?%d+)"
+  local its_id, offset, cleaned, doubt, timestamp =
+    text:match "^(%x+) (%d+) (%-?%d+) (%-?%d+) (%-?%d+)"
   require_that(its_id)
   if its_id ~= id then return nil end
   return { id = id, offset = tonumber(offset), cleaned = tonumber(cleaned),
-    doubt = tonumber(doubt) }
+    doubt = tonumber(doubt), timestamp = tonumber(timestamp) }
 end
 
 --- The key under which the deadline of a record's key is remembered.
@@ -151,7 +161,7 @@ end
 ---@param record table
 ---@return integer?
 function layout.delay_of(record)
-  local text = record.headers and last_header(record.headers, "sediment.due")
+  local text = record.headers and last_header(record.headers, layout.DUE_HEADER)
   local due = text and #text <= 20 and text:find "^%d+$" and tonumber(text)
   return due and math.floor(math.min(due, layout.LAST_MS)) or nil
 end

@@ -24,21 +24,34 @@ local LONGEST_BACKOFF_MS, JITTER = 3600 * 1000, 0.2
 ---@field attempts integer what the task has used, if it fails
 ---@field partition integer of its first record
 ---@field offset integer
+---@field kind string
 ---@field is_suspect boolean
----@field is_finished? boolean by this worker
+---@field is_finished boolean by this worker
+---@field failure? string why the worker's own attempt to finish it has failed
+---@field handed_over? string its value, once other workers may take it
 local Lease = { __name = "sediment.lease" }
 Lease.__index = Lease
 
+-- A task that was handed over is finished by whichever worker completes it first. Otherwise a slow
+-- task would never end while reloads keep coming.
+local function find_successor(self, tx)
+  for key, text in self.state.table:range { prefix = layout.TASKS } do
+    if text == self.handed_over then return key, tx:get(self.state.table, key) end
+  end
+end
+
 --- Deletes the task in a transaction, and returns its value; nil if the lease is lost.
 ---@param tx sediment.transaction
+---@param is_done? boolean the work has succeeded
 ---@return string?
-function Lease:remove(tx)
+function Lease:remove(tx, is_done)
   local state, token = self.state.table, self.token
   local text = tx:get(state, token)
   if not text and self.next_token then
     token = self.next_token --[[@as string]]
     text = tx:get(state, token)
   end
+  if not text and is_done and self.handed_over then token, text = find_successor(self, tx) end
   if text then tx:delete(state, token) end
   return text
 end
@@ -52,7 +65,7 @@ function lease.new_task(state, claim)
   local own = setmetatable({
     state = state, options = claim.options, token = claim.token, attempts = claim.attempt,
     partition = claim.records[1].partition, offset = claim.records[1].offset,
-    is_suspect = claim.is_suspect, is_finished = false,
+    kind = claim.kind, is_suspect = claim.is_suspect, is_finished = false,
   }, Lease)
   local records = claim.records
   return { records = records, attempt = claim.attempt, deadline = claim.deadline, lease = own }
@@ -66,8 +79,8 @@ function lease.of(task)
   return getmetatable(own) == Lease and own or nil
 end
 
-local function remove(edit, own)
-  local text = own:remove(edit.tx)
+local function remove(edit, own, is_done)
+  local text = own:remove(edit.tx, is_done)
   -- nginx would log an error object, but this is only ever returned.
   if not text then error({ message = FENCED, code = "fenced" }, 0) end
   return text
@@ -75,9 +88,9 @@ end
 
 local function finish(own, f, argument)
   local done, message, code = Edit.run(own.state, f, own, argument)
-  if not done then return nil, message, code end
-  own.is_finished = true
-  return true
+  if done then own.is_finished = true else own.failure = message end
+  if done then return true end
+  return nil, message, code
 end
 
 -- The program may have changed the task's records, so these come from its value.
@@ -92,7 +105,8 @@ end
 
 local function renew(edit, own, ms)
   local deadline, text = edit.now + ms, remove(edit, own)
-  own.next_token = edit:put_task(deadline, own.attempts, layout.LEASED, own.offset, text)
+  own.next_token = edit:put_task(deadline, own.attempts, own.kind, own.offset, text)
+  if own.kind == layout.HANDED_OVER then own.handed_over = text end
   return { token = own.next_token, deadline = deadline }
 end
 
@@ -105,7 +119,7 @@ end
 
 ---@param own sediment.queue.lease
 ---@return true?, string?, string?
-function lease.ack(own) return finish(own, remove) end
+function lease.ack(own) return finish(own, remove, true) end
 
 ---@param own sediment.queue.lease
 ---@param reason string
@@ -134,6 +148,8 @@ end
 
 --- Makes the present attempt not count, from the task's next move on.
 ---@param task sediment.task
-function lease.refund(task) task.lease.attempts = task.attempt - 1 end
+function lease.refund(task)
+  task.lease.attempts, task.lease.kind = task.attempt - 1, layout.HANDED_OVER
+end
 
 return lease

@@ -4,6 +4,7 @@ local State = require "sediment.queue.state"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
+local expiry = require "sediment.queue.expiry"
 local group = require "sediment.queue.group"
 local layout = require "sediment.queue.layout"
 local offsets = require "sediment.local.offsets"
@@ -24,6 +25,7 @@ local CONFIG = {
 }
 local STATE_LOST = "topic '%s' was deleted, so the tasks that were leased, waiting or delayed are "
   .. "lost. The queue continues at its group's offsets; `sediment groups --seek` moves it back"
+local STARTS_LATE = "the new queue starts at %s-%d@%d; earlier records were already deleted"
 local ONE_PARTITION = "topic '%s' holds a queue's state, and must have one partition"
 
 local function open_state(store, topic_name, group_name)
@@ -35,45 +37,50 @@ local function open_state(store, topic_name, group_name)
   return State.open(store, topic_name, group_name)
 end
 
--- A group that was a consumer's continues where that has stopped.
+-- A group that was a consumer's continues where that has stopped. Returns the offsets.
 local function place_cursors(edit, commits)
-  local state = edit.state
+  local state, placed = edit.state, {}
   local id = core.topic_id(state.topic)
-  for _, reader in ipairs(state.readers) do
+  for i, reader in ipairs(state.readers) do
     local start, log_end, code, cleaned = core.bounds(state.topic, reader.partition)
     local commit = commits[reader.partition]
     must(start, log_end, code)
     commit = commit and (commit.topic_id or id) == id and commit.offset <= log_end and commit
-    local offset = commit and commit.offset or start
-    edit:set(reader.key, layout.encode_cursor(state.id, offset, cleaned, 0))
+    placed[i] = commit and commit.offset or start
+    edit:set(reader.key, layout.encode_cursor(state.id, placed[i], cleaned))
+    if start > 0 and not commit then
+      edit:warn(STARTS_LATE, reader.name, reader.partition, start)
+    end
   end
   if commits[0] and commits[0].metadata == queue_commit.METADATA then
     edit:count("resets", 1)
     edit:warn(STATE_LOST, state.name)
   end
+  return placed
 end
 
-local function begin(edit, options, commits)
-  local state, text = edit.state, edit.tx:get(edit.table, layout.IDENTITY)
-  local identity = state:identity(text)
-  if not identity then
+-- The identity is the state's first record and never changes, so it shows which topics are states.
+local function begin(edit, commits)
+  local state, placed = edit.state, nil
+  if not state:identity(edit.tx:get(edit.table, layout.IDENTITY)) then
+    edit:set(layout.IDENTITY, layout.encode_identity {
+      topic = state.topic_name, group = state.group,
+      owns_hold = not retention_groups.has(state.config, state.group),
+    })
     edit:count("others", 1) -- for the counts themselves
-    place_cursors(edit, commits)
+    placed = place_cursors(edit, commits)
   end
-  local own = layout.encode_identity {
-    topic = state.topic_name, group = state.group, dead_letter = options.dead_letter,
-    owns_hold = identity and identity.owns_hold
-      or not retention_groups.has(state.config, state.group),
-  }
-  if own ~= text then edit:set(layout.IDENTITY, own) end
-  if commits then group.commit_in(edit) end
+  group.commit_in(edit)
+  return placed
 end
 
 local function start(state, options, commits)
   must(state:refresh())
   dead_letters.open(state.store, options.dead_letter)
-  must(Edit.run(state, begin, options, commits))
+  local done, placed, code = Edit.run(state, begin, commits or {})
+  must(done, placed, code)
   group.set_hold(state.store, state.topic, state.group, true)
+  for i, offset in ipairs(placed or {}) do expiry.remember_before(state, i - 1, offset) end
 end
 
 -- Waiting for the disk here could let other coroutines into a store that is closing.
@@ -87,7 +94,7 @@ local function join(store, topic_name, options)
   if state then
     state.member = member
     offsets.of_group(store, options.group):prepare(state.scheduler:can_yield())
-    message, code = select(2, check.catch(start, state, options, commits[topic_name] or {}))
+    message, code = select(2, check.catch(start, state, options, commits[topic_name]))
   end
   if not message then return state end
   if state then state:close() else member:leave() end

@@ -88,6 +88,18 @@ function Reader:peek(index)
   return self.list[self.first + index]
 end
 
+--- Reads one record without moving. Returns nil if the log lacks it, or it cannot be read.
+---@param offset integer
+---@param or_later? boolean
+---@return table?
+function Reader:record_at(offset, or_later)
+  local other = Reader.new(self.topic, self.name, self.partition)
+  other:seek(offset, 0)
+  local record = other:peek(0)
+  other:close()
+  return record and (or_later or record.offset == offset) and record or nil
+end
+
 --- Returns the offset after the corrupt records at which `peek` has failed.
 ---@return integer? offset, string? message, string? code
 function Reader:end_of_corruption()

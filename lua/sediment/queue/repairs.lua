@@ -1,8 +1,8 @@
 -- What an operator changes in a queue's state: moving its cursors, and removing erased records.
 -- Failures are raised as error objects.
 local Edit = require "sediment.queue.edit"
-local Reader = require "sediment.queue.reader"
 local core = require "sediment.core"
+local expiry = require "sediment.queue.expiry"
 local group = require "sediment.queue.group"
 local layout = require "sediment.queue.layout"
 local must = require("sediment.base.check").or_throw
@@ -69,19 +69,15 @@ function repairs.remove(state, is_removed, is_loss)
 end
 
 local function is_in_log(state, record)
-  local reader = Reader.new(state.topic, state.topic_name, record.partition)
-  reader:seek(record.offset, 0)
-  local found = reader:peek(0)
-  reader:close()
-  return found and found.offset == record.offset and found.key == record.key
-    and found.value == record.value
+  local found = state.readers[record.partition + 1]:record_at(record.offset)
+  return found and found.key == record.key and found.value == record.value
 end
 
 local function place(edit, moves)
   for _, move in ipairs(moves) do
     local cleaned = select(4, core.bounds(edit.state.topic, move.partition))
     edit:set(layout.cursor_key(move.partition),
-      layout.encode_cursor(edit.state.id, move.offset, cleaned or 0, 0))
+      layout.encode_cursor(edit.state.id, move.offset, cleaned or 0))
   end
   group.commit_in(edit)
 end
@@ -119,6 +115,7 @@ function repairs.seek(state, moves, is_latest, is_dry_run)
   repairs.remove(state, is_skipped)
   run(state, place, moves)
   repairs.remove(state, is_repeated)
+  for _, move in ipairs(moves) do expiry.remember_before(state, move.partition, move.offset) end
   must(state.table.topic:flush())
 end
 

@@ -29,13 +29,13 @@ local TURN_MS = 1
 ---@field config? table<string, any> the topic's
 ---@field config_version? number
 ---@field has_expiry? boolean
----@field is_tiered? boolean
 ---@field counts? table<string, integer> the last that were decoded
 ---@field counts_text? string
 ---@field turn integer which partition is read first
 ---@field has_moved? boolean a cursor may be ahead of the group's commit
 ---@field committed_ms number
 ---@field last_checked? string see expiry.lua
+---@field was_full? boolean max_pending was reached, which is logged once
 ---@field last_warning? string
 ---@field member? any
 ---@field users integer handles and their background work
@@ -122,8 +122,7 @@ function State:refresh()
   if version == self.config_version then return false end
   self.config, message, code = topic:config()
   if not self.config then return nil, message, code end
-  self.has_expiry, self.is_tiered = self.config["key.expiry"], self.config["remote.storage.enable"]
-  self.config_version = version
+  self.has_expiry, self.config_version = self.config["key.expiry"], version
   return true
 end
 

@@ -2,11 +2,12 @@
 -- Failures are raised as error objects.
 local Reader = require "sediment.queue.reader"
 local core = require "sediment.core"
-local dead_letters = require "sediment.queue.dead_letters"
 local layout = require "sediment.queue.layout"
 local must = require("sediment.base.check").or_throw
+local redelivery = require "sediment.queue.redelivery"
 
 -- Without a worker, delayed records stay in the topic, and may come before an older ready one.
+-- After this many, the next is taken to be ready.
 local MOST_PEEKED = 1000
 
 ---@class sediment.queue_stats
@@ -18,7 +19,7 @@ local MOST_PEEKED = 1000
 ---@field waiting integer for a retry, also after a lease has expired
 ---@field delayed integer records
 ---@field oldest_ms integer how long the oldest unfinished record has been ready; 0 without one
----@field dead_letter string the topic
+---@field dead_letter_topics string[] those that have any
 ---@field dead_letters integer that were not offered again
 ---@field dead_letters_total integer
 ---@field expired integer records whose ttl had passed
@@ -34,6 +35,7 @@ local function first_ready_ms(state, p, offset, now)
     if not record then break end
     since = math.min(since, layout.ready_ms(record, now))
     if not layout.delay_of(record) then break end
+    if index == MOST_PEEKED - 1 then since = math.min(since, math.max(record.timestamp, 0)) end
   end
   reader:close()
   return since
@@ -63,25 +65,13 @@ end
 local function add_tasks(stats, state, now)
   local since = math.min(now, layout.due_of(layout.DELAYED, (state.table:ceiling "w")) or now)
   for key, text in state.table:range { prefix = layout.TASKS } do
-    local is_leased = select(2, layout.attempts_of(key)) == layout.LEASED
+    local is_leased = select(2, layout.attempts_of(key)) ~= layout.WAITING
       and layout.due_of(layout.TASKS, key) > now
     local name = is_leased and "leased" or "waiting"
     stats[name], since = stats[name] + 1, math.min(since, (layout.task_head(text)))
   end
   stats.pending = stats.leased + stats.waiting
   return since
-end
-
--- Letters that were deleted no longer count.
-local function count_dead_letters(state, name, most)
-  local topic, message, code = state.store:topic(name)
-  if code == "unknown_topic" then return 0 end
-  local count = 0
-  for p = 0, must(must(topic, message, code):partitions()) - 1 do
-    local from, to = dead_letters.unread(topic, p, state.table:get(layout.dead_cursor_key(p)))
-    count = count + to - from
-  end
-  return math.min(count, most)
 end
 
 ---@param state sediment.queue.state
@@ -91,16 +81,13 @@ return function(state)
   if code ~= "unknown_topic" then must(is_fresh, message, code) end
   if is_fresh then state.config_version = nil end -- The next take must see the change too.
   must(state.table:update())
-  local identity = state:identity(state.table:get(layout.IDENTITY))
   local counts, now = layout.decode_counts(state.table:get(layout.COUNTS)), core.now(state.store)
-  local name = identity and identity.dead_letter
-    or layout.topic_name(state.topic_name, state.group, "dead")
   local stats = {
     topic = state.topic_name, group = state.group, backlog = 0, leased = 0, waiting = 0,
-    delayed = counts.delayed, dead_letter = name, dead_letters_total = counts.buried,
-    dead_letters = count_dead_letters(state, name, counts.dead), expired = counts.expired,
+    delayed = counts.delayed, dead_letters_total = counts.buried, expired = counts.expired,
     lost = counts.lost, resets = counts.resets,
   }
+  stats.dead_letters, stats.dead_letter_topics = redelivery.count(state)
   stats.oldest_ms = now - math.min(add_backlog(stats, state, now), add_tasks(stats, state, now))
   return stats
 end

@@ -12,6 +12,8 @@ local take = {}
 
 -- A wait that blocks notices added partitions and a clock step only when it ends.
 local BLOCKING_MS = 1000
+local FULL = "%d tasks are leased or await a retry, so no new record is taken until one is "
+  .. "finished (max_pending)"
 local HOLD_RESTORED = "added the group to the topic's retention.groups again, so that retention "
   .. "deletes no record before it is taken"
 
@@ -28,6 +30,10 @@ local function claim_once(state, options, request)
   local done, claim, why = Edit.run(state, choose, options, request)
   if not done then return nil, claim, why end
   message, code = message or claim.message, code or claim.code or nil
+  if claim.is_full and not state.was_full then
+    state.was_full = true
+    state:warn(FULL:format(options.max_pending))
+  end
   if claim.token then
     if message and code ~= "would_block" then state:warn(message) end
   elseif message and not claim.has_more then

@@ -67,6 +67,20 @@ local function fail(self, task, raised)
   return lease.retry(own, nil, reason)
 end
 
+-- Returns whether the function has succeeded, or false and why not. A failure that it returns
+-- counts too, and so does one of its own `reject`, `retry` or `tx:ack`.
+local function call(self, task)
+  local ok, result, message = pcall(self.f, task)
+  if not ok then return false, result end
+  if task.lease.is_finished then return true end
+  if not result and message ~= nil then return false, message end
+  return not task.lease.failure, task.lease.failure
+end
+
+local function is_interrupt(raised) -- The standalone interpreter raises this at Ctrl-C.
+  return raised == "interrupted!" or type(raised) == "string" and raised:find ":%d+: interrupted!$"
+end
+
 local function conclude(self, task, ok, raised)
   if self.life.closed then return true end
   if not ok then return check_result(self, task, fail(self, task, raised)) end
@@ -80,9 +94,8 @@ local function run_blocking(self)
     local task, message, code =
       take.task(self.state, self.options, request, self.timeout_ms, self.queue)
     if not task then return not message or nil, message, code end
-    local done, raised = pcall(self.f, task)
-    -- The standalone interpreter raises this at Ctrl-C.
-    if not done and type(raised) == "string" and raised:find "interrupted!$" then
+    local done, raised = call(self, task)
+    if not done and is_interrupt(raised) then
       release(self, task)
       error(raised, 0)
     end
@@ -120,8 +133,9 @@ local function run_tasks(self, runner)
   local resumed_ms = began_ms
   while runner.task and not is_over(self) do
     self.tasks[runner.task], self.started_ms = me, core.monotonic_ms()
-    settle(self, runner.task, pcall(self.f, runner.task))
+    settle(self, runner.task, call(self, runner.task))
     runner.task = nil
+    if scheduler.host.clear_context then scheduler.host.clear_context() end
     if core.monotonic_ms() - resumed_ms >= SLICE_MS / self.runners then
       scheduler:sleep(1)
       resumed_ms = core.monotonic_ms()
@@ -241,7 +255,7 @@ function Work:is_inside()
 end
 
 local function finish(self, ok, ...)
-  self.queue.works[self] = nil
+  self.queue.works[self], self.life.on_close[self] = nil, nil
   open.release(self.state)
   self.scheduler:notify()
   if not ok then error((...), 0) end
@@ -266,6 +280,7 @@ function Work.start(queue, f, given)
   function self.is_interrupted() return self.has_news or is_over(self) end
   state.users, queue.works[self] = state.users + 1, true
   if self.scheduler == Scheduler.blocking then return finish(self, pcall(run_blocking, self)) end
+  self.life.on_close[self] = Work.hand_over
   if self.scheduler:spawn(run_in_background, self) then return true end
   return finish(self, true, nil, NO_BACKGROUND, "unsupported")
 end

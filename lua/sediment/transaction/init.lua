@@ -41,6 +41,7 @@ local RETRIES, NONE = 1000, {}
 local STARVED = "other writers keep changing the transaction's keys, or they keep expiring"
 -- A commit compares stored keys, so it would miss a change under another spelling.
 local SPELLINGS = "a transaction cannot use a table whose key_format is connect or registry"
+local UNCOMMITTED = "the transaction with tx:ack was not committed"
 local OTHER_STORE = "a task of this store expected; in an exactly-once job, use queue:ack"
 local OPTIONS = { retries = "count", sync = "boolean" }
 local APPEND = { delay = true, headers = true, partition = true, timestamp = true, ttl = true }
@@ -241,7 +242,7 @@ function Tx:ack(task)
   lease = lease --[[@as table]]
   if attempt.life ~= lease.state.life then usage.reject("ack", 1, OTHER_STORE) end
   if lease.state.table.closed then usage.raise "use after close: the queue is closed" end
-  self.leases = self.leases or {}
+  self.leases, lease.failure = self.leases or {}, UNCOMMITTED
   table.insert(self.leases --[[@as table]], lease)
   must(self, true)
   return true
@@ -250,7 +251,9 @@ end
 -- This comes after the function, so that a renewal of the lease during it is no conflict.
 local function remove_tasks(tx)
   for _, lease in ipairs(tx.leases) do
-    if not lease:remove(tx) then must(tx, attempt_of(tx, "ack") and nil, lease.FENCED, "fenced") end
+    local text = lease:remove(tx, true)
+    attempt_of(tx, "ack")
+    must(tx, text, lease.FENCED, "fenced")
   end
 end
 

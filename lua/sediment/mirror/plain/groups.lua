@@ -33,10 +33,10 @@ function groups.to_carry(names, source)
   local found, message, code = groups.look(names, source)
   if not found then return nil, message, code end
   for _, name in ipairs(names) do
-    if not next(found[name]) then return nil, ("group '%s' has no committed offsets for '%s'"):format(name, source.name), "not_found" end
     local stats = queues.stats(source.store, source.name, name)[1]
     if stats and (stats.error or stats.pending + stats.delayed > 0) then return nil, HAS_TASKS:format(name), "busy" end
-    for _, commit in pairs(stats and found[name] or {}) do commit.metadata = nil end       -- A queue in the target starts from these.
+    if stats then found[name] = queues.cursors(source.store, stats) end
+    if not next(found[name]) then return nil, ("group '%s' has no committed offsets for '%s'"):format(name, source.name), "not_found" end
   end
   return found
 end

@@ -1,0 +1,131 @@
+-- The dead letters that have not been offered again: counting, erasing and offering them. They are
+-- in every topic that a worker has written some to. Failures are raised as error objects.
+local Edit = require "sediment.queue.edit"
+local Reader = require "sediment.queue.reader"
+local bytes = require "sediment.base.bytes"
+local core = require "sediment.core"
+local dead_letters = require "sediment.queue.dead_letters"
+local layout = require "sediment.queue.layout"
+local must = require("sediment.base.check").or_throw
+local record_size = require "sediment.base.record_size"
+
+local redelivery = {}
+
+local function unread(reader, text)
+  local topic, p = reader.topic, reader.partition
+  local cursor = layout.decode_cursor(text, bytes.hex(core.topic_id(topic)))
+  local start, log_end = must(topic:earliest(p)), must(topic:latest(p))
+  return math.min(math.max(cursor and cursor.offset or 0, start), log_end), log_end
+end
+
+local function cursor_key(reader) return layout.dead_cursor_key(reader.name, reader.partition) end
+
+-- Calls `visit(reader, from, to)` for each partition of each dead-letter topic.
+local function each_partition(state, visit)
+  for key in state.table:range { prefix = layout.DEAD } do
+    local name = key:sub(2)
+    local topic, message, code = state.store:topic(name)
+    local count = code == "unknown_topic" and 0 or must(must(topic, message, code):partitions())
+    for p = 0, count - 1 do
+      local reader = Reader.new(topic, name, p)
+      visit(reader, unread(reader, state.table:get(cursor_key(reader))))
+      reader:close()
+    end
+  end
+end
+
+local function each_letter(state, reader, from, to, visit)
+  while from < to do
+    reader:seek(from, 0)
+    local letter = must(reader:peek(0))
+    if not letter then return end
+    local is_erased = state.table:get(layout.erased_key(letter))
+    if not is_erased and dead_letters.original(state, letter, 0) then visit(letter) end
+    from = letter.offset + 1
+  end
+end
+
+--- Returns their number, and the topics that have any.
+---@param state sediment.queue.state
+---@return integer count, string[] topics
+function redelivery.count(state)
+  local found, names, total = {}, {}, 0
+  each_partition(state, function(reader, from, to)
+    local name, count = reader.name, to - from
+    if dead_letters.is_shared(state, name) then
+      count = 0
+      each_letter(state, reader, from, to, function() count = count + 1 end)
+    end
+    if count > 0 and not found[name] then names[#names + 1] = name end
+    if count > 0 then found[name] = (found[name] or 0) + count end
+  end)
+  -- Offsets count too many after a power failure, and the saved number after a deletion.
+  for name, count in pairs(found) do
+    total = total + math.min(count, tonumber(state.table:get(layout.DEAD .. name)) or 0)
+  end
+  return total, names
+end
+
+local function mark_erased(edit, reader, letter)
+  edit:set(layout.erased_key(letter), "")
+  dead_letters.count(edit, reader.topic, reader.name, -1)
+end
+
+--- Keeps the letters with these keys from being offered again.
+---@param state sediment.queue.state
+---@param keys table<string, true>
+function redelivery.erase(state, keys)
+  each_partition(state, function(reader, from, to)
+    each_letter(state, reader, from, to, function(letter)
+      local is_erased = letter.value and keys[letter.key]
+      if is_erased then must(Edit.run(state, mark_erased, reader, letter)) end
+    end)
+  end)
+end
+
+-- Returns what has become of a letter, or nil if it does not count.
+local function offer(edit, letter)
+  local mark = layout.erased_key(letter)
+  if edit.tx:get(edit.table, mark) then return edit:set(mark, nil) end
+  local record = dead_letters.original(edit.state, letter, edit.now)
+  if not record then return nil end
+  if edit:drops_expired(record) then return "expired" end
+  local size = record_size(record.key, record.value, record.headers)
+  if size > dead_letters.RECORD_MAX then return "too_large" end
+  edit:put_delayed(edit.now, record)
+  return "retried"
+end
+
+local function retry_some(edit, reader, to)
+  local key, index, outcomes = cursor_key(reader), 0, {}
+  local offset = unread(reader, edit.tx:get(edit.table, key))
+  reader:seek(offset, 0)
+  while offset < to do
+    local letter = must(reader:peek(index))
+    local size = letter and record_size(letter.key, letter.value, letter.headers)
+    if letter and not edit:admits(size) then break end
+    outcomes[#outcomes + 1] = letter and offer(edit, letter)
+    offset, index = letter and letter.offset + 1 or to, index + 1
+  end
+  edit:set(key, dead_letters.cursor_at(reader.topic, offset))
+  dead_letters.count(edit, reader.topic, reader.name, -#outcomes)
+  outcomes.is_over = offset >= to
+  return outcomes
+end
+
+--- Offers them again, and returns how many it has, and how many it could not.
+---@param state sediment.queue.state
+---@return table counts `retried`, `expired` and `too_large`
+function redelivery.retry(state)
+  local counts = { retried = 0, expired = 0, too_large = 0 }
+  each_partition(state, function(reader, _, to)
+    repeat
+      local done, outcomes, code = Edit.run(state, retry_some, reader, to)
+      must(done, outcomes, code)
+      for _, outcome in ipairs(outcomes) do counts[outcome] = counts[outcome] + 1 end
+    until outcomes.is_over
+  end)
+  return counts
+end
+
+return redelivery
