@@ -113,6 +113,38 @@ describe("a queue in nginx", function()
     assert.equal("1 2 3", run "return drained()")
   end)
 
+  it("hands tasks over when nginx closes the worker's Lua state at a fast stop", function()
+    start [[assert(open { attempts = 1 }:work(function(task)
+      has_started = true
+      if not exists "new" then ngx.sleep(1000) end
+      assert(finish(task))
+    end, { shutdown_ms = 0 }))]]
+    assert.equal("nil", run "fill(1) eventually(function() return has_started end)")
+    disk.write(nginx.folder .. "/new", "")
+    nginx:kill_worker(1, "TERM")
+    assert.equal("1@1", run "return drained()")
+  end)
+
+  it("runs a task that may have crashed its worker beside none of another queue", function()
+    start()
+    assert.equal("1@2 other@1", run [[fill(1)
+      assert(open { attempts = 2, lease_ms = 1 }:take())
+      ngx.sleep(0.01)
+      local is_running, other = false, assert(store:topic("other", {}))
+      assert(store:queue("other", { group = "g" }):work(function(task)
+        assert(not is_running and finish(task))
+      end))
+      assert(open { attempts = 2 }:work(function(task)
+        is_running = true
+        assert(other:append(nil, "other"))
+        ngx.sleep(0.1)
+        is_running = false
+        assert(finish(task))
+      end))
+      eventually(function() return out:latest() == 2 end)
+      return drained()]])
+  end)
+
   it("lets the first worker finish a task that another has taken since the hand-over", function()
     start()
     assert.equal("1@1 fenced", run [[fill(1)

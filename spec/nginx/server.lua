@@ -136,7 +136,7 @@ function server:upgrade()
 end
 
 --- Kills a worker, and returns when another has taken its place.
-function server:kill_worker(i) self.pids[i] = replace(self, 1, "KILL", self.pids[i])[1] end
+function server:kill_worker(i, signal) self.pids[i] = replace(self, 1, signal or "KILL", self.pids[i])[1] end
 
 local function curl(self, options, url)
   return ("curl -s -S --no-progress-meter --max-time 60 --unix-socket '%s' %s 'http://nginx%s'"):format(self.socket, options or "", url)

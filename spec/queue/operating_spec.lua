@@ -144,6 +144,48 @@ describe("operating a queue", function()
     assert.same({ "bo", "" }, { drain(queue), counts(queue) })
   end)
 
+  it("takes no later letter for an erased one, and counts none that was deleted", function()
+    assert(topic:alter { cleanup_policy = "compact" })
+    add "bo ana"
+    local queue = open()
+    assert(queue:reject(take(queue, 2)) and store:topic("t.g.dead"):delete_records(1))
+    assert(topic:erase "ana")
+    assert.same({ "-", "" }, { drain(queue), counts(queue) })
+    assert(store:delete_topic "t.g.dead")
+    add "cy dee"
+    assert(queue:reject(take(queue, 2)))
+    assert.matches("^2 dead letters", run "queue t --retry-dead")
+  end)
+
+  it("offers again the dead letters of a queue on dead letters", function()
+    add "a"
+    local queue = open { dead_letter = "all" }
+    assert(queue:reject(take(queue)))
+    local second = assert(store:queue("all", { group = "h" }))
+    assert(second:reject(take(second)))
+    assert.matches("^1 dead letter", run "queue all --retry-dead")
+  end)
+
+  it("counts and erases a task that a worker moves during the scan", function()
+    assert(topic:alter { cleanup_policy = "compact" })
+    add "a b"
+    local queue, layout = open(), require "sediment.queue.layout"
+    local a, b, due_ms, head = take(queue), take(queue), 10000, layout.task_head
+    finally(function() layout.task_head = head end)
+    local function move_during_scan(task)
+      function layout.task_head(text)
+        layout.task_head, due_ms = head, due_ms - 1
+        assert(queue:extend(task, due_ms))
+        return head(text)
+      end
+    end
+    move_during_scan(b)
+    assert.equal("leased=2", counts(queue))
+    move_during_scan(a)
+    assert(topic:erase "a")
+    assert.equal("fenced", select(3, queue:ack(a)))
+  end)
+
   it("copies its cursor, although its worker has not committed", function()
     add "a b c"
     local pipe = support.start(fixture.path, [[
@@ -152,7 +194,9 @@ describe("operating a queue", function()
       os.exit(0)]])
     assert.equal("status 0\n", pipe:read "*a")
     run "copy store t target --group g"
-    assert.equal("c", drain(open(nil, support.open(directory .. "/target"))))
+    local target = support.open(directory .. "/target")
+    assert.equal("g", target:topic("t"):config()["retention.groups"])
+    assert.equal("c", drain(open(nil, target)))
   end)
 
   it("moves its state with groups --seek", function()
@@ -193,6 +237,8 @@ describe("operating a queue", function()
     disk.write(directory .. "/topics.lua", 'return { topics = { t = { retention_groups = "a" } } }')
     run "apply topics.lua"
     assert.equal("a,g", topic:config()["retention.groups"])
+    run "apply topics.lua --delete"
+    assert(store:topic "t.g.state" and store:topic "t.g.dead")
   end)
 
   it("explains its copies, and offers no erased value", function()

@@ -222,7 +222,8 @@ describe("a queue", function()
   end)
 
   it("does not acknowledge a task whose function returns a failure or cannot finish it", function()
-    add "returned aborted rejected interrupted false"
+    add "returned aborted rejected interrupted false rerun"
+    local seen = assert(store:kv "seen")
     local queue, runs = open { attempts = 2, backoff_ms = 0, dead_letter = "dead" }, {}
     local dead = assert(store:topic "dead")
     assert(queue:work(function(task)
@@ -235,11 +236,18 @@ describe("a queue", function()
       if value == "aborted" then
         store:transaction(function(tx) return tx:ack(task), tx:abort() end)
       end
+      if value == "rerun" then
+        assert(store:transaction(function(tx)
+          if not tx:get(seen, "k") then tx:ack(seen:put("k", 1) and task) end
+        end))
+      end
       if value ~= "rejected" then return end
       assert(dead:alter { cleanup_policy = "compact" } and not queue:reject(task))
       assert(dead:alter { cleanup_policy = "delete" })
     end, { timeout_ms = 0 }))
-    assert.same({ returned = 2, aborted = 2, rejected = 2, interrupted = 2, ["false"] = 1 }, runs)
+    assert.same({
+      returned = 2, aborted = 2, rejected = 2, interrupted = 2, ["false"] = 1, rerun = 1,
+    }, runs)
   end)
 
   it("shows an age behind many delayed records, although no worker runs", function()

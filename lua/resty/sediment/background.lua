@@ -29,12 +29,6 @@ function background.adopt(sign)
   ngx.thread.spawn(stay, sign)
 end
 
---- Empties the current timer's ngx.ctx, so that the next task does not see the last one's values.
-function background.clear_context()
-  local context = ngx.ctx
-  for key in pairs(context) do context[key] = key == background or nil end
-end
-
 local function call_watchers()
   for watcher in pairs(watchers) do watcher() end
 end

@@ -147,14 +147,13 @@ end
 ---@return { group: string, state_topic: string, records: integer }[]
 function queues.copies(store, topic, key)
   local list = {}
+  local function matches(record) return not key or record.key == key end
   for _, queue in ipairs(queues.list(store, topic)) do
     list[#list + 1] = unless_missing(with_state(store, queue, function(state)
       local found = { group = queue.group, state_topic = state.name, records = 0 }
-      repairs.each_task(state, function(_, records)
-        for _, record in ipairs(records) do
-          if not key or record.key == key then found.records = found.records + 1 end
-        end
-      end)
+      for _, partitions in pairs(repairs.find(state, matches)) do
+        found.records = found.records + #partitions
+      end
       return found
     end))
   end

@@ -36,6 +36,7 @@ local open_table = require "sediment.local.table"
 local partitioning = require "sediment.admin.partitioning"
 local pending = require "sediment.base.pending"
 local policy = require "sediment.admin.policy"
+local queue_holds = require "sediment.local.queue_holds"
 local queues = require "sediment.admin.queues"
 local remote = require "sediment.local.remote"
 local tasks = require "sediment.scheduler.tasks"
@@ -75,7 +76,7 @@ local POLICIES = "the brokers control retention and compaction"
 local DEFAULTS = "topic defaults are broker configs"
 
 return {
-  { "store", "topic", cost = "short" },
+  { "store", "topic", cost = "short", call = queue_holds.open_topic },
   { "store", "topics", cost = "short" },
   { "store", "delete_topic", cost = "short" },
   { "store", "table", cost = "short", call = open_table, opens_topics = true,

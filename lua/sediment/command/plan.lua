@@ -5,8 +5,10 @@
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local policies = require "sediment.command.policies"
+local call = require "sediment.admin.call"
+local queue_holds = require "sediment.local.queue_holds"
+local queue_layout = require "sediment.queue.layout"
 local queues = require "sediment.admin.queues"
-local retention_groups = require "sediment.base.retention_groups"
 local text = require "sediment.command.text"
 
 local plan = {}
@@ -42,19 +44,9 @@ local function check_known(definition, described)
   return true
 end
 
--- A queue adds its group to retention.groups, and would lose its backlog without that.
-local function with_queues(names, held)
-  local config = { ["retention.groups"] = names or "" }
-  local list = retention_groups.of(config)
-  for _, queue in ipairs(held) do
-    if not retention_groups.has(config, queue.group) then list[#list + 1] = queue.group end
-  end
-  return table.concat(list, ",")
-end
-
 -- What of a topic differs: { kind = "alter", name=, set = { config = value }, reset = { config, ... }, lines = { text, ... } }; "same" when
 -- nothing does. nil, message, code.
-local function compare(topic, definition, options, held)
+local function compare(topic, definition, options, store)
   local name, set, lines, back, reset = definition.name, {}, {}, {}, options.reset
   local described, message, code = topic:describe()
   local known
@@ -66,7 +58,9 @@ local function compare(topic, definition, options, held)
   end
   for _, config in ipairs(sorted(described)) do
     local new, old = definition.config[config], described[config]
-    if config == "retention.groups" and held[1] and (new or reset) then new = with_queues(new, held) end
+    if config == "retention.groups" and (new or reset) and call.is_local(store) then
+      new = queue_holds.added(store, name, new or "") or new
+    end
     if new ~= nil and new ~= old.value then
       set[config] = new
       lines[#lines + 1] = ("~ %s: %s %s (%s) -> %s"):format(name, config, text.value(old.value), old.source, text.value(new))
@@ -141,7 +135,7 @@ local function step_of(store, definition, options)
     local fit, why, what = fits(definition, topic)
     if not fit then return nil, why, what end
   end
-  if topic then step, message, code = compare(topic, definition, options, queues.list(store, definition.name))
+  if topic then step, message, code = compare(topic, definition, options, store)
   elseif code == "unknown_topic" then step = new_topic(definition) end
   if not step then return nil, message, code end
   if options.only_tell and step.kind ~= "make" then return step end
@@ -154,6 +148,11 @@ local function add_unlisted(steps, store, definitions, delete)
   if not names then return nil, message, code end
   local defined = {}
   for _, d in ipairs(definitions) do defined[d.name] = true end
+  for _, queue in ipairs(queues.list(store)) do          -- Their topics belong to the one that they are on.
+    for _, suffix in ipairs(defined[queue.topic] and { "state", "dead" } or {}) do
+      defined[queue_layout.topic_name(queue.topic, queue.group, suffix)] = true
+    end
+  end
   for _, name in ipairs(names) do
     if not defined[name] and not name:find "^__" then
       steps[#steps + 1] = delete and { kind = "delete", name = name, lines = { "- " .. name } }

@@ -8,6 +8,7 @@ local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
 local core = require "sediment.core"
 local deferred = require "sediment.base.deferred"
+local queue_holds = require "sediment.local.queue_holds"
 local tasks = require "sediment.scheduler.tasks"
 
 local handles = { store = {}, topic = {} }
@@ -34,6 +35,7 @@ end
 
 local function define_topic(self, store, config, yields)
   local scheduler = self.store.scheduler
+  config = queue_holds.config(store, self.name, config)
   local is_open = not yields or tasks.await_topics(scheduler, core.life(store))
   if is_open and yields and config and not self.plain then
     is_open = tasks.change_topics(scheduler, core.begin_topic, store, self.name, config)

@@ -98,7 +98,8 @@ function dead_letters.add_oversize(edit, name, record, size)
   local letters, topic = letters_for(edit, name, { record }, reason)
   local last = Reader.new(topic, name, 0):record_at(math.max(0, must(topic:latest(0)) - 1))
   last = last and dead_letters.original(edit.state, last, 0)
-  if not (last and last.offset == record.offset and last.value == record.value) then
+  local is_repeat = last and last.partition == record.partition and last.offset == record.offset
+  if not (last and is_repeat and last.value == record.value) then
     must(topic:append(record.key, record.value, { headers = letters[1].headers, partition = 0 }))
   end
   must(topic:flush(0))
@@ -112,11 +113,10 @@ end
 ---@return table?
 function dead_letters.original(state, letter, now)
   local headers = letter.headers
-  local group = last_header(headers, GROUP) or not is_shared(state, letter.topic)
-    and state.group
+  local group = is_shared(state, letter.topic) and last_header(headers, GROUP)
   local p = (last_header(headers, ORIGIN .. "partition") or ""):match "^%d%d?%d?%d?%d?%d?$"
   local offset = (last_header(headers, ORIGIN .. "offset") or ""):match "^%d+$"
-  local is_ours = group == state.group
+  local is_ours = (group == false or group == state.group)
     and last_header(headers, ORIGIN .. "topic") == state.topic_name
   if not (is_ours and p and offset and check.whole(tonumber(offset))) then return nil end
   local last, own = #headers, {}

@@ -35,7 +35,8 @@ local function is_expiry(edit, tombstone, value)
   local config, timestamp = edit.state.config, tombstone.timestamp
   local may_be_later = config["message.timestamp.type"] == "LogAppendTime"
     or config["message.timestamp.before.max.ms"] < edit.now - value.deadline
-  return timestamp == value.deadline or may_be_later and timestamp > value.deadline
+  return timestamp == value.deadline or may_be_later and value.ended_ms == 0
+      and timestamp > value.deadline
     or config["remote.storage.enable"] and timestamp == value.timestamp
       and edit.now >= value.deadline
 end
@@ -84,7 +85,8 @@ end
 
 local function remember(edit, texts)
   for key, text in pairs(texts) do
-    if not edit.tx:get(edit.table, key) then set(edit, key, nil, text) end
+    local old = edit.tx:get(edit.table, key)
+    if not old or decode(old).offset < decode(text).offset then set(edit, key, old, text) end
   end
 end
 

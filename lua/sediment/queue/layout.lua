@@ -86,10 +86,11 @@ function layout.cursor_key(p) return format("c%d", p) end
 function layout.dead_cursor_key(topic, p) return format("e%s %d", topic, p) end
 
 --- Marks a dead letter whose key was erased.
+---@param id string of its topic, in hexadecimal
 ---@param letter table
 ---@return string
-function layout.erased_key(letter)
-  return format("z%s %d %d", letter.topic, letter.partition, letter.offset)
+function layout.erased_key(id, letter)
+  return format("z%s %d %d", id, letter.partition, letter.offset)
 end
 
 ---@param id string
@@ -171,7 +172,8 @@ end
 ---@param now integer
 ---@return integer
 function layout.ready_ms(record, now)
-  return layout.delay_of(record) or record.timestamp >= 0 and record.timestamp or now
+  local timestamp = record.timestamp
+  return (math.max(layout.delay_of(record) or 0, timestamp >= 0 and timestamp or now))
 end
 
 local function encode_headers(headers)

@@ -11,9 +11,11 @@ local record_size = require "sediment.base.record_size"
 
 local redelivery = {}
 
+local function id_of(reader) return bytes.hex(core.topic_id(reader.topic)) end
+
 local function unread(reader, text)
   local topic, p = reader.topic, reader.partition
-  local cursor = layout.decode_cursor(text, bytes.hex(core.topic_id(topic)))
+  local cursor = layout.decode_cursor(text, id_of(reader))
   local start, log_end = must(topic:earliest(p)), must(topic:latest(p))
   return math.min(math.max(cursor and cursor.offset or 0, start), log_end), log_end
 end
@@ -35,11 +37,12 @@ local function each_partition(state, visit)
 end
 
 local function each_letter(state, reader, from, to, visit)
+  local id = id_of(reader)
   while from < to do
     reader:seek(from, 0)
     local letter = must(reader:peek(0))
     if not letter then return end
-    local is_erased = state.table:get(layout.erased_key(letter))
+    local is_erased = state.table:get(layout.erased_key(id, letter))
     if not is_erased and dead_letters.original(state, letter, 0) then visit(letter) end
     from = letter.offset + 1
   end
@@ -49,25 +52,24 @@ end
 ---@param state sediment.queue.state
 ---@return integer count, string[] topics
 function redelivery.count(state)
-  local found, names, total = {}, {}, 0
+  local names, total = {}, 0
   each_partition(state, function(reader, from, to)
     local name, count = reader.name, to - from
-    if dead_letters.is_shared(state, name) then
+    -- The offsets and the saved number agree unless letters were deleted, erased or shared.
+    local saved = tonumber(state.table:get(layout.DEAD .. name))
+    local has_erased = state.table:range { prefix = "z" .. id_of(reader), limit = 1 }()
+    if count ~= saved or has_erased or dead_letters.is_shared(state, name) then
       count = 0
       each_letter(state, reader, from, to, function() count = count + 1 end)
     end
-    if count > 0 and not found[name] then names[#names + 1] = name end
-    if count > 0 then found[name] = (found[name] or 0) + count end
+    if count > 0 and names[#names] ~= name then names[#names + 1] = name end
+    total = total + count
   end)
-  -- Offsets count too many after a power failure, and the saved number after a deletion.
-  for name, count in pairs(found) do
-    total = total + math.min(count, tonumber(state.table:get(layout.DEAD .. name)) or 0)
-  end
   return total, names
 end
 
 local function mark_erased(edit, reader, letter)
-  edit:set(layout.erased_key(letter), "")
+  edit:set(layout.erased_key(id_of(reader), letter), "")
   dead_letters.count(edit, reader.topic, reader.name, -1)
 end
 
@@ -84,8 +86,8 @@ function redelivery.erase(state, keys)
 end
 
 -- Returns what has become of a letter, or nil if it does not count.
-local function offer(edit, letter)
-  local mark = layout.erased_key(letter)
+local function offer(edit, id, letter)
+  local mark = layout.erased_key(id, letter)
   if edit.tx:get(edit.table, mark) then return edit:set(mark, nil) end
   local record = dead_letters.original(edit.state, letter, edit.now)
   if not record then return nil end
@@ -97,14 +99,14 @@ local function offer(edit, letter)
 end
 
 local function retry_some(edit, reader, to)
-  local key, index, outcomes = cursor_key(reader), 0, {}
+  local key, id, index, outcomes = cursor_key(reader), id_of(reader), 0, {}
   local offset = unread(reader, edit.tx:get(edit.table, key))
   reader:seek(offset, 0)
   while offset < to do
     local letter = must(reader:peek(index))
     local size = letter and record_size(letter.key, letter.value, letter.headers)
     if letter and not edit:admits(size) then break end
-    outcomes[#outcomes + 1] = letter and offer(edit, letter)
+    outcomes[#outcomes + 1] = letter and offer(edit, id, letter)
     offset, index = letter and letter.offset + 1 or to, index + 1
   end
   edit:set(key, dead_letters.cursor_at(reader.topic, offset))

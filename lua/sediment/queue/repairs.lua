@@ -29,16 +29,18 @@ local function remove_from(edit, key, is_removed)
   return removed
 end
 
---- Calls `visit(key, records)` for each task and delayed record.
+--- Returns the partitions of the matching records, by the key of their task or delayed record.
 ---@param state sediment.queue.state
----@param visit fun(key: string, records: table[])
-function repairs.each_task(state, visit)
-  must(state.table:update())
-  for _, prefix in ipairs { layout.TASKS, layout.DELAYED } do
-    for key, text in state.table:range { prefix = prefix } do
-      visit(key, layout.decode_task(text, state.topic_name))
+---@param matches fun(record: table): any
+---@return table<string, integer[]>
+function repairs.find(state, matches)
+  return state:map_tasks(layout.TASKS .. layout.DELAYED, function(_, text)
+    local found = {}
+    for _, record in ipairs(layout.decode_task(text, state.topic_name)) do
+      if matches(record) then found[#found + 1] = record.partition end
     end
-  end
+    return found[1] and found
+  end)
 end
 
 --- Removes records from the tasks, and returns how many of each partition. Workers may move a task
@@ -55,16 +57,13 @@ function repairs.remove(state, is_removed, is_loss)
     return removed
   end
   repeat
-    local has_found = false
-    repairs.each_task(state, function(key, records)
-      local has_any = false
-      for _, record in ipairs(records) do has_any = has_any or is_removed(record) end
-      has_found = has_found or has_any
-      for _, record in ipairs(has_any and run(state, remove, key) or {}) do
+    local found = repairs.find(state, is_removed)
+    for key in pairs(found) do
+      for _, record in ipairs(run(state, remove, key)) do
         counts[record.partition] = (counts[record.partition] or 0) + 1
       end
-    end)
-  until not has_found
+    end
+  until not next(found)
   return counts
 end
 
@@ -104,12 +103,9 @@ function repairs.seek(state, moves, is_latest, is_dry_run)
     local move = by_partition[record.partition]
     return move and record.offset >= move.offset and is_in_log(state, record)
   end
-  repairs.each_task(state, function(_, records)
-    for _, record in ipairs(records) do
-      local move = is_skipped(record) and by_partition[record.partition]
-      if move then move.discarded = move.discarded + 1 end
-    end
-  end)
+  for _, partitions in pairs(repairs.find(state, is_skipped)) do
+    for _, p in ipairs(partitions) do by_partition[p].discarded = by_partition[p].discarded + 1 end
+  end
   if is_dry_run then return end
   -- In this order, an interrupted seek loses nothing unasked, and repeating it completes it.
   repairs.remove(state, is_skipped)

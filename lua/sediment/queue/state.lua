@@ -12,7 +12,7 @@ local transaction = require "sediment.local.transaction"
 local must = check.or_throw
 
 local OTHER = "topic '%s' exists, and is not the state of this queue; choose another group"
-local TURN_MS = 1
+local TURN_MS, REPEAT_MS = 1, 60000
 
 ---@class sediment.queue.state
 ---@field store any
@@ -35,7 +35,8 @@ local TURN_MS = 1
 ---@field has_moved? boolean a cursor may be ahead of the group's commit
 ---@field committed_ms number
 ---@field last_checked? string see expiry.lua
----@field was_full? boolean max_pending was reached, which is logged once
+---@field full_ms number when it was last logged that max_pending is reached
+---@field warned_ms number
 ---@field last_warning? string
 ---@field member? any
 ---@field users integer handles and their background work
@@ -59,6 +60,7 @@ function State.open(store, topic, group, scheduler)
     topic_name = topic, group = group, name = name, readers = {}, turn = 0, users = 0,
     table = must(open_table(store, name, { shared = true, ordered = true }, scheduler)),
     nonce = core.random_id():sub(1, 10), serial = 0, committed_ms = -math.huge,
+    full_ms = -math.huge, warned_ms = 0,
   }, State)
 end
 
@@ -78,11 +80,29 @@ function State:new_key(prefix, due, offset, attempts, kind)
   return (layout.task_key(prefix, due, offset, attempts, kind, self.nonce, self.serial))
 end
 
---- A failure that persists is logged once.
+--- Returns `f(key, text)` by key, for the tasks at one moment. Workers move keys during the scan,
+--- so it is corrected by what they have logged meanwhile.
+---@param prefixes string the keys' first letters
+---@param f fun(key: string, text: string): any
+---@return table<string, any>
+function State:map_tasks(prefixes, f)
+  must(self.table:update())
+  local from, found = self.table:offset(0), {}
+  for prefix in prefixes:gmatch "." do
+    for key, text in self.table:range { prefix = prefix } do found[key] = f(key, text) end
+  end
+  for _, key, text in self.table.topic:records { partition = 0, from = from } do
+    if prefixes:find(key:sub(1, 1), 1, true) then found[key] = text and f(key, text) end
+  end
+  return found
+end
+
+--- A failure that persists is logged once a minute.
 ---@param message string
 function State:warn(message)
-  if message == self.last_warning then return end
-  self.last_warning = message
+  local now = core.monotonic_ms()
+  if message == self.last_warning and now - self.warned_ms < REPEAT_MS then return end
+  self.last_warning, self.warned_ms = message, now
   self.scheduler:log(("sediment: queue '%s' of group '%s': %s"):format(self.topic_name, self.group,
     message))
 end

@@ -62,13 +62,15 @@ local function add_backlog(stats, state, now)
   return since
 end
 
+local function since_of(_, text) return (layout.task_head(text)) end
+
 local function add_tasks(stats, state, now)
   local since = math.min(now, layout.due_of(layout.DELAYED, (state.table:ceiling "w")) or now)
-  for key, text in state.table:range { prefix = layout.TASKS } do
+  for key, its_since in pairs(state:map_tasks(layout.TASKS, since_of)) do
     local is_leased = select(2, layout.attempts_of(key)) ~= layout.WAITING
       and layout.due_of(layout.TASKS, key) > now
     local name = is_leased and "leased" or "waiting"
-    stats[name], since = stats[name] + 1, math.min(since, (layout.task_head(text)))
+    stats[name], since = stats[name] + 1, math.min(since, its_since)
   end
   stats.pending = stats.leased + stats.waiting
   return since

@@ -12,6 +12,7 @@ local take = {}
 
 -- A wait that blocks notices added partitions and a clock step only when it ends.
 local BLOCKING_MS = 1000
+local FULL_MS = 10 * 60000 -- between two reports of max_pending
 local FULL = "%d tasks are leased or await a retry, so no new record is taken until one is "
   .. "finished (max_pending)"
 local HOLD_RESTORED = "added the group to the topic's retention.groups again, so that retention "
@@ -30,8 +31,8 @@ local function claim_once(state, options, request)
   local done, claim, why = Edit.run(state, choose, options, request)
   if not done then return nil, claim, why end
   message, code = message or claim.message, code or claim.code or nil
-  if claim.is_full and not state.was_full then
-    state.was_full = true
+  if claim.is_full and math.abs(claim.now - state.full_ms) >= FULL_MS then
+    state.full_ms = claim.now
     state:warn(FULL:format(options.max_pending))
   end
   if claim.token then
@@ -113,7 +114,10 @@ function take.task(state, options, request, timeout_ms, owner)
   local until_ms, ends = core.monotonic_ms() + timeout_ms, nil
   while task == false do
     local left = until_ms - core.monotonic_ms()
-    if left <= 0 and not claim.has_more then return nil end
+    if left <= 0 and not claim.has_more then
+      group.commit(state) -- The program may not call again for a long time.
+      return nil
+    end
     local is_over = (ends or claim.has_more)
       and take.wait(state, ends or {}, claim, left, owner) == "over"
     if owner.closed or state.life.closed then return nil, "the queue was closed", "closed" end

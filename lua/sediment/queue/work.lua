@@ -1,6 +1,6 @@
 -- queue:work. Under a scheduler, one coroutine waits for tasks and renews their leases. It starts a
 -- *runner* for each, which takes further tasks while there are any. So idle workers cost nothing,
--- and in nginx no timer lives long.
+-- and in nginx each task has a timer of its own.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
 local lease = require "sediment.queue.lease"
@@ -9,9 +9,18 @@ local reason_of = require "sediment.queue.reason"
 local take = require "sediment.queue.take"
 
 local SLICE_MS, RETRY_MS = 4, 1000
+local RUNNER_MS = 100 -- HAProxy can limit the time for which a coroutine runs.
 local LOST_LEASE = "a task has outlasted its lease, and another worker has it; raise lease_ms"
 local NO_BACKGROUND = "work: the scheduler cannot start background work here"
 local FAILED = "attempt %d of %s-%d@%d has failed: %s"
+
+--- What the queues of a store share, since a crash ends the tasks of all.
+---@class sediment.queue.pool
+---@field runners integer
+---@field ended integer how many runners have
+---@field is_alone boolean a task runs that may crash the process, so no other starts
+---@field started_ms number when the last task started
+---@field works table<sediment.queue.work, any> each with its finalizer
 
 ---@class sediment.queue.work
 ---@field queue table
@@ -26,10 +35,10 @@ local FAILED = "attempt %d of %s-%d@%d has failed: %s"
 ---@field shutdown_ms integer
 ---@field tasks table<sediment.task, any> those that run, each with the caller's identity
 ---@field runners integer
----@field is_alone boolean a task runs that may crash the process, so no other starts
----@field has_news boolean a runner has ended
+---@field pool sediment.queue.pool
+---@field seen integer the pool's `ended` when it last looked
+---@field renew_ms number when a lease must next be renewed
 ---@field paused_ms number nothing is taken before this, after a failure
----@field started_ms number when its last task started
 ---@field logged_ms number of the last failure of `f` that was logged
 ---@field closed boolean
 ---@field is_interrupted fun(): any
@@ -127,54 +136,6 @@ local function settle(self, task, ok, raised)
   self.tasks[task] = nil
 end
 
-local function run_tasks(self, runner)
-  local request, scheduler = { max = self.max, patience_ms = math.huge }, self.scheduler
-  local began_ms, me = core.monotonic_ms(), identity(scheduler)
-  local resumed_ms = began_ms
-  while runner.task and not is_over(self) do
-    self.tasks[runner.task], self.started_ms = me, core.monotonic_ms()
-    settle(self, runner.task, call(self, runner.task))
-    runner.task = nil
-    if scheduler.host.clear_context then scheduler.host.clear_context() end
-    if core.monotonic_ms() - resumed_ms >= SLICE_MS / self.runners then
-      scheduler:sleep(1)
-      resumed_ms = core.monotonic_ms()
-    end
-    if is_over(self) or self.is_alone or resumed_ms - began_ms >= Scheduler.RENEW_MS then return end
-    runner.task = take.once(self.state, self.options, request)
-  end
-end
-
-local function end_runner(self)
-  self.runners, self.has_news = self.runners - 1, true
-  self.is_alone = self.is_alone and self.runners > 0
-  self.scheduler:notify()
-end
-
-local function run(runner)
-  local self = runner.work
-  local ok, done, message, code =
-    pcall(self.scheduler.isolate, self.scheduler, function() run_tasks(self, runner) end)
-  if not ok or code == "busy" then pause(self, ok and message or reason_of(done, true)) end
-  if runner.task and code == "script" then
-    pcall(settle, self, runner.task, false, message)
-  elseif runner.task then
-    pcall(release, self, runner.task)
-  end
-  end_runner(self)
-end
-
-local function start_runner(self, task)
-  self.tasks[task], self.runners, self.is_alone = true, self.runners + 1, task.lease.is_suspect
-  self.started_ms = core.monotonic_ms()
-  if self.scheduler:spawn(run, { work = self, task = task }) then return end
-  pause(self, "the scheduler cannot start a worker")
-  release(self, task)
-  end_runner(self)
-end
-
--- ---- the dispatcher ----
-
 local function running(self)
   local list = {}
   for task in pairs(self.tasks) do list[#list + 1] = task end
@@ -196,22 +157,87 @@ local function renew(self)
       next_ms = math.min(next_ms, math.max(1, left))
     end
   end
+  self.renew_ms = core.monotonic_ms() + math.min(next_ms, third)
   return next_ms
 end
 
+-- Functions that compute without yielding can keep the dispatcher from running.
+local function renew_if_due(self)
+  if core.monotonic_ms() >= self.renew_ms and not is_over(self) then renew(self) end
+end
+
+-- Returns false if the host could not start it.
+local function run_task(self, task)
+  local scheduler, ok, raised = self.scheduler, nil, nil
+  self.tasks[task], self.pool.started_ms = true, core.monotonic_ms()
+  local done, message, code = scheduler:isolate(function()
+    renew_if_due(self)
+    if is_over(self) then return end
+    self.tasks[task] = identity(scheduler)
+    ok, raised = call(self, task)
+    renew_if_due(self)
+  end)
+  if code == "script" then ok, raised = false, message end
+  if ok ~= nil then settle(self, task, ok, raised) else release(self, task) end
+  if not done and ok == nil then pause(self, message) end
+  return ok ~= nil
+end
+
+local function run_tasks(self, runner)
+  local request, pool = { max = self.max, patience_ms = math.huge }, self.pool
+  local began_ms = core.monotonic_ms()
+  local resumed_ms = began_ms
+  while runner.task and run_task(self, runner.task) do
+    if core.monotonic_ms() - resumed_ms >= SLICE_MS / pool.runners then
+      self.scheduler:sleep(1)
+      resumed_ms = core.monotonic_ms()
+    end
+    if is_over(self) or pool.is_alone or resumed_ms - began_ms >= RUNNER_MS then return end
+    runner.task = take.once(self.state, self.options, request)
+  end
+end
+
+local function end_runner(self)
+  local pool = self.pool
+  self.runners, pool.runners, pool.ended = self.runners - 1, pool.runners - 1, pool.ended + 1
+  pool.is_alone = pool.is_alone and pool.runners > 0
+  self.scheduler:notify()
+end
+
+local function run(runner)
+  local self = runner.work
+  local ok, raised = pcall(run_tasks, self, runner)
+  if runner.task then self.tasks[runner.task] = nil end
+  if not (ok or is_over(self)) then pause(self, reason_of(raised, true)) end
+  end_runner(self)
+end
+
+local function start_runner(self, task)
+  local pool = self.pool
+  self.tasks[task], self.runners, pool.runners = true, self.runners + 1, pool.runners + 1
+  pool.started_ms, pool.is_alone = core.monotonic_ms(), pool.is_alone or task.lease.is_suspect
+  if self.scheduler:spawn(run, { work = self, task = task }) then return end
+  pause(self, "the scheduler cannot start a worker")
+  release(self, task)
+  end_runner(self)
+end
+
+-- ---- the dispatcher ----
+
 local function dispatch_once(self)
-  self.has_news = false
+  local pool = self.pool
+  self.seen = pool.ended
   local timeout_ms, paused_ms = renew(self), self.paused_ms - core.monotonic_ms()
   if is_over(self) then return end
-  if self.runners >= self.concurrency or self.is_alone or paused_ms > 0 then
+  if self.runners >= self.concurrency or pool.is_alone or paused_ms > 0 then
     self.scheduler:await(function(arm) return arm() or self.is_interrupted() end,
       paused_ms > 0 and math.min(timeout_ms, paused_ms) or timeout_ms)
     return
   end
   -- A suspect task waits for those that run, but only until the newest has run for a lease. Its own
   -- due time does not matter, because that may have passed while no worker was running.
-  local patience_ms = self.started_ms + self.options.lease_ms - core.monotonic_ms()
-  local is_patient = self.runners > 0 and patience_ms > 0
+  local patience_ms = pool.started_ms + self.options.lease_ms - core.monotonic_ms()
+  local is_patient = pool.runners > 0 and patience_ms > 0
   if is_patient then timeout_ms = math.min(timeout_ms, patience_ms) end
   local request = { max = self.max, patience_ms = is_patient and math.huge or 0 }
   local ends = take.ends(self.state)
@@ -254,8 +280,25 @@ function Work:is_inside()
   return false
 end
 
+-- `nginx -s stop` and HAProxy close the Lua state without letting its coroutines end. Until then
+-- the store keeps the returned object, and its finalizer runs before those of older objects.
+local function hand_over_at_exit(self)
+  local function finalize()
+    if not self.pool.works[self] or self.life.closed then return end
+    local life, state = self.life, self.state
+    life.scheduler, life.spare_attempt = nil, false
+    state.scheduler, state.table.scheduler = Scheduler.blocking, Scheduler.blocking
+    pcall(self.hand_over, self)
+  end
+  local new_proxy = rawget(_G, "newproxy")
+  if not new_proxy then return setmetatable({}, { __gc = finalize }) end
+  local proxy = new_proxy(true)
+  getmetatable(proxy).__gc = finalize
+  return proxy
+end
+
 local function finish(self, ok, ...)
-  self.queue.works[self], self.life.on_close[self] = nil, nil
+  self.queue.works[self], self.life.on_close[self], self.pool.works[self] = nil, nil, nil
   open.release(self.state)
   self.scheduler:notify()
   if not ok then error((...), 0) end
@@ -270,17 +313,19 @@ local function run_in_background(self) finish(self, pcall(dispatch, self)) end
 ---@return true?, string?, string?
 function Work.start(queue, f, given)
   local state = queue.state
+  local pool = state.life.queue_pool
+    or { runners = 0, ended = 0, is_alone = false, started_ms = 0, works = {} }
+  state.life.queue_pool = pool
   local self = setmetatable({
     queue = queue, state = state, options = queue.options, scheduler = state.scheduler,
     life = state.life, f = f, max = given.max, concurrency = given.concurrency,
     timeout_ms = given.timeout_ms, shutdown_ms = given.shutdown_ms, tasks = {}, runners = 0,
-    is_alone = false, has_news = false, paused_ms = 0, logged_ms = -math.huge, closed = false,
-    started_ms = 0,
+    pool = pool, seen = 0, renew_ms = 0, paused_ms = 0, logged_ms = -math.huge, closed = false,
   }, Work)
-  function self.is_interrupted() return self.has_news or is_over(self) end
+  function self.is_interrupted() return self.seen ~= pool.ended or is_over(self) end
   state.users, queue.works[self] = state.users + 1, true
   if self.scheduler == Scheduler.blocking then return finish(self, pcall(run_blocking, self)) end
-  self.life.on_close[self] = Work.hand_over
+  self.life.on_close[self], pool.works[self] = Work.hand_over, hand_over_at_exit(self)
   if self.scheduler:spawn(run_in_background, self) then return true end
   return finish(self, true, nil, NO_BACKGROUND, "unsupported")
 end

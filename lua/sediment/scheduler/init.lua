@@ -19,7 +19,6 @@ local HOSTS = {
 ---@field wait? fun(fd: integer, timeout_ms: integer, events: any) without it, waiters poll
 ---@field spawn? fun(f: function): boolean? false if it cannot
 ---@field isolate? fun(f: function): true?, string?, string? see Scheduler:isolate
----@field clear_context? fun() forgets what the program has stored during an isolated call
 ---@field pause? fun()
 ---@field stopping? fun(): boolean
 ---@field linger? fun(step: sediment.linger_step): boolean for background work once the host is

@@ -41,7 +41,6 @@ local RETRIES, NONE = 1000, {}
 local STARVED = "other writers keep changing the transaction's keys, or they keep expiring"
 -- A commit compares stored keys, so it would miss a change under another spelling.
 local SPELLINGS = "a transaction cannot use a table whose key_format is connect or registry"
-local UNCOMMITTED = "the transaction with tx:ack was not committed"
 local OTHER_STORE = "a task of this store expected; in an exactly-once job, use queue:ack"
 local OPTIONS = { retries = "count", sync = "boolean" }
 local APPEND = { delay = true, headers = true, partition = true, timestamp = true, ttl = true }
@@ -242,7 +241,7 @@ function Tx:ack(task)
   lease = lease --[[@as table]]
   if attempt.life ~= lease.state.life then usage.reject("ack", 1, OTHER_STORE) end
   if lease.state.table.closed then usage.raise "use after close: the queue is closed" end
-  self.leases, lease.failure = self.leases or {}, UNCOMMITTED
+  self.leases = self.leases or {}
   table.insert(self.leases --[[@as table]], lease)
   must(self, true)
   return true
@@ -254,6 +253,13 @@ local function remove_tasks(tx)
     local text = lease:remove(tx, true)
     attempt_of(tx, "ack")
     must(tx, text, lease.FENCED, "fenced")
+  end
+end
+
+-- queue:work must not acknowledge a task whose own transaction has failed.
+local function note_outcome(leases, is_committed, message)
+  for _, lease in ipairs(leases) do
+    lease.is_finished, lease.failure = lease.is_finished or is_committed, message
   end
 end
 
@@ -372,15 +378,15 @@ local function run(begin, store, f, options, left, reads)
   else -- An error may come from values that never existed together, so it counts only if they did.
     local is_stale = attempt:is_stale()
     transaction.abort(tx)
+    if tx.leases and not is_stale then note_outcome(tx.leases, false, results[1]) end
     if not is_stale then error(results[1], 0) end
   end
-  if tx.leases and (done or outcome == "committed") then
-    for _, lease in ipairs(tx.leases) do lease.is_finished = true end
-  end
+  if tx.leases then note_outcome(tx.leases, done or outcome == "committed", message) end
   if done and count == 0 then return true end
   if done then return true, unpack(results, 1, count) end
   if outcome then return nil, message, code, outcome end
   if done == nil then return nil, message, code end
+  if left == 0 and tx.leases then note_outcome(tx.leases, false, STARVED) end
   if left == 0 then return nil, STARVED, "conflict" end
   return run(begin, store, f, options, left - 1, reads)
 end

@@ -1,7 +1,9 @@
 -- Consumer groups whose commits are carried over with a topic.
+local call = require "sediment.admin.call"
 local compare = require "sediment.mirror.plain.compare"
 local numbers = require "sediment.base.numbers"
 local group_status = require "sediment.admin.group_status"
+local queue_group = require "sediment.queue.group"
 local queues = require "sediment.admin.queues"
 
 local groups = {}
@@ -85,6 +87,9 @@ function groups.carry(names, source, target, partitions)
     local done
     done, message, code = commit(target, name, what)
     if not done then return nil, ("group '%s': %s"):format(name, message), code end
+    if call.is_local(target.store) and queues.list(source.store, source.name, name)[1] then
+      queue_group.set_hold(target.store, target.topic, name, true)
+    end
     carried[name] = list
   end
   return carried

@@ -1,0 +1,48 @@
+-- A queue adds its group to retention.groups, and would lose its backlog without that. So a program
+-- or a file that defines the topic's groups does not replace that entry.
+local check = require "sediment.base.check"
+local core = require "sediment.core"
+local offsets = require "sediment.local.offsets"
+local queue_commit = require "sediment.base.queue_commit"
+local retention_groups = require "sediment.base.retention_groups"
+
+local queue_holds = {}
+
+local NAME = "retention.groups"
+
+--- Returns the groups with those of the topic's queues added; nil if none is missing.
+---@param store any
+---@param topic string
+---@param names string separated by commas
+---@return string?
+function queue_holds.added(store, topic, names)
+  local config, missing = { [NAME] = names }, {}
+  for group, commits in pairs(offsets.all(store) or {}) do
+    local is_queue = queue_commit.topics({ [topic] = commits.topics[topic] })[1]
+    if is_queue and not retention_groups.has(config, group) then missing[#missing + 1] = group end
+  end
+  table.sort(missing)
+  return missing[1] and (names == "" and "" or names .. ",") .. table.concat(missing, ",")
+end
+
+--- The configs for store:topic. Invalid ones are left for that call to reject.
+---@param store any
+---@param topic any
+---@param given any
+---@return any
+function queue_holds.config(store, topic, given)
+  local key = type(given) == "table" and type(topic) == "string"
+    and (given.retention_groups and "retention_groups" or given[NAME] and NAME)
+  if not key or not pcall(core.now, store) then return given end
+  local is_valid, parsed = pcall(core.configs, { [key] = given[key] })
+  local names = is_valid and queue_holds.added(store, topic, parsed[NAME])
+  return names and check.copy_with(given, key, names) or given
+end
+
+--- store:topic
+function queue_holds.open_topic(store, name, given)
+  local config = queue_holds.config(store, name, given)
+  return check.relay_to(2, "topic", pcall(core.store.topic, store, name, config))
+end
+
+return queue_holds
