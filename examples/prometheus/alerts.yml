@@ -182,6 +182,14 @@ groups:
         annotations:
           summary: "Queue {{ $labels.group }} of {{ $labels.topic }} has dead letters"
 
+      - alert: SedimentQueueExpiry
+        expr: increase(sediment_queue_expired_records_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Records of {{ $labels.topic }} have expired before queue {{ $labels.group }} finished
+            them
+
       - alert: SedimentQueueLoss
         expr: >
           increase(sediment_queue_lost_records_total[1h]) > 0

@@ -41,6 +41,7 @@ end
 local scheduler = Scheduler.new {
   mode = phase.mode, before_fork = phase.before_fork, prefix = "resty.",
   wait = wakeups.wait, condition = condition, spawn = background.start, stopping = background.stopping,
+  closes_state = true,
   request = request.current, has_thread = request.has_thread, linger = linger, isolate = isolate,
   pause = function() ngx.sleep(0) end,
   log = function(message) ngx.log(ngx.ERR, message) end,

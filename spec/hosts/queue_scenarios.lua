@@ -155,6 +155,83 @@ function scenarios.queue_close_store(c)
   assert(queue:close())
 end
 
+-- Opens a queue on a topic of its own, in another handle of the store.
+local function open_apart(c, suffix, options)
+  local store = c.open()
+  local apart = { store = store, name = c.name .. suffix }
+  local topic = assert(store:topic(apart.name, {}))
+  return open(apart, options), topic, store
+end
+
+-- Its leases end as after two crashes.
+local function add_suspect(queue, topic)
+  assert(topic:append(nil, "suspect"))
+  for _ = 1, 2 do assert(queue:extend(assert(queue:take { timeout_ms = FOREVER }), 0)) end
+end
+
+function scenarios.queue_suspects_run_alone(c)
+  local running, starts, beside, stores = {}, {}, {}, {}
+  local function run(task)
+    table.insert(running, true)
+    table.insert(starts, true)
+    local count, before = #running, #starts
+    c.sleep(10 + #starts % 7)
+    if task.attempt == 3 then table.insert(beside, count - 1 + #starts - before) end
+    table.remove(running)
+  end
+  local busy, topic, store = open_apart(c, "-busy")
+  assert(busy:work(function(task)
+    assert(beside[2] or topic:append(nil, "again"))
+    run(task)
+  end, { concurrency = 3 }))
+  for _ = 1, 3 do assert(topic:append(nil, "first")) end
+  local queues = {}
+  for i = 1, 2 do
+    local own
+    queues[i], own, stores[i] = open_apart(c, "-" .. i)
+    add_suspect(queues[i], own)
+  end
+  assert(queues[1]:work(run) and queues[2]:work(run))
+  eventually(c, function() return beside[2] and is_drained(busy) end)
+  equal("0 0", table.concat(beside, " "))
+  assert(store:close() and stores[1]:close() and stores[2]:close())
+end
+
+function scenarios.queue_continues_after_suspect(c)
+  local slow, topic, store = open_apart(c, "-slow")
+  local queue, seen, has_begun = open(c, { lease_ms = 100 }), {}, false
+  assert(slow:work(function()
+    has_begun = true
+    eventually(c, function() return seen[2] end)
+  end))
+  assert(topic:append(nil, "slow"))
+  eventually(c, function() return has_begun end)
+  add_suspect(queue, c.topic)
+  assert(queue:work(function(task) table.insert(seen, shown(task)) end))
+  assert(c.topic:append(nil, "next"))
+  eventually(c, function() return seen[2] and is_drained(slow) end)
+  equal("suspect@3 next@1", table.concat(seen, " "))
+  assert(queue:close() and store:close())
+end
+
+function scenarios.queue_hands_over_batches(c)
+  local queue, began, is_released = open(c), {}, false
+  assert(queue:work(function()
+    table.insert(began, true)
+    eventually(c, function() return is_released end)
+  end, { max = 10, concurrency = 2, shutdown_ms = 0 }))
+  for i = 1, 2 do
+    assert(c.topic:append(nil, i))
+    eventually(c, function() return began[i] end)
+  end
+  assert(queue:close())
+  queue = open(c)
+  for _ = 1, 2 do equal(1, #assert(queue:take { max = 10, timeout_ms = FOREVER }).records) end
+  is_released = true
+  eventually(c, function() return is_drained(queue) end)
+  assert(queue:close())
+end
+
 function scenarios.queue_wake_ups(c)
   local queue = open(c)
   equal(nil, queue:take { timeout_ms = 5 })

@@ -427,6 +427,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: sediment_queue_expired_records_total{group="g",topic="t"}
+        values: 2+0x29 3+0x70
+    alert_rule_test:
+      - { alertname: SedimentQueueExpiry, eval_time: 29m }
+      - alertname: SedimentQueueExpiry
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, group: g, topic: t }
+            exp_annotations: { summary: "Records of t have expired before queue g finished them" }
+      - { alertname: SedimentQueueExpiry, eval_time: 95m }
+
+  - interval: 1m
+    input_series:
       - series: sediment_queue_lost_records_total{group="a",topic="t"}
         values: 2+0x29 3+0x70
       - series: sediment_queue_resets_total{group="b",topic="t"}

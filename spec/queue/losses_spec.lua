@@ -171,6 +171,7 @@ describe("a queue", function()
     assert.equal("", drain(queue))
     assert(topic:append("b", nil))
     assert.same({ "-", 1 }, { drain(queue), queue:stats().expired })
+    assert.matches("the tombstone t%-0@1 is not offered", fixture.log())
   end)
 
   it("forgets the deadline of a record that retention has deleted", function()

@@ -239,6 +239,18 @@ describe("operating a queue", function()
     assert.equal("a,g", topic:config()["retention.groups"])
     run "apply topics.lua --delete"
     assert(store:topic "t.g.state" and store:topic "t.g.dead")
+    open { group = "b" }
+    assert.is_nil((run "apply topics.lua -n"):find "~")
+  end)
+
+  it("keeps its own dead-letter topic through apply, and a queue on that", function()
+    add "a"
+    local queue = open { dead_letter = "failed" }
+    assert(queue:reject(take(queue)) and store:queue("failed", { group = "alerts" }))
+    local before = store:topics()
+    disk.write(directory .. "/topics.lua", "return { topics = { t = {} } }")
+    run "apply topics.lua --delete"
+    assert.same(before, store:topics())
   end)
 
   it("explains its copies, and offers no erased value", function()

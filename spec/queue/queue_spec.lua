@@ -222,7 +222,7 @@ describe("a queue", function()
   end)
 
   it("does not acknowledge a task whose function returns a failure or cannot finish it", function()
-    add "returned aborted rejected interrupted false rerun"
+    add "returned aborted rejected interrupted false rerun rerun_fails"
     local seen = assert(store:kv "seen")
     local queue, runs = open { attempts = 2, backoff_ms = 0, dead_letter = "dead" }, {}
     local dead = assert(store:topic "dead")
@@ -241,13 +241,68 @@ describe("a queue", function()
           if not tx:get(seen, "k") then tx:ack(seen:put("k", 1) and task) end
         end))
       end
+      if value == "rerun_fails" then
+        store:transaction(function(tx)
+          if tx:get(seen, "l") then return tx:abort() end
+          tx:ack(seen:put("l", 1) and task)
+        end)
+      end
       if value ~= "rejected" then return end
       assert(dead:alter { cleanup_policy = "compact" } and not queue:reject(task))
       assert(dead:alter { cleanup_policy = "delete" })
     end, { timeout_ms = 0 }))
     assert.same({
-      returned = 2, aborted = 2, rejected = 2, interrupted = 2, ["false"] = 1, rerun = 1,
+      returned = 2, aborted = 2, rejected = 2, interrupted = 2, ["false"] = 2, rerun = 1,
+      rerun_fails = 2,
     }, runs)
+  end)
+
+  it("says that a function which closes the store has left its task unfinished", function()
+    add "a"
+    assert.equal("closed", code_of(open():work(function() assert(store:close()) end)))
+  end)
+
+  it("finishes a task in a transaction after the queue was opened again", function()
+    add "a"
+    local queue = open()
+    local task = take(queue)
+    assert(queue:close())
+    queue = open()
+    assert(store:transaction(function(tx) tx:ack(task) end))
+    assert.equal("", counts(queue))
+  end)
+
+  it("logs a dead letter whose lease has expired", function()
+    add "a"
+    local queue = open { attempts = 1 }
+    take(queue)
+    pass(DAY)
+    assert.same({ "", "dead_letters=1" }, { drain(queue), counts(queue) })
+    assert.matches("t%-0@0 is a dead letter: the lease of attempt 1 expired", fixture.log())
+  end)
+
+  it("does not fill max_pending with retries whose ttl has passed", function()
+    local queue = open { max_pending = 1 }
+    add("old", { ttl = "1m" })
+    assert(queue:retry(take(queue), { delay = "1h" }))
+    pass(60000)
+    add "new"
+    assert.same({ "new", "expired=1" }, { drain(queue), counts(queue) })
+  end)
+
+  it("counts an attempt when an uncaught error ends the process", function()
+    add "a"
+    local pipe = support.start(fixture.path, [[
+      local host = { wait = coroutine.yield, spawn = function(f) coroutine.wrap(f)() end }
+      local store, has_begun = require("sediment").open(arg[1], { scheduler = host }), false
+      store:queue("t", { group = "g" }):work(function()
+        has_begun = true
+        coroutine.yield()
+      end)
+      assert(not has_begun, "a bad payload")]])
+    assert.matches("a bad payload", pipe:read "*a")
+    support.now = (os.time() + 3600) * 1000
+    assert.equal(2, take(open()).attempt)
   end)
 
   it("shows an age behind many delayed records, although no worker runs", function()

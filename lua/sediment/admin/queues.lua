@@ -113,6 +113,27 @@ function queues.stats(store, topic, group)
   return list
 end
 
+--- Adds the topics of the queues on these topics, and of the queues on those.
+---@param store any
+---@param names table<string, true>
+function queues.add_topics(store, names)
+  local list = queues.stats(store)
+  local function add(topic)
+    names[topic] = true
+    for _, queue in ipairs(list) do
+      if queue.topic == topic then
+        local own = { layout.topic_name(topic, queue.group, "state"),
+          layout.topic_name(topic, queue.group, "dead") }
+        for _, name in ipairs(queue.dead_letter_topics or {}) do own[#own + 1] = name end
+        for _, name in ipairs(own) do
+          if not names[name] then add(name) end
+        end
+      end
+    end
+  end
+  for _, name in ipairs(call.sorted_keys(names)) do add(name) end
+end
+
 ---@param store any
 ---@param queue { topic: string, group: string }
 ---@return table counts `retried`, `expired` and `too_large`

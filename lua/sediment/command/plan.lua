@@ -7,7 +7,6 @@ local check = require "sediment.base.check"
 local policies = require "sediment.command.policies"
 local call = require "sediment.admin.call"
 local queue_holds = require "sediment.local.queue_holds"
-local queue_layout = require "sediment.queue.layout"
 local queues = require "sediment.admin.queues"
 local text = require "sediment.command.text"
 
@@ -148,11 +147,7 @@ local function add_unlisted(steps, store, definitions, delete)
   if not names then return nil, message, code end
   local defined = {}
   for _, d in ipairs(definitions) do defined[d.name] = true end
-  for _, queue in ipairs(queues.list(store)) do          -- Their topics belong to the one that they are on.
-    for _, suffix in ipairs(defined[queue.topic] and { "state", "dead" } or {}) do
-      defined[queue_layout.topic_name(queue.topic, queue.group, suffix)] = true
-    end
-  end
+  queues.add_topics(store, defined)
   for _, name in ipairs(names) do
     if not defined[name] and not name:find "^__" then
       steps[#steps + 1] = delete and { kind = "delete", name = name, lines = { "- " .. name } }

@@ -17,11 +17,12 @@ local NAME = "retention.groups"
 ---@return string?
 function queue_holds.added(store, topic, names)
   local config, missing = { [NAME] = names }, {}
-  for group, commits in pairs(offsets.all(store) or {}) do
-    local is_queue = queue_commit.topics({ [topic] = commits.topics[topic] })[1]
-    if is_queue and not retention_groups.has(config, group) then missing[#missing + 1] = group end
+  local existing = core.check_topic_name(topic) and core.peek_topic(store, topic)
+  for _, group in ipairs(retention_groups.of(existing and existing:config() or {})) do
+    local commit = not retention_groups.has(config, group)
+      and offsets.of_group(store, group):get(topic, 0)
+    if commit and commit.metadata == queue_commit.METADATA then missing[#missing + 1] = group end
   end
-  table.sort(missing)
   return missing[1] and (names == "" and "" or names .. ",") .. table.concat(missing, ",")
 end
 

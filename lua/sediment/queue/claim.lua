@@ -16,6 +16,7 @@ local ENTRY_BYTES = 100 -- Each entry also costs its key.
 ---@field kind string
 ---@field is_full boolean max_pending is reached
 ---@field is_suspect boolean it may have crashed its last worker, and nothing joins it
+---@field has_suspect boolean such a task is next, and was left
 ---@field has_more boolean the transaction was full, so another may find records
 ---@field is_blocked boolean it takes no new records now, so appends do not matter
 ---@field due number when a task or a delayed record can next be taken
@@ -26,7 +27,7 @@ local ENTRY_BYTES = 100 -- Each entry also costs its key.
 
 ---@class sediment.queue.request
 ---@field max integer
----@field patience_ms number how long a suspect task is left for a worker that is idle
+---@field takes_suspect boolean
 
 local function size_at(claim, attempt, max)
   return attempt >= claim.options.attempts and 1 or max
@@ -57,24 +58,29 @@ local function take_entry(edit, claim, request, key, due, text)
   -- After two crashes in a row, or one before the last attempt, it is a task of its own.
   local is_suspect = has_crashed and not is_dead
     and (kind == layout.LEASED_AGAIN or attempts + 1 >= options.attempts)
-  local joins = attempts + 1 == claim.attempt and #claim.records + #records <= claim.max
+  -- The first worker finds a task that it has handed over by its value, so that stays as it is.
+  local may_grow = kind ~= layout.HANDED_OVER
+  local joins = may_grow and attempts + 1 == claim.attempt
+    and #claim.records + #records <= claim.max
   if claim.records[1] and not is_dead and (is_suspect or not joins) then return false end
-  if is_suspect and edit.now < due + request.patience_ms then
-    claim.due, claim.is_blocked = due + request.patience_ms, true
+  if is_suspect and not request.takes_suspect then
+    claim.has_suspect, claim.is_blocked = true, true
     return false
   end
   claim.has_more = not edit:admits(#text + ENTRY_BYTES * #records)
   if claim.has_more then return false end
   if is_dead then
+    local record, reason = records[1], LEASE_EXPIRED:format(attempts)
     edit:delete(key)
-    dead_letters.add(edit, options.dead_letter, records, LEASE_EXPIRED:format(attempts))
+    dead_letters.add(edit, options.dead_letter, records, reason)
+    dead_letters.warn(edit, record, reason)
     return true
   end
   claim.attempt, claim.max = attempts + 1, size_at(claim, attempts + 1, request.max)
   adopt(edit, claim, key, records, due, attempts, kind)
   if has_crashed and claim.records[1] then claim.kind = layout.LEASED_AGAIN end
   claim.is_suspect = is_suspect and claim.records[1] ~= nil
-  return not claim.is_suspect and #claim.records < claim.max
+  return not claim.records[1] or may_grow and not claim.is_suspect and #claim.records < claim.max
 end
 
 local function take_due(edit, claim, request, prefix)
@@ -127,7 +133,7 @@ return function(edit, options, request)
   local claim = edit.state.spare_claim or {}
   edit.state.spare_claim, claim.token, claim.message, claim.code = false, false, false, false
   claim.options, claim.max, claim.records, claim.attempt = options, request.max, records, 1
-  claim.now, claim.kind, claim.is_full = edit.now, layout.LEASED, false
+  claim.now, claim.kind, claim.is_full, claim.has_suspect = edit.now, layout.LEASED, false, false
   claim.is_suspect, claim.has_more, claim.is_blocked, claim.due = false, false, false, math.huge
   take_due(edit, claim, request, layout.TASKS)
   if not (records[1] or claim.has_more or claim.is_blocked) then

@@ -87,7 +87,15 @@ function dead_letters.add(edit, name, records, reason)
   end
 end
 
---- The same for a record that is too large for a transaction. The letter is durable before the
+--- Logs a dead letter that no worker has asked for.
+---@param edit sediment.queue.edit
+---@param record table
+---@param reason string
+function dead_letters.warn(edit, record, reason)
+  edit:warn("%s-%d@%d is a dead letter: %s", record.topic, record.partition, record.offset, reason)
+end
+
+--- Adds a record that is too large for a transaction. The letter is durable before the
 --- cursor passes the record, so a crash between the two can repeat it.
 ---@param edit sediment.queue.edit
 ---@param name string
@@ -103,7 +111,7 @@ function dead_letters.add_oversize(edit, name, record, size)
     must(topic:append(record.key, record.value, { headers = letters[1].headers, partition = 0 }))
   end
   must(topic:flush(0))
-  edit:warn("%s-%d@%d is a dead letter: %s", record.topic, record.partition, record.offset, reason)
+  dead_letters.warn(edit, record, reason)
 end
 
 --- Returns the record that a letter was made from, if it is one of this queue.

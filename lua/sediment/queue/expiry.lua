@@ -10,6 +10,8 @@ local expiry = {}
 local MOST_CHECKED, MOST_WRITTEN = 5000, 1000
 -- A mirror's source and target each append a tombstone, so a deadline outlasts the first by a day.
 local SECOND_TOMBSTONE_MS = 86400000
+local DOUBTFUL = "the tombstone %s-%d@%d is not offered: it may be that of an expired record, "
+  .. "which compaction has removed before it was taken"
 
 local function encode(deadline, record, ended_ms)
   return ("%d %d %d %d"):format(deadline, record.timestamp, record.offset, ended_ms)
@@ -61,6 +63,7 @@ function expiry.is_tombstone(edit, record, doubt)
   -- Compaction has removed unread values, which were reported. This may be all that is left of one.
   if record.offset >= doubt or record.headers or not edit.state.has_expiry then return false end
   edit:count("expired", 1)
+  edit:warn(DOUBTFUL, record.topic, record.partition, record.offset)
   return true
 end
 

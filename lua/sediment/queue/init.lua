@@ -52,7 +52,7 @@ function Queue:take(given)
   check_open(self, "take")
   local max, timeout_ms = options.take(given)
   if timeout_ms > 0 then self.state.scheduler:mode("take", "wait", 2) end
-  return take.task(self.state, self.options, { max = max, patience_ms = 0 }, timeout_ms, self)
+  return take.task(self.state, self.options, { max = max, takes_suspect = true }, timeout_ms, self)
 end
 
 --- Finishes a task.

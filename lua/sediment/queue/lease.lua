@@ -56,6 +56,16 @@ function Lease:remove(tx, is_done)
   return text
 end
 
+--- Whether the queue is open. The handle that took the task may have been closed since.
+---@return boolean
+function Lease:attach()
+  local state = self.state
+  if state.table.closed then
+    self.state = state.life.queues[state.topic_name .. " " .. state.group] or state
+  end
+  return not self.state.table.closed
+end
+
 Lease.FENCED = FENCED
 
 ---@param state sediment.queue.state
@@ -99,8 +109,19 @@ local function bury(edit, own, reason)
   dead_letters.add(edit, own.options.dead_letter, records, reason)
 end
 
+-- A task is due when its records have all expired, so that it does not count towards max_pending.
+local function expiry_of(state, text)
+  local last = 0
+  for _, record in ipairs(layout.decode_task(text, state.topic_name)) do
+    last = math.max(last, record.headers and core.deadline(record.headers) or math.huge)
+  end
+  return last
+end
+
 local function give_back(edit, own, delay_ms)
-  edit:put_task(edit.now + delay_ms, own.attempts, layout.WAITING, own.offset, remove(edit, own))
+  local text, due = remove(edit, own), edit.now + delay_ms
+  if own.state.has_expiry then due = math.min(due, expiry_of(own.state, text)) end
+  edit:put_task(due, own.attempts, layout.WAITING, own.offset, text)
 end
 
 local function renew(edit, own, ms)

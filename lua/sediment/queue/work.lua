@@ -5,6 +5,7 @@ local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
 local lease = require "sediment.queue.lease"
 local open = require "sediment.queue.open"
+local pool = require "sediment.queue.pool"
 local reason_of = require "sediment.queue.reason"
 local take = require "sediment.queue.take"
 
@@ -13,14 +14,8 @@ local RUNNER_MS = 100 -- HAProxy can limit the time for which a coroutine runs.
 local LOST_LEASE = "a task has outlasted its lease, and another worker has it; raise lease_ms"
 local NO_BACKGROUND = "work: the scheduler cannot start background work here"
 local FAILED = "attempt %d of %s-%d@%d has failed: %s"
-
---- What the queues of a store share, since a crash ends the tasks of all.
----@class sediment.queue.pool
----@field runners integer
----@field ended integer how many runners have
----@field is_alone boolean a task runs that may crash the process, so no other starts
----@field started_ms number when the last task started
----@field works table<sediment.queue.work, any> each with its finalizer
+local ALONE = "%s-%d@%d may have crashed its worker, so no other task starts until it has ended"
+local UNFINISHED = "the store was closed before the task was acknowledged"
 
 ---@class sediment.queue.work
 ---@field queue table
@@ -35,8 +30,8 @@ local FAILED = "attempt %d of %s-%d@%d has failed: %s"
 ---@field shutdown_ms integer
 ---@field tasks table<sediment.task, any> those that run, each with the caller's identity
 ---@field runners integer
----@field pool sediment.queue.pool
----@field seen integer the pool's `ended` when it last looked
+---@field ended integer how many runners have
+---@field seen integer that and the pool's changes, when it last looked
 ---@field renew_ms number when a lease must next be renewed
 ---@field paused_ms number nothing is taken before this, after a failure
 ---@field logged_ms number of the last failure of `f` that was logged
@@ -83,6 +78,7 @@ local function call(self, task)
   if not ok then return false, result end
   if task.lease.is_finished then return true end
   if not result and message ~= nil then return false, message end
+  if result == false then return false, "the function returned false" end
   return not task.lease.failure, task.lease.failure
 end
 
@@ -91,25 +87,25 @@ local function is_interrupt(raised) -- The standalone interpreter raises this at
 end
 
 local function conclude(self, task, ok, raised)
-  if self.life.closed then return true end
+  if task.lease.is_finished and (ok or self.life.closed) then return true end
+  if self.life.closed then return nil, UNFINISHED, "closed" end
   if not ok then return check_result(self, task, fail(self, task, raised)) end
-  if task.lease.is_finished then return true end
   return check_result(self, task, lease.ack(task.lease))
 end
 
 local function run_blocking(self)
-  local request = { max = self.max, patience_ms = 0 }
+  local request = { max = self.max, takes_suspect = true }
   while not is_over(self) do
     local task, message, code =
       take.task(self.state, self.options, request, self.timeout_ms, self.queue)
     if not task then return not message or nil, message, code end
-    local done, raised = call(self, task)
-    if not done and is_interrupt(raised) then
+    local ok, raised = call(self, task)
+    if not ok and is_interrupt(raised) then
       release(self, task)
       error(raised, 0)
     end
-    done, message, code = conclude(self, task, done, raised)
-    if not done then return nil, message, code end
+    local done, why, its_code = conclude(self, task, ok, raised)
+    if not done then return nil, why, its_code end
   end
   return true
 end
@@ -169,7 +165,7 @@ end
 -- Returns false if the host could not start it.
 local function run_task(self, task)
   local scheduler, ok, raised = self.scheduler, nil, nil
-  self.tasks[task], self.pool.started_ms = true, core.monotonic_ms()
+  self.tasks[task] = true
   local done, message, code = scheduler:isolate(function()
     renew_if_due(self)
     if is_over(self) then return end
@@ -184,68 +180,78 @@ local function run_task(self, task)
 end
 
 local function run_tasks(self, runner)
-  local request, pool = { max = self.max, patience_ms = math.huge }, self.pool
+  local request = { max = self.max, takes_suspect = false }
   local began_ms = core.monotonic_ms()
   local resumed_ms = began_ms
   while runner.task and run_task(self, runner.task) do
-    if core.monotonic_ms() - resumed_ms >= SLICE_MS / pool.runners then
+    if core.monotonic_ms() - resumed_ms >= SLICE_MS / pool.busy then
       self.scheduler:sleep(1)
       resumed_ms = core.monotonic_ms()
     end
-    if is_over(self) or pool.is_alone or resumed_ms - began_ms >= RUNNER_MS then return end
+    if is_over(self) or pool.owner() or resumed_ms - began_ms >= RUNNER_MS then return end
     runner.task = take.once(self.state, self.options, request)
   end
 end
 
-local function end_runner(self)
-  local pool = self.pool
-  self.runners, pool.runners, pool.ended = self.runners - 1, pool.runners - 1, pool.ended + 1
-  pool.is_alone = pool.is_alone and pool.runners > 0
+local function end_runner(self, is_suspect)
+  pool.leave(self)
+  if is_suspect then pool.unlock(self, true) end
+  self.runners, self.ended = self.runners - 1, self.ended + 1
   self.scheduler:notify()
 end
 
 local function run(runner)
-  local self = runner.work
+  local self, is_suspect = runner.work, runner.task.lease.is_suspect
   local ok, raised = pcall(run_tasks, self, runner)
   if runner.task then self.tasks[runner.task] = nil end
   if not (ok or is_over(self)) then pause(self, reason_of(raised, true)) end
-  end_runner(self)
+  end_runner(self, is_suspect)
 end
 
 local function start_runner(self, task)
-  local pool = self.pool
-  self.tasks[task], self.runners, pool.runners = true, self.runners + 1, pool.runners + 1
-  pool.started_ms, pool.is_alone = core.monotonic_ms(), pool.is_alone or task.lease.is_suspect
+  local own = task.lease
+  self.tasks[task], self.runners = true, self.runners + 1
+  if own.is_suspect then
+    pool.begin_suspect()
+    self.state:warn(ALONE:format(self.state.topic_name, own.partition, own.offset))
+  end
+  pool.unlock(self)
   if self.scheduler:spawn(run, { work = self, task = task }) then return end
+  end_runner(self, own.is_suspect)
   pause(self, "the scheduler cannot start a worker")
   release(self, task)
-  end_runner(self)
 end
 
 -- ---- the dispatcher ----
 
+-- A take can yield, so it counts as busy. A runner takes that over.
+local function take_one(self, takes_suspect)
+  pool.enter()
+  local ok, task, claim =
+    pcall(take.once, self.state, self.options, { max = self.max, takes_suspect = takes_suspect })
+  if not (ok and task) then pool.leave(self) end
+  if not ok then error(task, 0) end
+  return task, claim
+end
+
 local function dispatch_once(self)
-  local pool = self.pool
-  self.seen = pool.ended
+  self.seen = self.ended + pool.changes
   local timeout_ms, paused_ms = renew(self), self.paused_ms - core.monotonic_ms()
   if is_over(self) then return end
-  if self.runners >= self.concurrency or pool.is_alone or paused_ms > 0 then
+  if paused_ms > 0 then pool.unlock(self) end
+  if self.runners >= self.concurrency or paused_ms > 0 or pool.excludes(self) then
     self.scheduler:await(function(arm) return arm() or self.is_interrupted() end,
       paused_ms > 0 and math.min(timeout_ms, paused_ms) or timeout_ms)
     return
   end
-  -- A suspect task waits for those that run, but only until the newest has run for a lease. Its own
-  -- due time does not matter, because that may have passed while no worker was running.
-  local patience_ms = pool.started_ms + self.options.lease_ms - core.monotonic_ms()
-  local is_patient = pool.runners > 0 and patience_ms > 0
-  if is_patient then timeout_ms = math.min(timeout_ms, patience_ms) end
-  local request = { max = self.max, patience_ms = is_patient and math.huge or 0 }
-  local ends = take.ends(self.state)
-  local task, claim = take.once(self.state, self.options, request)
+  local patience_ms, ends = pool.patience_ms(self), take.ends(self.state)
+  local task, claim = take_one(self, patience_ms == 0)
   if task then return start_runner(self, task) end
   if is_over(self) then return end
   if task == nil then return pause(self, claim) end
-  take.wait(self.state, ends, claim, timeout_ms, self)
+  if claim.has_suspect and pool.owner() ~= self then return pool.lock(self) end
+  if not claim.has_suspect then pool.unlock(self) end
+  take.wait(self.state, ends, claim, math.min(timeout_ms, patience_ms), self)
 end
 
 --- Lets other workers take the running tasks after `shutdown_ms`, without using up an attempt.
@@ -264,6 +270,7 @@ local function dispatch(self)
     local ok, raised = pcall(dispatch_once, self)
     if not (ok or is_over(self)) then pause(self, reason_of(raised, true)) end
   end
+  pool.unlock(self, true)
   pcall(self.hand_over, self)
   self.scheduler:await(function(arm) return arm() or self.runners == 0 end)
 end
@@ -282,9 +289,11 @@ end
 
 -- `nginx -s stop` and HAProxy close the Lua state without letting its coroutines end. Until then
 -- the store keeps the returned object, and its finalizer runs before those of older objects.
+-- Elsewhere, an uncaught error closes the state too, and that is a crash.
 local function hand_over_at_exit(self)
+  if not self.scheduler.host.closes_state then return nil end
   local function finalize()
-    if not self.pool.works[self] or self.life.closed then return end
+    if not self.life.queue_finalizers[self] or self.life.closed then return end
     local life, state = self.life, self.state
     life.scheduler, life.spare_attempt = nil, false
     state.scheduler, state.table.scheduler = Scheduler.blocking, Scheduler.blocking
@@ -298,7 +307,8 @@ local function hand_over_at_exit(self)
 end
 
 local function finish(self, ok, ...)
-  self.queue.works[self], self.life.on_close[self], self.pool.works[self] = nil, nil, nil
+  self.queue.works[self], self.life.on_close[self] = nil, nil
+  self.life.queue_finalizers[self] = nil
   open.release(self.state)
   self.scheduler:notify()
   if not ok then error((...), 0) end
@@ -313,19 +323,19 @@ local function run_in_background(self) finish(self, pcall(dispatch, self)) end
 ---@return true?, string?, string?
 function Work.start(queue, f, given)
   local state = queue.state
-  local pool = state.life.queue_pool
-    or { runners = 0, ended = 0, is_alone = false, started_ms = 0, works = {} }
-  state.life.queue_pool = pool
+  state.life.queue_finalizers = state.life.queue_finalizers or {}
   local self = setmetatable({
     queue = queue, state = state, options = queue.options, scheduler = state.scheduler,
     life = state.life, f = f, max = given.max, concurrency = given.concurrency,
     timeout_ms = given.timeout_ms, shutdown_ms = given.shutdown_ms, tasks = {}, runners = 0,
-    pool = pool, seen = 0, renew_ms = 0, paused_ms = 0, logged_ms = -math.huge, closed = false,
+    ended = 0, seen = 0, renew_ms = 0, paused_ms = 0, logged_ms = -math.huge, closed = false,
   }, Work)
-  function self.is_interrupted() return self.seen ~= pool.ended or is_over(self) end
+  function self.is_interrupted() return self.seen ~= self.ended + pool.changes or is_over(self) end
   state.users, queue.works[self] = state.users + 1, true
   if self.scheduler == Scheduler.blocking then return finish(self, pcall(run_blocking, self)) end
-  self.life.on_close[self], pool.works[self] = Work.hand_over, hand_over_at_exit(self)
+  pool.join(self)
+  self.life.on_close[self] = Work.hand_over
+  self.life.queue_finalizers[self] = hand_over_at_exit(self)
   if self.scheduler:spawn(run_in_background, self) then return true end
   return finish(self, true, nil, NO_BACKGROUND, "unsupported")
 end

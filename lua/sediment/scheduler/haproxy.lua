@@ -74,6 +74,7 @@ return function()
   end
   return {
     mode = mode, before_fork = before_fork, stopping = stopping, spawn = spawn, pause = pause,
+    closes_state = true,
     guard = guard.call, log = haproxy.Warning, linger = linger, after_fork = add_task,
     condition = function() return condition end,
     request = function() return (select(2, core.haproxy_context())) end,

@@ -31,6 +31,7 @@ local HOSTS = {
 ---@field request? fun(): any for a host that drops the coroutines of a request without notice
 ---@field has_thread? fun(request: any, thread: thread): boolean
 ---@field guard? fun(call: string, f: function, ...): ... for a host that preempts; see guard.lua
+---@field closes_state? boolean it may close the Lua state at an orderly stop, but not at an error
 ---@field prefix? string of the names that handles print
 
 ---@class sediment.scheduler

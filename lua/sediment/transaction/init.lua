@@ -41,6 +41,7 @@ local RETRIES, NONE = 1000, {}
 local STARVED = "other writers keep changing the transaction's keys, or they keep expiring"
 -- A commit compares stored keys, so it would miss a change under another spelling.
 local SPELLINGS = "a transaction cannot use a table whose key_format is connect or registry"
+local RERUN_FAILED = "the transaction had a conflict, and failed when it ran again"
 local OTHER_STORE = "a task of this store expected; in an exactly-once job, use queue:ack"
 local OPTIONS = { retries = "count", sync = "boolean" }
 local APPEND = { delay = true, headers = true, partition = true, timestamp = true, ttl = true }
@@ -240,7 +241,7 @@ function Tx:ack(task)
   end
   lease = lease --[[@as table]]
   if attempt.life ~= lease.state.life then usage.reject("ack", 1, OTHER_STORE) end
-  if lease.state.table.closed then usage.raise "use after close: the queue is closed" end
+  if not lease:attach() then usage.raise "use after close: the queue is closed" end
   self.leases = self.leases or {}
   table.insert(self.leases --[[@as table]], lease)
   must(self, true)
@@ -343,6 +344,12 @@ function transaction.finish(tx, sync)
   return done, message, code, outcome
 end
 
+-- A later run need not name the task again, and its outcome counts all the same.
+local function note_rerun(leases, done, ...)
+  if done then note_outcome(leases, false, nil) end
+  return done, ...
+end
+
 --- The results of a commit that a table does not show. The code is not `busy` or `timeout`, after
 --- which a caller would repeat the transaction.
 ---@param state table
@@ -386,8 +393,9 @@ local function run(begin, store, f, options, left, reads)
   if done then return true, unpack(results, 1, count) end
   if outcome then return nil, message, code, outcome end
   if done == nil then return nil, message, code end
-  if left == 0 and tx.leases then note_outcome(tx.leases, false, STARVED) end
+  if tx.leases then note_outcome(tx.leases, false, left == 0 and STARVED or RERUN_FAILED) end
   if left == 0 then return nil, STARVED, "conflict" end
+  if tx.leases then return note_rerun(tx.leases, run(begin, store, f, options, left - 1, reads)) end
   return run(begin, store, f, options, left - 1, reads)
 end
 
