@@ -8,5 +8,7 @@ inputs=$(${CC:-cc} -MM -MT '' "$@" "$file" | tr -d ':\\')
 key=$({ ls -lL "$(command -v clang-tidy)"; echo "$@"; cat "$config" "$file" $inputs; } | sha256sum)
 passed=$cache/${key%% *}
 [ -n "$inputs" ] && [ -e "$passed" ] && exit 0
-clang-tidy --quiet --config-file="$config" "$file" -- "$@" || exit 1
+# The default budget of 225,000 nodes per function takes several times as long.
+clang-tidy --quiet --config-file="$config" "$file" -- "$@" \
+    -Xclang -analyzer-config -Xclang max-nodes=40000 || exit 1
 { mkdir -p "$cache" && touch "$passed"; } 2> /dev/null || true

@@ -30,8 +30,6 @@ clang_tidy() {
     require clang-tidy
     flags='-xc -std=gnu11 -D_GNU_SOURCE -Icsrc -Ispec -Ispec/c -Ispec/support'
     flags="$flags $(cat build/codecs/flags 2> /dev/null)"
-    # The default budget of 225,000 nodes per function takes several times as long.
-    flags="$flags -Xclang -analyzer-config -Xclang max-nodes=40000"
     for package in lua5.4 lua-5.4 lua54 rdkafka; do
         flags="$flags $(pkg-config --cflags $package 2> /dev/null)"
     done

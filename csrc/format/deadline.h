@@ -50,7 +50,7 @@ static inline int32_t sdm_time_header_encode(uint8_t out[SDM_DEADLINE_HEADER_MAX
   size_t name_size = strlen(name);
   uint8_t *value = out + 2 + name_size, *end = sdm_put_decimal(value, ms);
   out[0] = (uint8_t)(2 * name_size);
-  memcpy(out + 1, name, name_size);
+  memcpy(out + 1, name, name_size + 1); /* The value's length replaces the terminator. */
   value[-1] = (uint8_t)(2 * (end - value));
   return (int32_t)(end - out);
 }
