@@ -177,12 +177,12 @@ it("sets sediment.due with the option delay, in every kind of append", function(
 end)
 
 it("sets sediment.due under a scheduler, with sync", function()
-  if not require("hosts.loops").load_luv() then return pending "needs luv" end
+  local loop = require("hosts.loops").polling()
   local topic, _, name = contract.topic()
   local start = require("sediment").now()
-  local store = contract.open { scheduler = "luv", transactional_id = name }
+  local store = contract.open { scheduler = loop.scheduler, transactional_id = name }
   local ok, problem = false, "it has not finished"
-  assert(coroutine.resume(coroutine.create(function()
+  loop.spawn(function()
     ok, problem = pcall(function()
       local own, options = assert(store:topic(name)), { delay = "1h", sync = true }
       assert(own:append(nil, "v", options))
@@ -192,8 +192,8 @@ it("sets sediment.due under a scheduler, with sync", function()
         { sync = true }))
     end)
     store:close()
-  end)))
-  require("luv").run()
+  end)
+  loop.run()
   assert(ok, problem)
   local hours = {}
   for i, record in ipairs(support.collect(topic:records())) do

@@ -50,6 +50,24 @@ function loops.object()
   return loop
 end
 
+-- For interpreters without a library for an event loop. Every wait ends after a millisecond.
+function loops.polling()
+  local ready = {}
+  local function spawn(f) table.insert(ready, coroutine.create(f)) end
+  return {
+    scheduler = { spawn = spawn, wait = function() coroutine.yield() end },
+    spawn = spawn,
+    run = function()
+      while ready[1] do
+        local thread = table.remove(ready, 1)
+        assert(coroutine.resume(thread))
+        if coroutine.status(thread) == "suspended" then table.insert(ready, thread) end
+        require("sediment.core").sleep_ms(1)
+      end
+    end,
+  }
+end
+
 function loops.cqueues()
   local cqueues = require "cqueues"
   local controller = cqueues.new()
