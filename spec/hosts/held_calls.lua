@@ -153,6 +153,9 @@ local CALLS = {
 
 local held = {}
 
+-- The collector would close a store that nginx has left open, and so sync during another check.
+local kept = {}
+
 local function context(store)
   return { store = store, topic = assert(store:topic("t", { partitions = 4, retention_ms = -1 })) }
 end
@@ -204,7 +207,7 @@ function held.run(directory, loop)
   for name, call in pairs(CALLS) do
     if not (call.is_work and loop.rejects_work) then
       local c = context(assert(loop.open(directory .. "/" .. name)))
-      c.loop, c.path = loop, directory .. "/" .. name
+      c.loop, c.path, kept[#kept + 1] = loop, directory .. "/" .. name, c
       c.it = call.before and assert(call.before(c))
       local failure = held.check(directory, loop, call[1], c)
       failures[#failures + 1] = failure and name .. ": " .. failure
