@@ -36,6 +36,7 @@ spec/kafka/referee classpath > "$TMPDIR/classpath" || exit 1
 
 without_brokers() {
     part "differential test" python3 spec/kafka/differ.py --codecs --n "$n" --seed "$seed" --lua "$(echo "$luas" | tr ' ' ,)"
+    part "rare cases" python3 spec/kafka/rare.py --lua "${luas%% *}"
     part "model" python3 spec/kafka/differ.py --model --n $(((n + 2) / 3)) --seed "$seed" --lua "${luas%% *}"
     part "bugs planted" python3 spec/kafka/selftest.py --lua "${luas%% *}"
     for lua in $luas; do

@@ -69,14 +69,16 @@ int64_t sdm_plausible_under(const sdm_log_config *assumed, sdm_log *l, sdm_segme
   if (segments[0]->base_offset < foreign_end) return timestamp;
   sdm_log_get_config(l, &cfg);
   if (assumed) cfg = *assumed;
-  /* If the topic accepts records from further ahead, the segment may hold valid ones. */
-  int64_t lead = cfg.log_append_time ? 0 : cfg.timestamp_after_max_ms - CLOCK_SKEW_MS;
-  if (lead < 0) lead = 0;
-  if (timestamp <= sdm_add_sat(latest, lead)) return timestamp;
   sdm_end end;
   sdm_active_times(l, segments[count - 1], &end);
-  /* If the clock was never ahead during an append, a producer has chosen the timestamp. */
   int64_t written = count > 1 ? segments[0]->modified_ms : end.modified_ms;
+  /* If the topic accepts records from further ahead, the segment may hold valid ones. Under
+  ** LogAppendTime, those are from before a switch, and are ahead of the segment's last append. */
+  bool is_append_time = cfg.log_append_time && timestamp <= sdm_add_sat(written, CLOCK_SKEW_MS);
+  int64_t lead = is_append_time ? 0 : cfg.timestamp_after_max_ms - CLOCK_SKEW_MS;
+  if (lead < 0) lead = 0;
+  if (timestamp <= sdm_add_sat(latest, lead)) return timestamp;
+  /* If the clock was never ahead during an append, a producer has chosen the timestamp. */
   if (written <= latest) return sdm_add_sat(written, lead);
   int64_t age = proven_age(segments, count, &end, latest);
   return age > 0 ? sdm_add_sat(sdm_sub_sat(now, age), lead) : timestamp;

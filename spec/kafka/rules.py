@@ -81,6 +81,13 @@ def size_never_takes_the_active_segment(s):
             and s.ours.deleted == s.kafka.deleted - 1)
 
 
+def too_far_ahead_ages_from_its_append(s):
+    """A record further ahead than the topic now accepts holds up cleanup only in Kafka."""
+    limit = s.clock + max(int(s.config.get("message.timestamp.after.max.ms", 0)), 3_600_000)
+    return (s.last_scan is not None and s.ours[0] > s.kafka[0]
+            and any(int(r.split("\t")[1]) > limit for r in s.last_scan.records))
+
+
 def another_reason_to_refuse(s):
     """When a batch is bad in several ways, which one is told is not fixed."""
     refusals = {"invalid_record", "invalid_timestamp", "too_large"}
@@ -114,7 +121,9 @@ def zstd_in_one_call(s):
 RULES = [(time_lookup_goes_on, Lookup, Lookup, GO_ON), (purges_expired_tombstones, Clean, Clean, STOP),
          (size_never_takes_the_active_segment, Retain, Retain, STOP), (another_reason_to_refuse, Refusal, Refusal, GO_ON),
          (cleans_what_fills_an_index, Refusal, Clean, STOP), (zstd_in_one_call, Scan, Scan, GO_ON),
-         (remembers_the_last_index_entry, Scan, Scan, STOP)]
+         (remembers_the_last_index_entry, Scan, Scan, STOP),
+         (too_far_ahead_ages_from_its_append, Clean, Clean, STOP),
+         (too_far_ahead_ages_from_its_append, Retain, Retain, STOP)]
 
 
 # ------------------------------------------------------------------------------------------------------------------------ comparison
