@@ -5,9 +5,9 @@ local core = require "sediment.core"
 local layout = require "sediment.queue.layout"
 local must = require("sediment.base.check").or_throw
 
-local expiry = {}
+local expiry = { MOST_CHECKED = 5000 }
 
-local MOST_CHECKED, MOST_WRITTEN = 5000, 1000
+local MOST_WRITTEN = 1000
 -- A mirror's source and target each append a tombstone, so a deadline outlasts the first by a day.
 local SECOND_TOMBSTONE_MS = 86400000
 local DOUBTFUL = "the tombstone %s-%d@%d is not offered: it may be that of an expired record, "
@@ -26,6 +26,7 @@ end
 local function set(edit, key, old, new)
   edit:set(key, new)
   if not (old and new) then edit:count("deadlines", new and 1 or -1) end
+  if not old then edit.state.until_check = edit.state.until_check - 1 end
 end
 
 local function deadline_of(record)
@@ -67,23 +68,54 @@ function expiry.is_tombstone(edit, record, doubt)
   return true
 end
 
+-- A record that retention has deleted gets no tombstone, but may have got one that is still unread.
+-- Its deadline is needed until the cursor reaches what was the log end when it was found deleted.
+local function review(edit, text, at)
+  local value = decode(text)
+  if value.ended_ms > 0 then
+    return edit.now - value.ended_ms < SECOND_TOMBSTONE_MS and text or nil
+  end
+  if not at or value.offset >= at.start then return text end
+  local needed_until = tonumber(text:match "^%S+ %S+ %S+ %S+ (%d+)" or "")
+  if at.cursor == at.log_end or at.cursor >= (needed_until or math.huge) then return nil end
+  return needed_until and text or ("%s %d"):format(encode(value.deadline, value, 0), at.log_end)
+end
+
+-- Workers that live for one check would otherwise all check the same keys.
+local function random_key(state)
+  local p = tonumber(state.nonce:sub(1, 6), 16) % #state.readers
+  return layout.deadline_key { partition = p, key = state.nonce }
+end
+
+-- Checks at most `most` keys after `state.last_checked`. Returns how many more it may check, and
+-- how many were out of date.
+local function check_some(edit, positions, most)
+  local state, found = edit.state, 0
+  for key in edit:keys(layout.DEADLINES, state.last_checked) do
+    local old = edit.table:get(key)
+    local new = old and review(edit, old, positions[tonumber(key:match "%d+")])
+    if new ~= old and edit.tx:get(edit.table, key) == old then
+      set(edit, key, old, new)
+      found = found + 1
+    end
+    state.last_checked, most = key, most - 1
+    if most == 0 then return 0, found end
+  end
+  state.last_checked = nil
+  return most, found
+end
+
 --- Forgets some deadlines that get no further tombstone, as when retention has deleted the record.
 ---@param edit sediment.queue.edit
----@param starts table<integer, integer> the log start of each partition that is read to its end
-function expiry.forget_old(edit, starts)
-  local state, checked = edit.state, 0
-  local next_key = edit:keys(layout.DEADLINES, state.last_checked)
-  repeat
-    local key = next_key() --[[@as string]]
-    local old = key and edit.table:get(key)
-    local value = old and decode(old)
-    local is_old = value and value.offset < (starts[tonumber(key:match "%d+")] or 0)
-    if value and value.ended_ms > 0 then
-      is_old = edit.now - value.ended_ms >= SECOND_TOMBSTONE_MS
-    end
-    if is_old and edit.tx:get(edit.table, key) == old then set(edit, key, old, nil) end
-    state.last_checked, checked = key, checked + 1
-  until not key or checked == MOST_CHECKED
+---@param positions table<integer, { start: integer, log_end: integer, cursor: integer }>
+function expiry.forget_old(edit, positions)
+  local state, most = edit.state, expiry.MOST_CHECKED
+  local is_partial = edit:read_counts().deadlines > most
+  state.last_checked = is_partial and (state.last_checked or random_key(state)) or nil
+  local left, found = check_some(edit, positions, most)
+  if is_partial and left > 0 then found = found + select(2, check_some(edit, positions, left)) end
+  -- A burst adds deadlines faster than a check per second removes them.
+  state.until_check = found > most / 10 and most / 5 or most
 end
 
 local function remember(edit, texts)

@@ -72,7 +72,7 @@ end
 --- Commits the cursors in a transaction, so that no power failure leaves a commit ahead of one.
 ---@param edit sediment.queue.edit
 function group.commit_in(edit)
-  local state, tx, list, starts = edit.state, edit.tx, {}, {}
+  local state, tx, list, positions = edit.state, edit.tx, {}, {}
   for i, reader in ipairs(state.readers) do
     local p, topic = reader.partition, reader.topic
     local cursor = layout.decode_cursor(tx:get(edit.table, reader.key), state.id)
@@ -81,12 +81,13 @@ function group.commit_in(edit)
       offset = cursor and cursor.offset or 0, metadata = queue_commit.METADATA,
     }
     local start = topic:earliest(p)
-    starts[p] = list[i].offset == topic:latest(p) and start or nil
+    local log_end = start and topic:latest(p)
+    positions[p] = log_end and { start = start, log_end = log_end, cursor = list[i].offset } or nil
   end
   must(offsets.of_group(state.store, state.group):put(list, function(topic, key, value, p)
     return tx:append(topic, key, value, { partition = p })
   end))
-  if edit:read_counts().deadlines > 0 then expiry.forget_old(edit, starts) end
+  if edit:read_counts().deadlines > 0 then expiry.forget_old(edit, positions) end
 end
 
 --- Commits if a cursor has moved. A commit that is behind only delays retention.
@@ -95,6 +96,7 @@ end
 function group.commit(state)
   if not (state.has_moved and state.readers[1]) then return true end
   state.has_moved, state.committed_ms = false, core.now(state.store)
+  state.until_check = expiry.MOST_CHECKED
   local done, message, code = Edit.run(state, group.commit_in)
   state.has_moved = state.has_moved or not done
   return done, message, code

@@ -35,6 +35,7 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field has_moved? boolean a cursor may be ahead of the group's commit
 ---@field committed_ms number
 ---@field last_checked? string see expiry.lua
+---@field until_check number how many deadlines may be added before old ones are checked
 ---@field full_ms number when it was last logged that max_pending is reached
 ---@field warned_ms number
 ---@field last_warning? string
@@ -60,7 +61,7 @@ function State.open(store, topic, group, scheduler)
     topic_name = topic, group = group, name = name, readers = {}, turn = 0, users = 0,
     table = must(open_table(store, name, { shared = true, ordered = true }, scheduler)),
     nonce = core.random_id():sub(1, 10), serial = 0, committed_ms = -math.huge,
-    full_ms = -math.huge, warned_ms = 0,
+    full_ms = -math.huge, warned_ms = 0, until_check = 0,
   }, State)
 end
 

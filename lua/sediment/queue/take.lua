@@ -54,7 +54,8 @@ function take.once(state, options, request)
     claim, message, code = remote.call(state.store, claim_once, state, options, request)
   end
   if not claim then return nil, message, code end
-  if state.has_moved and math.abs(claim.now - state.committed_ms) >= group.COMMIT_MS then
+  local is_due = math.abs(claim.now - state.committed_ms) >= group.COMMIT_MS
+  if state.has_moved and (is_due or state.until_check < 0) then
     group.commit(state)
     if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
   end
