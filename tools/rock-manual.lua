@@ -1,5 +1,5 @@
 -- Writes the manual of a rock, which has no source tree beside it: links to source files become
--- plain names, and the README's table of pages becomes the index.
+-- plain names, and the README's tables of pages become the index.
 --     lua tools/rock-manual.lua DIR PAGE...
 
 ---@param path string
@@ -27,8 +27,8 @@ for i = 2, #arg do
   write(arg[i]:match "[^/]*$", text)
 end
 
-local index = { "# Sediment manual", "", "| Page | Contents |", "|---|---|" }
-for row in read("README.md"):gmatch "\n(| %[[^\n]*%]%(docs/[^\n]*)" do
-  index[#index + 1] = row:gsub("%(docs/", "(")
-end
-write("README.md", table.concat(index, "\n") .. "\n")
+local index = read("README.md"):match "\n## Documentation\n(.-|\n)\n[^#|]"
+index = index:gsub("|[^\n]*\n", function(row)
+  if row:find "%]%(" and not row:find "%]%(docs/" then return "" end
+end)
+write("README.md", "# Sediment manual\n" .. index:gsub("%(docs/", "("):gsub("\n###", "\n##"))

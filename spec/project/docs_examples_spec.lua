@@ -1,4 +1,5 @@
--- Runs the manual's Lua, C and nginx examples. docs_spec.lua runs those that span several blocks.
+-- Runs the manual's Lua, C and nginx examples. docs_spec.lua and docs_tasks_spec.lua run those that
+-- span several blocks.
 local disk = require "disk"
 local manual = require "manual"
 local scripts = require "scripts"
@@ -35,8 +36,8 @@ describe("the manual's examples", function()
   end
 
   for _, name in ipairs {
-    "api", "concepts", "configs", "consumers", "kafka-cluster", "migration", "upgrading",
-    "tiered-storage", "mirroring",
+    "api", "configs", "consumers", "kafka-cluster", "migration", "upgrading", "tiered-storage",
+    "mirroring",
   } do
     for _, block in ipairs(manual.blocks("docs/" .. name .. ".md", "lua")) do
       it(name .. ".md: " .. block.heading, function()
@@ -47,12 +48,6 @@ describe("the manual's examples", function()
       end)
     end
   end
-
-  it("transactions.md", function()
-    local code = {}
-    for i, block in ipairs(manual.blocks("docs/transactions.md", "lua")) do code[i] = block.code end
-    assert.equal("true nil insufficient funds aborted 95 1", run(table.concat(code, "\n")))
-  end)
 
   it("openresty.md: the module for a thread pool", function()
     disk.write(directory .. "/compact_now.lua", manual.blocks("docs/openresty.md", "lua")[1].code)
@@ -118,9 +113,10 @@ describe("the manual's examples", function()
   end
 
   -- Starts the example under `heading`, and returns its store. nginx_spec.lua runs the synopsis.
-  local function start(heading)
+  local function start(heading, page)
     local path = directory .. "/store"
-    local conf = manual.read("docs/openresty.md"):match("\n## " .. heading .. "\n.-```nginx(.-)```")
+    local conf = manual.read(page or "docs/openresty.md")
+      :match("# " .. heading .. "\n.-```nginx(.-)```")
     local before, init, after = localize(conf, path):match "(.*)init_worker_by_lua_block (%b{})(.*)"
     local http = (before .. after):gsub("listen [%d.:]+", "listen unix:%%(folder)/8080")
     nginx = server.start { workers = 2, init_worker = init:sub(2, -2), http = http }
@@ -145,9 +141,9 @@ describe("the manual's examples", function()
     assert.equal("", nginx:errors())
   end)
 
-  it("openresty.md: the shared dict", function()
+  it("shared-dict.md", function()
     for count = 1, 2 do
-      start "A persistent shared dict"
+      start("A persistent shared dict", "docs/shared-dict.md")
       nginx.socket = nginx.folder .. "/8080"
       assert.equal("request " .. count .. " of the day\n", nginx:get "/")
       nginx:stop()

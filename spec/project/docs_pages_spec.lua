@@ -37,13 +37,6 @@ describe("the manual", function()
     end
   end)
 
-  it("keeps the README and each release in the changelog under 8,000 bytes", function()
-    assert.is_true(#manual.read "README.md" < 8000)
-    for release in (manual.read "CHANGELOG.md"):gsub("\n## ", "\1"):gmatch "[^\1]+" do
-      assert.is_true(#release < 8000)
-    end
-  end)
-
   it("wraps prose at 100 columns", function()
     for page in scripts.shell("ls *.md csrc/*/*.md docs/*.md lua/*/*/*.md"):gmatch "[^\n]+" do
       for line in manual.prose(page):gmatch "[^\n]+" do

@@ -26,8 +26,8 @@ describe(PAGE, function()
 
   it("has programs and commands that print what it says", function()
     local blocks, expected = manual.blocks(PAGE, "lua"), {}
-    assert.equal(3, #blocks)
-    local code = blocks[2].code .. blocks[3].code
+    assert.equal(4, #blocks)
+    local code = blocks[1].code .. blocks[3].code .. blocks[4].code
     for text in code:gmatch "%-%-> ([^\n]+)" do expected[#expected + 1] = text .. "\n" end
     disk.write(directory .. "/example.lua", code)
     local output = scripts.run(directory, "example.lua")
@@ -54,7 +54,7 @@ describe(PAGE, function()
   end)
 
   it("has a worker of at most 20 lines that delivers every webhook", function()
-    local code = manual.blocks(PAGE, "lua")[1].code
+    local code = manual.blocks(PAGE, "lua")[2].code
     assert.is_true(select(2, code:gsub("\n", "")) <= 20)
     local has_socket, socket = pcall(require, "socket")
     if not has_socket then return pending "needs lua-socket" end

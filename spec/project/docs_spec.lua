@@ -176,24 +176,6 @@ describe("docs/format.md", function()
   end)
 end)
 
-describe("docs/state-tables.md", function()
-  after_each(support.cleanup)
-
-  it("has an example that does what it says", function()
-    local text = disk.read(scripts.root .. "/docs/state-tables.md"):match "## Other tables.-```lua\n(.-)```"
-    local path, said = support.path(), {}
-    local plain_print = print
-    finally(function() rawset(_G, "print", plain_print) end)
-    rawset(_G, "print", function(...) said[#said + 1] = table.concat({ ... }, " ") end)
-    assert((rawget(_G, "loadstring") or load)((text:gsub("user%-store", path))))()
-    table.sort(said)
-    assert.same({ "Ana 2 2", "u1 Ana", "u3 Rui" }, said)
-    local store = support.open(path)
-    assert.equal(1, #disk.list(path, "sediment.table-"))
-    store:close()
-  end)
-end)
-
 describe("docs/policies.md", function()
   after_each(support.cleanup)
 
@@ -299,7 +281,7 @@ describe("docs/testing.md", function()
   end)
 end)
 
-describe("docs/jobs.md and docs/cli.md", function()
+describe("docs/jobs.md, docs/job-reference.md and docs/cli.md", function()
   local root = scripts.root .. "/"
 
   -- Seconds and today's times differ from run to run, and a speed is told only by one that was slow.
@@ -348,7 +330,8 @@ describe("docs/jobs.md and docs/cli.md", function()
 
   it("has programs that print what it says", function()
     local directory, count = scripts.directory(), 0
-    local pages = disk.read(root .. "docs/jobs.md") .. disk.read(root .. "docs/cli.md")
+    local pages = disk.read(root .. "docs/jobs.md") .. disk.read(root .. "docs/job-reference.md")
+      .. disk.read(root .. "docs/cli.md")
     for kind, body in pages:gmatch "```(%l+)\n(.-)```" do
       local name = body:match "^%-%- (%S+%.lua)\n"
       if name then disk.write(directory .. "/" .. name, body) end
@@ -360,15 +343,15 @@ describe("docs/jobs.md and docs/cli.md", function()
       end
     end
     scripts.remove(directory)
-    assert.equal(20, count)
+    assert.equal(24, count)
   end)
 
   it("names every field of a script, and every command", function()
-    local text, jobs = disk.read(root .. "docs/cli.md"), disk.read(root .. "docs/jobs.md")
+    local text, jobs = disk.read(root .. "docs/cli.md"), disk.read(root .. "docs/job-reference.md")
     local fields = disk.read(root .. "lua/sediment/job/script.lua"):match "local FIELDS = (%b{})"
     local n = 0
     for name in fields:gmatch "([%l_]+) = \"" do
-      assert(jobs:find("| `" .. name .. "[ `]"), name .. " is not in docs/jobs.md")
+      assert(jobs:find("| `" .. name .. "[ `]"), name .. " is not in docs/job-reference.md")
       n = n + 1
     end
     assert.equal(23, n)

@@ -1,6 +1,20 @@
 local disk = require "disk"
 local scripts = require "scripts"
 
+it("a rock's manual has an index of every page", function()
+  local directory = scripts.directory()
+  finally(function() scripts.remove(directory) end)
+  scripts.shell(("%s tools/rock-manual.lua %s"):format(disk.lua(), scripts.quote(directory)))
+  local listed = {}
+  for page in disk.read(directory .. "/README.md"):gmatch "%]%((.-)%)" do
+    listed[#listed + 1] = page
+  end
+  local pages = disk.list("docs", ".md")
+  table.sort(listed)
+  table.sort(pages)
+  assert.same(pages, listed)
+end)
+
 it("the installed manual has no dead link", function()
   local prefix, quote = scripts.directory(), scripts.quote
   finally(function() scripts.remove(prefix) end)
