@@ -4,6 +4,7 @@
 
 #include "log/journal/page.h"
 #include "os/disk.h"
+#include "os/page_layout.h"
 
 static const char MAGIC[8] = SDM_STORE_PAGE_MAGIC;
 
@@ -75,11 +76,13 @@ static int begin_incarnation(sdm_store *s, uint64_t inode) {
   if (rc == 0) rc = s->env.fs->boot_id(s->env.fs, s->env.boot_id);
   if (rc < 0) return rc;
   s->rebooted = memcmp(c->boot_id, s->env.boot_id, SDM_BOOT_ID) != 0;
-  bool has_schedule = c->version >= 3 && c->version <= VERSION;
+  bool has_schedule =
+      c->version >= 3 && c->version <= VERSION && !sdm_layout_is_foreign(&c->checkpoint_lock);
   int64_t retained_ms = c->retained_ms, compacted_ms = c->compacted_ms;
   memset((void *)c, 0, sizeof *c);
   c->retained_ms = has_schedule ? retained_ms : 0;
   c->compacted_ms = has_schedule ? compacted_ms : 0;
+  sdm_layout_declare(&c->checkpoint_lock);
   c->version = VERSION;
   c->size = CONTROL_BYTES;
   memcpy(c->boot_id, s->env.boot_id, SDM_BOOT_ID);
@@ -98,6 +101,12 @@ static int join_incarnation(sdm_store *s, uint64_t inode) {
                     "%s is in use by a process with another version of Sediment; to upgrade, stop "
                     "every process that has the store open, then start them again (nginx needs a "
                     "restart, not a reload; see docs/upgrading.md)",
+                    s->env.root);
+  }
+  if (recognized && sdm_layout_is_foreign(&c->checkpoint_lock)) {
+    return sdm_fail(SDM_LOCKED,
+                    "%s is in use by a process of another CPU architecture; close the store there "
+                    "first",
                     s->env.root);
   }
   if (!recognized || c->file_inode != inode || c->end_marker != c->incarnation) {

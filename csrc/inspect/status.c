@@ -4,6 +4,7 @@
 
 #include "catalog/store.h"
 #include "os/disk.h"
+#include "os/page_layout.h"
 
 static bool read_page(sdm_fs *fs, const char *directory, void *page, size_t size) {
   sdm_file *f;
@@ -30,7 +31,8 @@ int sdm_store_get_status(sdm_store *s, sdm_store_status *out) {
   if (rc < 0) return rc;
   *out = (sdm_store_status){.maintained = s->background != NULL};
   if (read_page(s->env.fs, s->env.root, &page, sizeof page) &&
-      memcmp(page.magic, SDM_STORE_PAGE_MAGIC, sizeof page.magic) == 0) {
+      memcmp(page.magic, SDM_STORE_PAGE_MAGIC, sizeof page.magic) == 0 &&
+      !sdm_layout_is_foreign(&page.checkpoint_lock)) {
     out->maintained = out->maintained || is_live(s, (int64_t)page.leader);
     out->maintained_ms = page.retained_ms;
   }

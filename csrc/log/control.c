@@ -4,6 +4,7 @@
 
 #include "os/disk.h"
 #include "os/mapping.h"
+#include "os/page_layout.h"
 
 static const char MAGIC[8] = "SDMCTRL";
 enum { VERSION = 4 };
@@ -68,7 +69,7 @@ int sdm_control_corrupted(const char *dir) {
 
 bool sdm_control_valid(const sdm_control *c, const uint8_t boot_id[SDM_BOOT_ID]) {
   return memcmp(c->magic, MAGIC, sizeof MAGIC) == 0 && c->version == VERSION && c->size == SDM_CONTROL_BYTES &&
-         memcmp(c->boot_id, boot_id, SDM_BOOT_ID) == 0;
+         memcmp(c->boot_id, boot_id, SDM_BOOT_ID) == 0 && !sdm_layout_is_foreign(&c->lock);
 }
 
 bool sdm_control_plausible(const sdm_control *c) {
@@ -81,6 +82,7 @@ bool sdm_control_plausible(const sdm_control *c) {
 
 void sdm_control_renew(sdm_control *c) {
   sdm_shared_mutex_init(&c->lock);
+  sdm_layout_declare(&c->lock);
   sdm_shared_mutex_init(&c->maintenance);
   sdm_shared_mutex_init(&c->syncing);
   sdm_shared_mutex_init(&c->metadata);
