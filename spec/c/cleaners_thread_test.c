@@ -32,9 +32,8 @@ static bool noting;                      /* only while one thread cleans */
 static char cleaned[TOPICS * 4];         /* then: the topics, in the order in which their outputs were opened */
 
 static int noting_open(sdm_fs *fs, const char *path, int flags, sdm_file **out) {
-  const char *topic = noting && strstr(path, ".log.cleaned") ? strstr(path, "/t") : NULL;
-  for (; topic && !strstr(topic, "-0/0"); topic = strstr(topic + 1, "/t")) {}
-  if (topic && strlen(cleaned) + 4 <= sizeof cleaned) snprintf(cleaned + strlen(cleaned), 4, "%.2s ", topic + 1);
+  const char *topic = noting && strstr(path, ".log.cleaned") ? strrchr(path, '/') - strlen("t0-0") : NULL;
+  if (topic && strlen(cleaned) + 4 <= sizeof cleaned) snprintf(cleaned + strlen(cleaned), 4, "%.2s ", topic);
   return sdm_fs_posix()->open(fs, path, flags, out);
 }
 
