@@ -75,9 +75,10 @@ static int begin_incarnation(sdm_store *s, uint64_t inode) {
   int rc = sdm_random(&incarnation, sizeof incarnation);
   if (rc == 0) rc = s->env.fs->boot_id(s->env.fs, s->env.boot_id);
   if (rc < 0) return rc;
-  s->rebooted = memcmp(c->boot_id, s->env.boot_id, SDM_BOOT_ID) != 0;
-  bool has_schedule =
-      c->version >= 3 && c->version <= VERSION && !sdm_layout_is_foreign(&c->checkpoint_lock);
+  /* An emulator shares the boot, but its pages are as useless as after a power failure. */
+  bool is_foreign = sdm_layout_is_foreign(&c->checkpoint_lock);
+  s->rebooted = is_foreign || memcmp(c->boot_id, s->env.boot_id, SDM_BOOT_ID) != 0;
+  bool has_schedule = c->version >= 3 && c->version <= VERSION && !is_foreign;
   int64_t retained_ms = c->retained_ms, compacted_ms = c->compacted_ms;
   memset((void *)c, 0, sizeof *c);
   c->retained_ms = has_schedule ? retained_ms : 0;

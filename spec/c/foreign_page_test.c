@@ -42,6 +42,7 @@ static void check_opened(bool readonly) {
   int64_t end = 0;
   write_foreign_store(&f);
   store_open(&f, (sdm_store_options){.readonly = readonly});
+  if (!readonly) CHECK(f.store->rebooted);
   must(sdm_log_latest(f.log, &end));
   CHECK_INT(end, RECORDS);
   sdm_log_status status = sdm_log_get_status(f.log);
