@@ -34,7 +34,7 @@ SILENT := $(findstring s,$(filter-out --%,$(firstword -$(MAKEFLAGS))))
 show = $(if $(VERBOSE)$(SILENT),,@echo '  $(1) $(patsubst $(O)/%,%,$(patsubst $(B)/%,%,$@))';)
 
 # These goals compile nothing themselves, so they leave the record of detected codecs alone.
-PROBE := $(filter-out clean help deps env rock install-rock uninstall torture kills lifecycle fuzz nginx \
+PROBE := $(filter-out clean help deps env rock install-rock uninstall deb aarch64 torture kills lifecycle fuzz nginx \
   kafka changelogs bench-nginx bench-kafka,$(GOALS))
 
 # Each Lua whose headers are found gets modules. CFLAGS_5.4=-IDIR and the like name other headers.
@@ -669,19 +669,18 @@ MANUAL = $(wildcard LICENSE *.md docs/* csrc/*/FORMAT.md lua/*/*/FORMAT.md examp
 
 .PHONY: install-manual
 install-manual:
-	@for f in $(MANUAL); do mode=644; [ ! -x "$$f" ] || mode=755; \
-	  install -D -m $$mode "$$f" "$(at)/share/doc/sediment/$$f" || exit 1; done
+	@sh tools/install-files.sh '$(at)/share/doc/sediment' $(MANUAL)
 	@$(firstword $(INSTALL_LUA)) tools/manual-links.lua '$(at)/share/doc/sediment' $(MANUAL)
 
 install: install-manual build/libsediment.a $(filter build/lib% $(INSTALL_FOR:%=build/%/%),$(MODULES) $(KAFKA_MODULES) $(S3_MODULES) $(REGISTRY_MODULES))  ## install modules, command, C library and docs (PREFIX= DESTDIR= LUA=)
 	@set -e; $(foreach v,$(INSTALL_FOR), \
-	  (cd lua && find . -name '*.lua') | while read -r f; do install -D -m 644 "lua/$$f" "$(at)/share/lua/$(call abi,$(v))/$$f"; done; \
+	  sh tools/install-files.sh -C lua '$(at)/share/lua/$(call abi,$(v))' $$(cd lua && find . -name '*.lua'); \
 	  install -D -m 755 build/$(v)/sediment/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/core.so'; \
   $(if $(HAS_KAFKA),install -D -m 755 build/$(v)/sediment/kafka/core.so '$(at)/lib/lua/$(call abi,$(v))/sediment/kafka/core.so';) \
 	  $(if $(HAS_REGISTRY),install -D -m 755 build/$(v)/sediment/registry/http.so '$(at)/lib/lua/$(call abi,$(v))/sediment/registry/http.so';) \
 	  $(if $(HAS_S3),install -D -m 755 build/$(v)/sediment/s3.so '$(at)/lib/lua/$(call abi,$(v))/sediment/s3.so';)) \
 	$(if $(HAS_S3),install -D -m 755 build/libsediment-s3.so '$(at)/lib/libsediment-s3.so';) \
-	for f in $(INCLUDES); do install -D -m 644 "$$f" "$(at)/include/sediment/$${f#csrc/}"; done; \
+	sh tools/install-files.sh -C csrc '$(at)/include/sediment' $(INCLUDES:csrc/%=%); \
 	install -D -m 644 build/libsediment.a '$(at)/lib/libsediment.a'; \
 	for f in $(wildcard bin/*); do install -D -m 755 "$$f" "$(at)/$$f"; \
 	  sed -i 's|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$(INSTALL_LUA)|' "$(at)/$$f"; done
@@ -705,6 +704,16 @@ uninstall:  ## remove the installed files (PREFIX= DESTDIR=)
 ROCK_DIR ?= build/rocks
 rock:  ## pack versioned source rocks into build/rocks/
 	@sh tools/pack-rocks.sh $(VERSION) '$(ROCK_DIR)'
+
+.PHONY: deb aarch64
+deb:  ## build Debian packages into build/deb/ and check them with lintian
+	@sh tools/install-deps.sh deb
+	@sh tools/debian/build.sh build/deb
+
+aarch64:  ## cross-build for 64-bit ARM, test under qemu-user and exchange a store (ONLY=pattern)
+	@sh tools/install-deps.sh aarch64
+	@$(MAKE) $(PARALLEL) built
+	@sh tools/aarch64/run.sh '$(ONLY)'
 
 # LuaRocks calls this with the variables that the rockspec lists.
 install-rock:

@@ -27,9 +27,10 @@ install_from_rock() {
     for rock in $rocks; do install_rock ./$rock-[0-9]*.src.rock; done
 }
 
-# A new repository includes uncommitted changes. The rock method covers the optimized build.
+# A new repository includes uncommitted changes. The rock method covers compiling the core.
 install_from_git() {
     command -v git > /dev/null || { echo 'git is not installed'; exit 77; }
+    make -s -C "$root" built
     mkdir repository
     (cd "$root" && cp -R LICENSE Makefile ./*.md ./*.rockspec bin csrc docs lua tools \
         "$work/repository")
@@ -38,7 +39,8 @@ install_from_git() {
     git -C repository -c user.name=test -c user.email=test@example.invalid commit -qm test
     make -s -C repository rock
     for rock in $rocks; do
-        install_rock "repository/build/rocks/git/$rock-scm-1.rockspec" CFLAGS=-O0
+        install_rock "repository/build/rocks/git/$rock-scm-1.rockspec" CFLAGS=-O0 \
+            CC="$root/tools/reuse-objects.sh"
     done
     rm -rf repository
 }
@@ -56,6 +58,13 @@ check_modules() {
     run_lua example.lua > example.out
     [ -s example.out ] || fail "the README's example printed nothing"
     case $rocks in *kafka*) run_lua -e 'require "sediment.kafka"' ;; esac
+}
+
+# Every Lua file of the tree must be installed as it is, and no other.
+check_files() {
+    case $method:$rocks in make:* | *kafka*) unbuilt='' ;; *) unbuilt='-x kafka' ;; esac
+    diff -r -x '*.md' $unbuilt "$root/lua" "$prefix/share/lua/$abi" ||
+        fail 'the installed Lua files differ from lua/'
 }
 
 # The core looks for s3.so in its own directory.
@@ -107,6 +116,7 @@ check_uninstall() {
 }
 
 "install_from_$method"
+check_files
 check_modules
 check_s3
 check_command

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, kills, bench, fuzz or kafka (its name as
+# Sees to what building (`install-deps.sh build`), building and testing (no argument), or make sabotage, kills, bench, fuzz, deb, aarch64 or kafka (its name as
 # argument) needs. On a Debian system, as root, it installs what is missing; elsewhere it lists that. Silent when nothing is missing.
 # Needs a shell only.
 #
@@ -60,6 +60,8 @@ look() {
     if [ "$scope" = kafka ]; then look_for_kafka; fi
     if [ "$scope" = changelogs ]; then look_for_kafka; look_for_databases; fi
     if [ "$scope" = test-full ]; then look_for_full; fi
+    if [ "$scope" = deb ]; then look_for_deb; fi
+    if [ "$scope" = aarch64 ]; then look_for_aarch64; fi
     if [ "$scope" = fuzz ]; then look_for_clang; fi
     if [ "$scope" = bench ]; then look_for_load; fi
     case $scope in test | test-full | sabotage | kills)
@@ -113,8 +115,27 @@ look_for_full() {
         have mkfs.ext4 || missing wish e2fsprogs 'a full ext4 on a loop device'
     fi
     have promtool || missing wish prometheus 'promtool, which tests the alert rules'
+    have dh || missing wish debhelper 'builds the Debian packages'
     have git || missing wish git 'installs the rock from a repository'
     { have zip && have unzip; } || missing need 'zip unzip' 'packs and unpacks rocks'
+}
+
+look_for_deb() {
+    have dh || missing need debhelper 'builds the packages'
+    have g++ || missing need build-essential 'dpkg-buildpackage requires it'
+    have lintian || missing need lintian 'checks the packages'
+    has_headers 5.3 || missing need liblua5.3-dev "Lua 5.3's headers"
+    has_module argparse || missing need lua-argparse 'the command writes its man page'
+    header librdkafka/rdkafka.h rdkafka || missing need librdkafka-dev 'stores on a Kafka cluster'
+    look_for_s3
+}
+
+look_for_aarch64() {
+    have aarch64-linux-gnu-gcc ||
+        missing need 'gcc-aarch64-linux-gnu libc6-dev-arm64-cross' 'the cross compiler'
+    have qemu-aarch64 || missing need qemu-user 'runs ARM programs'
+    have busted || missing need lua-busted 'runs the specs'
+    has_module argparse || missing need lua-argparse 'parses the arguments of the sediment command'
 }
 
 look_for_load() {

@@ -18,7 +18,7 @@ if [ "$kind" = luajit ] && [ ! -e "$LUA_INCDIR/luajit.h" ]; then
 fi
 
 if [ "$1" = sediment ]; then
-    module=sediment/core.so files=$(find lua -name '*.lua' ! -path 'lua/sediment/kafka/*')
+    module=sediment/core.so files=$(cd lua && find . -name '*.lua' ! -path './sediment/kafka/*')
 elif [ "$1" = sediment-s3 ]; then
     module=sediment/s3.so files=
     pkg-config --exists 'libcurl >= 7.88' libcrypto expat || {
@@ -30,7 +30,7 @@ elif [ "$1" = sediment-registry ]; then
     pkg-config --exists 'libcurl >= 7.66' ||
         { echo 'sediment-registry needs libcurl 7.66 or later; see docs/install.md' >&2; exit 1; }
 else
-    module=sediment/kafka/core.so files=$(find lua/sediment/kafka -name '*.lua')
+    module=sediment/kafka/core.so files=$(cd lua && find sediment/kafka -name '*.lua')
 fi
 
 # Building outside the checkout keeps `sudo luarocks make` from leaving root's files in it.
@@ -41,7 +41,7 @@ make -j"$(nproc)" V= O="$out" CODEC_DIR="$out/codecs" "CFLAGS_$kind=$includes" \
     KAFKA_CFLAGS= KAFKA_LIBS=-lrdkafka "$out/$kind/$module"
 
 install -D -m 755 "$out/$kind/$module" "$LIBDIR/$module"
-for file in $files; do install -D -m 644 "$file" "$LUADIR/${file#lua/}"; done
+sh tools/install-files.sh -C lua "$LUADIR" $files
 [ "$1" = sediment ] || exit 0
 install -D -m 755 bin/sediment "$BINDIR/sediment"
 sed -i "s|SEDIMENT_LUA:-[^}]*|SEDIMENT_LUA:-$lua|" "$BINDIR/sediment"

@@ -1,0 +1,62 @@
+#!/bin/sh
+# Cross-builds the core and the Lua 5.4 module, and runs the parts that parts.sh lists under
+# qemu-user. A part's output is in build/aarch64/logs.
+#     [JOBS=n] tools/aarch64/run.sh [PATTERN]
+set -eu
+cd "$(dirname "$0")/../.."
+root=$PWD out=$PWD/build/aarch64
+sysroot=$out/sysroot logs=$out/logs jobs=${JOBS:-$(nproc)}
+unset MAKEFLAGS MFLAGS MAKELEVEL LUA_PATH LUA_CPATH LUA_INIT SEDIMENT_LUA
+
+run_part() {                              # run_part 'NAME COMMAND'
+    name=${1%% *} began=$(date +%s) result=ok
+    mkdir -p "$logs/${name%/*}"
+    timeout --foreground 1800 sh -c "${1#* }" > "$logs/$name.log" 2>&1 < /dev/null || result=FAILED
+    echo "$result $name: $(tail -n 1 "$logs/$name.log") ($(($(date +%s) - began)) s)"
+}
+
+build() {
+    make -j"$jobs" V=aarch64 CC=aarch64-linux-gnu-gcc AR=aarch64-linux-gnu-ar CFLAGS='-O3 -g1' \
+        CPPFLAGS="--sysroot=$sysroot" LDFLAGS="--sysroot=$sysroot" \
+        CFLAGS_5.4="-I$sysroot/usr/include/lua5.4" CODEC_DIR=build/aarch64/codecs \
+        HAS_KAFKA= HAS_S3= HAS_REGISTRY= "$@"
+}
+
+# The specs and the command find their modules in build/5.4 and start lua5.4 by name. A copy of the
+# tree and a wrapper make these the ARM ones, without registering qemu with the kernel.
+copy_tree() {
+    rm -rf "$out/tree"
+    mkdir -p "$out/tree/build" "$out/tree/path"
+    cp -R .busted ./*.md bin docs examples lua spec tools "$out/tree"
+    ln -s ../../5.4 "$out/tree/build/5.4"
+    printf '#!/bin/sh\nexec qemu-aarch64 -0 lua5.4 "$QEMU_LD_PREFIX/usr/bin/lua5.4" "$@"\n' \
+        > "$out/tree/path/lua5.4"
+    chmod +x "$out/tree/path/lua5.4"
+}
+
+if [ "${1:-}" = --part ]; then run_part "$2"; exit; fi
+
+[ "$(uname -m)" = x86_64 ] || { echo 'make aarch64 is for x86-64; on ARM, run make test'; exit 1; }
+sh tools/aarch64/sysroot.sh "$sysroot"
+build c-tests build/aarch64/5.4/sediment/core.so
+aarch64-linux-gnu-gcc -o "$out/facilities" spec/aarch64/facilities.c
+copy_tree
+
+# This CPU has only ARMv8.0, as most edge machines do.
+export QEMU_LD_PREFIX="$sysroot" QEMU_CPU="${QEMU_CPU:-cortex-a72}"
+[ -n "${TMPDIR:-}" ] || [ ! -w /dev/shm ] || TMPDIR=/dev/shm
+TMPDIR=$(mktemp -d "${TMPDIR:-/tmp}/sediment-aarch64.XXXXXX")
+export TMPDIR
+trap 'rm -rf "$TMPDIR"' EXIT
+trap 'exit 130' INT TERM HUP
+rm -rf "$logs"
+mkdir "$logs"
+
+sh "$root/tools/aarch64/parts.sh" > "$TMPDIR/all"
+awk -v pattern="${1:-}" 'pattern == "" || index($1, pattern)' "$TMPDIR/all" > "$TMPDIR/parts"
+xargs -r -d '\n' -n 1 -P "$jobs" sh tools/aarch64/run.sh --part < "$TMPDIR/parts" |
+    tee "$logs/results"
+total=$(wc -l < "$TMPDIR/parts") passed=$(grep -c '^ok ' "$logs/results" || true)
+grep '^FAILED ' "$logs/results" || true
+echo "$passed parts passed, $((total - passed)) failed; their output is in build/aarch64/logs"
+[ "$total" -gt 0 ] && [ "$passed" -eq "$total" ]
