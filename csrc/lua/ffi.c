@@ -30,7 +30,7 @@ static const struct {
 /* core.failure(code) -> nil, message, code of an FFI call that has just failed */
 static int failure(lua_State *L) { return sdml_fail(L, (int)luaL_checkinteger(L, 1)); }
 
-/* core.wrap_iterators(f): records() returns f(iterator, reader) from now on */
+/* core.wrap_iterators(f): records() returns f(reader) from now on */
 static int wrap_iterators(lua_State *L) {
   luaL_checktype(L, 1, LUA_TFUNCTION);
   lua_settop(L, 1);

@@ -93,14 +93,15 @@ static int advance(lua_State *L, sdml_reader *r, sdm_record *record) {
 }
 
 /* Behind the damage that was just met. Who wants to know what is left out is told: from, to (exclusive), message. */
-static int step_over(lua_State *L, sdml_reader *r) {
+static int step_over(lua_State *L, sdml_reader *r, int at) {
   int64_t from, to;
+  int top = lua_gettop(L);
   r->busy = true;
   lua_pushstring(L, sdm_errmsg());
   r->busy = false;
   int rc = sdm_reader_skip(r->reader, &from, &to);
   if (rc < 0) return rc;
-  sdml_getcompanion(L, lua_upvalueindex(1));
+  sdml_getcompanion(L, at);
   lua_rawgeti(L, -1, SDML_ON_CORRUPT);
   if (lua_isfunction(L, -1)) {
     sdml_pushint(L, from);
@@ -108,7 +109,7 @@ static int step_over(lua_State *L, sdml_reader *r) {
     lua_pushvalue(L, -5);
     lua_call(L, 3, 0);
   }
-  lua_settop(L, 0);
+  lua_settop(L, top);
   return 0;
 }
 
@@ -126,19 +127,29 @@ static int would_block(lua_State *L) {
   return 1;
 }
 
-/* The function that a generic `for` calls. */
-static int iterate(lua_State *L) {
-  sdml_reader *r = lua_touserdata(L, lua_upvalueindex(1));
+/* `at` is the reader's index. */
+static inline int iterate_at(lua_State *L, sdml_reader *r, int at) {
   if (r->busy) return luaL_error(L, "this iterator was re-entered by a finalizer or ran out of memory; open another");
   int rc = r->pending;
   r->pending = 0;
   if (rc == 0) rc = advance(L, r, &r->record);
-  while (rc == SDM_CORRUPT && r->skips && (rc = step_over(L, r)) == 0) rc = advance(L, r, &r->record);
+  while (rc == SDM_CORRUPT && r->skips && (rc = step_over(L, r, at)) == 0) rc = advance(L, r, &r->record);
   if (rc == 1) return give(L, r, &r->record);
   if (rc == SDM_WOULD_BLOCK) return would_block(L);
   if (rc < 0) return sdml_throw(L, rc);
   lua_pushnil(L);
   return 1;
+}
+
+/* The function that a generic `for` calls. */
+static int iterate(lua_State *L) {
+  return iterate_at(L, lua_touserdata(L, lua_upvalueindex(1)), lua_upvalueindex(1));
+}
+
+/* The same for compiled loops. A trace keeps each C function that it calls, so a closure would keep
+** its store's files open, and would need a new trace for each loop. */
+static int reader_iterate(lua_State *L) {
+  return iterate_at(L, sdml_self(L, SDML_READER), 1);
 }
 
 int sdml_ffi_step(sdml_reader *r) {
@@ -229,19 +240,18 @@ int sdml_records(lua_State *L, sdml_reader *r, const sdml_range *range, sdm_log 
   if (rc == SDM_WOULD_BLOCK) return would_block(L);
   if (rc < 0) return sdml_throw(L, rc);
   limit_open_files(L, reader);
+#if LUA_VERSION_NUM >= 503
   lua_pushvalue(L, reader);
   lua_pushcclosure(L, iterate, 1);
-#if LUA_VERSION_NUM >= 503
   lua_pushnil(L);
   lua_pushnil(L);
   lua_pushvalue(L, reader);
   return 4;
 #else
   lua_getfield(L, LUA_REGISTRYINDEX, SDML_ITERATOR_WRAPPER);
-  lua_insert(L, -2);
-  if (lua_isnil(L, -2)) return 1;
   lua_pushvalue(L, reader);
-  lua_call(L, 2, 1);
+  if (lua_isnil(L, -2)) lua_pushcclosure(L, iterate, 1);
+  else lua_call(L, 1, 1);
   return 1;
 #endif
 }
@@ -328,7 +338,8 @@ int sdml_reader_load(lua_State *L) {
 
 void sdml_open_reader(lua_State *L) {
   static const luaL_Reg methods[] = {
-    { "next", reader_next }, { "skip", reader_skip }, { "position", reader_position }, { "close", reader_close_if_idle }, { NULL, NULL },
+    { "next", reader_next }, { "skip", reader_skip }, { "position", reader_position }, { "close", reader_close_if_idle },
+    { "iterate", reader_iterate }, { NULL, NULL },
   };
   static const luaL_Reg meta[] = {
     { "__gc", reader_close }, { "__close", reader_close }, { "__tostring", reader_tostring }, { NULL, NULL },

@@ -78,6 +78,25 @@ describe("a store on the system clock", function()
   local jit = rawget(_G, "jit")
   if not jit then return end
 
+  it("lets a closed store be collected after hot loops over it", function()
+    local path, left, records = support.path(), setmetatable({}, { __mode = "k" }), {}
+    for i = 1, 200 do records[i] = { key = "k", value = "v", headers = { { "h", "1" } } } end
+    local function read_once()
+      local again = assert(sediment.open(path, { background = false }))
+      local other, count = assert(again:topic("other", {})), 0
+      if other:latest() == 0 then assert(other:append_batch(records)) end
+      for _ in other:records() do count = count + 1 end
+      assert.equal(#records, count)
+      assert(again:close())
+      left[other] = true
+    end
+    for _ = 1, 20 do read_once() end
+    for _ = 1, 3 do collectgarbage() end
+    local count = 0
+    for _ in pairs(left) do count = count + 1 end
+    assert.is_true(count <= 3, count) -- LuaJIT specializes on a function's first closures.
+  end)
+
   it("appends and iterates in compiled loops", function()
     local traceinfo, events = require("jit.util").traceinfo, {}
     local function note(what, trace)

@@ -66,11 +66,10 @@ local function new_iterator_wrapper()
   local step = compiled.bind("step", "int", "void *")
   local View, tonumber = compiled.Reader, tonumber
 
-  -- `plain` keeps the reader alive.
-  local function wrap(plain, reader)
-    local view = cast(View, reader)
+  local function wrap(reader)
+    local view, plain = cast(View, reader), reader.iterate
     return function()
-      if step(view) == 0 then return plain() end
+      if step(view) == 0 then return plain(reader) end
       local key, value
       if view.key_size >= 0 then key = string_at(view.key, view.key_size) end
       if view.value_size >= 0 then value = string_at(view.value, view.value_size) end
