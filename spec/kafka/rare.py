@@ -12,7 +12,8 @@ def dump(store):
     classpath = subprocess.check_output([REFEREE, "classpath"], text=True).strip()
     index = store / f"{TOPIC}-0" / f"{0:020}.timeindex"
     tool = ["java", "-cp", classpath, "org.apache.kafka.tools.DumpLogSegments", "--files", index]
-    return subprocess.check_output(tool, stderr=subprocess.STDOUT, text=True).replace(str(store), "")
+    printed = subprocess.check_output(tool, stderr=subprocess.STDOUT, text=True)
+    return printed.replace(str(store), "")
 
 
 def compare_dumps(script, expected, lua, home):

@@ -1,8 +1,9 @@
 -- Worst-case disk use, from the configs and beside the actual use.
+local Estimate = require "sediment.admin.store_estimate"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local files = require "sediment.admin.files"
 local group_status = require "sediment.admin.group_status"
+local log_estimate = require "sediment.admin.log_estimate"
 local positions = require "sediment.admin.positions"
 local retention_groups = require "sediment.base.retention_groups"
 local tiering = require "sediment.admin.tiering"
@@ -12,12 +13,7 @@ local capacity = {}
 local must = call.must
 
 local NEAR_RETENTION = 0.8
-local SMALLEST_BATCH = 61
-local INDEX_ENTRIES = 8 + 12 -- offset index and time index
-local DIGEST_SHARE = 8 / 16384
-local PER_SEGMENT = 256 -- the digest's header and the last time index entry
 local MANIFEST_ENTRY = 512 -- twice its size, since the manifest is replaced by a new file
-local PER_PARTITION = 80 * 1024 -- control page, state file and metadata
 
 ---@class sediment.bound in bytes
 ---@field log number
@@ -36,15 +32,12 @@ function capacity.bound(config, copies)
   end
   local segment = config["segment.bytes"] + 0.0 -- Integer arithmetic could wrap around.
   local log = retention + segment
-  local entries = log / math.max(config["index.interval.bytes"], SMALLEST_BATCH)
-  -- Two consecutive segments that rolled by size together exceed segment.bytes.
-  local segments = 2 * log / segment + 2
-  local indexes = math.ceil(entries * INDEX_ENTRIES + log * DIGEST_SHARE + segments * PER_SEGMENT)
+  local indexes, state = log_estimate.indexes(config, log)
   -- The files that a compaction replaces remain for file.delete.delay.ms.
   local compaction = policy:find "compact" and log + indexes or 0
   local bound = {
     log = log * copies,
-    indexes = (indexes + PER_PARTITION + 0.0) * copies,
+    indexes = (indexes + state + 0.0) * copies,
     compaction = compaction * copies,
   }
   bound.total = bound.log + bound.indexes + bound.compaction
@@ -84,20 +77,6 @@ local function local_bound(config, copies, tier, remote)
   return bound
 end
 
----@param store sediment.store
----@param plan table
----@return table<string, integer> bytes by topic
-local function measure(store, plan)
-  local sizes = {}
-  plan.actual, plan.free = files.size(store, ""), must(core.store_status(store)).free_bytes
-  for _, directory in ipairs(files.directories(store)) do
-    local size = files.size(store, directory.name)
-    plan.actual = plan.actual + size
-    if directory.partition then sizes[directory.topic] = (sizes[directory.topic] or 0) + size end
-  end
-  return sizes
-end
-
 --- Plans every topic. A cluster does not report its actual use or free space.
 ---@param store sediment.store
 ---@return table plan
@@ -105,7 +84,11 @@ end
 function capacity.plan(store)
   local plan, by_topic = { topics = {}, groups_at_risk = {}, worst_case = 0, growth = 0 }, {}
   local is_local, groups = call.is_local(store), must(group_status.all(store))
-  local sizes = is_local and measure(store, plan) or {}
+  local estimate, sizes = nil, {}
+  if is_local then
+    estimate, sizes = Estimate.begin(store, plan)
+    plan.free = must(core.store_status(store)).free_bytes
+  end
   local now = is_local and core.now(store) or os.time() * 1000
   plan.tier = tiering.of(store)
   call.each_topic(store, function(name, topic)
@@ -116,7 +99,7 @@ function capacity.plan(store)
     local bound, uncapped = local_bound(config, partitions * replication, plan.tier, remote)
     if remote then remote.worst_case = (capacity.bound(config, partitions) or {}).total end
     by_topic[name] = positions.of_topic(groups, name, topic, stats, now)
-    table.insert(plan.topics, {
+    local row = {
       topic = name,
       partitions = partitions,
       replication = replication,
@@ -124,7 +107,9 @@ function capacity.plan(store)
       worst_case = bound,
       uncapped = uncapped,
       remote = remote,
-    })
+    }
+    if estimate then estimate:add_topic(row, topic, config, stats.partitions) end
+    table.insert(plan.topics, row)
     if bound then
       plan.worst_case = plan.worst_case + bound.total
       plan.growth = plan.growth + math.max(0, bound.total - (sizes[name] or 0))
@@ -135,7 +120,8 @@ function capacity.plan(store)
       end
     end
   end)
-  if is_local then
+  if estimate then
+    estimate:finish()
     plan.fits = plan.growth <= plan.free
   else
     plan.growth = nil

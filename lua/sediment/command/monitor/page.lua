@@ -80,7 +80,7 @@ end
 local function write_disk(write, plan)
   write '<section class="card"><h2>Disk against plan</h2>'
   local capped = "; topics with a size cap need up to " .. units.size(plan.worst_case)
-  write("<small>%s used,", units.size(plan.actual))
+  write("<small>%s used of an estimated %s,", units.size(plan.actual), units.size(plan.estimate))
   write("%s free%s</small>", units.size(plan.free), plan.worst_case > 0 and capped or "")
   write '<div class="scroll"><table><tr><th>Topic<th class="n">Partitions<th class="n">Actual'
   write '<th class="n">Worst case<th>Share of the worst case'

@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local capacity = require "sediment.admin.capacity"
 local core = require "sediment.core"
+local estimate = require "sediment.command.storage.estimate"
 local json = require "sediment.command.json"
 local meter = require "sediment.command.meter"
 local stores = require "sediment.command.stores"
@@ -14,7 +15,9 @@ plan.description = [[
 For each topic, shows (retention.bytes + segment.bytes) x partitions, plus indexes and compaction
 headroom, beside the actual use. Lists the topics without a size cap, and the groups whose lag is
 close to retention. For a tiered topic, local.retention.bytes is the cap, and the remote use is
-shown separately. With --retention-bytes it is a calculator and needs no store.]]
+shown separately. For a local store, it then estimates the space for all topics, table files, queues
+and the journal, at the present keys and write rates. With --retention-bytes it is a calculator and
+needs no store.]]
 
 local CALCULATOR = { "retention_bytes", "segment_bytes", "partitions", "replication", "compact" }
 
@@ -131,6 +134,7 @@ local function show(result)
     print(risk)
   end
   show_remote(result)
+  if result.estimate then estimate.show(result) end
 end
 
 ---@param at sediment.position

@@ -1,0 +1,146 @@
+-- The disk space of a topic without a size cap, if its live keys and write rate stay as they are.
+local tiering = require "sediment.admin.tiering"
+local write_rate = require "sediment.admin.write_rate"
+
+local log_estimate = { BLOCK = 4096 }
+
+local DAY, FOREVER = 86400000, 2 ^ 62
+local CHECKS_MS = 600000 -- two retention checks, by default
+local MARGIN = 1.25 -- for a rate that varies
+local SMALLEST_BATCH = 61
+local INDEX_ENTRIES = 8 + 12 -- offset index and time index
+local DIGEST_SHARE = 8 / 16384
+local PER_SEGMENT = 256 -- the digest's header and the last time index entry
+local PER_PARTITION = 80 * 1024 -- control page, state file and metadata
+local FILES = 4 -- of a segment; also the small ones of a partition, with its directory
+local UNLIMITED = "nothing limits its growth"
+local TOO_FEW = "its records cover too little time to show a write rate"
+
+--- The indexes, digests and state of a partition.
+---@param config table<string, any>
+---@param log number its bytes
+---@return number indexes, number state
+function log_estimate.indexes(config, log)
+  local entries = log / math.max(config["index.interval.bytes"], SMALLEST_BATCH)
+  -- Two consecutive segments that rolled by size together exceed segment.bytes.
+  local segments = 2 * log / config["segment.bytes"] + 2
+  return math.ceil(entries * INDEX_ENTRIES + log * DIGEST_SHARE + segments * PER_SEGMENT),
+    PER_PARTITION
+end
+
+--- The unused ends of a partition's disk blocks.
+---@param config table<string, any>
+---@param log number its bytes
+---@param rolls number how many of its segments were rolled by time
+---@return number
+function log_estimate.slack(config, log, rolls)
+  return (2 * log / config["segment.bytes"] + 3 + rolls) * FILES * log_estimate.BLOCK
+end
+
+---@class sediment.log_rules
+---@field config table<string, any>
+---@field compacts boolean
+---@field roll_ms number
+---@field kept_ms number? how long retention keeps a closed segment, if it limits the topic
+---@field dirty_ms number how long compaction leaves a closed segment alone, whatever its size
+---@field ratio number the dirty ratio, or 0 if only the time decides
+
+---@return sediment.log_rules
+local function rules_of(config, is_uploading)
+  local policy, max_lag = config["cleanup.policy"], config["max.compaction.lag.ms"] + 0.0
+  local kept = is_uploading and tiering.local_limit(config, "ms")
+    or policy:find "delete" and config["retention.ms"]
+  local rules = {
+    config = config, compacts = policy:find "compact" ~= nil, roll_ms = config["segment.ms"] + 0.0,
+    kept_ms = kept and kept >= 0 and kept < FOREVER and kept + 0.0 or nil, dirty_ms = 0,
+    ratio = config["min.cleanable.dirty.ratio"],
+  }
+  if not rules.compacts then return rules end
+  rules.roll_ms = math.min(rules.roll_ms, max_lag)
+  rules.dirty_ms = config["min.compaction.lag.ms"] + 0.0
+  if rules.ratio >= 1 then rules.ratio, rules.dirty_ms = 0, max_lag end
+  rules.compacts = rules.dirty_ms < FOREVER
+  return rules
+end
+
+-- Each segment that rolls by time has at least one record.
+local function rolls_per_ms(rules, stats, span)
+  local jitter = math.min(rules.config["segment.jitter.ms"], rules.roll_ms)
+  local offsets = stats.log_end_offset - stats.log_start_offset
+  return math.min(1 / (rules.roll_ms - jitter / 2), offsets / span)
+end
+
+-- The bytes and the segments that a partition collects in `ms` and in one more segment.
+local function collected(rules, stats, span, ms)
+  local rate = MARGIN * stats.size / span
+  local fill_ms = rate > 0 and rules.config["segment.bytes"] / rate or 0
+  local all_ms = ms + math.min(rules.roll_ms, fill_ms) + CHECKS_MS
+  return rate * all_ms, MARGIN * all_ms * rolls_per_ms(rules, stats, span)
+end
+
+-- Returns the bytes of a partition, and those of the records that a table of it can hold.
+local function partition_bytes(rules, stats, span, extra)
+  local config, live, rolls, waiting = rules.config, stats.size + extra, stats.segments, 0
+  if span and rules.kept_ms then
+    local bytes, segments = collected(rules, stats, span, rules.kept_ms)
+    live, rolls = math.max(live, bytes), math.max(rolls, segments)
+  elseif span and rules.dirty_ms > 0 then
+    local bytes, segments = collected(rules, stats, span, rules.dirty_ms)
+    waiting, rolls = bytes, rolls + segments
+  end
+  local log = live
+  if rules.compacts then
+    -- All present records count as live. Compaction waits for the dirty ratio and for a roll, and
+    -- then writes a copy. Writes can come in bursts, so a segment can fill at any average rate.
+    log = live / (1 - rules.ratio) + waiting + config["segment.bytes"] + live
+  end
+  local indexes, state = log_estimate.indexes(config, log)
+  return log + indexes + state + log_estimate.slack(config, log, rolls), live
+end
+
+local function per_day(rules, partitions, spans)
+  local rate = 0
+  for p = 0, #partitions do
+    local stats, span = partitions[p], spans[p]
+    rate = rate + (stats.size + log_estimate.indexes(rules.config, stats.size)) / span
+      + rolls_per_ms(rules, stats, span) * FILES * log_estimate.BLOCK
+  end
+  return math.ceil(rate * DAY)
+end
+
+---@class sediment.log_estimate
+---@field bytes? number nil if nothing is known to limit the topic
+---@field basis? "compaction"|"retention" what limits it
+---@field scale? number by what factor its live data can still grow
+---@field why? string why there are no `bytes`
+---@field per_day? number by how much it grows without a limit
+
+--- `extra` is live data that each partition may still get.
+---@param topic sediment.topic
+---@param config table<string, any>
+---@param partitions table<integer, table> of topic:stats
+---@param options { is_uploading: boolean, extra: number }
+---@return sediment.log_estimate
+function log_estimate.of(topic, config, partitions, options)
+  local rules = rules_of(config, options.is_uploading)
+  if (config["policy.script"] or "") ~= "" and not options.is_uploading then
+    return { why = "its policy script decides what is deleted" }
+  elseif not rules.compacts and not rules.kept_ms then
+    local spans = write_rate.spans(topic, partitions, math.huge)
+    return { why = UNLIMITED, per_day = spans and per_day(rules, partitions, spans) }
+  end
+  local held_ms = rules.kept_ms or rules.dirty_ms > 0 and rules.dirty_ms
+  local spans = held_ms and write_rate.spans(topic, partitions, held_ms + rules.roll_ms)
+  if held_ms and not spans then return { why = TOO_FEW } end
+  local total, live, size = 0, 0, 0
+  for p = 0, #partitions do
+    local bytes, its_live = partition_bytes(rules, partitions[p], spans and spans[p], options.extra)
+    total, live, size = total + bytes, live + its_live, size + partitions[p].size
+  end
+  return {
+    bytes = math.ceil(total), basis = rules.kept_ms and "retention" or "compaction",
+    scale = rules.kept_ms and size > 0 and live / size or 1,
+  }
+end
+
+return log_estimate

@@ -1,0 +1,43 @@
+-- Prints the second part of `sediment plan`: the estimate for a whole local store.
+local text = require "sediment.command.text"
+local units = require "sediment.admin.units"
+
+local estimate = {}
+
+local BASES = {
+  size = "its size cap", retention = "retention by time, at its write rate",
+  compaction = "compaction, with its present keys",
+}
+
+local function add_row(rows, name, part, basis)
+  local most = part.estimate and units.size(part.estimate) or "-"
+  rows[#rows + 1] = { name, units.size(part.actual or 0), most, basis }
+end
+
+local function basis_of(t)
+  if t.queue and t.estimate then return "a queue's state, with 1,000 more tasks" end
+  if t.growth_per_day then
+    return ("%s; about %s a day"):format(t.no_estimate, units.size(t.growth_per_day))
+  end
+  return t.no_estimate or BASES[t.basis]
+end
+
+---@param plan table the result of capacity.plan for a local store
+function estimate.show(plan)
+  local rows, unknown = { { "part", "actual", "estimate", "basis" } }, {}
+  for _, t in ipairs(plan.topics) do
+    add_row(rows, t.topic, t, basis_of(t))
+    if t.table then add_row(rows, "  table files", t.table, "its keys, and a second copy") end
+    if not t.estimate then unknown[#unknown + 1] = t.topic end
+  end
+  add_row(rows, "journal", plan.journal, "its size limit, if transactions are used")
+  add_row(rows, "other files", plan.other, "job checkpoints and the disk reserve")
+  print()
+  text.print_rows(rows, { false, true, true, false })
+  print(("At its present keys and write rates, the store needs up to %s."):format(
+    units.size(plan.estimate)))
+  if unknown[1] then print("Add the growth of: " .. table.concat(unknown, ", ")) end
+  if not plan.estimate_fits then print "Warning: the estimate exceeds the free space." end
+end
+
+return estimate

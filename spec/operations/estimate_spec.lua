@@ -1,0 +1,158 @@
+-- The plan's estimate for what has no size cap, against the blocks of real runs.
+local capacity = require "sediment.admin.capacity"
+local scripts = require "scripts"
+local support = require "support"
+local year = require "year"
+
+local HOUR, DAY = 3600000, 86400000
+local VALUE = ("v"):rep(1000)
+
+describe("the plan's estimate", function()
+  local path, store
+  local written = 0
+
+  before_each(function() path, store = support.begin() end)
+  after_each(support.cleanup)
+
+  local function row_of(name, plan)
+    for _, row in ipairs((plan or capacity.plan(store)).topics) do
+      if row.topic == name then return row end
+    end
+  end
+
+  local function blocks(pattern)
+    local total = 0
+    for name, size in pairs((year.disk_use(path))) do
+      if name:find(pattern) then total = total + size end
+    end
+    return total
+  end
+
+  -- Appends 100 kB, and runs maintenance `ms` later.
+  local function write(topic, ms, keys)
+    for _ = 1, 100 do
+      written = written + 1
+      assert(topic:append(written % keys, VALUE))
+    end
+    support.now = support.now + ms
+    assert.equal(0, store:maintain().failed)
+  end
+
+  for name, config in pairs {
+    ["retention by time"] = { retention_ms = "1d", segment_ms = "12h" },
+    ["segments that roll by size"] =
+      { retention_ms = "1d", segment_bytes = "150kB", partitions = 2 },
+    compaction = { cleanup_policy = "compact", segment_bytes = "300kB" },
+    ["a high dirty ratio"] =
+      { cleanup_policy = "compact", segment_bytes = "150kB", min_cleanable_dirty_ratio = 0.8 },
+    ["two days of history"] =
+      { cleanup_policy = "compact", segment_bytes = "150kB", min_compaction_lag_ms = "2d" },
+    ["compaction by time alone"] = { cleanup_policy = "compact", segment_bytes = "150kB",
+      min_cleanable_dirty_ratio = 1, max_compaction_lag_ms = "2d" },
+    ["compaction and retention"] =
+      { cleanup_policy = "compact,delete", segment_bytes = "150kB", retention_ms = "1d" },
+  } do
+    it("is above the later peak, and near it, with " .. name, function()
+      local topic, peak = assert(store:topic("t", config)), 0
+      local keys = config.retention_ms and 1000000 or 300
+      for _ = 1, 4 do write(topic, 2 * HOUR, keys) end
+      local estimate = row_of("t").estimate
+      for i = 1, 36 do
+        write(topic, 2 * HOUR, keys)
+        if i > 10 then peak = math.max(peak, blocks "^t%-") end
+      end
+      assert.is_true(peak <= estimate and peak > estimate / 6, peak / estimate)
+    end)
+  end
+
+  it("counts the blocks of small segments, and does not depend on the clock", function()
+    local topic = assert(store:topic("t", { retention_ms = "2d", segment_ms = "1h" }))
+    local estimate
+    for i = 1, 30 do
+      assert(topic:append("k", "v"))
+      support.now = support.now + 2 * HOUR
+      assert(store:maintain())
+      if i == 5 then estimate = row_of("t").estimate end
+    end
+    assert.is_true(blocks "^t%-" <= estimate)
+    local later = row_of("t").estimate
+    support.now = support.now + 1000 * DAY
+    assert.equal(later, row_of("t").estimate)
+  end)
+
+  it("says why it has none, and how fast an unlimited topic grows", function()
+    local topic = assert(store:topic("t", { retention_ms = -1 }))
+    for _ = 1, 10 do write(topic, DAY, 100) end
+    local row, before = row_of "t", blocks "^t%-"
+    for _ = 1, 10 do write(topic, DAY, 100) end
+    local share = (blocks "^t%-" - before) / (10 * row.growth_per_day)
+    assert.is_true(share > 0.8 and share <= 1, share)
+    assert.same({ nil, "nothing limits its growth" }, { row.estimate, row.no_estimate })
+    assert(assert(store:topic("young", {})):append("k", "v"))
+    assert.matches("too little time", row_of("young").no_estimate)
+    assert.is_true(capacity.plan(store).estimate > blocks "^t%-")
+  end)
+
+  it("covers a shared table and a snapshot, and accounts for every file", function()
+    local kv = assert(store:kv "t")
+    for i = 1, 2000 do assert(kv:put(i, VALUE)) end
+    assert(assert(store:table("t", { snapshot = true })):close())
+    assert(assert(store:kv "old"):put("k", "v") and store:delete_topic "old")
+    assert(store:transaction(function(tx) tx:put(kv, 1, VALUE) end))
+    local plan, peak = capacity.plan(store), 0
+    local row = row_of("t", plan)
+    assert.is_true(row.table.actual > 4000000 and plan.journal.actual > 0)
+    assert.same(row.table, plan.tables)
+    assert.equal(plan.actual,
+      row.actual + plan.tables.actual + plan.journal.actual + plan.other.actual)
+    for i = 1, 10000 do
+      assert(kv:put(i % 2000 + 1, VALUE))
+      if i % 500 == 0 then peak = math.max(peak, blocks "^sediment%.table") end
+    end
+    assert.is_true(peak > row.table.actual and peak <= row.table.estimate)
+  end)
+
+  it("expects the table that maintenance builds for keys with a ttl", function()
+    local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
+    for i = 1, 5000 do assert(topic:append(i, VALUE, { ttl = "1d" })) end
+    local part = row_of("t").table
+    assert(store:maintain())
+    assert.equal(0, part.actual)
+    assert.is_true(blocks "^sediment%.table" > 5000000)
+    assert.is_true(part.estimate > 2 * blocks "^sediment%.table")
+  end)
+
+  it("leaves room in a queue's state for the tasks that await a retry", function()
+    local topic, value = assert(store:topic("t", {})), VALUE:rep(40)
+    local queue = assert(store:queue("t", { group = "g" }))
+    for _ = 1, 1000 do assert(topic:append("k", value)) end
+    local row = row_of "t.g.state"
+    assert.same({ topic = "t", group = "g" }, row.queue)
+    for task in function() return queue:take { max = 20 } end do assert(queue:retry(task)) end
+    assert.is_true(blocks "^sediment%.table" > 40000000)
+    assert.is_true(blocks "^sediment%.table" <= row.table.estimate)
+    assert.is_true(blocks "^t%.g%.state" <= row.estimate)
+    assert(queue:close())
+  end)
+
+  it("is printed by the command, also as JSON", function()
+    assert(assert(store:kv "users"):put("k", "v"))
+    assert(store:topic("mail", {}))
+    assert(assert(store:queue("mail", { group = "g" })):close())
+    assert(store:close())
+    local command = scripts.quote(scripts.root .. "/bin/sediment") .. " plan --store " .. path
+    local shown = scripts.shell(command)
+    for _, line in ipairs {
+      "\nusers .- compaction, with its present keys\n  table files ",
+      "\nmail%.g%.state .- a queue's state",
+      "\njournal +0 B +85.2 MB",
+      "the store needs up to [%d.]+ MB.\nAdd the growth of: mail, mail.g.dead\n",
+    } do
+      assert.matches(line, shown)
+    end
+    local plan = require("cjson").decode(scripts.shell(command .. " --json"))
+    assert.same({ 0, true }, { plan.worst_case, plan.estimate_fits })
+    assert.is_true(plan.estimate > plan.tables.estimate + plan.journal.estimate)
+    assert.equal("compaction", row_of("users", plan).basis)
+  end)
+end)
