@@ -32,8 +32,8 @@ describe("the examples of", function()
   -- A Lua block that starts with a file name is saved, and a job's script is only compiled. The
   -- others form one program, which runs after the page's shell sessions.
   for _, name in ipairs {
-    "backups", "concepts", "expiry", "formats", "key-value", "loading", "reliability",
-    "state-tables", "topics", "transactions", "watching", "windows",
+    "backups", "concepts", "expiry", "formats", "kafka-differences", "key-value", "loading",
+    "reliability", "state-tables", "topics", "transactions", "watching", "windows",
   } do
     local page = "docs/" .. name .. ".md"
     it(page, function()
