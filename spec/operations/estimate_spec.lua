@@ -93,6 +93,31 @@ describe("the plan's estimate", function()
     assert.is_true(capacity.plan(store).estimate > blocks "^t%-")
   end)
 
+  it("names the corruption that hides a write rate", function()
+    local topic = assert(store:topic("t", {}))
+    for _ = 1, 3 do write(topic, 2 * HOUR, 100) end
+    assert(topic:roll() and store:close())
+    support.damaged()
+    local file = assert(io.open(path .. "/t-0/00000000000000000000.log", "r+b"))
+    assert(file:seek("set", 100) and file:write "XXXX" and file:close())
+    store = support.open(path, { readonly = true })
+    assert.matches("cannot be read %(corrupt%)", row_of("t").no_estimate)
+  end)
+
+  it("follows the local retention of a tiered topic", function()
+    path = support.path()
+    store = support.open(path, { options = { ["remote.storage.url"] = "file://" .. path .. "2" } })
+    local topic, peak = assert(store:topic("t", { remote_storage_enable = true, retention_ms = -1,
+      local_retention_ms = "12h", segment_ms = "6h" })), 0
+    for _ = 1, 15 do write(topic, 2 * HOUR, 100) end
+    local estimate = row_of("t").estimate
+    for _ = 1, 15 do
+      write(topic, 2 * HOUR, 100)
+      peak = math.max(peak, blocks "^t%-")
+    end
+    assert.is_true(peak <= estimate and peak > estimate / 2, peak / estimate)
+  end)
+
   it("covers a shared table and a snapshot, and accounts for every file", function()
     local kv = assert(store:kv "t")
     for i = 1, 2000 do assert(kv:put(i, VALUE)) end

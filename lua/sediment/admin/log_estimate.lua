@@ -14,7 +14,8 @@ local PER_SEGMENT = 256 -- the digest's header and the last time index entry
 local PER_PARTITION = 80 * 1024 -- control page, state file and metadata
 local FILES = 4 -- of a segment; also the small ones of a partition, with its directory
 local UNLIMITED = "nothing limits its growth"
-local TOO_FEW = "its records cover too little time to show a write rate"
+local UNREADABLE = "its records cannot be read (%s)"
+local TOO_FEW = "its timestamps cover too little time to show a write rate"
 
 --- The indexes, digests and state of a partition.
 ---@param config table<string, any>
@@ -130,8 +131,11 @@ function log_estimate.of(topic, config, partitions, options)
     return { why = UNLIMITED, per_day = spans and per_day(rules, partitions, spans) }
   end
   local held_ms = rules.kept_ms or rules.dirty_ms > 0 and rules.dirty_ms
-  local spans = held_ms and write_rate.spans(topic, partitions, held_ms + rules.roll_ms)
-  if held_ms and not spans then return { why = TOO_FEW } end
+  local spans, code
+  if held_ms then
+    spans, code = write_rate.spans(topic, partitions, held_ms + rules.roll_ms)
+    if not spans then return { why = code and UNREADABLE:format(code) or TOO_FEW } end
+  end
   local total, live, size = 0, 0, 0
   for p = 0, #partitions do
     local bytes, its_live = partition_bytes(rules, partitions[p], spans and spans[p], options.extra)

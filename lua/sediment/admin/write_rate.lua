@@ -36,10 +36,13 @@ end
 ---@param partitions table<integer, table> of topic:stats
 ---@param held_ms number how long the topic keeps a record
 ---@return table<integer, number>? milliseconds by partition
+---@return string? code if records could not be read
 function write_rate.spans(topic, partitions, held_ms)
   local spans, oldest, newest = {}, math.huge, -math.huge
   for p = 0, #partitions do
-    local times = check.catch(times_of, topic, p, partitions[p]) -- Corruption is for `verify`.
+    local times, _, code = check.catch(times_of, topic, p, partitions[p])
+    -- Retention may have moved the log start meanwhile.
+    if code and code ~= "offset_out_of_range" then return nil, code end
     spans[p] = times and times.newest - times.oldest or 0
     if times then
       oldest, newest = math.min(oldest, times.oldest), math.max(newest, times.newest)
