@@ -129,6 +129,7 @@ check tidy/lint-lua-language-server 'sh tools/lint.sh lua-language-server'
 check tidy/lint-syntax 'sh tools/lint.sh syntax'
 check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
 check install/git_luajit "sh tools/check-install.sh git $luajit"
+check install/deb 'sh tools/debian/check.sh'
 check install/make_luajit "sh tools/check-install.sh make $luajit"
 for lua in lua5.3 lua5.5; do check install/make_$lua "sh tools/check-install.sh make $lua"; done
 on_s3 minio_lua5.4 minio '' "sh tools/run-spec.sh lua5.4"

@@ -56,6 +56,7 @@ check_base() {
     depends=$(dpkg-query -W -f '${Depends}' lua-sediment)
     case $depends in *curl* | *rdkafka* | *-dev*) fail "lua-sediment needs $depends" ;; esac
     case $depends in *libsnappy*) ;; *) fail "lua-sediment lacks libsnappy: $depends" ;; esac
+    sh -n /usr/bin/sediment
     mkdir tutorial
     in_clean_shell 'cd tutorial && lua5.4 ../tutorial.lua ../tutorial.md'
 }
