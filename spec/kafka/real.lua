@@ -27,7 +27,10 @@ function real.run(command) return disk.run(command .. " > /dev/null 2>&1") == 0 
 --- `broker COMMAND DIR ...`
 function real.broker(command, ...)
   local line = table.concat({ ("'%s' %s '%s'"):format(real.BROKER, command, real.DIR), ... }, " ")
-  assert(real.run(line), line .. " failed")
+  local log = real.DIR .. "/command.log"
+  if disk.run(("%s > '%s' 2>&1"):format(line, log)) ~= 0 then
+    error(("%s failed: %s"):format(line, disk.read(log)))
+  end
 end
 
 --- Returns once the cluster creates topics and commits a transaction, and its group coordinator
@@ -81,12 +84,12 @@ end
 --- Runs the steps of Transactions.java. A transaction's marker is written after its producer has
 --- had the answer, so this waits for the last one.
 function real.transact(topic, name, ...)
-  local log_end, file = assert(topic:latest()), real.BROKER:gsub("broker$", "Transactions.java")
+  local log_end = assert(topic:latest())
   for _, step in ipairs { ... } do
     log_end = log_end + tonumber(step:match "%d+") + (step:find "^open" and 0 or 1)
   end
-  local command = [[java -XX:TieredStopAtLevel=1 -cp "$SEDIMENT_CLASSPATH" '%s' '%s' '%s' %s]]
-  assert(real.run(command:format(file, real.SERVERS, name, table.concat({ ... }, " "))))
+  local command = [[java -XX:TieredStopAtLevel=1 -cp "$SEDIMENT_CLASSPATH" Transactions %s '%s' %s]]
+  assert(real.run(command:format(real.SERVERS, name, table.concat({ ... }, " "))))
   assert.equal(log_end, topic:wait(log_end - 1, 60000))
 end
 
