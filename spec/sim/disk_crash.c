@@ -38,9 +38,14 @@ static const sim_node *some_file(crash *c) {
 
 static void fill_unwritten(crash *c, sim_node *n, size_t from, size_t to) {
   const sim_node *old = c->unwritten == STALE ? some_file(c) : NULL;
-  for (size_t at = from; at < to; at++) {
-    n->bytes[at] = c->unwritten == NOISE ? (uint8_t)next(c) : old && at < old->size ? old->bytes[at] : 0;
+  size_t at = from;
+  if (c->unwritten == NOISE) {
+    for (; at < to; at++) n->bytes[at] = (uint8_t)next(c);
+  } else if (old && at < old->size) {
+    at = old->size < to ? old->size : to;
+    memcpy(n->bytes + from, old->bytes + from, at - from);
   }
+  memset(n->bytes + at, 0, to - at);
 }
 
 /* ---- files ---- */
