@@ -429,7 +429,7 @@ list-libs:
 deps:  ## list missing packages; as root on Debian, install them
 	@sh tools/install-deps.sh && echo 'nothing is missing'
 
-.PHONY: test-full test-list
+.PHONY: test-full test-repeats test-list
 RUN_TESTS = sh tools/check-numbers.sh JOBS '$(JOBS)' && \
   LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' SUITE=$(1) exec sh tools/run-tests.sh '$(ONLY)'
 
@@ -439,8 +439,11 @@ test:  ## run the linters, C tests and specs, with assertions (ONLY=pattern JOBS
 test-full:  ## run the slow tests: sanitizers, musl, simulations, rocks, a Kafka broker
 	@$(call RUN_TESTS,full)
 
+test-repeats:  ## repeat some of those tests on more builds; .ci/run leaves these out
+	@$(call RUN_TESTS,repeats)
+
 test-list:  ## list the test parts that ONLY= can select
-	@sh tools/test-parts.sh | awk -F '|' '{ print ($$1 == "full" ? "test-full" : "test     "), $$2 }'
+	@sh tools/test-parts.sh | awk -F '|' '{ printf "%-12s %s\n", ($$1 == "quick" ? "test" : "test-" $$1), $$2 }'
 
 tidy:  ## run only the linters and layout checks
 	@LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' sh tools/run-tests.sh tidy/

@@ -3,7 +3,7 @@
 #
 # A shell acts on a signal when its command in the foreground has ended, so it waits for one in the background; that one ignores SIGINT, and is sent SIGTERM.
 # Where the tool defines `tell`, that is called meanwhile, writing to stderr: every two seconds on a terminal, else once a minute.
-child='' nap='' starting='' told=''
+child='' workers='' nap='' starting='' told=''
 exec 9>&2                                 # the program's own may go to a file
 
 # Waits until the program has ended; a shell cannot wait for two things at once, so it looks.
@@ -33,7 +33,7 @@ attend() {
 
 end_children() {
     trap '' INT TERM HUP
-    for pid in $child $nap; do kill "$pid" 2> /dev/null; done
+    for pid in $child $workers $nap; do kill "$pid" 2> /dev/null; done
     wait
     exit 130
 }

@@ -1,5 +1,5 @@
 # Sourced by run-tests.sh: runs one part and records its result.
-# Uses $logs, $results and $failures.
+# Uses $logs, $results, $failures and $lane.
 #
 # A part's KIND says how it is counted:
 #     status    one test case, decided by the exit status
@@ -50,13 +50,30 @@ note_cpu() {
     rm "$log.times"
 }
 
+# Sets the part's lane; see start_lanes in run-tests.sh. A batch part must not depend on timing.
+choose_lane() {                           # choose_lane PART
+    case $1 in
+    broker/*) lane=broker ;;
+    sim/* | memory/* | tidy/* | install/*) lane=batch ;;
+    *) lane=spec ;;
+    esac
+}
+
 run_part() {                              # run_part PART KIND VARIANT COMMAND
     log=$logs/$1.log began=$(date +%s) passed=0 failed=0 skipped=0 faults=0 wrapper=''
     # ThreadSanitizer aborts at startup under wide address space randomization.
     if [ "$3" = tsan ] && setarch "$(uname -m)" -R true 2> /dev/null; then
         wrapper="setarch $(uname -m) -R"
     fi
-    case $1 in broker/*) limit=1500 ;; *) limit=900 ;; esac
+    case $lane in
+    broker) limit=1500 ;;
+    batch) limit=2400 wrapper="nice -n 10 $wrapper" ;;
+    *) limit=900 ;;
+    esac
+    # The simulations copy a disk for each crash, and glibc would return the memory every time.
+    case $1 in
+    sim/*) wrapper="$wrapper env MALLOC_TRIM_THRESHOLD_=268435456 MALLOC_MMAP_THRESHOLD_=33554432"
+    esac
     times > "$log.times"
     # The trap makes the shell wait until an interrupted command has cleaned up.
     attend timeout -k 10 "${TEST_SECONDS_MAX:-$limit}" $wrapper sh -c "trap 'exit 143' TERM; $4" \

@@ -1,7 +1,8 @@
 #!/bin/sh
-# Builds and runs the parts that tools/test-parts.sh lists, JOBS at a time, and ends with a table
+# Builds and runs the parts that tools/test-parts.sh lists, in parallel, and ends with a table
 # and the line "N passed, N failed[, N skipped]".
-#     [SUITE=quick|full|all] tools/run-tests.sh [PATTERN]
+#     [SUITE=quick|full|all|repeats] tools/run-tests.sh [PATTERN]
+# The suite `all` is quick and full together.
 # PATTERN (a shell pattern) selects the parts of any suite whose name contains it; =GROUP/NAME
 # selects exactly one. A part's output is in build/test-logs/GROUP/NAME.log, and its CPU
 # seconds in build/test-logs/cpu.txt.
@@ -34,7 +35,7 @@ mkdir -p "$state" "$logs/build" "$logs/deps" && : > "$results" && : > "$logs/cpu
 
 wanted() {                                # wanted SUITE PART
     case $only in
-    '') [ "$suite" = all ] || [ "$suite" = "$1" ] ;;
+    '') case $suite:$1 in all:quick | all:full | "$1:$1") ;; *) return 1 ;; esac ;;
     =*) [ "=$2" = "$only" ] ;;
     *) case $2 in *$only*) ;; *) return 1 ;; esac ;;
     esac
@@ -61,11 +62,19 @@ select_parts() {
     done < "$state/all" > "$state/parts"
 }
 
-# With its interpreter on PATH, make finds Lua 5.5 and builds the modules for it.
-install_lua55() {
-    grep -qE '^[^|]*(lua5\.5|/portability_spec)' "$state/parts" || return 0
-    attend sh tools/lua55.sh libraries > "$logs/deps/lua5.5.log" 2>&1 &&
-        export PATH="$PWD/build/lua-5.5/path:$PATH" && return
+# Lua 5.5 is downloaded while the rest compiles. With its interpreter on PATH, make finds it.
+build_product() {
+    grep -qE '^[^|]*(lua5\.5|/portability_spec)' "$state/parts" || { build product '' all; return; }
+    sh tools/lua55.sh libraries > "$logs/deps/lua5.5.log" 2>&1 < /dev/null 9>&- & workers=$!
+    build product '' all
+    wait "$workers"
+    installed=$? workers=''
+    [ ! -e "$state/broken-" ] || return 1
+    if [ $installed -eq 0 ]; then
+        export PATH="$PWD/build/lua-5.5/path:$PATH"
+        build lua5.5 '' all
+        return
+    fi
     grep -v '^[^|]*lua5\.5' "$state/parts" > "$state/rest"
     mv "$state/rest" "$state/parts"
     if [ "${CI:-}" = true ]; then record deps/lua5.5 0 1 0 0 0; else record deps/lua5.5 0 0 1 0 0; fi
@@ -79,7 +88,7 @@ build() {                                 # build NAME VARIANT TARGET...
     echo "$name: compiling"
     tell_every=10
     tell() { echo "$name: $(grep -c '^  CC ' "$logs/$name.log") files compiled"; }
-    attend make -k -j"$cores" V="$variant" "$@" > "$logs/$name.log" 2>&1 < /dev/null
+    attend nice make -k -j"$cores" V="$variant" "$@" > "$logs/$name.log" 2>&1 < /dev/null
     built=$?
     unset -f tell
     grep 'warning: ' "$logs/$name.log"
@@ -89,20 +98,53 @@ build() {                                 # build NAME VARIANT TARGET...
 
 targets_of() { awk -F '|' -v variant="$1" '$3 == variant { print $4 }' "$state/parts" | sort -u; }
 
-# Every worker walks the whole list and runs the parts that it claims first.
-work() {
+# Every worker walks the lists of its lanes, and runs the parts that it claims first.
+work() {                                  # work LANE...
     . tools/children.sh
-    number=0
-    while IFS='|' read -r part kind variant targets command; do
-        number=$((number + 1))
-        mkdir "$state/$number" 2> /dev/null || continue
-        mkdir -p "$logs/${part%/*}"
-        if [ -e "$state/broken-$variant" ] && ! make -q V="$variant" $targets > /dev/null 2>&1; then
-            command="echo 'does not build'; exit 1"
-        fi
-        run_part "$part" "$kind" "$variant" "$command"
-        echo "$part" >> "$state/finished"
+    for lane; do
+        until [ "$lane" = broker ] || [ -e "$state/built" ]; do
+            kill -0 $$ 2> /dev/null || return
+            sleep 0.2
+        done
+        number=0
+        while IFS='|' read -r part kind variant targets command; do
+            number=$((number + 1))
+            claim=$state/$lane-$number
+            [ ! -d "$claim" ] && mkdir "$claim" 2> /dev/null || continue
+            run_claimed
+            echo "$part" >> "$state/finished"
+        done < "$state/$lane"
+    done
+}
+
+run_claimed() {
+    [ -d "$logs/${part%/*}" ] || mkdir -p "$logs/${part%/*}"
+    if [ -e "$state/broken-$variant" ] && ! make -q V="$variant" $targets > /dev/null 2>&1; then
+        command="echo 'does not build'; exit 1"
+    fi
+    run_part "$part" "$kind" "$variant" "$command"
+}
+
+start_workers() {                         # start_workers COUNT LANE...
+    count=$1
+    shift
+    for _ in $(seq "$count"); do work "$@" & workers="$workers $!"; done
+}
+
+# The brokers' parts mostly wait, so they run beside the others and during the builds. The batch
+# lane has a low priority and takes what the cores have left. No lane has more than JOBS workers
+# at normal priority, because more would disturb the specs that wait for a timer or a process.
+start_lanes() {
+    : > "$state/broker" && : > "$state/spec" && : > "$state/batch" && : > "$state/finished"
+    while IFS= read -r line; do
+        choose_lane "${line%%|*}"
+        printf '%s\n' "$line" >> "$state/$lane"
     done < "$state/parts"
+    start_workers 1 broker spec batch
+    [ "$jobs" -gt 1 ] || return 0
+    start_workers $((jobs - 1)) broker batch
+    start_workers $((jobs - 1)) spec batch
+    start_workers 1 batch
 }
 
 precompile() {
@@ -116,13 +158,13 @@ precompile() {
 
 run_parts() {
     precompile
+    start_lanes
     for variant in '' asan tsan musl; do
         build "${variant:-tests}" "$variant" $(targets_of "$variant")
     done
-    : > "$state/finished"
-    for _ in $(seq "$jobs"); do work & child="$child $!"; done
+    : > "$state/built"
     wait
-    child=''
+    workers=''
     # A worker that died must not make the run look shorter.
     for part in $(cut -d '|' -f 1 "$state/parts" | cat - "$state/finished" | sort | uniq -u); do
         echo 'did not finish' >> "$logs/$part.log"
@@ -143,8 +185,7 @@ main() {
     had_build=$([ -e build/mode ] && TEST_BUILD='' make -q all > /dev/null 2>&1 && echo yes)
     install_dependencies
     select_parts
-    install_lua55
-    if [ -s "$state/parts" ] && build product '' all; then run_parts; fi
+    if [ -s "$state/parts" ] && build_product; then run_parts; fi
     restore_build
     echo "finished in $(($(date +%s) - started)) s"
     # CI services often keep only the end of a long log.

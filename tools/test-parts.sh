@@ -1,9 +1,10 @@
 #!/bin/sh
 # Lists the parts of the test suites, one per line: SUITE|PART|KIND|VARIANT|TARGETS|COMMAND.
-#     SUITE     quick (make test) or full (make test-full)
+#     SUITE     quick (make test), full (make test-full) or repeats (make test-repeats)
 #     KIND      how tools/run-part.sh counts the result
 #     TARGETS   what `make V=VARIANT` builds first
-# Parts start in this order. Long ones come first, so that no core idles at the end.
+# The parts of a lane (tools/run-part.sh) start in this order. Long ones come first, so that no core
+# idles at the end.
 cd "$(dirname "$0")/.." || exit 1
 lua54=${LUA54:-lua5.4} luajit=${LUAJIT:-luajit}
 
@@ -23,9 +24,14 @@ interrupted() {                           # interrupted PROGRAM ARGUMENTS
 c_tests() {                               # c_tests GROUP VARIANT
     programs=$(make -s list-c-tests V="$2") || exit 1
     for program in $programs; do (
-        # These fail every file operation in turn, or run long histories.
         case $program in
-        */musl/*/creation_fault_test | */musl/*/import_fault_test) exit ;;    # c and asan do.
+        # These hardly depend on the C library; c and asan run them.
+        */musl/*/creation_fault_test | */musl/*/import_fault_test | */musl/*/power_loss_test)
+            suite=repeats ;;
+        # These start no thread.
+        */tsan/*/log_codec_test | */tsan/*/log_model_test | */tsan/*/log_reader_test | \
+            */tsan/*/log_recover*_test | */tsan/*/log_roll_test) suite=repeats ;;
+        # These fail every file operation in turn, or run long histories.
         */creation_fault_test | */import_fault_test | */log_model_test) suite=full ;;
         esac
         part "$1/${program##*/}" cases "$2" "$program" "$program"
@@ -113,17 +119,18 @@ kills='--seconds 6 --folder "$KEEP_DIR"'
 
 suite=full
 # To save time, most of these run on one Lua only. make kafka runs all on both.
-on_broker cluster "$luajit"
-on_broker cluster "$lua54" cluster_newest_librdkafka "$newest librdkafka"
+# The first two generate load, so they run during the builds, when they disturb no spec.
 on_broker replicated "$luajit"
 on_broker edge "$luajit"
+on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5
+on_broker cluster "$lua54" cluster_newest_librdkafka "$newest librdkafka"
+on_broker cluster "$luajit"
 on_broker copying "$lua54"
 on_broker nginx "$luajit"
 on_broker idle "$lua54"
 on_broker mirroring "$luajit"
 on_broker fleet "$lua54"
 for lua in $lua54 $luajit; do on_broker contract "$lua"; done
-on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5
 check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
 check tidy/lint-lua-language-server 'sh tools/lint.sh lua-language-server'
 check tidy/lint-syntax 'sh tools/lint.sh syntax'
@@ -132,7 +139,8 @@ check install/git_luajit "sh tools/check-install.sh git $luajit"
 check install/deb 'sh tools/debian/check.sh'
 check install/make_luajit "sh tools/check-install.sh make $luajit"
 for lua in lua5.3 lua5.5; do check install/make_$lua "sh tools/check-install.sh make $lua"; done
-on_s3 minio_lua5.4 minio '' "sh tools/run-spec.sh lua5.4"
+# s3/asan and s3/newest_libcurl also run Lua 5.4 on MinIO.
+(suite=repeats && on_s3 minio_lua5.4 minio '' "sh tools/run-spec.sh lua5.4")
 on_s3 minio_luajit minio '' "sh tools/run-spec.sh luajit"
 on_s3 seaweedfs_luajit seaweedfs '' "sh tools/run-spec.sh luajit"
 on_s3 newest_libcurl minio '' "$newest libcurl sh tools/run-spec.sh lua5.4"
@@ -143,6 +151,8 @@ on_s3 asan minio asan 'sh tools/run-spec.sh asan'
 # Fixed seeds make every run inject the same faults.
 faults sim/torture '' torture '--histories 24'
 faults sim/torture_asan asan torture '--histories 1'
+faults sim/transactions_asan asan transactions '--seed 4'
+(suite=repeats && faults sim/transactions_asan_more asan transactions '--seed 5 --histories 2')
 faults memory/lua5.4 '' 5.4/memory '--every 16'
 faults memory/luajit '' luajit/memory '--every 24'
 faults sim/syscalls '' syscalls '--every 8 --seeds 4'
@@ -189,7 +199,7 @@ for lua in $lua54 $luajit; do
 done
 faults processes/table_steps '' table_steps '--every 11'
 faults sim/tiering '' tiering '--histories 4'
-faults sim/transactions asan transactions '--seed 4 --histories 3'
+faults sim/transactions '' transactions '--seed 4 --histories 3'
 faults sim/queue '' 5.4/queue '--seed 3'
 faults sim/expiry asan expiry '--histories 3'
 faults sim/owners '' owners '--histories 40'

@@ -96,6 +96,31 @@ describe("the test runner", function()
     assert.equal("0 passed, 0 failed; exit 1", (run(parts, "quick", "unknown")))
   end)
 
+  it("runs the repeats only on request", function()
+    local parts = { "quick|c/a|status|||true", "repeats|c/b|cases|||echo 2 passed, 0 failed" }
+    assert.equal("1 passed, 0 failed; exit 0", (run(parts, "all")))
+    assert.equal("2 passed, 0 failed; exit 0", (run(parts, "repeats")))
+    assert.equal("2 passed, 0 failed; exit 0", (run(parts, "quick", "c/b")))
+  end)
+
+  it("runs a broker's part during the builds, and the others after them", function()
+    disk.write(tree .. "/Makefile",
+      "all:\nprogram:\n\ttimeout 300 sh -c 'until [ -e began ]; do sleep 0.1; done'; cp began $@\n")
+    assert.equal("3 passed, 0 failed; exit 0", (run {
+      "quick|c/a|status||program|test -e program",
+      "quick|sim/b|status||program|test -e program",
+      "quick|broker/c|status|||touch began",
+    }))
+  end)
+
+  it("lowers the priority of simulations, but not of specs", function()
+    local own = tonumber(scripts.shell "nice")
+    assert.equal("2 passed, 0 failed; exit 0", (run {
+      ("quick|sim/a|status|||test $(nice) = %d"):format(math.min(own + 10, 19)),
+      ("quick|lua/b|status|||test $(nice) = %d"):format(own),
+    }))
+  end)
+
   it("stops its parts and removes their files when it is interrupted", function()
     disk.write(tree .. "/parts", "quick|c/slow|status|||touch started; sleep 600\n" ..
       "quick|c/first|status|||until [ -e started ]; do sleep 0.1; done\n")
