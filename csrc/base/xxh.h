@@ -11,6 +11,9 @@
 #pragma GCC diagnostic ignored "-Wshadow"
 #pragma GCC diagnostic ignored "-Wunused-function"
 #define XXH_INLINE_ALL
+/* With gcc on ARM, xxHash 0.8.1 reads through a type that breaks the aliasing rules. Once inlined,
+** it can hash a structure before the latest stores to it. Method 0 reads with memcpy. */
+#define XXH_FORCE_MEMORY_ACCESS 0
 #include <xxhash.h>
 #pragma GCC diagnostic pop
 
