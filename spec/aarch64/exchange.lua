@@ -48,8 +48,10 @@ local function check_tables(store, total)
     end
     assert(state:close())
   end
-  local k = 0
-  for key, value in assert(store:kv "ordered"):range() do
+  local ordered, k = assert(store:kv "ordered"), 0
+  -- A file that is wrongly rejected would otherwise be rebuilt unnoticed. Round 4 has a copy.
+  if ending == "closed" and round < 4 then expect("origin", ordered:stats().origin, "shared") end
+  for key, value in ordered:range() do
     expect("ordered table", key .. value, key_of(k) .. value_of(last_with_key(k, total)))
     k = k + 1
   end

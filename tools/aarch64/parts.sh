@@ -40,8 +40,8 @@ done
 programs=$(make -s list-c-tests HAS_KAFKA= | sed 's|.*/||')
 for program in $programs; do c_test c "$program"; done
 
-# These directories exercise the binding. The others test hosts, servers or the project's files.
-directories='api|cleaner|compat|consumer|format|interop|job|log|queue|serde|store|table|transaction'
+# Emulation is slow, so these directories stand for the binding. The C tests cover the log.
+directories='consumer|format|queue|serde|table|transaction'
 sh tools/test-parts.sh | sed -n 's/^quick|lua5\.4\/\([^|]*\)|.*/\1/p' | grep -E "^($directories)/" |
     while read -r name; do
         echo "lua5.4/$name cd build/aarch64/tree && PATH=\$PWD/path:\$PATH" \
