@@ -158,6 +158,13 @@ $(O)/libsediment.a: $(CORE_OBJ) $(O)/mode
 
 pkg_config = $(shell for n in $(2); do pkg-config $(1) $$n 2>/dev/null && break; done)
 
+# The command and clusters load their modules from files, and the types are only annotations.
+PACKED := $(filter-out $(addprefix lua/sediment/,command/% kafka/% types% init.lua base/lazy.lua), \
+  $(sort $(wildcard lua/sediment/*.lua lua/sediment/*/*.lua lua/sediment/*/*/*.lua)))
+$(B)/lua.pack: $(PACKED) tools/pack-lua.sh
+	@mkdir -p $(@D)
+	$(call show,GEN) sh tools/pack-lua.sh $(PACKED) > $@.$$$$ && mv $@.$$$$ $@
+
 # LUA_FLAGS precedes CPPFLAGS, whose directories may hold the headers of another Lua.
 define module
 $(B)/$(1)/obj/%.o: LUA_FLAGS = $$(CFLAGS_$(1))
@@ -165,6 +172,8 @@ $(B)/$(1)/obj/%.o: csrc/%.c Makefile
 	@mkdir -p $$(@D)
 	$$(COMPILE) -c -o $$@ $$<
 
+$(B)/$(1)/obj/lua/sources.o: $(B)/lua.pack
+$(B)/$(1)/obj/lua/sources.o: LUA_FLAGS = $$(CFLAGS_$(1)) -DSDML_PACK='"$(B)/lua.pack"'
 $(O)/$(1)/sediment/core.so: $$(LUA_SRC:csrc/%.c=$(B)/$(1)/obj/%.o) $$(CORE_OBJ) $(O)/mode
 	@mkdir -p $$(@D)
 	$$(LINK) -shared -o $$@ $$(filter %.o,$$^) $$(LDLIBS)

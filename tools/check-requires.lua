@@ -1,6 +1,6 @@
 -- Checks the `require` calls of lua/: a module uses only its own layer and lower ones, no modules
--- form a cycle, and the library is loaded completely by `require "sediment"`, so that it keeps
--- working after a chroot. Prints each violation, and exits with 1 if there is any.
+-- form a cycle, and loading on demand uses `lazy.require`, which also works after a chroot.
+-- Prints each violation, and exits with 1 if there is any.
 --     lua tools/check-requires.lua [ROOT]
 local root = (arg[1] or ".") .. "/lua"
 
@@ -92,7 +92,7 @@ local uses = {}
 local function check_file(path)
   local name = path:gsub("%.lua$", ""):gsub("/init$", ""):gsub("/", ".")
   local from = layer_of(name)
-  if from == "types" then return end
+  if from == "types" or name == "sediment.base.lazy" then return end
   if not from or not RANK[from] then return report("lua/%s: is in no layer", path) end
   local file = assert(io.open(root .. "/" .. path))
   local calls = requires_of(file:read "*a")

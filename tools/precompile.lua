@@ -11,11 +11,14 @@ for path in io.lines() do
   end
 end
 
--- The search is the usual one, so a wrong package.path still fails.
+-- The search is the usual one, so a wrong package.path still fails. A module that a spec has put
+-- into package.preload comes first.
 print(([[
 local searchers = package.searchers or package.loaders
-local search = searchers[2]
-searchers[2] = function(name)
+local search, getinfo = searchers[1], debug.getinfo
+searchers[1] = function(name)
+  local given = package.preload[name]
+  if given and not getinfo(given, "S").source:find "sediment/base/lazy" then return search(name) end
   local path = package.searchpath and package.searchpath(name, package.path)
   local chunk = path and loadfile(%q .. _VERSION .. path:gsub("/", ":"))
   if chunk then return chunk, path end

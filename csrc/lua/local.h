@@ -115,6 +115,7 @@ void sdml_rosters_close(sdml_store *s); /* all that came from this handle */
 
 /* ---- haproxy.c ---- */
 void sdml_add_haproxy(lua_State *L); /* to the table on top */
+void sdml_add_sources(lua_State *L);
 
 /* ---- events.c ---- */
 void sdml_add_events(lua_State *L); /* to the table on top */

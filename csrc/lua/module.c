@@ -142,6 +142,7 @@ static void add_functions(lua_State *L) {
   sdml_add_checkpoints(L);
   sdml_add_events(L);
   sdml_add_haproxy(L);
+  sdml_add_sources(L);
   sdml_add_transactions(L);
   sdml_add_json(L);
   sdml_add_json_text(L);
@@ -191,7 +192,7 @@ int luaopen_sediment_core(lua_State *L) {
   lua_setfield(L, -2, "_VERSION");
   lua_pushinteger(L, SDM_FORMAT_VERSION);
   lua_setfield(L, -2, "format_version");
-  lua_pushinteger(L, 4);                  /* Raise it, here and in init.lua, in each release that changes this module. */
+  lua_pushinteger(L, 5);                  /* Raise it, here and in init.lua, in each release that changes this module. */
   lua_setfield(L, -2, "interface");
   return 1;
 }

@@ -52,3 +52,10 @@ bool sdm_user_file_changed_within(const char *path, int64_t ms) {
   int64_t changed_ms = (int64_t)info.st_ctim.tv_sec * 1000 + info.st_ctim.tv_nsec / 1000000;
   return llabs(sdm_wall_ms() - changed_ms) < ms;
 }
+
+bool sdm_user_file_matches(const char *path, size_t size, struct timespec modified) {
+  struct stat info;
+  return stat(path, &info) == 0 && (size_t)info.st_size == size &&
+         info.st_mtim.tv_sec == modified.tv_sec &&
+         (info.st_mtim.tv_nsec == modified.tv_nsec || info.st_mtim.tv_nsec == 0);
+}

@@ -3,6 +3,7 @@
 #define SDM_OS_USER_FILE_H
 
 #include <stdbool.h>
+#include <time.h>
 
 #include "base/buf.h"
 
@@ -13,5 +14,8 @@ void sdm_user_file_path(const char *path, char *out, size_t size);
 int sdm_user_file_read(const char *path, sdm_buf *out);
 
 bool sdm_user_file_changed_within(const char *path, int64_t ms);
+
+/* Whether the file has this size and modification time. Archives drop the nanoseconds. */
+bool sdm_user_file_matches(const char *path, size_t size, struct timespec modified);
 
 #endif

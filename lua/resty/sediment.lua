@@ -21,7 +21,8 @@ local Scheduler = require "sediment.scheduler"
 local background = require "resty.sediment.background"
 local isolate = require "resty.sediment.isolate"
 local linger = require "resty.sediment.linger"
-local new_mirror = require "sediment.mirror"
+local lazy = require "sediment.base.lazy"
+local new_mirror = lazy.require "sediment.mirror"
 local new_open = require "sediment.api.open"
 local phase = require "resty.sediment.phase"
 local request = require "resty.sediment.request"
@@ -55,6 +56,6 @@ end)
 return {
   _VERSION = sediment._VERSION,
   open = new_open(scheduler),
-  mirror = new_mirror(scheduler),
+  mirror = lazy.build(function() return new_mirror(scheduler) end),
   now = sediment.now,
 }

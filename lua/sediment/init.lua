@@ -22,17 +22,21 @@ if not found then
   error((other or "") .. tostring(core), 2)
 end
 
-local INTERFACE = 4
+local INTERFACE = 5
 if core.interface ~= INTERFACE then
   error(("sediment: the Lua files need interface %d, the C module %s has interface %d"):format(
           INTERFACE, tostring(core._VERSION), core.interface or 1) ..
         ": they come from different installations (a running nginx keeps the old C module until a full restart)")
 end
 
+local lazy = require "sediment.base.lazy"
+
 local check = require "sediment.base.check"
 local local_api = require "sediment.api.local"
-local mirror = require "sediment.mirror"
+local mirror = lazy.require "sediment.mirror"
 local open = require "sediment.api.open"
+
+pcall(require, "cjson") -- It is optional, and may be out of reach after a chroot.
 
 local function open_partition(...)
   local_api.bind()
@@ -49,7 +53,7 @@ end
 return {
   _VERSION = core._VERSION,
   open = open(),
-  mirror = mirror(),
+  mirror = lazy.build(mirror),
   now = core.wall_ms,
   restore = core.restore,
   open_partition = open_partition,

@@ -1,11 +1,13 @@
 -- Opens state tables: a topic's last value of every key, in memory or in a shared file.
+local lazy = require "sediment.base.lazy"
+
 local backend = require "sediment.table.backend"
 local codecs = require "sediment.table.codec"
 local fields = require "sediment.table.fields"
 local formats = require "sediment.table.formats"
 local keyed = require "sediment.table.keyed"
-local open_in_memory = require "sediment.table.memory"
-local open_shared = require "sediment.table.shared"
+local open_in_memory = lazy.require "sediment.table.memory"
+local open_shared = lazy.require "sediment.table.shared"
 local scheduling = require "sediment.table.scheduling"
 
 local state_table = {}

@@ -1,20 +1,128 @@
+-- `require "sediment"` compiles little, and needs no file afterwards.
+local disk = require "disk"
 local scripts = require "scripts"
+local support = require "support"
 
-describe("loading in the wrong environment", function()
-  local function load_error(path, globals)
-    local environment = setmetatable(globals, { __index = _G })
-    environment._G = environment
-    local ok, message = pcall(assert(loadfile(scripts.root .. path, "t", environment)))
-    assert.is_false(ok)
-    return message
+local USE_EVERYTHING = [[
+  local store = assert(sediment.open(STORE))
+  local kv = assert(store:kv("kv"))
+  assert(kv:put("k", "1", { ttl = "1h" }) and kv:get "k" == "1")
+  assert(not require or store:kv("kv", { format = "json" }):get "k" == 1)
+  assert(store:transaction(function(tx) tx:put(kv, "k", "2") end))
+  assert(store:table("kv", { key_format = "string", format = "hex" }):get "k")
+  assert(#store:consumer { group = "g", topics = { "kv" }, auto_offset_reset = "earliest" }
+    :poll() == 2)
+  assert(store:queue("kv", { group = "q" }):take())
+  local job = assert(store:job { group = "j", topics = { "kv" }, on_record = function() end })
+  assert(job:wait() and job:close())
+  local mirror = assert(sediment.mirror { source = store, target = STORE .. "2", topic = "kv" })
+  assert(mirror:close())
+  assert(store:metrics() and store:maintain() and store:topic("kv"):explain() and store:close())
+  print "ok"
+]]
+
+describe("loading", function()
+  local directory
+
+  -- The copy keeps the modification times, so it matches what the C module has embedded.
+  before_each(function()
+    directory = support.foreign()
+    assert(os.execute(("cp -Rp %s/lua %slua"):format(scripts.root, directory)))
+  end)
+  after_each(support.cleanup)
+
+  local function run(text)
+    disk.write(directory .. "script.lua", ([[
+      package.path = %q .. "?.lua;" .. %q .. "?/init.lua"
+      local STORE, TREE = %q, %q
+    ]]):format(directory .. "lua/", directory .. "lua/", directory .. "store", directory .. "lua")
+      .. text)
+    return (scripts.shell(("LUA_INIT= %s %sscript.lua 2>&1"):format(disk.lua(), directory)))
   end
 
-  it("names the supported Lua versions", function()
-    local message = load_error("/lua/sediment/init.lua", { _VERSION = "Lua 5.2" })
-    assert.matches("needs Lua 5.3, 5.4, 5.5 or LuaJIT; this is Lua 5.2", message, 1, true)
+  local function edit(file, old, new)
+    local path = directory .. "lua/sediment/" .. file
+    local text, count = disk.read(path):gsub(old, new)
+    assert.equal(1, count)
+    disk.write(path, text)
+  end
+
+  local REMOVE_FILES = [[ assert(os.execute("rm -r " .. TREE)) package.cpath = "" ]]
+  local REQUIRE = [[ local sediment = require "sediment" ]]
+
+  it("compiles no table, consumer, job, queue or mirror for an append", function()
+    assert.equal("", run(REQUIRE .. [[
+      local store = assert(sediment.open(STORE))
+      local topic = assert(store:topic("t", {}))
+      assert(topic:append("k", "v") and topic:records()() == 0 and store:close())
+      local UNUSED = { table = 1, consumer = 1, job = 1, queue = 1, mirror = 1, registry = 1 }
+      for name in pairs(package.loaded) do
+        if UNUSED[name:match "^sediment%.(%a+)"] then print(name) end
+      end
+    ]]))
   end)
 
-  it("says that resty.sediment needs nginx", function()
-    assert.matches("works only in nginx", load_error("/lua/resty/sediment.lua", { ngx = false }))
+  it("needs no file after it has returned", function()
+    assert.equal("ok\n", run(REQUIRE .. REMOVE_FILES .. USE_EVERYTHING))
+  end)
+
+  it("needs none either if all files are newer than the C module", function()
+    assert(os.execute(("find %slua -type f -exec touch {} +"):format(directory)))
+    assert.equal("ok\n", run(REQUIRE .. REMOVE_FILES .. USE_EVERYTHING))
+  end)
+
+  it("runs an edited file, even one of the same size, and names it in errors", function()
+    edit("table/kv.lua", "it is always shared", "IT IS ALWAYS SHARED")
+    local output = run(REQUIRE .. REMOVE_FILES .. [[
+      local store = assert(sediment.open(STORE))
+      print(pcall(store.kv, store, "t", { shared = false }))
+      print(debug.getinfo(require("sediment.table.kv").open, "S").source)
+    ]])
+    assert.matches("IT IS ALWAYS SHARED", output)
+    assert.matches("@" .. directory .. "lua/sediment/table/kv.lua\n", output, 1, true)
+  end)
+
+  it("keeps the version that it found, until the program reloads all modules", function()
+    assert.matches("always shared.*always SHARED", run(REQUIRE .. [[
+      assert(os.execute("sed -i 's/always shared/always SHARED/' " .. TREE
+        .. "/sediment/table/kv.lua " .. TREE .. "/sediment/table/options.lua"))
+      local function show(module)
+        local store = assert(module.open(STORE))
+        print(pcall(store.kv, store, "t", { shared = false }))
+        assert(store:close())
+      end
+      show(sediment)
+      for name in pairs(package.loaded) do
+        if name:find "^sediment" and name ~= "sediment.core" then package.loaded[name] = nil end
+      end
+      show(require "sediment")
+    ]]))
+  end)
+
+  it("works after the host has hidden the functions that load modules", function()
+    assert.equal("ok\nnil\tnil\n", run(REQUIRE
+      .. "require, package, load, loadfile, dofile = nil " .. USE_EVERYTHING
+      .. "print(require, package)"))
+  end)
+
+  it("tries again after a module has failed to load", function()
+    edit("table/kv.lua", "\nlocal kv = {}", "\nlocal kv = assert(not FAILS, 'no memory') and {}")
+    assert.matches("^false\t.*no memory\nok\n$", run(REQUIRE .. [[
+      local first = assert(sediment.open(STORE))
+      FAILS = true
+      print(pcall(first.kv, first, "t"))
+      FAILS = false
+    ]] .. USE_EVERYTHING))
+  end)
+
+  it("loads everything at once from a bundle, whose files it cannot find", function()
+    assert.equal("ok\n", run([[
+      local path, searchers = package.path, package.searchers or package.loaders
+      package.path = ""
+      table.insert(searchers, function(name)
+        local file = package.searchpath(name, path)
+        return file and assert(loadfile(file))
+      end)
+    ]] .. REQUIRE .. REMOVE_FILES .. USE_EVERYTHING))
   end)
 end)

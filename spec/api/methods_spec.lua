@@ -97,6 +97,11 @@ describe("loading", function()
       require "sediment"
       require "resty.sediment"
       pcall(require, "sediment.kafka")
+      local deferred = {}
+      for name in pairs(package.preload) do deferred[#deferred + 1] = name end
+      for _, name in ipairs(deferred) do
+        if name:find "^sediment" and not name:find "agent" then require(name) end
+      end
       print "unchanged"
     ]])
   end)

@@ -14,34 +14,36 @@
 --   is_iterator   it raises its failures
 --   cluster       why a cluster does not support it. Otherwise kafka/backend.lua or the cluster's
 --                 C module has a function of that name.
-local Scheduler = require "sediment.scheduler"
+local lazy = require "sediment.base.lazy"
+
+local Scheduler = lazy.require "sediment.scheduler"
 local all_partitions = require "sediment.base.all_partitions"
-local async = require "sediment.local.append_async"
-local call = require "sediment.admin.call"
+local async = lazy.require "sediment.local.append_async"
+local call = lazy.require "sediment.admin.call"
 local check = require "sediment.base.check"
 local closing = require "sediment.local.closing"
 local compiled = require "sediment.base.compiled"
-local consumer = require "sediment.local.backend"
+local consumer = lazy.require "sediment.local.backend"
 local core = require "sediment.core"
-local erase = require "sediment.admin.erase"
-local explain = require "sediment.admin.explain"
-local first_use = require "sediment.local.first_use"
-local groups = require "sediment.local.groups"
-local hosted = require "sediment.job.hosted"
-local kv = require "sediment.table.kv"
-local metrics = require "sediment.admin.metrics"
-local new_events = require "sediment.local.events"
-local open_queue = require "sediment.queue"
-local open_table = require "sediment.local.table"
-local partitioning = require "sediment.admin.partitioning"
+local erase = lazy.require "sediment.admin.erase"
+local explain = lazy.require "sediment.admin.explain"
+local first_use = lazy.require "sediment.local.first_use"
+local groups = lazy.require "sediment.local.groups"
+local hosted = lazy.require "sediment.job.hosted"
+local kv = lazy.require "sediment.table.kv"
+local metrics = lazy.require "sediment.admin.metrics"
+local new_events = lazy.require "sediment.local.events"
+local open_queue = lazy.require "sediment.queue"
+local open_table = lazy.require "sediment.local.table"
+local partitioning = lazy.require "sediment.admin.partitioning"
 local pending = require "sediment.base.pending"
-local policy = require "sediment.admin.policy"
+local policy = lazy.require "sediment.admin.policy"
 local queue_holds = require "sediment.local.queue_holds"
-local queues = require "sediment.admin.queues"
+local queues = lazy.require "sediment.admin.queues"
 local remote = require "sediment.local.remote"
 local tasks = require "sediment.scheduler.tasks"
-local transaction = require "sediment.local.transaction"
-local waits = require "sediment.local.waits"
+local transaction = lazy.require "sediment.local.transaction"
+local waits = lazy.require "sediment.local.waits"
 
 local function syncs(name, position)
   return function(...)
@@ -71,6 +73,14 @@ local function open_kv(store, name, options)
   return kv.open(store, name, options, Scheduler.of(core.life(store)), tasks.define_topic)
 end
 
+local function admin_method(name, module)
+  return lazy.build(function() return call.topic_method(name, module.topic) end)
+end
+
+local later = lazy.call
+local maintain = lazy.build(function() return groups.maintaining(core.store.maintain) end)
+local import = lazy.build(function() return partitioning.importing(core.store.import) end)
+
 local FILES, TIER = "the brokers manage the files", "the brokers manage tiered storage"
 local POLICIES = "the brokers control retention and compaction"
 local DEFAULTS = "topic defaults are broker configs"
@@ -79,54 +89,55 @@ return {
   { "store", "topic", cost = "short", call = queue_holds.open_topic },
   { "store", "topics", cost = "short" },
   { "store", "delete_topic", cost = "short" },
-  { "store", "table", cost = "short", call = open_table, opens_topics = true,
+  { "store", "table", cost = "short", call = later(open_table), opens_topics = true,
     yields = is_programs_table },
-  { "store", "kv", cost = "short", call = open_kv, opens_topics = true, defer = kv.defer,
+  { "store", "kv", cost = "short", call = open_kv, opens_topics = true, defer = later(kv, "defer"),
     yields = always },
-  { "store", "consumer", cost = "short", call = consumer.open, opens_topics = true },
-  { "store", "transaction", cost = "wait", call = transaction,
+  { "store", "consumer", cost = "short", call = later(consumer, "open"), opens_topics = true },
+  { "store", "transaction", cost = "wait", call = later(transaction),
     only_if = syncs("transaction", 2), runs_function = true },
-  { "store", "job", cost = "short", call = hosted.open_local, opens_topics = true,
+  { "store", "job", cost = "short", call = later(hosted, "open_local"), opens_topics = true,
     yields = always, takes_handle = true },
-  { "store", "window", cost = "short", call = hosted.no_window },
-  { "store", "queue", cost = "short", call = open_queue, opens_topics = true, yields = always,
-    cluster = "mirror the topic into a local store, and queue it there" },
-  { "store", "groups", cost = "short", call = groups.names },
-  { "store", "group", cost = "short", call = groups.describe },
-  { "store", "delete_group", cost = "short", call = queues.delete_group },
-  { "store", "pending", cost = "short", call = async.pending },
-  { "store", "deliver", cost = "short", call = async.deliver },
+  { "store", "window", cost = "short", call = later(hosted, "no_window") },
+  { "store", "queue", cost = "short", call = later(open_queue), opens_topics = true,
+    yields = always, cluster = "mirror the topic into a local store, and queue it there" },
+  { "store", "groups", cost = "short", call = later(groups, "names") },
+  { "store", "group", cost = "short", call = later(groups, "describe") },
+  { "store", "delete_group", cost = "short", call = later(queues, "delete_group") },
+  { "store", "pending", cost = "short", call = later(async, "pending") },
+  { "store", "deliver", cost = "short", call = later(async, "deliver") },
   { "store", "stats", cost = "short" },
-  { "store", "events", cost = "short", call = new_events, cluster = "open it with a scheduler" },
-  { "store", "metrics", cost = "short", call = metrics.of, cluster =
+  { "store", "events", cost = "short", call = later(new_events),
+    cluster = "open it with a scheduler" },
+  { "store", "metrics", cost = "short", call = later(metrics, "of"), cluster =
     "the brokers export their own metrics; store:stats() and consumer:lag() return the offsets" },
-  { "store", "policy", cost = "short", call = policy.method, cluster = POLICIES },
+  { "store", "policy", cost = "short", call = later(policy, "method"), cluster = POLICIES },
   { "store", "policies", cost = "short", cluster = POLICIES },
   { "store", "defaults", cost = "short", cluster = DEFAULTS .. "; see topic:describe()" },
   { "store", "set_defaults", cost = "short", cluster = DEFAULTS },
   { "store", "unset_defaults", cost = "short", cluster = DEFAULTS },
   { "store", "tier", cost = "short", cluster = TIER },
   { "store", "claim_tier", cost = "work", cluster = TIER },
-  { "store", "maintain", cost = "work", call = groups.maintaining(core.store.maintain),
+  { "store", "maintain", cost = "work", call = maintain,
     cluster = "the brokers run maintenance" },
-  { "store", "import", cost = "work", call = partitioning.importing(core.store.import),
-    cluster = FILES },
+  { "store", "import", cost = "work", call = import, cluster = FILES },
   { "store", "backup", cost = "work", cluster = FILES },
   { "store", "verify", cost = "work", cluster = FILES .. "; records are checked as they are read" },
   { "store", "close", cost = "work",
-    call = pending.closing(core.life, closing.close, nil, async.give_up) },
+    call = pending.closing(core.life, closing.close, nil, later(async, "give_up")) },
 
   { "topic", "append", cost = "wait", call = compiled.append, only_if = syncs("append", 3),
-    scheduled = waits.append, make_way = before_record },
+    scheduled = later(waits, "append"), make_way = before_record },
   { "topic", "append_batch", cost = "wait", only_if = syncs("append_batch", 2),
-    scheduled = waits.append_batch, make_way = before_batch },
-  { "topic", "append_async", cost = "short", call = async.append, make_way = before_record },
-  { "topic", "flush", cost = "wait", call = waits.flush_all },
+    scheduled = later(waits, "append_batch"), make_way = before_batch },
+  { "topic", "append_async", cost = "short", call = later(async, "append"),
+    make_way = before_record },
+  { "topic", "flush", cost = "wait", call = later(waits, "flush_all") },
   { "topic", "records", cost = "wait", call = all_partitions.records(remote.records),
-    only_if = follows, scheduled = waits.follow, is_iterator = true },
-  { "topic", "wait", cost = "wait", scheduled = waits.wait,
+    only_if = follows, scheduled = later(waits, "follow"), is_iterator = true },
+  { "topic", "wait", cost = "wait", scheduled = later(waits, "wait"),
     only_if = function(_, timeout_ms) return timeout_ms ~= 0 and "wait" end },
-  { "topic", "delete_records", cost = "wait", scheduled = waits.delete_records },
+  { "topic", "delete_records", cost = "wait", scheduled = later(waits, "delete_records") },
   { "topic", "earliest", cost = "short" },
   { "topic", "latest", cost = "short" },
   { "topic", "partitions", cost = "short" },
@@ -142,9 +153,9 @@ return {
     cluster = "the brokers apply retention every log.retention.check.interval.ms" },
   { "topic", "compact", cost = "work", cluster =
     "the brokers compact according to min.cleanable.dirty.ratio and max.compaction.lag.ms" },
-  { "topic", "explain", cost = "work", call = call.topic_method("explain", explain.topic),
+  { "topic", "explain", cost = "work", call = admin_method("explain", explain),
     cluster = "the brokers do not report their segments" },
-  { "topic", "erase", cost = "work", call = call.topic_method("erase", erase.topic),
+  { "topic", "erase", cost = "work", call = admin_method("erase", erase),
     cluster = FILES .. "; append a tombstone and set max.compaction.lag.ms" },
 
   -- consumer/class.lua has these for both backends, and asks the scheduler when one waits.

@@ -1,10 +1,12 @@
 -- sediment.open: chooses the backend by the path, and the classes by the scheduler.
-local Scheduler = require "sediment.scheduler"
+local lazy = require "sediment.base.lazy"
+
+local Scheduler = lazy.require "sediment.scheduler"
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local local_api = require "sediment.api.local"
 local opened = require "sediment.api.opened"
-local registry = require "sediment.registry"
+local registry = lazy.require "sediment.registry"
 
 local NO_CLUSTERS = "%s: stores on a Kafka cluster need the module sediment.kafka, which is "
   .. "missing or does not load: install librdkafka (Debian: librdkafka1), and build with "
@@ -48,7 +50,7 @@ local function open(host_scheduler, ...)
   end
   if given then options = check.copy_with(options, "registry") end
   local handle = {
-    registry = registry.state(given),
+    registry = given and registry.state(given) or {},
     path = path, options = option and check.copy_with(options, "scheduler") or options,
     scheduler = host_scheduler or Scheduler.from_option(option), owns_scheduler = option ~= nil,
   }

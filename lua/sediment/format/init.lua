@@ -1,7 +1,9 @@
 -- Named formats of keys and values, for tables, consumers, jobs and commands.
+local lazy = require "sediment.base.lazy"
+
 local check = require "sediment.base.check"
-local described = require "sediment.format.described"
-local lua_value = require "sediment.format.lua_value"
+local described = lazy.require "sediment.format.described"
+local lua_value = lazy.require "sediment.format.lua_value"
 local writable = require "sediment.format.writable"
 
 local format = {}
@@ -53,7 +55,7 @@ local function checked_json(text)
 end
 
 -- For records and commands. Tables have their own JSON, which can write Lua values.
-local JSON = { name = "json", text = checked_json, value = lua_value }
+local JSON = { name = "json", text = checked_json, value = lazy.call(lua_value) }
 
 function JSON.encode(text) return check.catch(checked_json, text) end
 

@@ -1,6 +1,8 @@
 -- Applies the options `key_format` and `format` to the records of a consumer or a script.
+local lazy = require "sediment.base.lazy"
+
 local check = require "sediment.base.check"
-local format = require "sediment.format"
+local format = lazy.require "sediment.format"
 
 local records = {}
 

@@ -2,15 +2,17 @@
 --
 -- A consumer has a *share* for each partition that it reads: where it stands, and a reader that stays open between polls. What the
 -- position says has been delivered; what is committed is up to the program.
+local lazy = require "sediment.base.lazy"
+
 local core = require "sediment.core"
 local check = require "sediment.base.check"
 local claims = require "sediment.consumer.claims"
 local consumer = require "sediment.consumer.class"
 local formatted = require "sediment.consumer.formatted"
 local consumer_options = require "sediment.consumer.options"
-local group = require "sediment.local.group"
-local groups = require "sediment.local.groups"
-local offsets = require "sediment.local.offsets"
+local group = lazy.require "sediment.local.group"
+local groups = lazy.require "sediment.local.groups"
+local offsets = lazy.require "sediment.local.offsets"
 local queue_commit = require "sediment.base.queue_commit"
 local remote = require "sediment.local.remote"
 local Poller = require "sediment.scheduler.poller"

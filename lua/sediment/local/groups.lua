@@ -3,11 +3,13 @@
 -- Kafka's rule: what a group has committed expires offsets.retention.minutes after its last member has left. A member that is killed
 -- leaves no note; so the first look that finds a group without members and without a note writes one, and the time runs from there.
 -- The commits of `sediment run` are exempt: a job may run once a month. So are those of a group that a topic names in retention.groups.
+local lazy = require "sediment.base.lazy"
+
 local core = require "sediment.core"
 local check = require "sediment.base.check"
-local group = require "sediment.local.group"
-local job_status = require "sediment.local.job_status"
-local offsets = require "sediment.local.offsets"
+local group = lazy.require "sediment.local.group"
+local job_status = lazy.require "sediment.local.job_status"
+local offsets = lazy.require "sediment.local.offsets"
 local retention_groups = require "sediment.base.retention_groups"
 
 local groups = {}

@@ -1,8 +1,10 @@
 -- A queue adds its group to retention.groups, and would lose its backlog without that. So a program
 -- or a file that defines the topic's groups does not replace that entry.
+local lazy = require "sediment.base.lazy"
+
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local offsets = require "sediment.local.offsets"
+local offsets = lazy.require "sediment.local.offsets"
 local queue_commit = require "sediment.base.queue_commit"
 local retention_groups = require "sediment.base.retention_groups"
 

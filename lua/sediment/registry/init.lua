@@ -1,10 +1,12 @@
 -- The schemas of a store: fetched from a schema registry, and saved with the store.
+local lazy = require "sediment.base.lazy"
+
 local Scheduler = require "sediment.scheduler"
-local Schemas = require "sediment.registry.schemas"
+local Schemas = lazy.require "sediment.registry.schemas"
 local check = require "sediment.base.check"
 local client = require "sediment.registry.client"
 local core = require "sediment.core"
-local new_carrier = require "sediment.registry.carrier"
+local new_carrier = lazy.require "sediment.registry.carrier"
 local options = require "sediment.registry.options"
 
 local registry = {}

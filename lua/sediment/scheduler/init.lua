@@ -1,13 +1,15 @@
 -- How calls wait. A scheduler wraps a host, which is the few functions of an event loop that
 -- docs/hosts.md describes. Everything above this directory is the same for every host.
+local lazy = require "sediment.base.lazy"
+
 local Poller = require "sediment.scheduler.poller"
 local check = require "sediment.base.check"
 local new_pacer = require "sediment.scheduler.pace"
 
 local HOSTS = {
-  cqueues = require "sediment.scheduler.cqueues",
+  cqueues = lazy.require "sediment.scheduler.cqueues",
   haproxy = require "sediment.scheduler.haproxy",
-  luv = require "sediment.scheduler.luv",
+  luv = lazy.require "sediment.scheduler.luv",
 }
 
 --- Returns whether it wants another call. It may yield, and must not raise.

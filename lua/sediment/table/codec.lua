@@ -6,7 +6,6 @@ local shown_key = require "sediment.table.shown_key"
 
 local codec = {}
 
-pcall(require, "cjson") -- It is optional, and may be out of reach after a chroot.
 
 -- Given a second argument, tonumber takes it as the base, and cjson rejects it.
 local function takes_one_argument(decode)

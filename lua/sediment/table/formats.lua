@@ -1,6 +1,8 @@
 -- The options `key_format` and `format` of a table. codec.lua has `format = "json"`.
+local lazy = require "sediment.base.lazy"
+
 local check = require "sediment.base.check"
-local described_log = require "sediment.table.described_log"
+local described_log = lazy.require "sediment.table.described_log"
 local format = require "sediment.format"
 local keyed = require "sediment.table.keyed"
 
