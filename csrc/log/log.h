@@ -98,6 +98,7 @@ struct sdm_log {
   size_t count, capacity;
   _Atomic uint64_t generation;             /* control->generation that the list corresponds to */
   _Atomic uint64_t unlocked_generation;    /* that generation plus one, for a list that was read beside a suspended writer */
+  _Atomic int64_t listed_from;             /* unless 0, the list may lack the segments with a lower base (sdm_log_list_active) */
   sdm_segment *active;                     /* the active one, also under control->lock alone; a reference of its own */
   struct sdm_transactions *transactions;   /* as the segments stood at that generation; NULL: not asked for yet */
   uint64_t transactions_generation;
@@ -169,6 +170,13 @@ bool sdm_log_is_replaced(const sdm_log *l);            /* an import has put anot
 
 /* The list, brought up to date; holding control->lock. */
 int sdm_log_sync_locked(sdm_log *l);
+
+/* The same for a caller that needs only l->active. */
+int sdm_log_sync_active_locked(sdm_log *l);
+
+/* Starts the list with only the active segment, if that is possible now. A process that only appends then never lists the directory.
+** Returns 1 if it did, 0 if not, or an error. */
+int sdm_log_list_active(sdm_log *l);
 
 /* The same without that lock. A suspended writer does not delay it. */
 int sdm_log_sync(sdm_log *l);

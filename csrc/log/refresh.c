@@ -8,6 +8,7 @@ enum { PATIENCE_MS = 20 };
 /* A list that was read without the lock is good until the change that it has waited for is over. */
 static bool has_current_list(sdm_log *l, uint64_t generation) {
   sdm_control *c = l->control;
+  if (l->listed_from != 0) return false;
   if (generation == l->generation) return true;
   return generation + 1 == l->unlocked_generation &&
          (atomic_load(&c->lock.word) != 0 || atomic_load(&c->swap_state) != SDM_SWAP_NONE);
@@ -96,7 +97,11 @@ int sdm_log_segment_refs(sdm_log *l, int64_t below, sdm_segment ***out, size_t *
 
 int sdm_log_segment_range(sdm_log *l, int64_t from, int64_t below, sdm_segment ***out,
                           size_t *count) {
-  int rc = sdm_log_sync(l);
+  int64_t listed_from = l->listed_from;
+  bool is_listed = listed_from != 0 && from >= listed_from &&
+                   atomic_load(&l->control->generation) == l->generation;
+  if (is_listed) sdm_log_warm(l);
+  int rc = is_listed ? 0 : sdm_log_sync(l);
   return rc < 0 ? rc : sdm_log_refs_between(l, from, below, out, count);
 }
 

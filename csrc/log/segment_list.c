@@ -102,7 +102,7 @@ static int read_list(sdm_log *l, int64_t active_base, bool amid_swap, list *out)
   return sdm_fail(SDM_CORRUPT, "%s: the active segment %020lld.log is missing; close the store in every process and open it again", l->dir, (long long)active_base);
 }
 
-static void install(sdm_log *l, list *fresh) {
+static void install(sdm_log *l, list *fresh, int64_t listed_from) {
   SDM_ASSERT(sdm_lock_is_held(&l->lock));
   SDM_ASSERT(fresh->count > 0);
   for (size_t i = 1; i < fresh->count; i++) SDM_ASSERT(fresh->items[i - 1]->base_offset < fresh->items[i]->base_offset);
@@ -114,6 +114,7 @@ static void install(sdm_log *l, list *fresh) {
   l->count = fresh->count;
   l->capacity = fresh->capacity;
   l->active = l->count ? sdm_segment_ref(l->segments[l->count - 1]) : NULL;
+  l->listed_from = listed_from;
   sdm_segment_unref(active);
   sdm_segments_unref(old.items, old.count);
 }
@@ -122,7 +123,7 @@ int sdm_log_reload(sdm_log *l, int64_t active_base) {
   list fresh = {0};
   sdm_mutex_lock(&l->lock);
   int rc = read_list(l, active_base, false, &fresh);
-  if (rc == 0) install(l, &fresh);
+  if (rc == 0) install(l, &fresh, 0);
   else sdm_segments_unref(fresh.items, fresh.count);
   sdm_mutex_unlock(&l->lock);
   return rc;
@@ -167,7 +168,7 @@ bool sdm_log_reload_unlocked(sdm_log *l) {
   if (done) l->generation = UINT64_MAX;
   done = done && may_reload(l) && read_steady_list(l, &fresh) && atomic_load(&l->control->generation) == generation;
   if (done) {
-    install(l, &fresh);
+    install(l, &fresh, 0);
     l->unlocked_generation = generation + 1;
   } else {
     sdm_segments_unref(fresh.items, fresh.count);
@@ -268,13 +269,32 @@ static bool catch_up(sdm_log *l) {
   return done;
 }
 
-int sdm_log_sync_locked(sdm_log *l) {
+static int sync_locked(sdm_log *l, bool must_reload) {
   SDM_ASSERT(sdm_lock_is_held(&l->control->lock));
   sdm_log_warm(l);
-  if (atomic_load_explicit(&l->control->generation, memory_order_acquire) == l->generation) return 0;
+  if (!must_reload && atomic_load_explicit(&l->control->generation, memory_order_acquire) == l->generation) return 0;
   int rc = 0;
-  if (!catch_up(l) && (rc = sdm_log_await_swap_locked(l)) == 0) rc = sdm_log_reload(l, sdm_control_end(l->control)->active_base);
+  if ((must_reload || !catch_up(l)) && (rc = sdm_log_await_swap_locked(l)) == 0) rc = sdm_log_reload(l, sdm_control_end(l->control)->active_base);
   if (rc == 0) l->generation = atomic_load(&l->control->generation);
+  return rc;
+}
+
+int sdm_log_sync_locked(sdm_log *l) { return sync_locked(l, l->listed_from != 0); }
+
+int sdm_log_sync_active_locked(sdm_log *l) { return sync_locked(l, false); }
+
+int sdm_log_list_active(sdm_log *l) {
+  list fresh = {0};
+  int rc = l->count == 0 ? sdm_log_lock_within(l, 0) : 0;
+  if (rc != 1) return rc;
+  int64_t base = sdm_control_end(l->control)->active_base;
+  sdm_log_warm(l);
+  sdm_mutex_lock(&l->lock);
+  rc = base > 0 && add_from_disk(l, base, &fresh) == 0;
+  if (rc) install(l, &fresh, base);
+  if (rc) l->generation = atomic_load(&l->control->generation);
+  sdm_mutex_unlock(&l->lock);
+  sdm_log_unlock(l);
   return rc;
 }
 
@@ -284,7 +304,7 @@ int sdm_log_sync_unless_swapping(sdm_log *l) {
     int rc = sdm_log_sync_locked(l);
     return rc < 0 ? rc : 1;
   }
-  bool done = atomic_load(&c->generation) == l->generation || catch_up(l);
+  bool done = l->listed_from == 0 && (atomic_load(&c->generation) == l->generation || catch_up(l));
   if (done) l->generation = atomic_load(&c->generation);
   return done;
 }

@@ -146,7 +146,7 @@ static void release_rolled(sdm_store *s) {
   for (size_t i = 0; i < count; i++) {
     sdm_log *l = logs[i];
     if (sdm_log_check(l) < 0 || sdm_log_lock_settled(l) < 0) continue;
-    sdm_log_sync_locked(l);
+    sdm_log_sync_active_locked(l);
     sdm_log_unlock(l);
   }
   sdm_logs_unref(logs, count);

@@ -26,7 +26,7 @@ static int collect(sdm_log *l, const sdm_log_config *cfg, sync_job *job) {
   int rc = sdm_log_lock(l);
   if (rc < 0) return rc;
   rc = sdm_log_seal_locked(l, cfg);
-  if (rc == 0) rc = sdm_log_sync_locked(l);
+  if (rc == 0) rc = sdm_log_sync_active_locked(l);
   if (rc == 0) rc = sdm_log_check_segment(l, sdm_control_end(l->control)->position);
   job->target = sdm_control_end(l->control)->sealed_end;
   job->directory = sdm_control_end(l->control)->active_base >= atomic_load(&l->control->durable_end);
@@ -177,7 +177,7 @@ int sdm_log_close_clean(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   sdm_control *c = l->control;
   int64_t end = sdm_control_end(c)->sealed_end;
   bool appended = c->state_sequence > 0 && c->clean_end != end;
-  rc = sdm_log_sync_locked(l);
+  rc = sdm_log_sync_active_locked(l);
   sdm_end copy;
   sdm_control_read(c, &copy);
   if (rc == 0) rc = sdm_log_trim_locked(l, &copy);        /* as Kafka leaves the file on a clean shutdown */

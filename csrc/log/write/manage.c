@@ -23,7 +23,7 @@ static int check_files(sdm_log *l) {
   int rc = sdm_log_check_writable(l);
   if (rc == 0) rc = sdm_log_lock(l);
   if (rc < 0) return rc;
-  rc = sdm_log_sync_locked(l);
+  rc = sdm_log_sync_active_locked(l);
   if (rc == 0) rc = sdm_log_check_files(l, sdm_control_end(l->control)->position);
   sdm_log_unlock(l);
   return sdm_log_explain(l, rc);

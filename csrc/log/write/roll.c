@@ -157,7 +157,8 @@ int sdm_log_roll_locked(sdm_log *l, const sdm_log_config *cfg, int64_t base, int
   sdm_end next;
   sdm_segment *fresh;
   int rc = sdm_log_seal_locked(l, cfg);
-  if (rc == 0) rc = sdm_log_sync_locked(l);
+  /* Only the complete list tells whether an empty segment is the first. */
+  if (rc == 0) rc = sdm_control_end(l->control)->position == 0 ? sdm_log_sync_locked(l) : sdm_log_sync_active_locked(l);
   if (rc < 0) return rc;
   sdm_control_prepare(l->control, &next);
   if ((rc = sdm_log_check_page(l)) < 0) return rc;

@@ -43,7 +43,7 @@ static void account(sdm_end *next, const sdm_batch *b, bool staged, int64_t tomb
 
 int sdm_log_write_next(sdm_log *l, const sdm_log_config *cfg, uint8_t *batch, const sdm_batch *b, int64_t tombstone, int64_t now, sdm_end *next) {
   sdm_file *f;
-  int rc = sdm_log_sync_locked(l);
+  int rc = sdm_log_sync_active_locked(l);
   if (rc == 0) rc = sdm_segment_file(l->active, SDM_FILE_LOG, &f);
   if (rc < 0) return rc;
   bool staged = sdm_stage_size(sdm_control_end(l->control)) > 0;
