@@ -18,4 +18,14 @@ describe('the partition "all"', function()
       support.raised(topic.records, topic, { partition = "all", follow = true })
     )
   end)
+
+  it("is what flush syncs without an argument", function()
+    local topic = support.topic { partitions = 3 }
+    for _, p in ipairs { 0, 1, 2, 2 } do assert(topic:append("k", "v", { partition = p })) end
+    local function durable(p) return topic:stats().partitions[p].durable_offset end
+    assert.equal(1, topic:flush(1))
+    assert.same({ 0, 1, 0 }, { durable(0), durable(1), durable(2) })
+    assert.equal(1, topic:flush())
+    assert.same({ 1, 1, 2 }, { durable(0), durable(1), durable(2) })
+  end)
 end)

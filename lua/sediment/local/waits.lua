@@ -139,8 +139,22 @@ function waits.flush_journal(store)
   return closing.outlast(life, flush_journal_on_thread, core.journal_flush, store)
 end
 
+local function flush_topic(topic, p)
+  local durable, message, code = waits.flush(topic, p)
+  if not durable or p ~= nil or core.life(topic).closed then return durable, message, code end
+  local count
+  count, message, code = topic:partitions()
+  for other = 1, (count or 0) - 1 do
+    if core.life(topic).closed then return closed() end
+    count, message, code = waits.flush(topic, other)
+    if not count then break end
+  end
+  if not count then return nil, message, code end
+  return durable
+end
+
 --- topic:flush: it first completes what append_async has begun.
-waits.flush_all = pending.flushing(core.life, waits.flush)
+waits.flush_all = pending.flushing(core.life, flush_topic)
 
 local function with_losses(lost, start, ...)
   if start then return start, lost end
