@@ -1,5 +1,6 @@
-/* Inline encoding and decoding of the usual record: no headers, and lengths of one or two bytes.
-** Both functions decline any other record, which record.c then handles or rejects. */
+/* Inline encoding and decoding of the usual record, whose lengths take one or two bytes. One that
+** is encoded may have one header, such as a deadline, and one that is decoded has none. Both
+** functions decline any other record, which record.c then handles or rejects. */
 #ifndef SDM_FORMAT_SHORT_RECORD_H
 #define SDM_FORMAT_SHORT_RECORD_H
 
@@ -51,14 +52,17 @@ SDM_INLINE uint8_t *sdm_short_record_encode(uint8_t *p, const sdm_record *r, uin
   if (SDM_UNLIKELY(r->value_size == -1)) value_size = 0, value_length = 1;
   uint64_t body = LEAST_BODY + key_size + value_size + (time > 127) + (offset > 127) +
                   (key_length > 127) + (value_length > 127);
-  if (SDM_UNLIKELY((time | offset | body * 2) >= TWO_BYTES || r->header_count != 0)) return NULL;
+  bool has_header = r->header_count != 0;
+  if (SDM_UNLIKELY(has_header))
+    body += r->header_count == 1 ? (uint32_t)r->headers_size : TWO_BYTES;
+  if (SDM_UNLIKELY((time | offset | body * 2) >= TWO_BYTES)) return NULL;
   p = sdm_put_short(p, body * 2);
   *p++ = 0;
   p = sdm_put_short(sdm_put_short(p, time), offset);
   p = sdm_put_bytes(sdm_put_short(p, key_length), key, key_size);
   p = sdm_put_bytes(sdm_put_short(p, value_length), value, value_size);
-  *p = 0;
-  return p + 1;
+  *p++ = has_header ? 2 : 0;
+  return SDM_UNLIKELY(has_header) ? sdm_put_bytes(p, r->headers, (uint32_t)r->headers_size) : p;
 }
 
 /* Reads a length or offset delta of at most two bytes. Returns -1 for "none", and less for a

@@ -1,4 +1,5 @@
 /* What lua/sediment/base/compiled.lua needs to call the module through LuaJIT's FFI. */
+#include "lua/table/dict.h"
 #include "lua/table/range.h"
 #include "lua/transaction/transaction.h"
 #include "os/signals.h"
@@ -10,6 +11,9 @@ static const struct {
   any_function *address;
 } FUNCTIONS[] = {
     {"append", (any_function *)sdml_ffi_append},
+    {"dict_get", (any_function *)sdml_ffi_dict_get},
+    {"dict_incr", (any_function *)sdml_ffi_dict_incr},
+    {"dict_set", (any_function *)sdml_ffi_dict_set},
     {"map_get", (any_function *)sdml_ffi_map_get},
     {"map_incr", (any_function *)sdml_ffi_map_incr},
     {"map_is_current", (any_function *)sdml_ffi_map_is_current},

@@ -76,6 +76,7 @@ void sdm_table_free(sdm_table *t) {
   sdm_free(t->topic);
   sdm_free(t->path);
   sdm_free(t->next_path);
+  sdm_free(t->ends.offsets);
   sdm_free(t);
 }
 

@@ -20,6 +20,14 @@ typedef enum sdm_table_status {
   SDM_TABLE_LOCKED /* pause first: the lock is taken, or records are being fetched */
 } sdm_table_status;
 
+/* A state of the file that showed all of the topic (store/table/ends.h). */
+typedef struct sdm_table_ends {
+  int32_t count, capacity; /* of `offsets`; the count is 0 if nothing is known */
+  int64_t *offsets;
+  uint64_t seed, sum;
+  sdm_table_state state;
+} sdm_table_ends;
+
 typedef struct sdm_table { /* for one thread at a time */
   sdm_store *store;
   char *topic, *path, *next_path;
@@ -44,6 +52,7 @@ typedef struct sdm_table { /* for one thread at a time */
   sdm_reader *reader;       /* kept between the steps of an update */
   const sdm_log *reader_log;
   int64_t reader_end;
+  sdm_table_ends ends;
 } sdm_table;
 
 /* Touches no file. */

@@ -54,6 +54,63 @@ describe("a shared table on the system clock", function()
     assert.equal(topic:latest(), state:stats().changes)
   end)
 
+  it("gives a put the deadline of its ttl, in each form", function()
+    local TTLS = { [60000] = 60000, [60000.5] = 60001, ["1m"] = 60000, ["2h"] = 7200000 }
+    for _ = 1, 100 do -- LuaJIT compiles the loop.
+      for ttl, ms in pairs(TTLS) do
+        local offset = assert(state:put("k", "v", { ttl = ttl }))
+        local _, _, _, timestamp, headers = topic:records { from = offset }()
+        assert.same({ { "sediment.expires", ("%.0f"):format(timestamp + ms) } }, headers)
+        assert.is_true(state:ttl "k" <= ms and state:ttl "k" > ms - 30000)
+      end
+    end
+    assert.is_true(topic:config()["key.expiry"])
+    for _, forever in ipairs { false, math.huge } do
+      assert(state:put("k", "v", { ttl = forever }))
+      assert.equal(math.huge, state:ttl "k")
+    end
+    for _, wrong in ipairs { 0, -1, "soon", 2 ^ 60, true } do
+      assert.matches("ttl: ", support.raised(state.put, state, "k", "v", { ttl = wrong }))
+    end
+  end)
+
+  it("counts as a table in memory does when keys lie in several partitions", function()
+    assert(store:close()) -- Ties between partitions need the same clock for both tables.
+    path, store, topic = support.begin { cleanup_policy = "compact" }
+    state = assert(store:table("t", { shared = true }))
+    local twin = assert(store:topic("twin", { cleanup_policy = "compact" }))
+    local oracle, random, count = assert(store:table "twin"), Random.new(52), 1
+    local other = assert(store:table("t", { shared = true }))
+    for i = 1, 2400 do
+      local key, choice, p = "k" .. random:int(1, 40), random:int(1, 20), random:int(0, count - 1)
+      if i % 800 == 1 then count = count * 3 end
+      support.now = support.now + random:int(0, 1)
+      local placed = { partition = p, timestamp = support.now - random:int(0, 50) }
+      local function call(each, its_topic)
+        if i % 800 == 1 then return its_topic:alter { partitions = count } and true end
+        if choice == 1 then return its_topic:append(key, "100", placed) and true end
+        if choice == 2 then return its_topic:append(key, nil, placed) and true end
+        if choice == 3 then return each:update() and each:delete(key) and true end
+        if choice == 4 then
+          return store:transaction(function(tx) return tx:incr(each, key, 7, { init = 0 }) end)
+        end
+        return each:incr(key, 1, { init = 0 })
+      end
+      assert.same({ call(oracle, twin) }, { call(i % 7 == 0 and other or state, topic) }, i)
+    end
+    assert(state:update() and oracle:update())
+    assert.equal(of.contents(oracle), of.contents(state))
+    assert.equal(of.contents(assert(store:table "t")), of.contents(state))
+  end)
+
+  it("restarts a counter whose record has left the log", function()
+    assert(topic:alter { partitions = 5, cleanup_policy = "compact,delete" })
+    for i = 1, 3 do assert.equal(i, state:incr("k", 1, { init = 0 })) end
+    local p = state:record("k").partition
+    assert(topic:delete_records(topic:latest(p), p))
+    assert.equal(1, state:incr("k", 1, { init = 0 }))
+  end)
+
   it("tries the short path of incr once, also with an injected clock", function()
     local core, has_ffi = require "sediment.core", require("sediment.base.compiled").ffi
     local table_incr, calls = core.table_incr, 0

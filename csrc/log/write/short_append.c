@@ -74,7 +74,7 @@ SDM_INLINE int64_t add_locked(sdm_appender *a, sdm_control *c, const sdm_record 
   sdm_end *e = a->end;
   int64_t used = LOAD(e->staged_bytes), count = LOAD(e->staged_count),
           offset = e->sealed_end + count;
-  if (SDM_UNLIKELY(used + r->key_size + r->value_size > a->room)) {
+  if (SDM_UNLIKELY(used + r->key_size + r->value_size + r->headers_size > a->room)) {
     a->end = NULL;
     return SDM_DECLINED;
   }

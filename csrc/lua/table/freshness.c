@@ -3,8 +3,7 @@
 #include "store/in_place.h"
 
 int sdml_ffi_map_is_current(sdml_map *m) {
-  return m->table && m->topic->topic &&
-         sdm_table_shows_all(m->table, m->topic->topic, &m->current_sum);
+  return m->table && m->topic->topic && sdm_table_shows_all(m->table, m->topic->topic);
 }
 
 /* core.map_is_current(map) -> whether it is known to show every record of its local topic */

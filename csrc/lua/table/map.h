@@ -3,7 +3,7 @@
 #define SDM_LUA_TABLE_MAP_H
 
 #include "lua/local.h"
-#include "store/table/update.h"
+#include "store/table/modify.h"
 #include "table/fallback.h"
 
 extern const char SDML_MAP[];
@@ -15,7 +15,6 @@ typedef struct sdml_map {
   sdm_table_file *pinned;  /* while a value is being pushed */
   uint64_t build, changes; /* the file's, when this handle last counted */
   uint64_t total_changes;
-  uint64_t current_sum; /* of the bounds of the logs, when it last showed all of them */
   sdm_table_copy *copy; /* while the durable copy is being written */
   bool keeps_previous;
 } sdml_map;
@@ -45,11 +44,19 @@ typedef struct sdml_written {
   int partition, partitions, status;
 } sdml_written;
 
+sdml_written sdml_written_by(const sdml_map *m, const sdm_table_edit *edit);
+
+/* The FFI must not call back into Lua, as an injected clock would. */
+static inline bool sdml_map_takes_ffi_calls(const sdml_map *m) {
+  const sdml_topic *t = m->topic;
+  return m->table && t->topic && !t->store->closed && !t->store->has_clock;
+}
+
 int sdml_ffi_map_put(sdml_map *m, const char *key, int key_size, const char *value, int value_size,
-                     sdml_written *out);
+                     double ttl_ms, sdml_written *out);
 int sdml_ffi_map_incr(sdml_map *m, const char *key, int key_size, double step, double init,
                       double ttl_ms, sdml_written *out);
-void sdml_open_direct(lua_State *L); /* adds its function to the module */
+void sdml_open_direct(lua_State *L); /* adds its functions to the module */
 
 /* freshness.c */
 int sdml_ffi_map_is_current(sdml_map *m);

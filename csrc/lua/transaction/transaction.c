@@ -79,6 +79,24 @@ static int buffer_read_from(lua_State *L) {
   return push_result(L, sdm_transaction_read_from(check_buffer(L, 1)->tx, topic, since, count));
 }
 
+/* It declines a table that is behind the log end, as it is at an imported open transaction. */
+static int start(const buffer *b, sdml_map *m) {
+  sdm_topic *topic = m->topic->topic;
+  int64_t now = sdml_last_now(b->store);
+  const sdm_table_ends *ends = sdm_table_update_now(m->table, topic, now);
+  int rc = ends ? sdm_transaction_read_from(b->tx, topic, ends->offsets, ends->count) : 1;
+  return rc == 0 ? ends->count : SDML_TRANSACTION_DECLINED;
+}
+
+/* buffer:start(map) -> the number of partitions, if it has updated the table and noted its ends */
+static int buffer_start(lua_State *L) {
+  sdml_map *m = sdml_map_check(L, 2);
+  int partitions = start(check_buffer(L, 1), m);
+  if (partitions == SDML_TRANSACTION_DECLINED) return 0;
+  sdml_pushint(L, partitions);
+  return 1;
+}
+
 /* buffer:read(topic, key, except, with headers)
 **   -> false | true, own value, deadline, headers | nil, message, code */
 static int buffer_read(lua_State *L) {
@@ -288,29 +306,9 @@ int sdml_ffi_transaction_add(const buffer *b, const sdml_topic *t, const char *k
   return rc == 0 ? 0 : SDML_TRANSACTION_DECLINED;
 }
 
-/* It declines a table that is behind the log end, as it is at an imported open transaction. */
 int sdml_ffi_transaction_start(const buffer *b, sdml_map *m) {
-  int64_t since[64];
-  if (!m->table || sdml_ffi_transaction_owns(b, m->topic) != 0) return SDML_TRANSACTION_DECLINED;
-  sdm_topic *topic = m->topic->topic;
-  int64_t now = sdml_last_now(b->store);
-  int rc = sdm_table_update_step(m->table, topic, &(sdm_table_progress){0}, 0, now);
-  int32_t count = sdm_topic_partitions(topic);
-  sdm_table_file *f = rc == 0 ? sdm_table_view(m->table) : NULL;
-  if (!f || count < 1 || (size_t)count > sizeof since / sizeof *since ||
-      (uint32_t)count != m->table->identity.partitions)
-    return SDML_TRANSACTION_DECLINED;
-  for (int32_t i = 0; i < count; i++) {
-    sdm_table_partition p;
-    sdm_log *log;
-    int64_t end;
-    if (sdm_topic_log(topic, i, now, &log) != 0 || sdm_log_latest(log, &end) < 0 ||
-        sdm_table_published_partition(f, (uint32_t)i, &p) != 0 || p.start < 0 || p.position < end)
-      return SDML_TRANSACTION_DECLINED;
-    since[i] = p.position;
-  }
-  rc = sdm_transaction_read_from(b->tx, topic, since, count);
-  return rc == 0 ? count : SDML_TRANSACTION_DECLINED;
+  bool is_usable = m->table && sdml_ffi_transaction_owns(b, m->topic) == 0;
+  return is_usable ? start(b, m) : SDML_TRANSACTION_DECLINED;
 }
 
 int sdml_ffi_transaction_commit(const buffer *b) {
@@ -347,6 +345,7 @@ void sdml_add_transactions(lua_State *L) {
                                      {"clear", buffer_clear},
                                      {"owns", buffer_owns},
                                      {"read_from", buffer_read_from},
+                                     {"start", buffer_start},
                                      {"read", buffer_read},
                                      {"read_range", buffer_read_range},
                                      {"allow_expiry", buffer_allow_expiry},

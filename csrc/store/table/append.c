@@ -16,9 +16,10 @@ static int is_unchanged_elsewhere(sdm_topic *topic, sdm_table_write *w, int64_t 
   int rc = sdm_topic_partitions(topic);
   if (rc != w->partitions) return rc < 0 ? rc : 0;
   for (int32_t p = 0; p < w->partitions; p++) {
-    sdm_log *log;
+    sdm_log *log = topic->logs[p];
     if (p == w->partition) continue;
-    if ((rc = sdm_topic_log(topic, p, now, &log)) != 0) return rc;
+    bool is_open = log && !atomic_load(&log->control->deleted);
+    if (!is_open && (rc = sdm_topic_log(topic, p, now, &log)) != 0) return rc;
     if (sdm_log_visible_end(log) == w->since[p]) continue;
     if ((rc = skip_other_keys(log, &w->record, &w->since[p])) != 1) return rc;
   }

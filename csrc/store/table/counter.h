@@ -1,20 +1,37 @@
-/* The usual incr: small integers in a shared table of one partition. It declines everything else,
-** which lua/sediment/table/atomic.lua then handles or rejects. */
+/* The usual incr, of small integers. It declines everything else, which
+** lua/sediment/table/atomic.lua then handles or rejects. */
 #ifndef SDM_STORE_TABLE_COUNTER_H
 #define SDM_STORE_TABLE_COUNTER_H
 
-#include "store/table/update.h"
+#include "store/table/modify.h"
 
 typedef struct sdm_table_increment {
-  const void *key;
-  size_t key_size;
-  double step, init; /* init is NaN if the key must exist */
-  double ttl_ms;     /* of a new key, or 0 */
-  int64_t sum, offset;
-  int status; /* of the table's step after the append */
+  sdm_table_edit edit; /* has the key */
+  double step, init;   /* init is NaN if the key must exist */
+  double ttl_ms;       /* of a new key, or 0 */
+  int64_t sum;
+  uint8_t text[SDM_DECIMAL_MAX];
 } sdm_table_increment;
 
-/* Returns 1 if it appended the sum, 0 if it declines, or an error. */
+/* Returns as sdm_table_modify. */
 int sdm_table_incr(sdm_table *t, sdm_topic *topic, sdm_table_increment *c, int64_t now);
+
+/* The sum of two such numbers is exact in every Lua. */
+static inline bool sdm_is_small_integer(double n) {
+  return n > -1e15 && n < 1e15 && n == (double)(int64_t)n;
+}
+
+/* Reads such a number, and returns the byte after it, or NULL if there is none. */
+static inline const uint8_t *sdm_take_small_integer(const uint8_t *p, const uint8_t *end,
+                                                    int64_t *out) {
+  enum { DIGITS_MAX = 15 };
+  bool is_negative = p < end && *p == '-';
+  const uint8_t *first = p += is_negative;
+  uint64_t n = 0;
+  for (; p < end && *p >= '0' && *p <= '9'; p++) n = n * 10 + (uint64_t)(*p - '0');
+  if (p == first || p - first > DIGITS_MAX) return NULL;
+  *out = is_negative ? -(int64_t)n : (int64_t)n;
+  return p;
+}
 
 #endif

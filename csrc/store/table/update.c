@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "log/journal/parts.h"
 #include "log/read/reader.h"
 #include "store/in_place.h"
 #include "store/table/cut.h"
+#include "store/table/ends.h"
 #include "store/topic.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
@@ -42,60 +42,15 @@ int sdm_table_open(sdm_topic *topic, sdm_table **out) {
   return rc < 0 ? rc : sdm_table_new(topic->store, topic->entry.name, topic->entry.id.bytes, out);
 }
 
-static bool lags_by(sdm_log *log, const sdm_table_partition *p, int64_t records) {
-  return p->position + records == sdm_log_visible_end(log) && p->start == sdm_log_start(log) &&
-         p->purge_floor == atomic_load(&log->control->purge_floor) && p->checked >= p->position &&
-         p->verified == log->incarnation && sdm_log_check_page(log) == 0;
-}
-
-/* Whether t->view shows all of the first `count` partitions. `last` receives the last of them. */
-static bool shows_all(sdm_table *t, sdm_topic *topic, uint32_t count, int64_t now,
-                      sdm_table_partition *last, sdm_table_state *state) {
-  sdm_table_file *f = sdm_table_view(t);
-  if (!f || f != t->file || f->corrupt || sdm_table_file_is_retired(f)) return false;
-  for (uint32_t i = 0; i < count; i++) {
-    sdm_log *log;
-    if (sdm_topic_log(topic, (int32_t)i, now, &log) != 0) return false;
-    if (sdm_table_read_partition(f, i, last) != 0 || !lags_by(log, last, 0)) return false;
-  }
-  return sdm_table_read_state(f, state) == 0 && !state->expiring && !state->span.is_open;
-}
-
 static bool is_current(sdm_table *t, const update *u) {
-  sdm_table_partition last;
-  sdm_table_state state;
-  return shows_all(t, u->topic, t->identity.partitions, u->now, &last, &state) && !t->full &&
-         !sdm_table_must_convert(t, &state) && !sdm_table_needs_rewrite(&t->view->header, &state);
+  const sdm_table_ends *e = sdm_table_current_ends(t, u->topic, u->now);
+  return e && !t->full && !sdm_table_must_convert(t, &e->state) &&
+         !sdm_table_needs_rewrite(&t->view->header, &e->state);
 }
 
-static __attribute__((noinline)) bool shows_open_logs(sdm_table *t, sdm_topic *topic) {
-  sdm_table_partition last;
-  sdm_table_state state;
-  uint32_t count = (uint32_t)topic->entry.partitions;
-  int64_t now = atomic_load(&topic->store->last_now);
-  return count == t->identity.partitions && shows_all(t, topic, count, now, &last, &state);
-}
-
-/* No bound ever falls, so an equal sum means that nothing has happened. */
-bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic, uint64_t *known) {
-  if (sdm_topic_check(topic) != 0) return false;
-  uint64_t sum = 0;
-  for (int32_t p = 0; p < topic->entry.partitions; p++) {
-    sdm_log *log = topic->logs[p];
-    if (!log || !log->writable) return false;
-    sum += (uint64_t)sdm_log_visible_end(log) + (uint64_t)atomic_load(&log->control->log_start) +
-           (uint64_t)(atomic_load(&log->control->purge_floor) + 2);
-  }
-  if (sum != *known && shows_open_logs(t, topic)) *known = sum;
-  return sum == *known && sdm_topic_check_in_place(topic) == 0;
-}
-
-bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end) {
-  sdm_table_partition p;
-  sdm_table_state state;
-  if (sdm_topic_partitions(topic) != 1 || !shows_all(t, topic, 1, now, &p, &state)) return false;
-  *end = p.position;
-  return true;
+bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic) {
+  return sdm_topic_check(topic) == 0 && sdm_table_known_ends(t, topic) &&
+         sdm_topic_check_in_place(topic) == 0;
 }
 
 /* While the store was closed, the log may have lost its tail or been restored from a copy. */
@@ -249,7 +204,7 @@ static int update_partition(sdm_table *t, update *u) {
   for (size_t i = 0; rc == 0 && i < count && p.position < u->goal; i++) {
     rc = apply_own(t, u->partition, &p, &own[i]);
   }
-  if (rc != 0 || lags_by(log, &p, 0)) return rc;
+  if (rc != 0 || sdm_table_lags_by(log, &p, 0)) return rc;
   if (u->budget <= 0) return SDM_TABLE_MORE;
   bool is_complete = false;
   while ((rc = check_bounds(t, u, log, &p, &is_complete)) == 0 && !is_complete) {
@@ -313,7 +268,7 @@ static bool lacks_only_own(sdm_table *t, const update *u) {
     if (sdm_topic_log(u->topic, (int32_t)i, u->now, &log) != 0) return false;
     if (sdm_table_read_partition(t->file, i, &p) != 0) return false;
     size_t count = own_records(t, u, i, &p, &(const sdm_record *){NULL});
-    if (!lags_by(log, &p, (int64_t)count)) return false;
+    if (!sdm_table_lags_by(log, &p, (int64_t)count)) return false;
     found += count;
   }
   return found == u->own_count;
@@ -344,6 +299,11 @@ static int update_locked(sdm_table *t, void *context) {
   /* A rewrite must advance faster than the heap grows. */
   u->budget = (int64_t)sdm_table_step_size(t->file) / (s->next_seed ? 12 : 1);
   bool is_done = s->published_cut >= progress->cut;
+  if (!is_done && sdm_table_ends_precede(t, u->topic, u->own, u->own_partitions, u->own_count)) {
+    int rc = publish_own(t, u);
+    if (rc == SDM_TABLE_DONE) sdm_table_ends_advance(t, u->own_partitions, u->own_count);
+    return rc;
+  }
   if (!s->span.is_open && (is_done || lacks_only_own(t, u))) return publish_own(t, u);
   if (is_done && s->ready) return sdm_table_attach(t);
   int rc = finish_span(t, u);
@@ -376,6 +336,14 @@ static int step(sdm_table *t, update *u, int wait_ms) {
 int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, int wait_ms,
                           int64_t now) {
   return step(t, &(update){.topic = topic, .progress = progress, .now = now}, wait_ms);
+}
+
+const sdm_table_ends *sdm_table_update_now(sdm_table *t, sdm_topic *topic, int64_t now) {
+  if (sdm_store_check_writable(t->store) != 0 || sdm_topic_check(topic) != 0) return NULL;
+  const sdm_table_ends *ends = sdm_table_known_ends(t, topic);
+  if (ends) return ends;
+  int rc = sdm_table_update_step(t, topic, &(sdm_table_progress){0}, 0, now);
+  return rc == SDM_TABLE_DONE ? sdm_table_known_ends(t, topic) : NULL;
 }
 
 int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now,

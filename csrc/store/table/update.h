@@ -20,6 +20,10 @@ int sdm_table_open(sdm_topic *topic, sdm_table **out);
 int sdm_table_update_step(sdm_table *t, sdm_topic *topic, sdm_table_progress *progress, int wait_ms,
                           int64_t now);
 
+/* Does a step that does not wait, unless nothing is new. Returns the ends of the logs if the table
+** then shows all of them, or NULL. */
+const sdm_table_ends *sdm_table_update_now(sdm_table *t, sdm_topic *topic, int64_t now);
+
 /* Appends, and returns as sdm_table_append. After an append, `status` receives the result of a step
 ** that applies the record without reading it back, if it is next. */
 int sdm_table_put(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now, int *status);
@@ -28,12 +32,8 @@ int sdm_table_put(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t no
 int sdm_table_put_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_write *w, int64_t now,
                           int *status);
 
-/* Whether t->view is known to show all of the topic. It takes no lock and opens no partition.
-** `known` starts at 0, and makes the next call cheap. */
-bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic, uint64_t *known);
-
-/* Whether the topic has one partition, and t->view shows all of it. Needs no lock. */
-bool sdm_table_is_at_end(sdm_table *t, sdm_topic *topic, int64_t now, int64_t *end);
+/* Whether t->view is known to show all of the topic. It takes no lock and opens no partition. */
+bool sdm_table_shows_all(sdm_table *t, sdm_topic *topic);
 
 /* The step of sdm_table_put, for a commit's records of this topic. They have their offsets, and
 ** are grouped by partition in offset order. */

@@ -7,6 +7,7 @@
 local address = require "sediment.base.address"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local direct = require "resty.sediment.dict.direct"
 local operations = require "resty.sediment.dict.operations"
 local room = require "resty.sediment.dict.room"
 local storage = require "resty.sediment.dict.storage"
@@ -63,7 +64,9 @@ function Dict:get(key)
   check_zone(self)
   local name, problem = to_key(key)
   if not name then return nil, problem end
-  local value, extra, is_stale = call(self, operations.get, name)
+  local is_done, value, extra = direct.get(self, name)
+  local is_stale
+  if not is_done then value, extra, is_stale = call(self, operations.get, name) end
   if is_stale then return nil end
   if extra then return value, extra end
   return value
@@ -106,8 +109,14 @@ local function new_setter(operation)
     elseif value == nil and operation ~= operations.set then
       return false, "attempt to add or replace nil values", false
     end
-    local done, message = call(self, value == nil and operations.delete or operation, name, value,
-      exptime and to_ms(exptime) or self.default_ms, to_int(flags))
+    local ms = exptime and to_ms(exptime) or self.default_ms
+    flags = to_int(flags)
+    if value ~= nil and operation == operations.set then
+      local is_done, message = direct.set(self, name, value, ms, flags)
+      if is_done then return not message, message, false end
+    end
+    local done, message =
+      call(self, value == nil and operations.delete or operation, name, value, ms, flags)
     return done or false, message, false
   end
 end
@@ -145,7 +154,8 @@ function Dict:incr(key, value, init, init_ttl)
     if not init then error('must provide "init" when providing "init_ttl"', 2) end
     ms = to_ms(init_ttl)
   end
-  local sum, message = call(self, operations.incr, name, step, init, ms)
+  local is_done, message, sum = direct.incr(self, name, step, init, ms)
+  if not is_done then sum, message = call(self, operations.incr, name, step, init, ms) end
   if sum and init then return sum, nil, false end
   return outcome(sum, message)
 end

@@ -14,7 +14,7 @@ local calls = {
   commit = function(buffer, store) return buffer:commit(core.now(store)) end,
   owns = function(buffer, topic) return buffer:owns(topic) end,
   read = function(buffer, topic, key, except) return buffer:read(topic, key, except) end,
-  start = function() end,
+  start = function(buffer, map) return buffer:start(map) end,
 }
 if not compiled.ffi then return calls end
 

@@ -92,13 +92,26 @@ end
 
 -- ---- writing ----
 
+-- A call of the C module ends a trace of LuaJIT, so the usual forms avoid it.
+local DURATIONS_MAX, USUAL_MS_MAX = 64, 2 ^ 48
+local durations, duration_count = {}, 0
+local floor = math.floor
+
 ---@param method string
 ---@param argument? integer
 ---@param ttl any
 ---@return integer? ms
 function access.ttl_ms(method, argument, ttl)
+  if type(ttl) == "number" and ttl >= 1 and ttl < USUAL_MS_MAX and ttl % 1 == 0 then
+    return floor(ttl)
+  elseif ttl == nil or durations[ttl] then
+    return durations[ttl]
+  end
   local ms, problem = core.ttl_ms(ttl)
   if problem then usage.reject(method, argument, "ttl: " .. problem) end
+  if type(ttl) ~= "string" then return ms end
+  if duration_count == DURATIONS_MAX then durations, duration_count = {}, 0 end
+  durations[ttl], duration_count = ms, duration_count + 1
   return ms
 end
 
@@ -129,6 +142,19 @@ local function encode(signature, state, method, value)
   return text
 end
 
+-- The usual options are recognized without a loop, which would split LuaJIT's trace.
+local function is_only_ttl(options)
+  return type(options) == "table" and next(options) == "ttl" and next(options, "ttl") == nil
+    and getmetatable(options) == nil
+end
+
+local function with_ttl(state, text, options)
+  local ms = access.ttl_ms("put", nil, options.ttl)
+  if (ms or HUGE) > state.longest_ttl then state.longest_ttl, state.unchecked = ms or HUGE, -1 end
+  if state.unchecked < 0 then retention.check_write(state, options) end
+  return true, text, options, nil, ms
+end
+
 local function separate(signature, state, method, text, options)
   local argument = signature.shift > 0 and (method == "delete" and 3 or 4) or nil
   usage.check_options(method, argument, options, signature.options[method])
@@ -155,14 +181,15 @@ local function separate(signature, state, method, text, options)
 end
 
 --- Checks and encodes a put, add or delete. Returns true, the bytes, the options of the append, and
---- a change if the write depends on the key's present entry; or nil, message, code.
+--- a change if the write depends on the key's present entry; or nil, message, code. For a string
+--- whose only option is a ttl, its milliseconds follow.
 ---@param signature sediment.table.signature
 ---@param state table
 ---@param method "put"|"add"|"delete"
 ---@param key string
 ---@param value any
 ---@param options any
----@return true?, any, any, sediment.table.change?
+---@return true?, any, any, sediment.table.change?, integer?
 function access.prepare(signature, state, method, key, value, options)
   local message, code = state.before_write(state, key)
   if message and (value ~= nil or method == "delete") then return nil, message, code end
@@ -171,6 +198,9 @@ function access.prepare(signature, state, method, key, value, options)
   end
   state.unchecked = state.unchecked - 1
   if options ~= nil or method == "add" then
+    if method == "put" and type(value) == "string" and is_only_ttl(options) then
+      return with_ttl(state, value, options)
+    end
     return separate(signature, state, method, value, options == nil and {} or options)
   end
   if value and (state.unchecked < 0 or state.longest_ttl < HUGE) then

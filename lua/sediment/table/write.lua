@@ -151,6 +151,17 @@ function write.modify(_, self, key, change)
   return changes.starved(change, key)
 end
 
+--- Updates the table after a conditional append of a short path, whose results follow `value`.
+--- Returns a true value, false if that path has declined, or nil, message, code.
+---@param self table
+---@param key string
+---@param value any is not written again, since the append has checked the other partitions
+---@return any, any, string?
+function write.finish_direct(self, key, value, offset, p, partitions, status)
+  if offset and self.apply_own(self, key, value, offset, p, partitions, status) then return true end
+  return finish(self, "incr", key, value, nil, FROM_START, offset, p, partitions, status)
+end
+
 --- The short path of incr. Returns as that, or false to leave the call to atomic.lua.
 ---@param self table
 ---@param key string
@@ -160,11 +171,7 @@ end
 ---@return number|false|nil, string?, string?
 function write.incr(self, key, step, init, ms)
   local offset, p, partitions, status, sum = self.direct.incr(self, key, step, init, ms)
-  local is_shown = offset and partitions == 1
-    and self.apply_own(self, key, sum, offset, p, partitions, status)
-  if is_shown then return sum end
-  local done, message, code =
-    finish(self, "incr", key, sum, nil, FROM_START, offset, p, partitions, status)
+  local done, message, code = write.finish_direct(self, key, sum, offset, p, partitions, status)
   if done then return sum end
   return done, message, code
 end
@@ -229,8 +236,8 @@ end
 ---@return integer|string|nil partition or the message
 ---@return string? code
 function write.record(self, method, key, value, options)
-  local is_valid, change
-  is_valid, value, options, change = prepare(TABLE, self, method, key, value, options)
+  local is_valid, change, ttl_ms
+  is_valid, value, options, change, ttl_ms = prepare(TABLE, self, method, key, value, options)
   if not is_valid then return nil, value, options end
   if self.log.waits_on_network then self.scheduler:mode(method, "wait", 2) end
   local timestamp = options and value and options.timestamp
@@ -241,13 +248,13 @@ function write.record(self, method, key, value, options)
   if change then return write.modify(nil, self, key, change) end
   if expired_at then return replace_expired(self, method, key, value, options, expired_at) end
   local is_plain = options == nil and type(value) == "string" -- No usage error is possible.
-  if is_plain and self.direct then
-    local offset, p, partitions, status = self.direct.put(self, key, value)
+  if (is_plain or ttl_ms) and self.direct then
+    local offset, p, partitions, status = self.direct.put(self, key, value, ttl_ms)
     local is_shown = status and partitions == 1 and offset >= self.returned.old_end
       and self.apply_own(self, key, value, offset, p, partitions, status)
     if is_shown then return offset, p end
     if offset ~= false then
-      return supersede(self, key, value, nil, nil, nil,
+      return supersede(self, key, value, options, nil, nil,
         catch_up(self, key, value, offset, p, partitions, status))
     end
   end

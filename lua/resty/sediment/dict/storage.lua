@@ -24,7 +24,14 @@ local TABLE_OPTIONS = { shared = true }
 ---@field dict resty.sediment.dict.settings
 ---@field state any the shared table
 ---@field seen? integer core.bounds_sum before the last update
+---@field shared? any the buffer of direct.lua
 ---@field search? resty.sediment.dict.search
+
+--- The message of a failure, as ngx_lua words it.
+---@param message any
+---@param code any
+---@return any
+function storage.message(message, code) return code == "too_large" and "no memory" or message end
 
 --- Raises the failure of a table's call, for `storage.call` to return.
 ---@generic T
@@ -34,7 +41,7 @@ local TABLE_OPTIONS = { shared = true }
 ---@return T
 function storage.must(result, message, code)
   if result then return result end
-  error { message = code == "too_large" and "no memory" or message, code = code }
+  error { message = storage.message(message, code), code = code }
 end
 
 local function open_table(store, name)
@@ -88,6 +95,15 @@ local function run(dict, depth, f, key, a, b, c, d)
   return f(handle, key, a, b, c, d)
 end
 
+local function protect(dict, body, f, key, a, b, c, d)
+  local depth = dict.depth + 1
+  dict.depth = depth
+  local ok, first, second, third = pcall(body, dict, depth, f, key, a, b, c, d)
+  dict.depth = depth - 1
+  if ok then return first, second, third end
+  return nil, type(first) == "table" and first.message or check.bare(tostring(first)), nil
+end
+
 --- Returns three results of `f(handle, ...)`, or nil and a message. A call that interrupts another
 --- one, as a finalizer does, gets a handle of its own.
 ---@param dict resty.sediment.dict.settings
@@ -97,12 +113,15 @@ function storage.call(dict, f, key, a, b, c, d)
   if not dict.handles[1] and type(dict.store) == "table" then
     dict.store.scheduler:check_forked "dict"
   end
-  local depth = dict.depth + 1
-  dict.depth = depth
-  local ok, first, second, third = pcall(run, dict, depth, f, key, a, b, c, d)
-  dict.depth = depth - 1
-  if ok then return first, second, third end
-  return nil, type(first) == "table" and first.message or check.bare(tostring(first)), nil
+  return protect(dict, run, f, key, a, b, c, d)
 end
+
+local function run_unchanged(dict, depth, f, ...) return f(dict.handles[depth], ...) end
+
+--- The same without an update, for a call that has already used the handle.
+---@param dict resty.sediment.dict.settings
+---@param f function
+---@return any, any, any
+function storage.resume(dict, f, ...) return protect(dict, run_unchanged, f, ...) end
 
 return storage

@@ -1,38 +1,36 @@
--- The short paths of put and incr, for a shared table that is read from its file and has one
--- partition. They return as core.table_append, or false to leave the call to the general path.
+-- The short paths of put and incr, for a shared table that is read from its file. They return as
+-- core.table_append, or false to leave the call to the general path.
 local append_queue = require "sediment.scheduler.append_queue"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 
 local direct = {}
 
-local ffi, failure, table_incr = compiled.ffi, core.failure, core.table_incr
+local ffi, failure = compiled.ffi, core.failure
+local table_incr, table_put = core.table_incr, core.table_put
 local put = ffi and compiled.bind("map_put", "int",
-  "void *, const char *, int, const char *, int, void *")
+  "void *, const char *, int, const char *, int, double, void *")
 local incr = ffi and compiled.bind("map_incr", "int",
   "void *, const char *, int, double, double, double, void *")
 -- sdml_written
 local out = ffi and ffi.new "struct { double offset, sum; int partition, partitions, status; }"
-local table_append = core.table_append
 local NO_INIT = 0 / 0
 local USE_BINDING = 2 -- csrc/lua/table/direct.c
 
 ---@param state table
 ---@param key string
 ---@param value string
+---@param ttl_ms? integer
 ---@return integer|false|nil offset, any partition, any partitions, integer? status
-function direct.put(state, key, value)
+function direct.put(state, key, value, ttl_ms)
   local map = state.map
   if state.source ~= map or state.partitions ~= 1 or not state.writable then return false end
   if append_queue[1] then return false end
-  if not put then
-    if state.topic:partitions() ~= 1 then return false end
-    return table_append(state.topic, key, value, nil, nil, map)
-  end
-  local rc = put(map, key, #key, value, #value, out)
-  if rc < 0 then return failure(rc) end
+  local rc = put and put(map, key, #key, value, #value, ttl_ms or 0, out) or USE_BINDING
   if rc == 1 then return out.offset, out.partition, out.partitions, out.status end
-  return false
+  if rc < 0 then return failure(rc) end
+  if rc ~= USE_BINDING then return false end
+  return table_put(state.topic, key, value, ttl_ms, map)
 end
 
 ---@param state table
@@ -42,7 +40,7 @@ end
 ---@param ttl_ms? integer
 ---@return integer|false|nil offset, any partition, any partitions, integer? status, integer? sum
 function direct.incr(state, key, step, init, ttl_ms)
-  if state.source ~= state.map or state.partitions ~= 1 or not state.writable then return false end
+  if state.source ~= state.map or not state.writable then return false end
   if state.decode or append_queue[1] then return false end
   local rc = incr and incr(state.map, key, #key, step, init or NO_INIT, ttl_ms or 0, out)
     or USE_BINDING

@@ -1,0 +1,60 @@
+#include "store/table/modify.h"
+
+#include "store/table/ends.h"
+#include "store/table/sweep.h"
+#include "store/topic.h"
+#include "table/versions.h"
+
+enum { KEY_BYTES_MAX = 65535 };
+
+int sdm_table_set_deadline(sdm_topic *topic, sdm_record *r, uint8_t header[SDM_DEADLINE_HEADER_MAX],
+                           int64_t deadline, int64_t now) {
+  if (deadline == 0) return 0;
+  r->headers = header;
+  r->headers_size = sdm_deadline_encode(header, deadline);
+  r->header_count = 1;
+  return sdm_sweep_enable(topic, now);
+}
+
+/* A forgotten tombstone could beat the record. It would have to be written there too. */
+static bool may_lose(const sdm_table *t, const sdm_table_write *w) {
+  sdm_table_entry version = {.key = w->record.key,
+                             .key_size = w->record.key_size,
+                             .partition = (uint32_t)w->partition,
+                             .timestamp = w->record.timestamp};
+  return w->partitions > 1 && sdm_table_may_have_forgotten(t->view, &t->ends.state, &version);
+}
+
+static int modify_in_turn(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, int64_t now) {
+  uint8_t header[SDM_DEADLINE_HEADER_MAX];
+  sdm_table_entry old;
+  sdm_table_ends *ends = sdm_topic_check(topic) == 0 ? sdm_table_current_ends(t, topic, now) : NULL;
+  if (!ends || edit->key_size > KEY_BYTES_MAX) return 0;
+  int found = sdm_table_lookup(t->view, edit->key, edit->key_size, &old);
+  if (found < 0 || (found && old.is_extended)) return 0;
+  edit->keys = ends->state.keys;
+  if (!edit->decide(edit, found ? &old : NULL, now) || edit->deadline >= SDM_DEADLINE_MAX) return 0;
+  /* The append moves an offset only past new records, and those invalidate `ends` anyway. */
+  sdm_table_write w = {.record = {.timestamp = now,
+                                  .key = edit->key,
+                                  .key_size = (int32_t)edit->key_size,
+                                  .value = edit->value,
+                                  .value_size = edit->value_size},
+                       .since = ends->offsets,
+                       .partitions = ends->count};
+  w.partition = found ? (int32_t)old.partition : sdm_topic_choose_partition(topic, &w.record);
+  if (w.partition >= w.partitions || may_lose(t, &w)) return 0;
+  int rc = sdm_table_set_deadline(topic, &w.record, header, edit->deadline, now);
+  if (rc == 0) rc = sdm_table_put_in_turn(t, topic, &w, now, &edit->status);
+  edit->offset = w.record.offset;
+  edit->partition = w.partition;
+  return rc;
+}
+
+int sdm_table_modify(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, int64_t now) {
+  _Atomic uint32_t *turn = sdm_table_take_turn(t);
+  if (!turn) return 0;
+  int rc = modify_in_turn(t, topic, edit, now);
+  sdm_turn_leave(turn);
+  return rc;
+}

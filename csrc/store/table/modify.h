@@ -1,0 +1,35 @@
+/* The usual read-modify-write of a shared table: the table is current, and the key has records in
+** one partition at most. It declines everything else, which lua/sediment/table/write.lua handles. */
+#ifndef SDM_STORE_TABLE_MODIFY_H
+#define SDM_STORE_TABLE_MODIFY_H
+
+#include "format/deadline.h"
+#include "store/table/update.h"
+
+typedef struct sdm_table_edit sdm_table_edit;
+
+/* Sets the edit's value and deadline, or returns false to decline. `old` is NULL if the table has
+** no value of the key, and may have expired. */
+typedef bool sdm_table_decide(sdm_table_edit *edit, const sdm_table_entry *old, int64_t now);
+
+struct sdm_table_edit {
+  const void *key;
+  size_t key_size;
+  sdm_table_decide *decide;
+  uint64_t keys; /* of the table, for `decide` */
+  const void *value;
+  int32_t value_size;
+  int64_t deadline; /* or 0 */
+  int64_t offset;
+  int32_t partition;
+  int status; /* of the table's step after the append */
+};
+
+/* Returns 1 if it appended, 0 if it declines, or an error. */
+int sdm_table_modify(sdm_table *t, sdm_topic *topic, sdm_table_edit *edit, int64_t now);
+
+/* Gives the record that deadline, unless it is 0, and the topic its `key.expiry`. */
+int sdm_table_set_deadline(sdm_topic *topic, sdm_record *r, uint8_t header[SDM_DEADLINE_HEADER_MAX],
+                           int64_t deadline, int64_t now);
+
+#endif
