@@ -544,6 +544,7 @@ bench:  ## run the local benchmarks, against the machine's limits and other stor
 	@eval "$$(sh tools/env.sh '$(LUAJIT)')"; '$(LUAJIT)' bench/writers.lua build/bench/data
 	@for v in 5.4 luajit; do lua=$$([ $$v = 5.4 ] && echo '$(LUA54)' || echo '$(LUAJIT)'); \
 	  (eval "$$(sh tools/env.sh $$lua)"; LUA_CPATH="build/bench/$$v/?.so;$$LUA_CPATH" $$lua bench/figures.lua $(ARGS)) || exit 1; done
+	@$(MAKE) bench-ratios
 	@$(MAKE) bench-tables
 	@$(MAKE) bench-transactions
 	@$(MAKE) bench-jobs
@@ -588,6 +589,14 @@ bench-compare:  ## compare append times with another commit (BASE=60d653d ROUNDS
 	@$(MAKE) $(PARALLEL) built
 	@CC='$(CC)' CFLAGS='$(CFLAGS)' LIBS='$(LDFLAGS) $(LDLIBS)' LUA54='$(LUA54)' LUAJIT='$(LUAJIT)' \
 	  sh bench/compare.sh '$(or $(BASE),60d653d)' $(or $(ROUNDS),15)
+
+.PHONY: bench-ratios
+bench-ratios:  ## check the cost of require, expiry, the dict, many partitions and segments (ONLY=)
+	@sh tools/install-deps.sh build
+	@$(MAKE) $(PARALLEL) built
+	@mkdir -p build/bench/data
+	@release=$$(sh tools/build-commit.sh 2397bd57 '$(CFLAGS)') && for lua in '$(LUAJIT)' '$(LUA54)'; do \
+	  "$$lua" bench/ratios/init.lua "$$release" '$(ONLY)' || exit 1; done
 
 .PHONY: bench-tables
 bench-tables:  ## compare state tables with LMDB and ngx.shared.DICT (KEYS=1000000)
