@@ -67,8 +67,6 @@ int sdm_log_add_remote_segments(sdm_log *l, const sdm_names *names, sdm_segment 
 }
 
 bool sdm_log_starts_remote(sdm_log *l) {
-  if (l->listed_from != 0 && sdm_log_sync(l) < 0)
-    return true; /* The caller then meets the failure too. */
   sdm_mutex_lock(&l->lock);
   bool remote = l->count > 0 && sdm_segment_is_remote(l->segments[0]);
   sdm_mutex_unlock(&l->lock);

@@ -53,8 +53,9 @@ int sdm_log_get_remote_stats(sdm_log *l, sdm_remote_stats *out) {
   sdm_manifest m;
   size_t count;
   sdm_log_get_config(l, &cfg);
-  if (!cfg.remote_enable && !sdm_log_starts_remote(l)) return 0;
-  int rc = sdm_log_segment_refs(l, INT64_MAX, &segments, &count);
+  int rc = l->listed_from != 0 ? sdm_log_sync(l) : 0;
+  if (rc != 0 || (!cfg.remote_enable && !sdm_log_starts_remote(l))) return rc;
+  rc = sdm_log_segment_refs(l, INT64_MAX, &segments, &count);
   if (rc != 0) return rc;
   sdm_log_get_counters(l, &n);
   *out = (sdm_remote_stats){.copied_bytes = n.remote_copied_bytes,

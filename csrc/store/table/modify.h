@@ -1,5 +1,5 @@
 /* The usual read-modify-write of a shared table: the table is current, and the key has records in
-** one partition at most. It declines everything else, which lua/sediment/table/write.lua handles. */
+** one partition at most. It declines the rest, which lua/sediment/table/write.lua handles. */
 #ifndef SDM_STORE_TABLE_MODIFY_H
 #define SDM_STORE_TABLE_MODIFY_H
 
