@@ -23,6 +23,7 @@ static const struct {
     {"lease_step", (any_function *)sdml_ffi_lease_step},
     {"caught_signal", (any_function *)sdm_caught_signal},
     {"transaction_add", (any_function *)sdml_ffi_transaction_add},
+    {"transaction_add_integer", (any_function *)sdml_ffi_transaction_add_integer},
     {"transaction_apply", (any_function *)sdml_ffi_transaction_apply},
     {"transaction_clear", (any_function *)sdml_ffi_transaction_clear},
     {"transaction_commit", (any_function *)sdml_ffi_transaction_commit},

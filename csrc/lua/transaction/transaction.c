@@ -306,6 +306,13 @@ int sdml_ffi_transaction_add(const buffer *b, const sdml_topic *t, const char *k
   return rc == 0 ? 0 : SDML_TRANSACTION_DECLINED;
 }
 
+int sdml_ffi_transaction_add_integer(const buffer *b, const sdml_topic *t, const char *key,
+                                     int key_size, int value, int partition) {
+  uint8_t text[SDM_DECIMAL_MAX];
+  int size = (int)(sdm_put_decimal(text, value) - text);
+  return sdml_ffi_transaction_add(b, t, key, key_size, (const char *)text, size, partition);
+}
+
 int sdml_ffi_transaction_start(const buffer *b, sdml_map *m) {
   bool is_usable = m->table && sdml_ffi_transaction_owns(b, m->topic) == 0;
   return is_usable ? start(b, m) : SDML_TRANSACTION_DECLINED;

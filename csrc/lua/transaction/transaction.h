@@ -18,6 +18,8 @@ int sdml_ffi_transaction_add(const sdml_transaction *b, const sdml_topic *t, con
                              int key_size, const char *value, int value_size, int partition);
 
 /* Updates the table and notes its positions. Returns its partition count. */
+int sdml_ffi_transaction_add_integer(const struct sdml_transaction *b, const sdml_topic *t,
+                                     const char *key, int key_size, int value, int partition);
 int sdml_ffi_transaction_start(const sdml_transaction *b, sdml_map *m);
 
 /* Returns a sdm_commit_status, SDML_TRANSACTION_FLUSH_DUE after a commit, or an error. */

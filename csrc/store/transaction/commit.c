@@ -180,9 +180,8 @@ static int check_locked(const sdm_commit *c) {
   for (size_t i = 0; i < c->count; i++) {
     const place *at = c->parts[i].context;
     sdm_control *control = c->parts[i].part.log->control;
-    const sdm_end *e = sdm_control_end(control);
-    if (!at->since || *at->since == sdm_end_offset(e)) continue;
-    if (*at->since < e->sealed_end) return SDM_COMMIT_AGAIN;
+    if (!at->since || *at->since == atomic_load(&control->log_end)) continue;
+    if (*at->since < sdm_control_end(control)->sealed_end) return SDM_COMMIT_AGAIN;
     if (!sdm_stage_lacks(control, conflicts, at, *at->since)) return SDM_COMMIT_CONFLICT;
   }
   return SDM_COMMIT_DONE;

@@ -38,11 +38,11 @@ local function reject(method, what) usage.reject(method, 1, what .. " of this st
 local function add(self, method, topic, key, value, options, p)
   if self.reads then stop_reading_only(self) end
   self.has_writes = true
-  if type(value) == "number" and value % 1 == 0 and value ~= 0 and math.abs(value) < 2 ^ 31 then
-    value = ("%d"):format(value)
-  end
-  if options == nil and type(key) == "string" and type(value) == "string" then
-    return calls.add(self.buffer, topic, key, value, p)
+  if options == nil and type(key) == "string" then
+    if type(value) == "string" then return calls.add(self.buffer, topic, key, value, p) end
+    if type(value) == "number" and value % 1 == 0 and value ~= 0 and math.abs(value) < 2 ^ 31 then
+      return calls.add_integer(self.buffer, topic, key, value, p)
+    end
   end
   local scheduler = type(options) == "table" and self.life.scheduler
   local expires = method == "append" and first_use.has_ttl or first_use.has_deadline

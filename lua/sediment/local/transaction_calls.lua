@@ -16,6 +16,7 @@ local calls = {
   read = function(buffer, topic, key, except) return buffer:read(topic, key, except) end,
   start = function(buffer, map) return buffer:start(map) end,
 }
+calls.add_integer = calls.add
 if not compiled.ffi then return calls end
 
 local DECLINED, FLUSH_DUE, ANY_PARTITION, DONE = 1000, 100, -1, 0
@@ -26,6 +27,7 @@ local function bind(name, result, parameters)
 end
 
 local ffi_add = bind("add", "int", ", void *, const char *, int, const char *, int, int")
+local ffi_add_integer = bind("add_integer", "int", ", void *, const char *, int, int, int")
 local ffi_read = bind("read", "int", ", void *, const char *, int, int")
 local ffi_apply, ffi_start = bind("apply", "int", ", void *"), bind("start", "int", ", void *")
 local ffi_owns, ffi_commit = bind("owns", "int", ", void *"), bind("commit", "int", "")
@@ -36,6 +38,11 @@ local fast = {}
 
 function fast.add(buffer, topic, key, value, p)
   if ffi_add(buffer, topic, key, #key, value, #value, p or ANY_PARTITION) == 0 then return 0 end
+  return calls.add(buffer, topic, key, value, p)
+end
+
+function fast.add_integer(buffer, topic, key, value, p)
+  if ffi_add_integer(buffer, topic, key, #key, value, p or ANY_PARTITION) == 0 then return 0 end
   return calls.add(buffer, topic, key, value, p)
 end
 
