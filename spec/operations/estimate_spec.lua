@@ -93,6 +93,105 @@ describe("the plan's estimate", function()
     assert.is_true(capacity.plan(store).estimate > blocks "^t%-")
   end)
 
+  -- Appends `count` records, evenly dated from `first` to `last` days ago.
+  local function dated(topic, count, first, last)
+    for i = 1, count do
+      local age = math.floor((first + (last - first) * i / count) * DAY)
+      assert(topic:append("k", VALUE, { timestamp = support.now - age }))
+    end
+  end
+
+  for name, loads in pairs {
+    ["a backdated first record"] = { { 1, 29, 29 }, { 1000, 1, 0 } },
+    ["a backdated last record"] = { { 1000, 1, 0 }, { 1, 0.9, 0.9 } },
+    ["a backdated record in the middle"] = { { 500, 1, 0.5 }, { 1, 29, 29 }, { 500, 0.5, 0 } },
+    ["a record from the future"] = { { 1000, 1, 0 }, { 1, -20, -20 } },
+    ["a quiet period before the launch"] = { { 500, 20, 1 }, { 1000, 1, 0 } },
+    ["a quiet period and a launch hours ago"] = { { 20, 20, 1 }, { 250, 0.25, 0 } },
+    ["a pause of weeks"] = { { 1000, 21, 20 }, { 1200, 1.2, 0 } },
+    ["a daily cycle"] =
+      { { 900, 2, 1.7 }, { 100, 1.7, 1 }, { 900, 1, 0.7 }, { 100, 0.7, 0 } },
+  } do
+    it("finds the usual write rate despite " .. name, function()
+      local config = { retention_ms = "30d", segment_bytes = "1MiB",
+        message_timestamp_after_max_ms = "30d" }
+      dated(assert(store:topic("even", config)), 1000, 1, 0)
+      local topic = assert(store:topic("t", config))
+      for _, load in ipairs(loads) do dated(topic, load[1], load[2], load[3]) end
+      local ratio = row_of("t").estimate / row_of("even").estimate
+      assert.is_true(ratio > 0.85 and ratio < 1.3, ratio)
+    end)
+  end
+
+  it("does not take a burst and one early record for a rate", function()
+    local topic = assert(store:topic("t", {}))
+    dated(topic, 1, 6, 6)
+    dated(topic, 100, 0, 0)
+    assert.matches("too little time", row_of("t").no_estimate)
+  end)
+
+  for name, cold in pairs { ["hot keys"] = 0, ["hot keys beside old ones"] = 20 } do
+    it("covers what arrives between two cleaner passes, with " .. name, function()
+      local topic = assert(store:topic("t", { cleanup_policy = "compact", segment_bytes = "50kB" }))
+      for i = 1, cold do assert(topic:append("cold" .. i, VALUE)) end
+      support.now = support.now + 30 * DAY
+      local peak, estimate = 0, nil
+      for _ = 1, 4 do
+        for i = 1, 1500 do
+          support.now = support.now + 10
+          assert(topic:append(i % 10, VALUE))
+        end
+        peak = math.max(peak, blocks "^t%-")
+        assert(store:maintain())
+        estimate = estimate or row_of("t").estimate
+      end
+      assert.is_true(peak <= estimate and peak > estimate / 4, peak / estimate)
+    end)
+  end
+
+  -- Each hour has 10 writes, to the keys that `key_of` returns for their numbers.
+  local function sessions(kv, days, key_of)
+    for _ = 1, days do
+      for _ = 1, 240 do
+        written, support.now = written + 1, support.now + HOUR / 10
+        assert(kv:put(key_of(written), VALUE:rep(4), { ttl = "20d" }))
+      end
+      assert(store:maintain())
+    end
+  end
+
+  for name, writes in pairs { once = 1, ["three times"] = 3 } do
+    it("extrapolates to their ttl the keys that are written " .. name, function()
+      local kv = assert(store:kv "t")
+      assert(store:topic("t", { segment_bytes = "300kB" }))
+      local function key_of(n) return math.floor(n / writes) end
+      sessions(kv, 2, key_of)
+      local row = row_of "t"
+      sessions(kv, 22, key_of)
+      local share = blocks "^t%-" / row.estimate
+      assert.is_true(share <= 1 and share > 1 / 6, share)
+      assert.is_true(blocks "^sediment%.table" <= row.table.estimate)
+      assert.same({ "compaction", "extrapolated" }, { row.basis, row.ttl_growth })
+      assert.is_nil(row_of("t").ttl_growth)
+    end)
+  end
+
+  it("expects no growth from keys whose ttl is renewed", function()
+    local kv = assert(store:kv "t")
+    assert(store:topic("t", { segment_bytes = "50kB" }))
+    sessions(kv, 2, function(n) return n % 50 end)
+    assert.is_nil(row_of("t").ttl_growth)
+  end)
+
+  it("says that keys with a ttl may grow if it cannot tell how fast", function()
+    assert(assert(store:kv "t"):put("k", "v", { ttl = "30d" }))
+    assert.equal("unknown", row_of("t").ttl_growth)
+    assert(store:close())
+    local shown = scripts.shell(scripts.quote(scripts.root .. "/bin/sediment") .. " plan --store "
+      .. path)
+    assert.matches("keys with a ttl may still grow.*Add the growth of: t\n", shown)
+  end)
+
   it("names the corruption that hides a write rate", function()
     local topic = assert(store:topic("t", {}))
     for _ = 1, 3 do write(topic, 2 * HOUR, 100) end

@@ -1,11 +1,13 @@
 -- The disk space of a topic without a size cap, if its live keys and write rate stay as they are.
 local tiering = require "sediment.admin.tiering"
+local ttl_growth = require "sediment.admin.ttl_growth"
 local write_rate = require "sediment.admin.write_rate"
 
 local log_estimate = { BLOCK = 4096 }
 
 local DAY, FOREVER = 86400000, 2 ^ 62
 local CHECKS_MS = 600000 -- two retention checks, by default
+local CLEANER_PAUSE_MS = 15000 -- by default; a store does not save its options
 local MARGIN = 1.25 -- for a rate that varies
 local SMALLEST_BATCH = 61
 local INDEX_ENTRIES = 8 + 12 -- offset index and time index
@@ -79,15 +81,29 @@ local function collected(rules, stats, span, ms)
   return rate * all_ms, MARGIN * all_ms * rolls_per_ms(rules, stats, span)
 end
 
+-- What a compacted partition receives until a pass has compacted it and the next one has deleted
+-- the old files. Before the first pass, its present size includes all that it has received.
+local function between_passes(rules, topic, p, stats)
+  if not rules.compacts or stats.clean_offset <= stats.log_start_offset then return 0 end
+  local rate, code = write_rate.latest(topic, p, stats, CLEANER_PAUSE_MS)
+  return rate and MARGIN * rate * 2 * CLEANER_PAUSE_MS, code
+end
+
+-- Retention by time is already counted as if no key expired.
+local function growth_of(rules, topic, p, stats)
+  if rules.kept_ms or not rules.config["key.expiry"] then return { log = 0, table = 0 } end
+  return ttl_growth.of(topic, p, stats)
+end
+
 -- Returns the bytes of a partition, and those of the records that a table of it can hold.
-local function partition_bytes(rules, stats, span, extra)
-  local config, live, rolls, waiting = rules.config, stats.size + extra, stats.segments, 0
+local function partition_bytes(rules, stats, span, extra, waiting)
+  local config, live, rolls = rules.config, stats.size + extra, stats.segments
   if span and rules.kept_ms then
     local bytes, segments = collected(rules, stats, span, rules.kept_ms)
     live, rolls = math.max(live, bytes), math.max(rolls, segments)
   elseif span and rules.dirty_ms > 0 then
     local bytes, segments = collected(rules, stats, span, rules.dirty_ms)
-    waiting, rolls = bytes, rolls + segments
+    waiting, rolls = waiting + bytes, rolls + segments
   end
   local log = live
   if rules.compacts then
@@ -113,6 +129,8 @@ end
 ---@field bytes? number nil if nothing is known to limit the topic
 ---@field basis? "compaction"|"retention" what limits it
 ---@field scale? number by what factor its live data can still grow
+---@field ttl_growth? "extrapolated"|"unknown" if keys with a ttl are still accumulating
+---@field ttl_bytes? number what those keys add to a table
 ---@field why? string why there are no `bytes`
 ---@field per_day? number by how much it grows without a limit
 
@@ -136,14 +154,23 @@ function log_estimate.of(topic, config, partitions, options)
     spans, code = write_rate.spans(topic, partitions, held_ms + rules.roll_ms)
     if not spans then return { why = code and UNREADABLE:format(code) or TOO_FEW } end
   end
-  local total, live, size = 0, 0, 0
+  local total, live, size, ttl_bytes, is_unknown = 0, 0, 0, 0, false
   for p = 0, #partitions do
-    local bytes, its_live = partition_bytes(rules, partitions[p], spans and spans[p], options.extra)
-    total, live, size = total + bytes, live + its_live, size + partitions[p].size
+    local stats = partitions[p]
+    local waiting, rate_code = between_passes(rules, topic, p, stats)
+    local growth, growth_code = growth_of(rules, topic, p, stats)
+    if not (waiting and growth) then
+      return { why = UNREADABLE:format(rate_code or growth_code) }
+    end
+    local bytes, its_live =
+      partition_bytes(rules, stats, spans and spans[p], options.extra + growth.log, waiting)
+    total, live, size = total + bytes, live + its_live, size + stats.size
+    ttl_bytes, is_unknown = ttl_bytes + growth.table, is_unknown or growth.is_unknown or false
   end
   return {
     bytes = math.ceil(total), basis = rules.kept_ms and "retention" or "compaction",
-    scale = rules.kept_ms and size > 0 and live / size or 1,
+    scale = rules.kept_ms and size > 0 and live / size or 1, ttl_bytes = ttl_bytes,
+    ttl_growth = is_unknown and "unknown" or ttl_bytes > 0 and "extrapolated" or nil,
   }
 end
 

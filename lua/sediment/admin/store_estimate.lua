@@ -99,7 +99,8 @@ local function pending_bytes(store, queue)
 end
 
 -- Maintenance and queues create their shared file again if it is missing, as in a backup.
-local function table_part(self, topic, partitions, needs_shared, scale, extra)
+local function table_part(self, topic, partitions, needs_shared, log, extra)
+  local scale, ttl_bytes = log.scale or 1, log.ttl_bytes or 0
   local id = base64(core.topic_id(topic)):sub(1, 22):gsub("[+/]", { ["+"] = "-", ["/"] = "_" })
   local found = self.table_files[id]
   if not found and not needs_shared then return nil end
@@ -109,6 +110,7 @@ local function table_part(self, topic, partitions, needs_shared, scale, extra)
   -- A small file is mostly overhead, which does not grow with the log.
   local function grown(bytes)
     return bytes + (scale - 1) * (bytes < SMALL_FILE and math.min(bytes, by_log) or bytes)
+      + (bytes > 0 and ttl_bytes or 0)
   end
   local live = found.shared or needs_shared and by_log
   -- A snapshot is replaced by a complete new file.
@@ -147,9 +149,9 @@ function Estimate:add_topic(row, topic, config, partitions)
   end
   row.estimate = log.bytes and math.max(log.bytes, math.ceil(least))
   row.basis, row.no_estimate, row.growth_per_day = log.basis, log.why, log.per_day
-  row.queue = queue
+  row.queue, row.ttl_growth = queue, log.ttl_growth
   local needs_shared = queue or config["key.expiry"] and not row.remote
-  row.table = table_part(self, topic, partitions, needs_shared, log.scale or 1, extra)
+  row.table = table_part(self, topic, partitions, needs_shared, log, extra)
   if row.table then add(plan.tables, row.table.actual, row.table.estimate) end
   plan.estimate = plan.estimate + (row.estimate or math.ceil(least))
   self.partitions = self.partitions + #partitions + 1

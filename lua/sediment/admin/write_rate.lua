@@ -1,59 +1,168 @@
--- The average rate at which a topic was written, by its records' timestamps. The clock plays no
--- part, so a store that has been stopped or copied shows the rate that it had when it ran.
-local call = require "sediment.admin.call"
+-- The rate at which a topic is written, by the timestamps of records sampled at many offsets. The
+-- clock plays no part, so a store that has been stopped or copied shows the rate that it had when
+-- it ran.
 local check = require "sediment.base.check"
 
 local write_rate = {}
 
-local HOUR, MOST_UNDATED = 3600000, 100
+local HOUR = 3600000
+local NEARLY_A_DAY = 22 * HOUR -- The sample before a full day can lie far back in a quiet period.
+local STRIDES, MOST_UNDATED = 64, 100
+-- The shares of the oldest and of the newest samples that can be outliers. Stray old records are
+-- common, whereas a topic rejects timestamps far in the future by default.
+local EARLY_SHARE, LATE_SHARE = 1 / 8, 1 / 32
+local SHORTEST_MS = 10 -- Less is mostly the rounding of timestamps.
+local RECORD_OVERHEAD = 70 -- in a batch of its own
 
-local function timestamp_at(topic, p, from)
-  for offset, _, _, timestamp in topic:records { partition = p, from = from } do
-    if timestamp >= 0 then return timestamp end
-    if offset >= from + MOST_UNDATED then return nil end
+---@class sediment.rate_sample
+---@field offset integer
+---@field time integer
+---@field bytes integer
+
+--- The size of an uncompressed record in a batch of its own.
+---@param key? string
+---@param value? string
+---@param headers? string[][]
+---@return integer
+function write_rate.record_bytes(key, value, headers)
+  local bytes = RECORD_OVERHEAD + #(key or "") + #(value or "")
+  for _, header in ipairs(headers or {}) do
+    bytes = bytes + #header[1] + #(header[2] or "") + 2
+  end
+  return bytes
+end
+
+--- The first offset on the local disk.
+---@param stats sediment.partition_stats
+---@return integer
+function write_rate.start_of(stats)
+  return math.max(stats.log_start_offset, stats.remote and stats.remote.local_start_offset or 0)
+end
+
+--- Calls `f` for each of some evenly sized ranges of offsets, `to` being exclusive.
+---@param first integer
+---@param limit integer
+---@param f fun(from: integer, to: integer)
+---@return string? code if records could not be read
+function write_rate.each_stride(first, limit, f)
+  local count = math.min(STRIDES, limit - first)
+  local function edge(i) return first + math.floor((limit - first) * (i / count)) end
+  for i = 1, count do
+    local _, _, code = check.catch(f, edge(i - 1), edge(i))
+    -- Retention may have moved the log start meanwhile.
+    if code and code ~= "offset_out_of_range" then return code end
   end
 end
 
--- Listing segments reads their batch headers, so it is only for a log that ends in a gap.
-local function newest_of(topic, p, log_end)
-  local newest = timestamp_at(topic, p, log_end - 1)
-  for _, segment in ipairs(newest and {} or call.must(topic:segments(p))) do
-    newest = math.max(newest or -1, segment.max_timestamp)
+-- Adds the first dated record of each stride, and the last record.
+local function sample(samples, topic, p, first, limit)
+  local function add(from, to)
+    local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
+    local undated = 0
+    for offset, key, value, time, headers in topic:records(range) do
+      if time >= 0 then
+        local bytes = write_rate.record_bytes(key, value, headers)
+        samples[#samples + 1] = { offset = offset, time = time, bytes = bytes }
+        return
+      end
+      undated = undated + 1
+      if undated > MOST_UNDATED then return end
+    end
   end
-  return newest
+  return write_rate.each_stride(first, limit - 1, add)
+    or write_rate.each_stride(math.max(first, limit - 1), limit, add)
 end
 
-local function times_of(topic, p, stats)
-  local start = math.max(stats.log_start_offset, (stats.remote or {}).local_start_offset or 0)
-  local oldest = start < stats.log_end_offset and timestamp_at(topic, p, start)
-  local newest = oldest and newest_of(topic, p, stats.log_end_offset)
-  return newest and { oldest = oldest, newest = newest }
+--- The time that sorted timestamps cover. A gap near either end counts for no more than the longest
+--- one between them, so that stray records add nothing, but nights and weekends do.
+---@param times integer[]
+---@return number milliseconds
+local function covered(times)
+  local gaps = #times - 1
+  local first, last = 1 + math.ceil(gaps * EARLY_SHARE), gaps - math.ceil(gaps * LATE_SHARE)
+  local longest, total = first <= last and 0 or math.huge, 0
+  for i = first, last do longest = math.max(longest, times[i + 1] - times[i]) end
+  for i = 1, gaps do total = total + math.min(longest, times[i + 1] - times[i]) end
+  return total
 end
 
---- How much time the local records of each partition cover, at most `held_ms`. Returns nil if the
---- topic's records cover too little time to tell a rate from a burst.
+-- How long all the records would take at the rate of the last day. It reaches back to a sample
+-- before that day, so that a nightly or weekly batch is averaged over its period.
+local function at_last_rate(times)
+  for i = #times - 1, 1, -1 do
+    local ms = times[#times] - times[i]
+    if ms >= NEARLY_A_DAY then return ms * (#times - 1) / (#times - i) end
+  end
+  return math.huge
+end
+
+--- How long sorted timestamps of evenly spaced records take at their average rate, or at that of
+--- their last day if it is higher, as it is after a quiet period.
+---@param times integer[]
+---@return number milliseconds
+---@return number at_average_rate
+function write_rate.span_of(times)
+  local ms = covered(times)
+  return math.min(ms, at_last_rate(times)), ms
+end
+
+--- In how much time each partition receives its local records, at most `held_ms`. Returns nil if
+--- the topic's records cover too little time to tell a rate from a burst.
 ---@param topic sediment.topic
 ---@param partitions table<integer, table> of topic:stats
 ---@param held_ms number how long the topic keeps a record
 ---@return table<integer, number>? milliseconds by partition
 ---@return string? code if records could not be read
 function write_rate.spans(topic, partitions, held_ms)
-  local spans, oldest, newest = {}, math.huge, -math.huge
+  local spans, all = {}, {}
   for p = 0, #partitions do
-    local times, _, code = check.catch(times_of, topic, p, partitions[p])
-    -- Retention may have moved the log start meanwhile.
-    if code and code ~= "offset_out_of_range" then return nil, code end
-    spans[p] = times and times.newest - times.oldest or 0
-    if times then
-      oldest, newest = math.min(oldest, times.oldest), math.max(newest, times.newest)
-    end
+    local stats, samples, times = partitions[p], {}, {}
+    local code = sample(samples, topic, p, write_rate.start_of(stats), stats.log_end_offset)
+    if code then return nil, code end
+    for i, it in ipairs(samples) do times[i], all[#all + 1] = it.time, it.time end
+    table.sort(times)
+    spans[p] = write_rate.span_of(times)
   end
-  local least = math.max(1, math.min(HOUR, held_ms / 4))
-  if newest - oldest < least then return nil end
+  table.sort(all)
+  local least, whole = math.max(1, math.min(HOUR, held_ms / 4)), covered(all)
+  for p = 0, #partitions do whole = math.max(whole, spans[p]) end
+  if whole < least then return nil end
   for p = 0, #partitions do
-    spans[p] = math.min(held_ms, spans[p] >= least and spans[p] or newest - oldest)
+    spans[p] = math.min(held_ms, spans[p] >= least and spans[p] or whole)
   end
   return spans
+end
+
+--- The bytes per millisecond that a compacted partition received in its last `window_ms`. They are
+--- counted by offsets, because compaction may have removed most of those records.
+---@param topic sediment.topic
+---@param p integer
+---@param stats sediment.partition_stats
+---@param window_ms number
+---@return number? rate
+---@return string? code if records could not be read
+function write_rate.latest(topic, p, stats, window_ms)
+  local start, limit, samples = write_rate.start_of(stats), stats.log_end_offset, {}
+  local clean = math.min(math.max(start, stats.clean_offset), limit)
+  local code = sample(samples, topic, p, start, clean) or sample(samples, topic, p, clean, limit)
+  if code then return nil, code end
+  local newest, first = -math.huge, nil
+  for _, it in ipairs(samples) do newest = math.max(newest, it.time) end
+  local last, count, bytes, before = nil, 0, 0, nil
+  for _, it in ipairs(samples) do
+    if it.time > newest - window_ms then
+      first, last, count, bytes = first or it, it, count + 1, bytes + it.bytes
+    elseif not first then
+      before = it
+    end
+  end
+  if not first or not last then return 0 end
+  -- The samples may cover only a moment, but the window cannot hold more than the offsets since
+  -- the last record before it.
+  local rate = math.min((last.offset - first.offset) / math.max(SHORTEST_MS, newest - first.time),
+    (limit - (before and before.offset or start)) / window_ms)
+  if before then rate = math.max(rate, (last.offset - before.offset) / (newest - before.time)) end
+  return rate * bytes / count
 end
 
 return write_rate

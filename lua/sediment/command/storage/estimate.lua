@@ -8,6 +8,10 @@ local BASES = {
   size = "its size cap", retention = "retention by time, at its write rate",
   compaction = "compaction, with its present keys",
 }
+local TTL_BASES = {
+  extrapolated = "compaction, with new keys arriving for a whole ttl",
+  unknown = "compaction; its keys with a ttl may still grow",
+}
 
 local function add_row(rows, name, part, basis)
   local most = part.estimate and units.size(part.estimate) or "-"
@@ -15,11 +19,13 @@ local function add_row(rows, name, part, basis)
 end
 
 local function basis_of(t)
-  if t.queue and t.estimate then return "a queue's state, with 1,000 more tasks" end
+  if t.queue and t.estimate and not t.ttl_growth then
+    return "a queue's state, with 1,000 more tasks"
+  end
   if t.growth_per_day then
     return ("%s; about %s a day"):format(t.no_estimate, units.size(t.growth_per_day))
   end
-  return t.no_estimate or BASES[t.basis]
+  return t.no_estimate or TTL_BASES[t.ttl_growth] or BASES[t.basis]
 end
 
 ---@param plan table the result of capacity.plan for a local store
@@ -28,7 +34,7 @@ function estimate.show(plan)
   for _, t in ipairs(plan.topics) do
     add_row(rows, t.topic, t, basis_of(t))
     if t.table then add_row(rows, "  table files", t.table, "its keys, and a second copy") end
-    if not t.estimate then unknown[#unknown + 1] = t.topic end
+    if not t.estimate or t.ttl_growth == "unknown" then unknown[#unknown + 1] = t.topic end
   end
   add_row(rows, "journal", plan.journal, "its size limit, if transactions are used")
   add_row(rows, "other files", plan.other, "job checkpoints and the disk reserve")
