@@ -15,6 +15,8 @@ local PLACED = {
   sediment = "mirror", ["sediment.kafka"] = "api", ["sediment.kafka.agent"] = "mirror",
   ["sediment.offsets"] = "api", ["sediment.csv"] = "base", ["sediment.core"] = "base",
 }
+-- These require what their callers name.
+local LOADERS = { ["sediment.base.lazy"] = true, ["sediment.base.optional_module"] = true }
 
 local violations = 0
 
@@ -92,7 +94,7 @@ local uses = {}
 local function check_file(path)
   local name = path:gsub("%.lua$", ""):gsub("/init$", ""):gsub("/", ".")
   local from = layer_of(name)
-  if from == "types" or name == "sediment.base.lazy" then return end
+  if from == "types" or LOADERS[name] then return end
   if not from or not RANK[from] then return report("lua/%s: is in no layer", path) end
   local file = assert(io.open(root .. "/" .. path))
   local calls = requires_of(file:read "*a")

@@ -11,16 +11,28 @@ for path in io.lines() do
   end
 end
 
--- The search is the usual one, so a wrong package.path still fails. A module that a spec has put
--- into package.preload comes first.
+-- The search is the usual one, so a wrong package.path still fails. The library loads its modules
+-- at once unless Lua's own search for files is in place, so this wraps the other two.
 print(([[
 local searchers = package.searchers or package.loaders
-local search, getinfo = searchers[1], debug.getinfo
+local search, search_c = searchers[1], searchers[3]
+local function compiled(path) return loadfile(%q .. _VERSION .. path:gsub("/", ":")) end
+searchers[3] = function(name)
+  local open, file = search_c(name)
+  if name ~= "sediment.core" or type(open) ~= "function" then return open, file end
+  return function(...)
+    local core = open(...)
+    local compile = core.compile_source
+    function core.compile_source(sources, module, chunk_name)
+      return compiled(chunk_name:sub(2)) or compile(sources, module, chunk_name)
+    end
+    return core
+  end, file
+end
 searchers[1] = function(name)
-  local given = package.preload[name]
-  if given and not getinfo(given, "S").source:find "sediment/base/lazy" then return search(name) end
-  local path = package.searchpath and package.searchpath(name, package.path)
-  local chunk = path and loadfile(%q .. _VERSION .. path:gsub("/", ":"))
+  local path = not package.preload[name] and package.searchpath
+    and package.searchpath(name, package.path)
+  local chunk = path and compiled(path)
   if chunk then return chunk, path end
   return search(name)
 end]]):format(directory))

@@ -110,10 +110,25 @@ static int compile_source(lua_State *L) {
   return 0;
 }
 
+/* core.call_uninterrupted(f, ...) -> its result
+** A finalizer could find a module half loaded, and a host's time limit could leave it so. */
+static int call_uninterrupted(lua_State *L) {
+  lua_Hook hook = lua_gethook(L);
+  int mask = lua_gethookmask(L), count = lua_gethookcount(L);
+  bool is_collecting = lua_gc(L, LUA_GCISRUNNING, 0) == 1;
+  if (mask & LUA_MASKCOUNT) lua_sethook(L, hook, mask & ~LUA_MASKCOUNT, 0);
+  if (is_collecting) lua_gc(L, LUA_GCSTOP, 0);
+  int status = lua_pcall(L, lua_gettop(L) - 1, 1, 0);
+  if (is_collecting) lua_gc(L, LUA_GCRESTART, 0);
+  if (mask & LUA_MASKCOUNT) lua_sethook(L, hook, mask, count);
+  return status == 0 ? 1 : lua_error(L);
+}
+
 void sdml_add_sources(lua_State *L) {
   static const luaL_Reg functions[] = {
       {"read_sources", read_sources},
       {"compile_source", compile_source},
+      {"call_uninterrupted", call_uninterrupted},
       {NULL, NULL},
   };
   sdml_functions(L, functions);

@@ -185,11 +185,10 @@ describe("an agent", function()
       function consumer.close() return true end
       local store = { consumer = function() return consumer end }
       package.loaded[OPEN] = function() return function() return store end end
-      package.loaded["sediment.api.agent"] = nil
-      tasks = require "sediment.api.agent"
+      tasks = dofile "lua/sediment/api/agent.lua"
       assert(tasks("consumer", 1, {}))
     end)
-    after_each(function() package.loaded[OPEN], package.loaded["sediment.api.agent"] = open, nil end)
+    after_each(function() package.loaded[OPEN] = open end)
 
     local function poll(call, had)
       local list = {}

@@ -7,7 +7,7 @@ local USE_EVERYTHING = [[
   local store = assert(sediment.open(STORE))
   local kv = assert(store:kv("kv"))
   assert(kv:put("k", "1", { ttl = "1h" }) and kv:get "k" == "1")
-  assert(not require or store:kv("kv", { format = "json" }):get "k" == 1)
+  assert(store:kv("kv", { format = "json" }):get "k" == 1)
   assert(store:transaction(function(tx) tx:put(kv, "k", "2") end))
   assert(store:table("kv", { key_format = "string", format = "hex" }):get "k")
   assert(#store:consumer { group = "g", topics = { "kv" }, auto_offset_reset = "earliest" }
@@ -103,6 +103,69 @@ describe("loading", function()
     assert.equal("ok\nnil\tnil\n", run(REQUIRE
       .. "require, package, load, loadfile, dofile = nil " .. USE_EVERYTHING
       .. "print(require, package)"))
+  end)
+
+  it("works after a reloader has emptied package.loaded, or a sandbox the searchers", function()
+    assert.equal("ok\n", run(REQUIRE .. [[
+      for name in pairs(package.loaded) do
+        if name:find "^sediment" then package.loaded[name] = nil end
+      end
+      assert(sediment.open(STORE):close())
+      local searchers = package.searchers or package.loaders
+      for i = #searchers, 1, -1 do searchers[i] = nil end
+    ]] .. USE_EVERYTHING))
+  end)
+
+  it("shows every module to a bundler that traces the search", function()
+    assert.equal("true\n", run([[
+      local searchers, seen = package.searchers or package.loaders, {}
+      local search = searchers[2]
+      searchers[2] = function(name)
+        seen[name] = true
+        return search(name)
+      end
+    ]] .. REQUIRE .. 'print(seen["sediment.job.window.set"])'))
+  end)
+
+  it("is not interrupted by a finalizer or a time limit", function()
+    edit("table/kv.lua", "\nlocal kv = {}", "\nlocal kv = ON_LOAD() or {}")
+    assert.equal("ok\ntrue\t1\n", run(REQUIRE .. [[
+      function ON_LOAD()
+        if collectgarbage "isrunning" then print "the collector runs" end
+        IS_LOADING = true
+        for _ = 1, 10 do tostring(1) end
+        IS_LOADING = false
+      end
+      debug.sethook(function() assert(not IS_LOADING, "time limit") end, "", 1)
+    ]] .. USE_EVERYTHING .. "print(collectgarbage 'isrunning', (select(3, debug.gethook())))"))
+  end)
+
+  it("keeps one copy of each module if a test framework restores package.loaded", function()
+    assert.equal("true\n", run(REQUIRE .. [[
+      local first = require "sediment.transaction"
+      package.loaded["sediment.transaction"] = nil
+      print(require "sediment.transaction" == first)
+    ]]))
+  end)
+
+  it("takes a patched module that lies earlier on the path", function()
+    assert(os.execute(("mkdir -p %spatch/sediment/admin"):format(directory)))
+    disk.write(directory .. "patch/sediment/admin/metrics.lua",
+      "return { of = function() return 'patched' end }")
+    assert.equal("patched\n", run(("package.path = %q .. package.path"):format(
+      directory .. "patch/?.lua;") .. REQUIRE .. "print(sediment.open(STORE):metrics())"))
+  end)
+
+  it("stays in the installation that the host's own search has chosen", function()
+    assert.equal("@" .. directory .. "lua/sediment/table/kv.lua\n", run(([[
+      local path = package.path
+      package.path = %q
+      table.insert(package.searchers or package.loaders, 2, function(name)
+        local file = package.searchpath(name, path)
+        return file and assert(loadfile(file))
+      end)
+    ]]):format(scripts.root .. "/lua/?.lua") .. REQUIRE
+      .. 'print(debug.getinfo(require("sediment.table.kv").open, "S").source)'))
   end)
 
   it("tries again after a module has failed to load", function()

@@ -9,7 +9,7 @@ local function unsigned(n, size)
     out[i] = n % 256
     n = floor(n / 256)
   end
-  return char((table.unpack or unpack)(out))
+  return char((rawget(table, "unpack") or unpack)(out))
 end
 
 function bytes.i16(n) return unsigned(n % 0x10000, 2) end

@@ -1,72 +1,84 @@
 -- Compiles modules on first use. Their text is secured now (csrc/lua/sources.c), because a host may
 -- enter a chroot later, and because an upgrade must not mix two versions in a running process.
 local core = require "sediment.core"
+local find_tree = require "sediment.base.source_tree"
 
 local lazy = {}
 
+local NAME = "sediment.base.lazy"
 local require, preload, loaded = require, package.preload, package.loaded
-local setfenv, getinfo, globals = rawget(_G, "setfenv"), debug.getinfo, _G
+local getinfo, setfenv, globals = debug.getinfo, rawget(_G, "setfenv"), _G
 
--- A host may hide these from its scripts after it has loaded its libraries.
-local HIDDEN = { "require", "package", "debug", "io", "os", "jit" }
-local original = {}
-for i, name in ipairs(HIDDEN) do original[i] = rawget(globals, name) end
+local tree = find_tree(NAME, getinfo(1, "S").source)
 
-local function swap_globals(values)
-  local before = {}
-  for i, name in ipairs(HIDDEN) do before[i] = rawget(globals, name) end
-  for i, name in ipairs(HIDDEN) do rawset(globals, name, values[i]) end
-  return before
+-- Reloaders and test frameworks change package.loaded, but a module must exist only once.
+local modules = { [NAME] = lazy, ["sediment.core"] = core }
+
+-- The globals of a module's main chunk. A host may have hidden them from its scripts by then.
+local needed = {}
+for _, name in ipairs { "package", "debug", "io", "os", "jit" } do
+  needed[name] = rawget(globals, name)
 end
 
-local found = package.searchpath and package.searchpath("sediment.base.lazy", package.path)
-local directory, suffix = (found or ""):match "^(.*sediment/)base/lazy([^/]*)$"
-local sources, paths
-if directory then sources, paths = core.read_sources(directory, suffix) end
+local function is_current() return loaded[NAME] == lazy end
+
+local loader
 
 local function run(name)
-  local path = name:sub(#"sediment." + 1):gsub("%.", "/")
-  local chunk = core.compile_source(sources, path, "@" .. directory .. path .. suffix)
-  if not chunk then
-    path = path .. "/init"
-    chunk = core.compile_source(sources, path, "@" .. directory .. path .. suffix)
-  end
-  -- The text is gone in the last finalizers of a Lua state.
-  chunk = chunk or assert(loadfile(assert(package.searchpath(name, package.path))))
+  local chunk = tree.compile(name)
   if setfenv then setfenv(chunk, globals) end -- nginx gives a request globals of its own.
-  local module = chunk(name)
-  preload[name] = nil
+  modules[name] = chunk(name)
+  if is_current() then loaded[name] = modules[name] end
+  return modules[name]
+end
+
+function needed.require(name)
+  local is_replaced = is_current() and (loaded[name] or (preload[name] or loader) ~= loader)
+  if not is_replaced and modules[name] then return modules[name] end
+  if not is_replaced and tree.has[name] then return run(name) end
+  local module = require(name)
+  if tree.has[name] and not modules[name] then modules[name] = module end
   return module
 end
 
-local function loader(name)
-  local before = swap_globals(original)
-  local ok, result = pcall(run, name)
-  for i = 1, #HIDDEN do rawset(globals, HIDDEN[i], before[i]) end
+-- No code of the host runs meanwhile, so none sees the globals.
+local function call_with_globals(f, name)
+  local before = {}
+  for global, value in pairs(needed) do
+    before[global] = rawget(globals, global)
+    rawset(globals, global, value)
+  end
+  local ok, result = pcall(f, name)
+  for global in pairs(needed) do rawset(globals, global, before[global]) end
   if ok then return result end
-  loaded[name] = nil -- LuaJIT would never try again, even if memory was only short.
+  if is_current() then loaded[name] = nil end -- LuaJIT's `require` would never try again.
   error(result, 0)
 end
 
--- A program that reloads its modules leaves the loader of the previous copy of this file.
+-- A program that has unloaded this module wants new copies of the others too.
+function loader(name)
+  if not is_current() then return tree.compile(name)(name) end
+  return modules[name] or core.call_uninterrupted(call_with_globals, run, name)
+end
+
+-- Such a program leaves the loader of the previous copy of this file.
 local function is_free(entry)
   return type(entry) ~= "function" or getinfo(entry, "S").source:find "sediment/base/lazy" ~= nil
 end
 
-for _, path in ipairs(paths or {}) do
-  local name = "sediment." .. path:gsub("/init$", ""):gsub("/", ".")
-  if not loaded[name] and is_free(preload[name]) then preload[name] = loader end
+for name in pairs(tree.has) do
+  if is_free(preload[name]) then preload[name] = loader end
 end
 
---- Returns a stand-in for a module, which loads it when it is first indexed or called. If the
---- text could not be read, as in a bundle, this returns the module itself.
+--- Returns a stand-in for a module, which loads it when it is first indexed or called. If its text
+--- is not at hand, as in a bundle, this returns the module itself.
 ---@param name string
 ---@return any
 function lazy.require(name)
-  if loaded[name] or not sources then return (require(name)) end
+  if modules[name] or not tree.has[name] then return needed.require(name) end
   local meta = {}
   local function load()
-    local module = require(name)
+    local module = core.call_uninterrupted(call_with_globals, needed.require, name)
     if type(module) == "table" then meta.__index, meta.__newindex = module, module end
     function meta.__call(_, ...) return module(...) end
     return module

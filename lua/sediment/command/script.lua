@@ -49,7 +49,7 @@ function script.evaluate(path, arguments, print_line)
   local f, message = load(source, "@" .. chunk, "t", env)
   if not f then return nil, input.explain_syntax_error(message, source) end
   local handler = job_script.handler(chunk)
-  local unpack = table.unpack or unpack
+  local unpack = rawget(table, "unpack") or unpack
   local stop_watching = undefined.watch(env, chunk)
   local ok, result = xpcall(function() return f(unpack(arguments)) end, handler)
   local reads = stop_watching()

@@ -22,7 +22,7 @@ end
 -- As Kafka writes it. Integers of Lua 5.4 go past 2^53.
 local function text_of(value)
   if type(value) ~= "number" then return tostring(value) end
-  if math.type and math.type(value) == "integer" then return ("%d"):format(value) end
+  if rawget(math, "type") and math.type(value) == "integer" then return ("%d"):format(value) end
   return (value % 1 == 0 and whole_text(value) or ("%.17g"):format(value):gsub("[^0-9a-z+-]+", "."))
 end
 

@@ -2,6 +2,7 @@
 local avro = require "sediment.serde.avro"
 local avro_connect = require "sediment.serde.avro_connect"
 local marks = require "sediment.base.json_marks"
+local optional_module = require "sediment.base.optional_module"
 local program = require "sediment.serde.program"
 local protobuf = require "sediment.serde.protobuf"
 
@@ -99,8 +100,8 @@ end
 --- Only OpenResty's lua-cjson has a mark of its own for arrays.
 ---@return table
 local function array_meta()
-  local ok, cjson = pcall(require, "cjson")
-  return ok and type(cjson) == "table" and cjson.array_mt or marks.array_meta
+  local cjson = optional_module "cjson"
+  return type(cjson) == "table" and cjson.array_mt or marks.array_meta
 end
 
 ---@param schema sediment.serde.schema

@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local json = require "sediment.table.json"
+local optional_module = require "sediment.base.optional_module"
 local shown_key = require "sediment.table.shown_key"
 
 local codec = {}
@@ -88,8 +89,8 @@ function codec.new(topic, options, format)
     return { decode = format_decoder(topic, format, own), encode = encode }
   end
   if options.format ~= "json" then return { decode = own, encode = false } end
-  local found, cjson = pcall(require, "cjson")
-  if not found then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
+  local cjson = optional_module "cjson"
+  if not cjson then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
   local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats)
   return { decode = decoder(topic, decode), encode = encode }
 end
