@@ -28,4 +28,19 @@ describe('the partition "all"', function()
     assert.equal(1, topic:flush())
     assert.same({ 1, 1, 2 }, { durable(0), durable(1), durable(2) })
   end)
+
+  it("is synced by a flush that another coroutine's close interrupts", function()
+    local path, _, topic = support.begin { partitions = 3 }
+    for p = 0, 2 do assert(topic:append("k", "v", { partition = p })) end
+    local host = { wait = coroutine.yield, pause = coroutine.yield, spawn = function() end }
+    local hosted = support.open(path, { scheduler = host })
+    local own, results = assert(hosted:topic "t"), nil
+    local flushing = coroutine.create(function() results = { own:flush() } end)
+    assert(coroutine.resume(flushing))
+    assert.is_nil(results)
+    assert(hosted:close())
+    while not results do assert(coroutine.resume(flushing)) end
+    assert.same({ 1 }, results)
+    assert.equal(1, topic:stats().partitions[2].durable_offset)
+  end)
 end)

@@ -139,18 +139,27 @@ function waits.flush_journal(store)
   return closing.outlast(life, flush_journal_on_thread, core.journal_flush, store)
 end
 
-local function flush_topic(topic, p)
-  local durable, message, code = waits.flush(topic, p)
-  if not durable or p ~= nil or core.life(topic).closed then return durable, message, code end
-  local count
-  count, message, code = topic:partitions()
-  for other = 1, (count or 0) - 1 do
+-- Returns the durable offset of partition 0.
+local function flush_each(topic, flush)
+  local durable, message, code = flush(topic, 0)
+  if not durable then return nil, message, code end
+  local p = 1
+  while true do
     if core.life(topic).closed then return closed() end
-    count, message, code = waits.flush(topic, other)
-    if not count then break end
+    local count, why, its_code = topic:partitions()
+    if count and p >= count then return durable end
+    if count then count, why, its_code = flush(topic, p) end
+    if not count then return nil, why, its_code end
+    p = p + 1
   end
-  if not count then return nil, message, code end
-  return durable
+end
+
+local function flush_each_on_thread(topic) return flush_each(topic, flush_on_thread) end
+
+local function flush_topic(topic, p)
+  if p ~= nil then return waits.flush(topic, p) end
+  if not scheduler_of(topic):can_yield() then return flush_each(topic, c_flush) end
+  return closing.outlast(core.life(topic), flush_each_on_thread, flush_each, topic, c_flush)
 end
 
 --- topic:flush: it first completes what append_async has begun.
