@@ -93,6 +93,28 @@ describe("a dict on the system clock", function()
     end
   end)
 
+  it("does not serve the values of a store that has been removed", function()
+    local dict = assert(Dict.new(store, "t"))
+    assert(dict:set("session", "valid") and os.rename(path, path .. ".old"))
+    assert(os.execute("cp -R " .. path .. ".old " .. path))
+    for _, method in ipairs { "get", "set", "incr" } do
+      local done, message = dict[method](dict, "n", 1, 0)
+      assert.is_falsy(done)
+      assert.matches("removed or replaced", message)
+    end
+    support.damaged()
+  end)
+
+  it("logs that its topic's retention can delete keys", function()
+    local lines = {}
+    local function log(line) lines[#lines + 1] = line end
+    local hosted = support.open(path, { scheduler = { wait = error, spawn = error, log = log } })
+    assert(store:topic("t", { cleanup_policy = "compact,delete" }))
+    assert(Dict.new(hosted, "t") and Dict.new(hosted, "other"))
+    assert.equal(1, #lines)
+    assert.matches("retention can delete live keys of topic 't'", lines[1])
+  end)
+
   it("loses no increment of processes that contend, while its file is rewritten", function()
     local WRITER = [[
       local store = assert(require("sediment").open(arg[1]))

@@ -41,7 +41,7 @@ end
 
 -- As in ngx_lua, less than a millisecond means no expiry.
 local function to_ms(seconds)
-  local ms = seconds * 1000
+  local ms = tonumber(seconds * 1000) or 0 -- The FFI's integers are accepted too.
   return ms >= 1 and ms < FOREVER_MS and math.floor(ms) or 0
 end
 
@@ -103,7 +103,7 @@ local function new_setter(operation)
     local name, problem = to_key(key)
     if not name then return nil, problem end
     if not IS_VALUE[type(value)] then return nil, "bad value type" end
-    flags = flags == true and 1 or flags or 0
+    flags = flags == true and 1 or type(flags) == "cdata" and tonumber(flags) or flags or 0
     if type(flags) ~= "number" then
       error(("cannot convert '%s' to 'int'"):format(type(flags)), 2)
     elseif value == nil and operation ~= operations.set then

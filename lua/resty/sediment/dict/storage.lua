@@ -6,6 +6,7 @@ local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local kv = require "sediment.table.kv"
+local retention = require "sediment.table.retention"
 
 local storage = {}
 
@@ -17,6 +18,7 @@ local TABLE_OPTIONS = { shared = true }
 ---@field max_keys integer
 ---@field default_ms number 0 for none
 ---@field stale_ms number
+---@field has_warned? boolean
 ---@field depth integer the number of calls in progress
 ---@field handles resty.sediment.dict.handle[] by depth
 
@@ -53,6 +55,14 @@ local function open_table(store, name)
   return store:table(name, TABLE_OPTIONS, Scheduler.blocking)
 end
 
+-- Release 0.3.0 accepts such a topic, so this is no error. In a finalizer, logging may fail.
+local function warn_of_retention(dict, state)
+  local scheduler = Scheduler.of(state.life)
+  if dict.has_warned or not scheduler.host.log then return end
+  local _, message, code = retention.require_none(state.store, dict.name, state.topic)
+  dict.has_warned = code == "policy" and pcall(scheduler.log, scheduler, "sediment: " .. message)
+end
+
 ---@param dict resty.sediment.dict.settings
 ---@return resty.sediment.dict.handle?, string?, string?
 function storage.open(dict)
@@ -61,6 +71,7 @@ function storage.open(dict)
   local config
   config, message, code = state.topic:config()
   if config and config["cleanup.policy"]:find "compact" then
+    warn_of_retention(dict, state)
     return { dict = dict, state = state }
   end
   state:close()
@@ -73,7 +84,8 @@ end
 -- a suspended process holds the table's lock.
 local function update(handle)
   local state = handle.state
-  local sum, message, code = core.bounds_sum(state.topic)
+  local sum, message, code = core.check_in_place(state.topic)
+  if sum then sum, message, code = core.bounds_sum(state.topic) end
   if not sum or sum == handle.seen then return sum, message, code end
   local changes
   changes, message, code = state.read_on(state)
