@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "log/stage.h"
+#include "os/page_layout.h"
 
 /* The start of the root control page, which is the same in every version. */
 typedef struct root_header {
@@ -11,6 +12,7 @@ typedef struct root_header {
   uint32_t version, size;
   uint8_t boot_id[SDM_BOOT_ID];
   uint64_t incarnation; /* 0 after a clean shutdown */
+  sdm_shared_mutex first_lock;
 } root_header;
 
 /* The lock is exclusive while the first writer is still resetting the root page. */
@@ -34,9 +36,11 @@ static bool read_root_header(sdm_fs *fs, const char *root, root_header *out) {
 
 void sdm_live_boot_id(sdm_fs *fs, const char *root, uint8_t boot_id[SDM_BOOT_ID]) {
   root_header header;
-  if (has_live_writer(fs, root) && read_root_header(fs, root, &header)) {
-    memcpy(boot_id, header.boot_id, SDM_BOOT_ID);
-  }
+  bool is_live = has_live_writer(fs, root);
+  if (!read_root_header(fs, root, &header)) return;
+  if (is_live) memcpy(boot_id, header.boot_id, SDM_BOOT_ID);
+  /* An emulator shares the boot, but what it has left counts as after a power failure. */
+  if (sdm_layout_is_foreign(&header.first_lock)) boot_id[0] ^= 0xff;
 }
 
 static bool is_this_boot(const sdm_log *l, const uint8_t *boot_id) {

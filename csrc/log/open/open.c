@@ -94,7 +94,8 @@ static int open_writable(sdm_log *l, const sdm_log_config *cfg, int64_t now) {
   l->fs->close(l->control_file); /* the mapping stays */
   l->control_file = NULL;
   l->generation = UINT64_MAX;
-  return sdm_log_list_active(l) == 1 ? 0 : sdm_log_sync(l);
+  /* Retention must see the remote segments that the log start passes. */
+  return !cfg->remote_enable && sdm_log_list_active(l) == 1 ? 0 : sdm_log_sync(l);
 }
 
 static int open_log(sdm_env *env, const char *topic, int32_t partition, const sdm_log_config *cfg,
