@@ -152,6 +152,8 @@ describe("the manual's examples", function()
 
   it("openresty.md: the consumer", function()
     local store = start "Consumers"
+    -- By the specs' clock, the record would be old enough for nginx's retention.
+    support.now = os.time() * 1000
     assert(store:topic("orders"):append("o-1", "apples", { partition = 0 }))
     local function committed()
       local offsets = assert(store:group "billing").offsets.orders
@@ -175,7 +177,7 @@ describe("the manual's examples", function()
     nginx = server.start { workers = 2, init_worker = conf:match "{(.*)}" }
     assert(minutes:wait(5, 30000))
     nginx:stop()
-    assert.matches("/page/0@22:14=134 visits", support.words(minutes:records()), 1, true)
+    assert.matches("/page/0@2023-11-14T22:14=134 visits", support.words(minutes:records()), 1, true)
     assert.equal("", nginx:errors())
   end)
 
