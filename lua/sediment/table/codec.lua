@@ -7,12 +7,14 @@ local shown_key = require "sediment.table.shown_key"
 
 local codec = {}
 
+local loaded = package.loaded -- A host may hide `package` later.
+
 
 -- Given a second argument, tonumber takes it as the base, and cjson rejects it.
 local function takes_one_argument(decode)
   if decode == tonumber then return true end
   for _, name in ipairs { "cjson", "cjson.safe" } do
-    local module = package.loaded[name]
+    local module = loaded[name]
     if type(module) == "table" and core.same_c_function(decode, module.decode) then return true end
   end
   return false
