@@ -32,6 +32,7 @@ describe("reading a large topic", function()
 
   it("does not hold the records of a key to explain it", function()
     local topic = store:topic("t", { cleanup_policy = "compact" })
+    assert(topic:explain { key = "k" }) -- This loads its modules.
     for i = 1, RECORDS do topic:append("k", i) end
     local peak, result = peak_kb(function() return topic:explain { key = "k" } end)
     local runs = result.partitions[1].runs
