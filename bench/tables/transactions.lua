@@ -111,7 +111,7 @@ for _, name in ipairs(ALL) do
 end
 print(("transactions on two of %d keys with an event, LuaJIT; Sediment's rate over each peer's")
   :format(banks.KEYS))
-compare("not synced", false, 1, ALL, { sqlite = 5, lmdb = 2 })
+compare("not synced", false, 1, ALL, { sqlite = 5, lmdb = 2, writemap = 1 })
 compare("synced, one writer", true, 1, { "sediment", "sqlite" }, { sqlite = 0.9 })
 compare("synced, eight processes", true, PROCESSES, { "sediment", "sqlite" }, { sqlite = 2 })
 for _, name in ipairs(ALL) do
