@@ -85,7 +85,7 @@ describe("a shared table on the system clock", function()
       local key, choice, p = "k" .. random:int(1, 40), random:int(1, 20), random:int(0, count - 1)
       if i % 800 == 1 then count = count * 3 end
       support.now = support.now + random:int(0, 1)
-      local placed = { partition = p, timestamp = support.now - random:int(0, 50) }
+      local placed = { partition = p, timestamp = support.now + random:int(-50, 200) }
       local function call(each, its_topic)
         if i % 800 == 1 then return its_topic:alter { partitions = count } and true end
         if choice == 1 then return its_topic:append(key, "100", placed) and true end
