@@ -1,4 +1,5 @@
 -- How much more a compacted partition holds once its first keys with a ttl begin to expire.
+local core = require "sediment.core"
 local write_rate = require "sediment.admin.write_rate"
 
 local ttl_growth = {}
@@ -7,20 +8,12 @@ local HOUR = 3600000
 local RUN = 8 -- records that are read from each stride
 local TOMBSTONE_FACTOR = 2.5 -- Once keys expire, their tombstones about double the offsets per day.
 
-local function deadline_of(headers)
-  local text
-  for _, header in ipairs(headers or {}) do
-    if header[1] == "sediment.expires" then text = header[2] end
-  end
-  return text and text:find "^%d+$" and tonumber(text)
-end
-
 -- Each record stands for as many as its stride has left, judging by the gaps between the first few.
 local function read_stride(topic, p, from, to)
   local run, reached = {}, to
   local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
   for offset, key, value, time, headers in topic:records(range) do
-    local deadline = value and time >= 0 and deadline_of(headers)
+    local deadline = value and time >= 0 and headers and core.deadline(headers)
     run[#run + 1] = {
       offset = offset, time = time, ttl = deadline and deadline - time, is_tombstone = not value,
       bytes = write_rate.record_bytes(key, value, headers),
