@@ -174,7 +174,7 @@ int sdm_log_sync_locked(sdm_log *l);
 /* The same for a caller that needs only l->active. */
 int sdm_log_sync_active_locked(sdm_log *l);
 
-/* Starts the list with only the active segment, if that is possible now. A process that only appends then never lists the directory.
+/* Starts the list with only the active segment, if that is possible now. Appends, rolls and flushes then do not list the directory.
 ** Returns 1 if it did, 0 if not, or an error. */
 int sdm_log_list_active(sdm_log *l);
 
