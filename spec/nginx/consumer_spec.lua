@@ -64,8 +64,15 @@ describe("a consumer in each worker", function()
     return n
   end
 
+  -- One worker has every partition until the other has started and joined the group.
+  local function workers_of_a_round()
+    local deadline, workers = os.time() + 60, count(handle(400))
+    while workers < 2 and os.time() < deadline do workers = count(handle(400)) end
+    return workers
+  end
+
   it("shares the work, and lets requests in while it waits", function()
-    assert.equal(2, count(handle(400)))
+    assert.equal(2, workers_of_a_round())
     assert.equal("alive\n", nginx:get "/alive")
     assert.equal("", nginx:errors())
   end)
@@ -76,7 +83,7 @@ describe("a consumer in each worker", function()
       nginx:kill_worker(1)
       handle(40)
     end
-    assert.equal(2, count(handle(400)))
+    assert.equal(2, workers_of_a_round())
   end)
 
   it("hands over at a reload", function()
