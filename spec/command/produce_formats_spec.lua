@@ -95,6 +95,19 @@ describe("sediment produce", function()
     reports(0, "line 2: using this line as the header", "a.csv", ",Title\nid,v\na,1\nb,2\n")
   end)
 
+  it("rejects a row whose surplus field is empty, unless all rows have it", function()
+    local function load(status, message, input)
+      return reports(status, message, "a.csv", input, "-kk", "--value=v")
+    end
+    assert.equal("1=a", load(1, "line 3: the header has 3 fields, but this row has 4; quote",
+      "k,v,w\n1,a,\n2,b,c,\n"))
+    assert.equal("", load(1, "line 2: the header has", "k\tv\tw\n1\ta\tb\t\n2\tc\t\n"))
+    assert.equal("1=a", load(1, "line 3: the header has", "k,v,w,\n1,a,,\n2,b,c,,\n"))
+    assert.equal("1=a 2=b", load(1, "line 4: the header has", "k,v,w\n1,a,,\n2,b,,\n3,c,d,,\n"))
+    assert.equal("1=a 2=b", load(0, "line 2: ignoring empty fields", "k,v\n1,a,\n2,b,\n"))
+    loads("1=a 2=b", "a.csv", "k,v,,\n1,a,,\n2,b\n", "-kk", "--value=v")
+  end)
+
   it("reads a dump of kcat -J", function()
     local head = '{"topic":"x","partition":0,"offset":7,"tstype":"create","broker":1,'
       .. '"ts":1700000000005,'
