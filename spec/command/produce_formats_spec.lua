@@ -108,6 +108,16 @@ describe("sediment produce", function()
     loads("1=a 2=b", "a.csv", "k,v,,\n1,a,,\n2,b\n", "-kk", "--value=v")
   end)
 
+  it("reports how many rows below the header have only empty fields", function()
+    local input = ',\nk,v\n,\n1,a\n\n"",""\n2,b\n,\n'
+    for _, text in ipairs { input, (input:gsub(",", "\t")) } do
+      local words = reports(0, "skipped 3 rows", "a.csv", text, "-kk", "--value=v")
+      assert.equal("1=a 2=b", words)
+    end
+    reports(0, "line 3: skipped 1 row ", "a.csv", 'v\na\n""\n')
+    loads("1=a", "a.csv", ",\nk,v\n\n1,a\n\n", "-kk", "--value=v")
+  end)
+
   it("reads a dump of kcat -J", function()
     local head = '{"topic":"x","partition":0,"offset":7,"tstype":"create","broker":1,'
       .. '"ts":1700000000005,'

@@ -213,4 +213,11 @@ return function(source, sink)
   for row in headers.read_row, reader do
     append_row(sink, layout, row)
   end
+  -- A spreadsheet's filler looks the same as a database's row of NULLs.
+  local skipped, line = headers.skipped(reader)
+  if skipped > header.skipped_before then
+    sink.line = line
+    local count = text.count(skipped - header.skipped_before, "row")
+    sink:warn("skipped %s with only empty fields, the last on this line", count)
+  end
 end

@@ -9,6 +9,18 @@ for word in ("na n/a #n/a nan null none inf -inf - ? \\n"):gmatch "%S+" do
   MISSING[word] = true
 end
 
+---@type table<sediment.csv_reader, { count: integer, line: integer }>
+local skipped = setmetatable({}, { __mode = "k" })
+
+--- Returns how many rows without a value `read_row` has skipped, and the line of the last.
+---@param reader sediment.csv_reader
+---@return integer count
+---@return integer? line
+function header.skipped(reader)
+  local known = skipped[reader]
+  return known and known.count or 0, known and known.line
+end
+
 --- Skips empty rows. An error becomes a row, so that the rows before it are appended first.
 ---@param reader sediment.csv_reader
 ---@return table?
@@ -25,7 +37,10 @@ function header.read_row(reader)
     rawset(row, "filled", filled)
     rawset(row, "raw", reader.raw)
     rawset(row, "trimmed", reader.trimmed)
+    local count = header.skipped(reader)
+    rawset(row, "skipped_before", count)
     if filled > 0 then return row end
+    skipped[reader] = { count = count + 1, line = reader.line }
   end
 end
 
