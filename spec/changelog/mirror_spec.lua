@@ -375,6 +375,16 @@ describe("a row mirror", function()
     assert.same({ ["1"] = '{"id":1,"op":"x"}' }, rows())
   end)
 
+  it("deletes a flattened row that only __op marks as deleted", function()
+    create {}
+    for _, op in ipairs { "c", "d" } do
+      connector:send(connector:key(1), ('{"id":1,"__op":"%s"}'):format(op))
+    end
+    connector:send(connector:key(2), '{"id":2,"__op":"d","__deleted":"false"}')
+    mirror()
+    assert.same({ ["2"] = '{"id":2,"__op":"d"}' }, rows())
+  end)
+
   it("reports an unknown type once", function()
     create {}
     connector.fields[2] = Connector.field("name", "string", "com.example.Name")

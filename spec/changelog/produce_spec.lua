@@ -62,6 +62,14 @@ describe("produce --changelog", function()
     assert.equal(2, select(2, produce("--placeholder", "hex:1")))
   end)
 
+  it("deletes a flattened row that only __op marks as deleted", function()
+    for _, op in ipairs { "c", "d" } do
+      connector:send(connector:key(1), ('{"id":1,"__op":"%s"}'):format(op))
+    end
+    loads {}
+    loads({}, "--key", "id")
+  end)
+
   it("keeps the earlier value of a single column", function()
     connector:put("c", 1, "Ana", '"long"')
     connector:put("u", 1, "Bo", Connector.PLACEHOLDER)

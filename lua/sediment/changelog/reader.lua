@@ -211,8 +211,12 @@ end
 ---@param schema? sediment.changelog.schema
 ---@return sediment.changelog.change
 function Reader:flattened(payload, schema)
-  local deleted = payload:find('"__deleted"', 1, true) and core.json_object(payload).__deleted
-  if DELETED[deleted] then return { action = "delete" } end
+  local marks = payload:find('"__', 1, true) and core.json_object(payload, "__deleted", "__op")
+  local deleted = marks and marks.__deleted
+  -- A later transformation may have removed __deleted.
+  if DELETED[deleted] or marks and not deleted and marks.__op == '"d"' then
+    return { action = "delete" }
+  end
   if deleted then
     local names, values = text.split(payload)
     for i = #names, 1, -1 do
