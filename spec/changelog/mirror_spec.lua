@@ -385,6 +385,19 @@ describe("a row mirror", function()
     assert.same({ ["2"] = '{"id":2,"__op":"d"}' }, rows())
   end)
 
+  it("stores a flattened row whose columns are named op, before and after", function()
+    create {}
+    local expected = {}
+    for id, op in ipairs { "c", "d", "t", "m", "d" } do
+      expected[tostring(id)] = ('{"id":%d,"op":"%s","before":null,"after":null}'):format(id, op)
+      connector:send(connector:key(id), expected[tostring(id)])
+    end
+    connector:send(connector:key(5), '{"op":"d","before":null,"after":null,"ts_ms":1}')
+    expected["5"] = nil
+    mirror()
+    assert.same(expected, rows())
+  end)
+
   it("reports an unknown type once", function()
     create {}
     connector.fields[2] = Connector.field("name", "string", "com.example.Name")

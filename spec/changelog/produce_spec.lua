@@ -70,6 +70,15 @@ describe("produce --changelog", function()
     loads({}, "--key", "id")
   end)
 
+  it("stores a flattened row whose columns are named like an event's fields", function()
+    local expected = {
+      ["1"] = '{"id":1,"op":"d","before":null,"after":null}',
+      ["2"] = '{"id":2,"op":"m","message":"hello"}',
+    }
+    for id = 1, 2 do connector:send(connector:key(id), expected[tostring(id)]) end
+    loads(expected)
+  end)
+
   it("keeps the earlier value of a single column", function()
     connector:put("c", 1, "Ana", '"long"')
     connector:put("u", 1, "Bo", Connector.PLACEHOLDER)

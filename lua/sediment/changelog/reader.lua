@@ -11,6 +11,10 @@ local ACTIONS = {
   ['"c"'] = "put", ['"r"'] = "put", ['"u"'] = "put", ['"d"'] = "delete", ['"t"'] = "truncate",
   ['"m"'] = false,
 }
+local ENVELOPE = {
+  op = true, before = true, after = true, source = true, transaction = true, ts_ms = true,
+  ts_us = true, ts_ns = true,
+}
 local DELETED = { ['"true"'] = true, ["true"] = true }
 local STREAMED = { ['"false"'] = true, ["false"] = true, null = true }
 
@@ -155,6 +159,13 @@ local function is_notice(members)
     or (members.ddl or members.tableChanges) ~= nil and (members.source or ""):byte() == OBJECT
 end
 
+local function has_columns(members)
+  for name in pairs(members) do
+    if not ENVELOPE[name] then return true end
+  end
+  return false
+end
+
 --- Whether a payload is an event rather than a flattened row. It rejects other tools' envelopes.
 ---@param members table<string, string>
 ---@param schema? sediment.changelog.schema
@@ -169,10 +180,13 @@ function Reader.is_event(members, schema)
     return is_notice(members)
   end
   local has_source = (members.source or ""):byte() == OBJECT
-  -- A row with a schema has no nested objects, so its columns may have any names.
+  -- A row has no nested objects, so its columns may have any names. Without a schema, its other
+  -- columns tell it from an event that was stripped of its source.
   local has_object = has_source or (members.after or ""):byte() == OBJECT
     or (members.before or ""):byte() == OBJECT
-  if schema and not (schema.is_untyped or has_object) then return false end
+  if not has_object and (schema and not schema.is_untyped or has_columns(members)) then
+    return false
+  end
   local has_rows = is_row(members.before or "null") and is_row(members.after or "null")
     and (members.after or members.before) ~= nil
   return has_source and members.op:find '^"%l"$' ~= nil or has_rows and ACTIONS[members.op] ~= nil
