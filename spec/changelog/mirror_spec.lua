@@ -442,6 +442,18 @@ describe("a row mirror", function()
       assert.error_matches(mirror, "primary key has changed from %(no%) to %(name%)")
     end)
 
+    it("at an update that changes the key, but not at one whose old row lacks it", function()
+      local function update(old, id)
+        local value = connector:value("u", row(id, "Bo")):gsub('"before":null', '"before":' .. old)
+        connector:send(connector:key(id), value)
+      end
+      for _, old in ipairs { '{"id":1}', '{"id":null}', '{"name":"Ana"}' } do update(old, 1) end
+      update('{"id":7}', 3) -- No row is left behind.
+      mirror()
+      update('{"id":1}', 2)
+      assert.error_matches(mirror, "t%-0@5: the update changes the primary key from .1. to .2.")
+    end)
+
     it("at a truncation among several tables", function()
       connector.table = "other"
       connector:truncate()

@@ -79,6 +79,20 @@ describe("produce --changelog", function()
     loads(expected)
   end)
 
+  it("deletes the old key of an update, in whichever partition its row is", function()
+    connector.count = 2
+    for id = 1, 2 do connector:put("c", id, "Ana").partition = id - 1 end
+    for id = 1, 2 do
+      connector:advance()
+      local value = connector:value("u", row(id + 2, "Ana"))
+        :gsub('"before":null', '"before":' .. row(id, "Ana"))
+      connector:send(connector:key(id + 2), value, nil, 2 - id)
+    end
+    local expected = { ["3"] = row(3, "Ana"), ["4"] = row(4, "Ana") }
+    loads(expected)
+    loads(expected, "--key", "id")
+  end)
+
   it("keeps the earlier value of a single column", function()
     connector:put("c", 1, "Ana", '"long"')
     connector:put("u", 1, "Bo", Connector.PLACEHOLDER)

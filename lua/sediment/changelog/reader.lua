@@ -24,6 +24,7 @@ local STREAMED = { ['"false"'] = true, ["false"] = true, null = true }
 ---@field source? table<string, string> the JSON texts of some members of the event's `source`
 ---@field row? string the JSON text of the new row
 ---@field raw_row? string the same, before any conversion
+---@field old? string that of the columns before an update; it may lack some
 ---@field is_wrapped? boolean see WRAPPED
 ---@field plan? sediment.changelog.plan
 ---@field has_placeholders? boolean
@@ -34,6 +35,7 @@ local STREAMED = { ['"false"'] = true, ["false"] = true, null = true }
 ---@class sediment.changelog.key
 ---@field names string[] of its columns
 ---@field values string[] their JSON texts
+---@field payload string the JSON text of the key, before any conversion
 ---@field schema? sediment.changelog.schema
 
 ---@class sediment.changelog.reader
@@ -83,7 +85,7 @@ local function plain_key(self, payload, schema)
   if column and self.allows_null then key, column = text.join(names, values), nil end
   if column then text.reject("the key column '%s' is null", column) end
   return key or text.reject "the record's key has no column",
-    { names = names, values = values, schema = schema }
+    { names = names, values = values, schema = schema, payload = payload }
 end
 
 local function converted(self, payload, schema)
@@ -124,6 +126,24 @@ function Reader:other_key(header, parts)
     values[i] = members[name]
   end
   return (plain_key(self, text.join(parts.names, values), parts.schema))
+end
+
+--- Returns the key that a row had before an update, if the event shows that it was another.
+---@param change sediment.changelog.change
+---@param parts? sediment.changelog.key of the record
+---@return string?
+function Reader:old_key(change, parts)
+  local old = parts and change.old and core.json_object(change.old)
+  if not (parts and old) then return nil end
+  local differs, names, values = false, text.split(parts.payload)
+  for i, name in ipairs(names) do
+    local was, now = old[name], values[i]
+    -- A key may be encoded unlike its column, and then the old value says nothing about it.
+    local is_changed = was and was ~= now and was ~= "null" and not self.placeholders.forms[was]
+      and core.json_object(change.raw_row, name)[name] == now
+    values[i], differs = is_changed and was or now, differs or is_changed
+  end
+  return differs and (plain_key(self, text.join(names, values), parts.schema)) or nil
 end
 
 -- ---- values ----
@@ -211,6 +231,7 @@ function Reader:event(members, schema)
     "sequence", "lsn", "file", "pos", "row")
   local change = { action = action, op = members.op, source = source }
   if action ~= "put" then return change end
+  change.old = members.op == '"u"' and members.before or nil
   change.is_open_snapshot = source and source.snapshot == '"incremental"' or nil
   if (members.after or ""):byte() ~= OBJECT then
     text.reject "the event lacks the new row as a JSON object"

@@ -75,8 +75,9 @@ local function old_columns(load, change, raw)
 end
 
 --- The key before an update, if the event tells it.
-local function old_key_of(load, change)
-  if not (load.sink.given.key and (change.old or ""):find "^{") then return nil end
+local function old_key_of(load, change, parts)
+  if not (change.row and (change.old or ""):find "^{") then return nil end
+  if not load.sink.given.key then return load.reader:old_key(change, parts) end
   local old, merged = members.by_name(old_columns(load, change, change.old)), {}
   local names, values = members.split(change.row)
   for i, name in ipairs(names) do merged[i] = old[name] or values[i] end
@@ -95,7 +96,7 @@ local function checked_key(load, change)
   if not parts then return key end
   keys.check_columns(load, parts, change, load.cache)
   load.truncations:note_key_schema(parts.schema)
-  return key
+  return key, parts
 end
 
 local function named_key(load, change)
@@ -198,12 +199,18 @@ local function report_types(load, plan)
   end
 end
 
+-- The old key's own events may be in another partition, before or after this one.
+local function delete_old_key(load, change, old_key, at, time)
+  local deletion = { action = "delete", dump = change.dump, time = change.time }
+  if load.truncations:admit(old_key, at, deletion) then load.sink:append(old_key, nil, time) end
+end
+
 ---@param load sediment.changelog_load
 ---@param change sediment.change
 local function apply_to_row(load, change)
   local sink, given = load.sink, load.sink.given
   if change.plan and not load.reported[change.plan] then report_types(load, change.plan) end
-  local key = given.key and named_key(load, change) or checked_key(load, change)
+  local key, parts = (given.key and named_key or checked_key)(load, change)
   local time, at = time_of(sink, change), position_of(load, change)
   local was_loaded = load.truncations:position(key) ~= nil
   if not load.truncations:admit(key, at, change) then return end
@@ -213,7 +220,7 @@ local function apply_to_row(load, change)
     if is_move then load.moved = { row = stored_row(load, key), position = at } end
     return sink:append(key, nil, time)
   end
-  local old_key = old_key_of(load, change)
+  local old_key = old_key_of(load, change, parts)
   if change.has_placeholders then
     fill_placeholders(load, change, old_key or key, at, was_loaded)
   end
@@ -221,7 +228,7 @@ local function apply_to_row(load, change)
   if given.value and not change.value then
     value = members.bytes(sink, members.field(sink, given.value, members.split(change.row)))
   end
-  if old_key and old_key ~= key then sink:append(old_key, nil, time) end
+  if old_key and old_key ~= key then delete_old_key(load, change, old_key, at, time) end
   sink:append(key, value, time)
 end
 

@@ -14,7 +14,6 @@ local changes = {}
 ---@field effect? string for "ddl": what happened to the table
 ---@field event table<string, string> the members of the event, or of the flattened row
 ---@field deleted? string the JSON text of the deleted row
----@field old? string that of the columns before an update; it may lack some
 ---@field path string[] the table's name, after those of its database and schema
 ---@field time? number
 ---@field time_field? string where the time comes from, if it was read as milliseconds
@@ -104,7 +103,7 @@ function READERS.debezium(input)
   if not change then return nil end
   local source = change.source or {}
   local time = positive(source.ts_ms) or positive(event.ts_ms)
-  change.deleted, change.old = event.before, event.op == '"u"' and event.before or nil
+  change.deleted = event.before
   change.path, change.plan = path_of(source.db, source.schema, source.table), schema and schema.row
   change.time = time and math.floor(time)
   change.time_field = positive(source.ts_ms) and "source.ts_ms" or "ts_ms"

@@ -23,6 +23,8 @@ local LOCAL_MS, CLUSTER_MS, LAG_MS = 2000, 60000, 2000
 local BAD = { invalid_record = true, unsupported = true }
 local KEYLESS = "the record has no key. Give the table a primary key, or set the connector's "
   .. "message.key.columns; then take a new snapshot, and pass this event with --dead-letter"
+local REKEYED = "the update changes the primary key from %s to %s, which would leave the old row. "
+  .. "Let its producer send a deletion and an insertion, as Debezium does"
 local MIXED = "the source has the events of several tables, whose keys may collide"
 local INCOMPLETE = {
   events = "the source has deleted events that were never mirrored, so the rows may be incomplete "
@@ -180,6 +182,15 @@ local function meet_truncation(self, event)
   return "truncate"
 end
 
+-- Such an event is not under the old key, so neither partitions nor compaction keep that in order.
+local function check_update(self, event)
+  local old_key = self.reader:old_key(event.change, event.parts)
+  if not old_key or old_key == event.key then return end
+  if self.session.source.count > 1 or self.writer:get(old_key) then
+    text.reject(REKEYED, check.shown(old_key), check.shown(event.key))
+  end
+end
+
 -- Returns why the record cannot be applied yet, if so.
 local function apply(self, record)
   local session, deleted = self.session, self.deleted
@@ -202,6 +213,7 @@ local function apply(self, record)
     state.lacks, state.reconcile = nil, "keys"
   end
   self.deleted = change.action == "delete" and record.value and record or nil
+  if change.old then check_update(self, event) end
   if is_superseded(self, event) then return nil end
   local obstacle = change.has_placeholders and self.large_values:fill(event)
     or change.action == "delete" and self.large_values:before_deletion(event)
