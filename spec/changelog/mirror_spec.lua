@@ -398,6 +398,31 @@ describe("a row mirror", function()
     assert.same(expected, rows())
   end)
 
+  for partitions = 1, 2 do
+    it("warns until a snapshot if a key changes to one in use: " .. partitions, function()
+      create { partitions = partitions }
+      connector:snapshot { 1, 2 }
+      assert.equal("", mirror())
+      connector:change_key(1, 2, "n")
+      connector:change_key(2, 3, "n")
+      for _ = 1, 2 do assert.matches("deferrable", mirror()) end
+      connector:advance()
+      connector:snapshot { 2, 3 }
+      assert.equal("", mirror())
+      assert.same({ ["2"] = row(2, "n"), ["3"] = row(3, "n") }, rows())
+    end)
+  end
+
+  it("does not warn of that if compaction has removed the key's deletion", function()
+    create { cleanup_policy = "compact" }
+    connector:snapshot { 1, 2 }
+    mirror()
+    connector:delete(2)
+    connector:change_key(1, 2, "Ana")
+    purge()
+    assert.equal("", mirror())
+  end)
+
   it("reports an unknown type once", function()
     create {}
     connector.fields[2] = Connector.field("name", "string", "com.example.Name")

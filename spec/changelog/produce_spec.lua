@@ -93,6 +93,17 @@ describe("produce --changelog", function()
     loads(expected, "--key", "id")
   end)
 
+  it("warns if a key changes to one in use, but not when it loads a change again", function()
+    connector:put("c", 1, "Ana")
+    connector:change_key(1, 2, "Ana")
+    for _ = 1, 2 do assert.not_matches("warning", loads { ["2"] = row(2, "Ana") }) end
+    connector.records = {}
+    connector:put("c", 1, "Bo")
+    connector:change_key(1, 2, "Bo")
+    connector:change_key(2, 3, "Ana")
+    assert.matches("line 4: [^\n]*deferrable", (produce()))
+  end)
+
   it("keeps the earlier value of a single column", function()
     connector:put("c", 1, "Ana", '"long"')
     connector:put("u", 1, "Bo", Connector.PLACEHOLDER)

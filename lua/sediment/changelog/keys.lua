@@ -9,6 +9,9 @@ local keys = {}
 local REDEFINED = "the table's primary key has changed from (%s) to (%s), so its rows cannot be "
   .. "matched. Take a new snapshot into a new topic, and mirror that to a new target"
 
+keys.COLLIDED = "a row's primary key has changed to one that another row still had, as a "
+  .. "deferrable key allows, so rows may be missing. To restore them, take a new snapshot"
+
 local function escape(name)
   return (name:gsub("[^%w_]", function(c) return ("%%%02X"):format(c:byte()) end))
 end

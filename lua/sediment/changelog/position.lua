@@ -103,6 +103,14 @@ function position.is_same_change(a, b)
   return a:match(SOURCE) == b:match(SOURCE)
 end
 
+--- Whether the first is an older change, rather than the same one that a connector has repeated.
+---@param a string
+---@param b string
+---@return boolean
+function position.is_earlier_change(a, b)
+  return not position.is_same_change(a, b) and position.compare(a, b) < 0
+end
+
 --- Whether an event was sent before a snapshot, all of whose events have one place in the log.
 ---@param a string
 ---@param snapshot string the position of its last event

@@ -188,6 +188,15 @@ local function fill_placeholders(load, change, key, at, was_loaded)
     "in PostgreSQL, set REPLICA IDENTITY FULL")
 end
 
+-- If a row moves to the key of another row, that row's deletion then removes this one.
+local function warn_if_key_is_taken(load, change, key, at, previous)
+  local headers = change.dump and change.dump.headers or ""
+  if not (headers:find("__debezium.oldkey", 1, true) and stored_row(load, key)) then return end
+  local is_taken = previous and position.is_earlier_change(previous, at)
+    or not previous and load.rows:record(load.sink.encode_key(key)).timestamp < (change.time or 0)
+  if is_taken then load.sink:warn(keys.COLLIDED) end
+end
+
 local function report_types(load, plan)
   local sink = load.sink
   load.reported[plan] = true
@@ -212,7 +221,7 @@ local function apply_to_row(load, change)
   if change.plan and not load.reported[change.plan] then report_types(load, change.plan) end
   local key, parts = (given.key and named_key or checked_key)(load, change)
   local time, at = time_of(sink, change), position_of(load, change)
-  local was_loaded = load.truncations:position(key) ~= nil
+  local previous = load.truncations:position(key)
   if not load.truncations:admit(key, at, change) then return end
   load.audit:note(key, at, change)
   if not change.row then
@@ -220,9 +229,10 @@ local function apply_to_row(load, change)
     if is_move then load.moved = { row = stored_row(load, key), position = at } end
     return sink:append(key, nil, time)
   end
+  warn_if_key_is_taken(load, change, key, at, previous)
   local old_key = old_key_of(load, change, parts)
   if change.has_placeholders then
-    fill_placeholders(load, change, old_key or key, at, was_loaded)
+    fill_placeholders(load, change, old_key or key, at, previous ~= nil)
   end
   local value = change.value or change.row
   if given.value and not change.value then

@@ -6,6 +6,7 @@ local check = require "sediment.base.check"
 local columns = require "sediment.changelog.columns"
 local core = require "sediment.core"
 local facts = require "sediment.mirror.rows.facts"
+local keys = require "sediment.changelog.keys"
 local position = require "sediment.changelog.position"
 
 local PAUSE_MS, LONGEST_PAUSE_MS = 10000, 86400000
@@ -82,10 +83,12 @@ local function is_in_target(self, event)
 end
 
 -- Partitions are read in any order, so the times decide which snapshot was the last.
-local function has_reread(known)
+local function is_after_snapshot(known, ms)
   local ended_ms = known.snapshot and position.record_ms(known.snapshot) or -math.huge
-  return known.reread_ms ~= nil and tonumber(known.reread_ms) > ended_ms
+  return ms ~= nil and tonumber(ms) > ended_ms
 end
+
+local function has_reread(known) return is_after_snapshot(known, known.reread_ms) end
 
 local function note_reread(self, event, known)
   if event.change.is_open_snapshot and (has_reread(known) or is_in_target(self, event)) then
@@ -122,6 +125,14 @@ function Audit:note(event)
   return layout ~= known.first and layout or nil
 end
 
+--- Call for a row that has moved to a key that is in use.
+---@param event sediment.mirror.event
+function Audit:note_collision(event)
+  local state = self.session.state
+  local ms = math.max(event.record.timestamp, tonumber(facts.of(state).collided_ms or 0) or 0)
+  facts.set(state, "collided_ms", ("%.0f"):format(ms))
+end
+
 -- Returns the keys for each warning, as sets.
 local function scan(self, known)
   local layouts, older, newest, current = {}, {}, nil, nil
@@ -142,6 +153,7 @@ end
 function Audit:report()
   local session, known = self.session, facts.of(self.session.state)
   session.warn("reread", has_reread(known) and REREAD or nil)
+  session.warn("collided", is_after_snapshot(known, known.collided_ms) and keys.COLLIDED or nil)
   local is_suspect = (known.altered or known.unlisted) and known.name ~= "*"
   local is_busy = session.is_held or session.state.reconcile
   if is_suspect and (is_busy or core.monotonic_ms() < self.due_ms) then return false end

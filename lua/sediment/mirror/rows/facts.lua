@@ -10,6 +10,7 @@ local facts = {}
 ---@field oldest? string that of the oldest row that was mirrored
 ---@field unlisted? string set while rows may predate the snapshot
 ---@field reread_ms? string when a snapshot without an end last sent a row that the target had
+---@field collided_ms? string when a row last moved to a key that was in use
 ---@field defaults? string "kept" if NULLs are, or else the layout that was warned about
 ---@field shape? string of the last key; this and the rest are for revivals.lua
 ---@field respelled? string set if that has changed since the last snapshot
@@ -20,7 +21,7 @@ local facts = {}
 
 local NAMES = {
   "name", "first", "layout", "altered", "snapshot", "defaults", "shape", "respelled", "revived",
-  "deleted_ms", "written_ms", "purged_ms", "oldest", "unlisted", "reread_ms",
+  "deleted_ms", "written_ms", "purged_ms", "oldest", "unlisted", "reread_ms", "collided_ms",
 }
 
 local parsed = setmetatable({}, { __mode = "k" })

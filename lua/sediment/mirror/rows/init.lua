@@ -215,7 +215,8 @@ local function apply(self, record)
   self.deleted = change.action == "delete" and record.value and record or nil
   if change.old then check_update(self, event) end
   if is_superseded(self, event) then return nil end
-  local obstacle = change.has_placeholders and self.large_values:fill(event)
+  local obstacle = change.row and self.large_values:before_insertion(event)
+    or change.has_placeholders and self.large_values:fill(event)
     or change.action == "delete" and self.large_values:before_deletion(event)
   if obstacle then return obstacle ~= "skip" and obstacle or nil end
   if state.skipped then self.large_values:forget_skipped(event.key) end

@@ -124,6 +124,23 @@ function LargeValues:before_deletion(event)
   self.bytes = self.bytes + #own.row + #event.key + #event.position
 end
 
+--- Call before a row is written. Reports to the audit if it has moved to the key of another row,
+--- whose deletion would then remove this one. Returns "wait" to read other partitions first.
+---@param event sediment.mirror.event
+---@return string?
+function LargeValues:before_insertion(event)
+  if not last_header(event.record.headers, OLD_KEY) then return nil end
+  local own = self.rows.writer:get(event.key)
+  local at = own and own.row ~= "{}" and own.position
+  if at and position.is_earlier_change(at, event.position)
+    and not may_be_outdated(self, event, event.key, own) then
+    -- Another partition may have that row's deletion, or a truncation.
+    if not has_read_others(self, event) then return "wait" end
+    self.rows.audit:note_collision(event)
+  end
+  if not event.change.has_placeholders then self.waits[event.record.partition] = nil end
+end
+
 local function at_hand(self, event, old_key, own)
   if not old_key then return is_latest(self, event, own) and own.row end
   local moved = self.moved[old_key]
