@@ -116,6 +116,19 @@ describe("loading", function()
     ]] .. USE_EVERYTHING))
   end)
 
+  it("works after a host has removed or moved the standard globals", function()
+    assert.equal("true\tpaid\n", run(REQUIRE .. [[
+      local store = assert(sediment.open(STORE))
+      local topic, globals, moved = assert(store:topic("t", {})), _G, {}
+      for name, value in pairs(globals) do moved[name] = value end
+      for name in pairs(moved) do globals[name] = nil end
+      moved.rawset, moved.rawget = nil, nil
+      moved.setmetatable(globals, { __index = moved })
+      assert(topic:append("k", "v") and topic:flush())
+      print(store:transaction(function(tx) return tx:append(topic, "k", "v") and "paid" end))
+    ]]))
+  end)
+
   it("shows every module to a bundler that traces the search", function()
     assert.equal("true\n", run([[
       local searchers, seen = package.searchers or package.loaders, {}

@@ -7,6 +7,7 @@ local lazy = {}
 
 local NAME = "sediment.base.lazy"
 local require, preload, loaded = require, package.preload, package.loaded
+local error, pairs, pcall, rawget, rawset = error, pairs, pcall, rawget, rawset
 local getinfo, setfenv, globals = debug.getinfo, rawget(_G, "setfenv"), _G
 
 local tree = find_tree(NAME, getinfo(1, "S").source)
@@ -15,10 +16,11 @@ local tree = find_tree(NAME, getinfo(1, "S").source)
 local modules = { [NAME] = lazy, ["sediment.core"] = core }
 
 -- The globals of a module's main chunk. A host may have hidden them from its scripts by then.
+local STANDARD = [[_G _TARANTOOL _VERSION assert collectgarbage coroutine debug error getmetatable
+  io ipairs jit load math newproxy next os package pairs pcall rawequal rawget rawlen rawset select
+  setmetatable string table tonumber tostring type unpack utf8 xpcall]]
 local needed = {}
-for _, name in ipairs { "package", "debug", "io", "os", "jit" } do
-  needed[name] = rawget(globals, name)
-end
+for name in STANDARD:gmatch "%S+" do needed[name] = rawget(globals, name) end
 
 local function is_current() return loaded[NAME] == lazy end
 

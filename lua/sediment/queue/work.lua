@@ -9,6 +9,8 @@ local pool = require "sediment.queue.pool"
 local reason_of = require "sediment.queue.reason"
 local take = require "sediment.queue.take"
 
+local new_proxy = rawget(_G, "newproxy")
+
 local SLICE_MS, RETRY_MS = 4, 1000
 local RUNNER_MS = 100 -- HAProxy can limit the time for which a coroutine runs.
 local LOST_LEASE = "a task has outlasted its lease, and another worker has it; raise lease_ms"
@@ -299,7 +301,6 @@ local function hand_over_at_exit(self)
     state.scheduler, state.table.scheduler = Scheduler.blocking, Scheduler.blocking
     pcall(self.hand_over, self)
   end
-  local new_proxy = rawget(_G, "newproxy")
   if not new_proxy then return setmetatable({}, { __gc = finalize }) end
   local proxy = new_proxy(true)
   getmetatable(proxy).__gc = finalize
