@@ -55,6 +55,18 @@ describe("a window", function()
     end)
   end
 
+  it("skips the tombstones of expired keys, and warns once", function()
+    local function count(n) return (n or 0) + 1 end
+    for key in ("ab"):gmatch "." do assert(input:append(key, 1, { ttl = 1 })) end
+    local start = support.now - support.now % 100
+    support.now = support.now + 200
+    assert(store:maintain() and input:append("c", 1))
+    assert.equal("a=1 b=1 a- b- c=1", support.words(input:records()))
+    assert(drain(job({}, { on_record = function(r) window:add("n", r, count) end })))
+    assert.equal(("n%d=2"):format(start), words "out")
+    assert.equal(1, select(2, fixture.log:gsub("skip records without a value, such as t%-0@", "")))
+  end)
+
   it("hops, and reports a record that only some of its windows get", function()
     local late = {}
     fill "a110 a160 a120 a500"

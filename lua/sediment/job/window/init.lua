@@ -11,6 +11,7 @@ local SECONDS = "warning: a timestamp in the windows of '%s' looks like seconds;
   "are milliseconds, so it counts as a time in 1970"
 local DECADE_MS = 3650 * 86400000
 local UNDATED = "record without a timestamp: it is treated as late in '%s'"
+local TOMBSTONE = "warning: the windows of '%s' skip records without a value, such as %s-%d@%.0f"
 
 ---@class sediment.window: sediment.window.header
 ---@field package name string
@@ -72,14 +73,25 @@ local function check_arguments(self, record, fold)
   self.set.outbox:check_caller()
 end
 
+-- Maintenance appends a tombstone for each key that expires, which would count as a second event.
+local function skip_tombstone(self, record)
+  if self.has_skipped then return true end
+  self.has_skipped = true
+  self.set.run.notify(TOMBSTONE:format(self.name, record.topic, record.partition, record.offset))
+  return true
+end
+
 --- Replaces the value of each open window of the record by `fold(value, record)`.
 ---@param key string|integer
----@param record { timestamp: number }
+---@param record { timestamp: number, [string]: any }
 ---@param fold fun(value: any, record: table): any
 ---@return true
 function Window:add(key, record, fold)
   check_arguments(self, record, fold)
   key = to_key(key, "add")
+  if record.value == nil and record.offset and record.partition and record.topic then
+    return skip_tombstone(self, record)
+  end
   local timestamp, step = record.timestamp, self.step
   if timestamp < 0 or timestamp ~= timestamp then
     return late(self, key, record, "undated", UNDATED:format(self.name))
