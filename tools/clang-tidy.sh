@@ -3,12 +3,14 @@
 #     tools/clang-tidy.sh CONFIG FILE FLAGS...
 config=$1 file=$2
 shift 2
+# The analyzer's default budget of 225,000 nodes per function takes many times as long.
+nodes=${ANALYZER_NODES:-10000}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/sediment-lint
 inputs=$(${CC:-cc} -MM -MT '' "$@" "$file" | tr -d ':\\')
-key=$({ ls -lL "$(command -v clang-tidy)"; echo "$@"; cat "$config" "$file" $inputs; } | sha256sum)
+key=$({ ls -lL "$(command -v clang-tidy)"; echo "$nodes" "$@"; cat "$config" "$file" $inputs; } |
+    sha256sum)
 passed=$cache/${key%% *}
 [ -n "$inputs" ] && [ -e "$passed" ] && exit 0
-# The default budget of 225,000 nodes per function takes several times as long.
 clang-tidy --quiet --config-file="$config" "$file" -- "$@" \
-    -Xclang -analyzer-config -Xclang max-nodes=40000 || exit 1
+    -Xclang -analyzer-config -Xclang max-nodes="$nodes" || exit 1
 { mkdir -p "$cache" && touch "$passed"; } 2> /dev/null || true

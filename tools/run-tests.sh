@@ -18,7 +18,7 @@ cores=$(nproc 2> /dev/null || echo 2)
 jobs=${JOBS:-$((cores < 8 ? cores + 1 : 8))}    # One extra, because many parts mostly wait.
 unset MAKEFLAGS MFLAGS MAKELEVEL LUA_INIT LUA_INIT_5_3 LUA_INIT_5_4 LUA_INIT_5_5 SUITE
 export TEST_BUILD="${TEST_BUILD-$([ "$suite" = quick ] && echo O1 || echo O3)}"
-export ASAN_OPTIONS="${ASAN_OPTIONS:-detect_leaks=1:abort_on_error=0}"
+export ASAN_OPTIONS="${ASAN_OPTIONS:-detect_leaks=1:abort_on_error=0:quarantine_size_mb=32}"
 export UBSAN_OPTIONS="${UBSAN_OPTIONS:-print_stacktrace=1}"
 export TSAN_OPTIONS="${TSAN_OPTIONS:-halt_on_error=0:exitcode=66}"
 

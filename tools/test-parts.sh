@@ -28,6 +28,8 @@ c_tests() {                               # c_tests GROUP VARIANT
         # These hardly depend on the C library; c and asan run them.
         */musl/*/creation_fault_test | */musl/*/import_fault_test | */musl/*/power_loss_test)
             suite=repeats ;;
+        # sim/errors_asan and sim/syscalls_asan fail the same calls under the sanitizer.
+        */asan/*/creation_fault_test | */asan/*/import_fault_test) suite=repeats ;;
         # These start no thread.
         */tsan/*/log_codec_test | */tsan/*/log_model_test | */tsan/*/log_reader_test | \
             */tsan/*/log_recover*_test | */tsan/*/log_roll_test) suite=repeats ;;
@@ -46,6 +48,12 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
     luajit/nginx/*_spec | luajit/hosts/* | luajit/operations/report_spec) return 1 ;;
     # These spend their time in the C core, which Lua 5.4 and the sanitizers already run them on.
     luajit/recovery/base_offset_spec | luajit/recovery/*damage_spec) return 1 ;;
+    # These too, or in the file system.
+    luajit/operations/full_disks_spec | luajit/operations/explain_property_spec | \
+        luajit/deployment/rates_spec | luajit/table/shared_build_spec | \
+        asan/table/shared_build_spec) suite=repeats ;;
+    # Lua 5.4 and 5.5 run these, and the other specs of Lua 5.3 also start the command.
+    lua5.3/command/*) suite=repeats ;;
     # These need more tools, or compile old releases.
     */operations/* | */hosts/* | */compat/upgrade_spec) suite=full ;;
     # These flip every byte of a store, load the demo's rates, or test the tests.
@@ -122,7 +130,7 @@ suite=full
 # The first two generate load, so they run during the builds, when they disturb no spec.
 on_broker replicated "$luajit"
 on_broker edge "$luajit"
-on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5
+(suite=repeats && on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5)
 on_broker cluster "$lua54" cluster_newest_librdkafka "$newest librdkafka"
 on_broker cluster "$luajit"
 on_broker copying "$lua54"
@@ -132,6 +140,7 @@ on_broker mirroring "$luajit"
 on_broker fleet "$lua54"
 for lua in $lua54 $luajit; do on_broker contract "$lua"; done
 check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
+(suite=repeats && check tidy/lint-clang-tidy-deep 'ANALYZER_NODES=40000 sh tools/lint.sh clang-tidy')
 check tidy/lint-lua-language-server 'sh tools/lint.sh lua-language-server'
 check tidy/lint-syntax 'sh tools/lint.sh syntax'
 check install/rock_lua5.4 "sh tools/check-install.sh rock $lua54"
@@ -140,8 +149,9 @@ check install/deb 'sh tools/debian/check.sh'
 check install/make_luajit "sh tools/check-install.sh make $luajit"
 for lua in lua5.3 lua5.5; do check install/make_$lua "sh tools/check-install.sh make $lua"; done
 # s3/asan and s3/newest_libcurl also run Lua 5.4 on MinIO.
-(suite=repeats && on_s3 minio_lua5.4 minio '' "sh tools/run-spec.sh lua5.4")
-on_s3 minio_luajit minio '' "sh tools/run-spec.sh luajit"
+for lua in lua5.4 luajit; do
+    (suite=repeats && on_s3 minio_$lua minio '' "sh tools/run-spec.sh $lua")
+done
 on_s3 seaweedfs_luajit seaweedfs '' "sh tools/run-spec.sh luajit"
 on_s3 newest_libcurl minio '' "$newest libcurl sh tools/run-spec.sh lua5.4"
 part s3/newest_libcurl_services cases '' '' "$newest libcurl sh tools/run-spec.sh luajit spec/s3"
@@ -149,13 +159,17 @@ on_s3 asan minio asan 'sh tools/run-spec.sh asan'
 # Debian and conda-forge have no packages of these libraries; docs/testing.md lists them.
 [ -z "${RESTY_LIBRARIES:-}" ] || specs luajit '' spec/nginx/dict_libraries.lua
 # Fixed seeds make every run inject the same faults.
-faults sim/torture '' torture '--histories 24'
-faults sim/torture_asan asan torture '--histories 1'
-faults sim/transactions_asan asan transactions '--seed 4'
-(suite=repeats && faults sim/transactions_asan_more asan transactions '--seed 5 --histories 2')
-faults memory/lua5.4 '' 5.4/memory '--every 16'
-faults memory/luajit '' luajit/memory '--every 24'
-faults sim/syscalls '' syscalls '--every 8 --seeds 4'
+# They are samples of what make torture and make sweeps run in full.
+faults sim/torture '' torture '--histories 10'
+(
+    suite=repeats
+    faults sim/torture_more '' torture '--first 11 --histories 14'
+    faults sim/torture_asan asan torture '--histories 1'
+    faults sim/transactions_asan asan transactions '--seed 4 --histories 3'
+)
+faults memory/lua5.4 '' 5.4/memory '--every 48'
+faults memory/luajit '' luajit/memory '--every 48'
+faults sim/syscalls '' syscalls '--every 16 --seeds 4'
 faults sim/syscalls_asan asan syscalls '--every 40 --seeds 4'
 faults sim/flips '' flips '--every 20'
 faults sim/flips_unclean '' flips '--every 80 --seed 2 --unclean'
