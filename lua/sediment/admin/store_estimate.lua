@@ -1,6 +1,7 @@
 -- The disk space of a whole local store: its logs, table files, queues, journal and checkpoints.
 local base64 = require "sediment.base.base64"
 local core = require "sediment.core"
+local delay_estimate = require "sediment.admin.delay_estimate"
 local files = require "sediment.admin.files"
 local layout = require "sediment.queue.layout"
 local log_estimate = require "sediment.admin.log_estimate"
@@ -138,7 +139,8 @@ end
 ---@param partitions table<integer, table> of topic:stats
 function Estimate:add_topic(row, topic, config, partitions)
   local plan, queue, actual = self.plan, self.queues[row.topic], row.actual or 0
-  local extra = queue and pending_bytes(self.store, queue) or 0
+  local delayed = queue and delay_estimate.of(self.store, queue)
+  local extra = delayed and pending_bytes(self.store, queue) + delayed.bytes or 0
   local is_uploading = row.remote ~= nil and not config["remote.log.copy.disable"]
     and not (plan.tier and plan.tier.role == "copy")
   local log = row.worst_case and capped(row, config, partitions)
@@ -149,7 +151,7 @@ function Estimate:add_topic(row, topic, config, partitions)
   end
   row.estimate = log.bytes and math.max(log.bytes, math.ceil(least))
   row.basis, row.no_estimate, row.growth_per_day = log.basis, log.why, log.per_day
-  row.queue, row.ttl_growth = queue, log.ttl_growth
+  row.queue, row.ttl_growth, row.delay_growth = queue, log.ttl_growth, delayed and delayed.kind
   local needs_shared = queue or config["key.expiry"] and not row.remote
   row.table = table_part(self, topic, partitions, needs_shared, log, extra)
   if row.table then add(plan.tables, row.table.actual, row.table.estimate) end

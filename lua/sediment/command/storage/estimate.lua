@@ -12,6 +12,10 @@ local TTL_BASES = {
   extrapolated = "compaction, with new keys arriving for a whole ttl",
   unknown = "compaction; its keys with a ttl may still grow",
 }
+local DELAY_BASES = {
+  extrapolated = "a queue's state, with delayed records arriving for a whole delay",
+  unknown = "a queue's state; its delayed records may still grow",
+}
 
 local function add_row(rows, name, part, basis)
   local most = part.estimate and units.size(part.estimate) or "-"
@@ -19,6 +23,7 @@ local function add_row(rows, name, part, basis)
 end
 
 local function basis_of(t)
+  if t.delay_growth and t.estimate then return DELAY_BASES[t.delay_growth] end
   if t.queue and t.estimate and not t.ttl_growth then
     return "a queue's state, with 1,000 more tasks"
   end
@@ -34,7 +39,8 @@ function estimate.show(plan)
   for _, t in ipairs(plan.topics) do
     add_row(rows, t.topic, t, basis_of(t))
     if t.table then add_row(rows, "  table files", t.table, "its keys, and a second copy") end
-    if not t.estimate or t.ttl_growth == "unknown" then unknown[#unknown + 1] = t.topic end
+    local may_grow = t.ttl_growth == "unknown" or t.delay_growth == "unknown"
+    if not t.estimate or may_grow then unknown[#unknown + 1] = t.topic end
   end
   add_row(rows, "journal", plan.journal, "its size limit, if transactions are used")
   add_row(rows, "other files", plan.other, "job checkpoints and the disk reserve")
