@@ -58,7 +58,7 @@ describe("writable formats", function()
     end)
   end
 
-  it("keep the order of the bytes, also in a transaction", function()
+  it("have ranges, also in a transaction", function()
     local state = assert(store:kv("t", LONGS))
     assert(store:transaction(function(tx)
       tx:put(state, 10, tx:get(state, 5))
@@ -66,7 +66,7 @@ describe("writable formats", function()
       tx:expire(state, 10, "1h")
       assert.equal("10=50 -1=2", listed(tx:range(state, { from = "6" })))
     end))
-    assert.equal("5=50 10=50", listed(state:range { to = "11" }))
+    assert.equal("-1=2 5=50 10=50", listed(state:range { to = "11" }))
     assert.same({ "5", 50 }, { state:floor(9) })
   end)
 

@@ -42,9 +42,11 @@ function writable.new(name)
     return nil, ("the format %s needs %s, got %s%s"):format(name, codec.spelled,
       check.shown(given), is_rounded and "; pass a large integer as a string" or "")
   end
+  local inner = name:match "[^:]*$"
   return {
     name = name, text = checked(codec.text), value = checked(codec.number or codec.text),
     encode = encode, is_number = codec.number ~= nil,
+    signed = binary.formats[inner].number and inner,
   }
 end
 

@@ -2,6 +2,7 @@
 -- keys in arguments, and decodes those in results. So it works for every kind of table, and the
 -- others do not pay for it.
 local check = require "sediment.base.check"
+local key_order = require "sediment.format.key_order"
 local methods = require "sediment.table.methods"
 local shown_key = require "sediment.table.shown_key"
 local usage = require "sediment.base.usage"
@@ -63,6 +64,18 @@ function keyed.bounds(keys, options, method, argument)
   return options
 end
 
+--- Iterates over a range of decoded keys, in numeric order if they are numbers.
+---@param keys sediment.format
+---@param options any
+---@param open fun(options: any): function iterates over a range of stored keys
+---@param argument? integer
+---@return fun(): string?, any
+function keyed.range(keys, options, open, argument)
+  options = keyed.bounds(keys, options == nil and {} or options, "range", argument)
+  local is_signed = keys.signed and type(options) == "table"
+  return keyed.iterator(keys, is_signed and key_order.range(keys, options, open) or open(options))
+end
+
 -- ---- the methods ----
 -- Each gets the key format, the table of stored keys, its own name and its arguments.
 
@@ -72,7 +85,19 @@ local function by_key(keys, plain, name, key, ...)
   return plain[name](plain, keyed.encode(keys, key, name), ...)
 end
 
-local function nearest(keys, ...) return decoded(keys, by_key(keys, ...)) end
+local function range(keys, plain, _, options)
+  return keyed.range(keys, options, function(part) return plain:range(part) end)
+end
+
+local function nearest(keys, plain, name, key)
+  local bytes = keyed.encode(keys, key, name)
+  local found, value = plain[name](plain, bytes)
+  -- The order of the bytes is right only among the nonnegative numbers.
+  local is_right = not keys.signed or found == bytes
+    or found and not key_order.is_negative(found) and not key_order.is_negative(bytes)
+  if is_right then return decoded(keys, found, value) end
+  return range(keys, plain, name, { after = key, reverse = name == "floor", limit = 1 })()
+end
 
 local function record(keys, ...)
   local found = by_key(keys, ...)
@@ -96,7 +121,7 @@ end
 local CALLS = {
   get = by_key, entry = by_key, ttl = by_key, record = record, floor = nearest, ceiling = nearest,
   put = by_key, delete = by_key, add = by_key, incr = by_key, expire = by_key,
-  pairs = iterate, range = iterate, lookup = lookup, watch = watch,
+  pairs = iterate, range = range, lookup = lookup, watch = watch,
   count = forward, stats = forward, close = forward, update = forward, wait = forward,
   snapshot = forward, offset = forward,
 }
