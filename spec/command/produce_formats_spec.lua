@@ -95,16 +95,15 @@ describe("sediment produce", function()
     reports(0, "line 2: using this line as the header", "a.csv", ",Title\nid,v\na,1\nb,2\n")
   end)
 
-  it("rejects a row whose surplus field is empty, unless all rows have it", function()
-    local function load(status, message, input)
-      return reports(status, message, "a.csv", input, "-kk", "--value=v")
+  it("warns about a row with a surplus empty field, unless the header has it too", function()
+    local function load(line, input)
+      return reports(0, ("line %d: ignoring empty fields"):format(line), "a.csv", input, "-kk",
+        "--value=v")
     end
-    assert.equal("1=a", load(1, "line 3: the header has 3 fields, but this row has 4; quote",
-      "k,v,w\n1,a,\n2,b,c,\n"))
-    assert.equal("", load(1, "line 2: the header has", "k\tv\tw\n1\ta\tb\t\n2\tc\t\n"))
-    assert.equal("1=a", load(1, "line 3: the header has", "k,v,w,\n1,a,,\n2,b,c,,\n"))
-    assert.equal("1=a 2=b", load(1, "line 4: the header has", "k,v,w\n1,a,,\n2,b,,\n3,c,d,,\n"))
-    assert.equal("1=a 2=b", load(0, "line 2: ignoring empty fields", "k,v\n1,a,\n2,b,\n"))
+    assert.equal("1=a 2=b", load(3, "k,v,w\n1,a,\n2,b,c,\n"))
+    assert.equal("1=a 2=c", load(2, "k\tv\tw\n1\ta\tb\t\n2\tc\t\n"))
+    assert.equal("1=a 2=b", load(3, "k,v,w,\n1,a,,\n2,b,c,,\n"))
+    assert.equal("1=a 2=b", load(2, "k,v\n1,a,\n2,b,\n"))
     loads("1=a 2=b", "a.csv", "k,v,,\n1,a,,\n2,b\n", "-kk", "--value=v")
   end)
 

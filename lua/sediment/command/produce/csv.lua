@@ -100,21 +100,24 @@ local function append_row(sink, layout, row)
   if row.text == layout.header.text and width > 1 then
     return sink:warn "skipped a repeated header"
   end
-  -- A delimiter in an unquoted value also leaves an empty field, if the last column is empty.
-  while #row > width and #row <= layout.padded_width and row[#row] == "" do
+  local given_width = #row
+  while #row > width and row[#row] == "" do
     row[#row] = nil
   end
   if #row ~= width then
     local advice = sink.count == 0 and "; see --header-line and --delimiter" or ""
     if layout.delimiter == "\t" and row.raw:find '"' then
       advice = "; if quotes are ordinary text, pass --quote none"
-    elseif #row > width and row[#row] == "" then
-      advice = "; quote any value that contains the delimiter, or remove the trailing delimiter"
     end
     local expected = text.count(width, "field")
     sink.reject("the header has %s, but this row has %d%s", expected, #row, advice)
   end
   warn_if_rows_are_joined(sink, layout, row)
+  -- A delimiter in an unquoted value also leaves an empty field, if the last column is empty.
+  if given_width > layout.padded_width then
+    sink:advise("ignoring empty fields after the header's last column; if a value contains the "
+      .. "delimiter, quote it, or the columns are shifted")
+  end
   -- A space after a comma is usually padding. Next to a tab, it is usually data.
   if row.trimmed and layout.delimiter == "\t" then
     sink:advise "spaces around fields are removed; to keep them, pass --no-trim"
@@ -131,25 +134,6 @@ local function append_row(sink, layout, row)
   local timestamp = layout.timestamp and fields.timestamp(sink, row[layout.timestamp])
   sink:append(key, value, timestamp)
   sink.order:add(key, timestamp, row, layout.header)
-end
-
---- Some programs end each row with a delimiter, but not the header. Two rows must agree on that.
----@param sink sediment.sink
----@param reader sediment.csv_reader
----@param rows table[]
----@param index integer of the header
----@param width integer of the header, with its trailing empty fields
----@return integer width up to which a row may have trailing empty fields
-local function padded_width(sink, reader, rows, index, width)
-  local first = rows[index + 1]
-  if not first or #first <= width or first[#first] ~= "" then return width end
-  rows[index + 2] = rows[index + 2] or headers.read_row(reader)
-  local second = rows[index + 2]
-  if second and not second.problem and #second < #first then return width end
-  sink.line = first.line
-  sink:advise("ignoring empty fields after the header's last column; if a value contains the "
-    .. "delimiter, quote it, or the columns are shifted")
-  return #first
 end
 
 --- CSV that was saved as .tsv has no tab. Unlike a single column, its header has commas without a
@@ -194,8 +178,9 @@ return function(source, sink)
       sink:warn "the header is one name short, so the first column is read as column1"
     end
   end
-  local width = #header
+  local padded_width = #header
   local layout = layout_of(sink, header)
+  layout.padded_width = padded_width
   layout.delimiter, layout.slack = reader.delimiter, is_short and 2 or 1
   warn_if_rows_are_joined(sink, layout, header)
   if index > 1 then
@@ -206,7 +191,6 @@ return function(source, sink)
     local warning = "this row is read as data; if it is the header, pass --header-line %d"
     sink:advise(warning, sink.line)
   end
-  layout.padded_width = padded_width(sink, reader, rows, index, width)
   for i = index + 1, #rows do
     append_row(sink, layout, rows[i])
   end
