@@ -73,6 +73,11 @@ static char *parse_string(sdm_output *o, char *p, bool is_key) {
   return end;
 }
 
+static void set_spelling(sdm_output *o, const char *p, const char *end) {
+  o->spelling = p;
+  o->spelling_size = (size_t)(end - p);
+}
+
 static char *parse_number(sdm_output *o, char *p) {
   char *digits = p + (*p == '-'), *end = digits;
   int64_t n = 0;
@@ -83,8 +88,16 @@ static char *parse_number(sdm_output *o, char *p) {
   }
   if (*end == '.' || *end == 'e' || *end == 'E') {
     o->sink->real(o, sdm_read_real(p), false);
-    return end + strspn(end, "0123456789.eE+-");
+    if (*end == '.') end++;
+    while (*end >= '0' && *end <= '9') end++;
+    bool is_plain = (*end | 0x20) != 'e' && end - digits <= 15 && end[-1] != '0' &&
+                    (*digits != '0' || strncmp(digits, "0.0000", 6) != 0);
+    if (is_plain) return end;
+    end += strspn(end, "0123456789eE+-");
+    set_spelling(o, p, end);
+    return end;
   }
+  if (*p == '-' && *digits == '0') set_spelling(o, p, end);
   if (overflows) {
     o->is_digits = true;
     o->sink->text(o, p, (size_t)(end - p));

@@ -48,7 +48,10 @@ struct sdm_output {
   sdm_room text, scratch; /* the JSON sink's result; one value at a time */
   int64_t items_left, text_left;
   int depth;
-  bool is_digits;          /* the last text stands for an integer */
+  bool is_digits;       /* the last text stands for an integer */
+  bool has_spellings;   /* the sink has noted one */
+  const char *spelling; /* the last number's JSON text, if a double may not reproduce it */
+  size_t spelling_size;
   const char *error;       /* the first one */
   const sdm_member *field; /* the innermost one with that error, or NULL */
 };

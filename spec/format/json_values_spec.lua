@@ -21,6 +21,32 @@ describe("a value in a named format", function()
     end)
   end
 
+  local function decoders()
+    local codec = assert(require("sediment.serde").compile { type = "JSON", text = "{}" })
+    return { require "sediment.format.lua_value", function(text) return codec:decode(text) end }
+  end
+
+  it("is written back with the digits of its numbers, as after a table's get", function()
+    local site = sites.new {}
+    local copies = assert(site.store:kv("copies", { format = "json" }))
+    local texts = assert(site.store:kv "copies")
+    for _, decode in ipairs(decoders()) do
+      for number in ([[1.123456789012345678 123456789012345.67 19.90 2.0 -0 -0.0 0.00001 1E3 1e-400
+        1e400 12345678901234567.5 1e+16 0.30000000000000004 -1.5 7]]):gmatch "%S+" do
+        local text = ('[%s,{"n":%s}]'):format(number, number)
+        local value = decode(text)
+        assert.equal(tonumber(number), value[2].n)
+        assert(copies:put("k", value))
+        assert.equal(text, texts:get "k")
+      end
+      local edited = decode "[1.10,2.50]"
+      edited[1] = 3.25
+      local repeated = decode '{"a":1.123456789012345678,"a":1.1234567890123457}'
+      assert(copies:put("k", { edited, repeated }))
+      assert.equal('[[3.25,2.50],{"a":1.1234567890123457}]', texts:get "k")
+    end
+  end)
+
   it("is written back with the large integers and the union's branch of Avro", function()
     local function record(name)
       return ('{"type":"record","name":"%s","fields":[{"name":"n","type":%s}]}'):format(name,
@@ -59,8 +85,9 @@ describe("a value in a named format", function()
     end
   end)
 
-  it("is written back with its large integers after a job's restart", function()
-    local site, text = sites.new {}, '[99999999999999999999,"99999999999999999998"]'
+  it("is written back with its long numbers after a job's restart", function()
+    local site = sites.new {}
+    local text = '[99999999999999999999,"99999999999999999998",[1.123456789012345678]]'
     disk.write(site.path .. ".lua", ([[return { topics = { "t" }, group = "g", format = "json",
       checkpoint = true, on_record = function(r, state)
         state.first = state.first or r.value

@@ -1,11 +1,12 @@
 /* Runs a compiled schema, and builds a Lua value or JSON text. See lua/sediment/serde/. */
 #include <math.h>
+#include <string.h>
 
 #include "lua/local.h"
 #include "serde/output.h"
 #include "serde/spelling.h"
 
-enum { ROOMS = 5, DIGITS = 6, SMALL = 4096, TYPE_WIDTH = 5, MEMBER_WIDTH = 5 };
+enum { ROOMS = 5, NOTES = 6, SMALL = 4096, TYPE_WIDTH = 5, MEMBER_WIDTH = 5 };
 #define PROGRAM lua_upvalueindex(1)
 #define NAMES lua_upvalueindex(2)
 #define ARRAY_META lua_upvalueindex(3)
@@ -62,26 +63,61 @@ static void push_table(sdm_output *o, bool is_object, int expected) {
   lua_setmetatable(L, -2);
 }
 
-/* Lists the table and the key that get an integer as a string. */
-static void note_digits(lua_State *L, int position) {
-  if (lua_isnil(L, DIGITS)) {
-    lua_createtable(L, 4, 0);
-    lua_replace(L, DIGITS);
+/* Lists the table and the key that get the value below the top, and pops a note about it: true for
+** an integer as a string, the spelling of a number, or false to forget an earlier spelling. */
+static void note_place(lua_State *L, int position) {
+  if (lua_isnil(L, NOTES)) {
+    lua_createtable(L, 6, 0);
+    lua_replace(L, NOTES);
   }
-  int count = (int)lua_rawlen(L, DIGITS);
-  lua_pushvalue(L, position == 0 ? -3 : -2);
-  lua_rawseti(L, DIGITS, count + 1);
+  int count = (int)lua_rawlen(L, NOTES);
+  lua_pushvalue(L, position == 0 ? -4 : -3);
+  lua_rawseti(L, NOTES, count + 1);
   if (position == 0) {
-    lua_pushvalue(L, -2);
+    lua_pushvalue(L, -3);
   } else {
     lua_pushinteger(L, position);
   }
-  lua_rawseti(L, DIGITS, count + 2);
+  lua_rawseti(L, NOTES, count + 2);
+  lua_rawseti(L, NOTES, count + 3);
+}
+
+/* Whether a JSON table needs the spelling to write the number on top back. */
+static bool needs_spelling(sdm_output *o) {
+  char text[SDML_NUMBER_ROOM];
+  if (fabs(lua_tonumber(o->context, -1)) >= 0x1p53) return true;
+  sdml_number_text(o->context, -1, text);
+  return strlen(text) != o->spelling_size || memcmp(text, o->spelling, o->spelling_size) != 0;
+}
+
+static bool is_repeated(lua_State *L) {
+  lua_pushvalue(L, -2);
+  lua_rawget(L, -4);
+  bool is_taken = !lua_isnil(L, -1);
+  lua_pop(L, 1);
+  return is_taken;
+}
+
+static void note_value(sdm_output *o, int position) {
+  lua_State *L = o->context;
+  if (position == 0 && o->has_spellings && is_repeated(L)) {
+    lua_pushboolean(L, false);
+    note_place(L, position);
+  }
+  if (o->is_digits) {
+    lua_pushboolean(L, true);
+    note_place(L, position);
+  } else if (o->spelling && needs_spelling(o)) {
+    lua_pushlstring(L, o->spelling, o->spelling_size);
+    note_place(L, position);
+    o->has_spellings = true;
+  }
+  o->is_digits = false;
+  o->spelling = NULL;
 }
 
 static void put(sdm_output *o, int position) {
-  if (o->is_digits) note_digits(o->context, position);
-  o->is_digits = false;
+  if (o->is_digits || o->spelling || o->has_spellings) note_value(o, position);
   if (position == 0) {
     lua_rawset(o->context, -3);
   } else {
@@ -107,7 +143,7 @@ static bool decode(sdm_output *o, const sdm_type *type, const char *p, size_t si
          sdm_output_fail(o, "it is not one JSON value in UTF-8 with at most 150 levels of nesting");
 }
 
-/* run(bytes, position, type, mode) -> value, the list of note_digits or nil
+/* run(bytes, position, type, mode) -> value, the list of note_place or nil
 ** | nil, the problem, the name of its field or nil */
 static int run(lua_State *L) {
   const program *code = lua_touserdata(L, PROGRAM);
@@ -117,7 +153,7 @@ static int run(lua_State *L) {
   luaL_argcheck(L, at >= 1 && (size_t)at <= size + 1, 2, "outside the bytes");
   luaL_argcheck(L, root >= 0 && root < code->count, 3, "unknown type");
   lua_settop(L, ROOMS - 1);
-  lua_settop(L, DIGITS);
+  lua_settop(L, NOTES);
   char text[SMALL], scratch[SMALL];
   sdm_output o = {.sink = mode == AS_LUA ? &LUA_SINK : &SDM_JSON_SINK,
                   .allocate = allocate,
@@ -126,7 +162,7 @@ static int run(lua_State *L) {
                   .scratch = {scratch, 0, SMALL}};
   if (decode(&o, &code->types[root], bytes + at - 1, size + 1 - (size_t)at, mode == AS_FULL_JSON)) {
     if (mode != AS_LUA) lua_pushlstring(L, o.text.data, o.text.size);
-    lua_pushvalue(L, DIGITS);
+    lua_pushvalue(L, NOTES);
     return 2;
   }
   lua_settop(L, 0);

@@ -11,6 +11,8 @@ local marks = {
   digits = weak(),
   ---@type table<table, table<any, string>> the real strings of those tables
   quoted = weak(),
+  ---@type table<table, table<any, sediment.json.spelling>> the numbers that Lua spells differently
+  spellings = weak(),
 }
 
 --- Notes which strings of a table stand for integers.
@@ -22,6 +24,15 @@ function marks.set_digits(t, digits)
     if type(item) == "string" and #item > 15 and not digits[key] then strings[key] = item end
   end
   marks.digits[t], marks.quoted[t] = digits, strings
+end
+
+--- Notes how the number `t[key]` was written.
+---@param t table
+---@param key any
+---@param text string|false false if a repeated name has replaced that number
+function marks.set_spelling(t, key, text)
+  local spelled = marks.spellings[t] or {}
+  marks.spellings[t], spelled[key] = spelled, text and { value = t[key], text = text } or nil
 end
 
 return marks

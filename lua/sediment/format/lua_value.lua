@@ -11,13 +11,25 @@ local NOT_FINITE = { NaN = 0 / 0, Infinity = math.huge, ["-Infinity"] = -math.hu
 local NONE = {}
 local number_type = rawget(math, "type")
 
--- An integer that this Lua would round stays a string of its digits.
+-- Whether a JSON table needs the text to write the number back. Short decimals take no formatting.
+local function needs_spelling(n, text)
+  local size = math.abs(n)
+  if #text <= 15 and size >= 1e-4 and size % 1 ~= 0 and not text:find "[eE]" then
+    return text:byte(-1) == 48 -- "0"
+  end
+  return size >= 2 ^ 53 or core.number_text(n) ~= text
+end
+
+-- An integer that this Lua would round stays a string of its digits. The second result is whether
+-- the number's spelling must be noted.
 local function number_of(text, schema)
   local n = tonumber(text) or reject "the JSON has a number that cannot be read"
   ---@cast n number
-  if schema.type == "double" or schema.type == "float" or text:find "[.eE]" then return n end
+  if text:find "[.eE]" then return n, needs_spelling(n, text) end
   local is_exact = number_type and number_type(n) == "integer" or math.abs(n) < 2 ^ 53
-  return is_exact and n or text
+  if is_exact then return n, text == "-0" end
+  if schema.type == "double" or schema.type == "float" then return n, true end
+  return text
 end
 
 local function string_of(text, schema)
@@ -48,15 +60,21 @@ local function convert(text, schema)
   if first ~= "{" and first ~= "[" then return number_of(text, schema) end
   local names, texts, result, fields = {}, {}, {}, fields_of(schema)
   core.json_scan(text, 1, names, texts)
-  local digits
+  local digits, has_spellings
   for i, member in ipairs(texts) do
     local name = names[i]
-    local value = convert(member, name and (fields[name] or schema.values) or schema.items or NONE)
+    local value, is_spelled =
+      convert(member, name and (fields[name] or schema.values) or schema.items or NONE)
     if value == member then
       digits = digits or {}
       digits[name or i] = value
     end
+    local replaces = has_spellings and result[name or i] ~= nil
     result[name or i] = value
+    if is_spelled or replaces then
+      marks.set_spelling(result, name or i, is_spelled and member or false)
+      has_spellings = true
+    end
   end
   if digits then marks.set_digits(result, digits) end
   return first == "[" and setmetatable(result, ARRAY) or result
@@ -71,5 +89,5 @@ return function(text, schema)
   local after, at, expected = core.json_scan(text, first)
   if not after then reject("invalid JSON: %s expected at byte %d", expected, at) end
   if text:find("[^ \t\r\n]", after) then reject "invalid JSON: there is text after the value" end
-  return convert(text:sub(first, after - 1), schema or NONE)
+  return (convert(text:sub(first, after - 1), schema or NONE))
 end

@@ -3,14 +3,34 @@ local marks = require "sediment.base.json_marks"
 
 local saved_marks = {}
 
---- Returns the large integers by table and key, or nil if there are none.
+-- A short spelling, such as 1.50, has the same value without its note, so it is not worth a second
+-- pass over the state.
+local function has_long(spelled)
+  for _, spelling in pairs(spelled) do
+    if #spelling.text > 15 or spelling.text:find "[eE]" then return true end
+  end
+  return false
+end
+
+local function has_marks()
+  for _, spelled in pairs(marks.spellings) do
+    if has_long(spelled) then return true end
+  end
+  return next(marks.digits) ~= nil
+end
+
+--- Returns the large integers and the long spellings by table and key, or nil if there are none.
 ---@param list_tables fun(): table[] it encodes the state, so it is called only if necessary
 ---@return table?
 function saved_marks.collect(list_tables)
-  if not next(marks.digits) then return nil end
+  if not has_marks() then return nil end
   local saved = {}
   for id, t in ipairs(list_tables()) do
     saved[id] = marks.digits[t] and { marks.digits[t], marks.quoted[t] }
+    if marks.spellings[t] and has_long(marks.spellings[t]) then
+      saved[id] = saved[id] or {}
+      saved[id].spellings = marks.spellings[t]
+    end
   end
   return next(saved) and saved
 end
@@ -20,6 +40,7 @@ end
 function saved_marks.restore(saved, tables)
   for id, pair in pairs(saved or {}) do
     marks.digits[tables[id]], marks.quoted[tables[id]] = pair[1], pair[2]
+    marks.spellings[tables[id]] = pair.spellings
   end
 end
 

@@ -37,13 +37,17 @@ local function failure(codec, problem, field)
     "invalid_record"
 end
 
----@param places any[] pairs of a table and a key
-local function mark_digits(places)
+---@param places any[] a table, a key and a note for each; see note_place in decoder.c
+local function mark_numbers(places)
   local by_table = {}
-  for i = 1, #places, 2 do
-    local t, key = places[i], places[i + 1]
-    by_table[t] = by_table[t] or {}
-    by_table[t][key] = t[key]
+  for i = 1, #places, 3 do
+    local t, key, note = places[i], places[i + 1], places[i + 2]
+    if note == true then
+      by_table[t] = by_table[t] or {}
+      by_table[t][key] = t[key]
+    else
+      marks.set_spelling(t, key, note)
+    end
   end
   for t, digits in pairs(by_table) do marks.set_digits(t, digits) end
 end
@@ -54,7 +58,7 @@ end
 function Codec:decode(bytes, at)
   local value, detail, field = self.run(bytes, at or 1, 0, AS_LUA)
   if value == nil then return failure(self, detail, field) end
-  if detail then mark_digits(detail) end
+  if detail then mark_numbers(detail) end
   return value
 end
 

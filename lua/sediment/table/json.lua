@@ -32,9 +32,7 @@ local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
 ---@field text string
 
 local arrays, digits, quoted = marks.arrays, marks.digits, marks.quoted
-
----@type table<table, table<any, sediment.json.spelling>> by table and key
-local spellings = setmetatable({}, { __mode = "k" })
+local spellings = marks.spellings
 
 --- A copy of a rounded integer is indistinguishable from a float, and remembering each would take
 --- unbounded memory. This has their orders of magnitude.
