@@ -27,8 +27,8 @@ local function expected(keys, from, to, after, reverse, limit)
   return table.concat(found, " ")
 end
 
-local function check_ranges(keys, range)
-  for n = 0, 8 ^ 3 * 2 - 1 do
+local function check_ranges(keys, range, step)
+  for n = 0, 1023, step or 1 do
     local from, to, after = n % 8, math.floor(n / 8) % 8, math.floor(n / 64) % 8
     local reverse, limit = n >= 512, n % 3 == 0 and 2 or nil
     local found = listed(range {
@@ -55,6 +55,11 @@ describe("a table with numeric keys", function()
         assert.equal(keys[i - i % 2], (state:floor(key)))
         assert.equal(keys[i + i % 2], (state:ceiling(key)))
       end
+      assert(state:delete(keys[2]))
+      assert(store:transaction(function(tx)
+        tx:put(state, keys[2], "v")
+        check_ranges(keys, function(options) return tx:range(state, options) end, 7)
+      end))
     end)
   end
 

@@ -66,12 +66,10 @@ end
 
 --- Iterates over a range of decoded keys, in numeric order if they are numbers.
 ---@param keys sediment.format
----@param options any
+---@param options any from `bounds`
 ---@param open fun(options: any): function iterates over a range of stored keys
----@param argument? integer
 ---@return fun(): string?, any
-function keyed.range(keys, options, open, argument)
-  options = keyed.bounds(keys, options == nil and {} or options, "range", argument)
+function keyed.range(keys, options, open)
   local is_signed = keys.signed and type(options) == "table"
   return keyed.iterator(keys, is_signed and key_order.range(keys, options, open) or open(options))
 end
@@ -86,6 +84,7 @@ local function by_key(keys, plain, name, key, ...)
 end
 
 local function range(keys, plain, _, options)
+  options = keyed.bounds(keys, options == nil and {} or options, "range")
   return keyed.range(keys, options, function(part) return plain:range(part) end)
 end
 

@@ -110,15 +110,18 @@ function Tx:range(state, options)
   local real, keys = state_of(self, attempt, "range", state)
   if not real.log.has_conditional_append then must(self, transaction.unsupported "range") end
   if keys then options = keyed.bounds(keys, options, "range", 2) end
+  options = ordered.options(real, 2, options)
   local function get(key) return self:get(state, keys and keys.text(key) or key) end
-  local iterate = must(self, attempt:range(real, ordered.options(real, 2, options), get))
-  local function step()
-    attempt_of(self, "range")
-    local key, value = iterate()
-    must(self, true)
-    return key, value
+  local function open(part)
+    local iterate = must(self, attempt:range(real, part, get))
+    return function()
+      attempt_of(self, "range")
+      local key, value = iterate()
+      must(self, true)
+      return key, value
+    end
   end
-  return keys and keyed.iterator(keys, step) or step
+  return keys and keyed.range(keys, options, open) or open(options)
 end
 
 local function write(self, attempt, method, state, key, value, given)
