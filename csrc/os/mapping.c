@@ -55,6 +55,9 @@ static bool shrink_reserve(const char *path) {
 /* A page that can be read but not written lacks a block. Past the end of a file, reads fail too. */
 static bool make_writable(entry *e, char *page) {
   enum { POPULATE_READ = 22, POPULATE_WRITE = 23, WAITS = 20, WAIT_MS = 25 }; /* Linux 5.14 */
+  enum { NO_ADVICE = -1 };
+  /* qemu-user accepts any advice without acting on it, so the fault would repeat for ever. */
+  if (madvise(page, page_size, NO_ADVICE) == 0) return false;
   const char *reserve = atomic_load(&e->reserve);
   for (int waits = 0; reserve && madvise(page, page_size, POPULATE_READ) == 0;) {
     if (madvise(page, page_size, POPULATE_WRITE) == 0) return true;
