@@ -6,6 +6,7 @@ local files = require "sediment.admin.files"
 local layout = require "sediment.queue.layout"
 local log_estimate = require "sediment.admin.log_estimate"
 local queues = require "sediment.admin.queues"
+local write_rate = require "sediment.admin.write_rate"
 
 local KIB, MIB, BLOCK = 1024, 1024 * 1024, log_estimate.BLOCK
 
@@ -85,8 +86,7 @@ end
 local function totals(partitions)
   local size, offsets = 0, 0
   for _, stats in pairs(partitions) do
-    local start = stats.remote and stats.remote.local_start_offset or stats.log_start_offset
-    size, offsets = size + stats.size, offsets + stats.log_end_offset - start
+    size, offsets = size + stats.size, offsets + stats.log_end_offset - write_rate.start_of(stats)
   end
   return size, offsets
 end
