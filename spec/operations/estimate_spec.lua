@@ -192,6 +192,20 @@ describe("the plan's estimate", function()
     assert.matches("keys with a ttl may still grow.*Add the growth of: t\n", shown)
   end)
 
+  for name, batch in pairs { ["one at a time"] = 1, ["in batches"] = 20 } do
+    it("follows the bytes of the last day if larger records arrive " .. name, function()
+      local topic = assert(store:topic("t", { retention_ms = "30d", segment_bytes = "100kB" }))
+      for i = 1, 2000, batch do -- 100 a day
+        local records = {}
+        for j = 1, batch do records[j] = { key = "k", value = i > 1700 and VALUE or "v" } end
+        support.now = support.now + batch * DAY / 100
+        assert(topic:append_batch(records))
+      end
+      local ratio = row_of("t").estimate / (30 * 100 * #VALUE)
+      assert.is_true(ratio > 1.15 and ratio < 2, ratio)
+    end)
+  end
+
   it("names the corruption that hides a write rate", function()
     local topic = assert(store:topic("t", {}))
     for _ = 1, 3 do write(topic, 2 * HOUR, 100) end

@@ -13,11 +13,13 @@ local STRIDES, MOST_UNDATED = 64, 100
 local EARLY_SHARE, LATE_SHARE = 1 / 8, 1 / 32
 local SHORTEST_MS = 10 -- Less is mostly the rounding of timestamps.
 local RECORD_OVERHEAD = 70 -- in a batch of its own
+local BATCHED_OVERHEAD = 8
+local RUN, RUN_BYTES = 32, 256 * 1024 -- the most that is read for a sample's size
 
 ---@class sediment.rate_sample
 ---@field offset integer
 ---@field time integer
----@field bytes integer
+---@field bytes number the mean of its record and the next few, since sizes vary
 
 --- The size of an uncompressed record in a batch of its own.
 ---@param key? string
@@ -58,16 +60,17 @@ end
 local function sample(samples, topic, p, first, limit)
   local function add(from, to)
     local range = { partition = p, from = from, to = to, isolation = "uncommitted" }
-    local undated = 0
+    local undated, it, count, bytes = 0, nil, 0, 0
     for offset, key, value, time, headers in topic:records(range) do
-      if time >= 0 then
-        local bytes = write_rate.record_bytes(key, value, headers)
-        samples[#samples + 1] = { offset = offset, time = time, bytes = bytes }
-        return
+      it = it or time >= 0 and { offset = offset, time = time } or nil
+      if it then
+        count, bytes = count + 1, bytes + write_rate.record_bytes(key, value, headers)
+      else
+        undated = undated + 1
       end
-      undated = undated + 1
-      if undated > MOST_UNDATED then return end
+      if count == RUN or bytes > RUN_BYTES or undated > MOST_UNDATED then break end
     end
+    if it then samples[#samples + 1], it.bytes = it, bytes / count end
   end
   return write_rate.each_stride(first, limit - 1, add)
     or write_rate.each_stride(math.max(first, limit - 1), limit, add)
@@ -88,12 +91,24 @@ end
 
 -- How long all the records would take at the rate of the last day. It reaches back to a sample
 -- before that day, so that a nightly or weekly batch is averaged over its period.
-local function at_last_rate(times)
+local function at_last_rate(times, weights)
+  local all, last, ms = 0, 0, 0
   for i = #times - 1, 1, -1 do
-    local ms = times[#times] - times[i]
-    if ms >= NEARLY_A_DAY then return ms * (#times - 1) / (#times - i) end
+    all = all + (weights and weights[i] or 1)
+    if ms < NEARLY_A_DAY then last, ms = all, times[#times] - times[i] end
   end
-  return math.huge
+  return ms >= NEARLY_A_DAY and ms * all / last or math.huge
+end
+
+-- The relative disk space of each sample's stride. Batching saves most of a small record's size,
+-- and the partition's size shows by how much.
+local function weights_of(samples, stats)
+  local mean, weights = 0, {}
+  for _, it in ipairs(samples) do mean = mean + it.bytes / #samples end
+  local on_disk = stats.size / math.max(1, stats.log_end_offset - write_rate.start_of(stats))
+  local saved = math.max(0, math.min(mean - on_disk, RECORD_OVERHEAD - BATCHED_OVERHEAD))
+  for i, it in ipairs(samples) do weights[i] = it.bytes - saved end
+  return weights
 end
 
 --- How long sorted timestamps of evenly spaced records take at their average rate, or at that of
@@ -119,9 +134,11 @@ function write_rate.spans(topic, partitions, held_ms)
     local stats, samples, times = partitions[p], {}, {}
     local code = sample(samples, topic, p, write_rate.start_of(stats), stats.log_end_offset)
     if code then return nil, code end
+    table.sort(samples, function(a, b)
+      return a.time < b.time or a.time == b.time and a.offset < b.offset
+    end)
     for i, it in ipairs(samples) do times[i], all[#all + 1] = it.time, it.time end
-    table.sort(times)
-    spans[p] = write_rate.span_of(times)
+    spans[p] = math.min(write_rate.span_of(times), at_last_rate(times, weights_of(samples, stats)))
   end
   table.sort(all)
   local least, whole = math.max(1, math.min(HOUR, held_ms / 4)), covered(all)
