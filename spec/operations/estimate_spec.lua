@@ -206,6 +206,55 @@ describe("the plan's estimate", function()
     end)
   end
 
+  -- Each hour creates and deletes 5 keys of 1 kB.
+  local function deletions(topic, hours)
+    for _ = 1, 5 * hours do
+      written, support.now = written + 1, support.now + HOUR / 5
+      assert(topic:append(VALUE .. written, "v") and topic:append(VALUE .. written, nil))
+    end
+    assert(topic:roll() and topic:compact { force = true })
+  end
+
+  for name, old in pairs { ["a new topic"] = 0, ["an old topic"] = 8 } do
+    it("extrapolates to delete.retention.ms the tombstones of " .. name, function()
+      local topic = assert(store:topic("t",
+        { cleanup_policy = "compact", delete_retention_ms = "30d", segment_bytes = "100kB" }))
+      local records = {}
+      for i = 1, 5000 do records[i] = { key = tostring(i % 20), value = "v" } end
+      for _ = 1, old do
+        assert(topic:append_batch(records))
+        support.now = support.now + 40 * DAY
+      end
+      deletions(topic, 48)
+      local row = row_of "t"
+      local ratio = row.estimate / (30 * 24 * 5 * #VALUE)
+      assert.is_true(ratio > 2.5 and ratio < 5, ratio)
+      assert.same({ "extrapolated" }, { row.tombstone_growth, row.ttl_growth })
+      assert(store:topic("t", { delete_retention_ms = "1d" }))
+      assert.is_nil(row_of("t").tombstone_growth)
+    end)
+  end
+
+  it("expects the tombstones of keys that have yet to expire", function()
+    local topic = assert(store:topic("t",
+      { cleanup_policy = "compact", delete_retention_ms = "30d", segment_bytes = "100kB" }))
+    for i = 1, 120 do
+      support.now = support.now + HOUR / 5
+      assert(topic:append(VALUE .. i, "v", { ttl = "2d" }))
+    end
+    assert.is_true(row_of("t").estimate > 2.5 * 30 * 120 * #VALUE)
+  end)
+
+  it("names a topic whose tombstones show no rate, unless they are few", function()
+    local topic = assert(store:topic("t", { cleanup_policy = "compact" }))
+    assert(topic:append("k", nil))
+    assert.is_nil(row_of("t").tombstone_growth)
+    for i = 1, 500 do assert(topic:append(i, nil)) end
+    assert(store:close())
+    assert.matches("tombstones may still grow.*Add the growth of: t\n",
+      (scripts.sediment("/", "plan", "--store", path)))
+  end)
+
   it("names the corruption that hides a write rate", function()
     local topic = assert(store:topic("t", {}))
     for _ = 1, 3 do write(topic, 2 * HOUR, 100) end

@@ -92,7 +92,17 @@ end
 -- Retention by time is already counted as if no key expired.
 local function growth_of(rules, topic, p, stats)
   if rules.kept_ms or not rules.config["key.expiry"] then return { log = 0, table = 0 } end
-  return ttl_growth.of(topic, p, stats)
+  local ms = rules.config["delete.retention.ms"] + 0.0
+  return ttl_growth.of(topic, p, stats, ms < FOREVER and ms or 0)
+end
+
+-- Tombstones that last only a few passes of the cleaner, as in a queue's state, do not accumulate.
+local function tombstones_of(rules, topic, p, stats)
+  local ms = rules.config["delete.retention.ms"] + 0.0
+  if rules.kept_ms or ms <= 4 * CLEANER_PAUSE_MS then return { log = 0, table = 0 } end
+  local growth, code = ttl_growth.of_tombstones(topic, p, stats, ms)
+  if growth and growth.log > 0 and ms >= FOREVER then growth.log, growth.is_unknown = 0, true end
+  return growth, code
 end
 
 -- Returns the bytes of a partition, and those of the records that a table of it can hold.
@@ -130,7 +140,8 @@ end
 ---@field basis? "compaction"|"retention" what limits it
 ---@field scale? number by what factor its live data can still grow
 ---@field ttl_growth? "extrapolated"|"unknown" if keys with a ttl are still accumulating
----@field ttl_bytes? number what those keys add to a table
+---@field tombstone_growth? "extrapolated"|"unknown" the same for tombstones
+---@field ttl_bytes? number what keys with a ttl add to a table
 ---@field why? string why there are no `bytes`
 ---@field per_day? number by how much it grows without a limit
 
@@ -154,23 +165,26 @@ function log_estimate.of(topic, config, partitions, options)
     spans, code = write_rate.spans(topic, partitions, held_ms + rules.roll_ms)
     if not spans then return { why = code and UNREADABLE:format(code) or TOO_FEW } end
   end
-  local total, live, size, ttl_bytes, is_unknown = 0, 0, 0, 0, false
+  local total, live, size = 0, 0, 0
+  local keys, tombstones = { log = 0, table = 0 }, { log = 0, table = 0 }
   for p = 0, #partitions do
     local stats = partitions[p]
     local waiting, rate_code = between_passes(rules, topic, p, stats)
     local growth, growth_code = growth_of(rules, topic, p, stats)
-    if not (waiting and growth) then
-      return { why = UNREADABLE:format(rate_code or growth_code) }
+    local deleted, deleted_code = tombstones_of(rules, topic, p, stats)
+    if not (waiting and growth and deleted) then
+      return { why = UNREADABLE:format(rate_code or growth_code or deleted_code) }
     end
-    local bytes, its_live =
-      partition_bytes(rules, stats, spans and spans[p], options.extra + growth.log, waiting)
+    local extra = options.extra + growth.log + deleted.log
+    local bytes, its_live = partition_bytes(rules, stats, spans and spans[p], extra, waiting)
     total, live, size = total + bytes, live + its_live, size + stats.size
-    ttl_bytes, is_unknown = ttl_bytes + growth.table, is_unknown or growth.is_unknown or false
+    ttl_growth.add(keys, growth)
+    ttl_growth.add(tombstones, deleted)
   end
   return {
     bytes = math.ceil(total), basis = rules.kept_ms and "retention" or "compaction",
-    scale = rules.kept_ms and size > 0 and live / size or 1, ttl_bytes = ttl_bytes,
-    ttl_growth = is_unknown and "unknown" or ttl_bytes > 0 and "extrapolated" or nil,
+    scale = rules.kept_ms and size > 0 and live / size or 1, ttl_bytes = keys.table,
+    ttl_growth = ttl_growth.kind(keys), tombstone_growth = ttl_growth.kind(tombstones),
   }
 end
 

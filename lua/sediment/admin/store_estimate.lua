@@ -152,6 +152,7 @@ function Estimate:add_topic(row, topic, config, partitions)
   row.estimate = log.bytes and math.max(log.bytes, math.ceil(least))
   row.basis, row.no_estimate, row.growth_per_day = log.basis, log.why, log.per_day
   row.queue, row.ttl_growth, row.delay_growth = queue, log.ttl_growth, delayed and delayed.kind
+  row.tombstone_growth = log.tombstone_growth
   local needs_shared = queue or config["key.expiry"] and not row.remote
   row.table = table_part(self, topic, partitions, needs_shared, log, extra)
   if row.table then add(plan.tables, row.table.actual, row.table.estimate) end

@@ -12,6 +12,10 @@ local TTL_BASES = {
   extrapolated = "compaction, with new keys arriving for a whole ttl",
   unknown = "compaction; its keys with a ttl may still grow",
 }
+local TOMBSTONE_BASES = {
+  extrapolated = "compaction, with tombstones arriving for delete.retention.ms",
+  unknown = "compaction; its tombstones may still grow",
+}
 local DELAY_BASES = {
   extrapolated = "a queue's state, with delayed records arriving for a whole delay",
   unknown = "a queue's state; its delayed records may still grow",
@@ -30,7 +34,11 @@ local function basis_of(t)
   if t.growth_per_day then
     return ("%s; about %s a day"):format(t.no_estimate, units.size(t.growth_per_day))
   end
-  return t.no_estimate or TTL_BASES[t.ttl_growth] or BASES[t.basis]
+  if t.tombstone_growth == "unknown" and t.ttl_growth ~= "unknown" then
+    return TOMBSTONE_BASES.unknown
+  end
+  return t.no_estimate or TTL_BASES[t.ttl_growth] or TOMBSTONE_BASES[t.tombstone_growth]
+    or BASES[t.basis]
 end
 
 ---@param plan table the result of capacity.plan for a local store
@@ -40,6 +48,7 @@ function estimate.show(plan)
     add_row(rows, t.topic, t, basis_of(t))
     if t.table then add_row(rows, "  table files", t.table, "its keys, and a second copy") end
     local may_grow = t.ttl_growth == "unknown" or t.delay_growth == "unknown"
+      or t.tombstone_growth == "unknown"
     if not t.estimate or may_grow then unknown[#unknown + 1] = t.topic end
   end
   add_row(rows, "journal", plan.journal, "its size limit, if transactions are used")
