@@ -255,6 +255,24 @@ describe("the plan's estimate", function()
       (scripts.sediment("/", "plan", "--store", path)))
   end)
 
+  it("extrapolates the table files of a capped topic to the ttl, or to the cap", function()
+    local topic = assert(store:topic("t", { cleanup_policy = "compact,delete", retention_ms = -1,
+      retention_bytes = "1GB", segment_bytes = "1MB" }))
+    local value = VALUE:rep(10)
+    for i = 1, 100 do
+      support.now = support.now + DAY / 100
+      assert(topic:append(i, value, { ttl = "100d" }))
+    end
+    local row = row_of "t"
+    assert.same({ "size", "extrapolated" }, { row.basis, row.ttl_growth })
+    assert.is_true(row.table.estimate > 2.4 * 100 * 100 * #value)
+    assert(store:topic("t", { retention_bytes = "10MB" }))
+    assert.is_true(row_of("t").table.estimate < 50e6)
+    assert(store:close())
+    assert.matches("its size cap\n  table files[^\n]* a whole ttl",
+      (scripts.sediment("/", "plan", "--store", path)))
+  end)
+
   it("names the corruption that hides a write rate", function()
     local topic = assert(store:topic("t", {}))
     for _ = 1, 3 do write(topic, 2 * HOUR, 100) end

@@ -6,6 +6,7 @@ local files = require "sediment.admin.files"
 local layout = require "sediment.queue.layout"
 local log_estimate = require "sediment.admin.log_estimate"
 local queues = require "sediment.admin.queues"
+local ttl_growth = require "sediment.admin.ttl_growth"
 local write_rate = require "sediment.admin.write_rate"
 
 local KIB, MIB, BLOCK = 1024, 1024 * 1024, log_estimate.BLOCK
@@ -120,7 +121,17 @@ local function table_part(self, topic, partitions, needs_shared, log, extra)
   return { actual = (found.shared or 0) + found.others, estimate = math.ceil(estimate) }
 end
 
-local function capped(row, config, partitions)
+-- A table drops the keys that retention deletes, so they add at most `room` bytes of the log.
+local function capped_keys(topic, partitions, room)
+  local keys = { log = 0, table = 0 }
+  for p = 0, #partitions do
+    local growth = ttl_growth.of(topic, p, partitions[p], 0)
+    ttl_growth.add(keys, growth or { log = 0, table = 0, is_unknown = true })
+  end
+  return keys.table * math.min(1, room / math.max(keys.log, 1)), ttl_growth.kind(keys)
+end
+
+local function capped(row, topic, config, partitions)
   local bytes, count = row.worst_case.total, #partitions + 1
   for p = 0, #partitions do
     bytes = bytes + log_estimate.slack(config, row.worst_case.log / count, partitions[p].segments)
@@ -129,7 +140,11 @@ local function capped(row, config, partitions)
   -- A compacted topic's keys need not grow with its log.
   local fills = size > 0 and not config["cleanup.policy"]:find "compact"
   local scale = fills and math.max(1, row.worst_case.log / size) or 1
-  return { bytes = math.ceil(bytes), basis = "size", scale = scale }
+  local log = { bytes = math.ceil(bytes), basis = "size", scale = scale }
+  if not fills and config["key.expiry"] then
+    log.ttl_bytes, log.ttl_growth = capped_keys(topic, partitions, row.worst_case.log)
+  end
+  return log
 end
 
 --- Adds the estimates to a topic's row of the plan.
@@ -143,7 +158,7 @@ function Estimate:add_topic(row, topic, config, partitions)
   local extra = delayed and pending_bytes(self.store, queue) + delayed.bytes or 0
   local is_uploading = row.remote ~= nil and not config["remote.log.copy.disable"]
     and not (plan.tier and plan.tier.role == "copy")
-  local log = row.worst_case and capped(row, config, partitions)
+  local log = row.worst_case and capped(row, topic, config, partitions)
     or log_estimate.of(topic, config, partitions, { is_uploading = is_uploading, extra = extra })
   local least = actual
   for p = 0, #partitions do

@@ -12,6 +12,10 @@ local TTL_BASES = {
   extrapolated = "compaction, with new keys arriving for a whole ttl",
   unknown = "compaction; its keys with a ttl may still grow",
 }
+local TABLE_BASES = {
+  extrapolated = "new keys arriving for a whole ttl, and a second copy",
+  unknown = "its keys, and a second copy; those with a ttl may still grow",
+}
 local TOMBSTONE_BASES = {
   extrapolated = "compaction, with tombstones arriving for delete.retention.ms",
   unknown = "compaction; its tombstones may still grow",
@@ -27,6 +31,7 @@ local function add_row(rows, name, part, basis)
 end
 
 local function basis_of(t)
+  if t.basis == "size" and not t.queue then return BASES.size end
   if t.delay_growth and t.estimate then return DELAY_BASES[t.delay_growth] end
   if t.queue and t.estimate and not t.ttl_growth then
     return "a queue's state, with 1,000 more tasks"
@@ -46,7 +51,10 @@ function estimate.show(plan)
   local rows, unknown = { { "part", "actual", "estimate", "basis" } }, {}
   for _, t in ipairs(plan.topics) do
     add_row(rows, t.topic, t, basis_of(t))
-    if t.table then add_row(rows, "  table files", t.table, "its keys, and a second copy") end
+    if t.table then
+      local basis = t.basis == "size" and TABLE_BASES[t.ttl_growth]
+      add_row(rows, "  table files", t.table, basis or "its keys, and a second copy")
+    end
     local may_grow = t.ttl_growth == "unknown" or t.delay_growth == "unknown"
       or t.tombstone_growth == "unknown"
     if not t.estimate or may_grow then unknown[#unknown + 1] = t.topic end
