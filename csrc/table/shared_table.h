@@ -24,7 +24,7 @@ typedef enum sdm_table_status {
 typedef struct sdm_table_ends {
   int32_t count, capacity; /* of `offsets`; the count is 0 if nothing is known */
   int64_t *offsets;
-  uint64_t seed, sum;
+  uint64_t seed, sum, starts; /* the sums of all bounds, and of the log starts */
   sdm_table_state state;
 } sdm_table_ends;
 

@@ -149,7 +149,7 @@ static int read_note(history *h, sdm_transaction *tx) {
   int64_t end = 0;
   int rc = sdm_topic_log(notes, 0, h->bank.now, &log);
   if (rc == 0) rc = sdm_log_latest(log, &end);
-  if (rc == 0) rc = sdm_transaction_read_from(tx, notes, &end, 1);
+  if (rc == 0) rc = sdm_transaction_read_from(tx, notes, &end, 1, (uint64_t)sdm_log_start(log));
   return rc < 0 ? rc : sdm_transaction_read(tx, notes, "", 1, SDM_ANY_PARTITION, &(sdm_record){0});
 }
 

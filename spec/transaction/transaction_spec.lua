@@ -39,6 +39,21 @@ for kind, options in pairs { memory = {}, shared = { shared = true } } do
         return "done", nil, 3
       end
 
+      it("runs again if retention has deleted a value that it has read", function()
+        assert(topic:alter { cleanup_policy = "delete" })
+        for _, writes in ipairs { true, false } do
+          local offset, p = state:put("n", "100")
+          local runs = 0
+          local _, seen = assert(store:transaction(function(tx)
+            local value = writes and tx:incr(state, "n", 1, { init = 0 }) or tx:get(state, "n")
+            runs = runs + 1
+            if runs == 1 then assert(topic:delete_records(offset + 1, p)) end
+            return value
+          end))
+          assert.same({ 2, writes and 1 or nil }, { runs, seen })
+        end
+      end)
+
       it("reports a commit that its table cannot show", function()
         local is_bad = false
         local its_options = { shared = options.shared, on_change = function()

@@ -64,8 +64,17 @@ static int buffer_owns(lua_State *L) {
   return 1;
 }
 
-/* buffer:read_from(topic, offsets) -> 0 | nil, message, code */
+/* buffer:starts(topic) -> their sum, or 0 if the table's update will report a failure */
+static int buffer_starts(lua_State *L) {
+  int64_t now = sdml_last_now(check_buffer(L, 1)->store);
+  int64_t starts = sdm_transaction_starts(check_topic(L, 2)->topic, now);
+  sdml_pushint(L, starts < 0 ? 0 : starts);
+  return 1;
+}
+
+/* buffer:read_from(topic, offsets, starts) -> 0 | nil, message, code */
 static int buffer_read_from(lua_State *L) {
+  uint64_t starts = (uint64_t)sdml_int(L, 4, 4, "starts");
   luaL_checktype(L, 3, LUA_TTABLE);
   int32_t count = (int32_t)lua_rawlen(L, 3);
   int64_t few[16];
@@ -76,7 +85,8 @@ static int buffer_read_from(lua_State *L) {
     lua_pop(L, 1);
   }
   sdm_topic *topic = check_topic(L, 2)->topic;
-  return push_result(L, sdm_transaction_read_from(check_buffer(L, 1)->tx, topic, since, count));
+  sdm_transaction *tx = check_buffer(L, 1)->tx;
+  return push_result(L, sdm_transaction_read_from(tx, topic, since, count, starts));
 }
 
 /* It declines a table that is behind the log end, as it is at an imported open transaction. */
@@ -84,7 +94,8 @@ static int start(const buffer *b, sdml_map *m) {
   sdm_topic *topic = m->topic->topic;
   int64_t now = sdml_last_now(b->store);
   const sdm_table_ends *ends = sdm_table_update_now(m->table, topic, now);
-  int rc = ends ? sdm_transaction_read_from(b->tx, topic, ends->offsets, ends->count) : 1;
+  int rc =
+      ends ? sdm_transaction_read_from(b->tx, topic, ends->offsets, ends->count, ends->starts) : 1;
   return rc == 0 ? ends->count : SDML_TRANSACTION_DECLINED;
 }
 
@@ -351,6 +362,7 @@ void sdml_add_transactions(lua_State *L) {
                                      {"positions", buffer_positions},
                                      {"clear", buffer_clear},
                                      {"owns", buffer_owns},
+                                     {"starts", buffer_starts},
                                      {"read_from", buffer_read_from},
                                      {"start", buffer_start},
                                      {"read", buffer_read},

@@ -45,7 +45,7 @@ static __attribute__((noinline)) bool verify(sdm_table *t, sdm_topic *topic) {
     e->capacity = count;
   }
   if (sdm_table_read_state(f, &e->state) != 0) return false;
-  e->sum = 0;
+  e->sum = e->starts = 0;
   e->seed = f->header.seed;
   for (int32_t i = 0; i < count; i++) {
     sdm_table_partition p;
@@ -53,6 +53,7 @@ static __attribute__((noinline)) bool verify(sdm_table *t, sdm_topic *topic) {
     if (!sdm_table_lags_by(topic->logs[i], &p, 0)) return false;
     if (p.checked != p.position) e->seed = ~f->header.seed; /* A write could not advance both. */
     e->offsets[i] = p.position;
+    e->starts += (uint64_t)p.start;
     e->sum += (uint64_t)p.position + (uint64_t)p.start + (uint64_t)(p.purge_floor + 2);
   }
   if (!sdm_table_is_latest(f, &e->state)) { /* The positions may belong to an open span. */

@@ -135,12 +135,13 @@ bool sdm_transaction_conflicts(const sdm_transaction *tx, uint32_t topic, int32_
 /* ---- reads and writes ---- */
 
 int sdm_transaction_read_from(sdm_transaction *tx, sdm_topic *t, const int64_t *since,
-                              int32_t count) {
+                              int32_t count, uint64_t starts) {
   ptrdiff_t index = use_topic(tx, t);
   if (index < 0) return (int)index;
   sdm_used_topic *u = &SDM_ITEMS(sdm_used_topic, tx->topics)[index];
   if (u->read_count > 0) return 0;
   u->since = SDM_COUNT(int64_t, tx->since);
+  u->starts = starts;
   int rc = sdm_buf_append(&tx->since, since, (size_t)count * sizeof *since);
   if (rc == 0) u->read_count = count;
   return rc;

@@ -11,6 +11,7 @@ typedef struct sdm_used_topic {
   sdm_topic *topic;   /* a reference */
   int32_t read_count; /* of partitions in `since`; 0 if it was not read */
   size_t since;       /* an index into the transaction's */
+  uint64_t starts;    /* see sdm_transaction_read_from */
   bool has_reads;
   sdm_codec codec;
   size_t ranges, range_count; /* in the transaction's */

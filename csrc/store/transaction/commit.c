@@ -9,6 +9,7 @@
 #include "store/transaction/buffer.h"
 
 enum { MOST_TRIES = 100 };
+static const uint64_t STARTS_MODULUS = UINT64_C(1) << 52;
 
 typedef struct placement {
   size_t record, place;
@@ -151,9 +152,26 @@ static bool conflicts(const sdm_record *r, const void *context) {
   return sdm_transaction_conflicts(at->tx, at->topic, at->partition, r);
 }
 
+int64_t sdm_transaction_starts(sdm_topic *t, int64_t now) {
+  sdm_log *const *logs;
+  uint64_t sum = 0;
+  int rc = sdm_topic_logs(t, now, &logs);
+  for (int i = 0; i < rc; i++) sum += (uint64_t)sdm_log_start(logs[i]);
+  return rc < 0 ? rc : (int64_t)(sum % STARTS_MODULUS);
+}
+
+/* Log starts only rise, so one sum over all topics that were read shows whether any has moved. */
+static int check_starts(const sdm_transaction *tx, uint64_t starts) {
+  for (size_t i = 0; i < topic_count(tx); i++) {
+    if (topic_at(tx, i)->has_reads) starts -= topic_at(tx, i)->starts;
+  }
+  return starts % STARTS_MODULUS == 0 ? SDM_COMMIT_DONE : SDM_COMMIT_CONFLICT;
+}
+
 /* Each key is unchanged from before it was read until now, so all had these values when the check
 ** began. It therefore needs no lock. */
 static int check_unlocked(sdm_transaction *tx, int64_t now) {
+  uint64_t starts = 0;
   for (size_t i = 0; i < SDM_COUNT(place, tx->places); i++) {
     place *at = &SDM_ITEMS(place, tx->places)[i];
     sdm_log *l;
@@ -162,16 +180,18 @@ static int check_unlocked(sdm_transaction *tx, int64_t now) {
     int rc = sdm_topic_checked_log(topic_at(tx, at->topic)->topic, at->partition, now, &l);
     if (rc == 0) rc = sdm_log_latest(l, &end);
     if (rc < 0) return rc;
+    starts += (uint64_t)sdm_log_start(l);
     if (end == *at->since) continue;
     if ((rc = sdm_log_lacks(l, conflicts, at, at->since)) < 0) return rc;
     if (rc == 0 || *at->since < end) return SDM_COMMIT_CONFLICT;
   }
-  return SDM_COMMIT_DONE;
+  return check_starts(tx, starts);
 }
 
 /* Only the append buffers are searched under the locks. */
 static int check_locked(const sdm_commit *c) {
   const sdm_transaction *tx = c->context;
+  uint64_t starts = 0;
   for (size_t i = 0; i < topic_count(tx); i++) {
     if (topic_at(tx, i)->topic->generation != sdm_store_generation(tx->store)) {
       return SDM_COMMIT_LOCKED;
@@ -180,11 +200,12 @@ static int check_locked(const sdm_commit *c) {
   for (size_t i = 0; i < c->count; i++) {
     const place *at = c->parts[i].context;
     sdm_control *control = c->parts[i].part.log->control;
+    if (at->since) starts += (uint64_t)sdm_log_start(c->parts[i].part.log);
     if (!at->since || *at->since == atomic_load(&control->log_end)) continue;
     if (*at->since < sdm_control_end(control)->sealed_end) return SDM_COMMIT_AGAIN;
     if (!sdm_stage_lacks(control, conflicts, at, *at->since)) return SDM_COMMIT_CONFLICT;
   }
-  return SDM_COMMIT_DONE;
+  return check_starts(tx, starts);
 }
 
 int sdm_transaction_is_stale(sdm_transaction *tx, int64_t now) {

@@ -15,9 +15,13 @@ int sdm_transaction_new(sdm_store *s, sdm_transaction **out);
 void sdm_transaction_clear(sdm_transaction *tx);
 void sdm_transaction_free(sdm_transaction *tx);
 
-/* Declares that reads of the topic reflect at least these offsets. Only the first call counts. */
+/* The sum of the topic's log starts, modulo 2^52 so that every Lua can hold it; or an error. */
+int64_t sdm_transaction_starts(sdm_topic *t, int64_t now);
+
+/* Declares that reads of the topic reflect at least these offsets and that sum of log starts. Only
+** the first call counts. Retention deletes keys without a record, so another sum is a conflict. */
 int sdm_transaction_read_from(sdm_transaction *tx, sdm_topic *t, const int64_t *since,
-                              int32_t count);
+                              int32_t count, uint64_t starts);
 
 /* After that: the commit depends on the key being unchanged, in all partitions but `except`, which
 ** may be SDM_ANY_PARTITION. Returns 1 and the transaction's last record of the key instead, if it

@@ -60,6 +60,17 @@ local function bring_forward(state, versions, p, from, to)
   return is_applied and cleaned_end and purge_floor < from and cleaned_end <= to
 end
 
+--- Updates the table. Returns the arguments of `buffer:read_from`, or nil, message, code.
+---@param buffer any
+---@param state table
+---@return integer[]?, any, string?
+function read_set.positions(buffer, state)
+  -- The log starts come first, so the table is at least as new.
+  local starts = not (state.closed or state.life.closed) and buffer:starts(state.topic)
+  local since, message, code = write.read_positions(state)
+  return since, since and starts or message, code
+end
+
 --- Returns the versions by table and key, or nil if this try has failed.
 ---@param buffer any of the new attempt
 ---@param reads table<table, table<string, true>> the keys, by table
@@ -67,8 +78,8 @@ end
 function read_set.take(buffer, reads)
   local tables, positions = {}, {}
   for state, keys in pairs(reads) do
-    local since = not (state.closed or state.life.closed) and write.read_positions(state)
-    if not (since and buffer:read_from(state.topic, since)) then return nil end
+    local since, starts = read_set.positions(buffer, state)
+    if not (since and buffer:read_from(state.topic, since, starts)) then return nil end
     tables[state], positions[state] = read_table(state, keys), since
     if not tables[state] then return nil end
   end

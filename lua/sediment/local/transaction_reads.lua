@@ -11,7 +11,6 @@ local deadlines = require "sediment.table.deadlines"
 local kv_topic = require "sediment.table.kv_topic"
 local ranges = require "sediment.transaction.ranges"
 local read_set = require "sediment.local.read_set"
-local write = require "sediment.table.write"
 
 local reads = {}
 
@@ -60,8 +59,8 @@ function reads.start(self, state)
     return true
   end
   if self.snapshot == true then deadlines.now(state, self) end
-  local since, message, code = write.read_positions(state)
-  if not since then return nil, message, code end
+  local since, starts, code = read_set.positions(self.buffer, state)
+  if not since then return nil, starts, code end
   self.tables[state] = state.topic
   if self.snapshot == true then
     self.snapshot = Snapshot.of(state) or false
@@ -69,7 +68,7 @@ function reads.start(self, state)
   elseif self.snapshot then
     reads.drop_snapshot(self)
   end
-  return self.buffer:read_from(state.topic, since)
+  return self.buffer:read_from(state.topic, since, starts)
 end
 
 --- Makes the commit depend on a key, and returns false. If the attempt has written it, returns true
