@@ -390,14 +390,17 @@ describe("the snapshot of a state table", function()
         said:append(nil, arg[2])
       end]])
     for round = 1, 6 do
-      local others = {}
-      for i = 1, 2 do others[i] = assert(io.popen(("%s '%s' %d 2>&1"):format(command, path, i))) end
+      local others, pids = {}, {}
+      for i = 1, 2 do
+        others[i] = assert(io.popen(("echo $$; exec %s '%s' %d 2>&1"):format(command, path, i)))
+        pids[i] = others[i]:read "*l"
+      end
       local seen = {}
       for _, _, who in said:records { from = "latest", follow = true } do
         seen[who] = (seen[who] or 0) + 1
         if (seen["1"] or 0) > round and (seen["2"] or 0) > 7 - round then break end
       end
-      os.execute("pkill -KILL -f '^[^ ]*lua[^ ]* " .. path .. "/../other.lua'")
+      os.execute("kill -KILL " .. table.concat(pids, " "))
       for _, p in ipairs(others) do
         assert.equal("", (p:read("*a"):gsub("Killed%s*", "")))         -- which some shells say
         p:close()
@@ -452,7 +455,7 @@ describe("the snapshot of a state table", function()
     put(topic, "a=24")
     store:close()
     local function run(lua)
-      local p = io.popen(("eval \"$(make -s env LUA=%s)\"; %s '%s/../other.lua' '%s' 2>&1"):format(lua, lua, path, path))
+      local p = io.popen(("eval \"$(sh tools/env.sh %s)\"; %s '%s/../other.lua' '%s' 2>&1"):format(lua, lua, path, path))
       local output = p:read "*a"
       p:close()
       return output

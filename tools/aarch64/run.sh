@@ -29,6 +29,7 @@ copy_tree() {
     mkdir -p "$out/tree/build" "$out/tree/path"
     cp -R .busted ./*.md bin docs examples lua spec tools "$out/tree"
     ln -s ../../5.4 "$out/tree/build/5.4"
+    ln -s "$root/build/luajit" "$out/tree/build/luajit"    # One spec passes a snapshot to it.
     printf '#!/bin/sh\nexec qemu-aarch64 -0 lua5.4 "$QEMU_LD_PREFIX/usr/bin/lua5.4" "$@"\n' \
         > "$out/tree/path/lua5.4"
     chmod +x "$out/tree/path/lua5.4"
@@ -47,6 +48,7 @@ export QEMU_LD_PREFIX="$sysroot" QEMU_CPU="${QEMU_CPU:-cortex-a72}"
 [ -n "${TMPDIR:-}" ] || [ ! -w /dev/shm ] || TMPDIR=/dev/shm
 TMPDIR=$(mktemp -d "${TMPDIR:-/tmp}/sediment-aarch64.XXXXXX")
 export TMPDIR
+chmod 755 "$TMPDIR"    # Some specs run as other users.
 trap 'rm -rf "$TMPDIR"' EXIT
 trap 'exit 130' INT TERM HUP
 rm -rf "$logs"
