@@ -11,7 +11,6 @@ local delay_estimate = {}
 
 local HOUR = 3600000
 local MARGIN = 1.25 -- for a rate that varies
-local SECOND_TOMBSTONE_MS = 24 * HOUR -- as in queue/expiry.lua
 
 --- Delays within a factor of two, so that many short ones do not hide a few long ones.
 ---@class sediment.delay_class
@@ -66,7 +65,7 @@ end
 ---@type sediment.deadline_of
 function delay_estimate.deadline_of(key, value)
   local deadline = key and key:sub(1, 1) == layout.DEADLINES and tonumber(value:match "^%d+" or "")
-  return deadline and deadline + SECOND_TOMBSTONE_MS or nil
+  return deadline and deadline + layout.SECOND_TOMBSTONE_MS or nil
 end
 
 ---@param state sediment.queue.state

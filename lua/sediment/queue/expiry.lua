@@ -8,8 +8,6 @@ local must = require("sediment.base.check").or_throw
 local expiry = { MOST_CHECKED = 5000 }
 
 local MOST_WRITTEN = 1000
--- A mirror's source and target each append a tombstone, so a deadline outlasts the first by a day.
-local SECOND_TOMBSTONE_MS = 86400000
 local DOUBTFUL = "the tombstone %s-%d@%d is not offered: it may be that of an expired record, "
   .. "which compaction has removed before it was taken"
 
@@ -73,7 +71,7 @@ end
 local function review(edit, text, at)
   local value = decode(text)
   if value.ended_ms > 0 then
-    return edit.now - value.ended_ms < SECOND_TOMBSTONE_MS and text or nil
+    return edit.now - value.ended_ms < layout.SECOND_TOMBSTONE_MS and text or nil
   end
   if not at or value.offset >= at.start then return text end
   local needed_until = tonumber(text:match "^%S+ %S+ %S+ %S+ (%d+)" or "")

@@ -10,6 +10,8 @@ local layout = {
   LEASED = "l", LEASED_AGAIN = "c", HANDED_OVER = "h", WAITING = "r",
   DUE_HEADER = "sediment.due",
   LAST_MS = 9999999999999, -- A time has 13 digits in a key.
+  -- A mirror's source and target each append a tombstone, so a deadline outlasts the first.
+  SECOND_TOMBSTONE_MS = 86400000,
 }
 
 local UNREADABLE = "the queue's state is corrupt, or of a later release"
