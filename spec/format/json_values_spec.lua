@@ -103,6 +103,26 @@ describe("a value in a named format", function()
     assert.equal(("k=" .. text):rep(2, " "), support.words(site.store:topic("copies"):records()))
   end)
 
+  for name, source in pairs { record = "r.value", table = 'store:kv("t", JSON):get "k"' } do
+    it("keeps its arrays apart from objects after a job's restart: " .. name, function()
+      local site = sites.new { cleanup_policy = "compact" }
+      disk.write(site.path .. ".lua", ([[local JSON = { format = "json" }
+        return { topics = { "t" }, group = "g", format = %q, checkpoint = true,
+        on_record = function(r, state)
+          local store = assert(require("sediment").open(%q))
+          if state.list then table.remove(state.list[3]) else state.list = %s end
+          assert(store:kv("copies", JSON):put("k", state.list))
+          store:close()
+        end }]]):format(name == "record" and "json" or "string", site.path, source))
+      finally(function() os.remove(site.path .. ".lua") end)
+      for _ = 1, 2 do
+        assert(site.topic:append("k", "[[],{},[1]]"))
+        support.succeeded(scripts.sediment("/", "run", site.path .. ".lua", "--store", site.path))
+      end
+      assert.equal("[[],{},[]]", site.store:kv("copies"):get "k")
+    end)
+  end
+
   it("can be kept in a job's checkpoint, which depends on the format", function()
     local site = sites.new {}
     assert(site.topic:append("k", '{"tags":["a"]}'))

@@ -7,6 +7,8 @@ local marks = {
   arrays = weak(),
   --- Marks an array too, for a decoder that cannot fill `arrays`.
   array_meta = { marks_array = true },
+  --- Whether a program may hold such an array. Otherwise a checkpoint need not search for one.
+  uses_array_meta = false,
   ---@type table<table, table<any, string>> by table and key, the integers that were read as strings
   digits = weak(),
   ---@type table<table, table<any, string>> the real strings of those tables

@@ -2,6 +2,7 @@
 local Reader = require "sediment.changelog.reader"
 local check = require "sediment.base.check"
 local lua_value = require "sediment.format.lua_value"
+local marks = require "sediment.base.json_marks"
 local registry = require "sediment.registry"
 local reject = require("sediment.changelog.text").reject
 
@@ -96,6 +97,7 @@ function described.registry(part, store)
   end
   local function key(bytes) return (self.parts(bytes)) end
   self.text, self.value = part == "key" and key or decoder "json", decoder "decode"
+  marks.uses_array_meta = true -- Its decoder does not report whether a value has arrays.
   return self
 end
 

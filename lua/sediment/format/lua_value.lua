@@ -77,7 +77,9 @@ local function convert(text, schema)
     end
   end
   if digits then marks.set_digits(result, digits) end
-  return first == "[" and setmetatable(result, ARRAY) or result
+  if first ~= "[" then return result end
+  if ARRAY == marks.array_meta then marks.uses_array_meta = true end
+  return setmetatable(result, ARRAY)
 end
 
 --- Raises an error object unless the text is JSON.
