@@ -123,6 +123,25 @@ describe("a value in a named format", function()
     end)
   end
 
+  it("keeps its digits, and its floats apart from integers, in a window's JSON", function()
+    local json, cjson = require "sediment.table.json", require "cjson"
+    local decode, encode = json.new(cjson, true, true)
+    local of_table, math_type = json.new(cjson, true), rawget(math, "type") or type
+    for number in ([[100.000000000000000001 0.999999999999999999 4503599627370497.5 20.00 2.0 1E3
+      1e-400 -0.0 1.50 7 9007199254740993]]):gmatch "%S+" do
+      local text = "[" .. number .. "]"
+      for _, decoder in ipairs(decoders()) do
+        local value = decoder(text)
+        local read = decode(encode(value))
+        assert.equal(text, encode(read))
+        assert.equal(math_type(value[1]), math_type(read[1]), number)
+      end
+    end
+    local long = "[100.000000000000000001]"
+    assert.equal(long, encode(decode(encode(of_table(long)))))
+    assert.equal(math_type(2), math_type(decode(encode(of_table "[2.0]"))[1]))
+  end)
+
   it("can be kept in a job's checkpoint, which depends on the format", function()
     local site = sites.new {}
     assert(site.topic:append("k", '{"tags":["a"]}'))

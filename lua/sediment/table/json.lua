@@ -215,6 +215,21 @@ local function moved_numbers(t)
   return found
 end
 
+--- Whether the spelling of an integral number may have digits that were rounded away.
+---@param text string
+---@return boolean
+local function has_fraction(text) return (text:find "%.%d*[1-9]" or text:find "[eE]%-") ~= nil end
+
+--- Spells an integral number so that it reads back with its type, unless that would lose digits.
+---@param number number
+---@param text? string|false its original spelling
+---@return string
+local function typed_text(number, text)
+  if text and has_fraction(text) then return text end
+  if math_type(number) == "integer" then return number_text(number) end
+  return text and text:find "[.eE]" and text or ("%.0f.0"):format(number)
+end
+
 ---@param e sediment.json.encoder
 ---@param number number
 ---@param parent? table
@@ -226,9 +241,7 @@ local function encode_number(e, number, parent, key)
   local text = spelling and spelling.value == number and spelling.text
   if number ~= number then return e.cjson.encode(number) end
   if not is_coarse(number) then
-    if e.keeps_floats and number % 1 == 0 then
-      return math_type(number) == "float" and ("%.0f.0"):format(number) or number_text(number)
-    end
+    if e.keeps_floats and number % 1 == 0 then return typed_text(number, text) end
     -- An integer, or an equal member of an object, is more likely new than moved.
     local may_have_moved = spelled and e.is_strict and type(key) == "number" and number % 1 ~= 0
     if text or not (parent and may_have_moved) then return text or number_text(number) end
@@ -348,7 +361,10 @@ end
 ---@param t table decoded
 local function restore_floats(t)
   for key, spelling in next, spellings[t] or {} do
-    if spelling.text:find "%.0$" then t[key] = tonumber(spelling.text) end
+    if t[key] == spelling.value and spelling.text:find "[.eE]" then
+      spelling.value = tonumber(spelling.text)
+      t[key] = spelling.value
+    end
   end
   for _, item in next, t do
     if type(item) == "table" then restore_floats(item) end
@@ -376,7 +392,7 @@ function json.new(module, is_strict, keeps_floats)
   end
   local function decode_floats(text)
     local value = decode_text(text)
-    if not text:find(".0", 1, true) then return value end
+    if not text:find "%d[.eE]" then return value end
     if type(value) == "table" then restore_floats(value) end
     return type(value) == "number" and tonumber(text) or value
   end
