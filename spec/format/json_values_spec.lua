@@ -142,6 +142,22 @@ describe("a value in a named format", function()
     assert.equal(math_type(2), math_type(decode(encode(of_table "[2.0]"))[1]))
   end)
 
+  it("is written with an assigned number that only its type tells from the old one", function()
+    local of_table, encode = require("sediment.table.json").new(require "cjson", true)
+    local text, has_integers = "[0.999999999999999999]", rawget(math, "type") ~= nil
+    local function assigned(value, number)
+      value[1] = number
+      return encode(value)
+    end
+    for _, decode in ipairs(decoders()) do
+      assert.equal(text, encode(decode(text)))
+      assert.equal(has_integers and "[1]" or text, assigned(decode(text), 1))
+    end
+    assert.equal(text, encode(of_table(text)))
+    assert.equal(has_integers and "[1]" or text, assigned(of_table(text), 1.0))
+    assert.equal("[1.0]", assigned(of_table "[1.0]", 1.0))
+  end)
+
   it("can be kept in a job's checkpoint, which depends on the format", function()
     local site = sites.new {}
     assert(site.topic:append("k", '{"tags":["a"]}'))

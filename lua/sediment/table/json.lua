@@ -239,6 +239,10 @@ local function encode_number(e, number, parent, key)
   local spelled = spellings[parent]
   local spelling = spelled and spelled[key]
   local text = spelling and spelling.value == number and spelling.text
+  if text and math_type and math_type(number) ~= math_type(spelling.value) then
+    -- The program has assigned it. A spelling such as 2.0 still fits a float.
+    if math_type(number) == "integer" or has_fraction(text) then text = nil end
+  end
   if number ~= number then return e.cjson.encode(number) end
   if not is_coarse(number) then
     if e.keeps_floats and number % 1 == 0 then return typed_text(number, text) end
