@@ -389,7 +389,7 @@ describe("a row mirror", function()
     create {}
     local expected = {}
     for id, op in ipairs { "c", "d", "t", "m", "d" } do
-      expected[tostring(id)] = ('{"id":%d,"op":"%s","before":null,"after":null}'):format(id, op)
+      expected[tostring(id)] = ('{"op":"%s","before":null,"after":null,"__op":"c"}'):format(op)
       connector:send(connector:key(id), expected[tostring(id)])
     end
     connector:send(connector:key(5), '{"op":"d","before":null,"after":null,"ts_ms":1}')
@@ -450,6 +450,13 @@ describe("a row mirror", function()
       connector.is_bare = true
       connector:send(connector:key(2), connector:value("c", '{"d.t.Value":{"id":2}}'))
       assert.error_matches(mirror, "Avro's JSON encoding")
+    end)
+
+    it("at a value that could be an event or a flattened row", function()
+      connector:send(connector:key(2), '{"op":"c","before":null,"after":{"id":2},"tenant":"x"}')
+      connector:send(connector:key(2), '{"op":"d","before":{"id":2},"after":null,"tenant":"x"}')
+      connector:send(connector:key(1), '{"op":"d","before":null,"after":null,"tenant":"x"}')
+      assert.error_matches(mirror, "t%-0@3: .*event or a flattened row.*add%.fields=op")
     end)
 
     it("at a table without a key", function()

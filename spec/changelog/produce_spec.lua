@@ -72,11 +72,16 @@ describe("produce --changelog", function()
 
   it("stores a flattened row whose columns are named like an event's fields", function()
     local expected = {
-      ["1"] = '{"id":1,"op":"d","before":null,"after":null}',
+      ["1"] = '{"id":1,"op":"d","before":null,"after":null,"__op":"c"}',
       ["2"] = '{"id":2,"op":"m","message":"hello"}',
     }
     for id = 1, 2 do connector:send(connector:key(id), expected[tostring(id)]) end
+    connector:send(connector:key(3), '{"op":"m","after":null,"message":{"prefix":"p"}}')
     loads(expected)
+    connector:send(connector:key(1), '{"op":"d","before":null,"after":null,"tenant":"x"}')
+    local said, status = produce()
+    assert.matches("line 4: .*event or a flattened row", said)
+    assert.equal(1, status)
   end)
 
   it("deletes the old key of an update, in whichever partition its row is", function()

@@ -15,6 +15,8 @@ local ENVELOPE = {
   op = true, before = true, after = true, source = true, transaction = true, ts_ms = true,
   ts_us = true, ts_ns = true,
 }
+local AMBIGUOUS = "the value could be a change event or a flattened row; keep the field 'source' "
+  .. "in events, or set add.fields=op in the transformation that flattens rows"
 local DELETED = { ['"true"'] = true, ["true"] = true }
 local STREAMED = { ['"false"'] = true, ["false"] = true, null = true }
 
@@ -200,16 +202,18 @@ function Reader.is_event(members, schema)
     return is_notice(members)
   end
   local has_source = (members.source or ""):byte() == OBJECT
-  -- A row has no nested objects, so its columns may have any names. Without a schema, its other
-  -- columns tell it from an event that was stripped of its source.
+  -- A row with a schema has no nested objects, so its columns may have any names.
   local has_object = has_source or (members.after or ""):byte() == OBJECT
     or (members.before or ""):byte() == OBJECT
-  if not has_object and (schema and not schema.is_untyped or has_columns(members)) then
-    return false
-  end
+  if schema and not (schema.is_untyped or has_object) then return false end
   local has_rows = is_row(members.before or "null") and is_row(members.after or "null")
     and (members.after or members.before) ~= nil
-  return has_source and members.op:find '^"%l"$' ~= nil or has_rows and ACTIONS[members.op] ~= nil
+  local is_event = has_source and members.op:find '^"%l"$' ~= nil
+    or has_rows and ACTIONS[members.op] ~= nil
+  if not is_event or has_object or not has_columns(members) then return is_event end
+  -- The other members may be a row's columns, or fields that a transformation added to an event.
+  if not (members.__op or members.__deleted) then text.reject(AMBIGUOUS) end
+  return false
 end
 
 local function is_wrapped(row)

@@ -81,8 +81,8 @@ local READERS = {}
 
 function READERS.debezium(input)
   local event, schema = input.event, input.schema
-  local is_row = input.payload and not Reader.is_event(event, schema)
-    and not (event.op == '"m"' and (event.message or ""):find "^{")
+  local is_row = input.payload and not (event.op == '"m"' and (event.message or ""):find "^{")
+    and not Reader.is_event(event, schema)
   if not (is_row or text.bytes(event.op)) then
     local is_heartbeat = event.ts_ms and not next(event, (next(event)))
     local is_boundary = event.id and (event.status == '"BEGIN"' or event.status == '"END"')
