@@ -486,6 +486,17 @@ describe("a row mirror", function()
       assert.error_matches(mirror, "t%-0@5: the update changes the primary key from .1. to .2.")
     end)
 
+    it("at an update that changes the key and is sent under the old one", function()
+      local function update(old, new)
+        connector:send(connector:key(1), ('{"op":"u","before":%s,"after":%s}'):format(old, new))
+      end
+      update('{"id":"1"}', '{"id":"1"}') -- The key is encoded unlike its column.
+      for _, new in ipairs { '{"id":1}', '{"id":null}', "{}" } do update('{"id":1}', new) end
+      mirror()
+      update('{"id":1}', '{"id":2}')
+      assert.error_matches(mirror, "t%-0@5: the update changes the primary key from .1. to .2.")
+    end)
+
     it("at a truncation among several tables", function()
       connector.table = "other"
       connector:truncate()

@@ -98,6 +98,15 @@ describe("produce --changelog", function()
     loads(expected, "--key", "id")
   end)
 
+  it("moves a row whose update is sent under its old key", function()
+    connector:put("c", 1, "Ana", '"long"')
+    connector:advance()
+    local value = connector:value("u", row(2, "Bo", Connector.PLACEHOLDER))
+      :gsub('"before":null', '"before":{"id":1}')
+    connector:send(connector:key(1), value)
+    loads { ["2"] = row(2, "Bo", '"long"') }
+  end)
+
   it("warns if a key changes to one in use, but not when it loads a change again", function()
     connector:put("c", 1, "Ana")
     connector:change_key(1, 2, "Ana")

@@ -130,22 +130,41 @@ function Reader:other_key(header, parts)
   return (plain_key(self, text.join(parts.names, values), parts.schema))
 end
 
+--- Returns the key of `row`, if it differs from the record's in columns that `keyed_row` matches.
+---@param self sediment.changelog.reader
+---@param parts? sediment.changelog.key of the record
+---@param row? string
+---@param keyed_row? string the other side of the update
+---@return string?
+local function changed_key(self, parts, row, keyed_row)
+  local columns = parts and row and keyed_row and core.json_object(row)
+  if not (parts and columns) then return nil end
+  local differs, names, values = false, text.split(parts.payload)
+  for i, name in ipairs(names) do
+    local value, own = columns[name], values[i]
+    -- A key may be encoded unlike its column, and then the column says nothing about it.
+    local is_changed = value and value ~= own and value ~= "null"
+      and not self.placeholders.forms[value]
+      and (core.json_object(keyed_row, name) or {})[name] == own
+    values[i], differs = is_changed and value or own, differs or is_changed
+  end
+  return differs and (plain_key(self, text.join(names, values), parts.schema)) or nil
+end
+
 --- Returns the key that a row had before an update, if the event shows that it was another.
 ---@param change sediment.changelog.change
 ---@param parts? sediment.changelog.key of the record
 ---@return string?
 function Reader:old_key(change, parts)
-  local old = parts and change.old and core.json_object(change.old)
-  if not (parts and old) then return nil end
-  local differs, names, values = false, text.split(parts.payload)
-  for i, name in ipairs(names) do
-    local was, now = old[name], values[i]
-    -- A key may be encoded unlike its column, and then the old value says nothing about it.
-    local is_changed = was and was ~= now and was ~= "null" and not self.placeholders.forms[was]
-      and core.json_object(change.raw_row, name)[name] == now
-    values[i], differs = is_changed and was or now, differs or is_changed
-  end
-  return differs and (plain_key(self, text.join(names, values), parts.schema)) or nil
+  return changed_key(self, parts, change.old, change.raw_row)
+end
+
+--- Returns the key that a row has after an update, if the record has the one from before.
+---@param change sediment.changelog.change
+---@param parts? sediment.changelog.key of the record
+---@return string?
+function Reader:new_key(change, parts)
+  return changed_key(self, parts, change.raw_row, change.old ~= "null" and change.old or nil)
 end
 
 -- ---- values ----

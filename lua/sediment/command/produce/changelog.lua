@@ -220,6 +220,8 @@ local function apply_to_row(load, change)
   local sink, given = load.sink, load.sink.given
   if change.plan and not load.reported[change.plan] then report_types(load, change.plan) end
   local key, parts = (given.key and named_key or checked_key)(load, change)
+  local sent_key = key
+  key = not given.key and load.reader:new_key(change, parts) or key
   local time, at = time_of(sink, change), position_of(load, change)
   local previous = load.truncations:position(key)
   if not load.truncations:admit(key, at, change) then return end
@@ -230,7 +232,7 @@ local function apply_to_row(load, change)
     return sink:append(key, nil, time)
   end
   warn_if_key_is_taken(load, change, key, at, previous)
-  local old_key = old_key_of(load, change, parts)
+  local old_key = old_key_of(load, change, parts) or sent_key ~= key and sent_key or nil
   if change.has_placeholders then
     fill_placeholders(load, change, old_key or key, at, previous ~= nil)
   end

@@ -182,8 +182,13 @@ local function meet_truncation(self, event)
   return "truncate"
 end
 
--- Such an event is not under the old key, so neither partitions nor compaction keep that in order.
+-- Such an event is under only one of its keys, so neither partitions nor compaction keep the other
+-- in order.
 local function check_update(self, event)
+  local new_key = self.reader:new_key(event.change, event.parts)
+  if new_key and new_key ~= event.key then
+    text.reject(REKEYED, check.shown(event.key), check.shown(new_key))
+  end
   local old_key = self.reader:old_key(event.change, event.parts)
   if not old_key or old_key == event.key then return end
   if self.session.source.count > 1 or self.writer:get(old_key) then
