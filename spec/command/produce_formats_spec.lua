@@ -117,6 +117,12 @@ describe("sediment produce", function()
     loads("1=a", "a.csv", ",\nk,v\n\n1,a\n\n", "-kk", "--value=v")
   end)
 
+  it("counts the blank lines between the rows of a single column", function()
+    reports(0, "line 3: skipped 1 row ", "a.csv", "v\n1\n\n2\n\n")
+    reports(0, "line 7: skipped 4 rows", "a.csv", 'v\r\n\r\n1\r\n""\r\n2\r\n\r\n""\r\n\r\n')
+    loads("nil=a\n\nb nil=c", "a.csv", '\nv\n"a\n\nb"\nc\n\n\n', "--value=v")
+  end)
+
   it("reads a dump of kcat -J", function()
     local head = '{"topic":"x","partition":0,"offset":7,"tstype":"create","broker":1,'
       .. '"ts":1700000000005,'

@@ -136,6 +136,18 @@ local function append_row(sink, layout, row)
   sink.order:add(key, timestamp, row, layout.header)
 end
 
+--- With a single column, a database writes a row of NULL as a blank line, which the reader skips.
+--- So this counts all lines between the rows.
+---@param gaps { count: integer, next_line: integer, line: integer? }
+---@param line integer on which a row begins
+---@param raw string its text
+local function count_gap(gaps, line, raw)
+  if line > gaps.next_line then
+    gaps.count, gaps.line = gaps.count + line - gaps.next_line, line - 1
+  end
+  gaps.next_line = line + select(2, raw:gsub("\r\n", "\n"):gsub("[\r\n]", ""))
+end
+
 --- CSV that was saved as .tsv has no tab. Unlike a single column, its header has commas without a
 --- space after them, or is not the field that an option names.
 ---@param source sediment.input
@@ -191,17 +203,29 @@ return function(source, sink)
     local warning = "this row is read as data; if it is the header, pass --header-line %d"
     sink:advise(warning, sink.line)
   end
+  local gaps = padded_width == 1 and { count = 0, next_line = header.line }
+  if gaps then count_gap(gaps, header.line, header.raw) end
+  local function append(row)
+    append_row(sink, layout, row)
+    if gaps then count_gap(gaps, row.line, row.raw) end
+  end
   for i = index + 1, #rows do
-    append_row(sink, layout, rows[i])
+    append(rows[i])
   end
   for row in headers.read_row, reader do
-    append_row(sink, layout, row)
+    append(row)
   end
   -- A spreadsheet's filler looks the same as a database's row of NULLs.
   local skipped, line = headers.skipped(reader)
-  if skipped > header.skipped_before then
+  skipped = skipped - header.skipped_before
+  if gaps then
+    -- The last row may be an empty one.
+    if skipped > 0 and line then count_gap(gaps, line + 1, "") end
+    skipped, line = gaps.count, gaps.line
+  end
+  if skipped > 0 then
     sink.line = line
-    local count = text.count(skipped - header.skipped_before, "row")
+    local count = text.count(skipped, "row")
     sink:warn("skipped %s with only empty fields, the last on this line", count)
   end
 end
