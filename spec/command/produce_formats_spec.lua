@@ -159,6 +159,19 @@ describe("sediment produce", function()
     reports(1, "does not match", "a.csv", "t\n1", "--timestamp=t", "--timestamp-format=%F")
   end)
 
+  it("warns if a dump ends with a key's older record from another partition", function()
+    local function dump(records)
+      return (records:gsub("(%d)@(%d)=(%w+)", '{"partition":%1,"offset":0,'
+        .. '"timestamp":170000000000%2,"key":"k","value":%3}'))
+    end
+    for _, records in ipairs { "1@2=1 0@1=2", "1@1=1 0@1=2", "0@1=1 1@1=null" } do
+      reports(0, "`sediment dump --json`", "a.json", dump(records))
+    end
+    for _, records in ipairs { "0@2=1 0@1=2", "1@3=1 0@1=2 1@2=3", "1@1=null 0@1=null" } do
+      assert.equal("", (select(2, produce("a.json", dump(records)))))
+    end
+  end)
+
   it("warns if a key's last row is not its newest", function()
     local down, up = "k,t\na,2025-01-02\na,2025-01-01\n", "a,2025-01-03\n"
     reports(0, "newest to oldest", "a.csv", down, "-kk", "--timestamp=t")

@@ -125,7 +125,8 @@ function dumps.append(sink, members, origin)
   end
   local is_kcat = origin == "kcat -J"
   local time = bytes_of(sink, members.timestamp or members.ts)
-  -- It comes from a log, where any number is in milliseconds and the order decides.
+  -- It comes from a log, where any number is in milliseconds and the order decides within
+  -- each partition.
   local from_log = is_kcat or members.offset
   local is_plain = from_log and not sink.given.timestamp_unit
   local exact = time and is_plain and #time < 16 and time:find "^%-?%d+$" and tonumber(time)
@@ -133,8 +134,12 @@ function dumps.append(sink, members, origin)
   local key = member(sink, members, "key")
   local timestamp = exact or time and fields.timestamp(sink, time)
   local headers = (is_kcat and kcat_headers_of or headers_of)(sink, members.headers)
-  sink:append(key, dumps.value(sink, members), timestamp, headers)
-  if timestamp and not from_log then sink.order:add(key, timestamp) end
+  local value = dumps.value(sink, members)
+  sink:append(key, value, timestamp, headers)
+  if not (key and timestamp) then return end
+  if not from_log then return sink.order:add(key, timestamp) end
+  local partition = tonumber(members.partition or "")
+  if partition then sink.order:add_logged(key, timestamp, partition, value ~= nil) end
 end
 
 return dumps
