@@ -241,7 +241,7 @@ local function encode_number(e, number, parent, key)
   local text = spelling and spelling.value == number and spelling.text
   if text and math_type and math_type(number) ~= math_type(spelling.value) then
     -- The program has assigned it. A spelling such as 2.0 still fits a float.
-    if math_type(number) == "integer" or has_fraction(text) then text = nil end
+    if math_type(number) == "integer" or has_fraction(text) then text = false end
   end
   if number ~= number then return e.cjson.encode(number) end
   if not is_coarse(number) then
@@ -366,7 +366,7 @@ end
 local function restore_floats(t)
   for key, spelling in next, spellings[t] or {} do
     if t[key] == spelling.value and spelling.text:find "[.eE]" then
-      spelling.value = tonumber(spelling.text)
+      spelling.value = tonumber(spelling.text) --[[@as number]]
       t[key] = spelling.value
     end
   end
