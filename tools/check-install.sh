@@ -24,8 +24,7 @@ install_from_rock() {
     make -s -C "$root" rock ROCK_DIR="$work/rocks"
     mv rocks/*.src.rock .
     rm -r rocks
-    # The test build has already compiled these files with optimization.
-    for rock in $rocks; do install_rock ./$rock-[0-9]*.src.rock CFLAGS=-O0; done
+    for rock in $rocks; do install_rock ./$rock-[0-9]*.src.rock; done
 }
 
 # A new repository includes uncommitted changes. The rock method covers compiling the core.
