@@ -28,7 +28,7 @@ c_tests() {                               # c_tests GROUP VARIANT
         # These hardly depend on the C library; c and asan run them.
         */musl/*/creation_fault_test | */musl/*/import_fault_test | */musl/*/power_loss_test)
             suite=repeats ;;
-        # sim/errors_asan and sim/syscalls_asan fail the same calls under the sanitizer.
+        # sim/errors_asan and sim/syscalls_asan also fail file operations under the sanitizer.
         */asan/*/creation_fault_test | */asan/*/import_fault_test) suite=repeats ;;
         # These start no thread.
         */tsan/*/log_codec_test | */tsan/*/log_model_test | */tsan/*/log_reader_test | \
@@ -148,7 +148,7 @@ check install/git_luajit "sh tools/check-install.sh git $luajit"
 check install/deb 'sh tools/debian/check.sh'
 check install/make_luajit "sh tools/check-install.sh make $luajit"
 for lua in lua5.3 lua5.5; do check install/make_$lua "sh tools/check-install.sh make $lua"; done
-# s3/asan and s3/newest_libcurl also run Lua 5.4 on MinIO.
+# s3/asan and s3/newest_libcurl also run on MinIO, and s3/seaweedfs_luajit on LuaJIT.
 for lua in lua5.4 luajit; do
     (suite=repeats && on_s3 minio_$lua minio '' "sh tools/run-spec.sh $lua")
 done
