@@ -339,7 +339,10 @@ static int find_slot(flush *f, sdm_log *wanted, int *out) {
     if (slot->partition != wanted->partition || strcmp(slot->topic, wanted->topic) != 0) continue;
     int rc = sdm_journal_slot_log(f->env, i, &l);
     if (rc < 0) return rc;
-    if (l && l->control_inode == wanted->control_inode) *out = (int)i;
+    if (!l || l->control_inode != wanted->control_inode) continue;
+    /* A handle that was opened just now would have to list all segments to find the unsynced. */
+    sdm_journal_remember(f->env, i, wanted);
+    *out = (int)i;
   }
   return 0;
 }

@@ -2,11 +2,10 @@
 local support = require "support"
 
 describe("a process that has only appended", function()
-  local path, topic
+  local path, store, topic
 
   before_each(function()
-    local _
-    path, _, topic = support.begin { retention_ms = -1 }
+    path, store, topic = support.begin { retention_ms = -1 }
     for i = 1, 5 do assert(topic:append("k", i) and topic:roll()) end
   end)
   after_each(support.cleanup)
@@ -46,12 +45,21 @@ describe("a process that has only appended", function()
     assert.equal(5, #support.collect(topic:records()))
   end)
 
-  it("does not open the closed segments", function()
+  local function writes_without_closed_segments()
     local first = path .. "/t-0/00000000000000000000.log"
     assert(topic:flush() and os.rename(first, first .. ".away"))
     assert(os.execute(("ln -s %s %s"):format(first, first))) -- Opening it fails.
     local output = run "print(topic:append('k', 'v'), topic:roll(), topic:flush()) os.exit(0)"
     assert(os.rename(first .. ".away", first))
-    assert.equal("5\t6\t6\nstatus 0\n", output)
+    return output
+  end
+
+  it("does not open the closed segments", function()
+    assert.equal("5\t6\t6\nstatus 0\n", writes_without_closed_segments())
+  end)
+
+  it("does not open them for a flush through the journal either", function()
+    assert(store:transaction(function(tx) tx:append(topic, "k", "v") end))
+    assert.equal("6\t7\t7\nstatus 0\n", writes_without_closed_segments())
   end)
 end)
