@@ -3,6 +3,9 @@
 #ifndef SDM_STORE_TABLE_COUNTER_H
 #define SDM_STORE_TABLE_COUNTER_H
 
+#include <endian.h>
+#include <string.h>
+
 #include "store/table/modify.h"
 
 typedef struct sdm_table_increment {
@@ -21,6 +24,18 @@ static inline bool sdm_is_small_integer(double n) {
   return n > -1e15 && n < 1e15 && n == (double)(int64_t)n;
 }
 
+/* Converts eight digits at once, by adding neighbors pairwise. A dict's get reads a time of 13. */
+static inline bool sdm_take_eight_digits(const uint8_t *p, uint64_t *out) {
+  uint64_t n;
+  memcpy(&n, p, sizeof n);
+  n = le64toh(n) ^ 0x3030303030303030;
+  if ((n | (n + 0x7676767676767676)) & 0x8080808080808080) return false; /* A byte is above 9. */
+  n = (n * 10 + (n >> 8)) & 0x00ff00ff00ff00ff;
+  n = (n * 100 + (n >> 16)) & 0x0000ffff0000ffff;
+  *out = (n * 10000 + (n >> 32)) & 0xffffffff;
+  return true;
+}
+
 /* Reads such a number, and returns the byte after it, or NULL if there is none. */
 static inline const uint8_t *sdm_take_small_integer(const uint8_t *p, const uint8_t *end,
                                                     int64_t *out) {
@@ -28,7 +43,8 @@ static inline const uint8_t *sdm_take_small_integer(const uint8_t *p, const uint
   bool is_negative = p < end && *p == '-';
   const uint8_t *first = p += is_negative;
   uint64_t n = 0;
-  for (; p < end && *p >= '0' && *p <= '9'; p++) n = n * 10 + (uint64_t)(*p - '0');
+  if (end - p >= 8 && sdm_take_eight_digits(p, &n)) p += 8;
+  for (; p < end && (unsigned)(*p - '0') <= 9; p++) n = n * 10 + (uint64_t)(*p - '0');
   if (p == first || p - first > DIGITS_MAX) return NULL;
   *out = is_negative ? -(int64_t)n : (int64_t)n;
   return p;
