@@ -35,6 +35,32 @@ describe("topic:erase", function()
     assert.equal(0, topic:erase("ana").tombstones)
   end)
 
+  for _, name in ipairs { "int32", "int64", "double" } do
+    it("erases a key of the format " .. name .. ", and fails if that is not named", function()
+      assert(store:table("t", { shared = true, key_format = name }):put(42, "SECRET"))
+      assert(topic:append("7", "public"))
+      local report, message, code = topic:erase { "ana", 42, 7 }
+      assert.same({ nil, "not_found" }, { report, code })
+      assert.matches("key '42' was not erased, because the topic has it in the format " .. name,
+        message)
+      assert.same({ "42" }, topic:erase(42, { key_format = "string" }).absent)
+      report = assert(topic:erase({ 42, "8" }, { key_format = name }))
+      assert.same({ 1, 1, 8 }, { report.records, #report.absent, tonumber(report.absent[1]) })
+      assert.equal("", traces())
+      assert.same({ "42" }, topic:erase(42).absent)
+    end)
+  end
+
+  it("rejects a key that does not fit its format, and a format that it cannot write", function()
+    assert.error_matches(function() topic:erase("ana", { key_format = "int64" }) end,
+      "bad argument #1 to 'erase' %(key: ")
+    for _, name in ipairs { "connect", "int128" } do
+      assert.error_matches(function() topic:erase("ana", { key_format = name }) end,
+        "bad argument #2 to 'erase' %(key_format: ")
+    end
+    assert.equal(2, topic:latest())
+  end)
+
   it("clears values before the log start, also under a policy script", function()
     assert(
       store:policy("p", "return { key = function() end }") and topic:alter { policy_script = "p" }

@@ -4,6 +4,7 @@ local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local checkpoints = require "sediment.admin.checkpoints"
 local core = require "sediment.core"
+local erase_keys = require "sediment.admin.erase_keys"
 local files = require "sediment.admin.files"
 local queues = require "sediment.admin.queues"
 local retention_groups = require "sediment.base.retention_groups"
@@ -12,6 +13,7 @@ local units = require "sediment.admin.units"
 local erase = {}
 
 local must, ATTEMPTS = call.must, 20
+local OPTIONS = { key_format = "string", on_progress = "function" }
 local OWN_SUFFIXES = { [""] = true, [".cleaned"] = true, [".swap"] = true, [".deleted"] = true }
 local NOT_ERASED = "the keys are deleted but not erased: "
 local WINDOW_KEY = "^w" .. ("%d"):rep(13) .. "(.*)$"
@@ -263,25 +265,13 @@ local function foreign_copies(job)
   return list
 end
 
----@param keys any
----@return table<string, true>
-local function key_set(keys)
-  local set = {}
-  if type(keys) ~= "table" then return { [call.key("erase", keys)] = true } end
-  for index, key in pairs(keys) do
-    if type(index) ~= "number" then check.refuse("erase", 1, "a list of keys expected", 0) end
-    set[call.key("erase", key)] = true
-  end
-  if not next(set) then check.refuse("erase", 1, "the list of keys is empty", 0) end
-  return set
-end
-
 ---@param topic sediment.topic
 ---@param keys string|integer|(string|integer)[]
----@param options? { on_progress?: fun(done: integer, total: integer) }
+---@param options? sediment.erase_options
 ---@return sediment.erasure
 function erase.topic(topic, keys, options)
-  local progress = check.options("erase", 2, options, { on_progress = "function" }).on_progress
+  options = check.options("erase", 2, options, OPTIONS)
+  local progress, key_format = options.on_progress, erase_keys.format(options.key_format)
   local report = {
     tombstones = 0,
     records = 0,
@@ -295,7 +285,7 @@ function erase.topic(topic, keys, options)
     topic = topic,
     store = core.store_of(topic),
     name = core.topic_name(topic),
-    keys = key_set(keys),
+    keys = erase_keys.set(keys, key_format),
     ends = {},
     held_by = {},
     report = report,
@@ -330,8 +320,10 @@ function erase.topic(topic, keys, options)
     end
   end
   for _, key in ipairs(call.sorted_keys(job.keys)) do
-    if not present[key] then table.insert(report.absent, key) end
+    local name = key_format and key_format.text(key) or key
+    if not present[key] then table.insert(report.absent, name) end
   end
+  if not options.key_format then erase_keys.check_absent(topic, report.absent) end
   report.held_by = next(job.held_by) and call.sorted_keys(job.held_by)
   report.other_topics, report.other_directories = call.sorted_keys(others), foreign_copies(job)
   return report

@@ -64,6 +64,10 @@
 ---@field other_topics string[] topics that have the same keys or could not be read
 ---@field other_directories string[] directories of no topic that hold segments with the keys
 
+---@class sediment.erase_options
+---@field key_format? string as in store:kv
+---@field on_progress? fun(done: integer, total: integer)
+
 ---@class sediment.topic
 local topic = {} -- luacheck: ignore 241
 
@@ -74,6 +78,6 @@ function topic:explain(options) end
 
 ---Deletes keys and removes their values from the store's files now.
 ---@param keys string|integer|(string|integer)[]
----@param options? { on_progress?: fun(done: integer, total: integer) }
+---@param options? sediment.erase_options
 ---@return sediment.erasure? report, string? message, sediment.code? code
 function topic:erase(keys, options) end

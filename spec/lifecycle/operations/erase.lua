@@ -6,17 +6,23 @@ local model = require "lifecycle.model"
 
 local steps, remote = {}, {}
 
-function remote.erase(worker, step) worker.must(worker.topic(step.topic):erase(step.key)) end
+function remote.erase(worker, step)
+  local key, options = step.key, step.as_hex and { key_format = "hex" } or nil
+  if options then key = key:gsub(".", function(byte) return ("%02x"):format(byte:byte()) end) end
+  worker.must(worker.topic(step.topic):erase(key, options))
+end
 
 steps.erase = {
   weight = 2,
   draw = function(r)
     return draw.keyed(r, {
       command = r:chance(0.3) or nil, unknown = r:chance(0.3) or nil, crash = draw.crash(r, 10),
+      as_hex = r:chance(0.3) or nil,
     })
   end,
   run = function(world, step, topic)
     if step.unknown then step.key = "unknown" end
+    step.as_hex = step.as_hex and world:has_release "0.4.0" or nil
     local old, done = model.values(topic)[step.key]
     jobs.erasing(world, topic, step.key)
     if step.command then

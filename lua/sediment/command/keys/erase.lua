@@ -92,7 +92,8 @@ local function erase_named(store, topic, given, key_format, advance)
   local is_present = {}
   -- Without a match, the report comes from keys that the format cannot have, which erases nothing.
   for _, name in ipairs(not next(names) and given.keys or {}) do names["\255" .. name] = name end
-  local report = call.must(topic:erase(call.sorted_keys(names), { on_progress = advance }))
+  local options = { key_format = "string", on_progress = advance } -- The keys are bytes by now.
+  local report = call.must(topic:erase(call.sorted_keys(names), options))
   for _, key in ipairs(report.absent) do names[key] = nil end
   for _, name in pairs(names) do is_present[name] = true end
   local absent = {}
