@@ -123,4 +123,38 @@ steps.settle_hold = {
   end,
 }
 
+--- Reads a voucher, which `delete_records` may remove in mid-run, and marks it as redeemed.
+function remote.redeem(worker, step)
+  local store, must = worker.store(), worker.must
+  local topic = must(store:topic("vouchers", { cleanup_policy = "compact,delete" }))
+  local name = step.shared and "shared vouchers" or "vouchers"
+  worker.tables[name] = worker.tables[name]
+    or { state = must(store:table("vouchers", { shared = step.shared })) }
+  local vouchers, runs = worker.tables[name].state, 0
+  local offset, p = must(vouchers:put(step.voucher, "valid"))
+  must(store:transaction(function(tx)
+    local value = tx:get(vouchers, step.voucher)
+    runs = runs + 1
+    if step.deletes and runs == 1 then must(topic:delete_records(offset + 1, p)) end
+    tx:put(vouchers, step.voucher, value and "redeemed" or "missing")
+  end))
+  return vouchers:get(step.voucher)
+end
+
+steps.redeem = {
+  weight = 2,
+  draw = function(r)
+    return draw.keyed(r, {
+      deletes = r:chance(0.6) or nil, shared = r:chance(0.5) or nil, crash = draw.crash(r, 11),
+    })
+  end,
+  run = function(world, step)
+    if not world:has_release "0.4.0" then return "skipped" end
+    step.voucher = world:new_value():sub(1, 20)
+    local result = world:call(step.process, "redeem", step, nil, step.crash)
+    local expected = step.deletes and "missing" or "redeemed"
+    if result and result ~= expected then fault("a voucher is %s, not %s", result, expected) end
+  end,
+}
+
 return { steps = steps, remote = remote }
