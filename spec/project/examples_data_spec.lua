@@ -90,16 +90,18 @@ describe("with awkward data,", function()
   end)
 
   it("hand_over moves the records to a broker's directory and back", function()
-    local topic = assert(store:topic("t", { retention_ms = -1 }))
-    assert(topic:append_batch {
+    local topic = assert(store:topic("t", { retention_ms = -1, partitions = 3 }))
+    assert(topic:append_batch({
       { key = "deleted", value = "1" }, { key = ID, value = "NULL" }, { key = ID }, { value = "" },
       { key = "円", value = "Zoë\0", timestamp = 0, headers = { { "größe", ID } } },
-    })
-    assert(topic:delete_records(1) and store:close())
+    }, { partition = 0 }))
+    assert(topic:delete_records(1, 0) and store:close())
     local data = directory .. "/Büro logs"
-    scripts.shell("mkdir -p " .. scripts.quote(data .. "/t-0"))
     local identity = "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAg"
-    disk.write(data .. "/t-0/partition.metadata", identity)
+    for p = 0, 2 do
+      scripts.shell("mkdir -p " .. scripts.quote(data .. "/t-" .. p))
+      disk.write(data .. "/t-" .. p .. "/partition.metadata", identity)
+    end
     disk.write(data .. "/meta.properties", "")
     disk.write(data .. "/.kafka_cleanshutdown", "")
     local function cat(...)
@@ -108,7 +110,7 @@ describe("with awkward data,", function()
     local function hand_over(way)
       local words = { EXAMPLES .. "hand_over", way, directory .. "/store", data, "t" }
       for i, word in ipairs(words) do words[i] = scripts.quote(word) end
-      assert.matches("^1 partitions are in", scripts.shell(table.concat(words, " ") .. " 2>&1"))
+      assert.matches("^3 partitions are in", scripts.shell(table.concat(words, " ") .. " 2>&1"))
     end
 
     local records = cat("t", "--store=store")
