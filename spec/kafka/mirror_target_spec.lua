@@ -109,11 +109,36 @@ describe("a cluster", function()
   it("gets that warning from a site that mirrors in both directions", function()
     support.now = sediment.now()
     local here, there = sites.new { key_expiry = true }, cluster {}
-    assert(there.topic:append("k", "v", { ttl = "1m" }))
+    assert(there.topic:append("k", "v"))
     sites.mirror(there, here, "there")
+    assert(here.topic:append("own", "v", { ttl = "1m" }))
     support.now = support.now + 120000
     assert(here.store:maintain())
     assert.matches("other sources write", table.concat(sites.mirror(here, there, "here").warnings))
+  end)
+
+  it("keeps a key that it has renewed while a site expired its copy", function()
+    support.now = sediment.now()
+    local here = sites.new { cleanup_policy = "compact", key_expiry = true }
+    local there = cluster { cleanup_policy = "compact" }
+    local function exchange()
+      sites.mirror(here, there, "here")
+      sites.mirror(there, here, "there")
+    end
+    for _, key in ipairs { "renewed", "expired", "deleted", "replaced" } do
+      assert(there.topic:append(key, "old", { ttl = "1m" }))
+    end
+    exchange()
+    exchange()
+    assert(here.topic:append("deleted", nil) and here.topic:append("replaced", "own", { ttl = 1 }))
+    assert(there.topic:append("renewed", "new", { ttl = "1d" }))
+    support.now = support.now + 120000
+    assert(here.store:maintain())
+    exchange()
+    assert.equal("renewed=old expired=old deleted=old replaced=old renewed=new "
+      .. "deleted- replaced=own replaced-", support.words(there.topic:records()))
+    local state = assert(here.store:table("t"))
+    assert.same({ 1, "new" }, { state:count(), (state:get "renewed") })
   end)
 
   it("passes a broker's longer retention on to a mirror's target", function()

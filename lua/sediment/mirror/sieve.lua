@@ -5,6 +5,7 @@ local Chunk = require "sediment.mirror.chunk"
 local Echoes = require "sediment.mirror.echoes"
 local Paths = require "sediment.mirror.paths"
 local Replay = require "sediment.mirror.replay"
+local Returns = require "sediment.mirror.returns"
 local Rivals = require "sediment.mirror.rivals"
 local call = require "sediment.admin.call"
 local compression = require "sediment.mirror.compression"
@@ -14,6 +15,7 @@ local registry = require "sediment.registry"
 ---@class sediment.mirror.sieve
 ---@field session sediment.mirror.session
 ---@field rivals sediment.mirror.rivals
+---@field returns sediment.mirror.returns
 ---@field replay sediment.mirror.replay
 ---@field echoes sediment.mirror.echoes
 ---@field carry_schemas fun(records: any): true?, string?, string?
@@ -26,9 +28,10 @@ Sieve.__index = Sieve
 ---@param session sediment.mirror.session
 ---@return sediment.mirror.sieve
 function Sieve.new(session)
+  local echoes = Echoes.new(session.source, session.target)
   return setmetatable({
     session = session, rivals = Rivals.new(session), replay = Replay.new(session),
-    echoes = Echoes.new(session.source, session.target),
+    echoes = echoes, returns = Returns.new(session, echoes),
     audit = Audit.new(session), paths = Paths.new(session),
     carry_schemas =
       registry.carrier(session.source.log.store, session.target.store, session.job.registry),
@@ -71,6 +74,7 @@ function Sieve:apply(p, records, bytes)
   select_echoes(self, p, records, skipped)
   self.replay:select(p, records, skipped)
   self.rivals:select(p, records, skipped)
+  self.returns:select(p, records, skipped)
   if next(skipped) then records:remove(skipped) end
   if #records == 0 then
     session.chunk.bytes = session.chunk.bytes + bytes
