@@ -227,7 +227,7 @@ static int check_record(sdm_transaction *tx, const sdm_topic *t, const sdm_recor
   const sdm_used_topic *u = sdm_transaction_find_topic(tx, t);
   sdm_log_config compressing = *cfg;
   sdm_codec codec = sdm_log_codec_for(cfg, u ? u->codec : SDM_CODEC_NONE);
-  compressing.compression_type = codec;
+  compressing.compression_type = (int)codec;
   int rc = sdm_log_check_record(&compressing, r, now);
   if (rc < 0 || size > SDM_TRANSACTION_MAX || codec == SDM_CODEC_NONE) return rc;
   sdm_append a = {.records = r, .count = 1, .codec = codec, .scratch = &tx->commit.scratch};
