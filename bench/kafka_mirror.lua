@@ -34,7 +34,8 @@ end
 
 local function drain(...)
   local turn, output = run("%s %s drain %s", arg[-1], arg[0], table.concat({ ... }, " "))
-  local records, kb = output:match "^(%d+)\t(%d+)"
+  -- The mirror warns first, because each round has another target.
+  local records, kb = output:match "(%d+)\t(%d+)\nreal"
   assert(tonumber(records) == count, output)
   turn.mb = kb / 1024
   return turn
