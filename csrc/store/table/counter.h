@@ -24,7 +24,7 @@ static inline bool sdm_is_small_integer(double n) {
   return n > -1e15 && n < 1e15 && n == (double)(int64_t)n;
 }
 
-/* Converts eight digits at once, by adding neighbors pairwise. A dict's get reads a time of 13. */
+/* Converts eight digits at once, because each get of a dict reads a 13-digit expiry time. */
 static inline bool sdm_take_eight_digits(const uint8_t *p, uint64_t *out) {
   uint64_t n;
   memcpy(&n, p, sizeof n);

@@ -2,6 +2,7 @@
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local format = require "sediment.format"
+local keyed = require "sediment.table.keyed"
 local keys = require "sediment.admin.keys"
 
 local erase_keys = {}
@@ -24,10 +25,7 @@ function erase_keys.format(name)
 end
 
 local function stored(key, key_format)
-  if not key_format then return call.key("erase", key) end
-  local bytes, problem = key_format.encode(key)
-  if not bytes then check.refuse("erase", 1, "key: " .. problem, 0) end
-  return bytes
+  return key_format and keyed.encode(key_format, key, "erase") or call.key("erase", key)
 end
 
 ---@param given any a key or a list of keys

@@ -1,6 +1,7 @@
 -- Erasing a key.
 local draw = require "lifecycle.draw"
 local fault = require "lifecycle.fault"
+local formats = require "lifecycle.operations.formats"
 local jobs = require "lifecycle.operations.jobs"
 local model = require "lifecycle.model"
 
@@ -8,7 +9,7 @@ local steps, remote = {}, {}
 
 function remote.erase(worker, step)
   local key, options = step.key, step.as_hex and { key_format = "hex" } or nil
-  if options then key = key:gsub(".", function(byte) return ("%02x"):format(byte:byte()) end) end
+  if options then key = formats.to_hex(key) end
   worker.must(worker.topic(step.topic):erase(key, options))
 end
 

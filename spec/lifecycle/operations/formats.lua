@@ -28,4 +28,4 @@ steps.get_by_format = {
   end,
 }
 
-return { steps = steps }
+return { steps = steps, to_hex = to_hex }
