@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "kafka/fetching.h"
+#include "kafka/first_offsets.h"
 #include "kafka/inner.h"
 #include "kafka/reclaimer.h"
 
@@ -17,6 +18,8 @@ struct sdk_member {
   sdk_client *client;
   rd_kafka_t *rk;
   rd_kafka_topic_partition_list_t *own;
+  rd_kafka_topic_partition_list_t *first; /* the last new partitions, with the offsets of first_offsets.h */
+  sdk_reset reset;
   rd_kafka_queue_t *committing;           /* where a commit's answer comes; NULL: none is under way */
   rd_kafka_queue_t *leaving;
   rd_kafka_message_t *message, *waiting;  /* what was found last; what comes next */
@@ -54,6 +57,11 @@ static void rebalance(rd_kafka_t *rk, rd_kafka_resp_err_t err, rd_kafka_topic_pa
   /* Unassigning clears the library's flag, so it is read first. */
   bool keeps_others = is_cooperative(rk) && !rd_kafka_assignment_lost(rk);
   note_loss(m);
+  if (assigned) {
+    sdk_first_offsets_find(m->client, rk, m->reset, partitions);
+    if (m->first) rd_kafka_topic_partition_list_destroy(m->first);
+    m->first = rd_kafka_topic_partition_list_copy(partitions);
+  }
   if (is_cooperative(rk)) {
     sdk_taken(assigned ? rd_kafka_incremental_assign(rk, partitions) : rd_kafka_incremental_unassign(rk, partitions));
   } else {
@@ -112,6 +120,7 @@ int sdk_member_new(sdk_client *c, const char *group, const char *const *topics, 
   if (!m) return sdm_no_memory();
   sdk_client_hold(c);
   m->client = c;
+  m->reset = sdk_reset_of(reset, uncommitted);
   int rc = connect_member(m, group, reset, uncommitted);
   m->outsider = count == 0;
   if (rc == 0 && !m->outsider) rc = subscribe(m, topics, count);
@@ -187,11 +196,16 @@ static rd_kafka_topic_partition_list_t *one(const char *topic, int32_t partition
   return list;
 }
 
+static int64_t first_offset(const sdk_member *m, const rd_kafka_topic_partition_t *of) {
+  const rd_kafka_topic_partition_t *first = m->first ? rd_kafka_topic_partition_list_find(m->first, of->topic, of->partition) : NULL;
+  return first && first->offset >= 0 ? first->offset : RD_KAFKA_OFFSET_STORED;
+}
+
 static void stand_where_sought(const sdk_member *m, rd_kafka_topic_partition_list_t *list) {
   for (int i = 0; i < list->cnt; i++) {
     int64_t sought = m->own->elems[i].offset;
     if (sought != RD_KAFKA_OFFSET_INVALID) list->elems[i].offset = sought;
-    else if (list->elems[i].offset < 0) list->elems[i].offset = RD_KAFKA_OFFSET_STORED;
+    else if (list->elems[i].offset < 0) list->elems[i].offset = first_offset(m, &list->elems[i]);
   }
 }
 
@@ -391,6 +405,7 @@ void sdk_member_free(sdk_member *m) {
   bool stuck = m->rk && is_stuck(m);
   if (m->leaving) rd_kafka_queue_destroy(m->leaving);
   if (m->own) rd_kafka_topic_partition_list_destroy(m->own);
+  if (m->first) rd_kafka_topic_partition_list_destroy(m->first);
   if (m->rk) sdk_handle_end(m->rk, stuck);
   sdk_client_release(m->client);
   sdm_free(m);

@@ -64,6 +64,10 @@ function Relay:cut() command(self, "cut", 1) end
 ---@param api_key integer such as relay.END_TXN
 function Relay:cut_at(api_key) command(self, "cut_at", api_key) end
 
+--- Forwards each request of this kind 100 ms late.
+---@param api_key integer
+function Relay:delay_at(api_key) command(self, "delay_at", api_key) end
+
 --- Ends `stall`, `cut` and `cut_at`. The rate is unchanged.
 function Relay:restore()
   command(self, "cut_at", -1)

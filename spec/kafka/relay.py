@@ -24,6 +24,7 @@ class Link:
 
     def __init__(self):
         self.rate, self.stall, self.cut, self.cut_at = 0, 0, 0, -1
+        self.delay_at = -1
         self.bytes, self.free_at = [0, 0], [0.0, 0.0]
         self.requests = collections.Counter()
         self.sockets = set()
@@ -78,6 +79,8 @@ def pump(source, sink, way, keys):
                     link.requests[key] += 1
                 if key == link.cut_at:
                     break
+                if key == link.delay_at:
+                    time.sleep(0.1)
             elif keys.pop(frame[4:8], None) in NAMES_BROKERS:
                 frame = frame.replace(address(broker_port), address(own_port))
             link.send(sink, frame, way)
