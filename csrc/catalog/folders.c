@@ -13,8 +13,6 @@
 #include "log/reserve.h"
 #include "os/host.h"
 
-#define METADATA "partition.metadata"
-
 static const char *const checkpoints[] = {SDM_LOG_START_CHECKPOINT, SDM_RECOVERY_CHECKPOINT, SDM_CLEANER_CHECKPOINT};
 enum { CHECKPOINTS = sizeof checkpoints / sizeof *checkpoints };
 
@@ -22,7 +20,7 @@ char *sdm_folder_path(sdm_store *s, const char *topic, int32_t partition) { retu
 
 /* What Sediment or a broker puts into a partition's folder. Anything else is somebody's, who may have linked the folder to one of his own. */
 static bool is_partitions(const char *name) {
-  static const char *const starts[] = {"sediment.", METADATA, SDM_EPOCHS_NAME};
+  static const char *const starts[] = {"sediment.", SDM_METADATA_NAME, SDM_EPOCHS_NAME};
   for (size_t i = 0; i < sizeof starts / sizeof *starts; i++) {
     if (strncmp(name, starts[i], strlen(starts[i])) == 0) return true;
   }
@@ -151,7 +149,7 @@ int sdm_folder_check_free(sdm_store *s, const char *topic, int32_t from, int32_t
 int sdm_folder_write_metadata(sdm_store *s, const char *dir, const sdm_uuid *id) {
   sdm_buf text = SDM_BUF_INIT;
   int rc = sdm_metadata_encode(&text, id);
-  if (rc == 0) rc = sdm_reserve_replace(&s->env, dir, METADATA, text.data, text.size);
+  if (rc == 0) rc = sdm_reserve_replace(&s->env, dir, SDM_METADATA_NAME, text.data, text.size);
   sdm_buf_free(&text);
   return rc;
 }
@@ -176,7 +174,7 @@ int sdm_folder_write_small_files(sdm_store *s, const char *dir, const char *sibl
   if (rc == 0) rc = add_small_file(s, dir, sibling, SDM_EPOCHS_NAME, &text);
   sdm_buf_clear(&text);
   if (rc == 0) rc = sdm_metadata_encode(&text, id);
-  if (rc == 0) rc = add_small_file(s, dir, sibling, METADATA, &text);
+  if (rc == 0) rc = add_small_file(s, dir, sibling, SDM_METADATA_NAME, &text);
   sdm_buf_free(&text);
   return rc;
 }
@@ -241,9 +239,9 @@ static int make_folder(sdm_store *s, const char *dir, const char *topic, const s
 
 static int ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition) {
   sdm_fs *fs = s->env.fs;
-  char *dir = sdm_folder_path(s, topic, partition), *path = dir ? sdm_format("%s/%s", dir, METADATA) : NULL, *text = NULL;
+  char *dir = sdm_folder_path(s, topic, partition), *path = dir ? sdm_format("%s/%s", dir, SDM_METADATA_NAME) : NULL, *text = NULL;
   size_t size;
-  int rc = path ? sdm_fs_read_all(fs, path, 4096, &text, &size) : sdm_no_memory();
+  int rc = path ? sdm_fs_read_all(fs, path, SDM_METADATA_MAX, &text, &size) : sdm_no_memory();
   if (rc == 0) {
     rc = check_id(path, text, size, id);
     if (rc == 0 && s->env.writable) rc = sdm_folder_unmark(s, dir);
@@ -260,9 +258,9 @@ static int ensure(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t p
 }
 
 int sdm_folder_check_id(sdm_fs *fs, const char *dir, const sdm_uuid *id) {
-  char *path = sdm_format("%s/%s", dir, METADATA), *text = NULL;
+  char *path = sdm_format("%s/%s", dir, SDM_METADATA_NAME), *text = NULL;
   size_t size;
-  int rc = path ? sdm_fs_read_all(fs, path, 4096, &text, &size) : sdm_no_memory();
+  int rc = path ? sdm_fs_read_all(fs, path, SDM_METADATA_MAX, &text, &size) : sdm_no_memory();
   if (rc == 0) rc = check_id(path, text, size, id);
   sdm_free(text);
   sdm_free(path);

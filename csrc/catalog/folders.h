@@ -4,6 +4,9 @@
 
 #include "catalog/store.h"
 
+#define SDM_METADATA_NAME "partition.metadata"
+enum { SDM_METADATA_MAX = 4096 };
+
 char *sdm_folder_path(sdm_store *s, const char *topic, int32_t partition);                               /* fresh strings; NULL: memory is short */
 char *sdm_folder_deleted_path(sdm_store *s, const char *topic, const sdm_uuid *id, int32_t partition);
 int sdm_folder_write_metadata(sdm_store *s, const char *dir, const sdm_uuid *id);

@@ -15,7 +15,7 @@ static bool topics_lost(sdm_store *s) {
 }
 
 static bool partition_metadata_lost(const sdm_log *l) {
-  return l && is_lost(l->fs, l->dir, "partition.metadata", PARTITION_METADATA_BYTES);
+  return l && is_lost(l->fs, l->dir, SDM_METADATA_NAME, PARTITION_METADATA_BYTES);
 }
 
 int sdm_store_restore_metadata(sdm_env *env, const sdm_log *l) {

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/remedy.h"
 #include "catalog/defaults.h"
+#include "catalog/linked_files.h"
 #include "catalog/membership.h"
 #include "catalog/restore.h"
 #include "journal/journal.h"
@@ -360,6 +361,7 @@ static void leave_clean_mark(sdm_store *s, int64_t now) {
   sdm_tables_mark_clean(s, now);
   /* the pages say nothing more: all is in the files, which others may change from now on */
   s->control->incarnation = 0;
+  sdm_linked_files_separate(&s->env);
   if (sdm_folders_check_all_listed(s) < 0) return;
   sdm_fs_replace(fs, s->env.root, SDM_CLEAN_SHUTDOWN_NAME, text, sizeof text - 1);
 }
