@@ -44,11 +44,22 @@ typedef struct listing {
   size_t count;
 } listing;
 
+/* A process that lists the manifest omits these, and so deletes their objects without announcing it. */
+static size_t count_deleted_remote(sdm_log *l, sdm_segment **segments, size_t count) {
+  size_t n = 0;
+  while (n + 1 < count && sdm_segment_is_remote(segments[n]) && segments[n + 1]->base_offset <= sdm_log_start(l)) n++;
+  return n;
+}
+
 static int list_all(sdm_log *l, void *context) {
   listing *out = context;
-  sdm_segment **segments;
-  int rc = sdm_log_segment_refs(l, INT64_MAX, &segments, &out->count);
+  sdm_segment **all;
+  size_t count;
+  int rc = sdm_log_segment_refs(l, INT64_MAX, &all, &count);
   if (rc < 0) return rc;
+  size_t deleted = count_deleted_remote(l, all, count);
+  sdm_segment **segments = all + deleted;
+  out->count = count - deleted;
   int64_t first_dirty = sdm_first_dirty(l);
   out->infos = new_infos(segments, out->count);
   if (!out->infos) rc = sdm_no_memory();
@@ -56,7 +67,7 @@ static int list_all(sdm_log *l, void *context) {
     rc = fill(l, segments[i], i + 1 < out->count ? segments[i + 1]->base_offset : -1, first_dirty, &out->infos[i]);
     sdm_segment_rest(segments[i]);
   }
-  sdm_segments_unref(segments, out->count);
+  sdm_segments_unref(all, count);
   if (rc < 0) sdm_free(out->infos);
   return rc;
 }

@@ -54,6 +54,16 @@ describe("tiered storage", function()
     assert.same({ "", 0 }, { offsets(f.topic), #f:maintain():keys "/000" })
   end)
 
+  it("lists no segment whose objects another process has deleted", function()
+    local f = fixture.new():fill(3):maintain()
+    assert.equal(0, f.topic:segments()[1].base_offset)
+    assert(f.topic:delete_records(20))
+    local other = support.start(f.path,
+      [[print(require("sediment").open(arg[1], { background = false }):maintain().failed)]])
+    assert.equal("0\nstatus 0\n", other:read "*a")
+    assert.same({ 1, 20 }, { #f:keys "log$", f.topic:segments()[1].base_offset })
+  end)
+
   it("deletes a topic's objects, and keeps a new topic of that name apart", function()
     local f = fixture.new():fill(3):maintain()
     assert(f.store:delete_topic "t")
