@@ -117,9 +117,10 @@ describe("a cluster", function()
     assert.matches("other sources write", table.concat(sites.mirror(here, there, "here").warnings))
   end)
 
-  it("keeps a key that it has renewed while a site expired its copy", function()
+  local function renew_while_site_expires(config)
     support.now = sediment.now()
-    local here = sites.new { cleanup_policy = "compact", key_expiry = true }
+    config.cleanup_policy, config.key_expiry = "compact", true
+    local here = sites.new(config)
     local there = cluster { cleanup_policy = "compact" }
     local function exchange()
       sites.mirror(here, there, "here")
@@ -131,15 +132,24 @@ describe("a cluster", function()
     exchange()
     exchange()
     assert(here.topic:append("deleted", nil) and here.topic:append("replaced", "own", { ttl = 1 }))
-    assert(there.topic:append("renewed", "new", { ttl = "1d" }))
     support.now = support.now + 120000
+    assert(there.topic:append("renewed", "new", { ttl = "1d", timestamp = support.now }))
     assert(here.store:maintain())
     exchange()
     assert.equal("renewed=old expired=old deleted=old replaced=old renewed=new "
       .. "deleted- replaced=own replaced-", support.words(there.topic:records()))
     local state = assert(here.store:table("t"))
     assert.same({ 1, "new" }, { state:count(), (state:get "renewed") })
-  end)
+  end
+
+  for timestamps, config in pairs {
+    ["keeps"] = {},
+    ["replaces"] = { message_timestamp_type = "LogAppendTime" },
+    ["limits"] = { message_timestamp_before_max_ms = 50000 },
+  } do
+    it("keeps a key that it has renewed while it expired at a site that " .. timestamps
+      .. " timestamps", function() renew_while_site_expires(config) end)
+  end
 
   it("passes a broker's longer retention on to a mirror's target", function()
     local target = sites.new()

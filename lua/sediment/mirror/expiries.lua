@@ -17,12 +17,19 @@ local FOREVER = 2 ^ 62
 ---@field is_repeated? boolean it follows another tombstone, and is not dated at a deadline
 ---@field headers? table[]
 
--- Some topics date the tombstone later, and a tiered one may give it the value's own timestamp.
-local function is_dated_for(config, tombstone, deadline, timestamp, now)
+--- Whether a tombstone can be the expiry of a value. Some topics date it after the deadline, and a
+--- tiered one may give it the value's own timestamp.
+---@param config table
+---@param tombstone_ms integer
+---@param value { deadline: integer, timestamp: integer }
+---@param now integer
+---@return boolean
+function expiries.is_dated_for(config, tombstone_ms, value, now)
   local is_late = config["message.timestamp.type"] == "LogAppendTime"
     or config["message.timestamp.before.max.ms"] < FOREVER
-  if is_late and tombstone.timestamp >= deadline then return true end
-  return tombstone.timestamp == timestamp and deadline <= now and config["remote.storage.enable"]
+  if tombstone_ms == value.deadline or is_late and tombstone_ms > value.deadline then return true end
+  return tombstone_ms == value.timestamp and value.deadline <= now
+    and config["remote.storage.enable"] == true
 end
 
 --- Sets `is_expiry` of tombstones in a partition. It reads the whole topic, since a tombstone is
@@ -46,7 +53,8 @@ function expiries.classify(log, p, tombstones, pace)
       for i = 1, its and q == p and #its or 0 do
         if offset < its[i].offset then its[i].is_repeated = not value end
         if offset < its[i].offset and value then
-          its[i].is_expiry = deadline and is_dated_for(config, its[i], deadline, timestamp, now)
+          local old = deadline and { deadline = deadline, timestamp = timestamp }
+          its[i].is_expiry = old and expiries.is_dated_for(config, its[i].timestamp, old, now)
             or false
         end
       end

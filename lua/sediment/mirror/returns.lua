@@ -2,13 +2,14 @@
 -- key since, and a mirror cannot check that as rivals.lua does in a local target. The value has its
 -- deadline there too, so it needs no tombstone. Failures are raised as error objects.
 local core = require "sediment.core"
+local expiries = require "sediment.mirror.expiries"
 local must = require("sediment.base.check").or_throw
 local record_size = require "sediment.base.record_size"
 local source_header = require "sediment.base.source_header"
 
 ---@class sediment.mirror.returns.partition
 ---@field position integer up to which the source has been read
----@field values table<string, { deadline: integer, id: string }> the mirrored ones, by key
+---@field values table<string, { deadline: integer, timestamp: integer, id: string }> mirrored ones
 
 ---@class sediment.mirror.returns
 ---@field session sediment.mirror.session
@@ -44,21 +45,25 @@ function Returns:select(p, records, skipped)
     return
   end
   local log, indexes, last = session.source.log, find_tombstones(records)
-  if not (last and must(log.topic:config())["key.expiry"]) then return end
+  local config = last and must(log.topic:config())
+  if not (config and config["key.expiry"]) then return end
   -- The value may precede this session, so the first call reads the partition from its start.
   local known = self.partitions[p]
   if not known or known.position > records:offset(1) then known = { position = 0, values = {} } end
   self.partitions[p] = nil -- A failure leaves `known` between two positions.
-  local from = math.max(known.position, must(log:earliest(p)))
+  local from, now = math.max(known.position, must(log:earliest(p))), core.now(log.store)
   for offset, key, value, timestamp, headers in log:records(p, from, math.max(from, last + 1)) do
     session.pace(record_size(key, value, headers))
     local old = indexes[offset] and known.values[key]
-    if old and timestamp == old.deadline and self.echoes:find { [old.id] = true }[old.id] then
+    local is_expiry = old and expiries.is_dated_for(config, timestamp, old, now)
+    if is_expiry and self.echoes:find { [old.id] = true }[old.id] then
       skipped[indexes[offset]] = true
     end
     local id = value and headers and source_header.id(headers)
     local deadline = id and core.deadline(headers)
-    if key then known.values[key] = deadline and { deadline = deadline, id = id } or nil end
+    if key then
+      known.values[key] = deadline and { deadline = deadline, timestamp = timestamp, id = id } or nil
+    end
   end
   known.position, self.partitions[p] = last + 1, known
 end
