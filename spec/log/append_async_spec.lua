@@ -108,6 +108,20 @@ describe("append_async", function()
     assert.equal("2 appends failed; the last: topic 't' has no partition 6; it has 1, counted from 0", select(2, store:close()))
   end)
 
+  it("has a failure that nobody has seen logged by the next flush, once", function()
+    local topic = support.topic()
+    local lines, stderr = {}, io.stderr
+    finally(function() rawset(io, "stderr", stderr) end)
+    rawset(io, "stderr", { write = function(_, line) lines[#lines + 1] = line end })
+    topic:append_async("k", "v", { partition = 7, on_done = function() end })
+    topic:append_async("k", "v", { partition = 8 }):wait()
+    assert.same({ 0, {} }, { topic:flush(), lines })
+    topic:append_async("k", "v", { partition = 9 })
+    for _ = 1, 2 do assert.equal(0, topic:flush()) end
+    assert.equal(1, #lines)
+    assert.matches("^sediment: flush: 1 append failed: topic 't' has no partition 9", lines[1])
+  end)
+
   local function append_from_clock_and_finalizers()
     local topic, results, count, inside = nil, {}, 0, false
     local function append(name)

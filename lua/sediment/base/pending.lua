@@ -43,6 +43,7 @@ local function new_reports(store, pull, scheduler)
     open = 0,                             -- how many are not done
     fresh = 0,                            -- reports that no deliver has counted
     untold = 0, failure = nil,            -- how many failures nobody has heard of, and what the last one answers
+    is_unlogged = false,                  -- one of them is newer than the last flush
     unhandled = 0,                        -- failures whose on_done has raised
     due = {}, first = 1, last = 0,        -- whose on_done is to be called: three fields each
     base = 0,                             -- how many were before the start of `due`, which keeps it an array
@@ -92,7 +93,7 @@ end
 local function note_failure(self, p)
   self.failure, self.unconfirmed = { p[2], p[3] }, true
   p.untold = self.closing or not p.on_done
-  if p.untold then self.untold = self.untold + 1 end
+  if p.untold then self.untold, self.is_unlogged = self.untold + 1, true end
 end
 
 local function tell(self, p)
@@ -251,11 +252,26 @@ function pending.deliver(reports, timeout_ms)
   return taken
 end
 
---- What topic:flush begins with: what was begun before is done, and told.
-function pending.flush(reports, timeout_ms)
-  if not reports then return true end
+local function settle_all(reports, timeout_ms)
   local done, message, code = finish(reports, timeout_ms, until_of(timeout_ms))
   call_due(reports)
+  return done, message, code
+end
+
+local function describe_untold(reports)
+  local what = reports.untold == 1 and "1 append failed: " or ("%d appends failed; the last: "):format(reports.untold)
+  return what .. reports.failure[1]
+end
+
+--- What topic:flush begins with: what was begun before is done, and told. Released programs flush and then wait for each result, so
+--- a failure that nobody has seen is logged instead of returned.
+function pending.flush(reports, timeout_ms)
+  if not reports then return true end
+  local done, message, code = settle_all(reports, timeout_ms)
+  if reports.untold > 0 and reports.is_unlogged then
+    reports.is_unlogged = false
+    reports.scheduler:log("sediment: flush: " .. describe_untold(reports))
+  end
   return done, message, code
 end
 
@@ -270,7 +286,7 @@ function pending.failures(reports) return reports and reports.untold + reports.u
 -- Waits for the appends in flight, and fails if there are more such failures than `known`.
 local function confirm(reports, known)
   local done, message, code = true, nil, nil
-  if pending.count(reports) > 0 then done, message, code = pending.flush(reports) end
+  if pending.count(reports) > 0 then done, message, code = settle_all(reports) end
   if not done then return nil, message, code end
   if pending.failures(reports) > known then return nil, "append_async failed: " .. reports.failure[1], reports.failure[2] end
   if pending.count(reports) == 0 then reports.unconfirmed = nil end
@@ -339,8 +355,7 @@ local function close(reports, timeout_ms, give_up, plain_close, store)
   local done, message, code = plain_close(store)
   if raised then error(raised[1], 0) end
   if not done or reports.untold == 0 then return done, message, code end
-  local what = reports.untold == 1 and "1 append failed: " or ("%d appends failed; the last: "):format(reports.untold)
-  return nil, what .. reports.failure[1], reports.failure[2]
+  return nil, describe_untold(reports), reports.failure[2]
 end
 
 -- The reports of the object that a method was called on, if it is one, and its store is open and has any: the method itself tells what is
