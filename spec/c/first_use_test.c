@@ -160,3 +160,20 @@ TEST(a_power_failure_blocks_no_name_and_reuses_no_offset) {
   sdm_store_unref(s);
   sim_free(p.disk);
 }
+
+TEST(closing_gives_each_partition_its_own_metadata_and_survives_a_power_failure) {
+  progress p = {.disk = sim_new(), .is_created = true};
+  sdm_store *s = open_store(p.disk, false);
+  sdm_topic_release(open_topic(s, "t", PARTITIONS));
+  sim_set_hook(p.disk, before_call, &p);
+  must(sdm_store_close_on(s, T0));
+  sim_set_hook(p.disk, NULL, NULL);
+  for (int i = 0; i < PARTITIONS; i++) {
+    char name[32];
+    sdm_file_info info;
+    snprintf(name, sizeof name, "t-%d/partition.metadata", i);
+    must(sdm_fs_info_in(sim_fs(p.disk), SIM_ROOT, name, &info));
+    CHECK_INT(info.links, 1);
+  }
+  sim_free(p.disk);
+}
