@@ -158,7 +158,7 @@ function Table:get(key)
     if size >= 0 then return (ffi.string(buffer, size)) end -- A tail call aborts traces.
     if size == -1 then return nil end
   end
-  return (entry(self, key))
+  return ((self.decode and entry or live_entry)(self, key))
 end
 
 local function get_uncached(self, key, instant)
