@@ -1,5 +1,5 @@
 /* Applies auto.offset.reset to a member's new partitions before librdkafka gets them. The library
-** repeats a lookup of its own that a seek has interrupted, and its result then replaces the seek. */
+** repeats a lookup of its own that a seek has interrupted, and then forgets the seek. */
 #ifndef SDM_KAFKA_FIRST_OFFSETS_H
 #define SDM_KAFKA_FIRST_OFFSETS_H
 

@@ -27,7 +27,8 @@ local FOREVER = 2 ^ 62
 function expiries.is_dated_for(config, tombstone_ms, value, now)
   local is_late = config["message.timestamp.type"] == "LogAppendTime"
     or config["message.timestamp.before.max.ms"] < FOREVER
-  if tombstone_ms == value.deadline or is_late and tombstone_ms > value.deadline then return true end
+  if tombstone_ms == value.deadline then return true end
+  if is_late and tombstone_ms > value.deadline then return true end
   return tombstone_ms == value.timestamp and value.deadline <= now
     and config["remote.storage.enable"] == true
 end

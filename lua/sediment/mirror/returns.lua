@@ -61,9 +61,8 @@ function Returns:select(p, records, skipped)
     end
     local id = value and headers and source_header.id(headers)
     local deadline = id and core.deadline(headers)
-    if key then
-      known.values[key] = deadline and { deadline = deadline, timestamp = timestamp, id = id } or nil
-    end
+    local mirrored = deadline and { deadline = deadline, timestamp = timestamp, id = id }
+    if key then known.values[key] = mirrored or nil end
   end
   known.position, self.partitions[p] = last + 1, known
 end
