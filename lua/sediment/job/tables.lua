@@ -10,6 +10,7 @@ local conditions = require "sediment.job.conditions"
 local deadlines = require "sediment.table.deadlines"
 local expiry = require "sediment.table.expiry"
 local freshness = require "sediment.table.freshness"
+local index_keys = require "sediment.table.index_keys"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
@@ -262,6 +263,13 @@ for name, row in pairs(methods.ROWS) do
       freshness.before_read(self.real, name)
     end
     return call(self, a, b, c)
+  end
+end
+
+for name, call in pairs { count = Table.count, lookup = Table.lookup } do
+  Table[name] = function(self, ...)
+    index_keys.check_given(name, ...)
+    return call(self, ...)
   end
 end
 

@@ -4,6 +4,7 @@ local Members = require "sediment.job.members"
 local Uncommitted = require "sediment.table.uncommitted"
 local access = require "sediment.table.access"
 local check = require "sediment.base.check"
+local index_keys = require "sediment.table.index_keys"
 local table_index = require "sediment.table.index"
 local winner = require "sediment.job.winner"
 
@@ -27,7 +28,7 @@ View.__index = View
 local function new_indexes(state)
   local functions = {}
   for name, index in pairs(state.indexes) do functions[name] = index.of end
-  return table_index.new(functions)
+  return table_index.new(functions, state.warn)
 end
 
 local function forget(self)
@@ -127,8 +128,10 @@ local function note(self, key)
     table_index.move(self.hidden, key)
     table_index.move(self.added, key)
     for name, groups in pairs(self.members) do
-      local place = place_of(self, name, key)
-      if groups[place] then groups[place]:add(key, state.indexes[name].places[key] ~= place) end
+      local stored = state.indexes[name].places[key]
+      for place in index_keys.each(place_of(self, name, key)) do
+        if groups[place] then groups[place]:add(key, not index_keys.has(stored, place)) end
+      end
     end
   end
   local gain = (is_kept and 1 or 0) - (is_stored and 1 or 0)
@@ -154,12 +157,19 @@ function View:refresh()
   end
 end
 
+-- The table itself rejects an unknown index.
+local function wanted(self, method, name, index_key)
+  local index = self.added and self.state.indexes[name]
+  return index and index_keys.wanted(method, index, self.added[name], index_key)
+end
+
 ---@param name? string an index
----@param place? any
+---@param index_key any
 ---@return integer
-function View:count(name, place)
+function View:count(name, index_key)
   local count
   self:refresh()
+  local place = wanted(self, "count", name, index_key)
   repeat
     self.is_disturbed, count = false, self.state:count(name, place)
     self:refresh()
@@ -208,12 +218,13 @@ local function members_of(self, name, place)
 end
 
 ---@param name string
----@param place any
+---@param index_key any
 ---@return fun(): string?, any
-function View:lookup(name, place)
+function View:lookup(name, index_key)
   self:refresh()
+  local place = wanted(self, "lookup", name, index_key)
   local keys = members_of(self, name, place):iterator(function(key)
-    return place_of(self, name, key) == place
+    return index_keys.has(place_of(self, name, key), place)
   end)
   return function()
     self:refresh()

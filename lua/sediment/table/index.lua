@@ -3,16 +3,26 @@
 -- Invariant: between two changes of the table each index has every key that has a value and that its function gave something for, under
 -- that, and no other. What the functions give for a new value is asked for before anything changes, since they may raise; they are never
 -- asked about an old value, which the program may have changed since.
+local index_keys = require "sediment.table.index_keys"
+
 local table_index = {}
 
+local each, has = index_keys.each, index_keys.has
+
+---@class sediment.table.index
+---@field name string
+---@field warn fun(problem: string)
+---@field groups table<any, table<string, true>>
+---@field ids? table<number, table<string, true>> once it has met a rounded id, the places by number
+
 --- Empty indexes, by name. `functions`: name -> function(value, key) that gives the key in the index, nil: none.
-function table_index.new(functions)
+function table_index.new(functions, warn)
   local indexes = {}
   for name, of in pairs(functions) do
     indexes[name] = {
-      of = of,
+      name = name, of = of, warn = warn,
       coming = nil,                       -- what it gave for the value that comes
-      places = {},                        -- key -> where it is
+      places = {},                        -- key -> where it is; see index_keys.lua
       groups = {}, sizes = {},            -- where -> set of keys; how many
     }
   end
@@ -21,11 +31,10 @@ end
 
 --- Asks for the places of a key whose value will be `value`; nil: it will have none.
 function table_index.look(indexes, key, value)
-  for name, index in pairs(indexes) do
+  for _, index in pairs(indexes) do
     local place = nil
     if value ~= nil then place = index.of(value, key) end
-    if place ~= place then error("index '" .. name .. "': index key must not be NaN", 0) end
-    index.coming = place
+    index.coming = index_keys.stored(index, place, value)
   end
 end
 
@@ -34,11 +43,14 @@ local function leave(index, key, place)
   if not (group and group[key]) then return end
   group[key] = nil
   index.sizes[place] = index.sizes[place] - 1
-  if index.sizes[place] == 0 then index.groups[place], index.sizes[place] = nil, nil end
+  if index.sizes[place] > 0 then return end
+  index.groups[place], index.sizes[place] = nil, nil
+  if index.ids then index_keys.note_id(index, place, nil) end
 end
 
 local function enter(index, key, place)
   local group = index.groups[place] or {}
+  if index.ids then index_keys.note_id(index, place, true) end
   if group[key] then return end
   group[key] = true
   index.groups[place], index.sizes[place] = group, (index.sizes[place] or 0) + 1
@@ -48,18 +60,19 @@ end
 function table_index.move(indexes, key)
   for _, index in pairs(indexes) do
     local was, now = index.places[key], index.coming
-    if was ~= nil and was ~= now then leave(index, key, was) end
-    if now ~= nil then enter(index, key, now) end
+    for place in each(was) do
+      if not has(now, place) then leave(index, key, place) end
+    end
+    for place in each(now) do enter(index, key, place) end
     index.places[key] = now
   end
 end
 
 local NONE = {}
 
---- The set of keys at a place, and how many; nil: there is no index of that name.
+--- The set of keys at a place, and how many.
 function table_index.at(indexes, name, place)
-  local index = indexes and indexes[name]
-  if not index then return nil end
+  local index = indexes[name]
   if place == nil then return NONE, 0 end
   return index.groups[place] or NONE, index.sizes[place] or 0
 end

@@ -15,6 +15,7 @@ local class = require "sediment.table.class"
 local contents = require "sediment.table.memory.contents"
 local deadlines = require "sediment.table.deadlines"
 local history = require "sediment.table.history"
+local index_keys = require "sediment.table.index_keys"
 local iterator = require "sediment.table.memory.iterator"
 local lending = require "sediment.table.memory.lending"
 local lookahead = require "sediment.table.memory.lookahead"
@@ -129,31 +130,36 @@ local function all_values(self, prefix)
   return iterator(self, self.values, prefix, "added")
 end
 
-local function group_of(self, method, name, index_key)
-  local group, size = table_index.at(self.indexes, name, index_key)
-  if group then return group, size end
+local function place_of(self, method, name, ...)
+  local index = self.indexes and self.indexes[name]
+  if index then
+    index_keys.check_given(method, name, ...)
+    return index_keys.wanted(method, index, nil, (...))
+  end
   error("bad argument #1 to '" .. method .. "' (there is no index '" .. tostring(name) .. "'; " ..
     "define it with the index option of store:table)", 3)
 end
 
 --- Iterates over the keys, and their values, for which the function of an index gave `index_key`, in no order.
 ---@param name string of the index
----@param index_key any
+---@param ... any the index key
 ---@return fun(): string?, any iterator
-function Table:lookup(name, index_key)
+function Table:lookup(name, ...)
   check_open(self, "lookup")
-  return iterator(self, (group_of(self, "lookup", name, index_key)), "", "changes", name, index_key)
+  local place = place_of(self, "lookup", name, ...)
+  return iterator(self, (table_index.at(self.indexes, name, place)), "", "changes", name, place)
 end
 
 --- How many keys have a value; with the name of an index, how many of them have `index_key` there. Kept at hand, not counted.
 ---@param name? string
----@param index_key? any
+---@param ... any the index key
 ---@return integer
-function Table:count(name, index_key)
+function Table:count(name, ...)
   check_open(self, "count")
   if name == nil then return (self.before and published.view(self) or self).live end
-  local group, size = group_of(self, "count", name, index_key)
-  return self.before and published.group_size(self, group, size, name, index_key) or size
+  local place = place_of(self, "count", name, ...)
+  local group, size = table_index.at(self.indexes, name, place)
+  return self.before and published.group_size(self, group, size, name, place) or size
 end
 
 --- The position: the offset of the next record that `update` will look at.
@@ -314,7 +320,7 @@ local function new(self, options)
     follow = options.follow or false, prefix = options.prefix or false,
     is_readonly = options.is_readonly or false, is_open = false, unyielding_job = { state = self },
     values = {}, live = 0, added = 0, origins = origins.new(),
-    indexes = options.index and table_index.new(options.index) or false,
+    indexes = options.index and table_index.new(options.index, self.warn) or false,
     versions = {}, unsettled = {}, forgotten_ms = -math.huge, kept_since = {}, malformed = false,
     home = true, starts = {}, checked = {}, floors = {}, seen = {}, last = {}, read_at = {},
     summary = false, lent = {}, texts = self.decode and {}, before = false, queues = false,

@@ -3,6 +3,7 @@
 -- An update changes the table in place, and may yield. Until it ends, `before` has the old entry of
 -- each key that it has changed, and everyone but its own callbacks reads those. Most updates end
 -- before anyone looks, so the old entries go into a flat undo log, and are indexed on demand.
+local index_keys = require "sediment.table.index_keys"
 local origins = require "sediment.table.origins"
 local turn = require "sediment.table.memory.turn"
 
@@ -131,7 +132,7 @@ end
 ---@param place? any
 ---@return boolean
 function published.is_member(entry, name, place)
-  return entry.value ~= nil and (not name or place ~= nil and entry.places[name] == place)
+  return entry.value ~= nil and (not name or index_keys.has(entry.places[name], place))
 end
 
 --- Corrects the present size of a group of an index.
