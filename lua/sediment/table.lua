@@ -30,11 +30,11 @@ function state_table.open(log, scheduler, store, name, options)
   local codec = { decode = false, encode = false } ---@type table?
   local values, keys
   log, values, keys = formats.prepare(log, scheduler, store, name, options)
+  local common = fields.new({ log = log, scheduler = scheduler, store = store, name = name }, topic)
   if options.decode or options.format then
-    codec, message, code = codecs.new(name, options, values)
+    codec, message, code = codecs.new(name, options, values, common.warn)
   end
   if not codec then return nil, message, code end
-  local common = fields.new({ log = log, scheduler = scheduler, store = store, name = name }, topic)
   common.decode, common.encode = codec.decode, codec.encode
   common.format = values or false
   common.pace = scheduler:pacer(options.follow or options.time) or false

@@ -38,9 +38,8 @@ describe("a writable format", function()
           return string.char(({ 0, 255, math.random(0, 255) })[math.random(3)])
         end)
         local text = of.text(bytes)
-        if text ~= "NaN" then
-          assert(of.encode(text) == bytes and of.encode(of.value(bytes)) == bytes, text)
-        end
+        assert(of.encode(text) == bytes, text)
+        assert(text:find "^NaN" or of.encode(of.value(bytes)) == bytes, text)
       end
     end
   end)

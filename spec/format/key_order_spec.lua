@@ -63,6 +63,16 @@ describe("a table with numeric keys", function()
     end)
   end
 
+  it("can read and delete every NaN that it lists", function()
+    local state = assert(store:kv("t", { key_format = "double" }))
+    assert(state:put(0 / 0, "v") and state:put(-1, "v"))
+    assert(store:topic("t"):append("\255\248\0\0\0\0\0\0", "signed"))
+    assert.equal("NaN:fff8000000000000 -1 NaN", listed(state:range()))
+    for key, value in state:range() do assert(state:get(key) == value and state:delete(key)) end
+    assert.equal(0, state:count())
+    assert.has_error(function() state:get "NaN:0000000000000000" end)
+  end)
+
   it("checks the options of an empty range", function()
     local state = assert(store:kv("t", { key_format = "double" }))
     assert.matches("limit", support.raised(state.range, state, { from = 1, to = -1, limit = "x" }))

@@ -6,7 +6,7 @@
 #include "serde/json_scan.h"
 #include "serde/spelling.h"
 
-enum { DEPTH_MAX = 100, SMALL = 1024, PLAIN_DIGITS = 14 };
+enum { DEPTH_MAX = 100, SMALL = 1024, PLAIN_DIGITS = 14, EXACT_DIGITS = 15 };
 enum { NULL_VALUE = 2, ARRAY_META, ARRAYS, SPELLINGS, DEFERRED }; /* stack indexes */
 #define EXACT 9007199254740992.0
 
@@ -87,10 +87,9 @@ static void note_spelling(reader *r, int position, const char *p, const char *en
   r->has_notes = true;
 }
 
-/* Leaves a number of 2^53 or more to Lua: its token is the value, and its place is listed. */
-static void defer(reader *r, int position, const char *p, const char *end) {
+/* Lists the parent of the value on top for Lua, with its key or with false. */
+static void list_place(reader *r, int position, bool with_key) {
   lua_State *L = r->L;
-  lua_pushlstring(L, p, (size_t)(end - p));
   int top = lua_gettop(L);
   if (r->deferred == 0) {
     lua_createtable(L, 2, 0);
@@ -98,8 +97,18 @@ static void defer(reader *r, int position, const char *p, const char *end) {
   }
   push_parent(L, top, position);
   lua_rawseti(L, DEFERRED, ++r->deferred);
-  push_key(L, top, position);
+  if (with_key) {
+    push_key(L, top, position);
+  } else {
+    lua_pushboolean(L, false);
+  }
   lua_rawseti(L, DEFERRED, ++r->deferred);
+}
+
+/* Leaves a number of 2^53 or more to Lua: its token is the value, and its place is listed. */
+static void defer(reader *r, int position, const char *p, const char *end) {
+  lua_pushlstring(r->L, p, (size_t)(end - p));
+  list_place(r, position, true);
   r->has_notes = true;
 }
 
@@ -148,7 +157,9 @@ static const char *read_number(reader *r, const char *p, int position) {
   } else {
     lua_pushnumber(L, value);
   }
-  if (!is_canonical(L, p, end, has_exponent)) note_spelling(r, position, p, end);
+  if (is_canonical(L, p, end, has_exponent)) return end;
+  note_spelling(r, position, p, end);
+  if (end - p > EXACT_DIGITS) list_place(r, position, false); /* for base/long_decimals.lua */
   return end;
 }
 
@@ -213,7 +224,7 @@ static const char *read_value(reader *r, const char *p, int position) {
 }
 
 /* core.json_read(text, null, metatable of arrays or nil, arrays, spellings)
-**   -> value, { parent, key, parent, key, ... } or nil | nothing if it declines */
+**   -> value, { parent, key or false, ... } or nil | nothing if it declines */
 static int json_read(lua_State *L) {
   size_t size;
   const char *text = luaL_checklstring(L, 1, &size);

@@ -129,12 +129,19 @@ end
 
 binary.double = { number = double_number, stored = "8 bytes", spelled = "a number" }
 
+-- Any other NaN is spelled with its bytes, or its key could not be named.
 function binary.double.text(bytes)
-  return #bytes == 8 and double_text(double_number(bytes) --[[@as number]]) or nil
+  local n = double_number(bytes)
+  if n ~= n and bytes ~= SPECIAL.NaN then return "NaN:" .. binary.hex.text(bytes) end
+  return n and double_text(n)
 end
 
 function binary.double.bytes(text)
   if SPECIAL[text] then return SPECIAL[text] end
+  if text:find "^NaN:" then
+    local bytes = binary.hex.bytes(text:sub(5))
+    return bytes and binary.double.text(bytes) == text and bytes or nil
+  end
   local n = text:find "^%-?%d[%d.eE+-]*$" and tonumber(text)
   if n == 0 and text:find "^%-" then return SPECIAL["-0"] end
   return n and math.abs(n) < HUGE and finite_bytes(n) or nil

@@ -2,6 +2,7 @@
 local lazy = require "sediment.base.lazy"
 
 local check = require "sediment.base.check"
+local core = require "sediment.core"
 local described = lazy.require "sediment.format.described"
 local lua_value = lazy.require "sediment.format.lua_value"
 local writable = require "sediment.format.writable"
@@ -58,7 +59,10 @@ end
 -- For records and commands. Tables have their own JSON, which can write Lua values.
 local JSON = { name = "json", text = checked_json, value = lazy.call(lua_value) }
 
-function JSON.encode(text) return check.catch(checked_json, text) end
+function JSON.encode(text)
+  if not core.is_utf8(text) then return nil, "invalid JSON: it is not UTF-8" end
+  return check.catch(checked_json, text)
+end
 
 ---@param part "key"|"value"
 ---@param name string for which `problem` has returned nil

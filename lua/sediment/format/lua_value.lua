@@ -1,5 +1,6 @@
 -- Converts JSON text into the Lua values that the formats return. It needs no lua-cjson.
 local core = require "sediment.core"
+local long_decimals = require "sediment.base.long_decimals"
 local marks = require "sediment.base.json_marks"
 local reject = require("sediment.changelog.text").reject
 local serde = require "sediment.serde"
@@ -77,6 +78,7 @@ local function convert(text, schema)
     end
   end
   if digits then marks.set_digits(result, digits) end
+  if has_spellings then long_decimals.note(result) end
   if first ~= "[" then return result end
   if ARRAY == marks.array_meta then marks.uses_array_meta = true end
   return setmetatable(result, ARRAY)

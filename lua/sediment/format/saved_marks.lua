@@ -1,4 +1,5 @@
 -- Carries base/json_marks.lua through a checkpoint, whose tables are numbered.
+local long_decimals = require "sediment.base.long_decimals"
 local marks = require "sediment.base.json_marks"
 
 local saved_marks = {}
@@ -48,6 +49,7 @@ function saved_marks.restore(saved, tables)
     if type(id) == "number" then
       marks.digits[tables[id]], marks.quoted[tables[id]] = pair[1], pair[2]
       marks.spellings[tables[id]] = pair.spellings
+      long_decimals.note(tables[id])
     end
   end
   for _, id in ipairs(saved.arrays or {}) do marks.arrays[tables[id]] = true end

@@ -1,6 +1,7 @@
 -- Decodes the values of a schema registry: Avro, Protobuf and JSON Schema.
 local avro = require "sediment.serde.avro"
 local avro_connect = require "sediment.serde.avro_connect"
+local long_decimals = require "sediment.base.long_decimals"
 local marks = require "sediment.base.json_marks"
 local optional_module = require "sediment.base.optional_module"
 local program = require "sediment.serde.program"
@@ -39,7 +40,7 @@ end
 
 ---@param places any[] a table, a key and a note for each; see note_place in decoder.c
 local function mark_numbers(places)
-  local by_table = {}
+  local by_table, spelled = {}, {}
   for i = 1, #places, 3 do
     local t, key, note = places[i], places[i + 1], places[i + 2]
     if note == true then
@@ -47,9 +48,11 @@ local function mark_numbers(places)
       by_table[t][key] = t[key]
     else
       marks.set_spelling(t, key, note)
+      spelled[t] = true
     end
   end
   for t, digits in pairs(by_table) do marks.set_digits(t, digits) end
+  for t in pairs(spelled) do long_decimals.note(t) end
 end
 
 ---@param bytes string

@@ -12,6 +12,7 @@ local codec = require "sediment.table.codec"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local retention = require "sediment.table.retention"
+local rounding = require "sediment.table.rounding"
 local usage = require "sediment.base.usage"
 
 local access = { UNCOMMITTED = -1 } -- the offset and partition of a buffered record
@@ -142,6 +143,14 @@ local function encode(signature, state, method, value)
   return text
 end
 
+local ROUNDED = "a float between 2^53 and 2^64 may be a rounded id; pass its digits as a string"
+
+local function check_number(signature, state, method, number)
+  if not rounding.may_be_id(number) then return end
+  if state.kv then usage.reject(method, signature.shift + 2, "value: " .. ROUNDED) end
+  state.warn(ROUNDED)
+end
+
 -- The usual options are recognized without a loop, which would split LuaJIT's trace.
 local function is_only_ttl(options)
   return type(options) == "table" and next(options) == "ttl" and next(options, "ttl") == nil
@@ -195,6 +204,8 @@ function access.prepare(signature, state, method, key, value, options)
   if message and (value ~= nil or method == "delete") then return nil, message, code end
   if (state.encode or state.format or value == nil) and method ~= "delete" then
     value = encode(signature, state, method, value)
+  elseif type(value) == "number" then
+    check_number(signature, state, method, value)
   end
   state.unchecked = state.unchecked - 1
   if options ~= nil or method == "add" then

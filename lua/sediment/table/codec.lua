@@ -81,10 +81,11 @@ end
 ---@param topic string
 ---@param options table
 ---@param format? sediment.format
+---@param warn? fun(problem: string)
 ---@return sediment.table.codec? codec
 ---@return string? message
 ---@return string? code
-function codec.new(topic, options, format)
+function codec.new(topic, options, format, warn)
   local own = options.decode and decoder(topic, options.decode, options.decode_key) or false
   if format then -- `encode` is the reverse of `decode`, so the program's function leaves none.
     local encode = not own and function(value) return codec.encode(format, value) end
@@ -93,7 +94,7 @@ function codec.new(topic, options, format)
   if options.format ~= "json" then return { decode = own, encode = false } end
   local cjson = optional_module "cjson"
   if not cjson then return nil, 'format = "json" needs lua-cjson; install it', "unsupported" end
-  local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats)
+  local decode, encode = json.new(cjson, options.is_fresh, options.keeps_floats, warn)
   return { decode = decoder(topic, decode), encode = encode }
 end
 

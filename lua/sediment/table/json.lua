@@ -6,7 +6,9 @@
 -- store:kv is strict: it decodes an integer that Lua would round as a string of its digits, and
 -- rejects what would not read back as it was written. Programs rely on store:table doing neither.
 local core = require "sediment.core"
+local long_decimals = require "sediment.base.long_decimals"
 local marks = require "sediment.base.json_marks"
+local rounding = require "sediment.table.rounding"
 local small_integers = require "sediment.base.small_integers"
 
 local json = {}
@@ -24,6 +26,10 @@ local MIXED = "the array also has the member %s, so its items would read back un
 local PROXY = "the table has __pairs, which is not used; copy its members to a plain table"
 local HOLES = "the array has holes, which would read back as null; use strings as keys, or " ..
   "cjson.null as items"
+local DECIMAL = "a decimal that has more digits than a Lua number may have been moved or " ..
+  "copied, so its last digits may have changed; store such decimals as strings"
+local BINARY = "a string in a JSON value is not UTF-8, so other JSON parsers reject or change " ..
+  "it; encode binary data as Base64, and do not truncate text inside a character"
 
 local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
 
@@ -32,7 +38,7 @@ local tointeger, math_type = rawget(math, "tointeger"), rawget(math, "type")
 ---@field text string
 
 local arrays, digits, quoted = marks.arrays, marks.digits, marks.quoted
-local spellings = marks.spellings
+local spellings, is_coarse = marks.spellings, rounding.is_coarse
 
 --- A copy of a rounded integer is indistinguishable from a float, and remembering each would take
 --- unbounded memory. This has their orders of magnitude.
@@ -42,14 +48,6 @@ local rounded = {}
 ---@param number number
 ---@return number
 local function magnitude(number) return math.floor(math.log(math.abs(number), 2)) end
-
---- Whether different integers can have this value.
----@param number number
----@return boolean
-local function is_coarse(number)
-  if number > -EXACT and number < EXACT then return false end
-  return not (math_type and math_type(number) == "integer")
-end
 
 --- lua-cjson returns floats, so on Lua 5.4 a stored 5 would print as "5.0".
 ---@param number number
@@ -141,6 +139,7 @@ local function restore(cjson, t, tokens, is_strict)
     end
   end
   if digits[t] then note_strings(t) end
+  if spellings[t] then long_decimals.note(t) end
 end
 
 ---@param cjson table
@@ -161,16 +160,19 @@ end
 
 --- Converts the numbers that core.json_read has left as text.
 ---@param cjson table
----@param places any[] the parent and the key of each
+---@param places any[] the parent and the key of each; the key false lists a long spelling
 ---@param is_strict? boolean
 local function convert_deferred(cjson, places, is_strict)
   for i = 1, #places, 2 do
     local t, key = places[i], places[i + 1]
-    t[key] = from_token(cjson, t[key], t, key, is_strict)
+    if key then t[key] = from_token(cjson, t[key], t, key, is_strict) end
   end
-  for i = 1, is_strict and #places or 0, 2 do
+  local is_noted = {}
+  for i = 1, #places, 2 do
     local t = places[i]
-    if digits[t] and not quoted[t] then note_strings(t) end
+    if digits[t] and not is_noted[t] then note_strings(t) end
+    if spellings[t] and not is_noted[t] then long_decimals.note(t) end
+    is_noted[t] = true
   end
 end
 
@@ -195,6 +197,7 @@ end
 ---@field cjson table
 ---@field is_strict? boolean
 ---@field keeps_floats? boolean
+---@field warn fun(problem: string)
 ---@field parts string[]
 ---@field count integer
 ---@field coarse table<table, table<number, string|boolean>>
@@ -238,13 +241,16 @@ end
 local function encode_number(e, number, parent, key)
   local spelled = spellings[parent]
   local spelling = spelled and spelled[key]
-  local text = spelling and spelling.value == number and spelling.text
+  local text = spelling and spelling.value == number and spelling.text ---@type string|false|nil
   if text and math_type and math_type(number) ~= math_type(spelling.value) then
     -- The program has assigned it. A spelling such as 2.0 still fits a float.
     if math_type(number) == "integer" or has_fraction(text) then text = false end
   end
   if number ~= number then return e.cjson.encode(number) end
+  local long, is_guess = long_decimals.spelling(parent, key, number, text)
+  if is_guess then e.warn(DECIMAL) end
   if not is_coarse(number) then
+    text = long
     if e.keeps_floats and number % 1 == 0 then return typed_text(number, text) end
     -- An integer, or an equal member of an object, is more likely new than moved.
     local may_have_moved = spelled and e.is_strict and type(key) == "number" and number % 1 ~= 0
@@ -261,7 +267,7 @@ local function encode_number(e, number, parent, key)
   if known and text then return text end
   if math.abs(number) == math.huge then return e.cjson.encode(number) end
   local is_suspect = rounded[magnitude(number)]
-  if e.is_strict then is_suspect = math.abs(number) <= 2 ^ 64 end
+  if e.is_strict then is_suspect = rounding.may_be_id(number) end
   if known ~= nil or is_suspect then error(ROUNDED:format(("%.0f"):format(number)), 0) end
   return number_text(number)
 end
@@ -379,12 +385,13 @@ end
 ---@param module table lua-cjson
 ---@param is_strict? boolean
 ---@param keeps_floats? boolean 2.0 reads back as a float, whose products do not wrap around
+---@param warn? fun(problem: string)
 ---@return fun(text: string): any decode
 ---@return fun(value: any): string encode
-function json.new(module, is_strict, keeps_floats)
+function json.new(module, is_strict, keeps_floats, warn)
   local cjson = module.new() -- The program's settings must not change what is stored.
   if cjson.decode_array_with_array_mt then cjson.decode_array_with_array_mt(true) end
-  local read, null = core.json_read, cjson.decode "null"
+  local read, is_utf8, null = core.json_read, core.is_utf8, cjson.decode "null"
   local array_meta = getmetatable(cjson.decode "[]")
   local function decode_text(text)
     local count = small_integers.value(text)
@@ -400,16 +407,21 @@ function json.new(module, is_strict, keeps_floats)
     if type(value) == "table" then restore_floats(value) end
     return type(value) == "number" and tonumber(text) or value
   end
-  keeps_floats = keeps_floats and math_type ~= nil
+  local is_private = keeps_floats -- No other parser reads the values of a window.
+  keeps_floats, warn = keeps_floats and math_type ~= nil, warn or function() end
   return keeps_floats and decode_floats or decode_text, function(value)
     local count = small_integers.text(value)
     if count then return keeps_floats and math_type(value) == "float" and count .. ".0" or count end
     local e = {
       cjson = cjson, is_strict = is_strict, parts = {}, count = 0, coarse = {}, moved = {},
-      moved_numbers = {}, keeps_floats = keeps_floats,
+      moved_numbers = {}, keeps_floats = keeps_floats, warn = warn,
     }
     encode(e, value, nil, nil, 1)
     local text = table.concat(e.parts)
+    if not (is_private or is_utf8(text)) then
+      if is_strict then error(BINARY, 0) end
+      warn(BINARY)
+    end
     -- lua-cjson escapes every slash, which makes URLs hard to read in a dump.
     return is_strict and text:find("\\/", 1, true) and text:gsub("\\.", UNESCAPED) or text
   end

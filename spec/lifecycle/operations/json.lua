@@ -6,7 +6,10 @@ local model = require "lifecycle.model"
 
 local steps, remote = {}, {}
 
-local MEMBERS = { array = "[]", object = "{}", integer = "1523456789012345679", null = "null" }
+local MEMBERS = {
+  array = "[]", object = "{}", integer = "1523456789012345679", null = "null",
+  decimals = "[1,2.123456789012345678]",
+}
 
 --- Returns the text that the edit wrote.
 function remote.edit(worker, step)
@@ -14,6 +17,7 @@ function remote.edit(worker, step)
   worker.must(state:update())
   local value = state:get(step.key)
   value.id = step.value
+  if step.shifts then table.remove(value.other, 1) end
   local offset, p = worker.must(state:put(step.key, value))
   local _, _, text = worker.topic(step.topic):records { partition = p, from = offset }()
   return text
@@ -24,7 +28,7 @@ steps.edit_json = {
   draw = function(r)
     return draw.keyed(r, {
       shared = r:chance(0.5) or nil,
-      member = r:among("member", { "array", "object", "integer", "null" }),
+      member = r:among("member", { "array", "object", "integer", "null", "decimals" }),
     })
   end,
   run = function(world, step, topic)
@@ -35,6 +39,8 @@ steps.edit_json = {
     world:call(step.process, "append", { topic = topic.name, key = step.key, text = text })
     world:observe(topic, handles.allow(world, step, original))
     if model.values(topic)[step.key] ~= original then return end -- A later timestamp hides it.
+    step.shifts = step.member == "decimals" and world:has_release "0.4.0" or nil
+    if step.shifts then member = member:gsub("%[1,", "[") end
     -- `put` may reject a value that it cannot write back unchanged.
     text = handles.call(world, step, topic, "edit", { raised = step.member == "integer" })
     if not text then return end

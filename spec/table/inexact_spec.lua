@@ -1,0 +1,110 @@
+-- Values that a table cannot store exactly: each is repaired, rejected or reported.
+local support = require "support"
+
+local LONG, OTHER = "2.123456789012345678", "2.123456789012345679" -- one Lua number
+local NEAR_100 = "100.000000000000000001"
+
+it("the format json of the commands writes only UTF-8", function()
+  local encode = require("sediment.format").new("value", "json").encode
+  assert.equal('"ë"', encode '"ë"')
+  assert.matches("not UTF%-8", select(2, encode '"\195"'))
+end)
+
+for _, kind in ipairs { "kv", "table" } do
+  describe("a value in store:" .. kind, function()
+    local store, texts, state, lines
+
+    before_each(function()
+      collectgarbage() -- The decimals of earlier cases would count.
+      lines = {}
+      local function log(line) lines[#lines + 1] = line end
+      store = support.open(support.path(),
+        { scheduler = { wait = error, spawn = error, log = log } })
+      texts = assert(store:kv "t")
+      state = assert(store[kind](store, "t", { format = "json" }))
+    end)
+    after_each(function()
+      support.cleanup()
+      store, texts, state = nil, nil, nil
+      collectgarbage()
+    end)
+
+    local function read(key, text)
+      assert(texts:put(key, text) and state:update())
+      return (state:entry(key))
+    end
+
+    local function edited(text, edit)
+      local value = read("k", text)
+      assert(state:put("k", edit(value) or value))
+      return texts:get "k"
+    end
+
+    local function shift(list) table.remove(list, 1) end
+
+    local function assert_warning(pattern)
+      assert.equal(1, #lines)
+      assert.matches("topic 't': .*" .. pattern, lines[1])
+    end
+
+    it("keeps a long decimal that moves within its table", function()
+      assert.equal("[" .. LONG .. "]", edited("[1," .. LONG .. "]", shift))
+      assert.equal("[1," .. LONG .. "]", edited("[" .. LONG .. ",1]", table.sort))
+      assert.equal('{"b":' .. LONG .. "}",
+        edited('{"a":' .. LONG .. "}", function(row) row.a, row.b = nil, row.a end))
+      assert.equal("[" .. LONG .. "," .. LONG .. "]",
+        edited("[" .. LONG .. "]", function(list) list[2] = list[1] end))
+      assert.same({}, lines)
+    end)
+
+    it("causes no warning if it is unchanged, or if its number has all its digits", function()
+      for _, text in ipairs { "[" .. NEAR_100 .. "]", '{"a":' .. NEAR_100 .. "}" } do
+        assert.equal(text, edited(text, function() end))
+      end
+      assert.equal("[0.1,1.5]", edited("[0.10000000000000001,1.500000000000000000]",
+        function(list) return { list[1], list[2] } end))
+      assert.same({}, lines)
+    end)
+
+    for name, case in pairs {
+      ["may be new"] = { "[1," .. NEAR_100 .. "]", shift, "[" .. NEAR_100 .. "]" },
+      ["is new"] = { "[" .. NEAR_100 .. "]", function(list) list[2] = 100 end,
+        "[" .. NEAR_100 .. ",100]" },
+      ["has a twin"] = { "[" .. LONG .. "," .. OTHER .. "]", shift },
+      ["has a short twin"] = { "[100," .. NEAR_100 .. "]", function(list) list[2] = 3 end,
+        "[100,3]" },
+      ["is in another table"] = { "[" .. LONG .. "]", function(list) return { n = list[1] } end },
+      ["is beyond 2^53"] = { "[123456789012345678901.5]", function(list) return { list[1] } end },
+      ["replaces its twin"] = { "[" .. LONG .. "]",
+        function(list) list[1] = read("other", "[" .. OTHER .. "]")[1] end },
+    } do
+      it("causes a warning if a long decimal " .. name, function()
+        local text = edited(case[1], case[2])
+        assert.equal(case[3] or text, text)
+        assert_warning "decimal"
+      end)
+    end
+
+    local function assert_reported(pattern, handle, value)
+      if kind == "kv" then
+        assert.error_matches(function() handle:put("k", value) end, "#2 to 'put'.*" .. pattern)
+        return assert.is_nil(texts:get "k")
+      end
+      assert(handle:put("k", value) and handle:put("k", value))
+      assert_warning(pattern)
+    end
+
+    it("is reported if its JSON is not UTF-8", function()
+      assert(state:put("valid", { ["Zoë"] = "\0€" }))
+      assert_reported("UTF%-8", state, { name = ("Zoë"):sub(1, 3) })
+      assert.equal(kind == "table" and "Zo\195" or nil, (state:get "k" or {}).name)
+    end)
+
+    it("is reported if it is a float that may be a rounded id", function()
+      local plain = assert(store[kind](store, "t"))
+      assert(plain:put("a", 2 ^ 53 - 1) and plain:put("a", 1e30))
+      assert(plain:put("a", rawget(math, "maxinteger") or 1))
+      assert_reported("rounded", plain, 2 ^ 60)
+    end)
+  end)
+end
