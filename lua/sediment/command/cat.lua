@@ -18,7 +18,8 @@ local cat = { summary = "Print records." }
 cat.description = [[
 Prints one record per line: partition, offset, time, key and value, separated by tabs. Control
 characters and invalid UTF-8 are escaped (\n, \x1b). A missing key and the value of a tombstone
-print as null. Records from several partitions are interleaved. No offsets are committed.]]
+print as null. Records from several partitions are interleaved; --json merges those of a compacted
+topic by time, unless it follows. No offsets are committed.]]
 
 local must = check.or_throw
 
@@ -75,13 +76,21 @@ local function print_all(from, given, ends, formatted)
   return 0
 end
 
+-- The last record of a key sets its value when an export is loaded, and that key may have moved.
+local function in_export_order(from, given)
+  local topic = given.json and not (given.follow or given.partition) and from.topics[given.topic]
+  local config = topic and must(topic:partitions()) > 1 and topic:config()
+  if not (config and config["cleanup.policy"]:find "compact") then return from end
+  return require "sediment.job.merge"(from, { reads = { given.topic } })
+end
+
 local function perform(from, given, store)
   local formatted = CatFormats.new(store, given)
   if given.from then must(from:seek(given.from)) end
   must(from:note_end())
   local ends = cat_options.narrow(from, given, formatted and formatted.wanted or given.key)
   if given.follow then core.catch_signals() end
-  return print_all(from, given, ends, formatted)
+  return print_all(in_export_order(from, given), given, ends, formatted)
 end
 
 local function tell(topic, p, from, to, message)
