@@ -10,13 +10,14 @@ static int unusable(lua_State *L) {
   return 1;
 }
 
-/* map:keys(from, prefix, list) -> the next `from` or nil, the number of keys put in the list
-** Some of those keys may be deleted. */
+/* map:keys(from, prefix, list [, most]) -> the next `from` or nil, the number of keys in the list
+** Some of those keys may be deleted. A sample skips the step's keys beyond `most`. */
 static int map_keys(lua_State *L) {
   size_t size;
   const char *prefix = luaL_checklstring(L, 3, &size);
   uint64_t from = (uint64_t)sdml_int(L, 2, 2, "from");
   luaL_checktype(L, 4, LUA_TTABLE);
+  lua_Integer most = luaL_optinteger(L, 5, 0);
   sdml_map *m = sdml_map_check(L, 1);
   sdm_table_file *f = sdm_table_view(m->table);
   if (!f || from >= SDM_TABLE_ORDER_END) return unusable(L);
@@ -28,6 +29,7 @@ static int map_keys(lua_State *L) {
     if ((size_t)e.key_size < size || memcmp(e.key, prefix, size) != 0) continue;
     lua_pushlstring(L, (const char *)e.key, (size_t)e.key_size);
     lua_rawseti(L, 4, ++count);
+    if (count == most) break;
   }
   sdml_map_unpin(m, outer);
   if (rc < 0) return unusable(L);

@@ -36,7 +36,7 @@ end
 function shared_tables.open_kv(store, name)
   local map = existing_map(store, name)
   if map then map:close() end
-  return must(store:kv(name, { ordered = not map }))
+  return must(store:kv(name, { ordered = not map, format = "string" }))
 end
 
 ---@param store sediment.store

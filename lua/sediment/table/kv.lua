@@ -3,6 +3,7 @@ local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local deferred = require "sediment.base.deferred"
 local deferred_table = require "sediment.table.deferred"
+local dict_values = require "sediment.table.dict_values"
 local retention = require "sediment.table.retention"
 local table_options = require "sediment.table.options"
 local usage = require "sediment.base.usage"
@@ -86,7 +87,10 @@ end
 ---@return sediment.table?, string?, string?
 function kv.open(store, name, given, scheduler, create)
   local options = take(name, given, scheduler or Scheduler.blocking)
-  return open(store, name, options, create or store.topic)
+  local state, message, code = open(store, name, options, create or store.topic)
+  if not state then return nil, message, code end
+  if not options.format and dict_values.are_in(state) then state.warn(dict_values.ADVICE) end
+  return state
 end
 
 --- For a store under a scheduler, whose host may not have forked yet.

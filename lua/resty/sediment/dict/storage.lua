@@ -58,7 +58,7 @@ end
 -- Release 0.3.0 accepts such a topic, so this is no error. In a finalizer, logging may fail.
 local function warn_of_retention(dict, state)
   local scheduler = Scheduler.of(state.life)
-  if dict.has_warned or not scheduler.host.log then return end
+  if dict.has_warned then return end
   local _, message, code = retention.require_none(state.store, dict.name, state.topic)
   dict.has_warned = code == "policy" and pcall(scheduler.log, scheduler, "sediment: " .. message)
 end

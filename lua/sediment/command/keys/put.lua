@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local dict_values = require "sediment.table.dict_values"
 local formats = require "sediment.command.formats"
 local kv = require "sediment.table.kv"
 local shared_tables = require "sediment.command.shared_tables"
@@ -83,6 +84,10 @@ function put.execute(given)
     local state = shared_tables.open_kv(store, given.topic)
     if not topic then
       text.complain("sediment put", ("created the compacted topic '%s'"):format(given.topic))
+    end
+    if not given.value_format and dict_values.are_in(state) then
+      call.fail("policy", "topic '%s': %s, or pass --value-format string to store VALUE as it is",
+        given.topic, dict_values.ADVICE)
     end
     must(state:put(given.key, value, { ttl = given.ttl }))
     ttl.explain(given)

@@ -1,0 +1,44 @@
+-- Recognizes the values of a shared dict (docs/format.md), whose topic has no mark of its own.
+local dict_values = {}
+
+local FLUSHED, EARLIEST_MS = 1, 1e12
+local STEPS, KEYS_PER_STEP = 16, 4 -- Each key may cost a page fault.
+
+dict_values.ADVICE = "it holds a shared dict, whose values are encoded and outlive their expiry; "
+  .. "use resty.sediment.dict"
+
+---@param value string
+---@return number? expires 0 for never; nil unless a dict could have written the value
+local function expiry_of(value)
+  local expires = tonumber(value:match "^[snbl]:(%d+):%-?%d+:" or "")
+  return expires and (expires <= FLUSHED or expires >= EARLIEST_MS) and expires or nil
+end
+
+--- When a record's key expires. A dict sets the record's deadline later than that, for get_stale.
+---@param value string
+---@param deadline? integer of the record
+---@return number?
+function dict_values.deadline(value, deadline)
+  local expires = deadline and expiry_of(value)
+  return expires and expires > 0 and math.min(expires, deadline --[[@as integer]]) or deadline
+end
+
+--- Judges by one value of a local shared table.
+---@param state table
+---@return boolean
+function dict_values.are_in(state)
+  if state.log.waits_on_network or not state.map then return false end
+  local from, keys = 0, {}
+  for _ = 1, STEPS do
+    local count
+    from, count = state.map:keys(from, "", keys, KEYS_PER_STEP)
+    for i = 1, count or 0 do
+      local value = state.map:entry(keys[i])
+      if value then return expiry_of(value) ~= nil end
+    end
+    if not from then break end
+  end
+  return false
+end
+
+return dict_values
