@@ -9,6 +9,7 @@ local keyed = require "sediment.table.keyed"
 local open_in_memory = lazy.require "sediment.table.memory"
 local open_shared = lazy.require "sediment.table.shared"
 local scheduling = require "sediment.table.scheduling"
+local warnings = require "sediment.table.warnings"
 
 local state_table = {}
 
@@ -32,7 +33,7 @@ function state_table.open(log, scheduler, store, name, options)
   log, values, keys = formats.prepare(log, scheduler, store, name, options)
   local common = fields.new({ log = log, scheduler = scheduler, store = store, name = name }, topic)
   if options.decode or options.format then
-    codec, message, code = codecs.new(name, options, values, common.warn)
+    codec, message, code = codecs.new(name, options, values, warnings.of(common))
   end
   if not codec then return nil, message, code end
   common.decode, common.encode = codec.decode, codec.encode

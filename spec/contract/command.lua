@@ -199,3 +199,13 @@ it("produce, copy and run update the shared table of a program that only reads i
     assert.equal("5", state:get(key), key .. ": " .. errors)
   end
 end)
+
+it("cat --json merges the partitions of a compacted topic by time", function()
+  local topic, _, name = contract.topic { partitions = 3, cleanup_policy = "compact" }
+  local first = support.now
+  for i = 1, 7 do
+    assert(topic:append("k" .. i, i, { partition = -i % 3, timestamp = first + i }))
+  end
+  local text = support.succeeded(sediment("cat", name, "--json", "--store", contract.location()))
+  assert.equal("1234567", (text:gsub('[^\n]*"value":"(%d)"[^\n]*\n', "%1")))
+end)

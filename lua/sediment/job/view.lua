@@ -7,6 +7,7 @@ local check = require "sediment.base.check"
 local index_keys = require "sediment.table.index_keys"
 local table_index = require "sediment.table.index"
 local winner = require "sediment.job.winner"
+local warnings = require "sediment.table.warnings"
 
 ---@class sediment.job.view
 ---@field state table
@@ -28,7 +29,7 @@ View.__index = View
 local function new_indexes(state)
   local functions = {}
   for name, index in pairs(state.indexes) do functions[name] = index.of end
-  return table_index.new(functions, state.warn)
+  return table_index.new(functions, warnings.of(state))
 end
 
 local function forget(self)

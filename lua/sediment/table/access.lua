@@ -14,6 +14,7 @@ local deadlines = require "sediment.table.deadlines"
 local retention = require "sediment.table.retention"
 local rounding = require "sediment.table.rounding"
 local usage = require "sediment.base.usage"
+local warnings = require "sediment.table.warnings"
 
 local access = { UNCOMMITTED = -1 } -- the offset and partition of a buffered record
 
@@ -148,7 +149,7 @@ local ROUNDED = "a float between 2^53 and 2^64 may be a rounded id; pass its dig
 local function check_number(signature, state, method, number)
   if not rounding.may_be_id(number) then return end
   if state.kv then usage.reject(method, signature.shift + 2, "value: " .. ROUNDED) end
-  state.warn(ROUNDED)
+  warnings.log(state, ROUNDED)
 end
 
 -- The usual options are recognized without a loop, which would split LuaJIT's trace.

@@ -2,7 +2,6 @@
 -- it is open, so a field without a value is false.
 local core = require "sediment.core"
 local offsets = require "sediment.table.offsets"
-local warnings = require "sediment.table.warnings"
 
 local fields = {}
 
@@ -14,7 +13,6 @@ local fields = {}
 ---@field life { closed: boolean } of the store
 ---@field topic any
 ---@field name string
----@field warn fun(problem: string)
 ---@field decode function|false
 ---@field encode function|false
 ---@field format sediment.format|false of the values, unless that is JSON
@@ -140,11 +138,9 @@ local fields = {}
 ---@param topic any
 ---@return sediment.table.fields
 function fields.new(from, topic)
-  local life = from.log.life(from.store)
   return {
     log = from.log, scheduler = from.scheduler, store = from.store, name = from.name,
-    warn = warnings(from.scheduler, life, from.name),
-    life = life, topic = topic, decode = false, encode = false, pace = false,
+    life = from.log.life(from.store), topic = topic, decode = false, encode = false, pace = false,
     format = false, closed = false, map = false, note = false, note_code = false,
     partitions = 1, positions = {}, ends = {}, changes = 0, was_deleted = false,
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,

@@ -7,6 +7,7 @@ local dict_values = require "sediment.table.dict_values"
 local retention = require "sediment.table.retention"
 local table_options = require "sediment.table.options"
 local usage = require "sediment.base.usage"
+local warnings = require "sediment.table.warnings"
 
 local kv = {}
 
@@ -89,7 +90,9 @@ function kv.open(store, name, given, scheduler, create)
   local options = take(name, given, scheduler or Scheduler.blocking)
   local state, message, code = open(store, name, options, create or store.topic)
   if not state then return nil, message, code end
-  if not options.format and dict_values.are_in(state) then state.warn(dict_values.ADVICE) end
+  if not options.format and dict_values.are_in(state) then
+    warnings.log(state --[[@as table]], dict_values.ADVICE)
+  end
   return state
 end
 

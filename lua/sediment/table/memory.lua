@@ -26,6 +26,7 @@ local table_index = require "sediment.table.index"
 local table_snapshot = require "sediment.table.snapshot"
 local turn = require "sediment.table.memory.turn"
 local update = require "sediment.table.memory.follower"
+local warnings = require "sediment.table.warnings"
 local watcher = require "sediment.table.watcher"
 
 ---@class sediment.table
@@ -320,7 +321,7 @@ local function new(self, options)
     follow = options.follow or false, prefix = options.prefix or false,
     is_readonly = options.is_readonly or false, is_open = false, unyielding_job = { state = self },
     values = {}, live = 0, added = 0, origins = origins.new(),
-    indexes = options.index and table_index.new(options.index, self.warn) or false,
+    indexes = options.index and table_index.new(options.index, warnings.of(self)) or false,
     versions = {}, unsettled = {}, forgotten_ms = -math.huge, kept_since = {}, malformed = false,
     home = true, starts = {}, checked = {}, floors = {}, seen = {}, last = {}, read_at = {},
     summary = false, lent = {}, texts = self.decode and {}, before = false, queues = false,

@@ -1,15 +1,20 @@
 -- Reports a result that may be wrong, where an error would stop a program that works.
+local warnings = {}
 
---- Returns a function that logs each problem once for a store and topic. It never raises, since
---- logging may fail in a finalizer.
----@param scheduler sediment.scheduler
----@param life table of the store
----@param name string the topic
----@return fun(problem: string)
-return function(scheduler, life, name)
-  return function(problem)
-    local line = ("sediment: warning: topic '%s': %s"):format(name, problem)
-    life.warnings = life.warnings or {}
-    life.warnings[line] = life.warnings[line] or pcall(scheduler.log, scheduler, line)
-  end
+--- Logs each problem once for a store and topic. It never raises, though logging may fail in a
+--- finalizer.
+---@param state sediment.table.fields
+---@param problem string
+function warnings.log(state, problem)
+  local line = ("sediment: warning: topic '%s': %s"):format(state.name, problem)
+  local life, scheduler = state.life --[[@as table]], state.scheduler
+  life.warnings = life.warnings or {}
+  life.warnings[line] = life.warnings[line] or pcall(scheduler.log, scheduler, line)
 end
+
+--- The same as a function, for code that does not know the table.
+---@param state sediment.table.fields
+---@return fun(problem: string)
+function warnings.of(state) return function(problem) warnings.log(state, problem) end end
+
+return warnings
