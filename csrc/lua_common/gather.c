@@ -280,12 +280,30 @@ static int add_time(lua_State *L, const gathering *g, sdm_record *r, const char 
   return charge(g->budget, added);
 }
 
-/* The headers of the options delay and ttl; 0 means none. */
+/* The option ttl overrides the headers that a program passes along from another record. */
+static void drop_deadlines(const gathering *g, sdm_record *r) {
+  uint8_t *to = g->scratch->data + (uintptr_t)r->headers;
+  const uint8_t *from = to, *end = to + r->headers_size, *next;
+  sdm_header h;
+  for (; from < end && (next = sdm_header_decode(from, end, &h)); from = next) {
+    if (sdm_is_deadline_name(h.name, (size_t)h.name_size)) {
+      r->headers_size -= (int32_t)(next - from);
+      r->header_count--;
+    } else {
+      memmove(to, from, (size_t)(next - from));
+      to += next - from;
+    }
+  }
+}
+
+/* The headers of the options delay and ttl; 0 means that the option is absent. */
 static inline int add_times(lua_State *L, const gathering *g, sdm_record *r, int64_t due,
                             int64_t deadline) {
   char where[40];
   int rc = due != 0 ? add_time(L, g, r, SDM_DUE_NAME, due) : 0;
-  if (rc != 0 || deadline == 0) return rc;
+  if (due > g->budget->o->last_due) g->budget->o->last_due = due;
+  if (deadline == SDML_NO_DEADLINE && r->header_count > 0) drop_deadlines(g, r);
+  if (rc != 0 || deadline <= 0) return rc;
   if (r->key_size < 0 || r->value_size < 0) {
     return sdml_refuse(L, g->arg, "%sttl: the record needs a key and a value",
                        place(g, where, sizeof where));

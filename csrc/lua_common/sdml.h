@@ -116,9 +116,10 @@ typedef struct sdml_append_options {
   bool async;                             /* given: on_done is an option, too, which is looked at here and no more */
   size_t (*size_limit)(void *target, sdm_codec codec);   /* given, or NULL: the most uncompressed bytes that one append to `target` can have */
   void *target;
-  int64_t deadline;                       /* by the option ttl, or 0 */
+  int64_t deadline;                       /* by the option ttl; 0 without that */
   int64_t due;                            /* by the option delay, or 0 */
   bool has_ttl;                           /* any record has one */
+  int64_t last_due;                       /* the latest by any record's delay, or 0 */
 } sdml_append_options;
 
 /* The record of append(key, value, options), or those of append_batch(records, options), a method's arguments: 0, or a failure's code. Their
@@ -130,9 +131,10 @@ bool sdml_wants_partition(lua_State *L);                                   /* in
 
 /* ---- ttl.c ---- */
 
-/* The deadline by the ttl at `index`, or 0 for none. Raises for a bad one in argument `arg`. */
+enum { SDML_NO_DEADLINE = -1 }; /* ttl = false */
+/* The deadline by the ttl at `index`. Raises for a bad one in argument `arg`. */
 int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now);
-/* The same for a delay: when the record is due. */
+/* The same for a delay: when the record is due, or 0. */
 int64_t sdml_due_after(lua_State *L, int arg, int index, int64_t now);
 /* core.duration_ms(value) -> milliseconds, which can be 0 | nil, what is wrong */
 int sdml_duration_ms(lua_State *L);

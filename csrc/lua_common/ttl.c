@@ -59,7 +59,7 @@ int64_t sdml_deadline_after(lua_State *L, int arg, int index, int64_t now) {
   int64_t ms;
   const char *problem = parse_ttl(L, index, &ms);
   if (problem) sdml_refuse(L, arg, "ttl: %s", problem);
-  return time_after(now, ms);
+  return ms == 0 ? SDML_NO_DEADLINE : time_after(now, ms);
 }
 
 int64_t sdml_due_after(lua_State *L, int arg, int index, int64_t now) {

@@ -242,6 +242,11 @@ describe("a job's table", function()
     end
   end)
 
+  it("lets ttl = false override a deadline among the headers", function()
+    assert(state:put("k", 1, { headers = { ["sediment.expires"] = 5 }, ttl = false }))
+    assert.same({ math.huge, true, math.huge }, { state:ttl "k", commit(), other:ttl "k" })
+  end)
+
   it("ignores the options that 0.3.0 ignored", function()
     assert(state:add("k", 1, { if_offset = false }) and state:delete("k", { ttl = 1 }))
     assert.same({ true, "k=1 k-" }, { commit(), support.words(topic:records()) })

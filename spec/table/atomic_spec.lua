@@ -79,6 +79,17 @@ for kind, options in pairs {
       assert.equal("not_found", code_of(state:expire("a", "1h")))
     end)
 
+    it("ttl = false overrides a deadline among the headers", function()
+      local headers = { { "sediment.expires", "5" }, { "h", "v" }, { "sediment.expires", "6" } }
+      assert(state:put("a", 1, { headers = headers, ttl = false }))
+      assert(state:add("b", 1, { headers = { headers[1] }, ttl = math.huge }))
+      assert(topic:append_batch({ { key = "c", value = 1, headers = headers } }, { ttl = false }))
+      local records = support.collect(topic:records())
+      assert.same({ { headers[2] }, nil, { headers[2] } },
+        { records[1].headers, records[2].headers, records[3].headers })
+      assert.same({ math.huge, math.huge }, { state:ttl "a", state:ttl "b" })
+    end)
+
     it("follow a key after partitions were added", function()
       for i = 1, 8 do assert(state:incr(i, 1, { init = 0, ttl = 10 })) end
       assert(topic:alter { partitions = 4 })

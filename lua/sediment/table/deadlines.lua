@@ -63,7 +63,7 @@ end
 ---@return integer?
 function deadlines.of(options, now)
   local ms = core.ttl_ms(options.ttl)
-  if ms then return now + ms end
+  if options.ttl ~= nil then return ms and now + ms end
   return options.headers and core.deadline(header_list(options.headers))
 end
 
