@@ -8,6 +8,7 @@
 
 #define SDM_DEADLINE_NAME "sediment.expires"
 #define SDM_DUE_NAME "sediment.due"
+#define SDM_RENEWAL_NAME "sediment.renewal"
 #define SDM_DEADLINE_MAX ((int64_t)1 << 53) /* Up to here, every Lua has it exactly. */
 
 enum {
@@ -40,6 +41,16 @@ static inline int64_t sdm_record_deadline(const sdm_record *r) {
     deadline = sdm_deadline_parse(h.value, h.value ? (size_t)h.value_size : 0);
   }
   return deadline;
+}
+
+/* Whether the record may have headers that `expire` must copy. It writes the other two itself. */
+static inline bool sdm_record_has_own_headers(const sdm_record *r, bool has_deadline) {
+  sdm_header h;
+  int32_t others = r->header_count - has_deadline;
+  if (others != 1) return others > 0;
+  return !sdm_header_decode(r->headers, r->headers + r->headers_size, &h) ||
+         (size_t)h.name_size != sizeof SDM_RENEWAL_NAME - 1 ||
+         memcmp(h.name, SDM_RENEWAL_NAME, sizeof SDM_RENEWAL_NAME - 1) != 0;
 }
 
 _Static_assert(sizeof SDM_DUE_NAME <= sizeof SDM_DEADLINE_NAME, "either header fits");

@@ -391,7 +391,7 @@ int sdm_table_apply(sdm_table *t, uint32_t index, sdm_table_partition *p, const 
                        .offset = r->offset,
                        .timestamp = r->timestamp,
                        .deadline = r->value_size < 0 ? 0 : sdm_record_deadline(r)};
-  e.has_headers = r->header_count > (e.deadline != 0);
+  e.has_headers = sdm_record_has_own_headers(r, e.deadline != 0);
   int rc = r->key_size < 0 ? 0 : sdm_table_add_version(t->file, &e);
   if (rc == SDM_TABLE_FORGOT) {
     t->keeps_tombstones = true;

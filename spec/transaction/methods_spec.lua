@@ -78,7 +78,9 @@ describe("a transaction", function()
       tx:put(state, "k", "w", { keep_ttl = true, headers = { z = "1", a = { "2", "3" } } })
     end))
     local deadline = { "sediment.expires", ("%d"):format(support.now + 500) }
-    for _, record in ipairs(support.collect(topic:records { from = 4 })) do
+    local records = support.collect(topic:records { from = 4 })
+    assert.equal("sediment.renewal", table.remove(records[1].headers, 4)[1])
+    for _, record in ipairs(records) do
       assert.same({ { "a", "2" }, { "a", "3" }, { "z", "1" }, deadline }, record.headers)
     end
     assert.same({ 6, true }, { topic:latest(), topic:config()["key.expiry"] })

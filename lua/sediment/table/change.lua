@@ -7,9 +7,11 @@
 -- deadline of a live key, nil for another, or false if the table must be updated first.
 local access = require "sediment.table.access"
 local check = require "sediment.base.check"
+local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local lookahead = require "sediment.table.memory.lookahead"
 local offsets = require "sediment.table.offsets"
+local renewal = require "sediment.base.renewal"
 local retention = require "sediment.table.retention"
 local shown_key = require "sediment.table.shown_key"
 local source_header = require "sediment.base.source_header"
@@ -89,6 +91,16 @@ local function with_headers(state, key, own, text, offset, p)
   return lookahead.fetch(state, key, p, offset)
 end
 
+-- The headers of the record with which `expire` repeats a value.
+local function renewed(state, own, headers, deadline)
+  headers = source_header.without(headers) -- The new record is not the mirrored source's.
+  if own and own.size then return headers end -- A job's coalescing makes the two records one.
+  -- Programs of release 0.3.0 get back just their own headers when they remove a deadline.
+  local is_marked = deadline or state.kv
+  local id = state.log.has_conditional_append and core.topic_id(state.topic) or nil
+  return renewal.set(headers, is_marked and renewal.mark(id))
+end
+
 local function resolve(change, state, key, own, instant)
   local text, offset, p, deadline = read(change, state, key, own, instant)
   if text == false then return "again" end
@@ -99,15 +111,16 @@ local function resolve(change, state, key, own, instant)
     if text and change.keeps_ttl then options = deadlines.fix(options, deadline) end
     return true, change.text, options, offset, p, deadline
   end
-  if text and change.keeps_headers then
-    local headers, code
+  local is_renewal, headers = text and change.keeps_headers, nil
+  if is_renewal then
+    local code
     text, headers, code = with_headers(state, key, own, text, offset, p)
     if not text then return text == false and "again" or nil, headers, code end
-    headers = source_header.without(headers) -- The new record is not the mirrored source's.
-    if headers then options = check.copy_with(options or {}, "headers", headers) end
   end
   local value, new_deadline = change.decide(text, deadline, state.log.now(state.store))
   if value == nil then return false end
+  headers = is_renewal and renewed(state, own, headers, new_deadline)
+  if headers then options = check.copy_with(options or {}, "headers", headers) end
   return true, value or nil, deadlines.fix(options, value and new_deadline), offset, p, deadline
 end
 
