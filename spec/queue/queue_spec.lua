@@ -63,6 +63,7 @@ describe("a queue", function()
   it("backs off up to an hour, and then writes one dead letter", function()
     assert(topic:append("k", "v", { headers = { own = "1" } }))
     local queue = open()
+    local appended_at = support.now
     for attempt = 1, 20 do
       local task = take(queue)
       assert.equal(attempt, task.attempt)
@@ -80,6 +81,7 @@ describe("a queue", function()
     assert.same({
       { "own", "1" }, { "__connect.errors.topic", "t" }, { "__connect.errors.partition", "0" },
       { "__connect.errors.offset", "0" }, { "__connect.errors.exception.message", "down" },
+      { "__sediment.errors.timestamp", ("%.0f"):format(appended_at) },
     }, letters[1].headers)
   end)
 

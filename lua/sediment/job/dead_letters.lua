@@ -4,7 +4,7 @@
 --
 -- A letter that is too large would block the job for good. Its error message is shortened first,
 -- then the topic's limits are raised; the record itself is truncated only as a last resort.
-local compose = require "sediment.base.dead_letter"
+local dead_letter = require "sediment.base.dead_letter"
 local raise_limits = require "sediment.base.size_limits"
 local record_size = require "sediment.base.record_size"
 local unicode = require "sediment.base.unicode"
@@ -13,6 +13,7 @@ local dead_letters = {}
 
 local MESSAGE_MAX, FIELD_MAX = 4096, 256
 local RETRIES, RETRY_MS = 10, 200
+local CONFIG = { retention_ms = -1 } -- A default retention.bytes still protects the disk.
 
 -- The codes with which a cluster declines a config change; other failures may be transient.
 local DECLINED = { unauthorized = true, policy = true, unsupported = true }
@@ -21,6 +22,7 @@ local DECLINED = { unauthorized = true, policy = true, unsupported = true }
 ---@field topic sediment.topic
 ---@field name string
 ---@field notify fun(message: string)
+---@field keeps_time? boolean
 ---@field unflushed? boolean
 local Queue = {}
 Queue.__index = Queue
@@ -67,14 +69,16 @@ end
 ---@param message string the script's error
 ---@return true? ok, string? message, string? code
 function Queue:append(record, message)
-  local sent, why, code = self:send(compose(record, message))
+  local extra = { self.keeps_time and dead_letter.timestamp(record) or nil }
+  local function compose(text, minimal) return dead_letter.compose(record, text, minimal, extra) end
+  local sent, why, code = self:send(compose(message))
   if code == "too_large" then
-    local letter = compose(record, unicode.abbreviate(message, MESSAGE_MAX))
+    local letter = compose(unicode.abbreviate(message, MESSAGE_MAX))
     if #message > MESSAGE_MAX then sent, why, code = self:send(letter) end
     if code == "too_large" then sent, why, code = self:grow_and_send(letter) end
   end
   if code == "too_large" then
-    sent, why, code = self:send(compose(record, unicode.abbreviate(message, FIELD_MAX), true))
+    sent, why, code = self:send(compose(unicode.abbreviate(message, FIELD_MAX), true))
   end
   if not sent then return nil, why, code end
   if sent.truncated then
@@ -95,15 +99,18 @@ function Queue:flush()
   return true
 end
 
---- Opens the queue. A missing topic is created with the store's defaults.
+--- Opens the queue. A missing topic is created without retention.ms, unless a cluster forbids that.
 ---@param store sediment.store
 ---@param name string
 ---@param notify fun(message: string)
+---@param keeps_time? boolean a header has each record's timestamp
 ---@return sediment.dead_letters? queue, string? message, string? code
-function dead_letters.open(store, name, notify)
-  local topic, why, code = store:topic(name, {})
+function dead_letters.open(store, name, notify, keeps_time)
+  local topic, why, code = store:topic(name)
+  if code == "unknown_topic" then topic = store:topic(name, CONFIG) end
+  if not topic then topic, why, code = store:topic(name, {}) end
   if not topic then return nil, why, code end
-  return setmetatable({ topic = topic, name = name, notify = notify }, Queue)
+  return setmetatable({ topic = topic, name = name, notify = notify, keeps_time = keeps_time }, Queue)
 end
 
 return dead_letters

@@ -2,8 +2,8 @@
 local Reader = require "sediment.queue.reader"
 local bytes = require "sediment.base.bytes"
 local check = require "sediment.base.check"
-local compose = require "sediment.base.dead_letter"
 local core = require "sediment.core"
+local dead_letter = require "sediment.base.dead_letter"
 local last_header = require "sediment.base.last_header"
 local layout = require "sediment.queue.layout"
 local raise_limits = require "sediment.base.size_limits"
@@ -62,7 +62,9 @@ local function letters_for(edit, name, records, reason)
   local state, letters, largest = edit.state, {}, 0
   reason = unicode.abbreviate(reason, math.min(REASON_MAX, math.floor(REASONS_MAX / #records)))
   for i, record in ipairs(records) do
-    local letter = compose(record, reason, false, is_shared(state, name) and { GROUP, state.group })
+    local extra = { dead_letter.timestamp(record) }
+    if is_shared(state, name) then extra[#extra + 1] = { GROUP, state.group } end
+    local letter = dead_letter.compose(record, reason, false, extra)
     letters[i], largest =
       letter, math.max(largest, record_size(letter.key, letter.value, letter.headers))
   end
@@ -130,7 +132,7 @@ function dead_letters.original(state, letter, now)
   local last, own = #headers, {}
   while headers[last][1] ~= ORIGIN .. "topic" do last = last - 1 end
   for i = 1, last - 1 do
-    if headers[i][1] ~= layout.DUE_HEADER then own[#own + 1] = headers[i] end
+    if headers[i][1] ~= layout.DUE_HEADER then own[#own + 1] = dead_letter.restore(headers[i]) end
   end
   return {
     topic = state.topic_name, partition = tonumber(p), offset = tonumber(offset), key = letter.key,

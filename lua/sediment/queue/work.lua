@@ -3,6 +3,7 @@
 -- and in nginx each task has a timer of its own.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
+local lapses = require "sediment.transaction.lapses"
 local lease = require "sediment.queue.lease"
 local open = require "sediment.queue.open"
 local pool = require "sediment.queue.pool"
@@ -17,6 +18,7 @@ local LOST_LEASE = "a task has outlasted its lease, and another worker has it; r
 local NO_BACKGROUND = "work: the scheduler cannot start background work here"
 local FAILED = "attempt %d of %s-%d@%d has failed: %s"
 local ALONE = "%s-%d@%d may have crashed its worker, so no other task starts until it has ended"
+local LAPSE = "a transaction failed: %s; return true if the function has handled that"
 local UNFINISHED = "the store was closed before the task was acknowledged"
 
 ---@class sediment.queue.work
@@ -74,14 +76,16 @@ local function fail(self, task, raised)
 end
 
 -- Returns whether the function has succeeded, or false and why not. A failure that it returns
--- counts too, and so does one of its own `reject`, `retry` or `tx:ack`.
+-- counts too, and so does one of its own `reject`, `retry` or `tx:ack`. Another failed transaction
+-- may not have reached its `tx:ack`, so it counts unless the function returns a true value.
 local function call(self, task)
-  local ok, result, message = pcall(self.f, task)
+  local lapse, ok, result, message = lapses.call(self.f, task)
   if not ok then return false, result end
   if task.lease.is_finished then return true end
   if not result and message ~= nil then return false, message end
   if result == false then return false, "the function returned false" end
-  return not task.lease.failure, task.lease.failure
+  local failure = task.lease.failure or not result and lapse and LAPSE:format(lapse)
+  return not failure, failure
 end
 
 local function is_interrupt(raised) -- The standalone interpreter raises this at Ctrl-C.

@@ -6,6 +6,7 @@ local class = require "sediment.table.class"
 local consumer_options = require "sediment.consumer.options"
 local deferred = require "sediment.table.deferred"
 local keyed = require "sediment.table.keyed"
+local lapses = require "sediment.transaction.lapses"
 local ordered = require "sediment.table.ordered"
 local usage = require "sediment.base.usage"
 
@@ -26,6 +27,7 @@ local transaction = {}
 ---@field commit_offsets fun(self, backend: table, list: table[]?): any, any, string?
 ---@field commit fun(self, sync: boolean?): boolean?, any, any, any false after a conflict
 ---@field is_stale fun(self): boolean whether a key that it has read has changed
+---@field note_lapse? fun(self, message: string, code: string) is told instead of lapses.lua
 ---@field close fun(self, is_in_use: boolean) discards what was not committed
 
 ---@class sediment.transaction
@@ -61,10 +63,10 @@ local function attempt_of(self, method)
 end
 
 -- A failure unwinds the function, which has no use for a transaction that cannot commit.
-local function must(self, done, result, code)
+local function must(self, done, result, code, method)
   self.calls = self.calls - 1
   if done then return result end
-  self.failure = setmetatable({ message = result, code = code }, Failure)
+  self.failure = setmetatable({ message = result, code = code, method = method }, Failure)
   error(self.failure, 0)
 end
 
@@ -187,8 +189,9 @@ end
 function Tx:expire(state, key, ttl, options)
   local attempt = attempt_of(self, "expire")
   local real, keys = state_of(self, attempt, "expire", state)
-  must(self, atomic.expire(attempt.modify, attempt, real,
-    key_of(keys, key, "expire"), atomic.expiry(attempt.signature, ttl, options)))
+  local done, message, code = atomic.expire(attempt.modify, attempt, real,
+    key_of(keys, key, "expire"), atomic.expiry(attempt.signature, ttl, options))
+  must(self, done, message, code, "expire")
   return true
 end
 
@@ -372,9 +375,18 @@ end
 -- cannot compile splits the trace in two, instead of leaving all of it to the interpreter.
 local split_trace = coroutine.running
 
+local function fail(attempt, message, code)
+  if attempt and attempt.note_lapse then
+    attempt:note_lapse(message, code)
+  else
+    lapses.note(message)
+  end
+  return nil, message, code
+end
+
 local function run(begin, store, f, options, left, reads)
   local attempt, message, code = begin(store, (options.retries or RETRIES) - left, reads)
-  if not attempt then return nil, message, code end
+  if not attempt then return fail(nil, message, code) end
   local tx, done, outcome = transaction.open(attempt), false, nil ---@type any, boolean?, any
   local ok, count, results = pack(pcall(f, tx))
   local _ = split_trace()
@@ -395,9 +407,12 @@ local function run(begin, store, f, options, left, reads)
   if done and count == 0 then return true end
   if done then return true, unpack(results, 1, count) end
   if outcome then return nil, message, code, outcome end
-  if done == nil then return nil, message, code end
+  if done == nil and lapses.is_answer(tx.failure and tx.failure.method, code) then
+    return nil, message, code
+  end
+  if done == nil then return fail(attempt, message, code) end
   if tx.leases then note_outcome(tx.leases, false, left == 0 and STARVED or RERUN_FAILED) end
-  if left == 0 then return nil, STARVED, "conflict" end
+  if left == 0 then return fail(attempt, STARVED, "conflict") end
   if tx.leases then return note_rerun(tx.leases, run(begin, store, f, options, left - 1, reads)) end
   return run(begin, store, f, options, left - 1, reads)
 end
