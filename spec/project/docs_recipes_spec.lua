@@ -180,6 +180,7 @@ describe("docs/recipes.md", function()
     for amount, second in ("1@25 4@61 2@59 oops@75 8@125 16@30"):gmatch "(%w+)@(%d+)" do
       assert(sales:append("shop", amount, { timestamp = tonumber(second) * 1000 }))
     end
+    assert(sales:append("shop", nil, { timestamp = 130000 }))
     local pipe, pid = scripts.start_sediment(directory, "run", "totals.lua", "-f", "--store=store")
     totals:wait(2, 30000)
     os.execute("kill -9 " .. pid)
@@ -188,7 +189,7 @@ describe("docs/recipes.md", function()
     sediment("run", "totals.lua", "--store=store")
     assert.equal("shop/1970-01-01T00:00=3 shop/1970-01-01T00:01=4 shop/1970-01-01T00:02=8",
       records(store, "totals"))
-    assert.equal("shop=oops shop=16", records(store, "bad-sales"))
+    assert.equal("shop=oops shop=16 shop-", records(store, "bad-sales"))
   end)
 
   it("a mirror into SQLite", function()

@@ -25,6 +25,7 @@ local OVERWRITTEN = CHANGED .. "; the job's commit may have overwritten that cha
 ---@field timestamp? integer its tombstone gets this in a tiered topic with keys in other partitions
 ---@field low? string with `high`: the range
 ---@field high? string
+---@field only_warns? boolean a change does not stop the job
 ---@field length? integer of the outbox, with the writes that depend on it
 
 --- A job without a checkpoint has read the table, so each key that it writes must be unchanged.
@@ -81,7 +82,7 @@ local function appended(list, state, cache)
   if cache[state] then return cache[state] end
   cache[state] = { records = {}, keys = SortedKeys.new() }
   for p = 0, state.partitions - 1 do
-    local to = state:offset(p) or 0
+    local to = state:offset(p) and must(state.topic:latest(p)) or 0
     local from = to
     for _, read in ipairs(list) do
       if read.state == state then from = math.min(from, read.since[p + 1] or 0) end
@@ -160,14 +161,26 @@ local function overwritten_key(tx, read, versions)
   end
 end
 
+-- It only reads the log, because an update of the table would call on_change during the commit.
+local function note_skew(outbox, read, cache)
+  local list, state = outbox.conditions, read.state
+  local target = outbox.targets[state.name]
+  if target.has_skew or state.closed then return end
+  local key = read.key
+  if not key then key = changed_in_range(list, read, cache) end
+  target.has_skew = key and is_written(read, appended(list, state, cache).records[key])
+end
+
 --- Raises `conflict` unless all of them hold, and makes the transaction depend on that.
 ---@param tx sediment.transaction before it has written anything
 ---@param outbox sediment.job.outbox
 function conditions.verify(tx, outbox)
-  local list, cache = outbox.conditions, {}
+  local list, cache, skew_cache = outbox.conditions, {}, {}
   for _, read in ipairs(list) do
     local key
-    if read.key then
+    if read.only_warns then
+      note_skew(outbox, read, skew_cache)
+    elseif read.key then
       local ended_at = not read.offset and ANY_TIME or read.deadline
       transaction.call(tx, "depend_on_key", read.state, read.key, ended_at)
       key = changed_key(list, read, cache)

@@ -1,5 +1,10 @@
 -- Warns when a run skips records because retention or delete_records removed them before they were
 -- read. A consumer resets its position silently, so the offsets that it delivers are compared.
+local core = require "sediment.core"
+
+local COMPACTED = "warning: compaction has removed records of topic '%s' before the job read " ..
+  "them, so its totals lack them; set min.compaction.lag.ms to the longest time between its runs"
+
 local Expiry = {}
 Expiry.__index = Expiry
 
@@ -8,6 +13,8 @@ Expiry.__index = Expiry
 ---@field saved fun(topic: string, p: integer): integer? the committed or checkpointed position
 ---@field notify fun(message: string)
 ---@field expected table<string, table<integer, integer>>
+---@field needs_all? boolean the job also depends on the records that newer ones supersede
+---@field is_compacted table<string, true> the topics that this was reported for
 
 --- The warning for the offsets from `from` up to `to`, exclusive.
 ---@param topic string
@@ -20,6 +27,16 @@ function Expiry.warning(topic, p, from, to)
     "the run skips these expired records"):format(topic, p, from, to - 1)
 end
 
+-- A cluster cannot tell such a gap from the markers of transactions. One at the log end is that of
+-- a purged tombstone, which stops the job.
+local function check_compaction(self, topic, p, from, to)
+  if self.is_compacted[topic] or not self.source.is_local then return end
+  local start, log_end, _, cleaned = core.bounds(self.source:log(topic, p))
+  if not start or to >= log_end or math.max(from, start) >= math.min(to, cleaned) then return end
+  self.is_compacted[topic] = true
+  self.notify(COMPACTED:format(topic))
+end
+
 ---@param self sediment.expiry
 ---@param topic string
 ---@param p integer
@@ -30,6 +47,7 @@ local function observe(self, topic, p, offset, after)
   local expected = self.expected[topic][p] or self.saved(topic, p)
   self.expected[topic][p] = after
   if not expected or offset <= expected then return end
+  if self.needs_all then check_compaction(self, topic, p, expected, offset) end
   -- Compaction, transactions and other members of the group also leave gaps.
   local log, index = self.source:log(topic, p)
   local to = math.min(offset, log:earliest(index) or 0)
@@ -43,6 +61,11 @@ function Expiry:check_read(spans)
   for _, span in ipairs(spans) do
     local first, last = buffer:offset(span.first), buffer:offset(span.last)
     observe(self, span.topic, span.partition, first, last + 1)
+    local has_gaps = self.needs_all and last - first > span.last - span.first
+    for i = span.first + 1, has_gaps and span.last or 0 do
+      local from, to = buffer:offset(i - 1) + 1, buffer:offset(i)
+      if to > from then check_compaction(self, span.topic, span.partition, from, to) end
+    end
   end
 end
 
@@ -58,7 +81,8 @@ end
 ---@param notify fun(message: string)
 ---@return sediment.expiry
 function Expiry.new(source, saved, notify)
-  return setmetatable({ source = source, saved = saved, notify = notify, expected = {} }, Expiry)
+  local self = { source = source, saved = saved, notify = notify, expected = {}, is_compacted = {} }
+  return setmetatable(self, Expiry)
 end
 
 return Expiry

@@ -24,11 +24,14 @@ local POLL_MAX = 500
 ---@field seen? integer the log end when the present wait began
 ---@field drained boolean the partition had no unread record when it was last polled
 ---@field time? integer the greatest plausible timestamp so far, in a job with windows
+---@field dated integer the records after this index are tombstones whose place may yet change
 ---@field paused boolean
 
 local Merge = {}
 
-local function clear(queue) queue.records, queue.first, queue.last, queue.bytes = {}, 1, 0, 0 end
+local function clear(queue)
+  queue.records, queue.first, queue.last, queue.dated, queue.bytes = {}, 1, 0, 0, 0
+end
 
 local function queue_of(self, topic, p)
   local queue = self.by_topic[topic][p]
@@ -68,8 +71,21 @@ end
 -- A record from the future would hold up its partition until the rest of that is late.
 local function due_of(self, queue, record, following)
   if self.is_from_future(record, queue.time or 0, following) then return -1 end
-  queue.time = math.max(queue.time or 0, record.timestamp)
+  if record.value then queue.time = math.max(queue.time or 0, record.timestamp) end
   return record.timestamp
+end
+
+-- Windows skip tombstones, so those must not hold up the older records after them either.
+local function date_tombstones(queue, due)
+  for i = math.max(queue.dated + 1, queue.first), queue.last - 1 do
+    queue.records[i].due = math.min(queue.records[i].due, due)
+  end
+end
+
+-- Whether the partition must be polled before its place in the order is known.
+local function is_unknown(queue)
+  return queue.first > queue.dated and not queue.drained
+    and not (queue.paused and queue.first <= queue.last)
 end
 
 local function poll(self, timeout_ms)
@@ -85,6 +101,10 @@ local function poll(self, timeout_ms)
     queue.last, queue.bytes, queue.drained = queue.last + 1, queue.bytes + size, false
     record.due = self.is_from_future and due_of(self, queue, record, following) or record.timestamp
     queue.records[queue.last], largest = record, math.max(largest, size)
+    if record.value or not self.is_from_future then
+      if queue.dated < queue.last - 1 then date_tombstones(queue, record.due) end
+      queue.dated = queue.last
+    end
     if queue.bytes >= self.capacity then full[queue] = true end
   end
   for queue in pairs(full) do set_paused(self, queue, true) end
@@ -123,7 +143,7 @@ local function candidates(self)
   for _, queue in ipairs(self.queues) do
     if queue.paused and queue.bytes < self.capacity / 2 then set_paused(self, queue, false) end
     if has_head(self, queue) then heap[#heap + 1] = queue end
-    if queue.first > queue.last and not queue.drained then is_complete = false end
+    if is_unknown(queue) then is_complete = false end
   end
   if not is_complete then return nil end
   for at = math.floor(#heap / 2), 1, -1 do sift_down(heap, at) end
@@ -146,8 +166,8 @@ local function deliver(self, heap, max)
       spans[#spans + 1] = span
     end
     span.last = index
+    if queue.first > queue.dated and is_unknown(queue) then break end
     if not has_head(self, queue) then
-      if queue.first > queue.last and not queue.drained then break end
       heap[1] = heap[#heap]
       heap[#heap] = nil
     end

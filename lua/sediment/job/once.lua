@@ -10,6 +10,7 @@ local conditions = require "sediment.job.conditions"
 local history = require "sediment.job.history"
 local inputs = require "sediment.job.checkpoint.inputs"
 local job_commit = require "sediment.base.job_commit"
+local lapses = require "sediment.job.lapses"
 local new_store = require "sediment.job.store"
 local Outbox = require "sediment.job.outbox"
 local output_warnings = require "sediment.job.output_warnings"
@@ -268,6 +269,7 @@ local function send(self, consumer, commits)
     self.outbox:send(tx)
     if consumer then tx:commit_offsets(consumer, commits) end
   end)
+  self.warn()
   local _, message, code = check.catch(conditions.verify_committed, self.outbox)
   self.outbox:clear()
   self.is_tight = false
@@ -306,6 +308,7 @@ end
 function Once:save(offsets, has_moved)
   must(nil, self.retry_at and "the output does not fit into one transaction", "too_large")
   must(nil, self.outbox.failure, "script")
+  lapses.report(self.outbox, self.notify)
   self.windows:note_activity()
   coalescing.apply(self.outbox)
   collect(self)
@@ -404,8 +407,10 @@ function Once:handler(script, states)
     if bytes >= self.full or self.retry_at or windows.is_due then stop_for_commit(self) end
     self.length, self.bytes, self.index = outbox.length, bytes, self.index + 1
     if self.is_done and not outbox.is_muted then self.is_done = false end
+    if outbox.lapses then lapses.report(outbox, self.notify) end
     if loans.short then loans:end_call() end
     outbox.edit_count, outbox.may_edit = 0, not (outbox.has_reactions or script.key)
+    windows.headers = record.headers or false
     on_record(record, state)
     outbox.edit_count, outbox.may_edit = 0, false
   end, upgrade
@@ -417,6 +422,7 @@ function Once:undo_record()
   if has_failed then self.outbox:truncate(self.length, self.bytes) end
   self.stopped = false
   collect(self) -- An inexact replay is no failure of the record.
+  if has_failed then self.outbox.lapses = false end
   return has_failed
 end
 

@@ -66,6 +66,8 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field has_reactions? boolean a table has on_change, whose writes outlive their record
 ---@field undone integer how often writes were taken back
 ---@field failure? string stops the job even if the script catches it or has dead letters
+---@field lapses table<string, string>|false with the next: see lapses.lua
+---@field reported table<string, true>
 ---@field followers table[] the script's tables that work in the background
 ---@field pace? fun() lets other coroutines run during long work
 ---@field on_table? fun(state: table) is called with each table that the script opens
@@ -83,7 +85,8 @@ function Outbox.new(store)
     store = store, writes = {}, length = 0, bytes = 0, targets = {}, callbacks = {}, failures = {},
     conditions = {}, reactions = {}, is_muted = false, is_sending = false, is_local = is_local,
     now = is_local and function() return core.now(store) end or clock, loans = Loans.new(),
-    undone = 0, edits = {}, edit_count = 0, may_edit = false, followers = {},
+    undone = 0, edits = {}, edit_count = 0, may_edit = false, followers = {}, lapses = false,
+    reported = {},
   }, Outbox)
 end
 

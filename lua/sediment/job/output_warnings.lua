@@ -14,6 +14,8 @@ local EXPIRED = "warning: the job dates records of topic '%s' further back than 
 local REJECTED = "warning: a write through the job's store from another coroutine was rejected"
 local IS_VAGUE = "warning: if_offset = -1 cannot tell apart the uncommitted writes of a key in " ..
   "table '%s'; read the key's entry before each conditional write, and compare its value"
+local SKEW = "warning: another writer has changed table '%s' after a transaction of the job had " ..
+  "read it; to get `conflict` instead, let the transaction write the keys that it depends on"
 
 -- On a cluster, aborted transactions take up offsets too.
 local function has_records(topic, is_cluster)
@@ -35,13 +37,13 @@ function output_warnings.may_have_records(topic, is_cluster)
   return check.catch(has_records, topic, is_cluster) ~= false
 end
 
---- Returns a function to call before each transaction.
+--- Returns a function to call before and after each transaction.
 ---@param run sediment.job.once
 ---@return fun()
 function output_warnings.new(run)
   local checked, is_default_input, is_vague, has_expired = {}, {}, {}, {}
   for _, name in ipairs(run.script.reads) do is_default_input[name] = not run.script.from end
-  local has_warned = false
+  local has_warned, has_skew = false, {}
   return function()
     if run.outbox.has_rejected and not has_warned then run.notify(REJECTED) end
     has_warned = run.outbox.has_rejected or false
@@ -49,6 +51,10 @@ function output_warnings.new(run)
       if target.has_vague_condition and not is_vague[name] then
         is_vague[name] = true
         run.notify(IS_VAGUE:format(name))
+      end
+      if target.has_skew and not has_skew[name] then
+        has_skew[name] = true
+        run.notify(SKEW:format(name))
       end
       if target.has_expired and run.windows.list[1] and not has_expired[name] then
         has_expired[name] = true

@@ -9,6 +9,7 @@ local dead_letters = require "sediment.job.dead_letters"
 local ends = require "sediment.job.ends"
 local Expiry = require "sediment.job.expiry"
 local formats = require "sediment.job.formats"
+local follow_growth = require "sediment.job.growth"
 local late_records = require "sediment.job.window.late"
 local merge = require "sediment.job.merge"
 local offsets = require "sediment.local.offsets"
@@ -31,6 +32,8 @@ local MESSAGE_SHOWN = 4096 -- bytes of a failed record's error
 
 local NEEDS_FROM = { resync = true, offset_out_of_range = true }
 local REPLAY_FAILED = "warning: %d of the replayed records failed; a replay writes no dead letters"
+local STATE_KEPT = "warning: if a failed record has changed `state`, the checkpoint keeps that " ..
+  "change; check each record before changing the state, or keep the state in tables"
 local SALVAGED = "earlier records are committed; the next run resumes there"
 local REDELIVERED = "the records since the last commit are delivered again by the next run"
 
@@ -49,6 +52,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field confirm_appends fun(): true?, string?, string? waits for those of append_async
 ---@field has_failed_append fun(): any since the last call of that
 ---@field catches_signals? boolean the process is the job's, so a debug hook may end a wait
+---@field is_quiet? boolean it wants no warning that a correct script can get too
 ---@field slice_ms? integer under a scheduler: how long a step works
 ---@field pace? fun() and what lets other coroutines run within one
 ---@field progress fun(lag: fun(): integer?): sediment.job.progress
@@ -135,6 +139,14 @@ end
 
 -- ---- records ----
 
+-- Undoing a record, or finding out what it has changed, would take a copy of the state for each.
+local function warn_of_state(self)
+  if self.has_warned or self.host.is_quiet then return end
+  if not self.script.checkpoint or Once.is_empty(self.state) then return end
+  self.has_warned = true
+  self.host.notify(STATE_KEPT)
+end
+
 ---@return true?, string?, string?
 local function send_dead_letter(self, record, failure)
   local also, code = "", "script"
@@ -144,6 +156,7 @@ local function send_dead_letter(self, record, failure)
     if done then
       if self.committer.replay then self.replay_failures = self.replay_failures + 1
       else self.counts.dead_letters = self.counts.dead_letters + 1 end
+      warn_of_state(self)
       return true
     end
     also = ("\n  and it cannot be written to the dead-letter topic %s: %s"):format(
@@ -222,6 +235,7 @@ local function read(self, wake_at)
   if every then most = math.min(most, every - self.since % every) end
   wake_at = math.min(wake_at, self.tick_at or math.huge, self.commit_at or math.huge)
   local timeout_ms = self.options.follow and math.max(1, wake_at - now) or 0
+  if not self.windows then follow_growth(self) end
   local ok, spans, message, code =
     pcall(catch, self.committer.read, self.committer, most, timeout_ms)
   if not ok then must(nil, tostring(spans), "script") end -- `on_corrupt` has raised it.
@@ -285,6 +299,7 @@ local function begin(self)
   self.progress = self.host.progress(function() return self.source:lag() end)
   self.expiry =
     Expiry.new(self.source, function(...) return committer:committed(...) end, self.host.notify)
+  self.expiry.needs_all = self.windows and true or script.rebuild == false
   self.is_prompt = follow and script.commit_every
     and (script.on_tick or script.on_commit or committer.holds_output)
   self.tick_at = follow and script.on_tick and self.now() + script.tick_ms or nil
@@ -444,7 +459,8 @@ local function open_committer(self)
   committer:open()
   self.outbox = committer.outbox or {}
   if name and self.options.store then
-    self.dead = must(dead_letters.open(committer.script_store, name, self.host.notify))
+    local store, keeps_time = committer.script_store, self.script.exactly_once
+    self.dead = must(dead_letters.open(store, name, self.host.notify, keeps_time))
   end
   return self
 end

@@ -73,6 +73,7 @@ end
 --- Of topics of a store; `options` are those of store:consumer. A job's `host` can end the wait for a group.
 function source.of_store(store, options, host)
   local self = setmetatable({ topics = {}, ends = {}, unfinished = {}, buffer = core.buffer(), group = options.group }, Stored)
+  self.is_local = getmetatable(store).__name == "sediment.store"
   local message, code
   for _, name in ipairs(options.topics) do
     self.topics[name], message, code = store:topic(name)

@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local keyed = require "sediment.table.keyed"
+local lapses = require "sediment.job.lapses"
 local partitioner = require "sediment.base.partitioner"
 local proxy = require "sediment.job.proxy"
 local reactions = require "sediment.job.reactions"
@@ -17,16 +18,19 @@ local FIELDS = {
   delay = true, headers = true, key = true, timestamp = true, ttl = true, value = true,
 }
 
+local ASYNC = {} -- The caller reports a failure itself.
+
 local Topic, Store = {}, { transaction = transaction }
 local TopicClass, StoreClass = proxy("sediment.topic", Topic), proxy("sediment.store", Store)
 
-local function append(self, key, value, options)
+local function append(self, key, value, options, is_async)
   if getmetatable(self) ~= TopicClass then
     check.bad_receiver(self, "sediment.topic", "append", 2)
   end
   local done, message, code = self.outbox:append("append", self.target, key, value, options)
   if done then return UNKNOWN, UNKNOWN end
-  return nil, message, code
+  if is_async == ASYNC then return nil, message, code end
+  return lapses.note(self.outbox, "append", self.target.name, message, code)
 end
 
 -- Calls f, and takes back its writes unless it succeeds.
@@ -75,7 +79,10 @@ function Topic:append_batch(records, options)
   end
   local p, message, code = options and options.partition, nil, nil
   if not p then p, message, code = partition_of(self, records) end
-  if not p then return nil, message, code end
+  local function fail(why, what)
+    return lapses.note(self.outbox, "append_batch", self.target.name, why, what)
+  end
+  if not p then return fail(message, code) end
   return all_or_nothing(self.outbox, function()
     for _, r in ipairs(records) do
       local given = { partition = p, timestamp = r.timestamp, headers = r.headers, ttl = r.ttl }
@@ -83,7 +90,7 @@ function Topic:append_batch(records, options)
       given.delay = r.delay
       if r.delay == nil then given.delay = options and options.delay end
       local done, why, what = self.outbox:append("append_batch", self.target, r.key, r.value, given)
-      if not done then return nil, why, what end
+      if not done then return fail(why, what) end
     end
     return UNKNOWN, UNKNOWN
   end)
@@ -105,7 +112,8 @@ end
 function Topic:append_async(key, value, options)
   local on_done, outbox = type(options) == "table" and options.on_done, self.outbox
   if on_done then options = check.copy_with(options, "on_done") end
-  local result = setmetatable({ outbox = outbox, append(self, key, value, options) }, Pending)
+  local result = { outbox = outbox, append(self, key, value, options, ASYNC) }
+  setmetatable(result, Pending)
   if on_done then
     local function call() on_done(result[1], result[2], result[3]) end
     table.insert(outbox.callbacks, { length = outbox.length, call = call })

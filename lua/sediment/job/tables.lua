@@ -11,6 +11,7 @@ local deadlines = require "sediment.table.deadlines"
 local expiry = require "sediment.table.expiry"
 local freshness = require "sediment.table.freshness"
 local index_keys = require "sediment.table.index_keys"
+local lapses = require "sediment.job.lapses"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
 local ordered = require "sediment.table.ordered"
@@ -251,10 +252,12 @@ local function needs_update(self, name, key)
   return not (own and own.state)
 end
 
+local WRITES = { put = true, add = true, delete = true, incr = true, expire = true }
+
 for name, row in pairs(methods.ROWS) do
   assert((row.job == "own") == (Own[name] ~= nil), "a job's table:" .. name .. " defies its row")
   local call = Own[name] or function(self, ...) return self.real[name](self.real, ...) end
-  local reads, needs_open = row.reads, name ~= "close"
+  local reads, writes, needs_open = row.reads, WRITES[name], name ~= "close"
   Table[name] = function(self, a, b, c)
     if getmetatable(self) ~= Table then check.bad_receiver(self, Table.__name, name, 2) end
     if needs_open and self.real.closed then error("use after close: the table is closed", 2) end
@@ -262,7 +265,11 @@ for name, row in pairs(methods.ROWS) do
     if row.raises and self.real.is_current and needs_update(self, name, a) then
       freshness.before_read(self.real, name)
     end
-    return call(self, a, b, c)
+    if not writes then return call(self, a, b, c) end
+    local done, where, code = call(self, a, b, c)
+    if not done then return lapses.note(self.outbox, name, self.name, where, code) end
+    if where then return done, where end
+    return done
   end
 end
 

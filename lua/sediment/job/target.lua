@@ -29,6 +29,7 @@ local BATCH_FRAMING, DEADLINE_BYTES = 100, 40
 ---@field has_expiry? boolean maintenance writes tombstones for its keys
 ---@field is_tiered? boolean
 ---@field noted integer no view has read that list beyond this index
+---@field has_skew? boolean another writer has changed what a transaction has only read
 ---@field has_windows? boolean
 ---@field has_vague_condition? boolean an `if_offset` may have meant an earlier uncommitted write
 ---@field writer? table a table that the commit in flight writes through

@@ -1,9 +1,9 @@
 -- An attempt of store:transaction in an exactly-once job. It becomes a part of the job's commit,
--- which then depends on each key that it has both read and written, and on the ranges that it has
--- read in a table that it has written.
+-- which then depends on the keys and ranges that it has read.
 local access = require "sediment.table.access"
 local conditions = require "sediment.job.conditions"
 local freshness = require "sediment.table.freshness"
+local lapses = require "sediment.job.lapses"
 local ranges = require "sediment.transaction.ranges"
 local tables = require "sediment.job.tables"
 local transaction = require "sediment.transaction"
@@ -85,27 +85,37 @@ function Attempt:append(topic, ...)
   return topic:append(...)
 end
 
+function Attempt:note_lapse(message, code)
+  lapses.note(self.outbox, "transaction", nil, message, code)
+end
+
 function Attempt.is_stale() return false end
 
 function Attempt.commit_offsets()
   return nil, "commit_offsets: an exactly_once job commits only its own offsets", "unsupported"
 end
 
-local function depend(outbox, use)
-  local target = use.of_job.target
+-- Jobs of release 0.3.0 must not begin to stop when a table that they only read changes. They all
+-- have a checkpoint.
+local function depend(self, use)
+  local outbox, target = self.outbox, use.of_job.target
+  local is_written = outbox:has_written(target, self.length)
+  local function add(condition, is_overwritten)
+    condition.only_warns = not (outbox.owns_tables or is_written and is_overwritten)
+    if not (condition.only_warns and target.has_skew) then outbox:depend(condition) end
+  end
   for key, condition in pairs(use.keys) do
-    if condition.is_in_range or target.versions[key] then outbox:depend(condition) end
+    add(condition, condition.is_in_range or target.versions[key])
   end
   for _, range in ipairs(ranges.merged(use.ranges)) do
-    outbox:depend { state = range.state, since = use.since, low = range.low, high = range.high }
+    add({ state = range.state, since = use.since, low = range.low, high = range.high }, true)
   end
-  target.is_written = true
+  target.is_written = target.is_written or is_written or outbox.owns_tables
 end
 
 function Attempt:commit()
-  for _, use in pairs(self.tables) do
-    local is_written = use.since and self.outbox:has_written(use.of_job.target, self.length)
-    if is_written then depend(self.outbox, use) end
+  for _, use in pairs(self.outbox.length > self.length and self.tables or {}) do
+    if use.since then depend(self, use) end
   end
   self.is_committed = true
   return true

@@ -8,12 +8,16 @@ local WARNING = "warning: some records are too late for the windows in topic '%s
 ---@alias sediment.window.late fun(window: table, key: string, given: table, message: string|false)
 
 -- What on_close or a hook adds has no input record.
-local function stand_in(window, key, value)
+local function stand_in(window, key, given)
+  local value = given.value
   if type(value) ~= "string" then
     local ok, text = pcall(window.contents.encode, value)
     value = tostring(ok and text or value)
   end
-  return { topic = window.name, partition = -1, offset = -1, key = key, value = value }
+  return {
+    topic = window.name, partition = -1, offset = -1, key = key, value = value,
+    timestamp = given.timestamp,
+  }
 end
 
 --- Returns the function `on_late` of a set of windows.
@@ -31,7 +35,7 @@ return function(run)
   local function queue_of(window)
     if not queues[window] then
       queues[window] = run.dead
-        or must(dead_letters.open(committer.script_store, window .. ".late", run.host.notify))
+        or must(dead_letters.open(committer.script_store, window .. ".late", run.host.notify, true))
       run.host.notify(WARNING:format(window, queues[window].name))
     end
     return queues[window]
@@ -56,7 +60,7 @@ return function(run)
     local record = span and run.source.buffer:record(committer.index, span.topic, span.partition)
     local queue = message and queue_of(window.name)
     if queue and is_first(record, queue) then
-      must(queue:append(record or stand_in(window, key, given.value), message))
+      must(queue:append(record or stand_in(window, key, given), message))
     end
     if not is_first(record, count) then return end
     -- A callback is taken back with the writes of a record that fails.

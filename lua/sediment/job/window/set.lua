@@ -5,6 +5,7 @@ local Contents = require "sediment.job.window.contents"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.ends"
+local renewal = require "sediment.base.renewal"
 local take_options = require "sediment.job.window.options"
 local usage = require "sediment.base.usage"
 local windows = require "sediment.job.window"
@@ -29,6 +30,7 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 ---@field list table[]
 ---@field has_begun boolean `init` has returned
 ---@field is_due boolean some windows may be complete, and must close before the next record
+---@field headers? table[]|false of the last input record
 ---@field clock number the latest reading of the store's clock
 ---@field on_late sediment.window.late set by the runner
 local Set = {}
@@ -113,6 +115,13 @@ function Set:clear()
     window.contents:clear()
     create(self.run, window)
   end
+end
+
+--- Whether the script is handling a record that `expire` has repeated. It may add another table,
+--- with the time from the payload, so the input record decides.
+---@return boolean
+function Set:is_renewal()
+  return self.outliers.run.calling ~= nil and renewal.of(self.headers or nil) ~= nil
 end
 
 --- The timestamp, or the store's time if that is earlier.

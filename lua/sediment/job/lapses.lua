@@ -1,0 +1,38 @@
+-- Warns when an exactly-once job continues after a failed write. Lua cannot show whether the script
+-- has looked at the result, and one that has must keep working, so this is no error.
+local is_answer = require("sediment.transaction.lapses").is_answer
+
+local lapses = {}
+
+local WARNING = "warning: %s failed, and the job continued without it: %s; " ..
+  "to stop the job or make a dead letter, assert the call's result"
+
+--- Call it with the failure that a write is about to return. Returns that.
+---@param outbox sediment.job.outbox
+---@param method string
+---@param topic? string
+---@param message string
+---@param code? string
+---@return nil, string, string?
+function lapses.note(outbox, method, topic, message, code)
+  local call = topic and ("%s in topic '%s'"):format(method, topic) or "a " .. method
+  local id = ("%s %s"):format(call, tostring(code))
+  if not (outbox.is_muted or outbox.reported[id] or is_answer(method, code)) then
+    outbox.lapses = outbox.lapses or {}
+    outbox.lapses[id] = outbox.lapses[id] or WARNING:format(call, message)
+  end
+  return nil, message, code
+end
+
+--- Call it once the script's function has returned. A failed record has reported its own error.
+---@param outbox sediment.job.outbox
+---@param notify fun(message: string)
+function lapses.report(outbox, notify)
+  for id, warning in pairs(outbox.lapses or {}) do
+    outbox.reported[id] = true
+    notify(warning)
+  end
+  outbox.lapses = false
+end
+
+return lapses
