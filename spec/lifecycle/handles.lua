@@ -9,7 +9,10 @@ local function indexed(handle)
   handle.changes = {}
   return {
     on_change = function(key, value) handle.changes[key] = model.decode(value) end,
-    index = { all = function() return true end },
+    index = {
+      all = function() return true end,
+      tags = function(value, key) return { "any", key, #value } end,
+    },
   }
 end
 

@@ -33,13 +33,15 @@ describe("an index key", function()
     return table.concat(keys, " ")
   end
 
-  it("is the same as a number and as its text", function()
+  it("differs as a number and as its text, which a lookup of either reports", function()
     local state = open { a = "7", b = '"7"', c = "7.0", d = '"07"', e = "1.5", f = "true" }
-    for _, seven in ipairs { 7, 7.0, "7" } do assert.equal("a b c", found(state, seven)) end
-    assert.same({ "e", "e", "f", "" },
-      { found(state, 1.5), found(state, "1.5"), found(state, true), found(state, "true") })
-    assert.same({ "", "" }, { found(state, 0 / 0), found(state, math.huge) })
-    assert.same({}, lines)
+    assert.same({ "d", "e", "f", "" },
+      { found(state, "07"), found(state, 1.5), found(state, true), found(state, "true") })
+    assert.same({ "", "", {} }, { found(state, 0 / 0), found(state, math.huge), lines })
+    assert.equal("", found(state, "1.5"))
+    assert.matches("index 'of' was searched for a string.*as a number", lines[1])
+    assert.same({ "a c", "a c", "b" }, { found(state, 7), found(state, 7.0), found(state, "7") })
+    assert.matches("index 'of' was searched for a number.*as a string", lines[2])
   end)
 
   it("keeps the digits of a JSON integer that Lua rounds, also through a snapshot", function()
@@ -72,7 +74,7 @@ describe("an index key", function()
 
   it("can be one of an array's items", function()
     local state = open { a = '["x","y","x",7]', b = '["y"]', c = '"x"', d = "[]" }
-    assert.same({ "a c", "a b", "a" }, { found(state, "x"), found(state, "y"), found(state, "7") })
+    assert.same({ "a c", "a b", "a" }, { found(state, "x"), found(state, "y"), found(state, 7) })
     assert(state:put("a", { of = { "y", "z" } }) and state:put("c", { of = { "z" } }))
     assert.same({ "", "a b", "a c" }, { found(state, "x"), found(state, "y"), found(state, "z") })
     assert(state:put("a", { of = "z" }) and state:delete "b")
@@ -81,7 +83,7 @@ describe("an index key", function()
 
   it("finds what a scan finds, whatever was written", function()
     local MEANS = {
-      ["7"] = "7", ['"7"'] = "7", ["7.0"] = "7", ['"x"'] = "x", [ID] = ID, ['"' .. ID .. '"'] = ID,
+      ["7"] = 7, ['"7"'] = "7", ["7.0"] = 7, ['"x"'] = "x", [ID] = ID, ['"' .. ID .. '"'] = ID,
     }
     local r, state, model = Random.new(1), open {}, {}
     local texts = { "7", '"7"', "7.0", '"x"', ID, '"' .. ID .. '"' }
@@ -94,7 +96,7 @@ describe("an index key", function()
       local text = #items == 1 and items[1] or "[" .. table.concat(items, ",") .. "]"
       model[key] = r:chance(0.8) and has or nil
       assert(topic:append(key, model[key] and '{"of":' .. text .. "}") and state:update())
-      for _, wanted in ipairs { "7", "x", ID, NEXT_ID } do
+      for _, wanted in ipairs { 7, "7", "x", ID, NEXT_ID } do
         local keys = {}
         for each, its in pairs(model) do keys[#keys + 1] = its[wanted] and each end
         table.sort(keys)
@@ -110,15 +112,13 @@ describe("an index key", function()
     assert.matches("index 'of'.*identity", lines[1])
   end)
 
-  it("must not be omitted", function()
-    local state = open { a = "1" }
-    assert.error_matches(function() state:count "of" end, "#2 to 'count' %(index key expected")
-    assert.error_matches(function() state:lookup "of" end, "#2 to 'lookup' %(index key expected")
-    assert.equal("", found(state, nil))
+  it("that is omitted finds nothing, with a warning", function()
+    assert.equal(0, open { a = "1" }:count "of")
+    assert.matches("index 'of' was searched without an index key", lines[1])
   end)
 
   it("follows the same rules among a job's uncommitted writes", function()
-    open { a = '["x",7]', b = '"7"' }
+    open { a = '["x",7]', b = "7" }
     assert(store:topic("in", {}):append("k", "v"))
     disk.write(path .. ".lua", [[return { topics = { "in" }, group = "g", exactly_once = true,
       checkpoint = true, init = function(_, store)
@@ -133,12 +133,12 @@ describe("an index key", function()
         T:put("c", { of = { 7, "y" } })
         show(7) show "x" show "y"
         T:put("a", { of = { "y" } })
-        T:put("d", { of = { "z", "7", "x" } })
-        show "7" show "x" show "y"
-        print((pcall(T.count, T, "of")))
+        T:put("d", { of = { "z", 7, "x" } })
+        show(7) show "x" show "y"
+        print(T:count "of")
       end }]])
     finally(function() os.remove(path .. ".lua") end)
     local text = support.succeeded(scripts.sediment("/", "run", path .. ".lua", "--store", path))
-    assert.equal("abc3 a1 c1 bcd3 d1 ac2 false\n", text)
+    assert.equal("abc3 a1 c1 bcd3 d1 ac2 0\n", text)
   end)
 end)

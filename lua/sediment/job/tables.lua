@@ -10,7 +10,6 @@ local conditions = require "sediment.job.conditions"
 local deadlines = require "sediment.table.deadlines"
 local expiry = require "sediment.table.expiry"
 local freshness = require "sediment.table.freshness"
-local index_keys = require "sediment.table.index_keys"
 local lapses = require "sediment.job.lapses"
 local methods = require "sediment.table.methods"
 local offsets = require "sediment.table.offsets"
@@ -270,13 +269,6 @@ for name, row in pairs(methods.ROWS) do
     if not done then return lapses.note(self.outbox, name, self.name, where, code) end
     if where then return done, where end
     return done
-  end
-end
-
-for name, call in pairs { count = Table.count, lookup = Table.lookup } do
-  Table[name] = function(self, ...)
-    index_keys.check_given(name, ...)
-    return call(self, ...)
   end
 end
 

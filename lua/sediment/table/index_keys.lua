@@ -1,7 +1,7 @@
 -- Converts index keys into *places*, which are equal if the keys mean the same.
 --
--- A number's place is its text, as for the keys of a table. A JSON integer that Lua has rounded
--- gets its original digits. An array has a set of places.
+-- The place of a number from 2^53 on is its digits: the original ones, if Lua has rounded a JSON
+-- integer. An array has a set of places.
 local core = require "sediment.core"
 local marks = require "sediment.base.json_marks"
 local rounding = require "sediment.table.rounding"
@@ -10,15 +10,19 @@ local usage = require "sediment.base.usage"
 local index_keys = {}
 
 local Several = {} -- the metatable of a set of places
-local HUGE, NONE = math.huge, {}
+local EXACT, HUGE, NONE = 2 ^ 53, math.huge, {}
 local ROUNDED = "index '%s' was given a number that may be a rounded integer, so it can confuse "
   .. "nearby ids; use the id's digits as a string"
 local AMBIGUOUS = "several ids in the index round to %.0f; pass the id's digits as a string"
 local IDENTITY = "index '%s' was searched for a table, which is compared by identity; to index "
   .. "several fields together, join them into a string"
+local TYPES = "index '%s' was searched for a %s, and also has that key as a %s, which is another "
+  .. "index key; convert both with tostring"
+local NIL = "index '%s' was searched without an index key, which finds nothing"
 
 local function place_of(key)
-  if type(key) ~= "number" or not (key > -HUGE and key < HUGE) then return key end
+  if type(key) ~= "number" or key > -EXACT and key < EXACT then return key end
+  if not (key > -HUGE and key < HUGE) then return key end
   return rounding.is_coarse(key) and ("%.0f"):format(key) or core.number_text(key)
 end
 
@@ -94,12 +98,12 @@ function index_keys.each(places) return is_several(places) and next or only, pla
 --- Call when a place gets its first key or loses its last one.
 ---@param index sediment.table.index that has `ids`
 ---@param place any
----@param is_used true?
-function index_keys.note_id(index, place, is_used)
+---@param has_keys true?
+function index_keys.note_id(index, place, has_keys)
   if type(place) ~= "string" or #place < 16 or not place:find "^%-?%d+$" then return end
   local number = tonumber(place) + 0.0
   local ids = index.ids[number] or {}
-  ids[place] = is_used
+  ids[place] = has_keys
   index.ids[number] = next(ids) and ids
 end
 
@@ -116,15 +120,16 @@ local function rounded_place(method, number, index, other)
   return found or place_of(number)
 end
 
---- Rejects the arguments of `lookup` or `count` if they omit the index key. It may be nil, which
---- finds nothing.
----@param method string
----@param name? string
----@param ... any
-function index_keys.check_given(method, name, ...)
-  if name ~= nil and select("#", ...) == 0 then
-    usage.reject(method, 2, "index key expected, got no value")
-  end
+-- The number of a text, or the text of a number.
+local function twin_of(key)
+  local number = type(key) == "string" and tonumber(key) or key
+  if type(number) ~= "number" or not (number > -EXACT and number < EXACT) then return nil end
+  local text = core.number_text(number)
+  return key == text and number or key == number and text or nil
+end
+
+local function is_used(place, index, other)
+  return index.groups[place] or other and other.groups[place]
 end
 
 --- The place for the last argument of `lookup` or `count`. Raises usage errors.
@@ -135,8 +140,13 @@ end
 ---@return any
 function index_keys.wanted(method, index, other, key)
   if is_rounded(key) then return rounded_place(method, key, index, other) end
-  if type(key) == "table" and not (index.groups[key] or other and other.groups[key]) then
+  local twin = twin_of(key)
+  if key == nil then
+    index.warn(NIL:format(index.name))
+  elseif type(key) == "table" and not is_used(key, index, other) then
     index.warn(IDENTITY:format(index.name))
+  elseif twin and is_used(twin, index, other) then
+    index.warn(TYPES:format(index.name, type(key), type(twin)))
   end
   return place_of(key)
 end

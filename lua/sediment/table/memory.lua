@@ -131,34 +131,31 @@ local function all_values(self, prefix)
   return iterator(self, self.values, prefix, "added")
 end
 
-local function place_of(self, method, name, ...)
+local function place_of(self, method, name, index_key)
   local index = self.indexes and self.indexes[name]
-  if index then
-    index_keys.check_given(method, name, ...)
-    return index_keys.wanted(method, index, nil, (...))
-  end
+  if index then return index_keys.wanted(method, index, nil, index_key) end
   error("bad argument #1 to '" .. method .. "' (there is no index '" .. tostring(name) .. "'; " ..
     "define it with the index option of store:table)", 3)
 end
 
 --- Iterates over the keys, and their values, for which the function of an index gave `index_key`, in no order.
 ---@param name string of the index
----@param ... any the index key
+---@param index_key any
 ---@return fun(): string?, any iterator
-function Table:lookup(name, ...)
+function Table:lookup(name, index_key)
   check_open(self, "lookup")
-  local place = place_of(self, "lookup", name, ...)
+  local place = place_of(self, "lookup", name, index_key)
   return iterator(self, (table_index.at(self.indexes, name, place)), "", "changes", name, place)
 end
 
 --- How many keys have a value; with the name of an index, how many of them have `index_key` there. Kept at hand, not counted.
 ---@param name? string
----@param ... any the index key
+---@param index_key? any
 ---@return integer
-function Table:count(name, ...)
+function Table:count(name, index_key)
   check_open(self, "count")
   if name == nil then return (self.before and published.view(self) or self).live end
-  local place = place_of(self, "count", name, ...)
+  local place = place_of(self, "count", name, index_key)
   local group, size = table_index.at(self.indexes, name, place)
   return self.before and published.group_size(self, group, size, name, place) or size
 end

@@ -45,6 +45,7 @@ function remote.read(worker, step)
   worker.must(state:update())
   local views = { pairs = collect(state:pairs()), get = {}, entry = {}, on_change = handle.changes }
   views.lookup = handle.changes and collect(state:lookup("all", true))
+  views.tags = handle.changes and collect(state:lookup("tags", "any"))
   for _, key in ipairs(draw.KEYS) do
     views.get[key] = handles.decode(state:get(key))
     views.entry[key] = handles.decode(state:entry(key))
