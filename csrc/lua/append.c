@@ -19,17 +19,6 @@ size_t sdml_size_limit(void *topic, sdm_codec codec) {
   return compressed ? sdm_batch_records_max(limit) : (size_t)limit;
 }
 
-int sdml_check_delay(sdm_topic *topic, int64_t due, int64_t now) {
-  const sdm_log_config *c = &topic->config;
-  int rc = sdm_topic_check(topic);
-  bool deletes = (c->cleanup_policy & SDM_POLICY_DELETE) && c->retention_ms >= 0 && !c->has_groups;
-  if (rc < 0 || !deletes || due - now < c->retention_ms) return rc;
-  return sdm_fail(SDM_POLICY,
-                  "the delay exceeds retention.ms of topic '%s', which would delete the record "
-                  "before it is due; open its queue first, or set retention.groups",
-                  topic->entry.name);
-}
-
 __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   int64_t now, offset;
   int32_t where;
@@ -38,7 +27,6 @@ __attribute__((noinline)) static int append_one(lua_State *L, bool async) {
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .async = async, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
   if (async) o.flags &= ~(unsigned)SDM_SYNC;
-  if (rc == 0 && o.last_due != 0) rc = sdml_check_delay(t->topic, o.last_due, now);
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append(t->topic, &r, o.partition, o.flags, now, &offset, &where);
   if (rc < 0) return sdml_fail(L, rc);
@@ -89,7 +77,6 @@ static int append_batch(lua_State *L) {
   sdml_topic *t = sdml_topic_self(L, &now);
   sdml_append_options o = { .partition = SDM_ANY_PARTITION, .size_limit = sdml_size_limit, .target = t->topic };
   int rc = sdml_gather_batch(L, &t->gathered, now, &count, &o);
-  if (rc == 0 && o.last_due != 0) rc = sdml_check_delay(t->topic, o.last_due, now);
   if (rc == 0 && o.has_ttl) rc = sdm_sweep_enable(t->topic, now);
   if (rc == 0) rc = sdm_topic_append_batch(t->topic, t->gathered.records, count, o.partition, o.codec, o.flags, now, &first, &last, &where);
   sdml_gathered_trim(&t->gathered);

@@ -62,8 +62,6 @@ int sdml_check_topic_name(lua_State *L); /* core.check_topic_name */
 int sdml_push_topic_stats(lua_State *L, sdm_topic *topic, int64_t now);
 
 size_t sdml_size_limit(void *topic, sdm_codec codec); /* for sdml_append_options */
-/* Fails if retention would delete a record before it is due. */
-int sdml_check_delay(sdm_topic *topic, int64_t due, int64_t now);
 int sdml_topic_append(lua_State *L);
 int sdml_begin(lua_State *L);    /* core.begin */
 int sdml_store_of(lua_State *L); /* core.store_of */

@@ -201,7 +201,8 @@ it("produce, copy and run update the shared table of a program that only reads i
 end)
 
 it("cat --json merges the partitions of a compacted topic by time", function()
-  local topic, _, name = contract.topic { partitions = 3, cleanup_policy = "compact" }
+  local topic, _, name = contract.topic { partitions = 2, cleanup_policy = "compact" }
+  assert(topic:alter { partitions = 3 })
   local first = support.now
   for i = 1, 7 do
     assert(topic:append("k" .. i, i, { partition = -i % 3, timestamp = first + i }))

@@ -24,8 +24,8 @@ describe("a queue", function()
 
   it("keeps unfinished records beyond the retention, and lets it delete the others", function()
     add "done retried"
-    local queue = open()
     add("delayed", { delay = 50 * DAY })
+    local queue = open()
     assert(queue:ack(take(queue)) and queue:retry(take(queue)))
     assert.is_nil(take(queue))
     assert(queue:close() and topic:roll())
@@ -135,7 +135,7 @@ describe("a queue", function()
   end)
 
   it("says that retention has deleted records before it existed", function()
-    add("a", { delay = 6 * DAY })
+    add("a", { delay = 30 * DAY })
     maintain(8)
     open()
     assert.matches("starts at t%-0@1; earlier records were already deleted", fixture.log())

@@ -180,7 +180,6 @@ static int transaction_add(lua_State *L) {
   sdml_append_options o = {.size_limit = sdml_size_limit, .target = t->topic};
   o.partition = lua_toboolean(L, 6) ? (int32_t)lua_tointeger(L, 6) : SDM_ANY_PARTITION;
   int rc = sdml_gather_one(L, &t->gathered, now, &r, &o);
-  if (rc == 0 && o.last_due != 0) rc = sdml_check_delay(t->topic, o.last_due, now);
   if (rc == 0)
     rc = sdm_transaction_add(b->tx, t->topic, &r, o.partition, !lua_toboolean(L, 7), now);
   bool expires = rc == 0 && (o.has_ttl || (lua_toboolean(L, 8) && sdm_record_deadline(&r) != 0));
