@@ -1,25 +1,33 @@
--- The header with which `expire` marks its record, which repeats a value and is no new event. Its
--- value identifies the topic, because a copy elsewhere may lack the record that it repeats.
+-- The header with which `expire` marks its record, which repeats a value and is no new event. It
+-- names the topic, because a copy elsewhere may lack the record that it repeats. It also has a
+-- digest of the value, because a program may pass the headers along with a new one.
 local bytes = require "sediment.base.bytes"
+local core = require "sediment.core"
 local last_header = require "sediment.base.last_header"
 
 local renewal = { NAME = "sediment.renewal" }
 
-local last_id, last_mark
+local function digest_of(value) return core.digest("", { { key = value } }):sub(1, 8) end
 
 --- The header's value.
+---@param value string
 ---@param topic_id? string a cluster has none
 ---@return string
-function renewal.mark(topic_id)
-  if not topic_id then return "" end
-  if topic_id ~= last_id then last_id, last_mark = topic_id, bytes.hex(topic_id:sub(1, 4)) end
-  return last_mark
+function renewal.mark(value, topic_id)
+  return digest_of(value) .. (topic_id and bytes.hex(topic_id:sub(1, 4)) or "")
 end
 
---- Returns the mark, if the record is a renewal.
 ---@param headers? table[]
+---@return string? mark
+function renewal.header(headers) return last_header(headers, renewal.NAME) end
+
+--- Returns the mark, if the record is a renewal.
+---@param record { value: string?, headers: table[]? }
 ---@return string?
-function renewal.of(headers) return last_header(headers, renewal.NAME) end
+function renewal.of(record)
+  local mark = record.value and renewal.header(record.headers)
+  return mark and mark:sub(1, 8) == digest_of(record.value) and mark or nil
+end
 
 --- Returns the other headers, and then the mark if one is given.
 ---@param headers? table[]

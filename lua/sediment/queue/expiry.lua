@@ -47,10 +47,10 @@ end
 
 -- A renewal is the task itself if the record that it repeats had expired or may be unread.
 local function is_repeat(edit, record, old, doubt)
-  local mark = record.value and renewal.of(record.headers)
+  local mark = renewal.of(record)
   if not mark or record.offset < doubt then return false end
   if old then return not decode(old).is_owed end
-  return mark == renewal.mark(core.topic_id(edit.state.topic))
+  return mark == renewal.mark(record.value, core.topic_id(edit.state.topic))
 end
 
 --- Call for each record that the cursor passes. Returns whether it is no task.

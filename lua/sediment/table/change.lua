@@ -92,13 +92,13 @@ local function with_headers(state, key, own, text, offset, p)
 end
 
 -- The headers of the record with which `expire` repeats a value.
-local function renewed(state, own, headers, deadline)
+local function renewed(state, own, headers, value, deadline)
   headers = source_header.without(headers) -- The new record is not the mirrored source's.
   if own and own.size then return headers end -- A job's coalescing makes the two records one.
   -- Programs of release 0.3.0 get back just their own headers when they remove a deadline.
   local is_marked = deadline or state.kv
   local id = state.log.has_conditional_append and core.topic_id(state.topic) or nil
-  return renewal.set(headers, is_marked and renewal.mark(id))
+  return renewal.set(headers, is_marked and renewal.mark(value, id))
 end
 
 local function resolve(change, state, key, own, instant)
@@ -119,7 +119,7 @@ local function resolve(change, state, key, own, instant)
   end
   local value, new_deadline = change.decide(text, deadline, state.log.now(state.store))
   if value == nil then return false end
-  headers = is_renewal and renewed(state, own, headers, new_deadline)
+  headers = is_renewal and value and renewed(state, own, headers, value, new_deadline)
   if headers then options = check.copy_with(options or {}, "headers", headers) end
   return true, value or nil, deadlines.fix(options, value and new_deadline), offset, p, deadline
 end

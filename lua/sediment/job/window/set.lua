@@ -121,7 +121,11 @@ end
 --- with the time from the payload, so the input record decides.
 ---@return boolean
 function Set:is_renewal()
-  return self.outliers.run.calling ~= nil and renewal.of(self.headers or nil) ~= nil
+  local run = self.outliers.run
+  local span = renewal.header(self.headers or nil) and run.calling
+  -- The buffer has the record as it came, without its formats.
+  local record = span and run.source.buffer:record(run.committer.index, span.topic, span.partition)
+  return record ~= nil and renewal.of(record) ~= nil
 end
 
 --- The timestamp, or the store's time if that is earlier.
