@@ -301,7 +301,6 @@ static inline int add_times(lua_State *L, const gathering *g, sdm_record *r, int
                             int64_t deadline) {
   char where[40];
   int rc = due != 0 ? add_time(L, g, r, SDM_DUE_NAME, due) : 0;
-  if (due > g->budget->o->last_due) g->budget->o->last_due = due;
   if (deadline == SDML_NO_DEADLINE && r->header_count > 0) drop_deadlines(g, r);
   if (rc != 0 || deadline <= 0) return rc;
   if (r->key_size < 0 || r->value_size < 0) {

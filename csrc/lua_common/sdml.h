@@ -119,7 +119,6 @@ typedef struct sdml_append_options {
   int64_t deadline;                       /* by the option ttl; 0 without that */
   int64_t due;                            /* by the option delay, or 0 */
   bool has_ttl;                           /* any record has one */
-  int64_t last_due;                       /* the latest by any record's delay, or 0 */
 } sdml_append_options;
 
 /* The record of append(key, value, options), or those of append_batch(records, options), a method's arguments: 0, or a failure's code. Their

@@ -130,10 +130,8 @@ describe("a job", function()
     local time = support.now - 5
     assert(input:append("a", 1, { ttl = 1, timestamp = time }))
     assert(drain(script { dead_letter = "dead", on_record = error }))
-    for _ = 1, 2 do
-      support.now = support.now + 8 * DAY
-      assert(store:maintain())
-    end
+    support.now = support.now + DAY
+    assert(store:maintain())
     local headers = support.collect(store:topic("dead"):records())[1].headers
     assert.equal(time, tonumber(last_header(headers, "__sediment.errors.timestamp") or ""))
     assert.equal("1", (store:table("dead"):get "a"))
@@ -219,17 +217,7 @@ describe("a job", function()
       assert(drain(counting()))
       local late = assert(store:topic "w.late")
       local headers = support.collect(late:records())[1].headers
-      assert.same({ "150", -1 },
-        { last_header(headers, "__sediment.errors.timestamp"), late:config()["retention.ms"] })
-    end)
-
-    it("rejects a number as a key, which on_close would get as a string", function()
-      local window
-      assert(input:append("a", 1))
-      fixture.fails("script", "key: string expected", script {
-        init = function(_, own) window = own:window("w", { size_ms = 1, on_close = type }) end,
-        on_record = function(r) window:add(500, r, type) end, dead_letter = "dead",
-      })
+      assert.equal("150", last_header(headers, "__sediment.errors.timestamp"))
     end)
   end)
 end)

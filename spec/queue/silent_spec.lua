@@ -56,6 +56,13 @@ describe("a queue", function()
       assert.same({ "", "" }, { drain(queue), counts(queue) })
     end)
 
+    it("offers a new value that was given the headers of a renewal", function()
+      assert(state:put("a", "a") and state:expire("a", "1h"))
+      local headers = support.collect(topic:records())[2].headers
+      assert(state:put("a", "b", { headers = headers }))
+      assert.equal("a b", drain(queue))
+    end)
+
     it("offers a renewal once if the record has expired before its turn", function()
       assert(state:put("a", "a", { ttl = 10 }))
       for _, ttl in ipairs { 20, 100, 200 } do assert(state:expire("a", ttl)) end
@@ -78,18 +85,5 @@ describe("a queue", function()
     assert(queue:reject(fixture.take(queue), "no"))
     pass(20)
     assert.equal("a", drain(assert(store:queue("t.g.dead", { group = "alerts" }))))
-  end)
-
-  it("must exist before a delay that retention would not wait for", function()
-    local late = { delay = "7d" }
-    for _, append in ipairs {
-      function() return topic:append("a", "a", late) end,
-      function() return topic:append_batch { { value = "a" }, { value = "b", delay = "8d" } } end,
-      function() return store:transaction(function(tx) tx:append(topic, "a", "a", late) end) end,
-    } do
-      assert.equal("policy", (select(3, append())))
-    end
-    assert.equal(0, (topic:append("a", "a", { delay = "6d" })))
-    assert(open() and topic:append("b", "b", late))
   end)
 end)

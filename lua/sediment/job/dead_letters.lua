@@ -13,7 +13,6 @@ local dead_letters = {}
 
 local MESSAGE_MAX, FIELD_MAX = 4096, 256
 local RETRIES, RETRY_MS = 10, 200
-local CONFIG = { retention_ms = -1 } -- A default retention.bytes still protects the disk.
 
 -- The codes with which a cluster declines a config change; other failures may be transient.
 local DECLINED = { unauthorized = true, policy = true, unsupported = true }
@@ -99,16 +98,14 @@ function Queue:flush()
   return true
 end
 
---- Opens the queue. A missing topic is created without retention.ms, unless a cluster forbids that.
+--- Opens the queue. A missing topic is created with the store's defaults.
 ---@param store sediment.store
 ---@param name string
 ---@param notify fun(message: string)
 ---@param keeps_time? boolean a header has each record's timestamp
 ---@return sediment.dead_letters? queue, string? message, string? code
 function dead_letters.open(store, name, notify, keeps_time)
-  local topic, why, code = store:topic(name)
-  if code == "unknown_topic" then topic = store:topic(name, CONFIG) end
-  if not topic then topic, why, code = store:topic(name, {}) end
+  local topic, why, code = store:topic(name, {})
   if not topic then return nil, why, code end
   return setmetatable({ topic = topic, name = name, notify = notify, keeps_time = keeps_time }, Queue)
 end

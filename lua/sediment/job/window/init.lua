@@ -11,8 +11,6 @@ local SECONDS = "warning: a timestamp in the windows of '%s' looks like seconds;
   "are milliseconds, so it counts as a time in 1970"
 local DECADE_MS = 3650 * 86400000
 local UNDATED = "record without a timestamp: it is treated as late in '%s'"
-local NUMBER = "add: key: string expected, got a number; on_close gets each key as a string, so " ..
-  "convert it first"
 local TOMBSTONE = "warning: the windows of '%s' skip records without a value, such as %s-%d@%.0f"
 
 ---@class sediment.window: sediment.window.header
@@ -84,13 +82,12 @@ local function skip_tombstone(self, record)
 end
 
 --- Replaces the value of each open window of the record by `fold(value, record)`.
----@param key string
+---@param key string|integer
 ---@param record { timestamp: number, [string]: any }
 ---@param fold fun(value: any, record: table): any
 ---@return true
 function Window:add(key, record, fold)
   check_arguments(self, record, fold)
-  if type(key) == "number" then self.set.outbox:fail(NUMBER) end
   key = to_key(key, "add")
   if self.set.headers and self.set:is_renewal() then return true end
   if record.value == nil and record.offset and record.partition and record.topic then
