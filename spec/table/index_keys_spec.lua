@@ -55,15 +55,21 @@ describe("an index key", function()
     assert.same({}, lines)
   end)
 
-  it("that is rounded finds the only such id with a warning, and fails for several", function()
+  it("that is rounded finds every id that rounds to it, with a warning", function()
     local state = open { a = ID, b = NEXT_ID }
-    local rounded = state:get("a").of
-    assert.error_matches(function() state:count("of", rounded) end, "#2 to 'count'.*several ids")
-    assert.error_matches(function() state:lookup("of", rounded) end, "#2 to 'lookup'.*several ids")
-    assert(state:delete "b")
-    assert.equal("a", found(state, rounded))
+    assert.equal("a b", found(state, state:get("a").of))
     assert.equal(1, #lines)
     assert.matches("topic 't': index 'of'.*rounded", lines[1])
+  end)
+
+  it("can be in an array with holes, and is none if it is a null pointer", function()
+    local has_ffi, ffi = pcall(require, "ffi")
+    local null = has_ffi and ffi.cast("void *", 0) or false
+    local OF = { a = { nil, "x", nil, null, "y" }, b = null }
+    assert(topic:append("a", "a") and topic:append("b", "b"))
+    local state = assert(store:table("t", { index = { of = function(v) return OF[v] end } }))
+    assert.same({ "a", "a", "" }, { found(state, "x"), found(state, "y"), found(state, {}) })
+    assert.same({}, lines)
   end)
 
   it("causes a warning if its digits are unknown", function()

@@ -159,18 +159,18 @@ function View:refresh()
 end
 
 -- The table itself rejects an unknown index.
-local function wanted(self, method, name, index_key)
+local function check_place(self, name, place)
   local index = self.added and self.state.indexes[name]
-  return index and index_keys.wanted(method, index, self.added[name], index_key)
+  if index then index_keys.check(index, self.added[name], place) end
 end
 
 ---@param name? string an index
----@param index_key any
+---@param place? any
 ---@return integer
-function View:count(name, index_key)
+function View:count(name, place)
   local count
   self:refresh()
-  local place = wanted(self, "count", name, index_key)
+  check_place(self, name, place)
   repeat
     self.is_disturbed, count = false, self.state:count(name, place)
     self:refresh()
@@ -219,11 +219,11 @@ local function members_of(self, name, place)
 end
 
 ---@param name string
----@param index_key any
+---@param place any
 ---@return fun(): string?, any
-function View:lookup(name, index_key)
+function View:lookup(name, place)
   self:refresh()
-  local place = wanted(self, "lookup", name, index_key)
+  check_place(self, name, place)
   local keys = members_of(self, name, place):iterator(function(key)
     return index_keys.has(place_of(self, name, key), place)
   end)

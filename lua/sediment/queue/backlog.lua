@@ -37,7 +37,7 @@ local function read_cursor(edit, reader)
 end
 
 local function offer(edit, claim, record, size, doubt)
-  if expiry.skips(edit, record, doubt) or edit:drops_expired(record) then return end
+  if expiry.is_tombstone(edit, record, doubt) or edit:drops_expired(record) then return end
   local due = layout.delay_of(record)
   if size > dead_letters.RECORD_MAX then
     dead_letters.add_oversize(edit, claim.options.dead_letter, record, size)

@@ -1,11 +1,9 @@
--- Recognizes the records that are no tasks: renewals, and the tombstones that maintenance appends
--- for expired records. Those look like any other, so the queue remembers the deadline of each key
--- until its next record.
+-- Recognizes the tombstones that maintenance appends for expired records. They look like any other,
+-- so the queue remembers the deadline of each key until its next record.
 local Edit = require "sediment.queue.edit"
 local core = require "sediment.core"
 local layout = require "sediment.queue.layout"
 local must = require("sediment.base.check").or_throw
-local renewal = require "sediment.base.renewal"
 
 local expiry = { MOST_CHECKED = 5000 }
 
@@ -13,15 +11,14 @@ local MOST_WRITTEN = 1000
 local DOUBTFUL = "the tombstone %s-%d@%d is not offered: it may be that of an expired record, "
   .. "which compaction has removed before it was taken"
 
-local function encode(deadline, record, ended_ms, is_owed)
-  local flag = (is_owed or record.is_owed) and "+" or ""
-  return ("%s%d %d %d %d"):format(flag, deadline, record.timestamp, record.offset, ended_ms)
+local function encode(deadline, record, ended_ms)
+  return ("%d %d %d %d"):format(deadline, record.timestamp, record.offset, ended_ms)
 end
 
 local function decode(text)
-  local flag, deadline, timestamp, offset, ended_ms = text:match "^(%+?)(%d+) (%-?%d+) (%d+) (%d+)"
+  local deadline, timestamp, offset, ended_ms = text:match "^(%d+) (%-?%d+) (%d+) (%d+)"
   return { deadline = tonumber(deadline) or 0, timestamp = tonumber(timestamp),
-    offset = tonumber(offset) or 0, ended_ms = tonumber(ended_ms) or 0, is_owed = flag == "+" }
+    offset = tonumber(offset) or 0, ended_ms = tonumber(ended_ms) or 0 }
 end
 
 local function set(edit, key, old, new)
@@ -45,20 +42,12 @@ local function is_expiry(edit, tombstone, value)
       and edit.now >= value.deadline
 end
 
--- A renewal is the task itself if the record that it repeats had expired or may be unread.
-local function is_repeat(edit, record, old, doubt)
-  local mark = renewal.of(record)
-  if not mark or record.offset < doubt then return false end
-  if old then return not decode(old).is_owed end
-  return mark == renewal.mark(record.value, core.topic_id(edit.state.topic))
-end
-
---- Call for each record that the cursor passes. Returns whether it is no task.
+--- Call for each record that the cursor passes. Returns whether it is such a tombstone.
 ---@param edit sediment.queue.edit
 ---@param record table
 ---@param doubt integer see sediment.queue.cursor
 ---@return boolean
-function expiry.skips(edit, record, doubt)
+function expiry.is_tombstone(edit, record, doubt)
   if not record.key then return false end
   local deadline = deadline_of(record)
   local key = (deadline or edit:read_counts().deadlines > 0) and layout.deadline_key(record)
@@ -68,10 +57,8 @@ function expiry.skips(edit, record, doubt)
     set(edit, key, old, encode(value.deadline, value, edit.now))
     return true
   end
-  local is_skipped = record.headers ~= nil and is_repeat(edit, record, old, doubt)
-  local is_owed = deadline and deadline <= edit.now and not is_skipped
-  if deadline or old then set(edit, key, old, deadline and encode(deadline, record, 0, is_owed)) end
-  if record.value or old then return is_skipped end
+  if deadline or old then set(edit, key, old, deadline and encode(deadline, record, 0)) end
+  if record.value or old then return false end
   -- Compaction has removed unread values, which were reported. This may be all that is left of one.
   if record.offset >= doubt or record.headers or not edit.state.has_expiry then return false end
   edit:count("expired", 1)

@@ -13,7 +13,6 @@ local each, has = index_keys.each, index_keys.has
 ---@field name string
 ---@field warn fun(problem: string)
 ---@field groups table<any, table<string, true>>
----@field ids? table<number, table<string, true>> once it has met a rounded id, the places by number
 
 --- Empty indexes, by name. `functions`: name -> function(value, key) that gives the key in the index, nil: none.
 function table_index.new(functions, warn)
@@ -43,14 +42,11 @@ local function leave(index, key, place)
   if not (group and group[key]) then return end
   group[key] = nil
   index.sizes[place] = index.sizes[place] - 1
-  if index.sizes[place] > 0 then return end
-  index.groups[place], index.sizes[place] = nil, nil
-  if index.ids then index_keys.note_id(index, place, nil) end
+  if index.sizes[place] == 0 then index.groups[place], index.sizes[place] = nil, nil end
 end
 
 local function enter(index, key, place)
   local group = index.groups[place] or {}
-  if index.ids then index_keys.note_id(index, place, true) end
   if group[key] then return end
   group[key] = true
   index.groups[place], index.sizes[place] = group, (index.sizes[place] or 0) + 1

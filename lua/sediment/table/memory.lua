@@ -131,9 +131,12 @@ local function all_values(self, prefix)
   return iterator(self, self.values, prefix, "added")
 end
 
-local function place_of(self, method, name, index_key)
+local function group_of(self, method, name, index_key)
   local index = self.indexes and self.indexes[name]
-  if index then return index_keys.wanted(method, index, nil, index_key) end
+  if index then
+    index_keys.check(index, nil, index_key)
+    return table_index.at(self.indexes, name, index_key)
+  end
   error("bad argument #1 to '" .. method .. "' (there is no index '" .. tostring(name) .. "'; " ..
     "define it with the index option of store:table)", 3)
 end
@@ -144,8 +147,7 @@ end
 ---@return fun(): string?, any iterator
 function Table:lookup(name, index_key)
   check_open(self, "lookup")
-  local place = place_of(self, "lookup", name, index_key)
-  return iterator(self, (table_index.at(self.indexes, name, place)), "", "changes", name, place)
+  return iterator(self, (group_of(self, "lookup", name, index_key)), "", "changes", name, index_key)
 end
 
 --- How many keys have a value; with the name of an index, how many of them have `index_key` there. Kept at hand, not counted.
@@ -155,9 +157,8 @@ end
 function Table:count(name, index_key)
   check_open(self, "count")
   if name == nil then return (self.before and published.view(self) or self).live end
-  local place = place_of(self, "count", name, index_key)
-  local group, size = table_index.at(self.indexes, name, place)
-  return self.before and published.group_size(self, group, size, name, place) or size
+  local group, size = group_of(self, "count", name, index_key)
+  return self.before and published.group_size(self, group, size, name, index_key) or size
 end
 
 --- The position: the offset of the next record that `update` will look at.

@@ -51,13 +51,6 @@ function remote.add_tasks(worker, step)
   for _, key in ipairs(step.keys) do
     worker.must(topic:append(key, key, { delay = step.delay and "1h", ttl = step.ttl and "2h" }))
   end
-  -- A renewal is no second task, unless compaction may have removed the first.
-  if step.renew and topic:config()["cleanup.policy"] == "delete" then
-    local state = worker.must(worker.store():table(TOPIC))
-    local done, message, code = state:expire(step.keys[1], "2h")
-    worker.must(done or code == "not_found", message, code)
-    worker.must(state:close())
-  end
   if step.roll then worker.must(topic:roll "all") end
 end
 
@@ -171,7 +164,6 @@ steps.tasks = {
       finishes = r:int(0, 3), how = r:pick { "retry", "retry", "reject", false, false } or nil,
       delay = flag(0.2), ttl = r:sometimes("ttl", 0.15), compact = flag(0.4), roll = flag(0.4),
       grow = flag(0.1), recreate = flag(0.05), drain = flag(0.2), crash = draw.crash(r, 11),
-      renew = flag(0.2),
     }
   end,
   run = function(world, step)

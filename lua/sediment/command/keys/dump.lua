@@ -2,7 +2,6 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
-local dict_values = require "sediment.table.dict_values"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
 local lookup = require "sediment.command.keys.lookup"
@@ -57,6 +56,7 @@ local function load(store, given)
   if found then
     return call.sorted_keys(found), function(key)
       local v = found[key]
+      if v.deadline and v.deadline <= (given.at and given.at.time or core.wall_ms()) then return end
       return v.value --[[@as string]], v.offset, v.timestamp, v.partition, v.deadline
     end
   end
@@ -68,7 +68,8 @@ local function load(store, given)
     keys[#keys + 1] = key
   end
   table.sort(keys)
-  return keys, function(key) return state:find(key) end
+  local read = (given.json or given.value_format) and state.find or state.get
+  return keys, function(key) return read(state, key) end
 end
 
 ---@param given table
@@ -89,9 +90,7 @@ function dump.execute(given)
       return load(store, query)
     end)
     for _, stored in ipairs(keys) do
-      local value, offset, timestamp, p, deadline = entry(stored)
-      local expires = value and dict_values.deadline(value, deadline)
-      if expires and expires <= (given.at and given.at.time or core.wall_ms()) then value = nil end
+      local value, offset, timestamp, p, deadline = entry(stored) -- It may have just expired.
       local key = formats.key_text(key_format, stored) --[[@as string]]
       value = key:sub(1, #prefix) == prefix and formats.value_text(value_format, value, p, offset)
         or nil
