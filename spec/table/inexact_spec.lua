@@ -47,13 +47,9 @@ for _, kind in ipairs { "kv", "table" } do
       assert.matches("topic 't': .*" .. pattern, lines[1])
     end
 
-    it("keeps a long decimal that moves within its table", function()
+    it("keeps a long decimal that moves within its array", function()
       assert.equal("[" .. LONG .. "]", edited("[1," .. LONG .. "]", shift))
       assert.equal("[1," .. LONG .. "]", edited("[" .. LONG .. ",1]", table.sort))
-      assert.equal('{"b":' .. LONG .. "}",
-        edited('{"a":' .. LONG .. "}", function(row) row.a, row.b = nil, row.a end))
-      assert.equal("[" .. LONG .. "," .. LONG .. "]",
-        edited("[" .. LONG .. "]", function(list) list[2] = list[1] end))
       assert.same({}, lines)
     end)
 
@@ -63,6 +59,8 @@ for _, kind in ipairs { "kv", "table" } do
       end
       assert.equal("[0.1,1.5]", edited("[0.10000000000000001,1.500000000000000000]",
         function(list) return { list[1], list[2] } end))
+      local other = read("other", "[" .. NEAR_100 .. "]")
+      assert(state:put("k", { visits = 100 }) and other)
       assert.same({}, lines)
     end)
 
@@ -70,6 +68,8 @@ for _, kind in ipairs { "kv", "table" } do
       ["may be new"] = { "[1," .. NEAR_100 .. "]", shift, "[" .. NEAR_100 .. "]" },
       ["is new"] = { "[" .. NEAR_100 .. "]", function(list) list[2] = 100 end,
         "[" .. NEAR_100 .. ",100]" },
+      ["equals a new member"] = { '{"a":1700000000123456.1}',
+        function(row) row.a, row.b = nil, math.floor(row.a) end, '{"b":1700000000123456}' },
       ["has a twin"] = { "[" .. LONG .. "," .. OTHER .. "]", shift },
       ["has a short twin"] = { "[100," .. NEAR_100 .. "]", function(list) list[2] = 3 end,
         "[100,3]" },

@@ -70,12 +70,15 @@ end
 ---@return string|false|nil text, boolean? is_guess
 function long_decimals.spelling(t, key, number, own)
   local decimal = (by_table[t] or NONE)[number]
-  if not (t and decimal) then return own, not own and by_value[number] ~= nil end
+  if not (t and decimal) then
+    return own, not own and by_value[number] ~= nil and not by_value[number].is_short
+  end
   local is_item = type(key) == "number"
   if decimal.has_twin then return own, is_item or rawget(t, decimal.key) ~= number end
   if own or key == decimal.key then return own, own and decimal.has_rival end
-  if not decimal.is_short then return decimal.text, decimal.has_rival end
-  return is_item and rawget(t, decimal.key) ~= number and decimal.text, true
+  -- Any other equal number may be the program's own, such as the result of math.floor.
+  local has_moved = is_item and type(decimal.key) == "number" and rawget(t, decimal.key) ~= number
+  return has_moved and decimal.text, not has_moved or decimal.is_short or decimal.has_rival
 end
 
 return long_decimals
