@@ -23,16 +23,17 @@ describe("the topic of a dict", function()
     return scripts.sediment("/", command, "--store", path, "d", ...)
   end
 
-  it("has no expired key for get and dump", function()
+  it("causes a warning in get and dump for a key that has expired", function()
     support.now = 1.5e12
-    assert(dict:set("old", "v", 1) and dict:set("new", "v", 8e9) and dict:set("kept", "v"))
+    assert(dict:set("old", "v", 1) and dict:set("new", "v", 8e9) and dict:set("older", "v", 1))
     local text, said, status = sediment("get", "old")
-    assert.same({ "", 1 }, { text, status })
-    assert.matches("expired at 2017", said)
-    assert.matches("^s:%d+:0:v\n$", (sediment("get", "new")))
-    assert.matches("^kept\t%S+\nnew\t%S+\n$", (sediment "dump"))
-    dict:flush_all()
-    assert.equal("", (sediment "dump"))
+    assert.same({ "s:1500000001000:0:v\n", 0 }, { text, status })
+    assert.matches("key 'old' has expired", said)
+    assert.equal("", (select(2, sediment("get", "new"))))
+    text, said = sediment "dump"
+    assert.matches("^new\t%S+\nold\t%S+\nolder\t%S+\n$", text)
+    assert.matches("^[^\n]*key 'old' has expired[^\n]*\n$", said)
+    assert.equal("", (select(2, sediment("dump", "--value-format", "string"))))
   end)
 
   it("is not written by put, unless that names a format", function()

@@ -19,7 +19,7 @@ cat.description = [[
 Prints one record per line: partition, offset, time, key and value, separated by tabs. Control
 characters and invalid UTF-8 are escaped (\n, \x1b). A missing key and the value of a tombstone
 print as null. Records from several partitions are interleaved; --json merges those of a compacted
-topic by time if its keys may have moved, unless it follows. No offsets are committed.]]
+topic by time if its keys may have moved, except with --follow or --to. No offsets are committed.]]
 
 local must = check.or_throw
 
@@ -78,7 +78,9 @@ end
 
 -- The last record of a key sets its value when an export is loaded, and that key may have moved.
 local function in_export_order(from, given)
-  local topic = given.json and not (given.follow or given.partition) and from.topics[given.topic]
+  -- A merge reads ahead, so it would meet corruption that --to is meant to avoid.
+  local is_export = given.json and not (given.follow or given.partition or given.to)
+  local topic = is_export and from.topics[given.topic]
   local may_have_moved = topic and (not from.is_local or select(2, core.next_partition(topic)))
   local config = may_have_moved and must(topic:partitions()) > 1 and topic:config()
   if not (config and config["cleanup.policy"]:find "compact") then return from end

@@ -3,6 +3,8 @@ local dict_values = {}
 
 local FLUSHED, EARLIEST_MS = 1, 1e12
 local STEPS, KEYS_PER_STEP = 16, 4 -- Each key may cost a page fault.
+local EXPIRED = "warning: if the topic holds a shared dict, key '%s' has expired in it; read it "
+  .. "with resty.sediment.dict"
 
 dict_values.ADVICE = "it holds a shared dict, whose values are encoded and outlive their expiry; "
   .. "use resty.sediment.dict"
@@ -14,13 +16,16 @@ local function expiry_of(value)
   return expires and (expires <= FLUSHED or expires >= EARLIEST_MS) and expires or nil
 end
 
---- When a record's key expires. A dict sets the record's deadline later than that, for get_stale.
+--- Returns a warning if a dict would hide the value. It sets a later deadline, for get_stale.
+--- Another program's value can look the same, so commands still print it.
+---@param key string
 ---@param value string
 ---@param deadline? integer of the record
----@return number?
-function dict_values.deadline(value, deadline)
+---@param now integer
+---@return string?
+function dict_values.warning(key, value, deadline, now)
   local expires = deadline and expiry_of(value)
-  return expires and expires > 0 and math.min(expires, deadline --[[@as integer]]) or deadline
+  return expires and expires > 0 and expires <= now and EXPIRED:format(key) or nil
 end
 
 --- Judges by one value of a local shared table.

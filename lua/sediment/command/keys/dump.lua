@@ -2,6 +2,7 @@
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local dict_values = require "sediment.table.dict_values"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
 local lookup = require "sediment.command.keys.lookup"
@@ -68,8 +69,7 @@ local function load(store, given)
     keys[#keys + 1] = key
   end
   table.sort(keys)
-  local read = (given.json or given.value_format) and state.find or state.get
-  return keys, function(key) return read(state, key) end
+  return keys, function(key) return state:find(key) end
 end
 
 ---@param given table
@@ -89,9 +89,13 @@ function dump.execute(given)
       if topic then naming.check_keyless(topic, value_format, given.at and given.at.time) end
       return load(store, query)
     end)
+    local may_warn, now = not given.value_format, given.at and given.at.time or core.wall_ms()
     for _, stored in ipairs(keys) do
       local value, offset, timestamp, p, deadline = entry(stored) -- It may have just expired.
       local key = formats.key_text(key_format, stored) --[[@as string]]
+      local stale = may_warn and value and dict_values.warning(key, value, deadline, now)
+      if stale then text.complain("sediment dump", stale) end
+      may_warn = may_warn and not stale
       value = key:sub(1, #prefix) == prefix and formats.value_text(value_format, value, p, offset)
         or nil
       if value and given.json then

@@ -3,6 +3,7 @@ local Spellings = require "sediment.format.spellings"
 local arguments = require "sediment.command.arguments"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
+local dict_values = require "sediment.table.dict_values"
 local formats = require "sediment.command.formats"
 local json = require "sediment.command.json"
 local keys = require "sediment.admin.keys"
@@ -84,6 +85,9 @@ local function look_up(topic, given, key_format, value_format)
     return nil, ("topic '%s' has no key '%s'%s"):format(given.topic, given.key, advice)
   end
   if given.history then return 0 end
+  local deadline = record.headers and core.deadline(record.headers)
+  local stale = record.value and not given.value_format
+    and dict_values.warning(given.key, record.value, deadline, core.wall_ms())
   decoded(record)
   local doubt = naming.doubt(topic, seen)
   if doubt then text.complain("sediment get", "warning: " .. doubt) end
@@ -95,10 +99,10 @@ local function look_up(topic, given, key_format, value_format)
     text.complain("sediment get", warning:format(list))
   end
   if not record.value then return nil, ("key '%s' was deleted"):format(given.key) end
-  local deadline = record.headers and core.deadline(record.headers)
   if deadline and deadline <= core.wall_ms() then
     return nil, ("key '%s' expired at %s"):format(given.key, text.time(deadline))
   end
+  if stale then text.complain("sediment get", stale) end
   show(given, record)
   return 0
 end
