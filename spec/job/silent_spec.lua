@@ -83,47 +83,23 @@ describe("a job", function()
     end)
   end
 
-  describe("whose input has gained partitions", function()
-    local function write(value)
-      support.now = support.now + 1
-      for i = 1, 20 do assert(input:append(i, value)) end
-    end
+  it("warns if an input has gained partitions, unless it has an order", function()
+    assert(store:topic("u", {}))
+    local fields = script { topics = { "u", "t" }, on_record = type }
+    assert.equal("", warnings(fields))
+    assert(input:alter { partitions = 2 })
+    assert.matches("^topic 't' has gained partitions[^\n]*$", warnings(fields))
+    assert.equal("", warnings(script(fields, { order = "timestamp" })))
+  end)
 
-    local function grow_and_write(partitions)
-      write "old"
-      assert(input:alter { partitions = partitions })
-      write(partitions)
-    end
-
-    for _, kind in ipairs { {}, { checkpoint = true }, { exactly_once = false } } do
-      it("gets each key's records in order: " .. tostring(next(kind)), function()
-        local latest, wanted = {}, {}
-        local fields = script(kind, { on_record = function(r) latest[r.key] = r.value end })
-        local function check(job, value)
-          for i = 1, 20 do wanted[tostring(i)] = value end
-          assert(job:wait())
-          assert.same(wanted, latest)
-        end
-        assert(store:delete_topic "t")
-        input = assert(store:topic("t", { partitions = 2 }))
-        local job = assert(store:job(fields))
-        assert(job:wait())
-        grow_and_write(3)
-        check(job, "3")
-        assert(job:close())
-        grow_and_write(5)
-        job = assert(store:job(fields))
-        check(job, "5")
-        assert(job:close())
-      end)
-    end
-
-    it("warns if it has several inputs and no order", function()
-      assert(input:alter { partitions = 2 } and store:topic("u", {}))
-      local fields = script { topics = { "u", "t" }, on_record = type }
-      assert.matches("topic 't' has gained partitions", warnings(fields))
-      assert.equal("", warnings(script(fields, { order = "timestamp" })))
-    end)
+  it("commits although a table that its transaction has only read is recreated", function()
+    assert(input:append("a", 1) and store:kv("c"):put("limit", 1))
+    assert(drain(with_table(function(c, _, own)
+      local out = assert(own:topic("out", {}))
+      assert(own:transaction(function(tx) tx:append(out, "k", tx:get(c, "limit")) end))
+      assert(store:delete_topic "c" and store:kv "c")
+    end, { checkpoint = true })))
+    assert.equal("k=1", words "out")
   end)
 
   it("keeps a dead letter and its time, whatever its deadline", function()
@@ -169,6 +145,15 @@ describe("a job", function()
         assert.equal("n=1", words "out")
       end)
     end
+
+    it("counts a new value that was given the headers of a renewal", function()
+      local state = assert(store:table "t")
+      assert(state:put("a", 1) and state:expire("a", "2h"))
+      assert(state:put("a", 2, { headers = support.collect(input:records())[2].headers }))
+      close_all()
+      assert(drain(counting()))
+      assert.equal("n=2", words "out")
+    end)
 
     it("marks a renewal unless coalescing drops the value's own record", function()
       assert(input:append("a", 1) and store:kv("c"):put("old", 1))

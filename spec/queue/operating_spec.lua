@@ -158,7 +158,8 @@ describe("operating a queue", function()
   end)
 
   it("offers again the dead letters of a queue on dead letters", function()
-    add "a"
+    support.now = support.now - 60000
+    add("a", { ttl = 10 })
     local queue = open { dead_letter = "all" }
     assert(queue:reject(take(queue)))
     local second = assert(store:queue("all", { group = "h" }))

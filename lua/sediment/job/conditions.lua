@@ -179,7 +179,7 @@ function conditions.verify(tx, outbox)
   for _, read in ipairs(list) do
     local key
     if read.only_warns then
-      note_skew(outbox, read, skew_cache)
+      check.catch(note_skew, outbox, read, skew_cache) -- Its topic may have been recreated.
     elseif read.key then
       local ended_at = not read.offset and ANY_TIME or read.deadline
       transaction.call(tx, "depend_on_key", read.state, read.key, ended_at)

@@ -1,26 +1,19 @@
--- After partitions were added, a key's records are in several of them, and only their timestamps
--- give their order. Only a local store knows that. Failures are raised as error objects.
+-- After partitions were added, a key's records are in several of them. Merging by time is the
+-- script's choice, because its timestamps may not rise and a replay must repeat the earlier order.
 local core = require "sediment.core"
-local merge = require "sediment.job.merge"
-local must = require("sediment.base.check").or_throw
 
-local SEVERAL = "warning: topic '%s' has gained partitions, so the job may get a key's old " ..
+local WARNING = "warning: topic '%s' has gained partitions, so the job may get a key's old " ..
   'record after its new one; set order = "timestamp"'
 
---- Makes the run merge the partitions of such a topic. Call it between two reads.
+--- Warns once of such an input, which only a local store knows.
 ---@param run table from job/runner.lua
 return function(run)
-  local source, name = run.source, run.script.reads[1]
+  local source = run.source
   if source.is_merged or run.has_grown or not source.is_local then return end
-  for other, topic in pairs(source.topics) do
-    if select(2, core.next_partition(topic)) then run.has_grown, name = true, other end
+  for name, topic in pairs(source.topics) do
+    if select(2, core.next_partition(topic)) then
+      run.has_grown = true
+      return run.host.notify(WARNING:format(name))
+    end
   end
-  if not run.has_grown then return end
-  -- A script may rely on getting one topic before another.
-  if run.script.reads[2] then return run.host.notify(SEVERAL:format(name)) end
-  must(source:resume_all())
-  if not source.ends[name] then must(source:note_end()) end
-  source = merge(source, run.script, run.options.follow, run.host.pace)
-  source.idle_ms = 0 -- A key's older record is in the log before its newer one.
-  run.source, run.committer.source, run.expiry.source = source, source, source
 end

@@ -9,7 +9,6 @@ local dead_letters = require "sediment.job.dead_letters"
 local ends = require "sediment.job.ends"
 local Expiry = require "sediment.job.expiry"
 local formats = require "sediment.job.formats"
-local follow_growth = require "sediment.job.growth"
 local late_records = require "sediment.job.window.late"
 local merge = require "sediment.job.merge"
 local offsets = require "sediment.local.offsets"
@@ -19,6 +18,7 @@ local sources = require "sediment.job.source"
 local Stateless = require "sediment.job.stateless"
 local unicode = require "sediment.base.unicode"
 local window_order = require "sediment.job.window.order"
+local warn_of_growth = require "sediment.job.growth"
 
 local runner = {}
 
@@ -235,7 +235,7 @@ local function read(self, wake_at)
   if every then most = math.min(most, every - self.since % every) end
   wake_at = math.min(wake_at, self.tick_at or math.huge, self.commit_at or math.huge)
   local timeout_ms = self.options.follow and math.max(1, wake_at - now) or 0
-  if not self.windows then follow_growth(self) end
+  if not self.windows then warn_of_growth(self) end
   local ok, spans, message, code =
     pcall(catch, self.committer.read, self.committer, most, timeout_ms)
   if not ok then must(nil, tostring(spans), "script") end -- `on_corrupt` has raised it.

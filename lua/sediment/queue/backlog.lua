@@ -6,6 +6,7 @@ local expiry = require "sediment.queue.expiry"
 local layout = require "sediment.queue.layout"
 local must = require("sediment.base.check").or_throw
 local record_size = require "sediment.base.record_size"
+local renewal = require "sediment.base.renewal"
 
 local backlog = {}
 
@@ -15,6 +16,8 @@ local TRUNCATED = "%s-%d ends at offset %d, before the queue's cursor at %d; it 
   .. "restored without the queue's state"
 local REPLACED = "%s-%d has other records before offset %d than the queue has taken; it was "
   .. "restored without the queue's state. `sediment groups --seek` offers them"
+local RENEWAL = "%s-%d@%d was appended by expire, so it repeats a value that may have been a task "
+  .. "already; such records have the header sediment.renewal"
 local LOST = "%s-%d: up to %d records that were not taken are lost, from offset %d on: %s"
 
 local function lose(edit, reader, from, count, cause)
@@ -36,8 +39,16 @@ local function read_cursor(edit, reader)
   return nil, { id = id, offset = 0, cleaned = 0, doubt = 0, timestamp = -1 }
 end
 
+-- The record that it repeats may never have been offered, so skipping it could lose a task.
+local function warn_of_renewal(edit, record)
+  if edit.state.has_renewals or not renewal.of(record) then return end
+  edit.state.has_renewals = true
+  edit:warn(RENEWAL, record.topic, record.partition, record.offset)
+end
+
 local function offer(edit, claim, record, size, doubt)
   if expiry.is_tombstone(edit, record, doubt) or edit:drops_expired(record) then return end
+  if record.headers then warn_of_renewal(edit, record) end
   local due = layout.delay_of(record)
   if size > dead_letters.RECORD_MAX then
     dead_letters.add_oversize(edit, claim.options.dead_letter, record, size)

@@ -132,8 +132,10 @@ function dead_letters.original(state, letter, now)
   local last, own = #headers, {}
   while headers[last][1] ~= ORIGIN .. "topic" do last = last - 1 end
   for i = 1, last - 1 do
-    if headers[i][1] ~= layout.DUE_HEADER then own[#own + 1] = dead_letter.restore(headers[i]) end
+    if headers[i][1] ~= layout.DUE_HEADER then own[#own + 1] = headers[i] end
   end
+  local is_letter = last_header(own, ORIGIN .. "topic") -- Then it had no deadline either.
+  for i = 1, is_letter and 0 or #own do own[i] = dead_letter.restore(own[i]) end
   return {
     topic = state.topic_name, partition = tonumber(p), offset = tonumber(offset), key = letter.key,
     value = letter.value, timestamp = now, headers = own[1] and own,

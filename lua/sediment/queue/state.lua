@@ -29,6 +29,7 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field config? table<string, any> the topic's
 ---@field config_version? number
 ---@field has_expiry? boolean
+---@field has_renewals? boolean one was logged
 ---@field counts? table<string, integer> the last that were decoded
 ---@field counts_text? string
 ---@field turn integer which partition is read first

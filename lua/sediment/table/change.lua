@@ -7,7 +7,6 @@
 -- deadline of a live key, nil for another, or false if the table must be updated first.
 local access = require "sediment.table.access"
 local check = require "sediment.base.check"
-local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local lookahead = require "sediment.table.memory.lookahead"
 local offsets = require "sediment.table.offsets"
@@ -96,9 +95,7 @@ local function renewed(state, own, headers, value, deadline)
   headers = source_header.without(headers) -- The new record is not the mirrored source's.
   if own and own.size then return headers end -- A job's coalescing makes the two records one.
   -- Programs of release 0.3.0 get back just their own headers when they remove a deadline.
-  local is_marked = deadline or state.kv
-  local id = state.log.has_conditional_append and core.topic_id(state.topic) or nil
-  return renewal.set(headers, is_marked and renewal.mark(value, id))
+  return renewal.set(headers, (deadline or state.kv) and value)
 end
 
 local function resolve(change, state, key, own, instant)

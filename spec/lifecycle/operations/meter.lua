@@ -12,8 +12,9 @@ local LOG = { cleanup_policy = "delete", retention_ms = -1 }
 local SIZE, STEP, GRACE = 2000, 1000, 500
 local START = 1500000000000 -- No clock of a history is that early.
 
--- How far each kind of reading moves the time: next, jump, back, and one that fails.
-local MOVES = { n = 250, j = 2500, b = -1250, f = 3000 }
+-- How far each kind of reading moves the time: next, jump, back, one that fails, and one that is
+-- then renewed.
+local MOVES = { n = 250, j = 2500, b = -1250, f = 3000, r = 250 }
 
 --- The key of an open window, as docs/format.md specifies it.
 local function window_key(finish, key) return ("w%013.0f%s"):format(finish, key) end
@@ -48,7 +49,13 @@ end
 function remote.add_readings(worker, readings)
   local topic = worker.must(worker.store():topic("readings", LOG))
   for _, r in ipairs(readings) do
-    worker.must(topic:append(r.key, r.value, { timestamp = START + r.time, sync = true }))
+    if r.is_renewal then
+      local state = worker.must(worker.store():table "readings")
+      worker.must(state:expire(r.key, "100000d", { sync = true }))
+      worker.must(state:close())
+    else
+      worker.must(topic:append(r.key, r.value, { timestamp = START + r.time, sync = true }))
+    end
   end
 end
 
@@ -70,6 +77,7 @@ local function entry(key, value) return key .. ":" .. value end
 local function apply(state, r)
   if r.value < 0 then return table.insert(state.dead, entry(r.key, r.value)) end
   state.sums[r.key] = add(state.sums[r.key], r)
+  if r.is_renewal then return end -- The script sums it, but no window counts it.
   local time = START + r.time
   local first = time - time % STEP + STEP
   state.watermark = math.max(state.watermark, time - GRACE)
@@ -122,6 +130,10 @@ local function add_readings(world, step, all)
     -- The next reading is late unless a failure also takes back the watermark.
     if kind == "f" then r.value = -r.value else all.time = r.time end
     added[#added + 1], all[#all + 1] = r, r
+    if kind == "r" then
+      local renewal = { key = r.key, value = r.value, is_renewal = true }
+      added[#added + 1], all[#all + 1] = renewal, renewal
+    end
   end
   world:call(step.process, "add_readings", added)
 end
@@ -131,7 +143,7 @@ steps.meter = {
   weight = 4,
   draw = function(r)
     local kinds = {}
-    for i = 1, r:int(1, 8) do kinds[i] = r:pick { "n", "n", "n", "j", "b", "f" } end
+    for i = 1, r:int(1, 8) do kinds[i] = r:pick { "n", "n", "n", "j", "b", "f", "r" } end
     return {
       readings = table.concat(kinds), key = draw.key(r), process = draw.process(r),
       commit_every = r:pick { 1, 3, 100 }, crash = r:chance(0.5) and r:int(1, 14000) or nil,

@@ -125,7 +125,7 @@ function Set:is_renewal()
   local span = renewal.header(self.headers or nil) and run.calling
   -- The buffer has the record as it came, without its formats.
   local record = span and run.source.buffer:record(run.committer.index, span.topic, span.partition)
-  return record ~= nil and renewal.of(record) ~= nil
+  return record ~= nil and renewal.of(record)
 end
 
 --- The timestamp, or the store's time if that is earlier.
