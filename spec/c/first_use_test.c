@@ -169,7 +169,7 @@ TEST(closing_gives_each_partition_its_own_metadata_and_survives_a_power_failure)
   must(sdm_store_close_on(s, T0));
   sim_set_hook(p.disk, NULL, NULL);
   for (int i = 0; i < PARTITIONS; i++) {
-    char name[32];
+    char name[64];
     sdm_file_info info;
     snprintf(name, sizeof name, "t-%d/partition.metadata", i);
     must(sdm_fs_info_in(sim_fs(p.disk), SIM_ROOT, name, &info));
