@@ -45,7 +45,7 @@ function run.define(command)
   command:option("--state-dir", "Where to keep the checkpoint of a run over a cluster or --partition; a local store keeps its own. " ..
     "Default: $XDG_STATE_HOME/sediment, or ~/.local/state/sediment."):argname("DIR"):convert(arguments.name)
   registry_option.define(command)
-  command:flag("-q --quiet", "Do not show progress.")
+  command:flag("-q --quiet", "Do not show progress, or warnings that a correct script can get too.")
 end
 
 -- Topics that are defined and missing are made. One that is there is never changed from here.

@@ -9,7 +9,7 @@ local WARNING = "warning: topic '%s' has gained partitions, so the job may get a
 ---@param run table from job/runner.lua
 return function(run)
   local source = run.source
-  if source.is_merged or run.has_grown or not source.is_local then return end
+  if source.is_merged or run.has_grown or run.host.is_quiet or not source.is_local then return end
   for name, topic in pairs(source.topics) do
     if select(2, core.next_partition(topic)) then
       run.has_grown = true
