@@ -110,7 +110,8 @@ describe("with awkward data,", function()
     local function hand_over(way)
       local words = { EXAMPLES .. "hand_over", way, directory .. "/store", data, "t" }
       for i, word in ipairs(words) do words[i] = scripts.quote(word) end
-      assert.matches("^3 partitions are in", scripts.shell(table.concat(words, " ") .. " 2>&1"))
+      local command = "ONLY=inherited " .. table.concat(words, " ") .. " 2>&1"
+      assert.matches("^3 partitions are in", scripts.shell(command))
     end
 
     local records = cat("t", "--store=store")
