@@ -18,20 +18,30 @@ static int left_ms(int64_t until_ms) {
   return left > 0 ? (int)left : 1;
 }
 
-/* Fills `places` with the partitions that need a reset, and their log starts. Returns how many. */
-static size_t find_unusable(sdk_client *c, const rd_kafka_topic_partition_list_t *commits,
-                            int64_t until_ms, sdk_place *places) {
-  size_t all = (size_t)commits->cnt, count = 0;
-  for (size_t i = 0; i < all; i++) {
-    places[i] =
-        (sdk_place){.topic = commits->elems[i].topic, .partition = commits->elems[i].partition};
+/* A commit past the end of the committed records is usable if it lies within the log. */
+static bool is_past_end(sdk_client *c, int64_t commit, sdk_place end, int64_t until_ms) {
+  return commit > end.offset && sdk_ends(c, true, &end, 1, left_ms(until_ms)) >= 0 &&
+         commit > end.offset;
+}
+
+static void reset_unusable(sdk_client *c, const rd_kafka_topic_partition_list_t *commits,
+                           sdk_reset reset, int64_t until_ms, sdk_place *starts,
+                           rd_kafka_topic_partition_list_t *partitions) {
+  size_t count = (size_t)commits->cnt;
+  sdk_place *ends = starts + count;
+  for (size_t i = 0; i < count; i++) {
+    const rd_kafka_topic_partition_t *of = &commits->elems[i];
+    starts[i] = ends[i] = (sdk_place){.topic = of->topic, .partition = of->partition};
   }
-  if (sdk_offsets_at(c, -1, places, all, left_ms(until_ms)) < 0) return 0;
-  for (size_t i = 0; i < all; i++) {
-    const rd_kafka_topic_partition_t *commit = &commits->elems[i];
-    if (!commit->err && commit->offset < places[i].offset) places[count++] = places[i];
+  if (sdk_offsets_at(c, -1, starts, count, left_ms(until_ms)) < 0) return;
+  if (sdk_ends(c, reset.uncommitted, ends, count, left_ms(until_ms)) < 0) return;
+  for (size_t i = 0; i < count; i++) {
+    const rd_kafka_topic_partition_t *of = &commits->elems[i];
+    if (of->err) continue;
+    if (of->offset >= starts[i].offset && !is_past_end(c, of->offset, ends[i], until_ms)) continue;
+    int64_t first = (reset.to == SDK_RESET_LATEST ? ends : starts)[i].offset;
+    rd_kafka_topic_partition_list_set_offset(partitions, of->topic, of->partition, first);
   }
-  return count;
 }
 
 void sdk_first_offsets_find(sdk_client *c, rd_kafka_t *member, sdk_reset reset,
@@ -40,17 +50,9 @@ void sdk_first_offsets_find(sdk_client *c, rd_kafka_t *member, sdk_reset reset,
   int64_t half = c->timeout_ms / 2;
   int64_t until_ms = sdm_monotonic_ms() + (half < PATIENCE_MS ? half : PATIENCE_MS);
   rd_kafka_topic_partition_list_t *commits = rd_kafka_topic_partition_list_copy(partitions);
-  sdk_place *places = sdm_calloc((size_t)commits->cnt, sizeof *places);
-  size_t count = 0;
-  if (places && !rd_kafka_committed(member, commits, left_ms(until_ms)))
-    count = find_unusable(c, commits, until_ms, places);
-  if (count > 0 && reset.to == SDK_RESET_LATEST &&
-      sdk_ends(c, reset.uncommitted, places, count, left_ms(until_ms)) < 0) {
-    count = 0;
-  }
-  for (size_t i = 0; i < count; i++) {
-    rd_kafka_topic_partition_list_set_offset(partitions, places[i].topic, places[i].partition,
-                                             places[i].offset);
+  sdk_place *places = sdm_calloc(2 * (size_t)commits->cnt, sizeof *places);
+  if (places && !rd_kafka_committed(member, commits, left_ms(until_ms))) {
+    reset_unusable(c, commits, reset, until_ms, places, partitions);
   }
   sdm_free(places);
   rd_kafka_topic_partition_list_destroy(commits);

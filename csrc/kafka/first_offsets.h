@@ -12,7 +12,7 @@ typedef struct sdk_reset {
 
 sdk_reset sdk_reset_of(const char *name, bool uncommitted);
 
-/* Sets the offset of each partition that has no commit, or one before its log start. If the
+/* Sets the offset of each partition that has no commit, or one outside its log. If the
 ** cluster does not respond within a few seconds, it leaves them all to librdkafka. */
 void sdk_first_offsets_find(sdk_client *c, rd_kafka_t *member, sdk_reset reset,
                             rd_kafka_topic_partition_list_t *partitions);
