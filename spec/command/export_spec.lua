@@ -25,4 +25,28 @@ describe("an export of a compacted topic that has gained partitions", function()
       assert.equal(count, select(2, run("cat", "a", "--json", options):gsub("\n", "")))
     end
   end)
+
+  it("is reported if any one of many keys ends with an older value", function()
+    local path = support.path()
+    local store = support.open(path)
+    local topic = assert(store:topic("a", { cleanup_policy = "compact", partitions = 2 }))
+    local function append(key, p, time)
+      assert(topic:append(key, "at " .. time, { partition = p, timestamp = support.now + time }))
+    end
+    local function fill(first)
+      for i = first, first + 19999 do append("other key " .. i, 0, 0) end
+    end
+    assert(topic:alter { partitions = 3 } and store:topic("b", { cleanup_policy = "compact" }))
+    fill(0)
+    append("moved", 0, 0)
+    fill(20000)
+    append("ahead", 1, 1) -- It holds the next record back.
+    append("moved", 1, -1)
+    assert(topic:flush())
+    local file = path .. "/../a.jsonl"
+    disk.write(file, (scripts.sediment("/", "cat", "a", "--json", "--store", path)))
+    local _, errors, status = scripts.sediment("/", "produce", "b", file, "--store", path)
+    assert.equal(0, status)
+    assert.matches("warning: the key .moved. has records in several partitions", errors)
+  end)
 end)

@@ -138,8 +138,9 @@ function dumps.append(sink, members, origin)
   sink:append(key, value, timestamp, headers)
   if not (key and timestamp) then return end
   if not from_log then return sink.order:add(key, timestamp) end
-  local partition = tonumber(members.partition or "")
-  if partition then sink.order:add_logged(key, timestamp, partition, value ~= nil) end
+  local partition = members.partition or ""
+  if #partition > 9 or not partition:find "^%d+$" then return end
+  sink.moved_keys:add(tonumber(partition) --[[@as integer]], key, value, timestamp)
 end
 
 return dumps

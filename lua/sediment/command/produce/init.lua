@@ -146,7 +146,7 @@ local function run(store, given, file)
   if given.table and sink.other_table and sink.count == 0 and not problem then
     problem = ("the input has no table '%s', but has '%s'"):format(given.table, sink.other_table)
   end
-  local disorder = sink.order:warning()
+  local disorder = sink.moved_keys:warning() or sink.order:warning()
   if disorder then text.complain("sediment produce", "warning: " .. disorder) end
   notices.expired("sediment produce", sink.config, sink.oldest)
   local summary = ("%s appended to %s"):format(text.count(sink.count, "record"), given.topic)

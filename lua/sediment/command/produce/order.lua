@@ -6,9 +6,8 @@ local check = require "sediment.base.check"
 local text = require "sediment.command.text"
 
 ---@class sediment.row_order
----@field private first table<string, any> by key: the newest time, or in `logged` its last records
+---@field private first table<string, any> the newest time, by key
 ---@field private recent table<string, any>
----@field private logged? sediment.row_order follows the records that come from a log
 ---@field private bytes integer of the keys in the map that is being filled
 ---@field private is_full boolean whether that is `recent`
 ---@field private stale table<string, true> keys whose last row is not their newest
@@ -21,9 +20,6 @@ Order.__index = Order
 
 local MAX_BYTES, ENTRY_BYTES = 1024 * 1024, 64
 local DATE = '^"?(%d%d%d%d%-%d%d%-%d%d[^"]*)'
-local MOVED = "the key %s has records in several partitions of the input, and an older one came "
-  .. "last, so it wins in tables and compaction; to get the latest values, load the output of "
-  .. "`sediment dump --json` into an empty topic"
 
 ---@return sediment.row_order
 function Order.new()
@@ -74,31 +70,6 @@ function Order:add(key, timestamp, values, names)
   times[key] = time
 end
 
---- Adds a record from a log. As in a table, the last record of each partition counts, and among
---- those the later time wins, then a value over a tombstone, and then the higher partition.
----@param key string
----@param timestamp number
----@param partition number
----@param has_value boolean
-function Order:add_logged(key, timestamp, partition, has_value)
-  local logged = self.logged or Order.new()
-  self.logged = logged
-  local ranks = logged.first[key] or logged.recent[key]
-  if not ranks then
-    logged:make_room(key)
-    local keys = logged.is_full and logged.recent or logged.first
-    ranks = {}
-    keys[key] = ranks
-  end
-  local best, winner = 2 * timestamp + (has_value and 1 or 0), partition
-  ranks[partition] = best
-  for other, rank in pairs(ranks) do
-    if rank > best or rank == best and other > winner then best, winner = rank, other end
-  end
-  -- A store repeats a tombstone in the key's earlier partitions, and either copy may come last.
-  logged.stale[key] = winner ~= partition and (has_value or best % 2 == 1) or nil
-end
-
 ---@private
 ---@return string?
 function Order:stale_key()
@@ -111,8 +82,6 @@ end
 
 ---@return string?
 function Order:warning()
-  local moved = self.logged and self.logged:stale_key()
-  if moved then return MOVED:format(check.shown(moved)) end
   local key = self:stale_key()
   -- A date that nobody named may be any attribute, so it counts only if it never increases.
   if not key or self.column and self.rises then return nil end

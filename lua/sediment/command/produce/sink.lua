@@ -2,6 +2,7 @@
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 local formats = require "sediment.command.formats"
+local MovedKeys = require "sediment.command.produce.moved_keys"
 local Order = require "sediment.command.produce.order"
 local text = require "sediment.command.text"
 
@@ -17,6 +18,7 @@ local text = require "sediment.command.text"
 ---@field count integer acknowledged records
 ---@field oldest? integer timestamp
 ---@field order sediment.row_order
+---@field moved_keys sediment.moved_keys
 ---@field has_milliseconds? boolean a timestamp was read as such
 ---@field has_advised? boolean a warning has said how to load such input
 ---@field has_deadlines? integer a record had one in its headers
@@ -52,6 +54,7 @@ function Sink.new(store, topic, given)
     count = 0,
     in_flight = 0,
     order = Order.new(),
+    moved_keys = MovedKeys.new(),
     warned = {},
     encode_key = formats.encoder(given.key_format, "key", "invalid_record"),
     encode_value = formats.encoder(given.value_format, "value", "invalid_record"),
