@@ -146,6 +146,15 @@ describe("a job", function()
       end)
     end
 
+    it("warns if a record may be the unmarked removal of a deadline", function()
+      local state = assert(store:table "t")
+      assert(state:put("a", 1, { ttl = "1h" }) and state:expire("a", "2h") and state:delete "b")
+      assert.no_matches("deadline", warnings(counting()))
+      assert(state:expire("a", false) and state:put("b", 1))
+      local text = warnings(counting())
+      assert.matches("^t%-0@3 has no deadline, unlike other records[^\n]*$", text)
+    end)
+
     it("counts a new value that was given the headers of a renewal", function()
       local state = assert(store:table "t")
       assert(state:put("a", 1) and state:expire("a", "2h"))

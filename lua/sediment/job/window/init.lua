@@ -1,6 +1,7 @@
 -- store:window: assigns records to windows by their timestamps. `add` only moves the watermark;
 -- set.lua closes the windows between records, so that a failure there is not the record's.
 local check = require "sediment.base.check"
+local input = require "sediment.job.window.input"
 local to_key = require("sediment.table.class").to_key
 local usage = require "sediment.base.usage"
 
@@ -89,7 +90,7 @@ end
 function Window:add(key, record, fold)
   check_arguments(self, record, fold)
   key = to_key(key, "add")
-  if self.set.headers and self.set:is_renewal() then return true end
+  if (self.set.headers or self.set.expiring) and input.is_renewal(self.set) then return true end
   if record.value == nil and record.offset and record.partition and record.topic then
     return skip_tombstone(self, record)
   end

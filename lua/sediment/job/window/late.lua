@@ -1,5 +1,6 @@
 -- Counts a run's late records, and makes dead letters of those that no on_late takes.
 local dead_letters = require "sediment.job.dead_letters"
+local input = require "sediment.job.window.input"
 
 local WARNING = "warning: some records are too late for the windows in topic '%s', or dated in " ..
   "the future; they are in topic '%s'"
@@ -56,8 +57,7 @@ return function(run)
   end
 
   return function(window, key, given, message)
-    local span = run.calling -- The buffer has the record as it came, without its formats.
-    local record = span and run.source.buffer:record(committer.index, span.topic, span.partition)
+    local record = input.record(run)
     local queue = message and queue_of(window.name)
     if queue and is_first(record, queue) then
       must(queue:append(record or stand_in(window, key, given), message))

@@ -1,6 +1,7 @@
 -- Windows need the records of several partitions in the order of time: read one after another, all
 -- but the first partition would be late. Failures are raised as error objects.
 local Outliers = require "sediment.job.window.outliers"
+local input = require "sediment.job.window.input"
 local merge = require "sediment.job.merge"
 local must = require("sediment.base.check").or_throw
 
@@ -22,6 +23,7 @@ function order.source(run)
     grace, size = math.max(grace, window.grace), math.min(size, window.size)
   end
   windows.outliers = Outliers.new(run, grace + size)
+  windows.expiring = input.expiring_topics(source)
   function source.is_from_future(record, ...)
     local is_ahead = record.timestamp > windows:at_most_now(record.timestamp) + grace + SKEW_MS
     -- The clock may have passed it by the time it leaves its queue.

@@ -5,7 +5,6 @@ local Contents = require "sediment.job.window.contents"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.ends"
-local renewal = require "sediment.base.renewal"
 local take_options = require "sediment.job.window.options"
 local usage = require "sediment.base.usage"
 local windows = require "sediment.job.window"
@@ -31,6 +30,8 @@ local ORPHANED = "topic '%s' has windows, but group '%s' has no commits, so reco
 ---@field has_begun boolean `init` has returned
 ---@field is_due boolean some windows may be complete, and must close before the next record
 ---@field headers? table[]|false of the last input record
+---@field expiring? table<string, true>|false the inputs that have records with a deadline
+---@field has_unmarked? boolean a record of those without one has been reported
 ---@field clock number the latest reading of the store's clock
 ---@field on_late sediment.window.late set by the runner
 local Set = {}
@@ -115,17 +116,6 @@ function Set:clear()
     window.contents:clear()
     create(self.run, window)
   end
-end
-
---- Whether the script is handling a record that `expire` has repeated. It may add another table,
---- with the time from the payload, so the input record decides.
----@return boolean
-function Set:is_renewal()
-  local run = self.outliers.run
-  local span = renewal.header(self.headers or nil) and run.calling
-  -- The buffer has the record as it came, without its formats.
-  local record = span and run.source.buffer:record(run.committer.index, span.topic, span.partition)
-  return record ~= nil and renewal.of(record)
 end
 
 --- The timestamp, or the store's time if that is earlier.
