@@ -15,12 +15,13 @@ typedef struct value {
   const uint8_t *payload, *end;
 } value;
 
-static const uint8_t *take_field(const uint8_t *p, const uint8_t *end, int64_t *out) {
-  p = p && p < end && *p == ':' ? p + 1 : NULL;
-  return p ? sdm_take_small_integer(p, end, out) : NULL;
+static inline const uint8_t *take_field(const uint8_t *p, const uint8_t *end, int64_t *out) {
+  if (!p || end - p < 3 || *p != ':') return NULL;
+  *out = 0;
+  return p[1] == '0' && p[2] == ':' ? p + 2 : sdm_take_small_integer(p + 1, end, out);
 }
 
-static bool parse(const sdm_table_entry *e, value *v) {
+static inline bool parse(const sdm_table_entry *e, value *v) {
   if (e->value_size < 1) return false;
   v->kind = e->value[0];
   v->end = e->value + e->value_size;
@@ -37,23 +38,26 @@ static bool parse_integer(const value *v, int64_t *out) {
 }
 
 /* The clock of seconds is much cheaper. It lags by a tick, so it decides only far from the time. */
-static bool has_passed(int64_t ms) {
-  return ms != 0 && ms < (sdm_wall_seconds() + 3) * 1000 && ms <= sdm_wall_ms();
+static bool has_passed(int64_t ms, int64_t *seconds) {
+  if (ms == 0) return false;
+  if (*seconds == 0) *seconds = sdm_wall_seconds();
+  return ms < (*seconds + 3) * 1000 && ms <= sdm_wall_ms();
 }
 
 int sdml_ffi_dict_get(sdml_map *m, const char *key, int key_size, sdml_dict *d) {
   sdm_table_entry e;
   value v;
+  int64_t seconds = 0;
   if (!sdml_map_takes_ffi_calls(m) || !sdm_table_shows_all(m->table, m->topic->topic)) {
     return SDML_DICT_DECLINED;
   }
   int rc = sdm_table_find(m->table->view, key, (size_t)key_size, &e);
-  if (rc == 0 || (rc == 1 && has_passed(e.deadline))) return SDML_DICT_ABSENT;
+  if (rc == 0 || (rc == 1 && has_passed(e.deadline, &seconds))) return SDML_DICT_ABSENT;
   if (rc < 0 || !parse(&e, &v) || v.end - v.payload > SDML_DICT_BYTES) return SDML_DICT_DECLINED;
   int64_t integer = 0;
   bool is_integer = parse_integer(&v, &integer);
   if (v.kind != 's' && !is_integer) return SDML_DICT_DECLINED;
-  if (has_passed(v.expires)) return SDML_DICT_ABSENT;
+  if (has_passed(v.expires, &seconds)) return SDML_DICT_ABSENT;
   d->flags = (double)v.flags;
   d->number = (double)integer;
   if (is_integer) return SDML_DICT_NUMBER;

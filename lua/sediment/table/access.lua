@@ -9,6 +9,7 @@
 --   is_inside(self)                        returns whether the caller runs within an update
 local check = require "sediment.base.check"
 local codec = require "sediment.table.codec"
+local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
 local retention = require "sediment.table.retention"
@@ -30,7 +31,7 @@ local access = { UNCOMMITTED = -1 } -- the offset and partition of a buffered re
 ---@field least_offset integer that a condition can name
 ---@field options table<string, table> by method
 
-local HUGE = math.huge
+local HUGE, type = math.huge, type
 
 local OPTIONS = {
   put = "headers if_offset if_partition keep_ttl partition sync timestamp ttl",
@@ -152,14 +153,15 @@ local function check_number(signature, state, method, number)
   warnings.log(state, ROUNDED)
 end
 
--- The usual options are recognized without a loop, which would split LuaJIT's trace.
-local function is_only_ttl(options)
+-- Returns the ttl if that is the only option. A loop or a call of C would split LuaJIT's trace,
+-- while an interpreter is faster with one such call than with four.
+local only_ttl = not compiled.ffi and core.only_ttl or function(options)
   return type(options) == "table" and next(options) == "ttl" and next(options, "ttl") == nil
-    and getmetatable(options) == nil
+    and getmetatable(options) == nil and options.ttl
 end
 
-local function with_ttl(state, text, options)
-  local ms = access.ttl_ms("put", nil, options.ttl)
+local function with_ttl(state, text, options, ttl, ms)
+  ms = ms or durations[ttl] or access.ttl_ms("put", nil, ttl)
   if (ms or HUGE) > state.longest_ttl then state.longest_ttl, state.unchecked = ms or HUGE, -1 end
   if state.unchecked < 0 then retention.check_write(state, options) end
   return true, text, options, nil, ms
@@ -205,13 +207,16 @@ function access.prepare(signature, state, method, key, value, options)
   if message and (value ~= nil or method == "delete") then return nil, message, code end
   if (state.encode or state.format or value == nil) and method ~= "delete" then
     value = encode(signature, state, method, value)
-  elseif type(value) == "number" then
+  end
+  local kind = type(value)
+  if kind == "number" and not (state.encode or state.format) then
     check_number(signature, state, method, value)
   end
   state.unchecked = state.unchecked - 1
   if options ~= nil or method == "add" then
-    if method == "put" and type(value) == "string" and is_only_ttl(options) then
-      return with_ttl(state, value, options)
+    if method == "put" and kind == "string" then
+      local ttl, ms = only_ttl(options)
+      if ttl then return with_ttl(state, value, options, ttl, ms) end
     end
     return separate(signature, state, method, value, options == nil and {} or options)
   end
