@@ -27,7 +27,10 @@ end
 function remote.write_with_ttl(worker, step)
   local state, handle = handles.open(worker, step)
   local value = handles.encode(handle, step.value)
-  worker.must(state[step.method](state, step.key, value, { ttl = step.ttl }))
+  -- The option overrides the header's deadline, which has long passed.
+  local headers = step.headers and { { "sediment.expires", "5" } }
+  local options = { ttl = step.ttl or false, headers = headers }
+  worker.must(state[step.method](state, step.key, value, options))
 end
 
 -- Returns whether the key was written.
@@ -38,7 +41,7 @@ local function write(world, step, topic, method, ttl)
   if not handles.call(world, step, topic, "write_with_ttl", justified) then return false end
   if justified.conflict then fault("add replaced a live key") end
   for _, r in ipairs(world:observe(topic, handles.allow(world, step, step.value))) do
-    r.deadline = world.now + ttl
+    r.deadline = ttl and world.now + ttl
   end
   model.promise(topic, step.key, step.value)
   return true
@@ -48,13 +51,16 @@ steps.put_with_ttl = {
   weight = 3,
   draw = function(r)
     local step = draw_step(r)
-    step.add = r:chance(0.4) or nil
+    step.add, step.headers = r:chance(0.4) or nil, r:chance(0.3) or nil
+    step.forever = r:chance(0.2) or nil
     return step
   end,
   run = function(world, step, topic)
     if not is_usable(world, step, topic) then return "skipped" end
     set_expiry(world, topic, false)
-    write(world, step, topic, step.add and "add" or "put", DECADES + world:unique())
+    if not world:has_release "0.4.0" then step.headers = nil end
+    local ttl = not step.forever and DECADES + world:unique() or nil
+    write(world, step, topic, step.add and "add" or "put", ttl)
   end,
 }
 

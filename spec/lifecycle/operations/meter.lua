@@ -10,6 +10,7 @@ local steps, remote = {}, {}
 
 local LOG = { cleanup_policy = "delete", retention_ms = -1 }
 local SIZE, STEP, GRACE = 2000, 1000, 500
+local LAPSE = 7
 local START = 1500000000000 -- No clock of a history is that early.
 
 -- How far each kind of reading moves the time: next, jump, back, one that fails, and one that is
@@ -41,6 +42,7 @@ local function script(commit_every)
     on_record = function(record)
       assert(sums:incr(record.key, tonumber(record.value), { init = 0 }))
       windows:add(record.key, record, add)
+      if tonumber(record.value) % LAPSE == 0 then sums:incr "absent" end -- It fails, unchecked.
       assert(tonumber(record.value) > 0, "a negative reading")
     end,
   }
@@ -63,6 +65,7 @@ function remote.run_meter(worker, step)
   local job = worker.must(worker.store():job(script(step.commit_every or 2)))
   worker.must(job:wait())
   worker.must(job:close())
+  return table.concat(job:stats().warnings, "\n")
 end
 
 function remote.meter_offset(worker)
@@ -138,6 +141,21 @@ local function add_readings(world, step, all)
   world:call(step.process, "add_readings", added)
 end
 
+-- A run that completes gives each warning if its readings call for it, and only then.
+local function check_warnings(readings, from, warnings)
+  local has_deadlines, has_plain, has_lapse = false, false, false
+  for i, r in ipairs(readings) do
+    has_deadlines = has_deadlines or r.is_renewal == true
+    has_plain = has_plain or i > from and not r.is_renewal
+    has_lapse = has_lapse or i > from and r.value > 0 and r.value % LAPSE == 0
+  end
+  local due = { ["has no deadline"] = has_deadlines and has_plain, ["job continued"] = has_lapse }
+  for text, is_due in pairs(due) do
+    local is_given = warnings:find(text, 1, true) ~= nil
+    if is_given ~= is_due then fault("the meter is wrong about '%s': %s", text, warnings) end
+  end
+end
+
 --- `readings` has a letter of MOVES for each.
 steps.meter = {
   weight = 4,
@@ -153,8 +171,10 @@ steps.meter = {
     if not world:has_release "0.4.0" then return "skipped" end
     world.stored.readings = world.stored.readings or {}
     add_readings(world, step, world.stored.readings)
-    local is_done = world:call(step.process, "run_meter", step, nil, step.crash)
-    compare(world, world.stored.readings, is_done)
+    local from = world:call("observer", "meter_offset")
+    local warnings = world:call(step.process, "run_meter", step, nil, step.crash)
+    compare(world, world.stored.readings, warnings)
+    if warnings then check_warnings(world.stored.readings, from, warnings) end
   end,
 }
 

@@ -81,6 +81,22 @@ function remote.work_on_tasks(worker, step)
   return offered
 end
 
+--- Runs `work` with a function that ignores the failure of its transaction. No task may end as
+--- done, so each is offered again or becomes a dead letter.
+function remote.fail_tasks(worker)
+  local queue, store = queue_of(worker)
+  local missing, offered = worker.must(store:kv "tasks_missing"), {}
+  worker.must(queue:work(function(task)
+    values_of(task, offered)
+    store:transaction(function(tx)
+      tx:incr(missing, "key")
+      tx:ack(task)
+    end)
+  end, { timeout_ms = 0 }))
+  worker.must(missing:close())
+  return offered
+end
+
 function remote.drain_tasks(worker, time)
   local store = worker.must(require("sediment").open("store", {
     background = false, clock = function() return time end,
@@ -164,6 +180,7 @@ steps.tasks = {
       finishes = r:int(0, 3), how = r:pick { "retry", "retry", "reject", false, false } or nil,
       delay = flag(0.2), ttl = r:sometimes("ttl", 0.15), compact = flag(0.4), roll = flag(0.4),
       grow = flag(0.1), recreate = flag(0.05), drain = flag(0.2), crash = draw.crash(r, 11),
+      fail = flag(0.2),
     }
   end,
   run = function(world, step)
@@ -172,6 +189,7 @@ steps.tasks = {
     tasks.latest = math.max(tasks.latest or 0, world.latest, world:time())
     add(world, tasks, step)
     check(world, tasks, (world:call(step.process, "work_on_tasks", step, nil, step.crash)))
+    if step.fail then check(world, tasks, world:call(step.process, "fail_tasks")) end
     if step.drain then drain(world, tasks) end
   end,
 }
