@@ -1,5 +1,6 @@
 -- Members, commits and subscriptions of consumer groups, for monitoring. It takes no group lock and
 -- creates no file, so read access is enough and a frozen member cannot block it.
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local group = require "sediment.local.group"
 local groups = require "sediment.local.groups"
@@ -13,10 +14,6 @@ local group_status = {}
 ---@field offsets table<string, table<integer, { offset: integer }>> by topic and partition
 ---@field subscribed? table<string, true> the topics of the live members
 ---@field mirrors? table<string, sediment.mirror_status> by topic, in a local store
-
----@param store sediment.store
----@return boolean
-local function is_local(store) return getmetatable(store).__name == "sediment.store" end
 
 -- In its target, a mirror commits only to carry its status, so those commits are no position.
 ---@param topics table
@@ -66,7 +63,7 @@ end
 ---@param store sediment.store
 ---@return table<string, sediment.group_status>? groups, string? message, string? code
 function group_status.all(store)
-  if is_local(store) then return of_local_store(store) end
+  if check.is_local_store(store) then return of_local_store(store) end
   local names, message, code = store:groups()
   if not names then return nil, message, code end
   local all = {}
@@ -81,7 +78,7 @@ end
 ---@param name string
 ---@return sediment.group_status? status, string? message, string? code
 function group_status.of(store, name)
-  if not is_local(store) then return store:group(name) end
+  if not check.is_local_store(store) then return store:group(name) end
   local all, message, code = of_local_store(store)
   if not all then return nil, message, code end
   local status = all[name] or { members = 0, offsets = {} }

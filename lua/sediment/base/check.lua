@@ -31,6 +31,11 @@ function check.store(store, method)
   if core.life(store).closed then error("use after close: the store is closed", 3) end
 end
 
+--- Whether it is a store on this machine, and no handle or job's view of one.
+---@param store any
+---@return boolean
+function check.is_local_store(store) return getmetatable(store).__name == "sediment.store" end
+
 --- A whole number that both Luas have exactly.
 function check.whole(value) return type(value) == "number" and value % 1 == 0 and math.abs(value) <= 2 ^ 53 end
 

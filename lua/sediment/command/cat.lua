@@ -81,7 +81,7 @@ local function in_export_order(from, given)
   -- A merge reads ahead, so it would meet corruption that --to is meant to avoid.
   local is_export = given.json and not (given.follow or given.partition or given.to)
   local topic = is_export and from.topics[given.topic]
-  local may_have_moved = topic and (not from.is_local or select(2, core.next_partition(topic)))
+  local may_have_moved = topic and from:has_grown(given.topic) ~= false
   local config = may_have_moved and must(topic:partitions()) > 1 and topic:config()
   if not (config and config["cleanup.policy"]:find "compact") then return from end
   return require "sediment.job.merge"(from, { reads = { given.topic } })

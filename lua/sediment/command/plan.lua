@@ -88,7 +88,7 @@ end
 
 -- Whether store:topic would do it, of a store here or on a cluster.
 local function would(store, ...)
-  if getmetatable(store).__name == "sediment.store" then return core.check_topic(store, ...) end
+  if check.is_local_store(store) then return core.check_topic(store, ...) end
   return require "sediment.kafka.topics".check(store, ...)
 end
 

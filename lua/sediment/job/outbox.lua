@@ -79,7 +79,7 @@ Outbox.__index = Outbox
 ---@param store sediment.store
 ---@return sediment.job.outbox
 function Outbox.new(store)
-  local is_local = getmetatable(store).__name == "sediment.store"
+  local is_local = check.is_local_store(store)
   local clock = not is_local and require("sediment.kafka.core").life(store).clock or core.wall_ms
   return setmetatable({
     store = store, writes = {}, length = 0, bytes = 0, targets = {}, callbacks = {}, failures = {},

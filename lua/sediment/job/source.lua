@@ -15,6 +15,7 @@
 --   log(topic, p)           the topic or standalone partition, and the partition's number there
 --   is_done()               whether it has read up to there
 --   close()
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local Share = require "sediment.local.share"
 
@@ -73,7 +74,7 @@ end
 --- Of topics of a store; `options` are those of store:consumer. A job's `host` can end the wait for a group.
 function source.of_store(store, options, host)
   local self = setmetatable({ topics = {}, ends = {}, unfinished = {}, buffer = core.buffer(), group = options.group }, Stored)
-  self.is_local = getmetatable(store).__name == "sediment.store"
+  self.is_local = check.is_local_store(store)
   local message, code
   for _, name in ipairs(options.topics) do
     self.topics[name], message, code = store:topic(name)
@@ -184,6 +185,14 @@ function Stored:note_end()
 end
 
 function Stored:end_at(name, p, to) self.ends[name][p] = to end
+
+--- Whether a key of the topic can have records in several partitions; nil if that is unknown.
+---@param name string
+---@return boolean?
+function Stored:has_grown(name)
+  if self.is_local then return select(2, core.next_partition(self.topics[name])) == true end
+end
+
 function Stored:log(name, p) return self.topics[name], p end
 
 -- Partitions that came later, and those that are now another member's, are not waited for.
@@ -249,7 +258,7 @@ function source.of_topic_partition(store, name, p, options)
   local topic, message, code = store:topic(name)
   local self
   if topic then self, message, code = bare(topic, p, name, p, options) end
-  if not self or getmetatable(store).__name == "sediment.store" then return self, message, code end
+  if not self or check.is_local_store(store) then return self, message, code end
   self, message, code = source.of_store(store, { topics = { name }, isolation = options.isolation, on_corrupt = options.on_corrupt })
   if not self then return nil, message, code end
   local done

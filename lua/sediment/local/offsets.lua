@@ -4,6 +4,7 @@
 -- of the topic: what was committed for a topic that was deleted does not count for another one of its name, whatever fails between the
 -- deletion and the tombstones. A group's own record says since when it has no members: from then on its offsets expire
 -- (offsets.retention.minutes).
+local check = require "sediment.base.check"
 local core = require "sediment.core"
 local bytes = require "sediment.base.bytes"
 local open_table = require "sediment.local.table"
@@ -234,7 +235,7 @@ end
 
 --- Exempts from expiry what is committed for the group through this handle. A cluster's brokers apply their own rule.
 function offsets.make_permanent(store, group)
-  if getmetatable(store).__name ~= "sediment.store" then return end
+  if not check.is_local_store(store) then return end
   local life = core.life(store)
   life.permanent_groups = life.permanent_groups or {}
   life.permanent_groups[group] = true

@@ -2,6 +2,7 @@
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local deadlines = require "sediment.table.deadlines"
+local warnings = require "sediment.table.warnings"
 
 local retention = {}
 
@@ -74,15 +75,13 @@ end
 
 -- A store logs it once for each topic, but not to stderr, which is the program's own.
 local function warning_of(state)
-  local known, life = state.retention and current(state), state.life
+  local known = state.retention and current(state)
   local why = known and reason(known.age_ms, known.bytes, known.longest_ms)
   if not (why or known and script_can_delete(state.store, known.script)) then return nil end
   local warning = WARNING:format(state.name)
     .. (why and why .. REMEDY or SCRIPT:format(known.script))
-  life.warned_topics = life.warned_topics or {}
-  if state.scheduler.host.log and not life.warned_topics[state.name] then
-    life.warned_topics[state.name] = true
-    state.scheduler:log("sediment: " .. warning)
+  if state.scheduler.host.log then
+    warnings.log_once(state, "retention " .. state.name, "sediment: " .. warning)
   end
   return warning
 end

@@ -1,12 +1,14 @@
 -- Where a run's checkpoint is kept: in the store that it reads, or else in a state directory.
 -- Failures are raised as error objects.
 local address = require "sediment.base.address"
+local check = require "sediment.base.check"
 local core = require "sediment.core"
-local must = require("sediment.base.check").or_throw
 local inputs = require "sediment.job.checkpoint.inputs"
 local source = require "sediment.job.source"
 
 local location = {}
+
+local must = check.or_throw
 
 ---@class sediment.checkpoint.location
 ---@field kind "store"|"cluster"|"directory"
@@ -59,7 +61,7 @@ end
 ---@param has_file boolean
 ---@return sediment.checkpoint.location
 function location.of_store(store, topics, group, given, has_file)
-  local is_cluster = getmetatable(store).__name ~= "sediment.store"
+  local is_cluster = not check.is_local_store(store)
   local self = { kind = "store", store = store, name = group, group = group }
   function self.inputs(names) return inputs.of_store(store, names or topics, is_cluster) end
   function self.has_commits()
