@@ -66,8 +66,10 @@ end
 ---@param bucket table
 ---@return table<string, table<string, string>> last by partition and key, as text
 ---@return table<string, true> candidates the keys that have a value in some partition
+---@return table<string, string> partitions of each key, separated by spaces
 local function read_bucket(self, bucket)
   local last, candidates, at, length = {}, {}, bucket.at, bucket.length
+  local partitions = {}
   while length > 0 do
     checked(self.file:seek("set", at))
     local chunk = checked(self.file:read(length))
@@ -78,29 +80,29 @@ local function read_bucket(self, bucket)
       local key = chunk:sub(first, from - 1)
       if not last[p][key] then
         last[p][key] = version
+        partitions[key] = partitions[key] and partitions[key] .. " " .. p or p
         if version:sub(1, 1) == "+" then candidates[key] = true end
       end
     end
     at, length = tonumber(previous_at), tonumber(previous_length)
   end
-  return last, candidates
+  return last, candidates, partitions
 end
 
 ---@param last table<string, table<string, string>>
 ---@param key string
+---@param partitions string
 ---@return sediment.table.version[]
-local function versions_of(last, key)
+local function versions_of(last, key, partitions)
   local list = {}
-  for p, by_key in pairs(last) do
-    if by_key[key] then
-      local sign, offset, time = by_key[key]:match "^(.)(%d+) (.*)"
-      list[#list + 1] = {
-        partition = tonumber(p),
-        offset = tonumber(offset),
-        timestamp = tonumber(time),
-        value = sign == "+",
-      }
-    end
+  for p in partitions:gmatch "%d+" do
+    local sign, offset, time = last[p][key]:match "^(.)(%d+) (.*)"
+    list[#list + 1] = {
+      partition = tonumber(p),
+      offset = tonumber(offset),
+      timestamp = tonumber(time),
+      value = sign == "+",
+    }
   end
   return list
 end
@@ -113,9 +115,9 @@ function Spill:drain(visit)
     flush(self, bucket)
   end
   for _, bucket in ipairs(self.buckets) do
-    local last, candidates = read_bucket(self, bucket)
+    local last, candidates, partitions = read_bucket(self, bucket)
     for key in pairs(candidates) do
-      visit(key, versions_of(last, key))
+      visit(key, versions_of(last, key, partitions[key]))
     end
   end
   self.file:close()
