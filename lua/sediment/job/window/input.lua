@@ -6,8 +6,9 @@ local renewal = require "sediment.base.renewal"
 
 local input = {}
 
-local UNMARKED = "warning: %s-%d@%.0f has no deadline, unlike other records of its topic; windows "
-  .. "count it even if expire(key, false) of a store:table wrote it, so use store:kv for that call"
+local UNMARKED = "warning: %s-%d@%.0f has no deadline, unlike other records of its topic; if a "
+  .. "program calls expire(key, false) on a store:table, windows count that as an event, so it "
+  .. "should use store:kv"
 
 --- Returns the record as it came, without its formats, or nil in a hook.
 ---@param run table from job/runner.lua
@@ -35,7 +36,7 @@ function input.is_renewal(set)
   local run, headers = set.outliers.run, set.headers or nil
   local record = renewal.header(headers) and input.record(run)
   if record then return renewal.of(record) end
-  if set.has_unmarked or not run.calling then return false end
+  if set.has_unmarked or run.host.is_quiet or not run.calling then return false end
   if last_header(headers, "sediment.expires") then
     set.expiring = set.expiring or {}
     set.expiring[run.calling.topic] = true
