@@ -48,7 +48,9 @@ describe("the topic of a dict", function()
 
   it("causes a warning in store:kv, unless that names a format", function()
     assert(dict:set("k", 1) and store:kv("d", { format = "string" }))
-    assert(store:kv("other"):put("k", "n:2:0:1") and store:kv "other")
+    for _, value in ipairs { "n:2:0:1", "n:1.0:2.0:3.0", "s:1e12:0x1:x" } do
+      assert(store:kv("other"):put("k", value) and store:kv "other")
+    end
     assert.same({}, lines)
     assert(store:kv "d")
     assert.matches("topic 'd': it holds a shared dict", lines[1])

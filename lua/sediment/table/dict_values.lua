@@ -1,6 +1,4 @@
 -- Recognizes the values of a shared dict (docs/format.md), whose topic has no mark of its own.
-local encoding = require "sediment.table.dict_encoding"
-
 local dict_values = {}
 
 local FLUSHED, EARLIEST_MS = 1, 1e12
@@ -11,11 +9,12 @@ local EXPIRED = "warning: if the topic holds a shared dict, key '%s' has expired
 dict_values.ADVICE = "it holds a shared dict, whose values are encoded and outlive their expiry; "
   .. "use resty.sediment.dict"
 
+-- It is stricter than the dict's own parser, which accepts any notation of a number.
 ---@param value string
 ---@return number? expires 0 for never; nil unless a dict could have written the value
 local function expiry_of(value)
-  local kind, expires = encoding.header(value)
-  return kind and (expires == 0 or expires == FLUSHED or expires >= EARLIEST_MS) and expires or nil
+  local expires = tonumber(value:match "^[snbl]:(%d+):%-?%d+:" or "")
+  return expires and (expires <= FLUSHED or expires >= EARLIEST_MS) and expires or nil
 end
 
 --- Returns a warning if a dict would hide the value. It sets a later deadline, for get_stale.

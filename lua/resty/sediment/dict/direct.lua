@@ -3,7 +3,7 @@
 local append_queue = require "sediment.scheduler.append_queue"
 local compiled = require "sediment.base.compiled"
 local core = require "sediment.core"
-local encoding = require "sediment.table.dict_encoding"
+local encoding = require "resty.sediment.dict.encoding"
 local storage = require "resty.sediment.dict.storage"
 local write = require "sediment.table.write"
 

@@ -5,7 +5,7 @@
 -- deadline is later, which leaves get_stale something to read.
 local atomic = require "sediment.table.atomic"
 local core = require "sediment.core"
-local encoding = require "sediment.table.dict_encoding"
+local encoding = require "resty.sediment.dict.encoding"
 local room = require "resty.sediment.dict.room"
 local storage = require "resty.sediment.dict.storage"
 
