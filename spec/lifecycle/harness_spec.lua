@@ -78,4 +78,12 @@ describe("the life-cycle test", function()
     local steps = history.shrink(script.parse(text), fault, {})
     assert.equal("create\nput key=k2\nmisbehave\n", script.format(steps))
   end)
+
+  it("keeps an argument without which a step raises an error", function()
+    local text = "create\nput\nmisbehave ms=1\n"
+    local fault = fault_of(text, function(_, step, topic)
+      if step.ms > 0 then model.promise(topic, "k1", nil) end
+    end)
+    assert.equal(text, script.format((history.shrink(script.parse(text), fault, {}))))
+  end)
 end)

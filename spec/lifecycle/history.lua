@@ -58,8 +58,9 @@ function history.shrink(steps, fault, options)
   local quick, prefix = { tree = options.tree, patience = 0.3 }, {}
   for i = 1, fault.step do prefix[i] = steps[i] end
   local shrunk = script.shrink(prefix, function(candidate)
-    local found = history.run(candidate, quick)
-    if not found or found.kind ~= fault.kind then return false end
+    -- A step may raise an error without one of its arguments, which must not hide the fault.
+    local ok, found = pcall(history.run, candidate, quick)
+    if not (ok and found) or found.kind ~= fault.kind then return false end
     fault = found
     return true
   end)

@@ -51,7 +51,8 @@ steps.feed = {
 
 local function heartbeats(worker, step)
   local store, name = worker.store(), "heartbeats " .. tostring(step.shared)
-  worker.must(store:topic("heartbeats", { cleanup_policy = "compact" }))
+  -- With key.expiry, the background thread of a process with a later clock could delete the key.
+  worker.must(store:topic("heartbeats", { cleanup_policy = "compact", key_expiry = false }))
   worker.tables[name] = worker.tables[name]
     or { state = worker.must(store:table("heartbeats", { shared = step.shared })) }
   return worker.tables[name]
@@ -59,9 +60,7 @@ end
 
 function remote.first_heartbeat(worker, step)
   local handle = heartbeats(worker, step)
-  -- A ttl would enable key.expiry, and a process with a later clock could then delete the key.
-  local headers = { { "sediment.expires", worker.now + 2 } }
-  worker.must(handle.state:put("node", "first", { headers = headers }))
+  worker.must(handle.state:put("node", "first", { ttl = 2 }))
   handle.watcher = handle.state:watch()
 end
 
