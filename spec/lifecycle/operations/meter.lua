@@ -9,6 +9,8 @@ local sorted_keys = require("lifecycle.script").sorted_keys
 local steps, remote = {}, {}
 
 local LOG = { cleanup_policy = "delete", retention_ms = -1 }
+-- Without key.expiry, as on a cluster, the windows must remember that they have seen a deadline.
+local READINGS = { cleanup_policy = "delete", retention_ms = -1, key_expiry = false }
 local SIZE, STEP, GRACE = 2000, 1000, 500
 local LAPSE = 7
 local START = 1500000000000 -- No clock of a history is that early.
@@ -22,7 +24,7 @@ local function window_key(finish, key) return ("w%013.0f%s"):format(finish, key)
 
 local function add(sum, record) return (sum or 0) + tonumber(record.value) end
 
-local function script(commit_every)
+local function script(commit_every, mixed_ttl)
   local sums, windows
   return {
     group = "meter", from = { "readings" }, dead_letter = "meter_dead",
@@ -32,7 +34,7 @@ local function script(commit_every)
       local closed, late = assert(store:topic "meter_closed"), assert(store:topic "meter_late")
       sums = assert(store:kv("meter_sums", { coalesce = true }))
       windows = assert(store:window("meter_open", {
-        size_ms = SIZE, step_ms = STEP, grace_ms = GRACE,
+        size_ms = SIZE, step_ms = STEP, grace_ms = GRACE, mixed_ttl = mixed_ttl,
         on_close = function(key, sum, _, finish)
           assert(closed:append(window_key(finish, key), sum))
         end,
@@ -49,7 +51,7 @@ local function script(commit_every)
 end
 
 function remote.add_readings(worker, readings)
-  local topic = worker.must(worker.store():topic("readings", LOG))
+  local topic = worker.must(worker.store():topic("readings", READINGS))
   for _, r in ipairs(readings) do
     if r.is_renewal then
       local state = worker.must(worker.store():table "readings")
@@ -62,7 +64,7 @@ function remote.add_readings(worker, readings)
 end
 
 function remote.run_meter(worker, step)
-  local job = worker.must(worker.store():job(script(step.commit_every or 2)))
+  local job = worker.must(worker.store():job(script(step.commit_every or 2, step.mixed_ttl)))
   worker.must(job:wait())
   worker.must(job:close())
   return table.concat(job:stats().warnings, "\n")
@@ -142,14 +144,14 @@ local function add_readings(world, step, all)
 end
 
 -- A run that completes gives each warning if its readings call for it, and only then.
-local function check_warnings(readings, from, warnings)
+local function check_warnings(readings, from, warnings, mixed_ttl)
   local has_deadlines, has_plain, has_lapse = false, false, false
   for i, r in ipairs(readings) do
     has_deadlines = has_deadlines or r.is_renewal == true
-    has_plain = has_plain or i > from and not r.is_renewal
+    has_plain = has_plain or i > from and has_deadlines and not r.is_renewal
     has_lapse = has_lapse or i > from and r.value > 0 and r.value % LAPSE == 0
   end
-  local due = { ["has no deadline"] = has_deadlines and has_plain, ["job continued"] = has_lapse }
+  local due = { ["has no deadline"] = has_plain and not mixed_ttl, ["job continued"] = has_lapse }
   for text, is_due in pairs(due) do
     local is_given = warnings:find(text, 1, true) ~= nil
     if is_given ~= is_due then fault("the meter is wrong about '%s': %s", text, warnings) end
@@ -165,6 +167,7 @@ steps.meter = {
     return {
       readings = table.concat(kinds), key = draw.key(r), process = draw.process(r),
       commit_every = r:pick { 1, 3, 100 }, crash = r:chance(0.5) and r:int(1, 14000) or nil,
+      mixed_ttl = r:chance(0.2) or nil,
     }
   end,
   run = function(world, step)
@@ -174,7 +177,7 @@ steps.meter = {
     local from = world:call("observer", "meter_offset")
     local warnings = world:call(step.process, "run_meter", step, nil, step.crash)
     compare(world, world.stored.readings, warnings)
-    if warnings then check_warnings(world.stored.readings, from, warnings) end
+    if warnings then check_warnings(world.stored.readings, from, warnings, step.mixed_ttl) end
   end,
 }
 

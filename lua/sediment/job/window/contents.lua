@@ -11,8 +11,9 @@ local tables = require "sediment.job.tables"
 local usage = require "sediment.base.usage"
 
 local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..
-  '"watermark":%.0f,"active_ms":%.0f}'
-local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "$"
+  '"watermark":%.0f,"active_ms":%.0f'
+local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "[,}]"
+local EXPIRING = ',"expiring":"%s"'
 local DIGITS = 13
 local EDITED = "add: fold has changed the record, which other windows and on_late get too; " ..
   "change a copy, or change it before add"
@@ -24,6 +25,7 @@ local EDITED = "add: fold has changed the record, which other windows and on_lat
 ---@field format string
 ---@field watermark integer
 ---@field active_ms integer when a record was last added, by the store's clock; 0 without idle_ms
+---@field expiring? table<string, true> inputs without key.expiry that have had a deadline
 
 ---@class sediment.window.contents
 ---@field table sediment.job.table
@@ -65,15 +67,21 @@ function Contents:header()
   local text = self.table.view:get "t"
   if not text and not self.table.view:range { limit = 1 }() then return nil end
   local job, size, step, name, watermark, active_ms = (text or ""):match(HEADER_PATTERN)
+  local names, expiring = (text or ""):match(EXPIRING:format '([^"]+)'), {}
+  for topic in (names or ""):gmatch "[^,]+" do expiring[topic] = true end
   return job ~= nil and {
     job = job, size = tonumber(size), step = tonumber(step), format = name,
     watermark = tonumber(watermark), active_ms = tonumber(active_ms),
+    expiring = names and expiring,
   }
 end
 
 ---@param h sediment.window.header
 function Contents:set_header(h)
-  write(self, "t", HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms))
+  local text, names = HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms), {}
+  for topic in pairs(h.expiring or names) do names[#names + 1] = topic end
+  table.sort(names)
+  write(self, "t", text .. (names[1] and EXPIRING:format(table.concat(names, ",")) or "") .. "}")
 end
 
 local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish)) end

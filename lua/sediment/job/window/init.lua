@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local input = require "sediment.job.window.input"
 local to_key = require("sediment.table.class").to_key
+local unmarked = require "sediment.job.window.unmarked"
 local usage = require "sediment.base.usage"
 
 local LATE = "late record: its window from %s in '%s' has closed"
@@ -34,13 +35,14 @@ local windows = { class = Window }
 -- Windows start at the multiples of the step.
 local function last_end_by(self, time) return time - (time - self.size) % self.step end
 
---- Reads the watermark again if writes were taken back.
+--- Reads the header again if writes were taken back.
 ---@param self table
 function windows.refresh(self)
   local outbox = self.set.outbox
   if self.undone == outbox.undone then return end
   local header = self.contents:header()
   self.undone, self.watermark = outbox.undone, header and header.watermark or -math.huge
+  self.expiring = header and header.expiring
 end
 
 --- Completes the windows that end by that time.
@@ -90,7 +92,12 @@ end
 function Window:add(key, record, fold)
   check_arguments(self, record, fold)
   key = to_key(key, "add")
-  if (self.set.headers or self.set.expiring) and input.is_renewal(self.set) then return true end
+  windows.refresh(self)
+  if self.set.headers or self.set.expiring or self.expiring then
+    local is_renewal = input.is_renewal(self.set)
+    unmarked.check(self, is_renewal)
+    if is_renewal then return true end
+  end
   if record.value == nil and record.offset and record.partition and record.topic then
     return skip_tombstone(self, record)
   end
@@ -102,7 +109,6 @@ function Window:add(key, record, fold)
   if timestamp > time + self.grace then
     return late(self, key, record, "future", FUTURE:format(timestamp, self.name))
   end
-  windows.refresh(self)
   -- A producer whose clock is ahead must not use up the grace of the others.
   local next_at = self.watermark + step + self.grace
   if time < next_at then

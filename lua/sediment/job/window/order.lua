@@ -1,9 +1,9 @@
 -- Windows need the records of several partitions in the order of time: read one after another, all
 -- but the first partition would be late. Failures are raised as error objects.
 local Outliers = require "sediment.job.window.outliers"
-local input = require "sediment.job.window.input"
 local merge = require "sediment.job.merge"
 local must = require("sediment.base.check").or_throw
+local unmarked = require "sediment.job.window.unmarked"
 
 local order = { NEEDS_MERGE = "needs_merge" }
 
@@ -23,7 +23,7 @@ function order.source(run)
     grace, size = math.max(grace, window.grace), math.min(size, window.size)
   end
   windows.outliers = Outliers.new(run, grace + size)
-  windows.expiring = input.expiring_topics(source)
+  windows.expiring = unmarked.expiring_topics(source)
   function source.is_from_future(record, ...)
     local is_ahead = record.timestamp > windows:at_most_now(record.timestamp) + grace + SKEW_MS
     -- The clock may have passed it by the time it leaves its queue.
