@@ -65,6 +65,16 @@ local function check(world, process)
   end
 end
 
+-- The background thread on the system's clock must not delete a key in the middle of a step.
+local function stop_early_expiry(world)
+  local earliest = world.now + 2 * model.HOUR
+  for _, entry in pairs(world.stored.dict) do
+    if is_live(world, entry) then earliest = math.min(earliest, entry.expires or math.huge) end
+  end
+  if earliest > world.system_time() + model.HOUR / 2 then return end
+  world:perform { op = "close", process = draw.SYSTEM_CLOCK }
+end
+
 -- Returns the result of the step, and the key's entry afterward.
 local function predict(world, step, stored)
   local old, method = is_live(world, stored) and stored, step.method
@@ -94,6 +104,7 @@ steps.dict = {
     step.method, step.hours, step.number = step.method or "set", step.hours or 0, world:unique()
     world.stored.dict = world.stored.dict or {}
     local entries, other = world.stored.dict, 3 - step.process
+    stop_early_expiry(world)
     if step.clean then world:call(other, "dict_clean", step) end
     check(world, step.process)
     local expected, after = predict(world, step, entries[step.key])

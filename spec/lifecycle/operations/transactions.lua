@@ -77,7 +77,8 @@ steps.transaction = {
 --- Sells a seat if its hold is live, and releases it otherwise. The hold may expire in mid-run.
 function remote.settle_hold(worker, step)
   local store, must = worker.store(), worker.must
-  local topic = must(store:topic("seats", { cleanup_policy = "compact" }))
+  -- With key.expiry, the background thread of a process with a later clock could delete the hold.
+  local topic = must(store:topic("seats", { cleanup_policy = "compact", key_expiry = false }))
   if step.grow then must(topic:alter { partitions = topic:partitions() + 1 }) end
   worker.tables.seats = worker.tables.seats
     or { state = must(store:table("seats", { shared = true, ordered = true })) }
