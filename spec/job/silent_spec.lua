@@ -155,6 +155,16 @@ describe("a job", function()
       assert.matches("^t%-0@3 has no deadline, unlike other records[^\n]*$", text)
     end)
 
+    it("rejects settings that have an unknown member", function()
+      assert(input:append("a", 1) and drain(counting()))
+      local windows = assert(store:kv "w")
+      local known = windows:get("t"):sub(1, -2)
+      for _, rest in ipairs { ',"other":1}', ',"expiring":"t","other":1}', "}x" } do
+        assert(windows:put("t", known .. rest))
+        assert.matches("has other keys", select(2, drain(counting())) or "")
+      end
+    end)
+
     it("counts a new value that was given the headers of a renewal", function()
       local state = assert(store:table "t")
       assert(state:put("a", 1) and state:expire("a", "2h"))

@@ -11,9 +11,10 @@ local tables = require "sediment.job.tables"
 local usage = require "sediment.base.usage"
 
 local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..
-  '"watermark":%.0f,"active_ms":%.0f'
-local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "[,}]"
-local EXPIRING = ',"expiring":"%s"'
+  '"watermark":%.0f,"active_ms":%.0f}'
+local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "$"
+local EXPIRING = ',"expiring":"%s"}' -- It replaces the header's closing brace.
+local EXPIRING_PATTERN = "^(.*)" .. EXPIRING:format "([%w._,-]+)" .. "$"
 local DIGITS = 13
 local EDITED = "add: fold has changed the record, which other windows and on_late get too; " ..
   "change a copy, or change it before add"
@@ -66,8 +67,10 @@ end
 function Contents:header()
   local text = self.table.view:get "t"
   if not text and not self.table.view:range { limit = 1 }() then return nil end
-  local job, size, step, name, watermark, active_ms = (text or ""):match(HEADER_PATTERN)
-  local names, expiring = (text or ""):match(EXPIRING:format '([^"]+)'), {}
+  local settings, names = (text or ""):match(EXPIRING_PATTERN)
+  text = settings and settings .. "}" or text or ""
+  local job, size, step, name, watermark, active_ms = text:match(HEADER_PATTERN)
+  local expiring = {}
   for topic in (names or ""):gmatch "[^,]+" do expiring[topic] = true end
   return job ~= nil and {
     job = job, size = tonumber(size), step = tonumber(step), format = name,
@@ -81,7 +84,8 @@ function Contents:set_header(h)
   local text, names = HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms), {}
   for topic in pairs(h.expiring or names) do names[#names + 1] = topic end
   table.sort(names)
-  write(self, "t", text .. (names[1] and EXPIRING:format(table.concat(names, ",")) or "") .. "}")
+  if names[1] then text = text:sub(1, -2) .. EXPIRING:format(table.concat(names, ",")) end
+  write(self, "t", text)
 end
 
 local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish)) end
