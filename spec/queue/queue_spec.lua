@@ -259,6 +259,67 @@ describe("a queue", function()
     }, runs)
   end)
 
+  describe("whose function outlasts its lease", function()
+    -- `meanwhile` is the other worker.
+    local function work_slowly(queue, max, meanwhile)
+      local runs = 0
+      assert(queue:work(function(task)
+        runs = runs + 1
+        if runs > 1 then return queue:retry(task, { delay = DAY }) end
+        pass(40000)
+        return meanwhile(task)
+      end, { max = max, timeout_ms = 0 }))
+    end
+
+    it("finishes the task, and fences the second worker", function()
+      add "a"
+      local queue = open()
+      local second
+      work_slowly(queue, 1, function() second = take(queue) end)
+      assert.equal("", counts(queue))
+      assert.equal("fenced", code_of(queue:ack(second)))
+      assert.truthy(fixture.log():find "outlasted its lease")
+    end)
+
+    it("finishes only its own records, wherever they are", function()
+      add "a b c"
+      local queue = open()
+      local other = take(queue)
+      work_slowly(queue, 2, function(task)
+        task.records[1].value = "edited"
+        assert(queue:retry(other, { delay = 0 }))
+        assert(queue:retry(take(queue, 1), { delay = 0 }))
+        assert(queue:retry(take(queue, 3), { delay = DAY }))
+      end)
+      pass(DAY)
+      assert.equal("a", drain(queue))
+    end)
+
+    it("withdraws the dead letter of its last attempt", function()
+      add "a b"
+      local queue = open { attempts = 1 }
+      work_slowly(queue, 1, function() assert(queue:reject(take(queue))) end)
+      assert.equal("dead_letters=1", counts(queue))
+    end)
+
+    it("leaves the task if the function may have given up", function()
+      local queue = open()
+      for _, give_up in ipairs {
+        function(task) queue:extend(task) end,
+        function(task) queue:ack(task) end,
+        function(task) store:transaction(function(tx) tx:ack(task) end) end,
+      } do
+        add "a"
+        local second
+        work_slowly(queue, 1, function(task)
+          second = take(queue)
+          give_up(task)
+        end)
+        assert(queue:ack(second))
+      end
+    end)
+  end)
+
   it("says that a function which closes the store has left its task unfinished", function()
     add "a"
     assert.equal("closed", code_of(open():work(function() assert(store:close()) end)))

@@ -195,7 +195,7 @@ function queues.erase(job, other_topics)
         table.insert(job.report.lost,
           { group = queue.group, topic = job.name, partition = p, records = counts[p] })
       end
-      redelivery.erase(state, job.keys)
+      redelivery.withdraw(state, is_erased)
       other_topics[state.name] = true
       return must(state.table.topic:flush())
     end))

@@ -23,6 +23,8 @@ local ENTRY_BYTES = 100 -- Each entry also costs its key.
 ---@field message string|false why a partition cannot be read
 ---@field code string|false
 ---@field token string|false the key of the lease
+---@field text? string|false its value
+---@field buried? integer the count of that name
 ---@field deadline? integer
 
 ---@class sediment.queue.request
@@ -143,8 +145,9 @@ return function(edit, options, request)
   end
   if records[1] then
     claim.deadline = edit.now + options.lease_ms
-    claim.token = edit:put_task(claim.deadline, claim.attempt, claim.kind, records[1].offset,
-      layout.encode_task(records, edit.now))
+    claim.text, claim.buried = layout.encode_task(records, edit.now), counts.buried
+    claim.token =
+      edit:put_task(claim.deadline, claim.attempt, claim.kind, records[1].offset, claim.text)
   elseif edit.bytes > 0 and not claim.message then
     claim.has_more = true -- What it has moved changes what is due, and how much is pending.
   end

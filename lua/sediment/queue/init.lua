@@ -88,8 +88,12 @@ end
 ---@return true? ok, string? message, sediment.code? code
 function Queue:extend(task, ms)
   check_open(self, "extend", true)
-  lease_of(self, "extend", task)
-  return lease.extend(task, options.duration("extend", 2, "ms", ms, 0, self.options.lease_ms))
+  local own = lease_of(self, "extend", task)
+  local done, message, code =
+    lease.extend(task, options.duration("extend", 2, "ms", ms, 0, self.options.lease_ms))
+  if done then return true end
+  if code == "fenced" then own.has_seen_fence = true end
+  return nil, message, code
 end
 
 --- Calls `f` for each task. It is acknowledged if `f` returns, and retried if `f` raises an error.

@@ -87,7 +87,7 @@ function layout.cursor_key(p) return format("c%d", p) end
 ---@return string
 function layout.dead_cursor_key(topic, p) return format("e%s %d", topic, p) end
 
---- Marks a dead letter whose key was erased.
+--- Marks a dead letter whose key was erased, or whose task has succeeded since.
 ---@param id string of its topic, in hexadecimal
 ---@param letter table
 ---@return string

@@ -20,6 +20,9 @@ local LONGEST_BACKOFF_MS, JITTER = 3600 * 1000, 0.2
 ---@field state sediment.queue.state
 ---@field options sediment.queue.options
 ---@field token string
+---@field text string the task's value when it was taken
+---@field buried integer how many dead letters the queue had written by then
+---@field has_seen_fence? boolean the program's `extend` has returned `fenced`
 ---@field next_token? string of a renewal that may have committed in another coroutine
 ---@field attempts integer what the task has used, if it fails
 ---@field partition integer of its first record
@@ -75,7 +78,8 @@ function lease.new_task(state, claim)
   local own = setmetatable({
     state = state, options = claim.options, token = claim.token, attempts = claim.attempt,
     partition = claim.records[1].partition, offset = claim.records[1].offset,
-    kind = claim.kind, is_suspect = claim.is_suspect, is_finished = false,
+    kind = claim.kind, is_suspect = claim.is_suspect, is_finished = false, text = claim.text,
+    buried = claim.buried,
   }, Lease)
   local records = claim.records
   return { records = records, attempt = claim.attempt, deadline = claim.deadline, lease = own }

@@ -43,7 +43,8 @@ local function each_letter(state, reader, from, to, visit)
     local letter = must(reader:peek(0))
     if not letter then return end
     local is_erased = state.table:get(layout.erased_key(id, letter))
-    if not is_erased and dead_letters.original(state, letter, 0) then visit(letter) end
+    local record = not is_erased and dead_letters.original(state, letter, 0)
+    if record then visit(letter, record) end
     from = letter.offset + 1
   end
 end
@@ -69,18 +70,22 @@ function redelivery.count(state)
 end
 
 local function mark_erased(edit, reader, letter)
-  edit:set(layout.erased_key(id_of(reader), letter), "")
+  local key = layout.erased_key(id_of(reader), letter)
+  local is_unread = letter.offset >= unread(reader, edit.tx:get(edit.table, cursor_key(reader)))
+  if not is_unread or edit.tx:get(edit.table, key) then return end
+  edit:set(key, "")
   dead_letters.count(edit, reader.topic, reader.name, -1)
 end
 
---- Keeps the letters with these keys from being offered again.
+--- Keeps the letters of the matching records from being offered again.
 ---@param state sediment.queue.state
----@param keys table<string, true>
-function redelivery.erase(state, keys)
+---@param matches fun(record: table): any
+function redelivery.withdraw(state, matches)
   each_partition(state, function(reader, from, to)
-    each_letter(state, reader, from, to, function(letter)
-      local is_erased = letter.value and keys[letter.key]
-      if is_erased then must(Edit.run(state, mark_erased, reader, letter)) end
+    each_letter(state, reader, from, to, function(letter, record)
+      if not matches(record) then return end
+      local done, message, code = Edit.run(state, mark_erased, reader, letter)
+      must(done, message, code)
     end)
   end)
 end

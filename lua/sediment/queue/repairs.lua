@@ -32,9 +32,10 @@ end
 --- Returns the partitions of the matching records, by the key of their task or delayed record.
 ---@param state sediment.queue.state
 ---@param matches fun(record: table): any
+---@param prefixes? string of the keys to search; by default, those of both
 ---@return table<string, integer[]>
-function repairs.find(state, matches)
-  return state:map_tasks(layout.TASKS .. layout.DELAYED, function(_, text)
+function repairs.find(state, matches, prefixes)
+  return state:map_tasks(prefixes or layout.TASKS .. layout.DELAYED, function(_, text)
     local found = {}
     for _, record in ipairs(layout.decode_task(text, state.topic_name)) do
       if matches(record) then found[#found + 1] = record.partition end
@@ -48,8 +49,9 @@ end
 ---@param state sediment.queue.state
 ---@param is_removed fun(record: table): any
 ---@param is_loss? boolean they count as lost
+---@param prefixes? string as for `find`
 ---@return table<integer, integer>
-function repairs.remove(state, is_removed, is_loss)
+function repairs.remove(state, is_removed, is_loss, prefixes)
   local counts = {}
   local function remove(edit, key)
     local removed = remove_from(edit, key, is_removed)
@@ -57,7 +59,7 @@ function repairs.remove(state, is_removed, is_loss)
     return removed
   end
   repeat
-    local found = repairs.find(state, is_removed)
+    local found = repairs.find(state, is_removed, prefixes)
     for key in pairs(found) do
       for _, record in ipairs(run(state, remove, key)) do
         counts[record.partition] = (counts[record.partition] or 0) + 1

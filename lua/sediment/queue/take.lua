@@ -61,7 +61,7 @@ function take.once(state, options, request)
   end
   if not claim.token then return false, claim end
   local task = lease.new_task(state, claim)
-  state.spare_claim, claim.records = claim, false
+  state.spare_claim, claim.records, claim.text = claim, false, false
   return task
 end
 

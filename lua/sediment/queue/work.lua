@@ -3,6 +3,7 @@
 -- and in nginx each task has a timer of its own.
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
+local finish_late = require "sediment.queue.finish_late"
 local lapses = require "sediment.transaction.lapses"
 local lease = require "sediment.queue.lease"
 local open = require "sediment.queue.open"
@@ -19,6 +20,7 @@ local NO_BACKGROUND = "work: the scheduler cannot start background work here"
 local FAILED = "attempt %d of %s-%d@%d has failed: %s"
 local ALONE = "%s-%d@%d may have crashed its worker, so no other task starts until it has ended"
 local LAPSE = "a transaction failed: %s; return true if the function has handled that"
+local GAVE_UP = "the function has lost its lease; return true if it has finished the task"
 local UNFINISHED = "the store was closed before the task was acknowledged"
 
 ---@class sediment.queue.work
@@ -51,7 +53,8 @@ end
 -- A task that its own function has finished, or that was handed over, is not lost.
 local function check_result(self, task, done, message, code)
   if code ~= "fenced" then return done, message, code end
-  if not (task.lease.is_finished or is_over(self)) then self.state:warn(LOST_LEASE) end
+  if task.lease.is_finished or is_over(self) then return true end
+  if task.deadline <= core.now(self.state.store) then self.state:warn(LOST_LEASE) end
   return true
 end
 
@@ -77,15 +80,19 @@ end
 
 -- Returns whether the function has succeeded, or false and why not. A failure that it returns
 -- counts too, and so does one of its own `reject`, `retry` or `tx:ack`. Another failed transaction
--- may not have reached its `tx:ack`, so it counts unless the function returns a true value.
+-- may not have reached its `tx:ack`, and a function whose `extend` was fenced may have returned
+-- early, so those count unless the function returns a true value.
 local function call(self, task)
   local lapse, ok, result, message = lapses.call(self.f, task)
   if not ok then return false, result end
   if task.lease.is_finished then return true end
   if not result and message ~= nil then return false, message end
   if result == false then return false, "the function returned false" end
-  local failure = task.lease.failure or not result and lapse and LAPSE:format(lapse)
-  return not failure, failure
+  if task.lease.failure then return false, task.lease.failure end
+  if result then return true end
+  if lapse then return false, LAPSE:format(lapse) end
+  if task.lease.has_seen_fence then return false, GAVE_UP end
+  return true
 end
 
 local function is_interrupt(raised) -- The standalone interpreter raises this at Ctrl-C.
@@ -96,7 +103,10 @@ local function conclude(self, task, ok, raised)
   if task.lease.is_finished and (ok or self.life.closed) then return true end
   if self.life.closed then return nil, UNFINISHED, "closed" end
   if not ok then return check_result(self, task, fail(self, task, raised)) end
-  return check_result(self, task, lease.ack(task.lease))
+  local done, message, code = lease.ack(task.lease)
+  if code ~= "fenced" then return done, message, code end
+  check_result(self, task, done, message, code)
+  return finish_late(task.lease)
 end
 
 local function run_blocking(self)
