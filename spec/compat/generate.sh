@@ -41,6 +41,8 @@ for ending in closed killed; do
     generate "format-$version-$ending" write_store "$ending"
     [ "$version" -lt 3 ] || generate "state-$version-$ending" write_state "$ending"
     [ "$version" -lt 4 ] || generate "progress-$version-$ending" write_progress "$ending"
+    [ ! -d "$checkout/lua/sediment/queue" ] ||
+        generate "application-$version-$ending" write_application "$ending"
 done
 [ "$version" -lt 3 ] || generate "tiered-$version" write_tiered closed
 [ "$version" -lt 4 ] || generate "journal-$version" write_journal killed

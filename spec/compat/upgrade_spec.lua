@@ -7,6 +7,7 @@ local server = require "nginx.server"
 local support = require "support"
 
 local RELEASES = { { commit = "60d653d", format = 1 }, { commit = "829903c", format = 3 } }
+local LAST_RELEASE = "edae098c"
 local VERSION_OFFSET = 8
 
 -- Appends one record and keeps the store open until the process is killed or DIR/hold is removed.
@@ -26,15 +27,18 @@ local function build_release(commit)
   return status == "0" and tree
 end
 
+local function paths_of(tree)
+  return ("package.path, package.cpath = %q, %q\n"):format(
+    tree .. "/lua/?.lua;" .. tree .. "/lua/?/init.lua",
+    tree .. "/build/" .. (jit and "luajit" or "5.4") .. "/?.so")
+end
+
 local function describe_upgrade(release)
   local old, new = build_release(release.commit), scripts.root
   local directory, path, nginx
 
   local function launch(tree, program, argument)
-    local paths = ("package.path, package.cpath = %q, %q\n"):format(
-      tree .. "/lua/?.lua;" .. tree .. "/lua/?/init.lua",
-      tree .. "/build/" .. (jit and "luajit" or "5.4") .. "/?.so")
-    return support.launch(directory .. "program.lua", paths .. program, path, argument)
+    return support.launch(directory .. "program.lua", paths_of(tree) .. program, path, argument)
   end
 
   local function start_writer(tree, value)
@@ -189,3 +193,20 @@ end
 for _, release in ipairs(RELEASES) do
   describe("an upgrade from format " .. release.format, function() describe_upgrade(release) end)
 end
+
+describe("an upgrade from the last release", function()
+  after_each(support.cleanup)
+
+  it("continues its kv, and can be rolled back", function()
+    local old = build_release(LAST_RELEASE)
+    if not old then return pending("needs " .. LAST_RELEASE .. " in the git history") end
+    local directory = support.foreign()
+    for count, tree in ipairs { old, scripts.root, old, scripts.root } do
+      local pipe = support.launch(directory .. "program.lua", paths_of(tree) .. [[
+        local store = assert(require("sediment").open(arg[1]))
+        print(assert(assert(store:kv "counts"):incr("runs", 1, { init = 0 })))
+        assert(store:close())]], directory .. "store")
+      assert.matches("^" .. count .. "%s+status 0", pipe:read "*a")
+    end
+  end)
+end)
