@@ -64,6 +64,7 @@ end
 
 -- When the spec dies, its server is ended.
 local RUN = [[
+unset NGINX
 cd '%s' && mkdir logs && mkfifo events && %s '%s' -p "$PWD" -c nginx.conf 2>&1 || exit
 ( trap '' INT TERM HUP
   while [ -e events ] && kill -0 $PPID; do sleep 0.2; done
