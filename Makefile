@@ -35,7 +35,7 @@ show = $(if $(VERBOSE)$(SILENT),,@echo '  $(1) $(patsubst $(O)/%,%,$(patsubst $(
 
 # These goals compile nothing themselves, so they leave the record of detected codecs alone.
 PROBE := $(filter-out clean help deps env rock install-rock uninstall deb aarch64 torture kills lifecycle fuzz nginx \
-  kafka changelogs bench-nginx bench-kafka,$(GOALS))
+  kafka changelogs bench-nginx bench-openresty bench-kafka,$(GOALS))
 
 # Each Lua whose headers are found gets modules. CFLAGS_5.4=-IDIR and the like name other headers.
 KINDS := 5.4 luajit 5.5 5.3
@@ -660,6 +660,12 @@ bench-nginx:  ## compare ways to log requests in nginx (SECONDS=1 per round)
 	@$(MAKE) $(PARALLEL) built
 	@mkdir -p build/bench/data
 	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="bench/?.lua;spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx.lua $(SECONDS)
+
+.PHONY: bench-openresty
+bench-openresty:  ## compare background work on NGINX=path with the system's nginx
+	@sh tools/install-deps.sh
+	@$(MAKE) $(PARALLEL) built
+	@eval "$$(sh tools/env.sh '$(LUA)')"; LUA_PATH="spec/?.lua;spec/support/?.lua;$$LUA_PATH" '$(LUA)' bench/nginx_builds.lua
 
 .PHONY: bench-kafka
 bench-kafka:  ## compare appends to and reads from a broker with kcat (COUNT=1000000 ROUNDS=3)

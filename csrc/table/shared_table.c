@@ -69,8 +69,13 @@ void sdm_table_close_files(sdm_table *t) {
   t->reader = NULL;
 }
 
+sdm_table *sdm_table_share(sdm_table *t) {
+  t->sharers++;
+  return t;
+}
+
 void sdm_table_free(sdm_table *t) {
-  if (!t) return;
+  if (!t || t->sharers-- > 0) return;
   sdm_table_close_files(t);
   sdm_store_unref(t->store);
   sdm_free(t->topic);
@@ -268,7 +273,7 @@ static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
   if (rc != 0) return rc;
   /* It still has the name, so the process that was replacing it has failed. */
   if (sdm_table_file_is_retired(t->file)) atomic_store(&t->file->page->retired, 0);
-  t->built |= !t->file->state.ready;
+  t->build_steps += !t->file->state.ready;
   t->full |= t->file->header.partitions < t->identity.partitions;
 
   int status = t->full ? SDM_TABLE_MORE : change(t, context);

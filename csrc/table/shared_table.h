@@ -47,7 +47,8 @@ typedef struct sdm_table { /* for one thread at a time */
   uint32_t stalled_at;      /* the lock's step count at that time */
   uint64_t writes;          /* that this handle has appended */
   int discards;             /* rebuilds since the table was last current */
-  bool built;               /* this handle has taken part in a build */
+  uint64_t build_steps;     /* that this handle has taken */
+  int sharers;              /* its owners besides the first */
   sdm_failure note;         /* why it last discarded a file */
   sdm_reader *reader;       /* kept between the steps of an update */
   const sdm_log *reader_log;
@@ -57,7 +58,8 @@ typedef struct sdm_table { /* for one thread at a time */
 
 /* Touches no file. */
 int sdm_table_new(sdm_store *s, const char *topic, const uint8_t *topic_id, sdm_table **out);
-void sdm_table_free(sdm_table *t); /* accepts NULL */
+sdm_table *sdm_table_share(sdm_table *t); /* adds an owner, on the same thread */
+void sdm_table_free(sdm_table *t);        /* removes one; accepts NULL */
 bool sdm_table_is_writable(const sdm_table *t);
 
 /* Without the lock: maps the current file, and makes it the view if it is complete. */

@@ -19,6 +19,7 @@ if not ngx then error('resty.sediment works only in nginx; use require "sediment
 local sediment = require "sediment"
 local Scheduler = require "sediment.scheduler"
 local background = require "resty.sediment.background"
+local event_loop = require "resty.sediment.event_loop"
 local isolate = require "resty.sediment.isolate"
 local linger = require "resty.sediment.linger"
 local lazy = require "sediment.base.lazy"
@@ -44,7 +45,7 @@ local scheduler = Scheduler.new {
   wait = wakeups.wait, condition = condition, spawn = background.start, stopping = background.stopping,
   closes_state = true,
   request = request.current, has_thread = request.has_thread, linger = linger, isolate = isolate,
-  pause = function() ngx.sleep(0) end,
+  is_lasting = background.is_lasting, pause = event_loop.pause,
   log = function(message) ngx.log(ngx.ERR, message) end,
 }
 

@@ -38,6 +38,7 @@ function state_table.open(log, scheduler, store, name, options)
   if not codec then return nil, message, code end
   common.decode, common.encode = codec.decode, codec.encode
   common.format = values or false
+  common.has_callbacks = (options.on_change or options.decode or options.index) ~= nil
   common.pace = scheduler:pacer(options.follow or options.time) or false
   local asks = options.is_fresh and not (options.follow and log.waits_on_network)
   common.is_current = asks and log.is_current or false

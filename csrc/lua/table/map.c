@@ -44,6 +44,28 @@ static int map_open(lua_State *L) {
   return 1;
 }
 
+/* map:identity() -> a string that is equal for the maps that can share a table */
+static int map_identity(lua_State *L) {
+  const sdm_table *t = sdml_map_check(L, 1)->table;
+  lua_pushfstring(L, "%p %s", (void *)t->store, t->path);
+  return 1;
+}
+
+/* map:share(other) -> false if that is closed. Both then use its files, until each is closed. */
+static int map_share(lua_State *L) {
+  sdml_map *m = sdml_map_check(L, 1);
+  const sdml_map *other = luaL_checkudata(L, 2, SDML_MAP);
+  lua_pushboolean(L, other->table != NULL);
+  if (!other->table) return 1;
+  sdm_table *own = m->table;
+  m->table = sdm_table_share(other->table);
+  m->build_steps = m->table->build_steps;
+  sdm_table_free(own);
+  sdml_map_count_changes(m);
+  m->total_changes = 0;
+  return 1;
+}
+
 static int map_close(lua_State *L) {
   sdml_map *m = sdml_self(L, SDML_MAP);
   sdm_table_copy_end(m->copy, 0);
@@ -169,7 +191,7 @@ static int map_history(lua_State *L) {
   sdml_map *m = sdml_map_check(L, 1);
   sdm_failure note = m->table->note;
   sdml_pushint(L, m->total_changes);
-  lua_pushboolean(L, m->table->built);
+  lua_pushboolean(L, m->table->build_steps > m->build_steps);
   if (note.code == 0) return 2;
   lua_pushstring(L, note.message);
   lua_pushstring(L, sdm_code_name(note.code));
@@ -217,6 +239,8 @@ void sdml_open_map(lua_State *L) {
                                      {"attach", map_attach},
                                      {"step", map_step},
                                      {"stalled_ms", map_stalled_ms},
+                                     {"identity", map_identity},
+                                     {"share", map_share},
                                      {"close", map_close},
                                      {NULL, NULL}};
   static const luaL_Reg meta[] = {{"__gc", map_gc}, {NULL, NULL}};

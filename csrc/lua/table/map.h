@@ -15,6 +15,7 @@ typedef struct sdml_map {
   sdm_table_file *pinned;  /* while a value is being pushed */
   uint64_t build, changes; /* the file's, when this handle last counted */
   uint64_t total_changes;
+  uint64_t build_steps; /* of the table, before this handle shared it */
   sdm_table_copy *copy; /* while the durable copy is being written */
   bool keeps_previous;
 } sdml_map;

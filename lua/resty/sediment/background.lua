@@ -1,6 +1,7 @@
 -- Runs long-lived work as light threads of one timer, since nginx limits the running timers. The
 -- threads are reused, because nginx frees them only when their timer ends.
 local core = require "sediment.core"
+local event_loop = require "resty.sediment.event_loop"
 local semaphore = require "ngx.semaphore"
 local vm = require "resty.sediment.vm"
 
@@ -12,6 +13,7 @@ local EXITED = "sediment: ngx.exit in a callback has stopped this worker's backg
   "including its jobs, mirrors and followed tables; remove the call and reload"
 
 local queue, watchers = {}, {}
+local lasting = setmetatable({}, { __mode = "k" })
 local threads, idle, busy = 0, 0, 0
 local alarm, alive
 local requested_ms, watching = -RETRY_MS, false
@@ -29,12 +31,19 @@ function background.adopt(sign)
   ngx.thread.spawn(stay, sign)
 end
 
+--- Notes that the current thread belongs to a timer that may never end.
+function background.mark_lasting() lasting[coroutine.running()] = true end
+
+---@return boolean
+function background.is_lasting() return lasting[coroutine.running() or false] == true end
+
 local function call_watchers()
   for watcher in pairs(watchers) do watcher() end
 end
 
 local function work()
   threads = threads + 1
+  background.mark_lasting()
   while queue[1] or busy > 0 do
     local job = table.remove(queue, 1)
     if job then
@@ -71,6 +80,7 @@ local function run(premature)
   if threads > 0 or not queue[1] then return end
   alarm, alive = assert(semaphore.new()), assert(semaphore.new())
   background.adopt(alive)
+  event_loop.wake_soon()
   work()
 end
 
@@ -107,7 +117,10 @@ function background.start(job)
     if not ngx.ctx[background] then vm.use() end
     if not watching then queue[#queue + 1], watching = watch_temporary, true end
   end
-  if threads > 0 then return alarm:post(1) end
+  if threads > 0 then
+    alarm:post(1)
+    return event_loop.wake_soon()
+  end
   if ngx.get_phase() == "exit_worker" then return end
   watching = watching or ngx.timer.every(RETRY_MS / 1000, watch)
   if core.monotonic_ms() - requested_ms >= RETRY_MS then

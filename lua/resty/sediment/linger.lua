@@ -3,6 +3,7 @@
 -- nginx exits once no timer is left, and every request in progress has one. One coroutine runs all
 -- the work, and asks nginx between two sleeps, when it has no timer itself. Two such coroutines
 -- would keep each other alive, so only one Lua VM of a worker may have it.
+local background = require "resty.sediment.background"
 local core = require "sediment.core"
 local ffi = require "ffi"
 local vm = require "resty.sediment.vm"
@@ -21,6 +22,7 @@ local function claim()
 end
 
 local function run()
+  background.mark_lasting()
   repeat
     ngx.sleep(INTERVAL_SECONDS)
     local is_last = not is_worker_needed()

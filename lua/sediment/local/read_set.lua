@@ -6,6 +6,7 @@
 local IGNORED = require("sediment.table.deadlines").IGNORED
 local core = require "sediment.core"
 local partitioner = require "sediment.base.partitioner"
+local steps = require "sediment.table.shared.steps"
 local write = require "sediment.table.write"
 
 local read_set = {}
@@ -67,7 +68,7 @@ end
 function read_set.positions(buffer, state)
   -- The log starts come first, so the table is at least as new.
   local starts = not (state.closed or state.life.closed) and buffer:starts(state.topic)
-  local since, message, code = write.read_positions(state)
+  local since, message, code = steps.for_read(state, write.read_positions)
   return since, since and starts or message, code
 end
 

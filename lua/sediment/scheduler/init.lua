@@ -20,7 +20,8 @@ local HOSTS = {
 --- "block", or nil and why the call is rejected. Without `call` it is only a query.
 ---@field wait? fun(fd: integer, timeout_ms: integer, events: any) without it, waiters poll
 ---@field spawn? fun(f: function): boolean? false if it cannot
----@field isolate? fun(f: function): true?, string?, string? see Scheduler:isolate
+---@field isolate? fun(f: function, may_share?: boolean): true?, string?, string? see Scheduler
+---@field is_lasting? fun(): boolean whether the host may never free what the caller allocates
 ---@field pause? fun()
 ---@field stopping? fun(): boolean
 ---@field linger? fun(step: sediment.linger_step): boolean for background work once the host is
@@ -146,12 +147,17 @@ Scheduler.RENEW_MS = 1000
 --- The code is "script" if `f` was ended without unwinding, and "busy" if it could not start.
 --- What `f` raises is raised again.
 ---@param f function
+---@param may_share? boolean simultaneous calls may use one timer, and so be ended together
 ---@return true?, string?, string?
-function Scheduler:isolate(f)
-  if self.host.isolate then return self.host.isolate(f) end
+function Scheduler:isolate(f, may_share)
+  if self.host.isolate then return self.host.isolate(f, may_share) end
   f()
   return true
 end
+
+--- Whether the caller must use `isolate` to call the program's functions.
+---@return boolean
+function Scheduler:is_lasting() return self.host.is_lasting ~= nil and self.host.is_lasting() end
 
 --- See Poller:await. The caller must be able to yield, as for `sleep`.
 ---@param is_over sediment.poller.check

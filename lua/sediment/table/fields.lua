@@ -16,6 +16,7 @@ local fields = {}
 ---@field decode function|false
 ---@field encode function|false
 ---@field format sediment.format|false of the values, unless that is JSON
+---@field has_callbacks boolean an update calls functions of the program
 ---@field pace function|false lets other work run during a long read
 --- memory.lua or shared.lua:
 ---@field closed boolean
@@ -114,6 +115,8 @@ local fields = {}
 --- shared/cache.lua:
 ---@field cached_decode function|false
 ---@field evict function|false
+--- shared/peers.lua:
+---@field peers table|false
 --- shared/on_change.lua:
 ---@field feed table|false
 --- shared/readonly.lua:
@@ -123,6 +126,7 @@ local fields = {}
 --- shared/steps.lua and scheduling.lua:
 ---@field deferred boolean|thread
 ---@field is_lagging boolean
+---@field must_block boolean for a read that cannot yield
 ---@field until_ms number|false when the first update leaves the rest to the background
 --- kafka/table/shared.lua:
 ---@field verified table<integer, true>
@@ -146,7 +150,7 @@ function fields.new(from, topic)
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
-    lookout = false, vigil = false, allowance = false,
+    lookout = false, vigil = false, allowance = false, has_callbacks = false,
   }
 end
 

@@ -13,6 +13,7 @@ local iterator = require "sediment.table.shared.iterator"
 local kv_topic = require "sediment.table.kv_topic"
 local on_change = require "sediment.table.shared.on_change"
 local overflow = require "sediment.table.shared.overflow"
+local peers = require "sediment.table.shared.peers"
 local retention = require "sediment.table.retention"
 local scheduling = require "sediment.table.scheduling"
 local steps = require "sediment.table.shared.steps"
@@ -57,7 +58,7 @@ local function apply_log(self, finish)
     read_from_file(self)
   elseif code == "disk_full" or code == "locked" then
     local fits = backend.unless_closed(self, overflow.fits)
-    if code == "locked" and not fits and scheduling.defer(self) then
+    if code == "locked" and not (fits or self.must_block) and scheduling.defer(self) then
       return nil, message, "busy"
     elseif fits or code == "locked" then
       self.note, self.note_code = message, code
@@ -78,7 +79,7 @@ end
 local function repair(self, finish)
   local map = self.offline and self.source ~= self.map and self.map
   if not (map and map:count() and (not self.ordered or map:is_ordered())) then
-    return catch_up(self, finish)
+    return steps.for_read(self, catch_up, finish)
   end
   read_from_file(self)
   return true
@@ -306,12 +307,14 @@ end
 
 -- Readers keep the old contents until the new ones are complete.
 local function switch_topic(self, topic)
-  local fresh, message, code = open(fields.new(self, topic), { ordered = self.ordered })
+  local options = { ordered = self.ordered, is_fresh = self.kv }
+  local fresh, message, code = open(fields.new(self, topic), options)
   if not fresh then return nil, message, code end
   local old = self.closed and fresh.map or self.map
   if not self.closed then
     self.topic, self.map, self.source, self.overlay = topic, fresh.map, fresh.source, fresh.overlay
     self.buffer, self.ends, self.current_sum = self.source == self.map and self.buffer, {}, false
+    self.peers = fresh.peers
   end
   fresh.closed = true
   if old then old:close() end
@@ -370,10 +373,11 @@ function open(self, options)
   if map == nil then map, message, code = self.log.map_open(self.topic) end
   if map == nil then return nil, message, code end
   self.map, self.writable = map, map and map:is_writable()
+  self.peers = options.is_fresh and map and peers.join(map, options.keeper) or false
   self.ordered = options.ordered or false
   if self.ordered and self.writable then map:require_order() end
   self.offline, self.until_ms = options.keeper or false, options.until_ms or false
-  self.deferred, self.is_lagging = false, false -- scheduling.lua, steps.lua
+  self.deferred, self.is_lagging, self.must_block = false, false, false -- steps.lua
   self.cached_decode, self.evict = false, false
   if self.decode then self.cached_decode, self.evict = cache(self.decode, options.cache_bytes) end
   self.source, self.buffer, self.direct = false, false, self.log.direct

@@ -6,6 +6,7 @@
 local backend = require "sediment.table.backend"
 local contents = require "sediment.table.memory.contents"
 local core = require "sediment.core"
+local isolation = require "sediment.table.isolation"
 local origins = require "sediment.table.origins"
 local published = require "sediment.table.memory.published"
 local reclaimed = require "sediment.table.memory.reclaimed"
@@ -44,6 +45,7 @@ local function apply_all(job, p, reader, is_mark)
   local position, seen, last = self.positions[p] or 0, self.seen[p], self.last[p]
   local newest, prefix = not self.log.knows_topic_ids and {} or nil, self.prefix
   while true do
+    if job.renew_ms and isolation.is_due(job) then return isolation.MORE end
     local offset, key, value, timestamp, headers = next_record(reader)
     if offset and self.pace then turn.pace(job, record_size(key, value, headers)) end
     if job.is_over then return interrupted() end
@@ -87,7 +89,7 @@ local function read(job, p, from, is_mark, consume)
   if not reader then return nil, message, code end
   job.reader = reader
   local done, position
-  done, message, code = consume(job, p, reader, is_mark)
+  done, message, code = isolation.run(job, consume, p, reader, is_mark)
   if done then position, message, code = reader:position() end
   if to and position == to then job.log_end = to end
   job.reader, job.needs_successors = nil, true -- Only removed records lead to another read.
@@ -243,9 +245,10 @@ function follower.finish(job, p, bounds, began_ms)
   local log_end = job.cut.log_ends and job.cut.log_ends[p + 1] or job.log_end
   self.ends[p] = math.max(self.positions[p], log_end)
   self.read_at[p] = job.cut.taken_ms or began_ms
-  if self.seen[p] then sweep(job, p) end
+  if self.seen[p] then isolation.run(job, sweep, p) end
   local has_moved = job.start > self.starts[p] or bounds.purge_floor ~= self.floors[p]
-  local done = job.is_over or not has_moved or expire(job, p, job.start, bounds.purge_floor)
+  local done = job.is_over or not has_moved
+    or isolation.run(job, expire, p, job.start, bounds.purge_floor)
   local has_lost = done and not job.is_over and reclaimed.has_any(job, p, bounds.purge_floor)
   if job.is_over then return interrupted() end
   if has_lost then self.starts[p] = nil end
@@ -259,7 +262,7 @@ local function forget_topic(job, count)
   for p = count, self.partitions - 1 do
     if job.is_over then return end
     self.seen[p] = {}
-    sweep(job, p)
+    isolation.run(job, sweep, p)
   end
   if job.is_over then return end
   self.positions, self.starts, self.ends, self.last = {}, {}, {}, {}
@@ -298,7 +301,7 @@ function follower.publish(job)
     if self.positions[i - 1] > offset then return false end -- It may have part of a transaction.
   end
   if next(self.unsettled) then
-    local done, message, code = contents.settle(job)
+    local done, message, code = isolation.run(job, contents.settle)
     if job.is_over then return interrupted() end
     if not done then return done, message, code end
   end

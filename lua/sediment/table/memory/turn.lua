@@ -71,6 +71,13 @@ end
 ---@return boolean
 function turn.can_wait(state) return state.scheduler:can_yield() and not turn.is_inside(state) end
 
+--- Makes the caller the coroutine of a job.
+---@param job table
+function turn.claim(job)
+  local request = job.state.scheduler.host.request
+  job.thread, job.fiber, job.request = coroutine.running(), fiber_id(), request and request()
+end
+
 -- `job` lives until here: compiled code would let go of it once it is in the weak table.
 local function leave(job, ok, ...)
   if jobs[job.state] == job then jobs[job.state] = nil end
@@ -96,8 +103,8 @@ function turn.take(state, work, ...)
     state.scheduler:sleep(1)
     if state.closed or state.life.closed then return backend.closed() end
   end
-  local job = { state = state, thread = coroutine.running(), fiber = fiber_id(), pauses = 0 }
-  job.request = state.scheduler.host.request and state.scheduler.host.request()
+  local job = { state = state, thread = false, fiber = false, request = false, pauses = 0 }
+  turn.claim(job)
   jobs[state] = job
   return leave(job, pcall(work, job, ...))
 end

@@ -1,5 +1,6 @@
 -- Calls a shared table's on_change for each change that this handle has not reported yet.
 local Cursor = require "sediment.table.shared.cursor"
+local isolation = require "sediment.table.isolation"
 local scheduling = require "sediment.table.scheduling"
 local turn = require "sediment.table.memory.turn"
 
@@ -33,13 +34,16 @@ end
 
 local function report_all(job, feed)
   local state, steps, repairs = job.state, 1, 0
-  feed.rounds = ROUNDS
   while feed.rounds > 0 and not must_stop(job, steps) do
+    if isolation.is_due(job) then return isolation.MORE end
     local status, key, text, offset, p = true, nil, nil, nil, nil
     if not feed.pending then status, key, text, offset, p = feed.cursor:next() end
     if job.is_over then return end
     if key or status == "resync" then feed.pending = { key, text, offset, p } end
     feed.has_missed = feed.has_missed or status == "resync"
+    if feed.pending and isolation.is_needed(job) then
+      return isolation.run(job, report_all, feed)
+    end
     if feed.pending then call_pending(job, feed) end
     if status == nil then feed.rounds, feed.is_opening = feed.rounds - 1, false end
     if status == false then
@@ -61,6 +65,7 @@ function on_change.report(state)
     return 0
   end
   local before = feed.count
+  feed.rounds = ROUNDS
   turn.take(state, report_all, feed)
   return feed.count - before
 end

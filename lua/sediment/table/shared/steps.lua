@@ -10,7 +10,8 @@ local steps = {
 }
 
 -- A step takes about a millisecond, so a lock that is held this long has a suspended holder.
-local STALLED_MS = 250
+-- The manual promises 250 ms, which includes the waits before and after this time.
+local STALLED_MS = 200
 
 local SLICE_MS, STEPS_WITHOUT_YIELD = 3, 16
 local slice_began = 0
@@ -23,7 +24,7 @@ local slice_began = 0
 function steps.yield(state, status, count)
   local scheduler = state.scheduler
   if not scheduler:can_yield() then
-    if scheduler:allows "wait" then return true end
+    if state.must_block or scheduler:allows "wait" then return true end
     state.is_lagging = state.is_lagging or count >= STEPS_WITHOUT_YIELD
     return not state.is_lagging
   end
@@ -32,6 +33,26 @@ function steps.yield(state, status, count)
     slice_began = core.monotonic_ms()
   end
   return not (scheduler:stopping() and state.deferred == coroutine.running())
+end
+
+local function must_block(state)
+  if not state.is_current or state.log.waits_on_network or state.closed then return false end
+  return not state.scheduler:allows "wait" and (state.source or state.map:count())
+end
+
+--- Calls `update(state, argument)` for a read. A built kv must then return the value, so it blocks
+--- where other updates are left to the background.
+---@param state table any table
+---@param update function
+---@param argument? any
+---@return any, string?, string?
+function steps.for_read(state, update, argument)
+  if not must_block(state) then return update(state, argument) end
+  state.must_block = true
+  local ok, done, message, code = pcall(update, state, argument)
+  state.must_block = false
+  if not ok then error(done, 0) end
+  return done, message, code
 end
 
 --- Whether the next step waits for the lock. Waiting is pointless while its holder is suspended.
