@@ -11,9 +11,21 @@
 #include <string.h>
 
 static _Thread_local char message[SDM_MESSAGE_MAX];
+static _Thread_local bool has_transient_cause;
 
 static void keep(const char *text) {
   memcpy(message, text, strlen(text) + 1);
+}
+
+static bool is_transient_code(int code) {
+  return code == SDM_DISK_FULL || code == SDM_NO_MEMORY || code == SDM_BUSY ||
+         code == SDM_UNAVAILABLE || code == SDM_TIMEOUT || code == SDM_WOULD_BLOCK;
+}
+
+/* These mean that no descriptor, thread, lock or buffer is free. */
+static bool is_transient_errno(int error) {
+  return error == EMFILE || error == ENFILE || error == EAGAIN || error == ENOLCK ||
+         error == ENOBUFS;
 }
 
 int sdm_fail(int code, const char *format, ...) {
@@ -23,7 +35,7 @@ int sdm_fail(int code, const char *format, ...) {
   vsnprintf(text, sizeof text, format, args);
   va_end(args);
   keep(text);
-  return code;
+  return sdm_fail_cause(code, is_transient_code(code));
 }
 
 static int errno_code(int error) {
@@ -63,7 +75,17 @@ int sdm_fail_errno(int error, const char *format, ...) {
   snprintf(reason, sizeof reason, ": %m");
   extend(text, used, reason);
   keep(text);
-  return errno_code(error);
+  int code = errno_code(error);
+  return sdm_fail_cause(code, is_transient_code(code) || is_transient_errno(error));
+}
+
+int sdm_fail_cause(int code, bool is_transient) {
+  has_transient_cause = is_transient;
+  return code;
+}
+
+bool sdm_failed_transiently(void) {
+  return has_transient_cause;
 }
 
 int sdm_fail_within(int code, const char *format, ...) {
@@ -80,12 +102,14 @@ int sdm_fail_within(int code, const char *format, ...) {
 void sdm_failure_note(sdm_failure *f, int code) {
   if (code >= 0 || f->code < 0) return;
   f->code = code;
+  f->is_transient = has_transient_cause;
   memcpy(f->message, message, sizeof message);
 }
 
 int sdm_failure_tell(const sdm_failure *f) {
-  if (f->code < 0) keep(f->message);
-  return f->code;
+  if (f->code >= 0) return f->code;
+  keep(f->message);
+  return sdm_fail_cause(f->code, f->is_transient);
 }
 
 const char *sdm_errmsg(void) {

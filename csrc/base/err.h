@@ -6,6 +6,8 @@
 #ifndef SDM_BASE_ERR_H
 #define SDM_BASE_ERR_H
 
+#include <stdbool.h>
+
 /* X(constant, value, name as Lua sees it). The names are API (design: "Codes"); the values are not. */
 #define SDM_CODE_MAP(X)                                                                                                            \
   X(OFFSET_OUT_OF_RANGE, -1, "offset_out_of_range")                                                                                \
@@ -52,12 +54,20 @@ int sdm_fail_errno(int error, const char *format, ...) __attribute__((format(pri
 /* Puts text in front of the thread's message ("topic 'a': " + what was there) and returns `code` unchanged. */
 int sdm_fail_within(int code, const char *format, ...) __attribute__((format(printf, 2, 3), cold));
 
+/* Whether the cause of the thread's last failure can pass without a change to the program or its
+** data. sdm_fail decides that by the code, and sdm_fail_errno also by the errno value. */
+bool sdm_failed_transiently(void);
+
+/* Overrides that decision, and returns `code`. */
+int sdm_fail_cause(int code, bool is_transient);
+
 enum { SDM_MESSAGE_MAX = 2048 };        /* bytes, with the NUL; longer texts are cut */
 
 /* The first failure of many attempts, with its message, which the next ones would replace. */
 typedef struct sdm_failure {
   int code;
   char message[SDM_MESSAGE_MAX];
+  bool is_transient;
 } sdm_failure;
 
 void sdm_failure_note(sdm_failure *f, int code);        /* does nothing for codes >= 0, or when there is one already */

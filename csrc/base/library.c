@@ -1,15 +1,21 @@
 #include "base/library.h"
 
 #include <dlfcn.h>
+#include <errno.h>
 #include <stddef.h>
 
 #include "base/err.h"
 
 int sdm_library_find(const char *library, const char *name, void *_Atomic *slot) {
   if (*slot) return 0;
+  errno = 0;
   void *handle = dlopen(library, RTLD_NOW | RTLD_LOCAL);
   void *address = handle ? dlsym(handle, name) : NULL;
-  if (!address) return sdm_fail(SDM_IO, "cannot load %s", dlerror());
+  if (!address) {
+    const char *reason = dlerror();
+    bool lacks_resources = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
+    return sdm_fail_cause(sdm_fail(SDM_IO, "cannot load %s", reason), lacks_resources);
+  }
   *slot = address;
   return 0;
 }

@@ -159,7 +159,7 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
   else *out = rk;
   if (rc < 0) return rc;
   if (!rk && rd_kafka_last_error() == RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE)
-    return sdm_fail(SDM_IO, "cannot start a cluster client, which needs threads: %s", text);
+    return sdm_fail_cause(sdm_fail(SDM_IO, "cannot start a cluster client, which needs threads: %s", text), true);
   return rk ? 0 : sdm_fail(SDM_MISUSE, "options: %s%s%s", text, mechanism_hint(text), producer_hint(text));
 }
 

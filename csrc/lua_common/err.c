@@ -14,16 +14,39 @@ int sdml_use_after_close(lua_State *L, const char *what) {
   return luaL_error(L, "use after close: the %s is closed", what);
 }
 
+/* Passes the string on top of the stack to sediment/base/transient.lua, if that is loaded. */
+static void note_transient(lua_State *L) {
+  int top = lua_gettop(L);
+  if (!lua_checkstack(L, 3)) return;
+  luaL_getmetatable(L, SDML_ERROR);
+  lua_getfield(L, -1, "on_transient");
+  lua_pushvalue(L, top);
+  if (lua_isfunction(L, -2)) (void)lua_pcall(L, 1, 0, 0);
+  lua_settop(L, top);
+}
+
+void sdml_push_message(lua_State *L) {
+  bool is_transient = sdm_failed_transiently();
+  lua_pushstring(L, sdm_errmsg());
+  if (is_transient) note_transient(L);
+}
+
+int sdml_no_memory(lua_State *L) {
+  lua_pushliteral(L, "not enough memory");
+  note_transient(L);
+  return luaL_error(L, "%s", lua_tostring(L, -1));
+}
+
 static void raise_misuse(lua_State *L, int code) {
   if (code == SDM_MISUSE) luaL_error(L, "%s", sdm_errmsg());
   if (code == SDM_CLOSED) luaL_error(L, "use after close: %s", sdm_errmsg());
-  if (code == SDM_NO_MEMORY) luaL_error(L, "not enough memory");
+  if (code == SDM_NO_MEMORY) sdml_no_memory(L);
 }
 
 int sdml_fail(lua_State *L, int code) {
   raise_misuse(L, code);
   lua_pushnil(L);
-  lua_pushstring(L, sdm_errmsg());
+  sdml_push_message(L);
   lua_pushstring(L, sdm_code_name(code));
   return 3;
 }
@@ -43,7 +66,7 @@ static void make_error(lua_State *L) {
 
 int sdml_throw(lua_State *L, int code) {
   raise_misuse(L, code);
-  lua_pushstring(L, sdm_errmsg());         /* at once: a finalizer that runs meanwhile may fail as well */
+  sdml_push_message(L);                    /* at once: a finalizer that runs meanwhile may fail as well */
   lua_pushstring(L, sdm_code_name(code));
   make_error(L);
   return lua_error(L);

@@ -58,7 +58,7 @@ static int refuse(lua_State *L, const gathering *g, const char *name, const char
 }
 
 static void add_scratch(lua_State *L, sdm_buf *scratch, const void *bytes, size_t size) {
-  if (sdm_buf_append(scratch, bytes, size) < 0) luaL_error(L, "not enough memory");
+  if (sdm_buf_append(scratch, bytes, size) < 0) sdml_no_memory(L);
 }
 
 /* What a string of a record is: how it is called, which part, and whether it names something, so that a number in its place is whole. */
@@ -214,7 +214,7 @@ static int gather_header_map(lua_State *L, const gathering *g, int index, size_t
   int rc = bytes > INT32_MAX ? too_large(g, "headers", (size_t)bytes) : charge(g->budget, bytes);
   if (rc < 0 || *count == 0) return rc;
   named_header *list = sdm_realloc(NULL, *count * sizeof *list);
-  if (!list) return luaL_error(L, "not enough memory");
+  if (!list) return sdml_no_memory(L);
   list_header_map(L, g, index, list, &bytes);
   qsort(list, *count, sizeof *list, compare_headers);
   for (const named_header *h = list; rc == 0 && h < list + *count; h++) {
@@ -269,7 +269,7 @@ static int add_time(lua_State *L, const gathering *g, sdm_record *r, const char 
   size_t added = (size_t)sdm_time_header_encode(header, name, ms);
   if (size + added > INT32_MAX) return too_large(g, "headers", size + added);
   if (size > 0 && from + size != g->scratch->size) {
-    if (sdm_buf_reserve(g->scratch, size) < 0) luaL_error(L, "not enough memory");
+    if (sdm_buf_reserve(g->scratch, size) < 0) sdml_no_memory(L);
     add_scratch(L, g->scratch, g->scratch->data + from, size);
   }
   r->headers = (const uint8_t *)(uintptr_t)(g->scratch->size - size);
@@ -362,7 +362,7 @@ static int gather_record(lua_State *L, const gathering *g, const char *const *na
 static void make_room(lua_State *L, sdml_gathered *t, size_t count) {
   if (count <= t->capacity) return;
   sdm_record *grown = count <= SIZE_MAX / sizeof *grown ? sdm_realloc(t->records, count * sizeof *grown) : NULL;
-  if (!grown) luaL_error(L, "not enough memory");
+  if (!grown) sdml_no_memory(L);
   t->records = grown;
   t->capacity = count;
 }

@@ -60,7 +60,7 @@ static bool is_known(const failure *f, const sdk_report *r) {
 static void ask_about(lua_State *L, sdk_client *c, const sdk_report *r, failure *f) {
   f->of = *r;
   int code = sdk_report_fail(c, r);
-  lua_pushstring(L, sdm_errmsg());
+  sdml_push_message(L);
   lua_replace(L, f->message);
   lua_pushstring(L, sdm_code_name(code));
   lua_replace(L, f->code);

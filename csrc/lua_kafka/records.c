@@ -296,7 +296,7 @@ static int iterate(lua_State *L) {
   if (rc == 0) rc = advance(L, r, &record);
   if (rc < 0) {
     int code = rc;
-    lua_pushstring(L, sdm_errmsg());      /* closing may say something else */
+    sdml_push_message(L);                 /* closing may say something else */
     close_reader(r);
     sdm_fail(code, "%s", lua_tostring(L, -1));
     return sdml_throw(L, code);

@@ -125,10 +125,15 @@ static int posix_write(sdm_file *f, const void *bytes, size_t size, int64_t posi
   return 0;
 }
 
+/* The kernel may have dropped the unwritten pages, so freeing the disk does not repair this. */
+static int sync_failed(const char *call, const char *path) {
+  return sdm_fail_cause(sdm_fail_errno(errno, "%s %s", call, path), false);
+}
+
 static int posix_sync(sdm_file *f) {
   int rc;
   UNINTERRUPTED(rc, fdatasync(fd_of(f)));
-  return rc == 0 ? 0 : sdm_fail_errno(errno, "fdatasync %s", f->path);
+  return rc == 0 ? 0 : sync_failed("fdatasync", f->path);
 }
 
 static int posix_truncate(sdm_file *f, int64_t size) {
@@ -230,7 +235,7 @@ static int posix_map(sdm_file *f, size_t size, bool writable, void **out) {
 }
 
 static int posix_map_sync(sdm_file *f, void *map, size_t size) {
-  return msync(map, size, MS_SYNC) == 0 ? 0 : sdm_fail_errno(errno, "msync %s", f->path);
+  return msync(map, size, MS_SYNC) == 0 ? 0 : sync_failed("msync", f->path);
 }
 
 static void posix_unmap(sdm_fs *fs, void *map, size_t size) {
@@ -343,7 +348,7 @@ static int posix_sync_dir(sdm_fs *fs, const char *path, bool *lost) {
   int fd = open_path(fs, path, O_RDONLY | O_DIRECTORY), rc;
   if (fd < 0) return sdm_fail_errno(errno, "open the directory %s", path);
   UNINTERRUPTED(rc, fsync(fd));
-  if (rc < 0) rc = sdm_fail_errno(errno, "fsync the directory %s", path);
+  if (rc < 0) rc = sync_failed("fsync the directory", path);
   if (rc < 0 && lost) *lost = true;
   close(fd);
   return rc;

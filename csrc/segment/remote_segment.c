@@ -31,6 +31,7 @@ static _Thread_local struct {
   unsigned flags;
   uint64_t call; /* for the cache */
   int code;
+  bool is_transient;
   char *message;
 } scope;
 
@@ -42,8 +43,11 @@ void sdm_fetch_begin(unsigned flags) {
 bool sdm_fetch_failed(void) { return scope.code != 0; }
 
 int sdm_fetch_end(int rc) {
-  if (scope.code != 0)
-    rc = scope.message ? sdm_fail(scope.code, "%s", scope.message) : sdm_no_memory();
+  if (scope.message) {
+    rc = sdm_fail_cause(sdm_fail(scope.code, "%s", scope.message), scope.is_transient);
+  } else if (scope.code != 0) {
+    rc = sdm_no_memory();
+  }
   sdm_free(scope.message);
   memset(&scope, 0, sizeof scope);
   return rc;
@@ -110,6 +114,7 @@ static int remote_read(sdm_file *file, void *bytes, size_t size, int64_t positio
     r->lost |= 1u << f->kind;
   } else if (scope.active) {
     scope.code = rc;
+    scope.is_transient = sdm_failed_transiently();
     scope.message = sdm_strdup(sdm_errmsg());
   }
   return SDM_IO;

@@ -16,6 +16,7 @@ local reads = require "sediment.local.transaction_reads"
 local steps = require "sediment.table.shared.steps"
 local tasks = require "sediment.scheduler.tasks"
 local transaction = require "sediment.transaction"
+local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 local waits = require "sediment.local.waits"
 
@@ -237,7 +238,7 @@ local function decide(self)
       if tries > EAGER_TRIES then pause(scheduler, tries) end
       stopped_ms = scheduler:stopping() and (stopped_ms or core.monotonic_ms()) or nil
       if stopped_ms and core.monotonic_ms() - stopped_ms > STOPPING_MS then
-        return nil, "a suspended process holds a lock that the transaction needs", "busy"
+        return transient.fail("a suspended process holds a lock that the transaction needs", "busy")
       end
     end
     if self.life.closed then return closed() end

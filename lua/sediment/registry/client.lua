@@ -2,6 +2,7 @@
 -- response, which could repeat the credentials.
 local bundle = require "sediment.registry.bundle"
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 
 local client = {}
 
@@ -11,6 +12,13 @@ local UNKNOWN_ID, SLICE_MS = "40403", 100
 
 ---@return any
 local function fail(code, format, ...) error(core.error(format:format(...), code), 0) end
+
+local function fail_transiently(format, ...)
+  fail("unavailable", "%s", transient.note(format:format(...)))
+end
+
+-- Any other status comes from a wrong URL or request.
+local function is_transient(status) return status == 408 or status == 429 or status >= 500 end
 
 --- Returns the optional C module. `open` calls this, so that a later chroot does no harm.
 ---@return table?
@@ -38,17 +46,18 @@ local function get(session, path)
   local left_ms = math.max(1, session.deadline - core.monotonic_ms())
   local request, problem = http.get(endpoint.url .. path, left_ms, bundle.SIZE_MAX, endpoint.user,
     endpoint.password, endpoint.ca)
-  if not request then fail("unavailable", "%s", problem) end
+  if not request then fail_transiently("%s", problem) end
   local status, body, is_too_large = await(request, session.scheduler, session.deadline)
   request:close()
   if is_too_large then fail("unsupported", "the response is larger than 8 MiB") end
-  if not status then fail("unavailable", "%s", body) end
+  if not status then fail_transiently("%s", body) end
   if status == 401 or status == 403 then
     fail("unauthorized", "access was denied (HTTP %d); check the user and password", status)
   end
   -- Any other 404 comes from a wrong URL or a proxy, and must not turn records into dead letters.
   local is_unknown = status == 404 and (core.json_object(body) or {}).error_code == UNKNOWN_ID
   if is_unknown and path:find "^/schemas/" then fail("invalid_record", "the id is unknown") end
+  if is_transient(status) then fail_transiently("HTTP %d for %s", status, path:sub(1, 300)) end
   if status ~= 200 then fail("unavailable", "HTTP %d for %s", status, path:sub(1, 300)) end
   local schema = bundle.parse(body, true)
   return schema or fail("unavailable", "the response is not a schema; check the URL")

@@ -14,6 +14,7 @@ local renewal = require "sediment.base.renewal"
 local retention = require "sediment.table.retention"
 local shown_key = require "sediment.table.shown_key"
 local source_header = require "sediment.base.source_header"
+local transient = require "sediment.base.transient"
 
 local changes = { TRIES = 10000 } -- Each failed try means that another writer has succeeded.
 
@@ -48,8 +49,9 @@ end
 ---@param key string
 ---@return nil, string, string
 function changes.starved(change, key)
-  return nil, "key " .. shown_key(key) .. " keeps being changed by other writers",
-    change.if_offset == nil and "busy" or "conflict"
+  local message = "key " .. shown_key(key) .. " keeps being changed by other writers"
+  if change.if_offset ~= nil then return nil, message, "conflict" end
+  return transient.fail(message, "busy")
 end
 
 local function describe(offset)

@@ -4,6 +4,7 @@ local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local kv_topic = require "sediment.table.kv_topic"
+local transient = require "sediment.base.transient"
 
 local freshness = {}
 
@@ -48,7 +49,9 @@ function freshness.reach_ends(state, wait_ms, update)
     if not done then return nil, why, its_code end
     p = first_behind(state, ends)
     if not p then break end
-    if core.monotonic_ms() >= until_ms then return nil, BLOCKED:format(state.name, p), "busy" end
+    if core.monotonic_ms() >= until_ms then
+      return transient.fail(BLOCKED:format(state.name, p), "busy")
+    end
     local scheduler = state.scheduler
     if scheduler:can_yield() then scheduler:sleep(PAUSE_MS) else core.sleep_ms(PAUSE_MS) end
     if is_closed(state) then return unless_closed(state) end

@@ -2,6 +2,7 @@
 -- and publish. The followers are memory/follower.lua, shared/readonly.lua and
 -- kafka/table/shared.lua.
 local sync = require "sediment.table.sync"
+local transient = require "sediment.base.transient"
 
 --- Followers keep their own fields in it too.
 ---@class sediment.table.round
@@ -63,5 +64,5 @@ return function(round, follower)
     assert(done ~= nil or message, "a failed round must have a message")
     if done ~= false then return done, message, code end
   end
-  return nil, sync.OVERTAKEN, "busy"
+  return transient.fail(sync.OVERTAKEN, "busy")
 end

@@ -1,5 +1,6 @@
 -- Follows one partition by the rule of csrc/table/sync.h, for the tables that read in Lua.
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 
 local sync = {}
 
@@ -127,7 +128,7 @@ function sync.partition(job, p, follower)
       return done, message, code
     end
   end
-  return nil, sync.OVERTAKEN, "busy"
+  return transient.fail(sync.OVERTAKEN, "busy")
 end
 
 return sync

@@ -11,8 +11,11 @@ local closed = require "sediment.base.closed"
 local expiry = require "sediment.table.expiry"
 local offsets = require "sediment.table.offsets"
 local placement = require "sediment.table.placement"
+local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 local versions = require "sediment.table.versions"
+
+local OPEN_TRANSACTION = "an open transaction begins at offset %.0f"
 
 local write = {}
 
@@ -34,7 +37,7 @@ local function read_past(self, p, offset)
   if is_closed(self) then return true end
   if not count then return nil, message, code end
   if self:offset(p) > offset then return true end
-  return nil, ("an open transaction begins at offset %.0f"):format(self:offset(p)), "busy"
+  return transient.fail(OPEN_TRANSACTION:format(self:offset(p)), "busy")
 end
 
 local function catch_up(self, key, value, offset, p, partitions, result, start, deadline)
@@ -103,7 +106,7 @@ function write.read_positions(self)
   for each = 1, self.partitions do
     since[each] = self:offset(each - 1) or 0
     if since[each] < (ends[each] or 0) then
-      return nil, ("an open transaction begins at offset %.0f"):format(since[each]), "busy"
+      return transient.fail(OPEN_TRANSACTION:format(since[each]), "busy")
     end
   end
   return since

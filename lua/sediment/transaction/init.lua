@@ -8,6 +8,7 @@ local deferred = require "sediment.table.deferred"
 local keyed = require "sediment.table.keyed"
 local lapses = require "sediment.transaction.lapses"
 local ordered = require "sediment.table.ordered"
+local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 
 local transaction = {}
@@ -412,7 +413,7 @@ local function run(begin, store, f, options, left, reads)
   end
   if done == nil then return fail(attempt, message, code) end
   if tx.leases then note_outcome(tx.leases, false, left == 0 and STARVED or RERUN_FAILED) end
-  if left == 0 then return fail(attempt, STARVED, "conflict") end
+  if left == 0 then return fail(attempt, transient.note(STARVED), "conflict") end
   if tx.leases then return note_rerun(tx.leases, run(begin, store, f, options, left - 1, reads)) end
   return run(begin, store, f, options, left - 1, reads)
 end

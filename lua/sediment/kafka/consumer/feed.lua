@@ -8,6 +8,7 @@ local new_list = require("sediment.core").new_list
 local Places = require "sediment.kafka.consumer.places"
 local record_tables = require "sediment.consumer.record_tables"
 local record_size = require "sediment.base.record_size"
+local transient = require "sediment.base.transient"
 
 local Feed = setmetatable({}, Places)
 Feed.__index = Feed
@@ -210,8 +211,8 @@ end
 local function no_answer(self, place)
   local start, message, code = self:bounds(place.topic, place.partition, 1)
   if not start then return nil, message, code end
-  return nil, ("%s-%d: received neither records nor the end of the partition within " ..
-    "timeout_ms"):format(place.topic, place.partition), "timeout"
+  return transient.fail(("%s-%d: received neither records nor the end of the partition within " ..
+    "timeout_ms"):format(place.topic, place.partition), "timeout")
 end
 
 local function new_source(self)
@@ -358,7 +359,7 @@ local function join(self)
   local ask_ms = math.min(until_ms, core.monotonic_ms() + ASK_MS)
   while not self.joined do
     local now = core.monotonic_ms()
-    if now >= last then return nil, NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout" end
+    if now >= last then return transient.fail(NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout") end
     if now >= ask_ms then
       local well, why, what = answers(self)
       if not well and now >= until_ms then return nil, why, what end
@@ -386,7 +387,7 @@ function Feed:await_rebalance()
   self.rejoin_by = self.rejoin_by or core.monotonic_ms() + Feed.JOIN_MS
   if core.monotonic_ms() >= self.rejoin_by then
     self.rejoin_by = nil
-    return nil, NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout"
+    return transient.fail(NOT_JOINED:format(self.group, Feed.JOIN_MS / 1000), "timeout")
   end
   local came, message, code = wait(self, SLICE_MS)
   if came == nil then return nil, message, code end

@@ -4,6 +4,7 @@
 -- where the partition ends, once all that was in it has come; and what keeps it from being read. Every record that waits has a place.
 local core = require "sediment.kafka.core"
 local consumer_options = require "sediment.consumer.options"
+local transient = require "sediment.base.transient"
 
 local Places = {}
 Places.__index = Places
@@ -138,7 +139,7 @@ local function added_place(self, topic, p)
   if not done then return nil, message, code end
   local place = place_at(self, topic, p)
   if place then return place end
-  return nil, ("%s-%.0f is being created; try again"):format(topic, p), "unavailable"
+  return transient.fail(("%s-%.0f is being created; try again"):format(topic, p), "unavailable")
 end
 
 --- The place of a partition; nil, message, code: why there is none.

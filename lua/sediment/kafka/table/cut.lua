@@ -2,6 +2,7 @@
 -- (kafka/table/boundary.lua), so that each becomes visible all at once.
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 
 local cut = {}
 
@@ -33,7 +34,9 @@ function cut.take(state, count, position_of)
   end
   if is_closed(state) then return backend.closed() end
   if found == nil then return nil, log_ends, code end
-  if not found and is_required then return nil, NO_BOUNDARY:format(state.name), "busy" end
+  if not found and is_required then
+    return transient.fail(NO_BOUNDARY:format(state.name), "busy")
+  end
   if not is_idle then has_failed[state] = not found end
   local offsets = found or {}
   offsets.log_ends, offsets.taken_ms = found and log_ends or {}, taken_ms

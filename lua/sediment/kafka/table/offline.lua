@@ -14,6 +14,7 @@ local outage = require "sediment.kafka.outage"
 local snapshots = require "sediment.kafka.table.snapshots"
 local keyed = require "sediment.table.keyed"
 local state_table = require "sediment.table"
+local transient = require "sediment.base.transient"
 
 local offline = {}
 
@@ -40,7 +41,8 @@ local function switch_cluster(state, id)
   if not fresh then return nil, message, code end
   if state.closed or not fresh.source then
     fresh:close()
-    return nil, "the table " .. state.name .. " is being rebuilt for another cluster", "busy"
+    message = "the table " .. state.name .. " is being rebuilt for another cluster"
+    return transient.fail(message, "busy")
   end
   state.map, state.source, state.overlay = fresh.map, fresh.source, fresh.overlay
   state.writable, state.partitions = fresh.writable, fresh.partitions

@@ -8,6 +8,8 @@
 -- consumer waits for long, so each group has an agent of its own, and each consumer without a group.
 local closed = require "sediment.base.closed"
 local core = require "sediment.kafka.core"
+local outage = require "sediment.kafka.outage"
+local transient = require "sediment.base.transient"
 
 local Agents = {}
 Agents.__index = Agents
@@ -50,9 +52,12 @@ local function least_busy(self)
   return agent or best, message, code
 end
 
+-- The cause of a failure was recorded in the thread's own Lua state.
 local function results(ok, ...)
-  if ok then return ... end
-  error(..., 0)
+  if not ok then error(..., 0) end
+  local result, message, code = ...
+  if result == nil and outage.is_failure(code) then transient.note(message) end
+  return ...
 end
 
 local Question = {}
@@ -87,7 +92,7 @@ end
 --- Takes it: the task's results, or what it raised, as a text without a place; nil, message, code: there is none yet.
 function Question:take()
   if self.agents.is_stopped then return nil, CUT_OFF, "closed" end
-  if not self:is_answered() then return nil, LATE, "timeout" end
+  if not self:is_answered() then return transient.fail(LATE, "timeout") end
   return results(core.answer(self.ticket))
 end
 

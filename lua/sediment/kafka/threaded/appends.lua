@@ -3,6 +3,7 @@ local append_async = require "sediment.kafka.append_async"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local pending = require "sediment.base.pending"
+local transient = require "sediment.base.transient"
 
 local appends = {}
 
@@ -18,7 +19,7 @@ local function wait_for(p, until_ms)
     if not pulled then return nil, message, code end
   end
   if p.is_done then return pending.result_of(p) end
-  return nil, appends.LATE, "timeout"
+  return transient.fail(appends.LATE, "timeout")
 end
 
 -- Where too much is under way, there is room again in a moment. A topic that was made, or grew, is not known to the producer yet; it asks.

@@ -3,6 +3,7 @@ local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local scheduling = require "sediment.table.scheduling"
 local tasks = require "sediment.scheduler.tasks"
+local transient = require "sediment.base.transient"
 
 local steps = {
   -- sdm_table_status
@@ -67,8 +68,8 @@ end
 ---@return nil, string, string
 function steps.postpone(state)
   scheduling.defer(state)
-  return nil, "the table " .. state.name .. " is catching up in the background, and this phase "
-    .. "cannot wait for it", "busy"
+  return transient.fail("the table " .. state.name .. " is catching up in the background, and "
+    .. "this phase cannot wait for it", "busy")
 end
 
 --- Call between two steps. Returns nil, message, code if the update must end here.
@@ -78,14 +79,14 @@ end
 ---@return true?, string?, string?
 function steps.pause(state, status, count)
   if status == steps.LOCKED and state.map:stalled_ms() >= STALLED_MS then
-    return nil, "a suspended process has locked the table " .. state.name, "locked"
+    return transient.fail("a suspended process has locked the table " .. state.name, "locked")
   end
   local resumes = steps.yield(state, status, count)
   if state.closed or state.life.closed then
     return nil, "the table was closed during the update", "closed"
   end
   if state.until_ms and core.monotonic_ms() > state.until_ms then
-    return nil, "the table " .. state.name .. " is catching up in the background", "busy"
+    return transient.fail("the table " .. state.name .. " is catching up in the background", "busy")
   end
   if resumes then return true end
   return steps.postpone(state)
