@@ -4,6 +4,7 @@
 **   0           shared by all writers; one that gets it exclusively is the first or last
 **   1           exclusive while opening, recovering, or closing as the last writer
 **   2           shared by read-only processes with an event loop; appends probe it every 250 ms
+**   3 to 6      shared by the processes that retry a job, a queue, a mirror or a following table
 **   from 1024   shared by the processes that have one partition open
 **   from 2^61   exclusive: one random byte per process, its ticket
 **

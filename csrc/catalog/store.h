@@ -48,6 +48,8 @@ typedef struct sdm_open_log {
 typedef struct sdm_background sdm_background;
 typedef struct sdm_flusher sdm_flusher;
 
+enum { SDM_WORK_KINDS = 4 };               /* of background work in Lua: inspect/status.h */
+
 struct sdm_store {
   atomic_int refs;                         /* handles, topics */
   int handles;                             /* guarded by the registry's lock, as `next` */
@@ -82,6 +84,7 @@ struct sdm_store {
   bool own_remote_url;                     /* a read-only open has overridden the saved one */
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
   struct sdm_watch *_Atomic watch;         /* store/watch.h; NULL until an event is armed */
+  int retrying[SDM_WORK_KINDS];            /* how many of each kind this process retries */
   bool claims_all;                         /* sdm_log_claim_all has succeeded */
   sdm_open_log *logs;                      /* ascending by topic id, then partition */
   size_t log_count, log_capacity;

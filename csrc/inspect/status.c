@@ -15,14 +15,34 @@ static bool read_page(sdm_fs *fs, const char *directory, void *page, size_t size
   return rc == 0 && got == size;
 }
 
-static bool is_live(sdm_store *s, int64_t ticket) {
+/* A new descriptor also sees the locks of this process. */
+static bool is_locked(sdm_store *s, int64_t byte, sdm_lock_mode mode) {
   sdm_fs *fs = s->env.fs;
   sdm_file *f;
-  if (ticket <= 0 || sdm_fs_open_in(fs, s->env.root, SDM_LOCK_NAME, SDM_OPEN_READ, &f) < 0)
-    return false;
-  bool live = fs->probe_lock(f, ticket, 1) == SDM_LOCK_EXCLUSIVE;
+  if (sdm_fs_open_in(fs, s->env.root, SDM_LOCK_NAME, SDM_OPEN_READ, &f) < 0) return false;
+  bool locked = fs->probe_lock(f, byte, 1) == (int)mode;
   fs->close(f);
-  return live;
+  return locked;
+}
+
+static bool is_live(sdm_store *s, int64_t ticket) {
+  return ticket > 0 && is_locked(s, ticket, SDM_LOCK_EXCLUSIVE);
+}
+
+void sdm_store_count_retrying(sdm_store *s, int kind, int change) {
+  if (sdm_store_check(s) < 0) return;
+  sdm_mutex_lock(&s->lock);
+  s->retrying[kind] += change;
+  sdm_lock_mode mode = s->retrying[kind] > 0 ? SDM_LOCK_SHARED : SDM_LOCK_NONE;
+  if (s->lock_file) s->env.fs->lock(s->lock_file, SDM_BYTE_RETRYING + kind, mode, false);
+  sdm_mutex_unlock(&s->lock);
+}
+
+bool sdm_store_is_retrying(sdm_store *s, int kind) {
+  sdm_mutex_lock(&s->lock);
+  bool is_own = s->retrying[kind] > 0;
+  sdm_mutex_unlock(&s->lock);
+  return is_own || is_locked(s, SDM_BYTE_RETRYING + kind, SDM_LOCK_SHARED);
 }
 
 int sdm_store_get_status(sdm_store *s, sdm_store_status *out) {

@@ -12,6 +12,12 @@ typedef struct sdm_store_status {
 
 int sdm_store_get_status(sdm_store *s, sdm_store_status *out);
 
+/* Tells other processes that background work of a kind, below SDM_WORK_KINDS, has begun (1) or
+** ceased (-1) to retry. It uses a lock, which needs neither disk space nor a new descriptor. A
+** read-only store has no lock file, so only its own process sees this. */
+void sdm_store_count_retrying(sdm_store *s, int kind, int change);
+bool sdm_store_is_retrying(sdm_store *s, int kind);
+
 typedef struct sdm_log_status {
   int uncleanable, retention_failed; /* unlike in sdm_log_stats, a restart does not clear them */
   int64_t cleaned_ms, corrupt_batches, keyless_dropped;

@@ -132,7 +132,7 @@ typedef struct sdm_control {
 #define SDM_STORE_PAGE_MAGIC "SDMSTORE"
 
 #define SDM_LOCK_NAME "sediment.lock"
-enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE, SDM_BYTE_OBSERVERS };
+enum { SDM_BYTE_ALIVE, SDM_BYTE_GATE, SDM_BYTE_OBSERVERS, SDM_BYTE_RETRYING };
 
 /* Maps the control file of partition directory `dir` read-only, whatever it holds. */
 int sdm_control_map(sdm_fs *fs, const char *dir, sdm_file **file, sdm_control **out);

@@ -205,6 +205,14 @@ groups:
         annotations:
           summary: "The state of queue {{ $labels.group }} of {{ $labels.topic }} cannot be read"
 
+      # The log of the process names the work and its failure.
+      - alert: SedimentRetrying
+        expr: sediment_retrying == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "A {{ $labels.work }} has been retrying for five minutes"
+
       - alert: SedimentJobFailed
         expr: sediment_job_failed == 1
         for: 1m

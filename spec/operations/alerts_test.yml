@@ -335,7 +335,17 @@ tests:
         values: 0+0x30
       - series: sediment_job_warnings{group="c"}
         values: 0+0x11 1+0x18
+      - series: sediment_retrying{work="job"}
+        values: 0 1 1 1 0+0x26
+      - series: sediment_retrying{work="table"}
+        values: 0+0x9 1+0x20
     alert_rule_test:
+      - { alertname: SedimentRetrying, eval_time: 14m }
+      - alertname: SedimentRetrying
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, work: table }
+            exp_annotations: { summary: "A table has been retrying for five minutes" }
       - { alertname: SedimentJobFailed, eval_time: 10m }
       - alertname: SedimentJobFailed
         eval_time: 11m

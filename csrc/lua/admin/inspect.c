@@ -122,6 +122,24 @@ static int store_status(lua_State *L) {
   return 1;
 }
 
+static int check_work_kind(lua_State *L) {
+  static const char *const kinds[] = {"job", "queue", "mirror", "table", NULL};
+  return luaL_checkoption(L, 2, NULL, kinds);
+}
+
+/* core.count_retrying(store, kind, has_begun) */
+static int count_retrying(lua_State *L) {
+  int change = lua_toboolean(L, 3) ? 1 : -1;
+  sdm_store_count_retrying(sdml_store_check(L, 1)->store, check_work_kind(L), change);
+  return 0;
+}
+
+/* core.is_retrying(store, kind) */
+static int is_retrying(lua_State *L) {
+  lua_pushboolean(L, sdm_store_is_retrying(sdml_store_check(L, 1)->store, check_work_kind(L)));
+  return 1;
+}
+
 static int check_log(lua_State *L, sdm_log **log) {
   int32_t partition = (int32_t)sdml_int(L, 2, 2, "partition");
   sdml_topic *t = sdml_topic_check(L, 1);
@@ -214,6 +232,8 @@ void sdml_add_inspect(lua_State *L) {
   static const luaL_Reg functions[] = {
       {"forecast", forecast},
       {"store_status", store_status},
+      {"count_retrying", count_retrying},
+      {"is_retrying", is_retrying},
       {"topic_name", topic_name},
       {"compact_partition", compact_partition},
       {"purge", purge},

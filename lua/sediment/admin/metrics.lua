@@ -2,6 +2,7 @@
 ---
 --- A series a partition, named after the field of its stats; `uncleanable` and `cleaned` follow what Kafka's log cleaner reports
 --- (uncleanable-partitions-count, uncleanable-bytes, time-since-last-run-ms).
+local Retry = require "sediment.scheduler.retry"
 local call = require "sediment.admin.call"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -184,6 +185,13 @@ local function add_status(lines, status, now)
   gauge(lines, "maintenance_age_seconds", "Time since maintenance last ran.", math.max(0, now - status.maintained_ms) / 1000)
 end
 
+local function add_retrying(lines, store)
+  head(lines, "retrying", "gauge", "1 if a process retries background work of this kind after a failure.")
+  for _, kind in ipairs(Retry.KINDS) do
+    lines[#lines + 1] = ("sediment_retrying{work=%s} %d"):format(quoted(kind), flag(core.is_retrying(store, kind)))
+  end
+end
+
 -- A topic's stats, with the other fields that PARTITION reads.
 local function measure(topic, now)
   local stats, config = call.must(topic:stats()), call.must(topic:config())
@@ -268,6 +276,7 @@ local function text_of(store, labels)
   add_mirrors(lines, mirrored, now)
   add_jobs(lines, call.must(job_status.all(store)), found)
   add_queues(lines, queues.stats(store))
+  add_retrying(lines, store)
   add_status(lines, call.must(core.store_status(store)), now)
   gauge(lines, "topics", "Topics.", topics)
   gauge(lines, "partitions", "Partitions.", #list)

@@ -2,6 +2,7 @@
 -- It blocks, unless both stores are local and have a scheduler.
 local Connections = require "sediment.mirror.connections"
 local Reporter = require "sediment.mirror.reporter"
+local Retry = require "sediment.scheduler.retry"
 local Scheduler = require "sediment.scheduler"
 local Session = require "sediment.mirror.session"
 local Source = require "sediment.mirror.source"
@@ -14,7 +15,7 @@ local idle_polls = require "sediment.base.idle_polls"
 local progress = require "sediment.mirror.progress"
 
 local KIB, MIB = 1024, 1024 * 1024
-local IDLE_MS, STANDBY_MS, FIRST_RETRY_MS, LAST_RETRY_MS = 250, 500, 100, 3000
+local IDLE_MS, STANDBY_MS = 250, 500
 local REPORT_MS, HEARTBEAT_MS, FAST_MS, BATCH_BYTES = 1000, 10000, 1000, 1000000
 local LONGEST_IDLE_MS, SLOW_MS = 10000, 15000
 local RENAMED = "the last mirror named '%s' had another target, %s. If both are in use, give each "
@@ -22,7 +23,7 @@ local RENAMED = "the last mirror named '%s' had another target, %s. If both are 
 local ABORTED = "the cluster aborted the transaction, because it timed out or its id was taken"
 local TAKEN_OVER = "another mirror with the same source id has taken over topic '%s'"
 local CARRIED = { "records", "errors", "lost", "rejected", "success_ms", "lag", "oldest_ms" }
--- No retry repairs these.
+-- No retry repairs these. A mirror retries all other lasting failures too.
 local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = true, usage = true }
 
 ---@class sediment.mirror.job
@@ -57,6 +58,8 @@ local FATAL = { exists = true, corrupt = true, unsupported = true, readonly = tr
 ---@field reporter? sediment.mirror.reporter
 ---@field committed? sediment.mirror.progress
 ---@field warnings sediment.mirror.warnings
+---@field retry sediment.retry
+---@field failures integer sessions in a row
 ---@field stats table
 ---@field completed integer
 ---@field owned? integer|false the offset in the ledger up to which this mirror had its id
@@ -70,13 +73,15 @@ Engine.__index = Engine
 ---@return sediment.mirror.engine
 function Engine.new(job, scheduler)
   scheduler = scheduler or Scheduler.blocking
-  return setmetatable({
+  local self = setmetatable({
     warnings = Warnings.new(),
     job = job, scheduler = scheduler, connections = Connections.new(job, scheduler),
     token = call.must(core.random_id()), notices = {}, passes = 0, completed = 0, failures = 0,
     began_ms = 0, chunk_bytes = MIB, reported_ms = -HEARTBEAT_MS,
     stats = { name = job.name, state = "standby", records = 0, errors = 0, lost = 0, rejected = 0 },
   }, Engine)
+  self.retry = Retry.new("mirror", function(message) table.insert(self.notices, message) end)
+  return self
 end
 
 -- ---- sessions ----
@@ -137,6 +142,7 @@ end
 -- Returns whether this process runs the mirror.
 local function lead(self)
   local store, role = self.connections:home()
+  self.retry.store = store
   self.reporter = self.reporter or role and Reporter.new(store, role, self.job)
   local is_leader, reporter, stats = self.connections:lead(), self.reporter, self.stats
   if self.is_leader then return true end
@@ -186,9 +192,13 @@ end
 
 local function set_state(self, state, message, code)
   local stats = self.stats
-  if state == "running" and stats.state == "retrying" then table.insert(self.notices, "resumed") end
-  if message and (state == "failed" or code ~= stats.code) then
-    table.insert(self.notices, message .. (state == "failed" and "; stopped" or "; retrying"))
+  if state == "retrying" then
+    self.retry:fail(message, code)
+  elseif state == "failed" then
+    self.retry:clear()
+    table.insert(self.notices, message .. "; stopped")
+  else
+    self.retry:succeed()
   end
   if state ~= stats.state then self.reported_ms = -HEARTBEAT_MS end
   stats.state, stats.error, stats.code = state, message, code
@@ -254,7 +264,10 @@ local function fail(self, raised)
     is_object and raised.message or check.bare(tostring(raised)), is_object or "usage"
   -- Only the ledger tells whether another mirror has the id, and the next session reads it.
   if code == "fenced" and not self.is_fenced then message, code = ABORTED, "timeout" end
+  local is_transient = self.retry:is_transient(raised)
+  if is_transient and not is_object then code = "io" end
   local is_fatal = FATAL[code] or self.is_fenced or self.session and self.session.is_fatal
+  if is_transient then is_fatal = false end
   if self.session and self.session.cursor then
     -- An outage ends a small transfer sooner, and lets no later session get this far.
     local is_slow = core.monotonic_ms() - self.began_ms >= SLOW_MS
@@ -272,8 +285,7 @@ local function fail(self, raised)
       or code)
   end
   -- The token spreads the retries of many machines.
-  local delay_ms = math.min(LAST_RETRY_MS, FIRST_RETRY_MS * 2 ^ math.min(self.failures - 1, 10))
-  return math.floor(delay_ms * (1 - tonumber(self.token:sub(1, 2), 16) / 1024))
+  return math.floor(Retry.pause_ms(self.failures) * (1 - tonumber(self.token:sub(1, 2), 16) / 1024))
 end
 
 local function result(self, delay_ms)
@@ -303,6 +315,7 @@ end
 ---@return sediment.mirror.step
 function Engine:close()
   if self.stats.state ~= "failed" then self.stats.state = "stopped" end
+  self.retry:clear()
   report(self, true)
   end_session(self)
   self.connections:close()
