@@ -3,7 +3,8 @@
 local function now() return require("sediment.core").monotonic_ms() end
 
 local function is_readable(fd)
-  local file = assert(io.open("/proc/self/fdinfo/" .. fd))
+  local file = io.open("/proc/self/fdinfo/" .. fd)
+  if not file then return true end -- No descriptor is free, and a needless wake-up does no harm.
   local count = file:read("*a"):match "eventfd%-count:%s*(%x+)"
   file:close()
   return count ~= "0"

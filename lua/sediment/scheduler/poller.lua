@@ -18,6 +18,7 @@ local core = require "sediment.core"
 ---@field ticker? { loop: any, has_started: boolean? }
 ---@field events any
 ---@field spare any[] descriptors of conditions that are not in use
+---@field silent? any a descriptor that never becomes readable, for when no other is free
 ---@field arm fun(object?: any, partition?: integer)
 local Poller = {}
 Poller.__index = Poller
@@ -46,6 +47,7 @@ end
 ---@return sediment.poller
 function Poller.new(host)
   local self = setmetatable({ host = host, entries = {}, spare = {}, swept_ms = 0 }, Poller)
+  if host.wait and not (host.condition or host.pause) then self.silent = core.events() end
   function self.arm(object, partition)
     local events = self.events
     if not events or object and not events:arm(object, partition) then self.is_blind = true end
@@ -68,7 +70,15 @@ function Poller:close()
   self.is_closed = true
   if self.ticker then return self:notify() end
   self.spare[#self.spare + 1], self.events = self.events, nil
+  self.spare[#self.spare + 1], self.silent = self.silent, nil
   while self.spare[1] do table.remove(self.spare):close() end
+end
+
+-- It must yield, since other coroutines have to run for descriptors to become free.
+local function wait_without_descriptor(self, ms)
+  if self.host.pause then return self.host.pause() end
+  if not self.silent then return core.sleep_ms(1) end
+  self.host.wait(self.silent:fd(), math.min(ms, POLL_MAX_MS))
 end
 
 -- For a host without conditions, each waiter borrows a descriptor.
@@ -79,7 +89,7 @@ local function new_condition(self)
     signal = function() return events and events:notify() end,
     wait = function(_, ms)
       events = table.remove(self.spare) or core.events()
-      if not events then return (self.host.pause or core.sleep_ms)(1) end
+      if not events then return wait_without_descriptor(self, ms) end
       local ok, raised = pcall(self.host.wait, events:fd(), ms) -- It raises if it is cancelled.
       events:drain()
       if ok and #self.spare < SPARE_MAX then table.insert(self.spare, events)
