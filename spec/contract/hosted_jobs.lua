@@ -114,7 +114,7 @@ it("sees in its tables what the previous instance has committed during init", fu
   assert.equal("3", (count "k"))
 end)
 
-it("stops if another writer changes a key that it has read and written", function()
+it("notices if another writer changes a key that it has read and written", function()
   local script, counts = counter(), nil
   function script.init(_, own) counts = assert(own:kv(names.counts)) end
   function script.on_record(r)
@@ -131,7 +131,8 @@ it("stops if another writer changes a key that it has read and written", functio
   end
   assert.equal("3", (count "k"))
   assert(input:append("k", "k"))
-  assert.matches("another writer has changed", contract.fails("conflict", job:wait(PATIENCE_MS)))
+  assert.matches("another writer has changed", contract.fails("conflict", job:wait()))
+  assert.equal(contract.kind == "cluster" and "failed" or "retrying", job:stats().state)
 end)
 
 it("does not count its input again when its offsets are gone", function()

@@ -22,9 +22,9 @@ local input, output = assert(store:topic("in", {})), assert(store:topic("out", {
 for i = 1, COUNT do assert(input:append("k", i)) end
 
 -- The key of each output record is the job's count so far.
-local function run()
+local function start()
   local out, counts
-  local job = assert(store:job {
+  return assert(store:job {
     group = "g", topics = { "in" }, commit_every = 50,
     exactly_once = kind ~= "plain", checkpoint = kind == "checkpoint",
     init = function(_, own)
@@ -41,15 +41,14 @@ local function run()
       assert(out:append(n, PADDING))
     end,
   })
-  local done, message, code = job:wait(60000)
-  local stats = job:stats()
-  job:close()
-  return done, message, code, stats
 end
 
 if full_at == 0 then fill() end
-local done, message, code, stats = run()
-assert(not done and stats.state == "failed", "the job has not failed")
+require("sediment.scheduler.service").blocked_ms = 0
+local job = start()
+local done, message, code = job:wait()
+local stats = job:stats()
+assert(not done and stats.state == "retrying", "the job is " .. stats.state)
 assert(code == "disk_full" or code == "script", code)
 assert(message:lower():find "space", message)
 assert(stats.error == message and log:find(message, 1, true), "the failure is not reported")
@@ -57,11 +56,11 @@ assert(stats.error == message and log:find(message, 1, true), "the failure is no
 assert(os.remove(root .. "/filler"))
 disk.run(("sync -f '%s'"):format(root))
 full_at = nil
-assert(run())
+assert(job:wait(60000) and job:close())
 local last = 0
 for _, key in output:records() do
   local n = tonumber(key)
-  assert(n == last + 1 or kind == "plain" and n <= last, key .. " follows " .. last)
+  assert(n == last + 1, key .. " follows " .. last)
   last = n
 end
 assert(last == COUNT, "the output ends at " .. last)

@@ -77,7 +77,7 @@ describe("a job", function()
       assert.no_matches("another writer", fixture.log)
       assert(input:append("a", 1))
       changed = "limit"
-      fixture.fails("conflict", "limit", with_table(f))
+      fixture.conflicts("limit", with_table(f))
       assert(other:delete "limit")
       assert.matches("another writer has changed table 'c'", warnings(with_table(f, saving)))
     end)

@@ -230,7 +230,7 @@ describe("store:job", function()
   it("warns of writes through the program's handles, and does not undo them", function()
     local outer = assert(store:kv "counts")
     fill "a"
-    fails("conflict", "another writer has changed key", counter { on_record = function(r)
+    fixture.conflicts("another writer has changed key", counter { on_record = function(r)
       assert(counts:put(r.key, (counts:get(r.key) or 0) + 1) and outer:put(r.key, 100))
     end })
     assert.matches("topic 'counts' has changed while the script", fixture.log)
@@ -242,7 +242,7 @@ describe("store:job", function()
     local outer = assert(store:kv "counts")
     fill "a"
     for _, method in ipairs { "kv", "table" } do
-      fails("conflict", "another writer", counter {
+      fixture.conflicts("another writer", counter {
         init = function(_, own) counts = assert(own[method](own, "counts")) end,
         on_record = function()
           counts:entry "a"
@@ -266,7 +266,7 @@ describe("store:job", function()
       for _, options in ipairs { {}, { ttl = "1h" } } do
         for _, method in ipairs { "put", "delete" } do
           assert(outer:put("a", 1, options) and outer:put("z", 1))
-          fails("conflict", 'another writer has changed key .a', counter { on_record = function()
+          fixture.conflicts('another writer has changed key .a', counter { on_record = function()
             assert(read())
             assert(method == "put" and outer:put("a", 5, options) or outer:delete "a")
             assert(counts:get "z" and counts:put("a", 2))

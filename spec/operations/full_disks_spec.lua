@@ -51,7 +51,7 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       end)
     end
 
-    it("fails a job, which resumes once there is space", function()
+    it("blocks a job, which resumes by itself once there is space", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end
       if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
       for _, kind in ipairs { "tables", "checkpoint", "plain" } do

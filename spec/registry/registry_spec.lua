@@ -171,6 +171,30 @@ describe("the schema registry", function()
     assert(schemas:fetch(framed(2)))
   end)
 
+  it("makes a job retry after an outage, but not after a wrong setting", function()
+    local Scheduler = require "sediment.scheduler"
+    Scheduler.blocking.host.log = function() end
+    finally(function() Scheduler.blocking.host.log = nil end)
+    local function start_job(options)
+      local store = support.open(support.path(), { registry = options })
+      assert(store:topic("t", {}):append("k", framed(1)))
+      return assert(store:job {
+        group = "g", topics = { "t" }, format = "registry", dead_letter = "dead",
+        on_record = function(r) assert(r.value.a == 1) end,
+      })
+    end
+    for _, job in ipairs { start_job(nil), start_job { url = url .. "/wrong" } } do
+      assert.equal("unavailable", select(3, job:wait(60000)))
+      assert.equal("failed", job:stats().state)
+    end
+    serve("/schemas/ids/1", "", { status = 503 })
+    local job = start_job { url = url }
+    repeat assert(job:run(1)) until job:stats().state == "retrying"
+    serve("/schemas/ids/1", { schema = A })
+    assert(job:wait(60000))
+    assert.same({ 1, 0 }, { job:stats().records, job:stats().dead_letters })
+  end)
+
   it("never shows or saves credentials", function()
     serve("/schemas/ids/1", { schema = A }, { login = "ana:se/cret" })
     local _, message, code = open { url = url, user = "ana", password = "cret" }:fetch(framed(1))

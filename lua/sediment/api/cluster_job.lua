@@ -11,6 +11,8 @@ local opened = require "sediment.api.opened"
 local registry = require "sediment.registry"
 local runner = require "sediment.job.runner"
 
+require "sediment.kafka.cluster_group" -- No descriptor may be free when the job starts.
+
 local function connect(store, script, options)
   if not script.exactly_once then return store end
   local life, known = kafka_core.life(store), (opened.find(store) or {}).options or {}

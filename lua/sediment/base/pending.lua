@@ -8,6 +8,7 @@
 local check = require "sediment.base.check"
 local closed = require "sediment.base.closed"
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 
 local pending = {}
 
@@ -55,6 +56,7 @@ function pending.reports_of(life, store, pull, scheduler)
   local reports = life.reports
   if not reports and pull then
     reports = new_reports(store, pull, scheduler)
+    reports.life = life
     life.reports = reports
   end
   return reports
@@ -66,6 +68,12 @@ function Reports:is_here() return self.forks == core.forks() end
 function Reports:is_busy()
   if self.last - self.first + 1 < DUE_MAX then return false end
   return true, ("append_async: %d delivery reports are waiting for on_done: call store:deliver()"):format(DUE_MAX), "busy"
+end
+
+--- Offers a new pending object to the store's jobs; see job/hosted/appends.lua.
+function Reports:attribute(p)
+  if not self.life.append_owners then return end
+  for owner in pairs(self.life.append_owners) do owner:claim(p) end
 end
 
 --- A place, p.place, for one whose append is about to begin.
@@ -121,6 +129,7 @@ function Reports:settle(p, result, second, code)
   if watched then watched[self] = true end
   self.fresh = self.fresh + 1
   if not result then note_failure(self, p) end
+  if p.owner then p.owner:note_result(p) end
   if p.on_done then self:call_later(p.on_done, result or false, result and second or p) end
 end
 
@@ -180,7 +189,8 @@ local function finish(self, timeout_ms, until_ms)
   local more, message, code = true, nil, nil
   for _, p in ipairs(open_ones(self)) do
     while not p.is_done and more do more, message, code = step(self, until_ms, true) end
-    if not p.is_done then return nil, message or ("appends are still in flight after %d ms"):format(timeout_ms), code or "timeout" end
+    if not p.is_done and message then return nil, message, code end
+    if not p.is_done then return transient.fail(("appends are still in flight after %d ms"):format(timeout_ms), "timeout") end
   end
   return true
 end
@@ -222,7 +232,7 @@ function Pending:wait(timeout_ms)
     tell(self.reports, self)
     return result_of(self)
   end
-  return nil, message or ("the append is not done after %d ms"):format(timeout_ms), code or "timeout"
+  return nil, message or transient.note(("the append is not done after %d ms"):format(timeout_ms)), code or "timeout"
 end
 
 function Pending:__tostring()
@@ -280,24 +290,25 @@ function pending.watch_all() watched, pending.is_watched = watched or {}, true e
 
 function pending.is_watching() return watched ~= nil end
 
---- How many appends have failed that neither on_done nor wait has reported.
-function pending.failures(reports) return reports and reports.untold + reports.unhandled or 0 end
-
--- Waits for the appends in flight, and fails if there are more such failures than `known`.
-local function confirm(reports, known)
+-- Waits for the appends in flight, and fails if one has failed that neither on_done nor wait has reported.
+local function confirm(reports)
   local done, message, code = true, nil, nil
   if pending.count(reports) > 0 then done, message, code = settle_all(reports) end
   if not done then return nil, message, code end
-  if pending.failures(reports) > known then return nil, "append_async failed: " .. reports.failure[1], reports.failure[2] end
+  if reports.untold + reports.unhandled > 0 then return nil, "append_async failed: " .. reports.failure[1], reports.failure[2] end
   if pending.count(reports) == 0 then reports.unconfirmed = nil end
   return true
 end
 
---- The same for one store, whose other users may keep appending.
-function pending.confirm(reports, known)
-  if not reports then return true end
-  return confirm(reports, known)
+--- Waits for one append, without calling any on_done or counting its failure as reported.
+function pending.await(p)
+  local more, message, code = true, nil, nil
+  while more and not p.is_done do more, message, code = step(p.reports, FOREVER, true) end
+  return p.is_done or nil, message, code
 end
+
+--- Counts the failure of an append as reported.
+function pending.dismiss(p) tell(p.reports, p) end
 
 --- Waits for the appends in flight, and for those that their callbacks begin. Fails if one has
 --- failed that neither on_done nor wait has reported, even if its store is closed by now.
@@ -307,7 +318,7 @@ function pending.confirm_all()
     for reports in pairs(watched) do list[#list + 1] = reports end
     if not list[1] then return true end
     for _, reports in ipairs(list) do
-      local done, message, code = confirm(reports, 0)
+      local done, message, code = confirm(reports)
       if not done then return nil, message, code end
       if pending.count(reports) == 0 then watched[reports] = nil end
     end
@@ -332,6 +343,8 @@ local function call_all(self)
   end
   return first_raised
 end
+
+pending.call_all = call_all
 
 -- Until nothing is under way or due any more: what an on_done begins in here is waited for as well, but a program that begins again
 -- whenever it is told must come to its end. What was raised first, in a table.

@@ -1,5 +1,8 @@
 -- sediment run: a user's script over the records of a store, or of one partition's folder.
 -- job/runner.lua runs it; this file has the arguments, signals, progress and messages.
+local Retry = require "sediment.scheduler.retry"
+local check = require "sediment.base.check"
+local pause = require "sediment.command.pause"
 local sediment = require "sediment"
 local core = require "sediment.core"
 local arguments = require "sediment.command.arguments"
@@ -89,6 +92,10 @@ local function host_of(self, given)
     for _, name in ipairs(self.script.reads) do replaced[name] = commits[name] end
     if given.quiet or not next(replaced) then return end
     host.notify(("--from moved group '%s', replacing %s"):format(text.escaped(group), impact.commits(replaced)))
+  end
+  if given.follow and self.store and not check.is_local_store(self.store) then
+    host.retry, host.sleep = Retry.new("job", host.notify), pause
+    function host.will_retry(message) return not core.caught_signal() and host.retry:is_transient(message) end
   end
   return host
 end

@@ -6,6 +6,7 @@ local check = require "sediment.base.check"
 local deadlines = require "sediment.table.deadlines"
 local shown_key = require "sediment.table.shown_key"
 local transaction = require "sediment.transaction"
+local transient = require "sediment.base.transient"
 
 local conditions = {}
 
@@ -129,8 +130,12 @@ local function changed_in_range(list, read, cache)
   end
 end
 
+-- On a local store the commit writes nothing, so the job can repeat its work.
 local function conflict(text, key, state)
-  if key then must(nil, text:format(shown_key(key), state.name), "conflict") end
+  if not key then return end
+  local message = text:format(shown_key(key), state.name)
+  if state.log.has_conditional_append then transient.note(message) end
+  must(nil, message, "conflict")
 end
 
 local function is_overwritten(read, key, records)

@@ -1,6 +1,7 @@
 -- Warns when an exactly-once job continues after a failed write. Lua cannot show whether the script
 -- has looked at the result, and one that has must keep working, so this is no error.
 local is_answer = require("sediment.transaction.lapses").is_answer
+local transient = require "sediment.base.transient"
 
 local lapses = {}
 
@@ -15,6 +16,7 @@ local WARNING = "warning: %s failed, and the job continued without it: %s; " ..
 ---@param code? string
 ---@return nil, string, string?
 function lapses.note(outbox, method, topic, message, code)
+  if transient.is(message, outbox.since) then outbox.lost_write = outbox.lost_write or message end
   local call = topic and ("%s in topic '%s'"):format(method, topic) or "a " .. method
   local id = ("%s %s"):format(call, tostring(code))
   if not (outbox.is_muted or outbox.reported[id] or is_answer(method, code)) then

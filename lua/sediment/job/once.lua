@@ -308,6 +308,7 @@ end
 function Once:save(offsets, has_moved)
   must(nil, self.retry_at and "the output does not fit into one transaction", "too_large")
   must(nil, self.outbox.failure, "script")
+  if self.host.will_retry then must(nil, self.outbox.lost_write, "script") end
   lapses.report(self.outbox, self.notify)
   self.windows:note_activity()
   coalescing.apply(self.outbox)
@@ -353,15 +354,27 @@ end
 
 function Once:has_output() return has_writes(self.outbox) or next(self.own.deleted) ~= nil end
 
+local function discard_output(self)
+  self.bytes, self.retry_at, self.interruption = 0, nil, nil
+  self.outbox:roll_back()
+  self.windows:forget()
+  forget_reads(self)
+end
+
+--- After a transient failure the run begins again from its last commit. On a cluster, fencing first
+--- settles a transaction whose outcome is unknown.
+function Once:roll_back()
+  discard_output(self)
+  self.own.marks, self.own.deleted = {}, {}
+  if self.cluster then self.unfenced = {} end
+end
+
 --- If a call's output did not fit because of earlier output, the run resumes from its checkpoint,
 --- and then commits before that call.
 function Once:recover(message, code)
   local size = self.retry_at
-  self.full, self.retry_at, self.interruption = size or self.full, nil, nil
-  self.is_tight, self.bytes = size ~= nil, 0
-  self.outbox:close()
-  self.windows:forget()
-  forget_reads(self)
+  self.full, self.is_tight = size or self.full, size ~= nil
+  discard_output(self)
   -- A table of a deleted topic may fail before the commit has checked it.
   if TABLE_FAILURES[code] then
     local _, reason, outcome = check.catch(check_topics, self)

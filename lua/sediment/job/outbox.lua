@@ -11,11 +11,13 @@ local deep_copy = require "sediment.base.deep_copy"
 local reactions = require "sediment.job.reactions"
 local small_integers = require "sediment.base.small_integers"
 local transaction = require "sediment.transaction"
+local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 
 local MIB = 1024 * 1024
 local LIMIT = 15 * MIB -- A transaction holds 16 MiB, with its offsets.
 local FRAMING = 32
+local WEAK_KEYS = { __mode = "k" }
 local PACE_ITEMS = 4 * 128 -- between two calls of `pace`
 local BATCH_BYTES = 1000000 -- librdkafka's default batch.size
 local COMMIT_MS = 10000 -- more than sending takes
@@ -66,6 +68,10 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field has_reactions? boolean a table has on_change, whose writes outlive their record
 ---@field undone integer how often writes were taken back
 ---@field failure? string stops the job even if the script catches it or has dead letters
+---@field since integer the checkpoint of base/transient.lua from which its writes are made
+---@field lost_write? string the first transient failure of one, which the script may have ignored
+---@field tables table<table, string> the open tables of the script, each with its name
+---@field superseded table<table, string> those that it opened before the run began again
 ---@field lapses table<string, string>|false with the next: see lapses.lua
 ---@field reported table<string, true>
 ---@field followers table[] the script's tables that work in the background
@@ -86,7 +92,8 @@ function Outbox.new(store)
     conditions = {}, reactions = {}, is_muted = false, is_sending = false, is_local = is_local,
     now = is_local and function() return core.now(store) end or clock, loans = Loans.new(),
     undone = 0, edits = {}, edit_count = 0, may_edit = false, followers = {}, lapses = false,
-    reported = {},
+    reported = {}, since = transient.checkpoint(), tables = setmetatable({}, WEAK_KEYS),
+    superseded = setmetatable({}, WEAK_KEYS),
   }, Outbox)
 end
 
@@ -325,6 +332,28 @@ end
 function Outbox:close()
   self:discard()
   while self.followers[1] do table.remove(self.followers):close() end
+end
+
+--- Forgets all that the script has done since the last commit, before the run begins again.
+function Outbox:roll_back()
+  self.loans:abort()
+  self:close()
+  self.failures, self.failure, self.lapses, self.on_full = {}, nil, false, nil
+  self.lost_write, self.since = nil, transient.checkpoint()
+  for state, name in pairs(self.tables) do self.superseded[state] = name end
+  self.tables = setmetatable({}, WEAK_KEYS)
+end
+
+--- Call it before the script opens a table. A job that keeps beginning again would otherwise
+--- collect descriptors. The script may still use the old tables that it does not open again.
+---@param name string
+function Outbox:close_superseded(name)
+  for state, its_name in pairs(self.superseded) do
+    if its_name == name then
+      self.superseded[state] = nil
+      state:close()
+    end
+  end
 end
 
 -- Watchers take a record that is dated after the key's deadline for an expiry. So a renewal keeps

@@ -1,11 +1,13 @@
--- Runs a job: calls its script for each record and each tick, and decides when to commit.
+-- Runs a job: reads its records, and calls its script for each.
 --
 -- A commit covers only records that `on_record` has returned from, or that became dead letters.
 -- However a run ends, the next one resumes at the first record that was not handled.
 local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local Committer = require "sediment.job.committer"
+local commits = require "sediment.job.commits"
 local dead_letters = require "sediment.job.dead_letters"
+local deep_copy = require "sediment.base.deep_copy"
 local ends = require "sediment.job.ends"
 local Expiry = require "sediment.job.expiry"
 local formats = require "sediment.job.formats"
@@ -16,6 +18,7 @@ local Once = require "sediment.job.once"
 local record_tables = require "sediment.consumer.record_tables"
 local sources = require "sediment.job.source"
 local Stateless = require "sediment.job.stateless"
+local transient = require "sediment.base.transient"
 local unicode = require "sediment.base.unicode"
 local window_order = require "sediment.job.window.order"
 local warn_of_growth = require "sediment.job.growth"
@@ -23,11 +26,11 @@ local warn_of_growth = require "sediment.job.growth"
 local runner = {}
 
 local must, catch = check.or_throw, check.catch
+local call_hook, note_change, commit = commits.call_hook, commits.note_change, commits.commit
 
 local READ, FAST_READ = 500, 1000 -- records per read; a fast script gains from fewer reads
 local SLICE_MS = 200 -- the longest wait before the host is asked whether to stop
 local STRIDE_MS = 20 -- A slow script gets fewer records at once, so that progress stays current.
-local COMMIT_MS = 100 -- how long a following run keeps output that only a commit makes visible
 local MESSAGE_SHOWN = 4096 -- bytes of a failed record's error
 
 local NEEDS_FROM = { resync = true, offset_out_of_range = true }
@@ -51,6 +54,10 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field output_failure fun(): string? why one of those writes has failed
 ---@field confirm_appends fun(): true?, string?, string? waits for those of append_async
 ---@field has_failed_append fun(): any since the last call of that
+---@field will_retry? fun(message: string): boolean it calls Run:recover after that failure
+---@field retry? sediment.retry for runner.run, with the next
+---@field sleep? fun(ms: integer) ends early if the host stops
+---@field watch_records? fun(on_record: function): function wraps the script's function
 ---@field catches_signals? boolean the process is the job's, so a debug hook may end a wait
 ---@field is_quiet? boolean it wants no warning that a correct script can get too
 ---@field slice_ms? integer under a scheduler: how long a step works
@@ -69,73 +76,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field follow? boolean
 ---@field keep_state? boolean
 ---@field state_dir? string
-
--- ---- commits ----
-
--- What a failed hook has left half done must not be committed.
-local function call_hook(self, name, argument, consequence)
-  if not self.script[name] then return end
-  local done, message, code = self.script:call(self.script[name], self.state, argument)
-  if done then return end
-  self.hook_failed = true
-  must(nil, message .. "\n  in " .. name .. (consequence or ""), code)
-end
-
--- The script may have changed its state or produced output since the last commit.
-local function note_change(self)
-  self.committer:touch()
-  self.changed = true
-  if self.is_prompt and not self.commit_at then self.commit_at = self.now() + COMMIT_MS end
-end
-
--- Appends come first because their callbacks may print.
-local function write_out(self, is_last)
-  if self.options.group or is_last then must(self.host.confirm_appends()) end
-  self.committer:deliver()
-  if self.dead then must(self.dead:flush()) end
-  must(self.host.flush_output())
-end
-
-local function commit(self, is_last)
-  if self.script.on_commit and (self.changed or is_last) then
-    self.committer:flush(function() call_hook(self, "on_commit", self.committer.script_store) end)
-    note_change(self)
-  end
-  write_out(self, is_last)
-  local handled = self.in_hand and self.handled or nil
-  if not handled and (self.options.group or is_last) then self.expiry:check_positions() end
-  self.committer:commit(handled)
-  self.handled, self.since, self.changed, self.commit_at = {}, 0, false, nil
-  for name, count in pairs(self.counts) do self.committed[name] = count end
-  return true
-end
-
-local function commit_if_affordable(self)
-  if self.committer:may_commit() then return commit(self) end
-  must(self.host.flush_output())
-  return false
-end
-
--- A late tick is not made up for.
-local function tick(self, now)
-  local every = self.script.tick_ms
-  self.tick_at = self.tick_at + every > now and self.tick_at + every or now + every
-  self.committer:tick(function()
-    call_hook(self, "on_tick", self.host.clock.wall_ms())
-    note_change(self)
-  end)
-end
-
-local function keep_time(self)
-  local now = self.now()
-  if self.tick_at and now >= self.tick_at then tick(self, now) end
-  if self.committer:must_commit() then
-    commit(self)
-  elseif self.commit_at and now >= self.commit_at and not commit_if_affordable(self) then
-    self.commit_at = now + STRIDE_MS
-  end
-  if self.options.follow then self.committer:keep_alive() end
-end
+---@field counts? table those of an earlier run, which this one continues
 
 -- ---- records ----
 
@@ -148,9 +89,9 @@ local function warn_of_state(self)
 end
 
 ---@return true?, string?, string?
-local function send_dead_letter(self, record, failure)
+local function send_dead_letter(self, record, failure, is_transient)
   local also, code = "", "script"
-  if self.dead and not self.outbox.failure then
+  if self.dead and not (self.outbox.failure or is_transient) then
     local done, why
     done, why, code = self.dead:append(record, failure)
     if done then
@@ -162,13 +103,16 @@ local function send_dead_letter(self, record, failure)
     also = ("\n  and it cannot be written to the dead-letter topic %s: %s"):format(
       self.script.dead_letter, why)
   end
-  return nil, ("%s%s\n  in record %s"):format(
-    unicode.abbreviate(failure, MESSAGE_SHOWN), also, self.host.describe(record)), code
+  local message = ("%s%s\n  in record %s"):format(
+    unicode.abbreviate(failure, MESSAGE_SHOWN), also, self.host.describe(record))
+  if is_transient then transient.note(message) end -- The abbreviation may have cut its cause.
+  return nil, message, code
 end
 
--- Handles some records of a span from `first` on, and returns the index after them.
-local function handle(self, span, first)
+-- Handles some records of a span, and removes them from it.
+local function handle(self, span)
   local buffer, topic, p, began = self.source.buffer, span.topic, span.partition, self.now()
+  local first, since = span.first, transient.checkpoint()
   local last = math.min(span.last, first + self.stride - 1)
   if self.formats then last = must(formats.fetch(self.formats, buffer, span, first, last)) end
   self.calling, self.committer.index = span, first - 1
@@ -178,9 +122,11 @@ local function handle(self, span, first)
   must(nil, self.host.output_failure(), "io")
   local is_sent, message, code
   if failure and self.committer:undo_record() then
-    is_sent, message, code = send_dead_letter(self, buffer:record(at, topic, p), failure)
+    is_sent, message, code =
+      send_dead_letter(self, buffer:record(at, topic, p), failure, transient.is(failure, since))
   end
   if is_sent then at = at + 1 end
+  span.first = at
   if at > first then
     self.handled[topic] = self.handled[topic] or {}
     self.handled[topic][p], self.since = buffer:offset(at - 1) + 1, self.since + at - first
@@ -191,7 +137,6 @@ local function handle(self, span, first)
   self.record_failed = message ~= nil
   must(nil, message, code)
   self.stride = self.now() - began < STRIDE_MS and math.min(FAST_READ, 2 * self.stride) or 1
-  return at
 end
 
 local function must_pause(self) return self.host.should_stop() or self.now() >= self.pause_at end
@@ -214,9 +159,9 @@ local function handle_all(self)
       self.in_hand = false
       return true
     end
-    span.first = handle(self, span, span.first)
+    handle(self, span)
     if span.first > span.last then self.span = self.span + 1 end
-    keep_time(self)
+    commits.keep_time(self)
     if must_pause(self) then break end
   end
   return false
@@ -236,13 +181,14 @@ local function read(self, wake_at)
   wake_at = math.min(wake_at, self.tick_at or math.huge, self.commit_at or math.huge)
   local timeout_ms = self.options.follow and math.max(1, wake_at - now) or 0
   if not self.windows then warn_of_growth(self) end
+  self.source.buffer:clear()
   local ok, spans, message, code =
     pcall(catch, self.committer.read, self.committer, most, timeout_ms)
+  self.has_lost_records = not ok or not spans and #self.source.buffer > 0
   if not ok then must(nil, tostring(spans), "script") end -- `on_corrupt` has raised it.
-  must(spans, message, code)
+  self.in_hand, self.span = must(spans, message, code), 1
   if self.windows then window_order.check(self.source, assert(spans)) end
   self.expiry:check_read(spans)
-  return spans
 end
 
 -- Reads and handles some records. Returns whether the run continues.
@@ -251,17 +197,18 @@ local function step(self, until_ms, wait_ms)
     self.pause_at = math.min(until_ms, self.now() + (self.host.slice_ms or math.huge))
   end
   allow_slice()
+  if self.unfinished then self:unfinished() end
   if not close_windows(self) then return not self.host.should_stop() end
   if not self.in_hand then
-    self.in_hand, self.span = read(self, math.min(until_ms, self.now() + wait_ms)), 1
+    read(self, math.min(until_ms, self.now() + wait_ms))
     allow_slice()
   end
   local count, every = #self.in_hand, self.script.commit_every
   if not (handle_all(self) and follow_clock(self)) then return not self.host.should_stop() end
   if every and self.since > 0 and (self.since >= every or count == 0) then
-    commit_if_affordable(self)
+    commits.commit_if_affordable(self)
   end
-  keep_time(self)
+  commits.keep_time(self)
   self.progress:tick()
   if self.host.should_stop() then return false end
   if self.committer.replay then return count > 0 end
@@ -271,8 +218,19 @@ local function step(self, until_ms, wait_ms)
   return backend and backend.await_rebalance and must(backend:await_rebalance()) or false
 end
 
+-- A run has recovered once it has committed the work that failed. Its input may have shrunk since.
+local function check_recovery(self)
+  if self.windows and self.windows.is_due then return end
+  if self.counts.records < self.recovers_at and self:lag() > 0 then return end
+  if self.script.commit_every then commit(self) end
+  self.recovers_at = nil
+end
+
 local function work(self, ...)
-  if step(self, ...) then return true end
+  if step(self, ...) then
+    if self.recovers_at then check_recovery(self) end
+    return true
+  end
   if not self.committer.replay or self.host.should_stop() then return false end
   commit(self) -- `on_commit` sees the last replayed records while its output is still dropped.
   if self.replay_failures > 0 then self.host.notify(REPLAY_FAILED:format(self.replay_failures)) end
@@ -285,7 +243,7 @@ end
 local function begin(self)
   local script, committer, follow = self.script, self.committer, self.options.follow
   self.state, self.handled, self.since, self.in_hand = committer:new_state(), {}, 0, false
-  self.replay_failures, self.record_failed, self.has_begun = 0, false, true
+  self.replay_failures, self.record_failed, self.unfinished = 0, false, nil
   for name, count in pairs(committer.holds_output and self.committed or {}) do
     self.counts[name] = count
   end
@@ -296,18 +254,24 @@ local function begin(self)
     committer.source = self.source
   end
   self.on_record = committer:begin(self.state)
+  if self.host.watch_records then self.on_record = self.host.watch_records(self.on_record) end
   self.progress = self.host.progress(function() return self.source:lag() end)
   self.expiry =
     Expiry.new(self.source, function(...) return committer:committed(...) end, self.host.notify)
   self.expiry.needs_all = self.windows and true or script.rebuild == false
   self.is_prompt = follow and script.commit_every
     and (script.on_tick or script.on_commit or committer.holds_output)
-  self.tick_at = follow and script.on_tick and self.now() + script.tick_ms or nil
+  if follow and script.on_tick then
+    self.tick_at = self.committed_tick_at or self.now() + script.tick_ms
+    self.committed_tick_at = self.tick_at
+  end
   if committer:has_output() then note_change(self) end
-  if not committer.resetting then return end
-  committer:reset(function() call_hook(self, "on_reset", committer.script_store) end)
-  note_change(self)
-  commit(self)
+  if committer.resetting then
+    committer:reset(function() call_hook(self, "on_reset", committer.script_store) end)
+    note_change(self)
+    commit(self)
+  end
+  self.has_begun = true
 end
 
 -- Offsets are committed after `on_done`, so that its result cannot be lost. A state is saved before
@@ -323,7 +287,7 @@ local function finish(self)
   if committer:has_output() then
     note_change(self)
   elseif committer.saves_state then
-    return write_out(self, true)
+    return commits.write_out(self, true)
   end
   commit(self, true)
 end
@@ -353,10 +317,16 @@ end
 -- Returns true instead of a failure if the run can begin again.
 local function attempt(self, f, ...)
   self.outbox.is_paused, self.outbox.thread = false, self.host.pace and coroutine.running()
+  self.is_cut_short = true -- It stays so if the memory runs out in the library.
   local result, message, code = catch(f, self, ...)
-  if message and f == work then message = message .. salvage(self, message, code) end
+  self.is_cut_short = false
+  local will_retry = message and self.host.will_retry and self.host.will_retry(message)
+  if message and f == work and not will_retry then
+    message = message .. salvage(self, message, code)
+  end
   self.outbox.is_paused = true
   if not message then return result or false end
+  if will_retry then return nil, message, code end
   local recovers, why, what = catch(self.committer.recover, self.committer, message, code)
   if code == window_order.NEEDS_MERGE then recovers, self.committer.interruption = true, nil end
   if not recovers then return nil, why or message, what or code end
@@ -364,18 +334,21 @@ local function attempt(self, f, ...)
   return true
 end
 
---- One run of a job. After a method has returned a failure, only `close` may be called.
+--- One run of a job. After a method has returned a failure, call `recover` or `close`.
 ---@class sediment.job.run
 ---@field source table
 ---@field committer table
 ---@field script table
 ---@field committed { records: integer, dead_letters: integer, late: integer }
----@field package has_begun? boolean
----@field package pause_at number when the current step must end
----@field package changed? boolean
----@field package in_hand table[]|false
----@field package span integer the first of those that has a record left
----@field package windows? sediment.window.set
+---@field recovers_at? integer after `recover`: the count of records at which it has recovered
+---@field has_begun? boolean
+---@field unfinished? function the commit or tick that is in progress, or has failed
+---@field pause_at number when the current step must end
+---@field changed? boolean
+---@field in_hand table[]|false
+---@field span integer the first of those that has a record left
+---@field windows? sediment.window.set
+---@field [string] any
 local Run = {}
 Run.__index = Run
 
@@ -399,6 +372,31 @@ function Run:step(until_ms, wait_ms)
   return attempt(self, work, until_ms or math.huge, wait_ms or SLICE_MS)
 end
 
+--- Call it after a transient failure. An exactly-once run begins again from its last commit. Any
+--- other keeps its position and its state, and its next step repeats only what has failed. Returns
+--- false if it cannot tell what that is; the caller then opens a new run.
+---@return boolean
+function Run:recover()
+  self.hook_failed, self.outbox.is_paused = false, true
+  if self.committer.holds_output then
+    local reached = self.counts.records + (self.in_hand and 1 or 0)
+    self.recovers_at = math.max(self.recovers_at or 0, reached)
+    self.has_begun, self.in_hand = false, false
+    self.committer:roll_back()
+    return true
+  end
+  if not self.has_begun or self.is_cut_short or self.has_lost_records then return false end
+  if self.host.has_failed_append() then return false end
+  if self.record_failed then warn_of_state(self) end
+  self.recovers_at = 0
+  return true
+end
+
+--- Ends a run that has not recovered: commits the records that it has handled, if that is safe.
+function Run:abandon()
+  if self.has_begun and not self.committer.holds_output then salvage(self) end
+end
+
 --- Whether all that the source has delivered has had its effect.
 ---@return boolean?
 function Run:is_settled()
@@ -417,7 +415,9 @@ end
 --- The offsets that the script has yet to get.
 ---@return integer
 function Run:lag()
-  local lag, positions = 0, must(self.source:positions())
+  local lag, options = 0, self.options
+  local positions = self.has_begun and must(self.source:positions())
+    or ends.with_commits(options.store, options.group, {})
   for name, partitions in pairs(ends.of(self.source.topics)) do
     for p, position in pairs(positions[name] or {}) do
       lag = lag + math.max(0, (partitions[p] or 0) - position)
@@ -485,11 +485,12 @@ function runner.open(script, options, host)
   if not source then return nil, why, what end
   local class = script.exactly_once and (script.checkpoint and Once or Stateless)
     or script.checkpoint and Checkpoint or Committer
+  local counts = options.counts or { records = 0, dead_letters = 0, late = 0 }
   local run = setmetatable({
     script = script, options = options, host = host, source = source, formats = chosen,
     committer = Committer.new(class, script, source, options, host), call = record_tables.call,
-    now = host.clock.monotonic_ms, stride = 1, counts = { records = 0, dead_letters = 0, late = 0 },
-    committed = { records = 0, dead_letters = 0, late = 0 },
+    now = host.clock.monotonic_ms, stride = 1, counts = deep_copy(counts),
+    committed = deep_copy(counts),
   }, Run)
   if host.slice_ms then
     local function is_over() return run.now() >= run.pause_at end
@@ -498,8 +499,24 @@ function runner.open(script, options, host)
   return close_unless_done(run, pcall(catch, open_committer, run))
 end
 
+local function step_with_retries(run)
+  local host = run.host
+  local continues, message, code = run:step()
+  if not host.retry then return must(continues, message, code) end
+  if message then
+    if not (host.will_retry(message) and run:recover()) then must(nil, message, code) end
+    host.sleep(host.retry:fail(message, code))
+  elseif not run.recovers_at then
+    host.retry:succeed()
+    return continues
+  end
+  if not host.should_stop() then return true end
+  run:abandon()
+  return must(nil, "ended by a signal", "signal")
+end
+
 local function to_end(run)
-  repeat until not must(run:step()) and not must(run:finish())
+  repeat until not step_with_retries(run) and not must(run:finish())
   return true
 end
 

@@ -8,6 +8,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local freshness = require "sediment.table.freshness"
 local resumption = require "sediment.job.resumption"
+local transient = require "sediment.base.transient"
 local waits = require "sediment.local.waits"
 
 local must = check.or_throw
@@ -41,14 +42,14 @@ local function await_commits(self, state)
   local is_own = self.cluster and not state.time and self.registration:has("output", state.name)
   if not is_own then return end
   local done, message, code = freshness.reach_ends(state, PATIENCE_MS, state.read_on)
-  if code == "busy" then self.outbox:fail(HIDDEN:format(state.name)) end
+  if code == "busy" then self.outbox:fail(transient.note(HIDDEN:format(state.name))) end
   must(done, message, code)
 end
 
 function Stateless:open()
   Once.open(self)
-  self:fence() -- The tables that `init` opens are the whole state.
-  self.outbox.owns_tables = true
+  self.outbox.owns_tables, self.lookups = true, setmetatable({}, { __mode = "k" })
+  self:fence() -- The registration must be that of the last instance.
   function self.outbox.on_table(state)
     await_commits(self, state)
     self.lookups[state] = not (state.kv or state.time) or nil
@@ -61,7 +62,7 @@ end
 -- ---- the state ----
 
 function Stateless:new_state()
-  self.lookups = setmetatable({}, { __mode = "k" })
+  self:fence() -- The tables that `init` opens are the whole state.
   return setmetatable({}, { __newindex = function() self.outbox:fail(NO_STATE) end })
 end
 

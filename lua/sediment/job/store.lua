@@ -162,9 +162,11 @@ local function open_table(self, method, name, options)
       return reactions.call(self.outbox, on_change, ...)
     end)
   end
+  self.outbox:close_superseded(name)
   local real, message, code = self.real[method](self.real, name, options)
   if not real then return nil, message, code end
   local plain, keys = keyed.unwrap(real)
+  self.outbox.tables[plain] = name
   if self.outbox.on_table then self.outbox.on_table(plain) end
   state = tables.new(plain, self.outbox, options and options.coalesce)
   if options and options.follow then table.insert(self.outbox.followers, plain) end

@@ -123,6 +123,7 @@ local function append(topic, key, value, options, quiet)
     return append(topic, key, value, options, quiet)
   end
   if code == "busy" then return nil, message, code end
+  if not quiet then reports:attribute(p) end
   if unread then reports:enter(p) else reports:settle(p, nil, message, code) end
   if unread and unread >= FETCH_AT then reports:pull(0) end
   return p
@@ -135,7 +136,7 @@ local function append_async(topic, key, value, options)
   local reports = known[topic]
   local on_done = options and type(options) == "table" and options.on_done
   local is_plain = not on_done or type(on_done) == "function"
-  if not (reports and is_plain) or pending.is_watched or reports.last - reports.first + 1 >= DUE_MAX then
+  if not (reports and is_plain) or pending.is_watched or reports.life.append_owners or reports.last - reports.first + 1 >= DUE_MAX then
     return append(topic, key, value, options)
   end
   local sheet = reports.sheet

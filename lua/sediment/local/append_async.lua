@@ -77,8 +77,10 @@ function async.append(topic, key, value, options)
   if busy then return nil, why, code end
   offset, partition, code = relay_to(3, "append_async", pcall(core.begin, topic, key, value, options))
   local p = pending.new(reports, options)
+  reports:attribute(p)
   if offset and options and options.sync then begin_flush(reports, p, topic, offset, partition)
   else reports:settle(p, offset, partition, code) end
+  if p.owner then p.owner:note_call(p, topic, key, value, options) end
   return p
 end
 

@@ -1,11 +1,14 @@
 -- The life cycle of a mirror or a job. Under a scheduler a coroutine runs its engine's steps;
 -- otherwise the methods `run` and `wait` do.
+local Retry = require "sediment.scheduler.retry"
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 
 ---@class sediment.service.step
 ---@field stats table with `state`, and after a failure `error` and `code`
+---@field is_transient? boolean a job retries such a failure
 ---@field delay_ms integer until the next step
 ---@field notices string[] for the log
 ---@field passes integer how many have begun; each covers the records that existed then
@@ -13,7 +16,7 @@ local core = require "sediment.core"
 
 ---@class sediment.service.engine
 ---@field step fun(self, is_awaited: boolean, until_ms?: number): sediment.service.step?
----@field rest? fun(self): sediment.service.step no step follows until the program asks for one
+---@field rest? fun(self): sediment.service.step? no step follows until the program asks for one
 ---@field close fun(self): sediment.service.step?
 ---@field interrupt? fun(self, message: string, code: string): sediment.service.step reports a
 --- failure of Scheduler:isolate. Only an engine that has this method is isolated.
@@ -41,6 +44,9 @@ local service = {}
 
 --- How long `close` waits for one step of a job, which may itself be waiting for the caller.
 service.patience_ms = 10000
+
+--- How long a job's `wait` retries without a scheduler and without a timeout.
+service.blocked_ms = 5000
 
 local SLICE_MS = 100
 local STILL_BUSY = "the job is still in one of its functions or a commit, and stops after that"
@@ -118,11 +124,16 @@ local function run_isolated(self)
 end
 
 local function run_in_background(self)
-  local has_closed
-  local ok, raised = pcall(function()
+  local has_closed, ok, raised
+  local function run()
+    if raised then self.scheduler:sleep(Retry.longest_pause_ms) end
     has_closed = run_isolated(self)
     run_steps(self, math.huge)
-  end)
+  end
+  repeat -- The memory can also run out between two steps.
+    local since = transient.checkpoint()
+    ok, raised = pcall(run)
+  until ok or service.is_over(self) or not transient.is(raised, since)
   if not has_closed then call_engine(self, "close") end
   local stats = self.last.stats
   if not ok then stats.state, stats.error, stats.code = "failed", tostring(raised), "io" end
@@ -146,6 +157,20 @@ local function run_here(self, has_ended, until_ms)
   until now >= until_ms or has_ended()
   if self.engine.rest and not self.is_closed then call_engine(self, "rest") end
   if self.is_closed then call_engine(self, "close") end
+end
+
+-- Returns a function that says whether a `wait` without a timeout should return the failure that a
+-- job retries. The program that it blocks may be what has to free the disk.
+local function new_patience(self)
+  local until_ms
+  return function()
+    if not self.last.is_transient then
+      until_ms = nil
+      return false
+    end
+    until_ms = until_ms or core.monotonic_ms() + service.blocked_ms
+    return core.monotonic_ms() >= until_ms
+  end
 end
 
 -- Returns true once `is_done` does, false after the timeout, or the failure.
@@ -204,9 +229,13 @@ function service.class(kind)
     self.goal, self.engine.is_wanted = goal, true
     self.scheduler:notify()
     local function is_done() return self.last.completed >= goal end
-    local done, message, code = wait_until(self, "wait", is_done, timeout_ms)
-    if done ~= false then return done, message, code end
+    local gives_up = not timeout_ms and self.scheduler == Scheduler.blocking and new_patience(self)
+    local function is_over() return is_done() or gives_up and gives_up() end
+    local done, message, code = wait_until(self, "wait", is_over, timeout_ms)
+    if done == nil then return nil, message, code end
+    if is_done() then return true end
     local stats = self.last.stats
+    if self.last.is_transient then return nil, stats.error, stats.code end
     local why = stats.error or stats.state == "standby" and "another process runs the " .. kind
     return nil, "the " .. kind .. " has not caught up" .. (why and ": " .. why or ""), "timeout"
   end

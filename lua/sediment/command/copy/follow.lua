@@ -3,6 +3,7 @@ local Engine = require "sediment.mirror.engine"
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
 local options = require "sediment.mirror.options"
+local pause = require "sediment.command.pause"
 local placeholder = require "sediment.command.placeholder"
 local registry_option = require "sediment.command.registry"
 local shared_tables = require "sediment.command.shared_tables"
@@ -10,7 +11,7 @@ local text = require "sediment.command.text"
 
 local follow = {}
 
-local NAME, SLICE_MS = "sediment copy", 50
+local NAME = "sediment copy"
 -- Before the first success these are mistakes in the command, not outages.
 local MISTAKES = {
   not_found = true, unknown_topic = true, unauthorized = true, busy = true, policy = true,
@@ -61,13 +62,6 @@ local function job_of(given, configs)
     job[role].open = configs[role] and configs[role].open
   end
   return job
-end
-
-local function pause(ms)
-  local until_ms = core.monotonic_ms() + ms
-  while not core.caught_signal() and core.monotonic_ms() < until_ms do
-    core.sleep_ms(math.min(SLICE_MS, math.max(1, until_ms - core.monotonic_ms())))
-  end
 end
 
 -- Returns the failure that ends the command, if this step has one.

@@ -174,13 +174,13 @@ function Checkpoint:begin(state)
   local outcome = saved and "; keeping the state" or "; starting again from an empty state"
   if not (saved or script.checkpoint or script.on_reset) then outcome = "; keeping its tables" end
   if reason then self.notify(reason .. outcome) end
-  self.from = nil
   local on_record, upgrade = self:handler(script, state)
   if upgrade and self.edited then
     local done, message, code = script:call(upgrade)
     if not done then must(nil, message .. "\n  in init", code) end
   end
   if is_urgent then self:commit() end
+  self.from = nil
   return on_record
 end
 

@@ -1,8 +1,11 @@
 -- Runs a job of store:job step by step: it takes the lock, starts the run, and keeps the status.
+local Appends = require "sediment.job.hosted.appends"
+local Retry = require "sediment.scheduler.retry"
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
 local ends = require "sediment.job.ends"
+local fiber_id = require "sediment.scheduler.fiber_id"
 local job_status = require "sediment.local.job_status"
 local new_host = require "sediment.job.hosted.host"
 local watch_outer_writes = require "sediment.job.hosted.outer_writes"
@@ -27,13 +30,23 @@ local FROM_APPLIED = "the option from was applied at an earlier start, so the jo
 ---@field stats table
 ---@field lock any
 ---@field thread? thread of the current step
+---@field fiber? integer and its fiber; nil between steps
+---@field request? any and its nginx timer
 ---@field run? sediment.job.run
+---@field appends? sediment.job.appends
+---@field retry sediment.retry
+---@field is_transient? boolean the failure that it retries
+---@field repeated table<string, true> the notices since that began
+---@field counts? table of the runs that have ended
+---@field has_started? boolean a run has begun, and has applied the option `from`
 ---@field goal? sediment.job.offsets of the current pass
 ---@field passes integer
 ---@field completed integer
 ---@field notices string[]
 ---@field applied_from? string
 ---@field has_stood_by? boolean
+---@field publish_at? integer after a failure to write the status
+---@field unpublished_state? string
 ---@field published? { text: string, state: string, from: string?, at: integer }
 local Engine = {}
 Engine.__index = Engine
@@ -48,6 +61,8 @@ end
 ---@param message string
 function Engine:notify(message)
   message = in_library_terms(message)
+  if self.retry.message and self.repeated[message] then return end
+  if self.retry.message then self.repeated[message] = true end
   table.insert(self.notices, message)
   local warning, old = message:match "^warning: (.*)", self.stats.warnings
   if not warning then return end
@@ -57,10 +72,25 @@ end
 
 local function set_state(self, state, message, code)
   local stats = self.stats
-  if message and state ~= "standby" and state ~= stats.state then
-    table.insert(self.notices, message .. (state == "failed" and "; stopped" or "; retrying"))
-  end
+  if state == "failed" then table.insert(self.notices, message .. "; stopped") end
+  if state == "failed" or state == "stopped" then self.retry:clear() end
+  if state == "running" or state == "standby" then self.retry:succeed() end
   stats.state, stats.error, stats.code = state, message, code
+end
+
+-- Returns the pause.
+local function set_retrying(self, message, code)
+  if not self.retry.message then self.repeated = {} end
+  self.is_transient = self.retry:is_transient(message)
+  set_state(self, "retrying", message, code)
+  return self.retry:fail(message, code)
+end
+
+--- Whether the job continues after a failure of the present step.
+---@param failure any
+---@return boolean
+function Engine:will_retry(failure)
+  return not (self.is_stopping or self.life.closed) and self.retry:is_transient(failure)
 end
 
 local function publish(self)
@@ -75,6 +105,15 @@ local function publish(self)
   self.published = { text = text, state = state, from = self.applied_from, at = now }
 end
 
+-- A disk that is full would otherwise get an attempt from every step.
+local function try_to_publish(self)
+  local now = core.monotonic_ms()
+  if now < (self.publish_at or 0) and self.stats.state == self.unpublished_state then return end
+  local is_published = pcall(publish, self)
+  self.publish_at = not is_published and now + REPORT_MS or nil
+  self.unpublished_state = self.stats.state
+end
+
 local function unlock(self)
   if self.lock then self.lock:close() end
   if self.life.on_close then self.life.on_close[self] = nil end
@@ -86,8 +125,10 @@ local function end_run(self)
   if run then
     for name, count in pairs(run.committed) do self.stats[name] = count end
     pcall(run.close, run)
+    self.counts = run.committed
   end
-  self.run, self.options.store = nil, self.store
+  if self.appends then self.appends:close() end
+  self.run, self.appends, self.options.store = nil, nil, self.store
   if store ~= self.store then pcall(store.close, store) end
 end
 
@@ -116,10 +157,13 @@ end
 local function lead(self)
   if self.connect or self.lock then return true end
   local lock, message, code = core.checkpoint_open(self.store, "\0job " .. self.script.group)
-  self.lock = code ~= "busy" and must(lock, message, code) or nil
-  local status = must(job_status.all(self.store))[self.script.group]
+  if code ~= "busy" then must(lock, message, code) end
+  local ok, statuses = pcall(function() return must(job_status.all(self.store)) end)
+  if not ok and lock then lock:close() end
+  if not ok then error(statuses, 0) end
+  local status = statuses[self.script.group]
   if not lock then return stand_by(self, status) end
-  self.applied_from = status and status.from
+  self.lock, self.applied_from = lock, status and status.from
   self.life.on_close = self.life.on_close or setmetatable({}, { __mode = "k" })
   self.life.on_close[self] = on_store_close
   return true
@@ -132,23 +176,43 @@ end
 
 -- Every worker passes the same options, and a takeover must not move the job again.
 local function options_of(self)
-  local from = text_of(self.options.from)
+  local options, from = check.copy_with(self.options, "counts", self.counts), self.options.from
   local may_take_over = self.has_stood_by or self.scheduler ~= Scheduler.blocking
-  if not (from and may_take_over and from == self.applied_from) then return self.options end
-  self:notify(FROM_APPLIED)
-  return check.copy_with(self.options, "from")
+  if self.has_started then
+    options.from = nil
+  elseif from and may_take_over and text_of(from) == self.applied_from then
+    self:notify(FROM_APPLIED)
+    options.from = nil
+  end
+  return options
 end
 
-local function start(self)
+-- A script may also append from its own coroutines and light threads.
+local function is_script_running(self)
+  if self.fiber ~= fiber_id() then return false end
+  if self.scheduler == Scheduler.blocking or self.thread == coroutine.running() then return true end
+  if self.request then return self.request == self.scheduler.host.request() end
+  return coroutine.status(self.thread) == "normal"
+end
+
+local function new_appends(self)
+  if self.script.exactly_once then return nil end
+  return Appends.new(self.life, function() return is_script_running(self) end,
+    function(message) self:notify(message) end)
+end
+
+local function open_run(self)
   if not lead(self) then return end
   local _, message, code = check.catch(input_topics, self)
   -- In the background, another worker or a mirror may be about to create the input.
   if code == "unknown_topic" and self.scheduler ~= Scheduler.blocking then
-    return set_state(self, "retrying", message, code)
+    set_retrying(self, message, code)
+    return
   end
   if self.connect then self.options.store = must(self.connect()) end
   -- Joining the group would block for these syncs.
   if self.life.scheduler then offsets.of_group(self.store, self.script.group):prepare(true) end
+  self.appends = new_appends(self)
   local run
   run, message, code = runner.open(self.script, options_of(self), new_host(self))
   if code == "busy" then -- `sediment run` has the group.
@@ -160,11 +224,20 @@ local function start(self)
   self.run.source.consumer.backend.is_interrupted = function()
     return self.is_wanted or self.is_stopping
   end
+end
+
+local function begin_first_run(self)
   must(self.run:begin())
   if self.script.exactly_once then watch_outer_writes(self.run, self.script) end
-  self.applied_from = text_of(self.options.from)
-  set_state(self, "running")
-  publish(self)
+  self.has_started, self.applied_from = true, text_of(self.options.from)
+end
+
+-- A standby that takes over must know that `from` was applied.
+local function announce(self)
+  if not self.retry.message then set_state(self, "running") end
+  local published_from = self.published and self.published.from
+  if self.applied_from and self.applied_from ~= published_from then return publish(self) end
+  if not self.published then try_to_publish(self) end
 end
 
 -- ---- steps ----
@@ -190,52 +263,79 @@ local function take_steps(run, until_ms, wait_ms)
 end
 
 local function work(self, is_awaited, until_ms)
-  if self.run then set_state(self, "running") else start(self) end
+  if not self.run then open_run(self) end
+  if self.run and not self.has_started then begin_first_run(self) end
+  if self.run then announce(self) end
   local run, is_new = self.run, is_awaited and not self.goal
   if is_new then
     local topics = run and run.source.topics or check.catch(input_topics, self)
     self.goal, self.passes = topics and ends.of(topics), self.passes + (topics and 1 or 0)
   end
   if run then take_steps(run, until_ms, is_new and 1 or self.goal and AWAITED_MS) end
-  if self.goal and has_reached(self, self.goal) then
+  if run and not run.recovers_at then set_state(self, "running") end
+  if self.goal and not self.retry.message and has_reached(self, self.goal) then
     if run then must(run:commit()) end
     if not run or run:is_settled() then self.goal, self.completed = nil, self.passes end
   end
   return run and 0 or is_awaited and AWAITED_MS or STANDBY_MS
 end
 
+local function prepare_retry(self)
+  local run, appends = self.run, self.appends
+  if appends then appends:forget_record() end
+  local ok, continues = pcall(function() return run and run:recover() end)
+  if ok and continues then return end
+  if appends then appends:forget_all() end
+  end_run(self)
+end
+
+-- Returns the pause.
 local function fail(self, raised)
   local code = type(raised) == "table" and raised.code
   local message = code and raised.message or check.bare(tostring(raised))
+  if self:will_retry(raised) then
+    local pause_ms = set_retrying(self, message, code or "io")
+    prepare_retry(self)
+    return pause_ms
+  end
   end_run(self)
-  if self.life.closed then return set_state(self, "stopped") end
-  set_state(self, "failed", code == "script" and message or in_library_terms(message),
-    code == "usage" and "policy" or code or "io")
+  if self.life.closed then
+    set_state(self, "stopped")
+  else
+    set_state(self, "failed", code == "script" and message or in_library_terms(message),
+      code == "usage" and "policy" or code or "io")
+  end
+  return REPORT_MS
 end
 
 -- A cluster is asked for the lag only when the program gets control again.
 local function measure(self, is_resting)
   for name, count in pairs(self.run.committed) do self.stats[name] = count end
   local now = core.monotonic_ms()
+  if self.connect and self.retry.message then return end
   if not is_resting and (self.connect or now < (self.measure_at or 0)) then return end
   self.stats.lag, self.measure_at = self.run:lag(), now + STANDBY_MS
 end
 
 -- In the background, a failed job keeps its lock, so that the other workers do not fail in turn.
 local function perform(self, f, ...)
-  self.thread = coroutine.running()
-  local ok, delay_ms, completed = true, nil, self.completed ---@type boolean, any, integer
+  local host = self.scheduler.host
+  self.thread, self.fiber = coroutine.running(), fiber_id()
+  self.request = host.isolate and host.request()
+  local ok, delay_ms, completed = true, REPORT_MS, self.completed ---@type boolean, any, integer
   if self.stats.state ~= "failed" then ok, delay_ms = pcall(f, self, ...) end
-  if not ok then fail(self, delay_ms) end
+  self.fiber = nil
+  if not ok then delay_ms = fail(self, delay_ms) end
   if self.run then pcall(measure, self, f ~= work or completed ~= self.completed) end
   if self.published and (f ~= work or completed ~= self.completed) then self.published.at = 0 end
-  pcall(publish, self) -- The next step tries again.
+  try_to_publish(self)
   if self.stats.state == "failed" and self.scheduler == Scheduler.blocking then unlock(self) end
   local notices = self.notices
   self.notices = {}
   return {
-    stats = check.copy_with(self.stats, "name"), delay_ms = ok and delay_ms or REPORT_MS,
+    stats = check.copy_with(self.stats, "name"), delay_ms = delay_ms or REPORT_MS,
     notices = notices, passes = self.passes, completed = self.completed,
+    is_transient = self.retry.message ~= nil and self.is_transient,
   }
 end
 
@@ -245,6 +345,7 @@ function Engine:step(is_awaited, until_ms)
 end
 
 function Engine:rest()
+  if self.retry.message then return nil end -- Its pause continues.
   return perform(self, function()
     if self.run then must(self.run:commit()) end
     return 0
@@ -255,7 +356,7 @@ end
 function Engine:interrupt(message, code)
   return perform(self, function()
     if code ~= "busy" or self.is_stopping then error { message = message, code = code } end
-    set_state(self, "retrying", message, code)
+    set_retrying(self, message, code)
     return REPORT_MS
   end)
 end
@@ -263,7 +364,10 @@ end
 function Engine:close()
   self.is_stopping = true
   local step = perform(self, function()
-    if self.run and not self.life.closed and must(self.run:finish()) then
+    local run = not self.life.closed and self.run
+    if run and run.recovers_at then
+      run:abandon()
+    elseif run and must(run:finish()) then
       must(nil, "the job has to start again, so its last output was not committed", "resync")
     end
     end_run(self)
@@ -278,6 +382,8 @@ end
 function Engine.new(fields)
   fields.stats = { state = "standby", records = 0, dead_letters = 0, late = 0, warnings = {} }
   fields.notices, fields.passes, fields.completed = {}, 0, 0
+  local function log(message) table.insert(fields.notices, message) end
+  fields.retry = Retry.new("job", log, fields.store)
   return setmetatable(fields, Engine)
 end
 

@@ -3,7 +3,6 @@
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
-local pending = require "sediment.base.pending"
 
 local SLICE_MS = 4
 
@@ -33,15 +32,15 @@ end
 return function(engine)
   local scheduler, life = engine.scheduler, engine.life
   local is_scheduled = scheduler ~= Scheduler.blocking
-  -- An exactly-once job has its own appends in its outbox.
-  local function reports() return not engine.script.exactly_once and life.reports or nil end
-  local known = pending.failures(reports())
+  local appends = engine.appends -- An exactly-once job has its appends in its outbox instead.
   return {
     clock = { monotonic_ms = core.monotonic_ms, wall_ms = engine.now },
     should_stop = function() return engine.is_stopping or life.closed or scheduler:stopping() end,
     notify = function(message) engine:notify(message) end,
-    confirm_appends = function() return pending.confirm(reports(), known) end,
-    has_failed_append = function() return reports() and life.reports.unconfirmed end,
+    confirm_appends = appends and function() return appends:confirm() end or succeed,
+    has_failed_append = function() return appends and appends:has_failed() end,
+    watch_records = appends and function(on_record) return appends:watch(on_record) end,
+    will_retry = function(message) return engine:will_retry(message) end,
     flush_output = succeed, output_failure = nothing, on_moved = nothing, describe = describe,
     progress = function() return NO_PROGRESS end,
     slice_ms = is_scheduled and SLICE_MS or nil, pace = is_scheduled and new_pace(engine) or nil,
