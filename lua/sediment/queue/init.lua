@@ -113,7 +113,16 @@ end
 ---@return sediment.queue_stats? stats, string? message, sediment.code? code
 function Queue:stats()
   check_open(self, "stats", true)
-  return check.catch(stats_of, self.state)
+  local stats, message, code = check.catch(stats_of, self.state)
+  if not stats then return nil, message, code end
+  for work in pairs(self.works) do
+    local retry = work.outage.retry
+    stats.state = stats.state or "running"
+    if retry.message then
+      stats.state, stats.error, stats.code = "retrying", retry.message, retry.code
+    end
+  end
+  return stats
 end
 
 local function stop_work(self)

@@ -31,6 +31,7 @@ local LONGEST_BACKOFF_MS, JITTER = 3600 * 1000, 0.2
 ---@field is_suspect boolean
 ---@field is_finished boolean by this worker
 ---@field failure? string why the worker's own attempt to finish it has failed
+---@field has_transient_failure? boolean the function of `work` has failed, but may yet succeed
 ---@field handed_over? string its value, once other workers may take it
 local Lease = { __name = "sediment.lease" }
 Lease.__index = Lease

@@ -25,6 +25,9 @@ local MOST_PEEKED = 1000
 ---@field expired integer records whose ttl had passed
 ---@field lost integer offsets that were deleted before they were finished
 ---@field resets integer how often the topic or the state was recreated or truncated
+---@field state? "running"|"retrying" while this handle has a `work`
+---@field error? string the failure that it retries
+---@field code? string
 
 -- A record that cannot be read has no age; `take` reports it.
 local function first_ready_ms(state, p, offset, now)

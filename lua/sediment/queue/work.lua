@@ -1,6 +1,7 @@
 -- queue:work. Under a scheduler, one coroutine waits for tasks and renews their leases. It starts a
 -- *runner* for each, which takes further tasks while there are any. So idle workers cost nothing,
 -- and in nginx each task has a timer of its own.
+local Outage = require "sediment.queue.outage"
 local Scheduler = require "sediment.scheduler"
 local core = require "sediment.core"
 local finish_late = require "sediment.queue.finish_late"
@@ -10,6 +11,7 @@ local open = require "sediment.queue.open"
 local pool = require "sediment.queue.pool"
 local reason_of = require "sediment.queue.reason"
 local take = require "sediment.queue.take"
+local transient = require "sediment.base.transient"
 
 local new_proxy = rawget(_G, "newproxy")
 
@@ -18,6 +20,7 @@ local RUNNER_MS = 100 -- HAProxy can limit the time for which a coroutine runs.
 local LOST_LEASE = "a task has outlasted its lease, and another worker has it; raise lease_ms"
 local NO_BACKGROUND = "work: the scheduler cannot start background work here"
 local FAILED = "attempt %d of %s-%d@%d has failed: %s"
+local POSTPONED = "%s-%d@%d has failed: %s"
 local ALONE = "%s-%d@%d may have crashed its worker, so no other task starts until it has ended"
 local LAPSE = "a transaction failed: %s; return true if the function has handled that"
 local GAVE_UP = "the function has lost its lease; return true if it has finished the task"
@@ -41,6 +44,7 @@ local UNFINISHED = "the store was closed before the task was acknowledged"
 ---@field renew_ms number when a lease must next be renewed
 ---@field paused_ms number nothing is taken before this, after a failure
 ---@field logged_ms number of the last failure of `f` that was logged
+---@field outage sediment.queue.outage
 ---@field closed boolean
 ---@field is_interrupted fun(): any
 local Work = {}
@@ -66,8 +70,18 @@ local function release(self, task)
   return lease.retry(task.lease, 0, "")
 end
 
+-- A transient failure is not the task's fault, so it uses up no attempt.
+local function postpone(self, task, raised)
+  local own = task.lease
+  local pause_ms = self.outage:fail_task(POSTPONED:format(self.state.topic_name, own.partition,
+    own.offset, reason_of(raised, true)))
+  lease.refund(task)
+  return lease.retry(own, pause_ms, "")
+end
+
 -- An outage fails many tasks, so the log gets one a second.
 local function fail(self, task, raised)
+  if task.lease.has_transient_failure then return postpone(self, task, raised) end
   local own, reason, now = task.lease, reason_of(raised), core.monotonic_ms()
   if now - self.logged_ms >= RETRY_MS then
     self.logged_ms = now
@@ -82,7 +96,7 @@ end
 -- counts too, and so does one of its own `reject`, `retry` or `tx:ack`. Another failed transaction
 -- may not have reached its `tx:ack`, and a function whose `extend` was fenced may have returned
 -- early, so those count unless the function returns a true value.
-local function call(self, task)
+local function judge(self, task)
   local lapse, ok, result, message = lapses.call(self.f, task)
   if not ok then return false, result end
   if task.lease.is_finished then return true end
@@ -93,6 +107,13 @@ local function call(self, task)
   if lapse then return false, LAPSE:format(lapse) end
   if task.lease.has_seen_fence then return false, GAVE_UP end
   return true
+end
+
+local function call(self, task)
+  local since = transient.checkpoint()
+  local ok, raised = judge(self, task)
+  if not ok then task.lease.has_transient_failure = transient.is(raised, since) end
+  return ok, raised
 end
 
 local function is_interrupt(raised) -- The standalone interpreter raises this at Ctrl-C.
@@ -109,18 +130,63 @@ local function conclude(self, task, ok, raised)
   return finish_late(task.lease)
 end
 
+-- ---- without a scheduler ----
+
+-- Returns whether `work` may still try again after this failure.
+local function is_worth_retrying(self, message, until_ms)
+  return core.monotonic_ms() < until_ms and not is_over(self)
+    and self.outage.retry:is_transient(message)
+end
+
+local function sleep(ms, until_ms)
+  core.sleep_ms(math.max(0, math.min(ms, until_ms - core.monotonic_ms())))
+end
+
+-- As take.task. Another worker may finish a postponed task, so an outage is checked regularly.
+local function take_blocking(self, request)
+  local outage, left = self.outage, self.timeout_ms
+  local until_ms = core.monotonic_ms() + left
+  while not is_over(self) do
+    local wait_ms = outage.retry.message and math.min(left, RETRY_MS) or left
+    local task, message, code = take.task(self.state, self.options, request, wait_ms, self.queue)
+    if task then
+      outage:note_take()
+      return task
+    elseif not message then
+      outage:note_result()
+      if wait_ms == left then return nil end
+    elseif is_worth_retrying(self, message, until_ms) then
+      sleep(outage.retry:fail(message, code), until_ms)
+    else
+      return nil, message, code
+    end
+    left = math.max(0, until_ms - core.monotonic_ms())
+  end
+end
+
+local function settle_blocking(self, task, ok, raised)
+  local done, message, code = conclude(self, task, ok, raised)
+  local until_ms = not done and core.monotonic_ms() + self.timeout_ms
+  while not done do
+    if not is_worth_retrying(self, message, until_ms) then return nil, message, code end
+    sleep(self.outage:fail_result(message, code), until_ms)
+    done, message, code = conclude(self, task, ok, raised)
+  end
+  if not task.lease.has_transient_failure then self.outage:note_result() end
+  return true
+end
+
 local function run_blocking(self)
   local request = { max = self.max, takes_suspect = true }
   while not is_over(self) do
-    local task, message, code =
-      take.task(self.state, self.options, request, self.timeout_ms, self.queue)
+    local task, message, code = take_blocking(self, request)
     if not task then return not message or nil, message, code end
     local ok, raised = call(self, task)
     if not ok and is_interrupt(raised) then
       release(self, task)
       error(raised, 0)
     end
-    local done, why, its_code = conclude(self, task, ok, raised)
+    local done, why, its_code = settle_blocking(self, task, ok, raised)
     if not done then return nil, why, its_code end
   end
   return true
@@ -128,9 +194,9 @@ end
 
 -- ---- runners ----
 
-local function pause(self, message)
-  self.state:warn(message)
-  self.paused_ms = core.monotonic_ms() + RETRY_MS
+-- Unlike a caller that blocks, the background also retries lasting failures.
+local function pause(self, message, code)
+  self.paused_ms = core.monotonic_ms() + self.outage.retry:fail(message, code)
 end
 
 local function identity(scheduler)
@@ -139,11 +205,15 @@ end
 
 -- The work is done, so a result that cannot be written, as on a full disk, is written later.
 local function settle(self, task, ok, raised)
-  local done, message = conclude(self, task, ok, raised)
+  local done, message, code = conclude(self, task, ok, raised)
   while not (done or is_over(self)) do
-    pause(self, message)
-    self.scheduler:await(function(arm) return arm() or is_over(self) end, RETRY_MS)
-    done, message = conclude(self, task, ok, raised)
+    local pause_ms = self.outage:fail_result(message, code)
+    self.paused_ms = core.monotonic_ms() + pause_ms
+    self.scheduler:await(function(arm) return arm() or is_over(self) end, pause_ms)
+    done, message, code = conclude(self, task, ok, raised)
+  end
+  if done and not (task.lease.has_transient_failure or self.life.closed) then
+    self.outage:note_result()
   end
   self.tasks[task] = nil
 end
@@ -164,7 +234,7 @@ local function renew(self)
     if left <= 0 and self.tasks[task] then
       local _, message, code = lease.extend(task, lease_ms)
       if is_over(self) then return 0 end
-      if message and code ~= "fenced" then self.state:warn(message) end
+      if message and code ~= "fenced" then self.outage.retry:fail(message, code) end
     else
       next_ms = math.min(next_ms, math.max(1, left))
     end
@@ -243,11 +313,11 @@ end
 -- A take can yield, so it counts as busy. A runner takes that over.
 local function take_one(self, takes_suspect)
   pool.enter()
-  local ok, task, claim =
+  local ok, task, claim, code =
     pcall(take.once, self.state, self.options, { max = self.max, takes_suspect = takes_suspect })
   if not (ok and task) then pool.leave(self) end
   if not ok then error(task, 0) end
-  return task, claim
+  return task, claim, code
 end
 
 local function dispatch_once(self)
@@ -261,10 +331,15 @@ local function dispatch_once(self)
     return
   end
   local patience_ms, ends = pool.patience_ms(self), take.ends(self.state)
-  local task, claim = take_one(self, patience_ms == 0)
-  if task then return start_runner(self, task) end
+  local task, claim, code = take_one(self, patience_ms == 0)
+  if task then
+    self.outage:note_take()
+    return start_runner(self, task)
+  end
   if is_over(self) then return end
-  if task == nil then return pause(self, claim) end
+  if task == nil then return pause(self, claim, code) end
+  if self.runners == 0 then self.outage:note_result() end
+  if self.outage.retry.message then timeout_ms = math.min(timeout_ms, RETRY_MS) end
   if claim.has_suspect and pool.owner() ~= self then return pool.lock(self) end
   if not claim.has_suspect then pool.unlock(self) end
   take.wait(self.state, ends, claim, math.min(timeout_ms, patience_ms), self)
@@ -324,6 +399,7 @@ end
 local function finish(self, ok, ...)
   self.queue.works[self], self.life.on_close[self] = nil, nil
   self.life.queue_finalizers[self] = nil
+  self.outage.retry:clear()
   open.release(self.state)
   self.scheduler:notify()
   if not ok then error((...), 0) end
@@ -344,6 +420,7 @@ function Work.start(queue, f, given)
     life = state.life, f = f, max = given.max, concurrency = given.concurrency,
     timeout_ms = given.timeout_ms, shutdown_ms = given.shutdown_ms, tasks = {}, runners = 0,
     ended = 0, seen = 0, renew_ms = 0, paused_ms = 0, logged_ms = -math.huge, closed = false,
+    outage = Outage.new(state),
   }, Work)
   function self.is_interrupted() return self.seen ~= self.ended + pool.changes or is_over(self) end
   state.users, queue.works[self] = state.users + 1, true

@@ -48,6 +48,8 @@ local fields = {}
 ---@field returned sediment.table.offsets
 --- scheduling.lua:
 ---@field allowance sediment.table.allowance|false
+---@field follower thread|false the coroutine that follows the topic
+---@field retry sediment.retry|false of a table that follows it
 ---@field updates_on_read boolean nothing follows the topic in the background any more
 --- watcher.lua:
 ---@field watchers table|false
@@ -150,7 +152,8 @@ function fields.new(from, topic)
     verified_ms = core.monotonic_ms(), is_current = false, current_sum = false,
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
-    lookout = false, vigil = false, allowance = false, has_callbacks = false,
+    lookout = false, vigil = false, allowance = false, has_callbacks = false, follower = false,
+    retry = false,
   }
 end
 

@@ -22,6 +22,7 @@ local lookahead = require "sediment.table.memory.lookahead"
 local origins = require "sediment.table.origins"
 local published = require "sediment.table.memory.published"
 local retention = require "sediment.table.retention"
+local scheduling = require "sediment.table.scheduling"
 local table_index = require "sediment.table.index"
 local table_snapshot = require "sediment.table.snapshot"
 local turn = require "sediment.table.memory.turn"
@@ -255,17 +256,20 @@ end
 ---@field durable_age_ms? number the same for its durable copy
 ---@field note_code? sediment.code `resync`, `corrupt`, `unsupported`, `io`
 ---@field warning? string retention can delete a key that this handle has written
+---@field state? "running"|"retrying" of a table with `follow`
+---@field error? string the failure that it retries
+---@field code? sediment.code
 ---@field snapshot_failure? string why the last snapshot was not written
 
 ---@return sediment.table_stats
 function Table:stats()
   check_open(self, "stats")
   table_snapshot.settle(self)
-  return retention.add_stats(self, {
+  return retention.add_stats(self, scheduling.add_stats(self, {
     keys = (published.view(self) or self).live, changes = self.changes,
     origin = self.origin, note = self.note or nil, note_code = self.note_code or nil,
     snapshot_failure = self.failure or nil,
-  })
+  }))
 end
 
 -- Writes the snapshot if there is to be one, and it would have anything new. One that cannot be written now is not: the next start reads a

@@ -2,19 +2,22 @@
 local Allowance = require "sediment.table.allowance"
 local Lookout = require "sediment.table.lookout"
 local Poller = require "sediment.scheduler.poller"
+local Retry = require "sediment.scheduler.retry"
 local core = require "sediment.core"
 local offsets = require "sediment.table.offsets"
+local transient = require "sediment.base.transient"
+local turn = require "sediment.table.memory.turn"
 
 local scheduling = {}
 
-local RETRY_MS, RECREATE_MS, CLUSTER_MS = 1000, 100, 100
+local RECREATE_MS, CLUSTER_MS = 100, 100
 
 local function is_open(state) return not (state.closed or state.life.closed) end
 
 local function is_wanted(state) return is_open(state) and not state.scheduler:stopping() end
 
-local function log_failure(state, message)
-  state.scheduler:log(("sediment: cannot update the table %s: %s"):format(state.name, message))
+local function describe_failure(state, message)
+  return ("cannot update the table %s: %s"):format(state.name, message)
 end
 
 local function finish(state)
@@ -23,7 +26,7 @@ local function finish(state)
   if is_wanted(state) then ok, result, message = pcall(state.refresh, state, true) end
   state.deferred, state.is_lagging = false, false
   if not (ok and result) and is_wanted(state) then
-    log_failure(state, message or tostring(result))
+    state.scheduler:log("sediment: " .. describe_failure(state, message or tostring(result)))
   end
 end
 
@@ -79,7 +82,6 @@ end
 
 -- Returns a function that polls once, and returns the time to pause for, if any.
 local function new_round(state)
-  local logged
   local lookout = state.log.survey and Lookout.new(state, is_wanted)
   local allowance = is_open(state) and new_allowance(state)
   state.lookout, state.allowance = lookout or false, allowance
@@ -91,11 +93,13 @@ local function new_round(state)
     if lookout then lookout:conclude(ok and result == 0 and waits and is_wanted(state)) end
     if not ok then message = tostring(result) end
     if not is_open(state) or code == "closed" and not is_wanted(state) then return nil end
-    if message and message ~= logged then log_failure(state, message) end
-    logged = message
-    local is_missing = needs_new_handle(state, code)
-    local is_stuck = message and progress(state) == before
-    return result ~= 0 and (is_missing and RECREATE_MS or is_stuck and RETRY_MS or 1) or nil
+    if not message then
+      state.retry:succeed()
+      return result ~= 0 and 1 or nil
+    end
+    local pause_ms = state.retry:fail(describe_failure(state, message), code)
+    if needs_new_handle(state, code) then return RECREATE_MS end
+    return progress(state) == before and pause_ms or 1
   end
 end
 
@@ -124,18 +128,63 @@ local function linger(state, round)
   if not (host.linger and host.linger(step)) then state.updates_on_read = not state.offline end
 end
 
+local function pause(state, ms)
+  if not is_wanted(state) then return end
+  if ms <= 1 then return state.scheduler:sleep(ms) end
+  state.scheduler:await(function(arm) return arm() or not is_wanted(state) end, ms)
+end
+
+-- A change is reported only once, so the background repeats a call that has failed transiently.
+-- Any other caller gets the error.
+local function with_retries(state, on_change)
+  return function(...)
+    while true do
+      local since = transient.checkpoint()
+      local ok, raised = pcall(on_change, ...)
+      if ok then return end
+      local update = turn.holder(state)
+      if not (update and update.is_following and transient.is(raised, since)) then
+        error(raised, 0)
+      end
+      pause(state, state.retry:fail(describe_failure(state, tostring(raised))))
+      if not is_wanted(state) then error(raised, 0) end
+    end
+  end
+end
+
 local function follow(state)
   local round = new_round(state)
+  state.follower = coroutine.running() or false
   while is_wanted(state) do
     local pause_ms = round(true)
-    if pause_ms and is_wanted(state) then state.scheduler:sleep(pause_ms) end
+    if pause_ms then pause(state, pause_ms) end
   end
+  state.follower = false
+  state.retry:clear()
   if is_open(state) then linger(state, round) end
 end
 
 --- Keeps a table current until it is closed.
 ---@param state table
 ---@return boolean started
-function scheduling.follow(state) return state.scheduler:spawn(follow, state) end
+function scheduling.follow(state)
+  local function log(message) state.scheduler:log("sediment: " .. message) end
+  state.retry = Retry.new("table", log, state.store)
+  state.retry.recovery_message = "resumed following the table " .. state.name
+  if state.on_change then state.on_change = with_retries(state, state.on_change) end
+  if state.feed then state.feed.callback = with_retries(state, state.feed.callback) end
+  return state.scheduler:spawn(follow, state)
+end
+
+--- Adds the state of a following table to the result of table:stats.
+---@param state table
+---@param stats table
+---@return table stats
+function scheduling.add_stats(state, stats)
+  if not state.retry then return stats end
+  stats.state = state.retry.message and "retrying" or "running"
+  stats.error, stats.code = state.retry.message, state.retry.code
+  return stats
+end
 
 return scheduling

@@ -268,7 +268,7 @@ function Table:stats()
     stats.note = "the table is in private memory until a writer builds the shared file"
   end
   if self.offline then self.offline:add_stats(self, stats) end
-  return retention.add_stats(self, stats)
+  return retention.add_stats(self, scheduling.add_stats(self, stats))
 end
 
 function Table:close()

@@ -6,6 +6,7 @@
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
 local fiber_id = require "sediment.scheduler.fiber_id"
+local transient = require "sediment.base.transient"
 
 local turn = {}
 
@@ -98,13 +99,14 @@ function turn.take(state, work, ...)
     local allowance, now = state.allowance, core.monotonic_ms()
     since_ms = since_ms or now
     if allowance and allowance:is_in_use() and now - since_ms >= allowance.timeout_ms then
-      return nil, SLOW, "timeout"
+      return transient.fail(SLOW, "timeout")
     end
     state.scheduler:sleep(1)
     if state.closed or state.life.closed then return backend.closed() end
   end
   local job = { state = state, thread = false, fiber = false, request = false, pauses = 0 }
   turn.claim(job)
+  job.is_following = state.follower == job.thread
   jobs[state] = job
   return leave(job, pcall(work, job, ...))
 end

@@ -1,0 +1,121 @@
+-- What queue:work does after a failure whose cause can pass.
+local exhaust = require "exhaust"
+local fixture = require "queue.fixture"
+local jobs = require "job.fixture"
+local new_loop = require "lifecycle.loop"
+local support = require "support"
+
+local LARGE = ("x"):rep(100000) -- It bypasses the append buffer, so a full disk rejects it.
+
+local function count_lines(log, pattern) return select(2, log:gsub(pattern, "")) end
+
+describe("after a transient failure, queue:work", function()
+  local store, out, restore
+
+  local function end_shortage()
+    if restore then restore() end
+    restore = nil
+  end
+
+  local function append_on_full_disk()
+    restore = exhaust.disk()
+    local done, message = out:append("k", LARGE)
+    end_shortage()
+    return done, message
+  end
+
+  before_each(function()
+    store = fixture.begin()
+    out = assert(store:topic("out", {}))
+  end)
+  after_each(function()
+    end_shortage()
+    fixture.cleanup()
+  end)
+
+  for name, pass_on in pairs { raises = assert, returns = function(...) return ... end } do
+    it("uses up no attempt of a task that " .. name .. " it, and blocks no other", function()
+      fixture.add "a b"
+      local queue, failures, done = fixture.open { attempts = 2 }, 5, {}
+      for _ = 1, 6 do
+        assert(queue:work(function(task)
+          assert.equal(1, task.attempt)
+          if fixture.values(task) == "a" and failures > 0 then
+            failures = failures - 1
+            return pass_on(append_on_full_disk())
+          end
+          done[#done + 1] = fixture.values(task)
+        end, { timeout_ms = 0 }))
+        support.now = support.now + 5000
+      end
+      assert.same({ { "b", "a" }, 0 }, { done, queue:stats().dead_letters })
+    end)
+  end
+
+  -- The first `count` calls fail as on a full disk.
+  local function fail_calls(module, name, count)
+    local real = module[name]
+    finally(function() module[name] = real end)
+    module[name] = function(...)
+      count = count - 1
+      if count < 0 then return real(...) end
+      return nil, select(2, append_on_full_disk()), "disk_full"
+    end
+  end
+
+  it("writes a result later, without running the task again", function()
+    fixture.add "a"
+    local queue, runs = fixture.open(), 0
+    fail_calls(require "sediment.queue.lease", "ack", 3)
+    fixture.add "last"
+    assert(queue:work(function(task)
+      if fixture.values(task) == "last" then return queue:close() end
+      runs = runs + 1
+    end))
+    assert.same({ 1, 0 }, { runs, fixture.open():stats().pending })
+  end)
+
+  it("takes again", function()
+    fixture.add "a"
+    local queue = fixture.open()
+    fail_calls(require "sediment.queue.take", "task", 3)
+    assert(queue:work(function(task) return queue:ack(task) and queue:close() end))
+    assert.matches("; retrying\n.*: resumed\n$", jobs.log)
+    assert.equal(1, count_lines(jobs.log, "; retrying\n"))
+  end)
+
+  it("returns the failure when its timeout is over", function()
+    local queue = fixture.open()
+    fail_calls(require "sediment.queue.take", "task", math.huge)
+    assert.equal("disk_full", select(3, queue:work(error, { timeout_ms = 20 })))
+  end)
+
+  it("is retrying in the background, and logs that and its recovery once", function()
+    local scheduler, turn = new_loop()
+    local log, done, is_full = "", 0, true
+    function scheduler.log(line) log = log .. line .. "\n" end
+    local scheduled = support.open(fixture.path, { scheduler = scheduler })
+    local queue, failures = fixture.open({}, scheduled), 0
+    assert(queue:work(function()
+      failures = failures + (is_full and 1 or 0)
+      if is_full then assert(append_on_full_disk()) end
+      done = done + 1
+    end, { concurrency = 2 }))
+    local function run_until(is_over)
+      for _ = 1, 20000 do
+        if is_over() then return end
+        support.now = support.now + 1
+        turn()
+      end
+      error(log)
+    end
+    fixture.add "a b c"
+    run_until(function() return failures > 12 end)
+    assert.equal("retrying", queue:stats().state)
+    assert.matches('sediment_retrying{work="queue"} 1', store:metrics())
+    is_full = false
+    run_until(function() return done == 3 and queue:stats().state == "running" end)
+    assert.same({ 1, 1 }, { count_lines(log, "; retrying\n"), count_lines(log, ": resumed\n") })
+    assert.matches('sediment_retrying{work="queue"} 0', store:metrics())
+  end)
+end)
