@@ -8,7 +8,8 @@ local history = {}
 
 local STEPS = 60
 
---- Returns the steps of a seed. Each history uses a random subset of the operations.
+--- Returns the steps of a seed. Each history uses a random subset of the operations,
+--- and ends with the step `heal`.
 --- `without` is a set of operations to omit.
 function history.generate(seed, without)
   local r, urn = Random.new(seed), {}
@@ -27,6 +28,7 @@ function history.generate(seed, without)
     if i <= 2 then step.topic = i == 2 and "b" or nil end
     steps[#steps + 1] = not (without or {})[name] and step or nil
   end
+  steps[#steps + 1] = not (without or {}).heal and { op = "heal" } or nil
   return steps
 end
 

@@ -11,6 +11,9 @@ local EVENTS = { -- and an operation that can cause each
   ["get answered by a table"] = "get_from_table",
   ["dump answered by a table"] = "dump_prefix",
   ["consumers with a lease"] = "consume",
+  ["retries after disk"] = "disturb",
+  ["retries after descriptors"] = "disturb",
+  ["retries after writer"] = "disturb",
 }
 
 --- The set of operations that have not been answered, or whose event has not occurred.

@@ -3,6 +3,8 @@
 --   steps   By name: `weight`, `draw(random)`, which returns the arguments, and `run(world, step)`,
 --           which makes the calls and checks them. Shrinking removes steps and arguments, so `run`
 --           needs a default for each argument, and returns "skipped" if the step does not apply.
+--           `disturbs` marks a step after which warnings are expected. With `catches_up`, the step
+--           runs background work to its end, and `heal` repeats it.
 --   remote  By name: `function(worker, arguments)`, which `world:call` runs in a worker process.
 local lfs = require "lfs"
 

@@ -37,6 +37,7 @@ function World.new(options)
     patience = options.patience or 5, workers = {}, processes = {}, serial = 0,
     epoch = epoch, now = epoch, restores = 0,
     stored = { topics = {} }, -- What the store holds, and a backup therefore restores.
+    performed = {}, -- The last step of each operation and topic that `heal` repeats.
     outside = {}, -- What operations keep elsewhere.
   }, World)
 end
@@ -228,6 +229,8 @@ function World:perform(step)
   self.latest = math.max(self.latest or 0, self.now) -- The clock can step back.
   self.inner = outer and script.format { step }:sub(1, -2)
   local topic = self.stored.topics[arguments.topic]
+  self.is_disturbed = self.is_disturbed or operation.disturbs
+  if operation.catches_up then self.performed[step.op .. " " .. arguments.topic] = step end
   if not (topic or operation.creates) or operation.run(self, arguments, topic) == "skipped" then
     self:tally "skipped"
   else

@@ -42,7 +42,7 @@ local function lost_remote_records(world, saved)
 end
 
 steps.restore = {
-  weight = 1,
+  weight = 1, disturbs = true,
   draw = function() return {} end,
   run = function(world)
     local saved = world.outside.backup

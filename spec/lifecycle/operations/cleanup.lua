@@ -12,7 +12,7 @@ end
 local function clock_of(step) return not step.command and step.process or nil end
 
 steps.clock = {
-  weight = 3,
+  weight = 3, disturbs = true,
   draw = function(r)
     local hours = r:pick { 1, 3, 25, 25, 200, 800 }
     return { hours = r:sometimes("clock steps back", 0.4) and -hours or hours }

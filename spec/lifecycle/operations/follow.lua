@@ -31,7 +31,7 @@ function remote.follow(worker, step)
 end
 
 steps.follow = {
-  weight = 5,
+  weight = 5, catches_up = true,
   draw = function(r)
     return {
       topic = draw.topic(r), process = draw.process(r),

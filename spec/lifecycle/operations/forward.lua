@@ -31,7 +31,7 @@ local function forwarded(world)
 end
 
 steps.forward = {
-  weight = 3,
+  weight = 3, catches_up = true,
   draw = function(r) return draw.reader(r, { rejected = r:sometimes("rejected", 0.4) }) end,
   run = function(world, step, topic)
     local name = "forward_" .. topic.name .. ".lua"

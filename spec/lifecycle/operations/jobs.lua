@@ -211,7 +211,7 @@ local function draw_job(r)
 end
 
 jobs.steps.job = {
-  weight = 5,
+  weight = 5, catches_up = true,
   draw = function(r) return draw.reader(r, draw_job(r)) end,
   run = function(world, step, topic)
     run(world, step)

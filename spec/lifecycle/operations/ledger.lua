@@ -103,7 +103,7 @@ local function start(world, step, schema, crash)
 end
 
 steps.ledger = {
-  weight = 4,
+  weight = 4, catches_up = true,
   draw = function(r)
     local kinds = {}
     for i = 1, r:int(1, 6) do kinds[i] = r:pick { "n", "n", "d", "r" } end

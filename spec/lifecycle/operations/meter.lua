@@ -160,7 +160,7 @@ end
 
 --- `readings` has a letter of MOVES for each.
 steps.meter = {
-  weight = 4,
+  weight = 4, catches_up = true,
   draw = function(r)
     local kinds = {}
     for i = 1, r:int(1, 8) do kinds[i] = r:pick { "n", "n", "n", "j", "b", "f", "r" } end

@@ -91,7 +91,7 @@ end
 
 --- With `drop` the target's topic is deleted first, and its progress is retained.
 steps.mirror = {
-  weight = 5,
+  weight = 5, catches_up = true,
   draw = function(r)
     return draw.reader(r, { drop = r:chance(0.2) or nil, peer = r:chance(0.3) or nil })
   end,
@@ -126,7 +126,7 @@ end
 
 --- A `sediment.mirror` that stays open, so the other steps change its source during its session.
 steps.follow_mirror = {
-  weight = 4,
+  weight = 4, catches_up = true,
   draw = function(r) return { topic = draw.topic(r), crash = draw.crash(r, 11) } end,
   run = function(world, step, topic)
     local request = { topic = topic.name, path = "following-" .. topic.name }

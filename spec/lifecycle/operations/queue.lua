@@ -172,7 +172,7 @@ local function drain(world, tasks)
 end
 
 steps.tasks = {
-  weight = 6, creates = true,
+  weight = 6, catches_up = true, creates = true,
   draw = function(r)
     local function flag(chance) return r:chance(chance) or nil end
     return {

@@ -49,7 +49,7 @@ end
 
 --- `records` has a letter for each: g is good, and f fails.
 steps.reactions = {
-  weight = 2,
+  weight = 2, catches_up = true,
   draw = function(r)
     return {
       records = r:pick { "f", "gf", "fg", "ffg" }, process = draw.process(r),

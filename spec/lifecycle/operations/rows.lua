@@ -33,7 +33,7 @@ local function compare(world, path, rows)
 end
 
 steps.row_mirror = {
-  weight = 2,
+  weight = 2, catches_up = true,
   draw = function(r)
     return { changes = r:int(1, 30), crash = draw.crash(r, 15), compact = r:chance(0.3) or nil }
   end,

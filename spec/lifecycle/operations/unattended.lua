@@ -1,0 +1,199 @@
+-- Disturbs the background work of services.lua, and ends each history with a healing phase. That
+-- work has topics of its own, so the maintenance, clock steps and restores of all other steps act
+-- on it too.
+local Services = require "lifecycle.services"
+local draw = require "lifecycle.draw"
+local fault = require "lifecycle.fault"
+local model = require "lifecycle.model"
+local script = require "lifecycle.script"
+
+local steps, remote = {}, {}
+
+local HOST, ROUNDS, ROUND_TURNS = 6, 200, 40
+local WEEK_MS = 7 * 24 * model.HOUR
+
+function remote.add_events(worker, request)
+  local store = worker.store()
+  local events = worker.must(store:topic("events", Services.LOG))
+  local settings = worker.must(store:kv "settings")
+  if request.roll then worker.must(events:roll() and worker.topic("settings"):roll()) end
+  for _, event in ipairs(request.events) do
+    worker.must(events:append(event.key, event.value))
+    if event.deletes then worker.must(settings:delete(event.key))
+    else worker.must(settings:put(event.key, event.value)) end
+  end
+  worker.must(settings:close())
+end
+
+function remote.serve(worker, request)
+  worker.services = worker.services or Services.start(worker, request.skew_ms)
+  local services = worker.services
+  services:run(request.before or 0)
+  if request.disturbance then
+    local restore, renew = Services.DISTURBANCES[request.disturbance](services)
+    local ok, raised = pcall(services.run, services, request.turns, renew)
+    restore()
+    if not ok then error(raised, 0) end
+  end
+  return services:report()
+end
+
+--- The model has the `events` in their order and the `settings`. `deleted_ms` is the time of the
+--- oldest deletion that the greeter may not have read. `runs` counts the starts of the host.
+local function model_of(world)
+  world.stored.unattended = world.stored.unattended or { events = {}, settings = {}, runs = 0 }
+  return world.stored.unattended
+end
+
+local function add_events(world, step)
+  local known, added = model_of(world), {}
+  for i = 1, step.count or 1 do
+    local key = draw.KEYS[world:unique() % 3 + 1]
+    added[i] = { key = key, value = world:new_value(), deletes = i == 1 and step.deletes }
+    known.events[#known.events + 1] = added[i]
+    known.settings[key] = not added[i].deletes and added[i].value or nil
+    if added[i].deletes then known.deleted_ms = known.deleted_ms or world.now end
+  end
+  world:call(1, "add_events", { events = added, roll = step.roll })
+end
+
+local function serve(world, request)
+  local known = model_of(world)
+  if not world.workers[HOST] then known.runs = known.runs + 1 end
+  request.skew_ms = world.outside.skew_ms or 0
+  local report = world:call(HOST, "serve", request)
+  world.outside.skew_ms = report.skew_ms
+  if report.log[1] and not world.is_disturbed then
+    fault("a history without a disturbance has a warning: %s", report.log[1])
+  end
+  if report.dead > 0 then fault "a healthy record has become a dead letter" end
+  return report
+end
+
+local function values_of(events)
+  local list = {}
+  for i, event in ipairs(events) do list[i] = event.value end
+  return list
+end
+
+local function sorted(list)
+  local copy = model.copy(list)
+  table.sort(copy)
+  return table.concat(copy, " ")
+end
+
+local function distinct(list)
+  local seen, result = {}, {}
+  for _, item in ipairs(list) do
+    result[#result + 1], seen[item] = not seen[item] and item or nil, true
+  end
+  return result
+end
+
+local function live(values)
+  local result = {}
+  for key, value in pairs(values) do result[key] = value ~= "gone" and value or nil end
+  return model.describe(result)
+end
+
+local function counts_of(events)
+  local counts = {}
+  for _, event in ipairs(events) do counts[event.key] = (counts[event.key] or 0) + 1 end
+  return counts
+end
+
+-- A job that did not run for a week may have missed a deletion.
+local function has_lasting_cause(world, name, stats)
+  local deleted_ms = model_of(world).deleted_ms
+  return name == "greeter" and stats.code == "resync" and deleted_ms
+    and math.max(world.latest, world:time()) - deleted_ms > WEEK_MS
+end
+
+--- Returns the name of some work that has not caught up, what it has, and what it should have.
+local function first_behind(world, report)
+  local known = model_of(world)
+  local values, settings = values_of(known.events), model.describe(known.settings)
+  -- Only a restart may repeat a mail, reset the mailer's state, or hide a change from on_change.
+  local is_restarted = known.runs > 1
+  local mails = is_restarted and distinct(report.mails) or report.mails
+  local results = {
+    counter = { model.describe(report.counts), model.describe(counts_of(known.events)) },
+    mailer = { table.concat(mails, " "), table.concat(values, " ") },
+    greeter = { live(report.greeted), settings },
+    queue = { sorted(report.handled), sorted(values) },
+    mirror = { table.concat(report.mirrored, " "), table.concat(values, " ") },
+    table = { model.describe(report.memory) .. model.describe(report.shared), settings:rep(2) },
+    on_change = not is_restarted and { live(report.seen), settings } or nil,
+  }
+  for _, name in ipairs(script.sorted_keys(results)) do
+    local stats, got, wanted = report.states[name] or {}, results[name][1], results[name][2]
+    if stats.state == "failed" and not has_lasting_cause(world, name, stats) then
+      fault("the " .. name .. " has stopped for no lasting cause: %s", stats.error)
+    end
+    if stats.state == "retrying" then return name, stats.error, "no failure" end
+    if stats.state ~= "failed" and got ~= wanted then return name, got, wanted end
+  end
+  local last_count = tonumber(report.mail_counts[#values] or "0")
+  if not is_restarted and last_count ~= #values then fault "the mailer has lost its state" end
+end
+
+local function heal_services(world)
+  local name, got, wanted
+  for _ = 1, ROUNDS do
+    name, got, wanted = first_behind(world, serve(world, { before = ROUND_TURNS }))
+    if not name then return end
+  end
+  fault("the " .. name .. " has not caught up: it has %s, not %s", got, wanted)
+end
+
+local function draw_events(r)
+  return {
+    count = r:int(1, 4), deletes = r:chance(0.3) or nil, roll = r:chance(0.5) or nil,
+    before = r:chance(0.6) and r:magnitude(5) or nil,
+  }
+end
+
+steps.serve = {
+  weight = 2, creates = true, draw = draw_events,
+  run = function(world, step)
+    if not world:has_release "0.4.0" then return "skipped" end
+    add_events(world, step)
+    serve(world, { before = step.before })
+  end,
+}
+
+steps.disturb = {
+  weight = 5, creates = true, disturbs = true,
+  draw = function(r)
+    local step = draw_events(r)
+    step.kind = r:among("disturbance", script.sorted_keys(Services.DISTURBANCES))
+    step.turns = r:pick { 3, 20, 150 }
+    return step
+  end,
+  run = function(world, step)
+    if not world:has_release "0.4.0" then return "skipped" end
+    add_events(world, step)
+    local kind, turns = step.kind or "disk", step.turns or 150
+    local report = serve(world, { before = step.before, disturbance = kind, turns = turns })
+    for _, stats in pairs(report.states) do
+      if stats.state == "retrying" then world:count("events", "retries after " .. kind) end
+    end
+  end,
+}
+
+--- The disturbances have ended, and nobody intervenes. All work must catch up.
+steps.heal = {
+  weight = 0, creates = true, draw = function() return {} end,
+  run = function(world)
+    if not world:has_release "0.4.0" then return "skipped" end
+    add_events(world, {})
+    heal_services(world)
+    for _, name in ipairs(script.sorted_keys(world.performed)) do
+      local step = model.copy(world.performed[name])
+      step.crash, step.drain = nil, true
+      world:perform(step)
+    end
+  end,
+}
+
+return { steps = steps, remote = remote }
