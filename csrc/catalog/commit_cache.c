@@ -76,16 +76,19 @@ static uint8_t *put_text(uint8_t *p, const char *text) {
   return p;
 }
 
-static struct sdm_hash128 hash_of_key(const char *group, const sdm_log *of) {
+/* A key ends with the partition, which this leaves out. */
+static struct sdm_hash128 hash_of_reader(const char *group, const sdm_log *of) {
   uint8_t key[10 + SDM_GROUPS_TEXT_MAX + sizeof of->topic];
   uint8_t *end = put_text(put_text(put_number(key, OFFSET_KEY, 2), group), of->topic);
-  end = put_number(end, (uint64_t)of->partition, 4);
   return sdm_hash128(key, (size_t)(end - key));
 }
 
 /* ---- the cache ---- */
 
-static struct sdm_hash128 in_partition(struct sdm_hash128 h, int32_t partition) {
+static struct sdm_hash128 index_key(struct sdm_hash128 h, int32_t topic_partition,
+                                    int32_t partition) {
+  h.hi += (uint64_t)topic_partition;
+  h.lo += (uint64_t)topic_partition * UINT64_C(0xc2b2ae3d27d4eb4f);
   h.lo += (uint64_t)partition * UINT64_C(0x9e3779b97f4a7c15);
   return h;
 }
@@ -100,7 +103,13 @@ void sdm_commit_cache_clear(sdm_commit_cache *c) {
 static int add(sdm_commit_cache *c, int32_t partition, const sdm_record *r) {
   input key = {r->key, r->key_size > 0 ? (size_t)r->key_size : 0, false};
   if (take_number(&key, 2) != OFFSET_KEY) return 0;
-  struct sdm_hash128 h = in_partition(sdm_hash128(r->key, (size_t)r->key_size), partition);
+  take(&key, take_number(&key, 2)); /* the group */
+  size_t topic_size = take_number(&key, 2);
+  const uint8_t *topic = take(&key, topic_size);
+  int32_t topic_partition = (int32_t)take_number(&key, 4);
+  if (key.overrun || key.left > 0) return 0;
+  struct sdm_hash128 reader = sdm_hash128(r->key, (size_t)r->key_size - 4);
+  struct sdm_hash128 h = index_key(reader, topic_partition, partition);
   int64_t i = sdm_offset_map_get(&c->index, h);
   if (i < 0) {
     sdm_group_commit *grown = sdm_grown(c->commits, c->count, &c->capacity, sizeof *grown);
@@ -108,7 +117,10 @@ static int add(sdm_commit_cache *c, int32_t partition, const sdm_record *r) {
     if (!grown || !sdm_offset_map_put(&c->index, h, (int64_t)c->count)) return sdm_no_memory();
     i = (int64_t)c->count++;
   }
-  c->commits[i] = (sdm_group_commit){.record_offset = r->offset,
+  c->commits[i] = (sdm_group_commit){.reader = reader,
+                                     .topic_hash = sdm_hash128(topic, topic_size).lo,
+                                     .topic_partition = topic_partition,
+                                     .record_offset = r->offset,
                                      .timestamp = r->timestamp,
                                      .committed = -1,
                                      .partition = partition,
@@ -180,14 +192,34 @@ static bool beats(const sdm_group_commit *a, const sdm_group_commit *b) {
   return !a->is_tombstone || b->is_tombstone;
 }
 
-const sdm_group_commit *sdm_commit_cache_find(const sdm_commit_cache *c, sdm_log *const *logs,
-                                              const char *group, const sdm_log *of) {
-  struct sdm_hash128 h = hash_of_key(group, of);
+static const sdm_group_commit *find(const sdm_commit_cache *c, sdm_log *const *logs,
+                                    struct sdm_hash128 reader, int32_t topic_partition) {
   const sdm_group_commit *winner = NULL;
   for (int32_t p = 0; p < c->partitions; p++) {
-    int64_t i = sdm_offset_map_get(&c->index, in_partition(h, p));
+    int64_t i = sdm_offset_map_get(&c->index, index_key(reader, topic_partition, p));
     if (i < 0 || c->commits[i].record_offset < sdm_log_start(logs[p])) continue;
     if (!winner || beats(&c->commits[i], winner)) winner = &c->commits[i];
   }
   return winner;
+}
+
+const sdm_group_commit *sdm_commit_cache_find(const sdm_commit_cache *c, sdm_log *const *logs,
+                                              const char *group, const sdm_log *of) {
+  return find(c, logs, hash_of_reader(group, of), of->partition);
+}
+
+const sdm_group_commit *sdm_commit_cache_beside(const sdm_commit_cache *c, sdm_log *const *logs,
+                                                const sdm_group_commit *other, int32_t partition) {
+  return find(c, logs, other->reader, partition);
+}
+
+const sdm_group_commit *sdm_commit_cache_next(const sdm_commit_cache *c, sdm_log *const *logs,
+                                              const sdm_log *of, size_t *at) {
+  uint64_t topic_hash = sdm_hash128(of->topic, strlen(of->topic)).lo;
+  while (*at < c->count) {
+    const sdm_group_commit *each = &c->commits[(*at)++];
+    if (each->topic_hash != topic_hash || each->committed < 0) continue;
+    if (find(c, logs, each->reader, each->topic_partition) == each) return each;
+  }
+  return NULL;
 }

@@ -7,6 +7,9 @@
 #include "log/log.h"
 
 typedef struct sdm_group_commit {
+  struct sdm_hash128 reader; /* of its group and its topic */
+  uint64_t topic_hash;
+  int32_t topic_partition;
   int64_t record_offset, timestamp;
   int64_t committed; /* -1 for a tombstone, or a value that is not understood */
   sdm_uuid topic_id; /* zero if the commit has none */
@@ -34,6 +37,14 @@ int sdm_commit_cache_update(sdm_commit_cache *c, const sdm_uuid *id, sdm_log *co
 /* The group's commit for the partition `of`, or NULL. Call it after an update with these logs. */
 const sdm_group_commit *sdm_commit_cache_find(const sdm_commit_cache *c, sdm_log *const *logs,
                                               const char *group, const sdm_log *of);
+
+/* Iterates over the commits for all partitions of the topic of `of`. `*at` starts at 0. */
+const sdm_group_commit *sdm_commit_cache_next(const sdm_commit_cache *c, sdm_log *const *logs,
+                                              const sdm_log *of, size_t *at);
+
+/* As sdm_commit_cache_find, for the group and the topic of another commit. */
+const sdm_group_commit *sdm_commit_cache_beside(const sdm_commit_cache *c, sdm_log *const *logs,
+                                                const sdm_group_commit *other, int32_t partition);
 
 void sdm_commit_cache_clear(sdm_commit_cache *c);
 

@@ -64,7 +64,7 @@ static int decide(judging *j, const sdm_batch *b, bool held, const sdm_record *r
   int rc = k->keeps == 0 ? ask(j, k, r) : 0;
   if (rc < 0 || !b) return rc;
   bool waits = !held && waits_for_horizon(k, b, r);
-  sdm_fate fate = sdm_version_fate(k, b, r, held, j->pass->cfg, j->pass->now);
+  sdm_fate fate = sdm_version_fate(k, b, r, j->pass->scanned->modified_ms, held, j->pass->cfg, j->pass->now);
   if (fate != SDM_STAYS || waits) j->out->superfluous += share_of(b);
   j->out->time_is_up = j->out->time_is_up || fate == SDM_TIME_IS_UP;
   return 0;
@@ -219,7 +219,7 @@ int sdm_judge_held(sdm_pass *p, const uint8_t *bytes, const sdm_batch *b) {
   rc = sdm_record_iter_open(&it, b, bytes, &p->plain);
   while (rc >= 0 && (rc = sdm_record_next(&it, &r)) == 1) {
     sdm_key_versions *k = r.offset < p->rewrite.start || r.key_size < 0 ? NULL : sdm_versions_find(p->rewrite.versions, &r);
-    if (k) sdm_version_fate(k, b, &r, true, p->cfg, p->now);
+    if (k) sdm_version_fate(k, b, &r, p->scanned->modified_ms, true, p->cfg, p->now);
   }
   return rc < 0 ? rc : 0;
 }

@@ -45,7 +45,7 @@ static bool stays_as_version(sdm_rewrite *w, const sdm_batch *b, const sdm_recor
   sdm_key_versions *k = sdm_versions_find(w->versions, r);
   if (!k) return true;
   sdm_key_versions after = *k;
-  sdm_fate fate = sdm_version_fate(&after, b, r, false, w->cfg, w->now);
+  sdm_fate fate = sdm_version_fate(&after, b, r, w->modified_ms, false, w->cfg, w->now);
   if (w->dry && fate != SDM_STAYS) {
     w->changed = true;
     return false;
@@ -73,7 +73,7 @@ static bool stays(sdm_rewrite *w, const sdm_batch *b, const sdm_record *r, int64
   }
   if (w->versions) return stays_as_version(w, b, r);
   if (r->offset < latest) return false;
-  if (!sdm_tombstone_expired(b, r, w->cfg, w->now)) return true;
+  if (!sdm_tombstone_expired(b, r, w->modified_ms, w->cfg, w->now)) return true;
   note_removed(w, r);
   return false;
 }

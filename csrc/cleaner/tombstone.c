@@ -1,6 +1,7 @@
 #include "cleaner/tombstone.h"
 
 #include "base/clock.h"
+#include "cleaner/schedule.h"
 #include "format/batch_records.h"
 #include "log/read/holds.h"
 #include "segment/segment_digest.h"
@@ -12,14 +13,15 @@ static bool past_horizon(const sdm_batch *b, int64_t now) {
   return horizon != SDM_NO_HORIZON && now >= horizon;
 }
 
-bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, const sdm_log_config *cfg, int64_t now) {
-  return r->value_size < 0 && past_horizon(b, now) && r->offset < sdm_held_from(cfg);
+bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, int64_t modified_ms, const sdm_log_config *cfg, int64_t now) {
+  if (r->value_size >= 0 || !past_horizon(b, now) || r->offset >= sdm_held_from(cfg)) return false;
+  return r->offset < sdm_unread_from(cfg) || now >= sdm_unread_purge_time(sdm_batch_horizon(b), modified_ms);
 }
 
-sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, bool held, const sdm_log_config *cfg, int64_t now) {
+sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, int64_t modified_ms, bool held, const sdm_log_config *cfg, int64_t now) {
   bool superseded = sdm_versions_next(k);
   if (!held && superseded) return SDM_SUPERSEDED;
-  if (!held && !k->older_stays && sdm_tombstone_expired(b, r, cfg, now)) return SDM_TIME_IS_UP;
+  if (!held && !k->older_stays && sdm_tombstone_expired(b, r, modified_ms, cfg, now)) return SDM_TIME_IS_UP;
   k->older_stays = true;
   return SDM_STAYS;
 }
@@ -78,34 +80,42 @@ static int earliest_horizon(sdm_log *l, sdm_segment *s, int64_t offset, int64_t 
   return rc;
 }
 
-static int horizon_of(sdm_log *l, sdm_segment *s, int64_t offset, bool whole, int64_t *out) {
+/* `slot`: each of the two searches has its own, or they would keep replacing each other's result. */
+static int horizon_of(sdm_log *l, sdm_segment *s, int slot, int64_t offset, bool whole, int64_t *out) {
   sdm_mutex_lock(&s->lock);
-  *out = s->horizon_below == (whole ? INT64_MAX : offset) ? s->horizon : SDM_UNKNOWN;
+  *out = s->horizon_below[slot] == (whole ? INT64_MAX : offset) ? s->horizon[slot] : SDM_UNKNOWN;
   sdm_mutex_unlock(&s->lock);
   if (*out != SDM_UNKNOWN) return 0;
   int rc = earliest_horizon(l, s, offset, out);
   if (rc < 0) return rc;
   sdm_mutex_lock(&s->lock);
-  s->horizon = *out;
-  s->horizon_below = whole ? INT64_MAX : offset;
+  s->horizon[slot] = *out;
+  s->horizon_below[slot] = whole ? INT64_MAX : offset;
   sdm_mutex_unlock(&s->lock);
   return 0;
 }
 
-int sdm_tombstones_due(sdm_log *l, const sdm_log_config *cfg, int64_t offset, int64_t now) {
+static int due_below(sdm_log *l, int64_t offset, bool as_unread, int64_t now) {
   sdm_segment **segments;
   size_t count;
-  if (offset > sdm_held_from(cfg)) offset = sdm_held_from(cfg);
   int rc = sdm_log_segment_refs(l, offset, &segments, &count);
   if (rc < 0) return rc;
   for (size_t i = 0; rc == 0 && i < count; i++) {
     int64_t horizon;
-    rc = horizon_of(l, segments[i], offset, i + 1 < count, &horizon);
+    rc = horizon_of(l, segments[i], as_unread, offset, i + 1 < count, &horizon);
     sdm_segment_rest(segments[i]);
-    if (rc == 0 && horizon != SDM_NO_HORIZON && now >= horizon) rc = 1;
+    if (rc != 0 || horizon == SDM_NO_HORIZON) continue;
+    rc = now >= (as_unread ? sdm_unread_purge_time(horizon, segments[i]->modified_ms) : horizon);
   }
   sdm_segments_unref(segments, count);
   return rc;
+}
+
+int sdm_tombstones_due(sdm_log *l, const sdm_log_config *cfg, int64_t offset, int64_t now) {
+  if (offset > sdm_held_from(cfg)) offset = sdm_held_from(cfg);
+  if (offset <= sdm_unread_from(cfg)) return due_below(l, offset, false, now);
+  int rc = due_below(l, sdm_unread_from(cfg), false, now);
+  return rc == 0 ? due_below(l, offset, true, now) : rc;
 }
 
 /* ---- leaving with their segment ---- */

@@ -4,6 +4,7 @@
 **   2. It stays for delete.retention.ms from the cleaning that first keeps it: its batch then gets a delete horizon (KIP-534), which later
 **      cleanings and later values of the config leave as it is.
 **   3. It goes in a cleaning at or after the horizon, which may be one that has nothing else to do, once every group of retention.groups has read it.
+**      In a topic of store:kv it also waits for every other group with a commit, until the time in schedule.h.
 **   4. By then every older record of its key is gone for good: the cleaning that set the horizon rewrote all older segments, in ascending order and
 **      each durably, before or together with the one that holds the tombstone.
 **   5. Before it goes, the partition's purge floor is durably raised to its offset, so that a reader who was not here to see it is told (resync).
@@ -31,12 +32,12 @@
 /* Delete horizon of a batch, SDM_NO_HORIZON when it has none yet. */
 int64_t sdm_batch_horizon(const sdm_batch *b);
 
-/* Whether the tombstone's time is up (rule 3). */
-bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, const sdm_log_config *cfg, int64_t now);
+/* Whether the tombstone's time is up (rule 3). `modified_ms` is its segment's. */
+bool sdm_tombstone_expired(const sdm_batch *b, const sdm_record *r, int64_t modified_ms, const sdm_log_config *cfg, int64_t now);
 
 /* What becomes of the key's next record in a walk (versions.h), in batch `b`; `held`: its segment stays as it is (rule 8). */
 typedef enum sdm_fate { SDM_STAYS, SDM_SUPERSEDED, SDM_TIME_IS_UP } sdm_fate;
-sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, bool held, const sdm_log_config *cfg, int64_t now);
+sdm_fate sdm_version_fate(sdm_key_versions *k, const sdm_batch *b, const sdm_record *r, int64_t modified_ms, bool held, const sdm_log_config *cfg, int64_t now);
 
 /* The time from which rule 2 counts: `now`, or the time of the append if the clock has stepped back since. */
 int64_t sdm_horizon_origin(const sdm_batch *b, int64_t segment_modified_ms, int64_t now);

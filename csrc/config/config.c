@@ -203,6 +203,16 @@ sdm_partitioner sdm_config_partitioner(const sdm_config_set *topic) { return (sd
 
 bool sdm_config_is_tiered(const sdm_config_set *topic) { return topic->integer[REMOTE_STORAGE_ENABLE] != 0; }
 
+/* These configs are all that marks a topic of store:kv (table/kv.lua); releases with the same format reject any other. Their values may be
+** tuned, but a shorter delete.retention.ms asks for tombstones to leave sooner. */
+bool sdm_config_is_kv(const sdm_config_set *topic) {
+  static const enum row OWN[] = { CLEANUP_POLICY, DELETE_RETENTION_MS, FLUSH_MS, MAX_MESSAGE_BYTES, SEGMENT_BYTES };
+  for (size_t i = 0; i < sizeof OWN / sizeof *OWN; i++) {
+    if (!topic->has[OWN[i]] || topic->inherited[OWN[i]]) return false;
+  }
+  return (topic->integer[CLEANUP_POLICY] & SDM_POLICY_COMPACT) && topic->integer[DELETE_RETENTION_MS] >= DAY / 24;
+}
+
 bool sdm_config_sets_expiry(const sdm_config_set *topic) { return topic->has[KEY_EXPIRY]; }
 
 bool sdm_config_has_expiry(const sdm_config_set *topic) { return topic->integer[KEY_EXPIRY] != 0; }
@@ -295,6 +305,7 @@ int sdm_config_effective(const sdm_config_set *topic, const sdm_config_set *stor
   fill(out, v);
   out->min_cleanable_dirty_ratio = value_of(topic, store, MIN_CLEANABLE_DIRTY_RATIO).number;
   snprintf(out->policy_script, sizeof out->policy_script, "%s", value_of(topic, store, POLICY_SCRIPT).text);
+  out->awaits_readers = topic && sdm_config_is_kv(topic);
   out->has_groups = topic && *topic->retention_groups;
   if (out->has_groups) out->groups_hash = sdm_group_names_hash(topic->retention_groups);
   return 0;

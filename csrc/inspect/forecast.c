@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "cleaner/age.h"
 #include "cleaner/cleanable.h"
+#include "cleaner/schedule.h"
 #include "cleaner/tombstone.h"
 #include "format/batch_records.h"
 #include "inspect/status.h"
@@ -34,6 +35,12 @@ static int note_horizon(const sdm_survey *s, const sdm_batch *b, const uint8_t *
       out->has_values = true;
     } else if (r.offset >= sdm_held_from(&s->cfg)) {
       out->held_horizon = last_of(out->held_horizon, horizon);
+    } else if (r.offset >= sdm_unread_from(&s->cfg)) {
+      /* A merge with a newer segment can postpone it. */
+      int64_t first = sdm_unread_purge_time(sdm_batch_horizon(b), out->modified_ms);
+      int64_t last = sdm_unread_purge_time(sdm_batch_horizon(b), SDM_NEVER);
+      out->last_horizon = last_of(out->last_horizon, first <= s->out->now ? s->out->now : last);
+      out->first_horizon = sdm_earlier(out->first_horizon, sdm_later(first, s->out->now));
     } else {
       out->last_horizon = last_of(out->last_horizon, horizon);
       out->first_horizon = sdm_earlier(out->first_horizon, horizon);
@@ -85,6 +92,7 @@ static int describe_segment(const sdm_survey *s, size_t i, const sdm_end *end) {
   out->overdue_at = out->first_horizon = out->last_horizon = out->expires_at = SDM_NEVER;
   out->held_horizon = SDM_NEVER;
   out->compactable_at = f->now;
+  out->modified_ms = active ? end->modified_ms : segment->modified_ms;
   int64_t first_batch = SDM_NO_TIMESTAMP;
   int rc = sdm_log_count_segment(s->log, segment, &out->records, NULL);
   if (rc == 0) rc = sdm_log_max_timestamp(s->log, segment, &out->max_timestamp);
@@ -168,6 +176,7 @@ static int predict(sdm_survey *s) {
   sdm_log_status status = sdm_log_get_status(s->log);
   int rc = describe_log(s);
   s->out->holds = s->holds;
+  s->out->holds.unread_from = sdm_unread_from(&s->cfg);
   s->out->holds_failure = s->holds_failure;
   note_last_run(&s->out->cleaner_failure, status.uncleanable);
   if (!s->holds_failure.code) note_last_run(&s->out->retention_failure, status.retention_failed);
@@ -215,7 +224,7 @@ int sdm_topic_forecast(sdm_topic *t, const sdm_forecast_request *request, sdm_fo
   rc = sdm_config_effective(&assumed, &t->store->defaults, &s.cfg);
   sdm_mutex_unlock(&t->store->lock);
   s.cleaning = sdm_store_clean_options(t->store, false);
-  if (rc == 0 && s.cfg.has_groups) {
+  if (rc == 0 && sdm_needs_holds(&s.cfg)) {
     s.cfg.holds = &s.holds;
     sdm_failure_note(&s.holds_failure, sdm_holds_peek(t->store, s.log, assumed.retention_groups,
                                                       sdm_store_now(t->store), &s.holds));

@@ -13,7 +13,7 @@ typedef struct sdm_prediction {
 } sdm_prediction;
 
 typedef struct sdm_segment_forecast {
-  int64_t base_offset, next_offset, size, records, first_timestamp, max_timestamp;
+  int64_t base_offset, next_offset, size, records, first_timestamp, max_timestamp, modified_ms;
   int64_t compactable_at, overdue_at;  /* by the two compaction lags */
   int64_t first_horizon, last_horizon; /* of its tombstones that retention.groups does not hold */
   int64_t held_horizon;                /* the last one of the others */

@@ -165,6 +165,11 @@ bool sdm_reserve_disk_is_full(sdm_env *env) {
   return sdm_reserve_is_used(env);
 }
 
+bool sdm_reserve_is_still_full(sdm_env *env) {
+  if (sdm_reserve_disk_is_full(env)) sdm_reserve_keep(env);
+  return sdm_reserve_is_used(env);
+}
+
 /* During a loan, ext4 may count the released blocks as root's and not as free. */
 int64_t sdm_reserve_room(sdm_env *env) {
   int64_t found = size_of(env, SDM_RESERVE_NAME) + free_bytes(env), whole = 2 * half_size(env);

@@ -38,6 +38,9 @@ bool sdm_reserve_is_used(const sdm_env *env);
 /* The same, but also asks the file system. */
 bool sdm_reserve_disk_is_full(sdm_env *env);
 
+/* The same, but does not trust what an earlier failure has found. */
+bool sdm_reserve_is_still_full(sdm_env *env);
+
 /* The bytes that a borrower can write: the reserve and the free space. */
 int64_t sdm_reserve_room(sdm_env *env);
 

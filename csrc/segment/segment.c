@@ -48,7 +48,7 @@ static sdm_segment *new_segment(sdm_fs *fs, const char *dir, int64_t base_offset
   s->base_offset = base_offset;
   s->writable = writable;
   s->suffix = "";
-  s->max_timestamp = s->first_timestamp = s->records = s->last_tombstone = s->horizon = SDM_UNKNOWN;
+  s->max_timestamp = s->first_timestamp = s->records = s->last_tombstone = s->horizon[0] = s->horizon[1] = SDM_UNKNOWN;
   sdm_mutex_init_ranked(&s->lock, SDM_RANK_SEGMENT);
   return s;
 }

@@ -38,8 +38,8 @@ typedef struct sdm_segment {
   int64_t first_timestamp;               /* max timestamp of the first batch; SDM_UNKNOWN, -1 */
   int64_t records;                       /* SDM_UNKNOWN */
   int64_t last_tombstone;                /* highest offset of one; SDM_UNKNOWN, -1 */
-  int64_t horizon;                       /* earliest delete horizon that still has a tombstone (cleaner/tombstone.h); SDM_UNKNOWN */
-  int64_t horizon_below;                 /* `horizon` is of the tombstones below this offset; INT64_MAX: of all */
+  int64_t horizon[2];                    /* earliest delete horizon that still has a tombstone (cleaner/tombstone.h); SDM_UNKNOWN */
+  int64_t horizon_below[2];              /* `horizon` is of the tombstones below this offset; INT64_MAX: of all */
   sdm_file *files[SDM_FILE_KINDS];
   struct sdm_digest *digest;             /* NULL: none to go by, if it was asked for (segment_digest.h) */
   bool digest_asked;

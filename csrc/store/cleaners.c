@@ -60,7 +60,7 @@ static bool is_candidate(sdm_store *s, sdm_log *l, int64_t now, int64_t backoff_
   sdm_log_get_config(l, &cfg);
   if (sdm_log_check(l) < 0 || !(cfg.cleanup_policy & SDM_POLICY_COMPACT) || !sdm_cleaning_may_try(l, now, backoff_ms)) return false;
   sdm_holds holds;
-  if (cfg.has_groups) sdm_holds_peek(s, l, NULL, now, cfg.holds = &holds);
+  if (sdm_needs_holds(&cfg)) sdm_holds_peek(s, l, NULL, now, cfg.holds = &holds);
   int rc = is_due(l, &cfg, now, ratio);
   if (rc < 0 || (rc == 0 && sdm_cleaning_failed(l))) sdm_cleaning_ended(l, now, rc);
   return rc == 1;

@@ -227,6 +227,7 @@ int sdm_reclaim(sdm_log *l, const sdm_log_config *cfg, sdm_deadlines *d, int64_t
   sdm_offset_map latest = {0};
   reclaim c = {l, cfg, d, &latest, .now = now, .end = d->position, .shortfall = INT64_MAX};
   c.floor_limit = sdm_held_from(cfg) < c.end ? sdm_held_from(cfg) : c.end;
+  if (sdm_unread_from(cfg) < c.floor_limit) c.floor_limit = sdm_unread_from(cfg);
   *shortfall = INT64_MAX;
   /* A policy script may keep older values. */
   int rc = cfg->policy_script[0] ? 0 : sdm_maintenance_try(l);

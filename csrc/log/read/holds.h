@@ -1,4 +1,4 @@
-/* How far the groups of retention.groups have read one partition. */
+/* How far the groups that cleanup waits for have read one partition. */
 #ifndef SDM_LOG_READ_HOLDS_H
 #define SDM_LOG_READ_HOLDS_H
 
@@ -11,8 +11,9 @@ typedef struct sdm_hold {
 } sdm_hold;
 
 typedef struct sdm_holds {
-  int64_t from;       /* the first offset that some group has not read; INT64_MAX without groups */
-  int64_t counted_to; /* `lost` includes the records before this offset */
+  int64_t from;        /* the first offset that some group has not read; INT64_MAX without groups */
+  int64_t counted_to;  /* `lost` includes the records before this offset */
+  int64_t unread_from; /* as `from`, for all groups with commits, if the config awaits them */
   size_t count;
   sdm_hold of[SDM_GROUPS_MAX];
   char names[SDM_GROUPS_TEXT_MAX + 1];
@@ -27,6 +28,17 @@ static inline const char *sdm_hold_group(const sdm_holds *h, size_t i) {
 static inline int64_t sdm_held_from(const sdm_log_config *cfg) {
   if (cfg->holds) return cfg->holds->from;
   return cfg->has_groups ? 0 : INT64_MAX;
+}
+
+/* Tombstones from this offset on outlast their delete horizon; see cleaner/schedule.h. */
+static inline int64_t sdm_unread_from(const sdm_log_config *cfg) {
+  if (!cfg->awaits_readers) return INT64_MAX;
+  return cfg->holds ? cfg->holds->unread_from : 0;
+}
+
+/* Whether compaction needs the commits. */
+static inline bool sdm_needs_holds(const sdm_log_config *cfg) {
+  return cfg->has_groups || cfg->awaits_readers;
 }
 
 /* Counts the records before `to` that each group has not read. It cannot fail, since deletion must

@@ -2,6 +2,7 @@
 #include "store/groups/holds.h"
 
 #include "base/mem.h"
+#include "cleaner/schedule.h"
 #include "lua/local.h"
 #include "store/topic.h"
 
@@ -34,17 +35,43 @@ void sdml_push_holds(lua_State *L, const sdm_holds *h) {
   }
 }
 
-/* core.holds(topic, partition) -> { { group =, offset = } }; an unreadable commit has no offset */
-static int holds(lua_State *L) {
+static int peek(lua_State *L, sdm_holds *h) {
   int32_t partition = (int32_t)sdml_int(L, 2, 2, "partition");
   sdml_topic *t = sdml_topic_check(L, 1);
   int64_t now = sdml_last_now(t->store);
   sdm_log *log = NULL;
-  sdm_holds h;
   int rc = sdm_topic_log(t->topic, partition, now, &log);
+  if (rc == 0) sdm_holds_peek(t->topic->store, log, NULL, now, h);
+  return rc;
+}
+
+/* core.holds(topic, partition) -> { { group =, offset = } }; an unreadable commit has no offset */
+static int holds(lua_State *L) {
+  sdm_holds h = {0};
+  int rc = peek(L, &h);
   if (rc != 0) return sdml_fail(L, rc);
-  sdm_holds_peek(t->topic->store, log, NULL, now, &h);
   sdml_push_holds(L, &h);
+  return 1;
+}
+
+/* core.unread_from(topic, partition) -> the offset from which tombstones wait for a group, and for
+** how many milliseconds; or false */
+static int unread_from(lua_State *L) {
+  sdm_holds h = {0};
+  int rc = peek(L, &h);
+  if (rc != 0) return sdml_fail(L, rc);
+  if (h.unread_from == INT64_MAX) {
+    lua_pushboolean(L, false);
+    return 1;
+  }
+  sdml_pushint(L, h.unread_from);
+  sdml_pushint(L, SDM_UNREAD_MS);
+  return 2;
+}
+
+/* core.unread_purge_time(horizon, segment_modified_ms) -> when an unread tombstone is removed */
+static int unread_purge_time(lua_State *L) {
+  sdml_pushint(L, sdm_unread_purge_time(sdml_int(L, 1, 1, "horizon"), sdml_int(L, 2, 2, "time")));
   return 1;
 }
 
@@ -64,6 +91,8 @@ void sdml_add_holds(lua_State *L) {
   static const luaL_Reg functions[] = {
       {"holds", holds},
       {"unread_before", unread_before},
+      {"unread_from", unread_from},
+      {"unread_purge_time", unread_purge_time},
       {NULL, NULL},
   };
   sdml_functions(L, functions);

@@ -44,6 +44,7 @@ static void push_segment(lua_State *L, const sdm_segment_forecast *s) {
   sdml_set_int(L, "records", s->records);
   sdml_set_int(L, "first_timestamp", s->first_timestamp);
   sdml_set_int(L, "max_timestamp", s->max_timestamp);
+  sdml_set_int(L, "modified_ms", s->modified_ms);
   set_time(L, "compactable_at", s->compactable_at);
   set_time(L, "first_horizon", s->first_horizon);
   set_time(L, "last_horizon", s->last_horizon);
@@ -66,6 +67,7 @@ static void push_forecast(lua_State *L, const sdm_forecast *f) {
   sdml_set_int(L, "first_dirty", f->first_dirty);
   sdml_set_int(L, "first_open", f->first_open);
   sdml_set_int(L, "key_versions", f->key_versions);
+  set_time(L, "unread_from", f->holds.unread_from);
   set_time(L, "key_deleted_at", f->key_deleted_at);
   set_time(L, "roll_at", f->roll_at);
   set_time(L, "rewrite_at", f->rewrite_at);

@@ -7,6 +7,8 @@
 #include "cleaner/retention.h"
 #include "cleaner/uncleanable.h"
 #include "config/group_names.h"
+#include "format/deadline.h"
+#include "log/read/reader.h"
 #include "log/reserve.h"
 #include "log/write/write.h"
 #include "store/topic.h"
@@ -22,7 +24,7 @@ static bool copy_entry(sdm_store *s, const char *name, sdm_topic_entry *out) {
 }
 
 static void hold_everything(sdm_holds *h, const char *names) {
-  *h = (sdm_holds){.from = *names ? 0 : INT64_MAX};
+  *h = (sdm_holds){.from = *names ? 0 : INT64_MAX, .unread_from = INT64_MAX};
   snprintf(h->names, sizeof h->names, "%s", names);
   for (size_t at = 0; names[at] && h->count < SDM_GROUPS_MAX; at += names[at] != 0) {
     h->of[h->count++] = (sdm_hold){.name_at = at, .committed = -1};
@@ -54,13 +56,13 @@ typedef struct lookup {
   sdm_store *store;
   sdm_log *log;
   sdm_topic_entry topic, source; /* the latter is __consumer_offsets */
-  bool durable;
+  bool durable, awaits_readers;
   int64_t now;
 } lookup;
 
 static int apply_commits(const lookup *q, sdm_log *const *logs, sdm_holds *h) {
   sdm_store *s = q->store;
-  sdm_group_commit found[SDM_GROUPS_MAX] = {{0}};
+  sdm_group_commit found[SDM_GROUPS_MAX] = {{.committed = 0}};
   int64_t end = 0, from = INT64_MAX;
   sdm_mutex_lock(&s->commits_lock);
   int rc = sdm_commit_cache_update(&s->commits, &q->source.id, logs, q->source.partitions);
@@ -85,6 +87,41 @@ static int apply_commits(const lookup *q, sdm_log *const *logs, sdm_holds *h) {
   return 0;
 }
 
+/* Call it under commits_lock. Raises each of `newest` to the last record in that partition of
+** __consumer_offsets that the result depends on. */
+static int64_t first_unread(const lookup *q, sdm_log *const *logs, int64_t end, int64_t *newest) {
+  const sdm_commit_cache *cache = &q->store->commits;
+  const sdm_group_commit *any;
+  int64_t from = INT64_MAX;
+  for (size_t at = 0; (any = sdm_commit_cache_next(cache, logs, q->log, &at));) {
+    if (!is_for_topic(any, &q->topic.id)) continue;
+    const sdm_group_commit *c = sdm_commit_cache_beside(cache, logs, any, q->log->partition);
+    /* The partition may have been added since the group's last run. */
+    if (!c || !is_for_topic(c, &q->topic.id) || c->committed < 0 || c->committed > end) return 0;
+    if (c->committed < from) from = c->committed;
+    if (c->record_offset > newest[c->partition]) newest[c->partition] = c->record_offset;
+  }
+  return from;
+}
+
+static int apply_readers(const lookup *q, sdm_log *const *logs, sdm_holds *h) {
+  sdm_store *s = q->store;
+  int64_t end = 0, from = 0, *newest = sdm_malloc((size_t)q->source.partitions * sizeof *newest);
+  if (!newest) return sdm_no_memory();
+  for (int32_t p = 0; p < q->source.partitions; p++) newest[p] = -1;
+  int rc = sdm_log_latest(q->log, &end);
+  sdm_mutex_lock(&s->commits_lock);
+  if (rc == 0) rc = sdm_commit_cache_update(&s->commits, &q->source.id, logs, q->source.partitions);
+  if (rc == 0) from = first_unread(q, logs, end, newest);
+  sdm_mutex_unlock(&s->commits_lock);
+  for (int32_t p = 0; rc == 0 && q->durable && p < q->source.partitions; p++) {
+    if (newest[p] >= 0) rc = make_durable(logs[p], newest[p], q->now);
+  }
+  sdm_free(newest);
+  if (rc == 0) h->unread_from = from;
+  return rc;
+}
+
 static int read_commits(const lookup *q, sdm_holds *h) {
   size_t count = (size_t)q->source.partitions;
   sdm_log **logs = sdm_calloc(count, sizeof(sdm_log *));
@@ -93,9 +130,32 @@ static int read_commits(const lookup *q, sdm_holds *h) {
   for (size_t p = 0; rc == 0 && p < count; p++) {
     rc = sdm_store_log(q->store, &q->source, (int32_t)p, q->now, &logs[p]);
   }
-  if (rc == 0) rc = apply_commits(q, logs, h);
+  if (rc == 0 && h->count > 0) rc = apply_commits(q, logs, h);
+  if (rc == 0 && q->awaits_readers) rc = apply_readers(q, logs, h);
   sdm_logs_unref(logs, count);
   return rc == SDM_UNKNOWN_TOPIC ? 0 : rc; /* The commits were deleted meanwhile. */
+}
+
+/* Whether the tombstones and expired values from `from` on are worth removing from a full disk. A
+** few would free nothing, and their loss would stop a job after the disk has been freed. */
+static bool takes_space(sdm_log *l, int64_t from, int64_t now) {
+  enum { RECORD_OVERHEAD = 12, WORTH_BYTES = 32 << 10 };
+  sdm_reader *reader = NULL;
+  sdm_record r;
+  int64_t bytes = 0, start = sdm_log_start(l);
+  int rc = sdm_reader_open(l, from > start ? from : start, SDM_TO_END, 0, &reader);
+  while (rc >= 0 && bytes < WORTH_BYTES && (rc = sdm_reader_next(reader, &r)) == 1) {
+    int64_t deadline = sdm_record_deadline(&r);
+    if (r.value_size >= 0 && (deadline == 0 || deadline > now)) continue;
+    bytes += (int64_t)RECORD_OVERHEAD + r.key_size + r.value_size + r.headers_size;
+  }
+  sdm_reader_close(reader);
+  return bytes >= WORTH_BYTES;
+}
+
+static bool must_release(const lookup *q, int64_t unread_from) {
+  if (unread_from == INT64_MAX || !sdm_reserve_is_still_full(q->log->env)) return false;
+  return takes_space(q->log, unread_from, q->now);
 }
 
 /* If the topic is recreated meanwhile, the lookup is for the new one, but `l` rejects all work. */
@@ -103,11 +163,15 @@ static int look_up(lookup *q, const char *names, sdm_holds *h) {
   int rc = sdm_store_refresh(q->store);
   bool is_listed = copy_entry(q->store, q->log->topic, &q->topic);
   hold_everything(h, names ? names : q->topic.config.retention_groups);
+  q->awaits_readers = sdm_config_is_kv(&q->topic.config);
+  bool has_groups = h->count > 0 || q->awaits_readers;
   if (rc < 0 || !is_listed) {
     h->from = 0;
-  } else if (h->count > 0 && copy_entry(q->store, SDM_OFFSETS_TOPIC, &q->source)) {
+  } else if (has_groups && copy_entry(q->store, SDM_OFFSETS_TOPIC, &q->source)) {
     rc = read_commits(q, h);
   }
+  if (rc < 0 && q->awaits_readers) h->unread_from = 0;
+  if (must_release(q, h->unread_from)) h->unread_from = INT64_MAX;
   if (rc >= 0) return 0;
   return sdm_fail_within(rc, "%s-%d: cannot use the commits of retention.groups: ", q->log->topic,
                          q->log->partition);
@@ -162,14 +226,16 @@ static void prepare(held *h, sdm_store *s, sdm_log *l, const sdm_log_config *cfg
   h->failure.code = 0;
   sdm_failure_note(&h->failure, look_up(&q, NULL, &h->holds));
   /* The config has just changed, and the old limits must not apply under the new groups. */
-  if (sdm_group_names_hash(q.topic.config.retention_groups) != cfg->groups_hash) h->holds.from = 0;
+  uint64_t groups_hash = sdm_group_names_hash(q.topic.config.retention_groups);
+  if (cfg->has_groups && groups_hash != cfg->groups_hash) h->holds.from = 0;
 }
 
 int sdm_clean_held(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, const sdm_clean_options *o,
                    int64_t now, sdm_compact_report *report) {
   held h;
-  if (cfg->has_groups) prepare(&h, s, l, cfg, now);
-  return sdm_clean(l, cfg->has_groups ? &h.cfg : cfg, o, now, report);
+  if (!sdm_needs_holds(cfg)) return sdm_clean(l, cfg, o, now, report);
+  prepare(&h, s, l, cfg, now);
+  return sdm_clean(l, &h.cfg, o, now, report);
 }
 
 int sdm_retain_held(sdm_store *s, sdm_log *l, const sdm_log_config *cfg, int64_t now,

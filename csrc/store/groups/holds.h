@@ -1,4 +1,5 @@
-/* retention.groups: finds the commits of a topic's named groups, and runs cleanup under them. */
+/* Finds the commits that cleanup waits for, and runs it under them: those of the groups in
+** retention.groups, and for the tombstones of a topic of store:kv, those of all groups. */
 #ifndef SDM_STORE_GROUPS_HOLDS_H
 #define SDM_STORE_GROUPS_HOLDS_H
 

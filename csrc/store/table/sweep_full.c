@@ -6,12 +6,6 @@
 #include "store/table/update.h"
 #include "store/topic.h"
 
-/* The flag may be left from an earlier failure. */
-static bool is_full(sdm_env *env) {
-  if (sdm_reserve_disk_is_full(env)) sdm_reserve_keep(env);
-  return sdm_reserve_is_used(env);
-}
-
 static int append_all(sdm_deadlines *d, sdm_log *l, int64_t now) {
   int rc;
   while ((rc = sdm_deadlines_expire(d, l, now)) == 1) continue;
@@ -34,10 +28,11 @@ static int free_space(sdm_table *t, sdm_deadlines *d, sdm_log *l, int64_t now) {
   int64_t shortfall;
   sdm_log_get_config(l, &cfg);
   if (!(cfg.cleanup_policy & SDM_POLICY_COMPACT)) return 0;
-  if (cfg.has_groups) sdm_holds_peek(t->store, l, NULL, now, cfg.holds = &holds);
+  if (sdm_needs_holds(&cfg)) sdm_holds_peek(t->store, l, NULL, now, cfg.holds = &holds);
   int rc = sdm_reclaim(l, &cfg, d, now, &shortfall);
   sdm_fs *fs = l->env->fs;
-  if (rc != 0 || !is_full(l->env) || fs->path_info(fs, t->path, &file) != 0) return rc;
+  if (rc != 0 || !sdm_reserve_is_still_full(l->env) || fs->path_info(fs, t->path, &file) != 0)
+    return rc;
   if (file.size < shortfall || !remove_table(t, l->env, shortfall)) return 0;
   return sdm_reclaim(l, &cfg, d, now, &shortfall);
 }
@@ -54,7 +49,7 @@ static int sweep_partition(sdm_table *t, sdm_log *l, const sdm_offset_map *live,
   int rc;
   while ((rc = sdm_deadlines_read(&d, l)) == 1) continue;
   int64_t end = d.position;
-  if (rc == 0) rc = is_full(l->env) ? SDM_DISK_FULL : append_all(&d, l, now);
+  if (rc == 0) rc = sdm_reserve_is_still_full(l->env) ? SDM_DISK_FULL : append_all(&d, l, now);
   if (rc == SDM_DISK_FULL) {
     sdm_failure first = {0};
     sdm_failure_note(&first, free_space(t, &d, l, now));

@@ -164,6 +164,20 @@ local function horizon_finder(context, p)
   end
 end
 
+--- When a tombstone is removed whose horizon lies between two times.
+---@param forecast table
+---@param record table
+---@param first number
+---@param last number
+---@return number first, number last
+local function purge_times(forecast, record, first, last)
+  if record.base_offset < forecast.unread_from or first >= FAR_MS then return first, last end
+  first = core.unread_purge_time(first, record.segment.modified_ms)
+  if first <= forecast.now then return first, math.max(first, last) end
+  -- A merge with a newer segment can postpone it.
+  return first, last < FAR_MS and core.unread_purge_time(last, FAR_MS) or last
+end
+
 ---@param context sediment.explain_context
 ---@param forecast table
 ---@param record table
@@ -176,15 +190,17 @@ local function by_compaction(context, forecast, record, older_kept)
   local delay = math.min(context.config["delete.retention.ms"], FAR_MS)
   local own = record.segment.compaction or fate "dirty_ratio"
   local is_unread = retention_groups.behind(forecast.holds, record.next_offset)
+  local first_purge, last_purge = purge_times(forecast, record,
+    record.horizon or own.not_before + delay, record.horizon or own.not_after + delay)
   if record.superseded_in then
     local due = record.superseded_in.compaction or fate("dirty_ratio", forecast.now)
     if is_unread then return "compact", due end
     -- A superseded tombstone may reach its horizon first. Under a script that causes no rewrite.
-    if record.horizon and record.horizon < due.not_after and not scripted then
-      local first = math.min(record.horizon, due.not_before)
-      return "purge", key_fates.tombstone(forecast, first, record.horizon)
+    if record.horizon and last_purge < due.not_after and not scripted then
+      local first = math.min(first_purge, due.not_before)
+      return "purge", key_fates.tombstone(forecast, first, last_purge)
     elseif record.tombstone then
-      local horizon = math.max(forecast.now, record.horizon or own.not_before + delay)
+      local horizon = math.max(forecast.now, first_purge)
       due = fate(due.rule, math.min(due.not_before, horizon), due.not_after)
     end
     return "compact", due
@@ -195,10 +211,10 @@ local function by_compaction(context, forecast, record, older_kept)
   end
   if record.tombstone and not older_kept then
     if record.horizon then
-      return "purge", key_fates.tombstone(forecast, record.horizon, record.horizon)
+      return "purge", key_fates.tombstone(forecast, first_purge, last_purge)
     end
     local rule = own.not_after < NEVER and "delete_horizon" or own.rule
-    return "purge", fate(rule, own.not_before + delay, own.not_after + delay)
+    return "purge", fate(rule, first_purge, last_purge)
   end
   if record.tombstone then return "purge", fate("policy_script", forecast.now) end
   local by_script = not record.is_latest or forecast.key_deleted_at < NEVER

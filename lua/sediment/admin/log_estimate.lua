@@ -1,4 +1,5 @@
 -- The disk space of a topic without a size cap, if its live keys and write rate stay as they are.
+local core = require "sediment.core"
 local tiering = require "sediment.admin.tiering"
 local ttl_growth = require "sediment.admin.ttl_growth"
 local write_rate = require "sediment.admin.write_rate"
@@ -89,17 +90,25 @@ local function between_passes(rules, topic, p, stats)
   return rate and MARGIN * rate * 2 * CLEANER_PAUSE_MS, code
 end
 
+-- A group that is behind the cleaner does not follow the topic, so its tombstones wait for it.
+local function tombstone_ms(rules, topic, p, stats)
+  local ms = rules.config["delete.retention.ms"] + 0.0
+  local unread_from, unread_ms = core.unread_from(topic, p)
+  if not unread_from or unread_from >= stats.clean_offset then return ms end
+  return math.max(ms, unread_ms)
+end
+
 -- Retention by time is already counted as if no key expired.
 local function growth_of(rules, topic, p, stats, deadline_of)
   local has_deadlines = deadline_of or rules.config["key.expiry"]
   if rules.kept_ms or not has_deadlines then return { log = 0, table = 0 } end
-  local ms = rules.config["delete.retention.ms"] + 0.0
+  local ms = tombstone_ms(rules, topic, p, stats)
   return ttl_growth.of(topic, p, stats, ms < FOREVER and ms or 0, deadline_of)
 end
 
 -- Tombstones that last only a few passes of the cleaner, as in a queue's state, do not accumulate.
 local function tombstones_of(rules, topic, p, stats)
-  local ms = rules.config["delete.retention.ms"] + 0.0
+  local ms = tombstone_ms(rules, topic, p, stats)
   if rules.kept_ms or ms <= 4 * CLEANER_PAUSE_MS then return { log = 0, table = 0 } end
   local growth, code = ttl_growth.of_tombstones(topic, p, stats, ms)
   if growth and growth.log > 0 and ms >= FOREVER then growth.log, growth.is_unknown = 0, true end

@@ -88,6 +88,12 @@ local RULES = {
     "delete.retention.ms",
     "Lower delete.retention.ms; horizons that are already set do not change.",
   },
+  unread_horizon = {
+    "A consumer group has not read the records from offset <unread_from> on. A topic of "
+      .. "store:kv retains unread tombstones beyond delete.retention.ms, for at most eight days.",
+    "delete.retention.ms",
+    "Run the group that `sediment groups` shows to be behind, or delete it.",
+  },
   latest_value = {
     "Compaction retains the latest value of each key until a newer record of it is compacted.",
     "cleanup.policy",
@@ -237,6 +243,7 @@ local function facts_of(run, forecast)
     blocker_rule = blocker.deletion and blocker.deletion.rule or "latest_value",
     roll = rolls and "at " .. moment(forecast.roll_at, forecast.now) or "on request",
     ratio = units.percent(forecast.dirty_ratio),
+    unread_from = ("%.0f"):format(forecast.unread_from),
     first_open = ("%.0f"):format(forecast.first_open),
     cleaner_failure = forecast.cleaner_failure,
     retention_failure = forecast.retention_failure,
@@ -265,6 +272,9 @@ function reasons.describe(run, forecast, context)
     return name:find "%.ratio$" and units.percent(value) or value or facts[name]
   end
   local rule = RULES[run.action .. "_" .. run.rule] or RULES[run.rule]
+  if run.rule == "delete_horizon" and run.to > forecast.unread_from then
+    rule = RULES.unread_horizon
+  end
   local remedy = run.rule == "older_segment" and RULES[facts.blocker_rule] or rule
   local reason = rule[1]
   if run.action == "compact" and WAITS[run.rule] then

@@ -15,6 +15,7 @@ local retention_groups = require "sediment.base.retention_groups"
 local groups = {}
 
 local MINUTE = 60 * 1000
+local WEEK = 7 * 24 * 60 * MINUTE
 local NAME_MAX = 32767
 
 -- Whether a commit is for the topic that has the name now. Those of topics that were deleted do not count; one from elsewhere may have a
@@ -165,6 +166,18 @@ local function is_awaited(store, name, g)
   return false
 end
 
+-- A weekly consumer must find its commits, for which a topic of store:kv keeps its tombstones.
+local function keep_ms_of(store, g, keep_ms)
+  for topic_name, partitions in pairs(keep_ms >= WEEK and g.topics or {}) do
+    local topic = core.peek_topic(store, topic_name)
+    for p, commit in pairs(topic and partitions or {}) do
+      local unread_from, unread_ms = core.unread_from(topic, p)
+      if unread_from and commit.offset < (topic:latest(p) or 0) then return math.max(keep_ms, unread_ms) end
+    end
+  end
+  return keep_ms
+end
+
 -- How many offsets of one group went.
 local function expire_group(store, name, g, now, keep_ms)
   if offsets.is_permanent(store, name) or not may_be_due(g, now, keep_ms) then return 0 end
@@ -177,7 +190,7 @@ local function expire_group(store, name, g, now, keep_ms)
     local done, message, code = commits:forget(g.stale)
     if not done then return nil, message, code end
     local gone, more = count(g.stale), 0
-    if members == 0 and not awaited then more, message, code = expire_commits(commits, now, keep_ms) end
+    if members == 0 and not awaited then more, message, code = expire_commits(commits, now, keep_ms_of(store, g, keep_ms)) end
     return more and gone + more, message, code
   end)
 end

@@ -11,7 +11,8 @@ local warnings = require "sediment.table.warnings"
 
 local kv = {}
 
---- Keys stay, and the log stays small. A dict's topic has the same configs.
+--- Keys stay, and the log stays small. A dict's topic has the same configs. The cleaner
+--- recognizes such a topic by them (sdm_config_is_kv), and keeps the tombstones that are unread.
 kv.TOPIC_CONFIG = {
   cleanup_policy = "compact", segment_bytes = "64MiB", max_message_bytes = "16MiB",
   max_compaction_lag_ms = "1h", delete_retention_ms = "1h", flush_ms = "1s",
