@@ -1,5 +1,6 @@
 -- Builds random logs, then advances the clock and checks every prediction of topic:explain against
 -- what maintenance does. SEEDS=1000 runs more of them.
+local offsets = require "sediment.local.offsets"
 local support = require "support"
 
 local SCRIPTS = {
@@ -9,6 +10,7 @@ local SCRIPTS = {
   'return { key = function(k) if k.key == "k1" then return "keep", 2 end end }',
 }
 local KEYS, STEP, SPAN = 4, 50, 2500
+local KV_UNIT = 432000
 
 local function generator(seed)
   local state = seed * 7919
@@ -19,8 +21,18 @@ local function generator(seed)
   return random, function(...) return (select(random(select("#", ...)), ...)) end
 end
 
+-- Makes it a topic of store:kv. Its steps are six hours, so that unread tombstones reach their end.
+local function stretch(config, unit)
+  for name, ms in pairs(config) do
+    if name:find "_ms$" and tonumber(ms) and ms > 0 then config[name] = ms * unit end
+  end
+  config.cleanup_policy, config.message_timestamp_after_max_ms = "compact", "forever"
+  config.segment_bytes, config.max_message_bytes, config.flush_ms = "64MiB", "16MiB", "1s"
+  config.delete_retention_ms = math.max(config.delete_retention_ms, STEP * unit)
+end
+
 -- Every time is a multiple of STEP, so that rules start to apply only at such a time or 1 ms later.
-local function build(seed, tiered)
+local function build(seed, tiered, unit)
   local random, pick = generator(seed)
   local path = support.path()
   local url = tiered and "file://" .. support.foreign() or nil
@@ -41,22 +53,24 @@ local function build(seed, tiered)
     config.local_retention_ms = pick(-2, 0, 100, 250)
     config.local_retention_bytes = config.retention_bytes == 0 and -2 or pick(-2, -2, 0, 200)
   end
+  if unit > 1 then stretch(config, unit) end
   if random(4) == 1 then
     assert(store:policy("p", SCRIPTS[random(config.cleanup_policy == "delete" and 3 or 4)]))
     config.policy_script = "p"
   end
   local topic = assert(store:topic("t", config))
   for _ = 1, 4 + random(14) do
-    support.now = support.now + pick(0, 0, STEP)
-    local timestamp = support.now + pick(0, 0, 0, 0, 0, -400, 500)
+    support.now = support.now + pick(0, 0, STEP) * unit
+    local timestamp = support.now + pick(0, 0, 0, 0, 0, -400, 500) * unit
     assert(
       topic:append("k" .. random(KEYS), pick("v", ("v"):rep(90), nil), { timestamp = timestamp })
     )
     if random(4) == 1 then assert(topic:roll()) end
     if random(7) == 1 then assert(store:maintain()) end
   end
-  if seed % 5 == 0 then
-    assert(topic:alter { retention_groups = "g" })
+  if seed % 5 == 0 then assert(topic:alter { retention_groups = "g" }) end
+  if seed % 5 == 0 or unit > 1 then
+    offsets.make_permanent(store, "g")
     local consumer = assert(store:consumer { group = "g", topics = { "t" } })
     assert(consumer:commit { t = { [0] = random(topic:latest()) } })
   end
@@ -103,8 +117,10 @@ describe("the predictions of explain", function()
 
   it("come true", function()
     local exact, rules = 0, {}
-    for seed = 1, tonumber(os.getenv "SEEDS" or 60) do
-      local path = build(seed, seed % 4 == 0)
+    local seeds = tonumber(os.getenv "SEEDS" or 60)
+    for seed = 1, math.floor(seeds * 4 / 3) do
+      local unit = seed > seeds and KV_UNIT or 1
+      local path = build(seed, seed % 4 == 0 and unit == 1, unit)
       local reader = support.open(path, { readonly = true })
       local runs, start = predictions(reader:topic "t"), support.now
       reader:close()
@@ -113,7 +129,7 @@ describe("the predictions of explain", function()
       assert.same(runs, predictions(topic))
       local scripted = topic:config()["policy.script"] ~= ""
       for tick = 0, SPAN / STEP * 2 do
-        support.now = start + math.floor(tick / 2) * STEP + tick % 2
+        support.now = start + math.floor(tick / 2) * STEP * unit + tick % 2
         repeat
           local before = #topic:segments() -- A roll for eviction is not in the report.
           local report = assert(store:maintain())
