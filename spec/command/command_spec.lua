@@ -248,7 +248,7 @@ describe("the command sediment", function()
   end)
 
   it("follows, until a signal comes", function()
-    local topic = store:topic("t", {})
+    local topic = store:topic("t", { retention_ms = -1 })
     topic:append("k", "1")
     local pipe, pid = scripts.start_sediment(directory, "cat", "t", "--store", "store", "--follow")
     assert.matches("\t1$", pipe:read "*l")

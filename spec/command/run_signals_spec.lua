@@ -14,7 +14,7 @@ describe("sediment run", function()
 
   for name, status in pairs { INT = 130, TERM = 143, HUP = 129 } do
     it("follows until a signal comes, and then ends in order: " .. name, function()
-      local topic = fill(2)
+      local topic = fill(2, { retention_ms = -1 })
       write(of.FOLLOWER)
       local pipe, pid = scripts.start_sediment(directory, "run", "s.lua", "--store", "store", "--follow", "-q")
       assert.equal("begun 1 2", lines_until(pipe, "2"))
@@ -113,7 +113,7 @@ describe("sediment run", function()
   end)
 
   it("shares the partitions with another run of the script", function()
-    local topic = store:topic("t", { partitions = 2 })
+    local topic = store:topic("t", { partitions = 2, retention_ms = -1 })
     write [[
       local name = ...
       io.stdout:setvbuf "line"

@@ -66,6 +66,20 @@ it("commits output, dead letters and state together, wherever it is killed", fun
   assert.equal("3", values "dead")
 end)
 
+it("does not read its input again after its script was renamed", function()
+  local function run_as(name, ...)
+    assert.equal(0, disk.run(("cd '%s' && mv *.lua '%s.new' && mv *.new '%s.lua'"):format(
+      directory, name, name)))
+    return scripts.sediment(directory, "run", "-q", "--store", contract.location(),
+      "--state-dir", "state", name .. ".lua", ...)
+  end
+  write "on_record = function(r) assert(out:append(r.key, r.value)) end"
+  assert.same({ "", "", 0 }, { run_as(group) })
+  assert.matches("which is gone", (select(2, run_as(group .. "-new"))))
+  assert.equal(0, select(3, run_as(group .. "-new", "--group", group)))
+  assert.equal("1 2 3 4 5 6", values "out")
+end)
+
 it("sends a record to the dead letters if the topic would reject its output's timestamp", function()
   assert(store:topic(names.out):alter {
     ["message.timestamp.before.max.ms"] = 3600000, ["message.timestamp.after.max.ms"] = 3600000,

@@ -15,6 +15,8 @@ job_commit.MOVED = "moved job"
 ---@field pruned? boolean `erase` has removed input records, whose keys it did not find in the state
 ---@field altered? boolean `on_tick` or `on_done` has changed the state
 ---@field flushed? boolean `on_commit` or `on_done` has written
+---@field wrote? boolean `on_record` has written since the state began
+---@field silent? boolean it has not; releases before 0.5.0 recorded neither
 ---@field script? string the fingerprint of the script's schema and other settings
 ---@field state? string that of the state
 ---@field outputs? string the output topics with commas
@@ -34,7 +36,7 @@ job_commit.MOVED = "moved job"
 
 local FLAGS = {
   "ticked", "done", "feedback", "tracked", "erased", "pruned", "altered", "flushed", "resetting",
-  "incomplete",
+  "incomplete", "wrote", "silent",
 }
 local TEXTS = { "script", "state", "outputs", "own", "schema", "id", "witness" }
 local OFFSETS = { "first", "start", "floor", "serial", "epoch", "time", "partitions" }

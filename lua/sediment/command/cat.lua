@@ -8,6 +8,7 @@ local cat_options = require "sediment.command.cat_options"
 local formats = require "sediment.command.formats"
 local naming = require "sediment.command.keys.naming"
 local notices = require "sediment.command.notices"
+local overdue = require "sediment.command.overdue"
 local output = require "sediment.command.output"
 local source = require "sediment.job.source"
 local stores = require "sediment.command.stores"
@@ -44,6 +45,8 @@ function cat.define(command)
   command:flag("--skip-corrupt", "Skip corrupt batches and report them on stderr.")
 end
 
+local function complain(message) text.complain("sediment cat", message) end
+
 local function print_all(from, given, ends, formatted)
   local printer = core.printer {
     topic = given.topic or from.topic, json = given.json, template = given.format, max = given.max,
@@ -51,7 +54,9 @@ local function print_all(from, given, ends, formatted)
   }
   local room = printer:status()
   local is_endless, left, warned = given.follow and not given.to, printer:status(), false
+  local check_retention = overdue.watch(complain, given.follow and given.topic and stores.path(given) or nil)
   while left > 0 do
+    check_retention()
     local spans = must(from:read(given.key and MOST or math.min(MOST, left), given.follow and SLICE_MS or 0))
     for _, span in ipairs(spans) do
       local to = ends[span.partition]

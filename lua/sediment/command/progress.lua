@@ -86,8 +86,9 @@ local function show(self, now)
   self.drawn, self.due = self.terminal, now + (self.terminal and DRAW_MS or SAY_MS)
 end
 
---- Whenever something was done; writes when it is time.
+--- Whenever something was done; writes when it is time. Also calls the field `on_tick`.
 function Progress:tick()
+  if self.on_tick then self.on_tick() end
   if self.quiet then return end
   local now = core.monotonic_ms()
   if now >= self.due then show(self, now) end

@@ -10,11 +10,13 @@ local impact = require "sediment.command.impact"
 local job_script = require "sediment.job.script"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
+local overdue = require "sediment.command.overdue"
 local pending = require "sediment.base.pending"
 local plan = require "sediment.command.plan"
 local Progress = require "sediment.command.progress"
 local registry_option = require "sediment.command.registry"
 local runner = require "sediment.job.runner"
+local renames = require "sediment.command.renames"
 local script = require "sediment.command.script"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
@@ -43,7 +45,7 @@ function run.define(command)
   command:option("--group", "The consumer group. Default: the script's group field, " ..
     "or its file name."):argname("NAME"):convert(arguments.name)
   command:flag("--no-commit", "Run without a group: ignore committed offsets and checkpoints, and save neither.")
-  command:flag("--keep-state", "Continue from the checkpoint even if the script's settings have changed, " ..
+  command:flag("--keep-state", "Continue from the last commit even if the script's settings have changed, " ..
     "a topic was recreated, or unread deletions were compacted away.")
   command:option("--state-dir", "Where to keep the checkpoint of a run over a cluster or --partition; a local store keeps its own. " ..
     "Default: $XDG_STATE_HOME/sediment, or ~/.local/state/sediment."):argname("DIR"):convert(arguments.name)
@@ -83,8 +85,10 @@ local function host_of(self, given)
     if self.progress then self.progress:erase() end
     text.complain("sediment run", message)
   end
+  local check_retention = overdue.watch(host.notify, given.follow and self.store and stores.path(given) or nil)
   function host.progress(lag)
     self.progress = Progress.new("sediment run", lag, given.quiet)
+    self.progress.on_tick = check_retention
     return self.progress
   end
   function host.on_moved(group, commits)
@@ -129,6 +133,7 @@ local function over_store(self, store, given)
   if #self.script.reads == 0 then
     return nil, self.script.chunk .. ": " .. job_script.NO_INPUT
   end
+  renames.check(store, self.script, given)
   local done, message, code = make_topics(self)
   if not done then return nil, message, code end
   return perform(self, given)
@@ -160,8 +165,9 @@ function run.execute(given)
       "and the next run writes it again")
   end
   if given.no_commit then self.script.checkpoint, self.script.exactly_once = false, false end
-  if given.keep_state and (not (self.script.checkpoint or self.script.exactly_once) or given.from and given.from ~= "committed") then
-    return nil, "--keep-state requires checkpoint = true, and cannot be combined with --from or --no-commit", "usage"
+  local resumes = (given.from or "committed") == "committed" and not given.no_commit and (self.script.checkpoint or not given.partition)
+  if given.keep_state and not resumes then
+    return nil, "--keep-state needs a group or a checkpoint, and cannot be combined with --from or --no-commit", "usage"
   end
   pending.watch_all()
   core.catch_signals()

@@ -79,6 +79,7 @@ function script.load(path, arguments, print_line, read_configs)
   local self, message = job_script.new(given, chunk, readers_of(path, read_configs))
   if not self then return nil, chunk .. ": " .. message end
   self.source, self.digest, self.file = source, core.digest("", { { value = source } }), core.real_path(path) or path
+  self.is_named_by_file = not self.group
   self.path, self.group = path, self.group or path:match "[^/]*$":gsub("%.lua$", "")
   return self
 end

@@ -56,6 +56,11 @@ function Committer.new_state(_) return {} end
 ---@param state table as the script's `init` left it
 ---@return function
 function Committer:begin(state)
+  local backend = self.source.consumer and self.source.consumer.backend or {}
+  function backend.on_missed(reason)
+    if self.options.keep_state then self.host.notify("warning: " .. reason .. "; continuing") end
+    return self.options.keep_state
+  end
   must(self.source:note_end())
   return (keyed(self.script, state, self.script_store))
 end

@@ -15,14 +15,17 @@ local history = {}
 ---@field tracked? boolean likewise
 ---@field altered? boolean likewise
 ---@field flushed? boolean likewise
+---@field wrote? boolean likewise
+---@field silent? boolean likewise, unless `wrote` is set
 
-local STOP = [[
-the job cannot continue as one uninterrupted run: %s
-  choose one:
-    %s
+local HEAD = "the job cannot continue as one uninterrupted run: %s\n  choose one:\n"
+local START_AGAIN = [[
     define on_reset to clear the output, and change the schema to start again
     --from earliest  starts from an empty state and writes all the output again; clear it first
-    --from latest    starts from an empty state, and skips what is unread]]
+]]
+local SKIP_ALL = "    --from latest    starts from an empty state, and skips what is unread"
+local STOP = HEAD .. "    %s\n" .. START_AGAIN .. SKIP_ALL
+local STOP_FOR_REBUILD = HEAD .. START_AGAIN .. "    %s\n" .. SKIP_ALL
 local RESTORE = "restore the checkpoint; if it still exists, undo the change or use --keep-state"
 local READS_OUTPUT = "it has read its own output, topic '%s', so a replay cannot rebuild its state"
 local ACCEPT = "restore the checkpoint; if it still exists, undo the change\n" ..
@@ -45,14 +48,17 @@ function history.reject(reason) must(nil, STOP:format(reason, ACCEPT), "policy")
 ---@param reason string
 function history.reject_topic(reason) must(nil, STOP:format(reason, GO_ON), "policy") end
 
---- Raises because the job has written output for keys whose tombstones may be gone.
----@param reason? string nothing happens without one
-function history.reject_gap(reason) must(nil, reason and STOP:format(reason, SKIP), "policy") end
+--- Raises because the job may have written output for keys whose tombstones are gone.
+---@param reason string
+---@param can_rebuild boolean starting again gives the right output, so that is offered first
+function history.reject_gap(reason, can_rebuild)
+  must(nil, (can_rebuild and STOP_FOR_REBUILD or STOP):format(reason, SKIP), "policy")
+end
 
 ---@param tracked boolean
 ---@return sediment.job.history
 function history.new(tracked)
-  return { outputs = {}, reads = {}, replay_reads = {}, tracked = tracked }
+  return { outputs = {}, reads = {}, replay_reads = {}, tracked = tracked, silent = tracked }
 end
 
 --- Adds what one of the group's commits says.
@@ -61,6 +67,7 @@ end
 function history.merge(self, commit)
   self.ticked, self.feedback = self.ticked or commit.ticked, self.feedback or commit.feedback
   self.altered, self.flushed = self.altered or commit.altered, self.flushed or commit.flushed
+  self.wrote, self.silent = self.wrote or commit.wrote, self.silent and commit.silent
   self.tracked = self.tracked and commit.tracked
   for name in (commit.outputs or ""):gmatch "[^,]+" do self.outputs[name] = true end
 end
@@ -76,6 +83,14 @@ function history.output_names(self)
   return names[1] and #text <= 1000 and text or nil
 end
 
+--- Returns why the job cannot replay its input up to a commit, or nil.
+---@param commit sediment.job.commit
+---@return string?
+function history.obstacle(commit)
+  if commit.ticked then return "a replay would repeat what on_tick has written" end
+  if commit.feedback then return "it has read its own output, which has changed since" end
+end
+
 --- Raises unless a replay can bring an older or empty state up to a commit.
 ---@param commit sediment.job.commit
 function history.require_replay(commit)
@@ -83,8 +98,7 @@ function history.require_replay(commit)
     local reason = "erase has removed its checkpoint, and its output may still hold an erased value"
     must(nil, STOP:format(reason, REMOVE), "policy")
   end
-  local obstacle = commit.ticked and "a replay would repeat what on_tick has written"
-    or commit.feedback and "it has read its own output, which has changed since"
+  local obstacle = history.obstacle(commit)
   stop(obstacle and "its state must be rebuilt, but " .. obstacle)
 end
 

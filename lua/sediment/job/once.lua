@@ -7,8 +7,8 @@ local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local coalescing = require "sediment.job.coalescing"
 local conditions = require "sediment.job.conditions"
+local deletions = require "sediment.job.deletions"
 local history = require "sediment.job.history"
-local inputs = require "sediment.job.checkpoint.inputs"
 local job_commit = require "sediment.base.job_commit"
 local lapses = require "sediment.job.lapses"
 local new_store = require "sediment.job.store"
@@ -153,13 +153,6 @@ local function needs_no_state(self, input, commit, offset)
       or commit.serial and not commit.resetting and is_empty(self.roots[1]))
 end
 
--- A replay rebuilds the state without a deleted key, but cannot take the key out of the output.
-local function missed_deletions(self, input, commit, offset)
-  local caught_up = self.previous and self.previous.caught_up or self.began
-  return inputs.missed(input, { offset = offset, floor = commit.floor or -1 },
-    (self.began - caught_up) * 1000)
-end
-
 ---@param self sediment.job.once
 ---@param input sediment.checkpoint.input
 ---@param committed { offset: integer, metadata: string? }
@@ -180,9 +173,6 @@ local function resume_partition(self, input, committed, saved, is_outdated)
   elseif is_behind or is_outdated then
     self.replay = self.replay or Replay.new(self)
     self.replay:add(input, commit, offset, saved)
-  end
-  if commit.state and not (saved or self.options.keep_state) then
-    history.reject_gap(missed_deletions(self, input, commit, offset))
   end
   history.merge(self.history, commit)
   if is_outdated then self.own:merge(commit.own) end
@@ -221,6 +211,8 @@ function Once:resume(saved)
   self.lacks_commits = not next(commits) or not (saved or starts_again)
   local is_outdated = not (saved and (self.options.keep_state
     or job_commit.has_token(commits, saved.token)))
+  local missed = not (saved or starts_again or self.options.keep_state)
+    and deletions.check(self, commits) or nil
   for _, input in ipairs(starts_again and {} or self.backlog) do
     local committed = (commits[input.topic] or {})[input.partition]
     if committed then resume_partition(self, input, committed, saved, is_outdated) end
@@ -230,8 +222,9 @@ function Once:resume(saved)
   local replay = self.replay
   if not replay then return end
   self.outbox.is_muted, self.history.unproven = true, not self.history.tracked or nil
+  replay.missed, self.is_done = missed, self.is_done and not missed
   -- A replay that may prove inexact must not have replaced a checkpoint by then.
-  self.saves_replay = not (self.history.unproven or replay.doubt)
+  self.saves_replay = not (self.history.unproven or replay.doubt or missed)
     and (not self.previous or self.previous.token == UNVERIFIED or not replay:is_comparable())
   if replay.unread[1] then self.notify(REPLAY) end
 end
@@ -243,6 +236,7 @@ end
 --- Commits the rebuilt state, or raises if it is wrong.
 function Once:end_replay()
   history.end_replay(self.history, self.script.dead_letter)
+  if self.replay.missed then deletions.confirm(self, self.replay.missed) end
   local objection = self.replay:objection(is_empty(self.roots[1]))
   if objection and not self.options.keep_state then
     if self.saves_replay then must(self.file:remove()) end
@@ -289,6 +283,7 @@ local function commits_of(self, token, marks)
     token = token, done = self.is_done, script = self.identity, own = OwnTopics.format(marks),
     ticked = past.ticked, feedback = past.feedback, tracked = past.tracked,
     altered = past.altered, flushed = past.flushed, outputs = history.output_names(past),
+    wrote = past.wrote, silent = past.silent and not past.wrote,
   }
   commit.state = self:fingerprint()
   for topic, partitions in pairs(self.positions) do
@@ -424,7 +419,9 @@ function Once:handler(script, states)
     if loans.short then loans:end_call() end
     outbox.edit_count, outbox.may_edit = 0, not (outbox.has_reactions or script.key)
     windows.headers = record.headers or false
+    outbox.has_new_write = false
     on_record(record, state)
+    if outbox.has_new_write or outbox.edit_count > 0 then self.history.wrote = true end
     outbox.edit_count, outbox.may_edit = 0, false
   end, upgrade
 end

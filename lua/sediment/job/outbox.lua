@@ -57,6 +57,7 @@ local ENTANGLED = "on_change has used a key of table %s after a write that was t
 ---@field callbacks { length: integer, call: function }[] of append_async
 ---@field failures table[] its pending objects that have failed and have no callback
 ---@field is_muted boolean writes are checked, and dropped
+---@field has_new_write? boolean since the current record began, even if muted
 ---@field is_paused? boolean the job is not calling its script, so a write would be another's
 ---@field has_rejected? boolean a write of another coroutine, whose error may go unseen
 ---@field thread? thread under a scheduler, the coroutine that runs the job
@@ -189,7 +190,7 @@ end
 ---@param size integer
 ---@param coalesces? boolean
 function Outbox:write(target, key, version, size, coalesces)
-  target.has_output = true
+  target.has_output, self.has_new_write = true, true
   -- A replay drops the write, so a loop that waits to read it would never end.
   if self.is_muted and target.is_read then usage.raise(IN_REPLAY:format(target.name)) end
   if self.is_muted then return end
@@ -229,7 +230,7 @@ function Outbox:append(method, target, key, value, options)
     size, message, code = target:check(method, key, value)
     if not size then return nil, message, code end
   end
-  target.has_output = true
+  target.has_output, self.has_new_write = true, true
   if self.is_muted then return true end
   if timestamp then target:note_time(timestamp) end
   push(self, target, key, value, timestamp, size)

@@ -4,17 +4,17 @@
 local check = require "sediment.base.check"
 local job_topic = require "sediment.base.job_topic"
 local output_warnings = require "sediment.job.output_warnings"
-local tasks = require "sediment.scheduler.tasks"
+local records = require "sediment.job.records"
 
 local must = check.or_throw
 
+local PREFIX = "topics/"
 local DENIED = "warning: without access to topic %s, the job cannot detect expired offsets: %s"
 local LOST = "its offsets in topic '%s' are gone, but its output topic '%s' has records; " ..
   "the group was deleted or has expired, or that input was recreated"
 
 ---@class sediment.job.registration
 ---@field run sediment.job.stateless
----@field key string
 ---@field topic? sediment.topic
 ---@field text string the inputs and the outputs
 local Registration = {}
@@ -30,15 +30,10 @@ end
 ---@param run sediment.job.stateless
 ---@return sediment.job.registration
 function Registration.open(run)
-  local store = run.options.store
-  local self = { run = run, key = "topics/" .. run.options.group, text = " " }
+  local self = { run = run, text = " " }
   if_permitted(self, function()
-    local define = run.cluster and store.topic or tasks.define_topic
-    self.topic = store:topic(job_topic.NAME)
-      or must(define(store, job_topic.NAME, job_topic.CONFIG))
-    for _, key, value in self.topic:records { partition = 0 } do
-      if key == self.key then self.text = value or " " end
-    end
+    local topic, texts = records.read(run.options.store, PREFIX)
+    self.topic, self.text = topic, texts[run.options.group] or " "
   end)
   return setmetatable(self, Registration)
 end
@@ -72,7 +67,8 @@ function Registration:update()
   local text = table.concat(self.run.script.reads, ",") .. " " .. table.concat(outputs, ",")
   if text == self.text or not self.topic then return end
   if_permitted(self, function()
-    must(self.run:append_durably(self.topic, self.key, text))
+    local options = self.run.options
+    records.write(options.store, self.topic, PREFIX .. options.group, text)
     self.text = text
   end)
 end

@@ -17,6 +17,7 @@ local ALTERED = "on_tick or on_done has changed the state, which a replay does n
 ---@field unread sediment.checkpoint.input[]
 ---@field commit? sediment.job.commit
 ---@field is_mixed? boolean the partitions were last committed at different times
+---@field missed? sediment.job.missed tombstones, whose keys the last commit's state still had
 ---@field doubt? string why the replay is inexact, unless the fingerprint matches
 local Replay = {}
 Replay.__index = Replay
@@ -90,10 +91,11 @@ function Replay:read(max)
   return kept
 end
 
---- Whether the commits come from the same schema, which must therefore reach the same state.
+--- Whether the commits come from the same schema and keys, which must therefore reach the same state.
 ---@return boolean
 function Replay:is_comparable()
-  return not self.is_mixed and self.commit.script == self.run.identity
+  if self.is_mixed or self.missed then return false end
+  return self.commit.script == self.run.identity
 end
 
 --- Returns why the rebuilt state is not that of one uninterrupted run, or nil.

@@ -9,12 +9,17 @@ local resume = require "sediment.job.checkpoint.resume"
 
 local resumption = {}
 
-local STOP = [[
-the job cannot continue as one uninterrupted run: %s
-  its tables are unchanged; choose one:
+local HEAD = "the job cannot continue as one uninterrupted run: %s\n" ..
+  "  its tables are unchanged; choose one:\n"
+local STOP = HEAD .. [[
     --keep-state     continues with the tables as they are
     --from earliest  empties the windows, calls on_reset, and writes all the output again
     --from latest    does the same, but skips what the log holds]]
+local STOP_FOR_REBUILD = HEAD .. [[
+    define on_reset to empty the tables; the job then rebuilds them from the log
+    --from earliest  writes all the output again; clear the tables and the output first
+    --keep-state     continues with the tables as they are, which may keep deleted keys
+    --from latest    skips what the log holds]]
 local MOVED = "warning: a seek of its group has moved the job; its tables and its output are " ..
   "unchanged, so records that it reads again count twice"
 local REREAD = "warning: the job reads each partition without a valid commit from its start; " ..
@@ -137,7 +142,12 @@ function resumption.load(run)
     return saved, reason
   end
   if lost then resumption.stop(lost) end
-  if not run.script.on_reset then resumption.stop(reason .. ", and it has no on_reset") end
+  if not run.script.on_reset then
+    -- Windows ignore tombstones, and a compacted log cannot rebuild their totals.
+    local can_rebuild = reason:find "resync" and not (loss or run.windows.list[1])
+    local stop = can_rebuild and STOP_FOR_REBUILD or STOP
+    must(nil, stop:format(reason .. ", and it has no on_reset"), "policy")
+  end
   if loss and not has_new_schema then
     resumption.stop(reason .. ", and the log cannot rebuild its tables: " .. loss)
   end

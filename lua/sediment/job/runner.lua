@@ -33,7 +33,11 @@ local SLICE_MS = 200 -- the longest wait before the host is asked whether to sto
 local STRIDE_MS = 20 -- A slow script gets fewer records at once, so that progress stays current.
 local MESSAGE_SHOWN = 4096 -- bytes of a failed record's error
 
-local NEEDS_FROM = { resync = true, offset_out_of_range = true }
+local START_OVER = "\n  (--from earliest starts over)"
+local ADVICE = {
+  resync = "\n  (--keep-state continues without them, and repeats no record)" .. START_OVER,
+  offset_out_of_range = START_OVER,
+}
 local REPLAY_FAILED = "warning: %d of the replayed records failed; a replay writes no dead letters"
 local STATE_KEPT = "warning: if a failed record has changed `state`, the checkpoint keeps that " ..
   "change; check each record before changing the state, or keep the state in tables"
@@ -303,7 +307,7 @@ local function salvage(self, message, code)
     return is_explained and "" or "\n  the next run resumes from the last "
       .. self.committer.resumes_from
   end
-  local advice = NEEDS_FROM[code] and "\n  (--from earliest starts over)" or ""
+  local advice = ADVICE[code] or ""
   if not self.source.group or not self.script.commit_every then return advice end
   -- The script may have failed on the report of an append that belongs to an earlier record.
   if self.hook_failed or self.host.has_failed_append() then

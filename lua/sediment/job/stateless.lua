@@ -108,7 +108,7 @@ function Stateless:describe(commit, position, partitions)
   commit.state, commit.script, commit.schema = nil, nil, self.schema
   commit.serial, commit.epoch, commit.time = self.serial, self.epoch, self.caught_up
   commit.resetting, commit.incomplete = self.resetting, self.incomplete_log
-  commit.partitions = partitions
+  commit.partitions, commit.silent, commit.wrote = partitions, nil, nil
   commit.id = position.id and bytes.hex(position.id)
   commit.witness = witness and ("%.0f:%s"):format(witness.offset, witness.digest)
 end
@@ -151,15 +151,6 @@ end
 --- The commit also says since when the job has been caught up.
 function Stateless:recommit()
   if not (self.is_touched or self:has_output()) then self:save({}, true) end
-end
-
----@param topic sediment.topic
----@param key string
----@param value string
----@return any, any, string?
-function Stateless:append_durably(topic, key, value)
-  local append = self.cluster and topic.append or waits.append
-  return append(topic, key, value, { partition = 0, sync = true })
 end
 
 return Stateless

@@ -304,6 +304,7 @@ local function number(self, list)
     if share then topic, message, code = Share.topic_of(self, c.topic) end
     if not topic then return nil, message, code end
     c.number, c.topic_id = share.number, core.topic_id(topic)
+    c.purge_floor = share.accepted and share.accepted >= c.offset and share.accepted or nil
     if share.topic_id and share.topic_id ~= c.topic_id then
       return nil, ("topic '%s' was deleted and recreated; poll again"):format(c.topic), "unknown_topic"
     end

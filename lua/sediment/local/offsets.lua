@@ -20,6 +20,7 @@ local OFFSET_VALUE, GROUP_VALUE = 4, 3
 local TOPIC_ID_TAG = 0
 local PURGE_FLOOR_TAG = 10000             -- Sediment's own; Kafka skips tags that it does not know.
 local PERMANENT_TAG = 10001               -- Empty; the group's commits do not expire.
+local SCRIPT_TAG = 10002                  -- Identifies the script that the group is named after.
 
 -- ---------------------------------------------------------------------------------------------------------------------------- the format
 
@@ -38,15 +39,17 @@ function offsets.decode_key(key)
   return p and { group = group, topic = topic, partition = p }
 end
 
---- The value of an offset. `commit`: { offset=, metadata=, timestamp=, topic_id=, purge_floor=, permanent= }.
+local function tagged(tag, data) return bytes.varint(tag) .. bytes.varint(#data) .. data end
+
+--- The value of an offset. `commit`: { offset=, metadata=, timestamp=, topic_id=, purge_floor=, permanent=, script= }.
 function offsets.value(commit)
   local id, metadata = commit.topic_id, commit.metadata or ""
-  local floor = commit.purge_floor and bytes.varint(PURGE_FLOOR_TAG) .. bytes.varint(8) .. bytes.i64(commit.purge_floor)
-  local permanent = commit.permanent and bytes.varint(PERMANENT_TAG) .. bytes.varint(0)
-  local tags = id and bytes.varint(1 + (floor and 1 or 0) + (permanent and 1 or 0)) .. bytes.varint(TOPIC_ID_TAG) .. bytes.varint(#id) ..
-    id .. (floor or "") .. (permanent or "") or bytes.varint(0)
+  local tags = { id and tagged(TOPIC_ID_TAG, id) }
+  if id and commit.purge_floor then tags[#tags + 1] = tagged(PURGE_FLOOR_TAG, bytes.i64(commit.purge_floor)) end
+  if id and commit.permanent then tags[#tags + 1] = tagged(PERMANENT_TAG, "") end
+  if id and commit.script then tags[#tags + 1] = tagged(SCRIPT_TAG, commit.script) end
   return bytes.i16(OFFSET_VALUE) .. bytes.i64(commit.offset) .. bytes.i32(-1) .. bytes.varint(#metadata + 1) .. metadata ..
-         bytes.i64(commit.timestamp) .. tags
+         bytes.i64(commit.timestamp) .. bytes.varint(#tags) .. table.concat(tags)
 end
 
 local function read_tags(r, commit)
@@ -57,6 +60,7 @@ local function read_tags(r, commit)
     if tag == TOPIC_ID_TAG and not data:find "^%z+$" then commit.topic_id = data end
     if tag == PURGE_FLOOR_TAG then commit.purge_floor = bytes.reader(data):i64() end
     if tag == PERMANENT_TAG then commit.permanent = true end
+    if tag == SCRIPT_TAG then commit.script = data end
   end
 end
 
@@ -241,6 +245,13 @@ function offsets.make_permanent(store, group)
   life.permanent_groups[group] = true
 end
 
+--- Adds that text to what is committed for the group through this handle; see command/renames.lua.
+function offsets.set_script(store, group, script)
+  local life = core.life(store)
+  life.group_scripts = life.group_scripts or {}
+  life.group_scripts[group] = script
+end
+
 function offsets.is_permanent(store, group)
   local set = core.life(store).permanent_groups
   return set ~= nil and set[group] == true
@@ -315,8 +326,10 @@ function Commits:put(list, add)
   self.topic = topic
   local records, now = {}, core.now(self.store)
   local permanent = offsets.is_permanent(self.store, self.group)
+  local scripts = core.life(self.store).group_scripts
   for i, commit in ipairs(list) do
     commit.timestamp, commit.permanent = now, permanent or commit.permanent
+    commit.script = scripts and scripts[self.group]
     records[i] = { key = offsets.key(self.group, commit.topic, commit.partition), value = offsets.value(commit) }
   end
   if #records > 0 and not add then return append(topic, self.group, records) end

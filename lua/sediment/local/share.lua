@@ -6,7 +6,7 @@
 -- have been missed is told (`resync`) before anything else is delivered. A share that begins at the log start has nothing to miss: what
 -- was removed before, it has never seen.
 --
--- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, buffer, and `taken`: where the shares
+-- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, on_missed, buffer, and `taken`: where the shares
 -- stood that a call has read. They answer nil, message, code when they fail.
 local core = require "sediment.core"
 local consumer_options = require "sediment.consumer.options"
@@ -91,16 +91,28 @@ local function missed_at(position, start, log_end, floor)
   return floor >= position and purged:format(floor, position) or nil
 end
 
-local function want_resync(share, why)
+-- A job has its own remedies.
+local function want_resync(self, share, why)
   share.wants_resync = why
-  return nil, ("%s-%d: %s%s"):format(share.topic, share.partition, why, core.remedy "resync"), "resync"
+  local remedy = self.on_missed and " (resync)" or core.remedy "resync"
+  return nil, ("%s-%d: %s%s"):format(share.topic, share.partition, why, remedy), "resync"
 end
 
--- From a position that stands for what was read before. `accepted` is the purge floor at the time of `groups --seek`.
+-- Whether the consumer continues without what it has missed. Its commits then carry that purge floor.
+local function accepts(self, share, why, floor)
+  if not (self.on_missed and self.on_missed(("%s-%d: %s"):format(share.topic, share.partition, why))) then return false end
+  share.accepted = floor
+  return true
+end
+
+-- From a position that stands for what was read before. `accepted` is the purge floor at the time of `groups --seek` or `--keep-state`.
 local function resume(self, share, topic, position, start, log_end, floor, accepted)
   local missed = missed_at(position, start, log_end, floor == accepted and -1 or floor)
-  share.position = position
-  if missed and is_compacted(topic) then return want_resync(share, missed) end
+  share.position, share.accepted = position, accepted
+  if missed and is_compacted(topic) then
+    if not accepts(self, share, missed, floor) then return want_resync(self, share, missed) end
+    position = math.max(start, math.min(position, log_end))
+  end
   if position < start or position > log_end then return reset(self, share, position, start, log_end, floor) end
   return Share.stand(share, position, floor)
 end
@@ -116,12 +128,12 @@ function Share.locate(self, share)
     local made_anew = "topic '%s' was deleted and recreated; the next call begins with the new one"
     if had then return nil, made_anew:format(share.topic), "unknown_topic" end
   end
-  if share.wants_resync then return want_resync(share, share.wants_resync) end
-  if share.position then return topic end
+  if share.wants_resync and not self.on_missed then return want_resync(self, share, share.wants_resync) end
+  if share.position and not share.wants_resync then return topic end
   local start, log_end, floor = core.bounds(topic, share.partition)
   if not start then return nil, log_end, floor end
-  local commit
-  if self.commits then commit, message, code = self.commits:get(share.topic, share.partition, id) end
+  local commit = share.wants_resync and { offset = share.position }
+  if self.commits and not commit then commit, message, code = self.commits:get(share.topic, share.partition, id) end
   if message then return nil, message, code end
   local done
   if commit then done, message, code = resume(self, share, topic, commit.offset, start, log_end, floor, commit.purge_floor)
@@ -159,12 +171,13 @@ local function step_over(self, share, message, code)
 end
 
 -- Whether tombstones between `from` and the end of what was read since may have gone unread; asked after the reading.
-local function has_missed(share, topic, from)
+local function has_missed(self, share, topic, from)
   local start, log_end, floor = core.bounds(topic, share.partition)
   if not start then return nil, log_end, floor end
   share.log_end = log_end
   if floor <= share.floor then return false end
-  if floor >= from and is_compacted(topic) then return want_resync(share, missed_at(from, start, log_end, floor)) end
+  local missed = floor >= from and is_compacted(topic) and missed_at(from, start, log_end, floor)
+  if missed and not accepts(self, share, missed, floor) then return want_resync(self, share, missed) end
   share.floor = floor
   return false
 end
@@ -193,7 +206,7 @@ local function read_some(self, share, list, room, bytes_left)
   self.taken[share] = self.taken[share] or from
   share.seen = share.log_end
   count, bytes, message, code = Share.take(self, share, list, room, bytes_left)
-  local missed, why, what = has_missed(share, topic, from)
+  local missed, why, what = has_missed(self, share, topic, from)
   if missed == nil then
     for i = #list, first + 1, -1 do list[i] = nil end
     Share.drop_reader(share)

@@ -3,6 +3,7 @@ local Engine = require "sediment.mirror.engine"
 local arguments = require "sediment.command.arguments"
 local core = require "sediment.core"
 local options = require "sediment.mirror.options"
+local overdue = require "sediment.command.overdue"
 local pause = require "sediment.command.pause"
 local placeholder = require "sediment.command.placeholder"
 local registry_option = require "sediment.command.registry"
@@ -75,12 +76,15 @@ local function failure_of(step, given)
 end
 
 local function run(engine, given)
+  local function complain(message) text.complain(NAME, message) end
+  local check_retention = overdue.watch(complain, given.follow and given.source or nil)
   while not core.caught_signal() do
+    check_retention()
     local step = engine:step(not given.follow)
     if core.caught_signal() and step.stats.error then return end
     local message, code = failure_of(step, given)
     for i, notice in ipairs(step.notices) do
-      if not (message and i == #step.notices) then text.complain(NAME, notice) end
+      if not (message and i == #step.notices) then complain(notice) end
     end
     if message or not given.follow and step.completed > 0 then return message, code end
     pause(step.delay_ms)

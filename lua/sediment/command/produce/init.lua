@@ -6,6 +6,7 @@ local core = require "sediment.core"
 local formats = require "sediment.command.formats"
 local meter = require "sediment.command.meter"
 local notices = require "sediment.command.notices"
+local overdue = require "sediment.command.overdue"
 local placeholder = require "sediment.command.placeholder"
 local registry_option = require "sediment.command.registry"
 local Sink = require "sediment.command.produce.sink"
@@ -94,10 +95,13 @@ end
 ---@param advance function
 ---@return true
 local function pump(sink, file, advance)
+  local function complain(message) text.complain("sediment produce", message) end
+  local check_retention = overdue.watch(complain, (stores.path(sink.given)))
   local source
   source = Source.new(file, function()
     if core.caught_signal() then call.fail("signal", "stopped by a signal") end
     sink:poll(0)
+    if not source.size then check_retention() end
     advance(source.bytes, source.size, text.count(sink.count, "record"))
   end)
   local format = sink.given.format

@@ -55,9 +55,7 @@ local function take_options(given, script)
     ok, from = pcall(consumer_options.target, given.from)
   end
   if not ok then usage.reject("job", 2, "from: " .. tostring(from):match "'seek' %((.*)%)$") end
-  if given.keep_state and (from or not (script.checkpoint or script.exactly_once)) then
-    usage.reject("job", 2, "keep_state requires checkpoint or exactly_once, and excludes from")
-  end
+  if given.keep_state and from then usage.reject("job", 2, "keep_state excludes from") end
   return {
     group = script.group, follow = true, from = from, keep_state = given.keep_state,
     state_dir = given.state_dir,

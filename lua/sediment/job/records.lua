@@ -1,0 +1,37 @@
+-- Reads and writes the records that jobs keep about themselves in __sediment_jobs. Failures are
+-- raised as error objects.
+local check = require "sediment.base.check"
+local job_topic = require "sediment.base.job_topic"
+local tasks = require "sediment.scheduler.tasks"
+local waits = require "sediment.local.waits"
+
+local records = {}
+
+local must = check.or_throw
+
+--- Creates the topic if it is missing.
+---@param store any
+---@param prefix string
+---@return sediment.topic
+---@return table<string, string> values by the rest of their key
+function records.read(store, prefix)
+  local define = check.is_local_store(store) and tasks.define_topic or store.topic
+  local topic = store:topic(job_topic.NAME) or must(define(store, job_topic.NAME, job_topic.CONFIG))
+  local values = {}
+  for _, key, value in topic:records { partition = 0 } do
+    if key and key:sub(1, #prefix) == prefix then values[key:sub(#prefix + 1)] = value end
+  end
+  return topic, values
+end
+
+--- Returns when the record is durable.
+---@param store any
+---@param topic sediment.topic
+---@param key string
+---@param value string
+function records.write(store, topic, key, value)
+  local append = check.is_local_store(store) and waits.append or topic.append
+  must(append(topic, key, value, { partition = 0, sync = true }))
+end
+
+return records
