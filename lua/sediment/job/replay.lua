@@ -91,7 +91,7 @@ function Replay:read(max)
   return kept
 end
 
---- Whether the commits come from the same schema and keys, which must therefore reach the same state.
+--- Whether the commits come from the same schema and keys, and so from the same state.
 ---@return boolean
 function Replay:is_comparable()
   if self.is_mixed or self.missed then return false end
