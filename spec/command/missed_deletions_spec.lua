@@ -69,6 +69,36 @@ describe("a job that has missed a tombstone", function()
     assert.equal("a=1 b=2 c=v d=v", output())
   end)
 
+  it("has missed nothing if that was removed before its first run, which has failed", function()
+    assert(input:append("c", "v"))
+    miss "a"
+    write("assert(r.key ~= 'c') assert(out:append(r.key, r.value))", "")
+    failure()
+    write("assert(out:append(r.key, r.value))", "")
+    run()
+    assert.equal("b=2 c=v", output())
+  end)
+
+  it("keeps its open windows with --keep-state, which is offered first", function()
+    commands.write [[
+      local window
+      return { topics = { "t" }, exactly_once = true, checkpoint = false,
+        init = function(_, store)
+          local out = store:topic "out"
+          window = store:window("open", { size_ms = "1000d",
+            on_close = function(key, count) assert(out:append(key, count)) end })
+        end,
+        on_record = function(r) window:add("n", r, function(n) return (n or 0) + 1 end) end }]]
+    run()
+    miss("a", "c")
+    assert.matches("choose one:%s+%-%-keep%-state", failure())
+    run "--keep-state"
+    assert(input:alter { message_timestamp_after_max_ms = "forever" })
+    assert(input:append("d", "v", { timestamp = 1730000000000 }))
+    run()
+    assert.equal("n=3", output())
+  end)
+
   it("continues with keep_state in a program, also if it is overtaken", function()
     local seen = {}
     local script = { group = "g", topics = { "t" } }

@@ -32,7 +32,11 @@ local function describe_fixture(archive)
     assert.same({}, store:verify().problems)
   end)
 
-  it("delivers the kv's deletion to its job and its consumer", function()
+  it("delivers the kv's deletion to its job and its consumer, hours later", function()
+    for _ = 1, 4 do
+      now = now + 61 * MINUTE
+      assert(store:maintain())
+    end
     assert.equal(1, assert(jobs.drain(dofile(directory .. "copy.lua"))).records)
     assert.same({ u2 = "Bo", u3 = "Cy" }, jobs.contents "copy")
     local consumer = assert(store:consumer { group = "readers", topics = { "users" } })

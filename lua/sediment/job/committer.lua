@@ -38,6 +38,11 @@ end
 
 --- Call `close` even if this fails. Like Kafka's tools, it does not move a group that is in use.
 function Committer:open()
+  local backend = self.source.consumer and self.source.consumer.backend or {}
+  function backend.on_missed(reason)
+    if self.options.keep_state then self.host.notify("warning: " .. reason .. "; continuing") end
+    return self.options.keep_state
+  end
   if self.from == nil then return end
   local group = self.source.group
   local known = group and must(self.options.store:group(group))
@@ -56,11 +61,6 @@ function Committer.new_state(_) return {} end
 ---@param state table as the script's `init` left it
 ---@return function
 function Committer:begin(state)
-  local backend = self.source.consumer and self.source.consumer.backend or {}
-  function backend.on_missed(reason)
-    if self.options.keep_state then self.host.notify("warning: " .. reason .. "; continuing") end
-    return self.options.keep_state
-  end
   must(self.source:note_end())
   return (keyed(self.script, state, self.script_store))
 end

@@ -304,7 +304,8 @@ local function number(self, list)
     if share then topic, message, code = Share.topic_of(self, c.topic) end
     if not topic then return nil, message, code end
     c.number, c.topic_id = share.number, core.topic_id(topic)
-    c.purge_floor = share.accepted and share.accepted >= c.offset and share.accepted or nil
+    -- A job that has begun below the purge floor has nothing more to miss there when it resumes.
+    if self.on_missed and (share.accepted or -1) >= c.offset then c.purge_floor = share.accepted end
     if share.topic_id and share.topic_id ~= c.topic_id then
       return nil, ("topic '%s' was deleted and recreated; poll again"):format(c.topic), "unknown_topic"
     end

@@ -54,7 +54,7 @@ end
 --- Puts it somewhere, with nothing missed up to that floor.
 function Share.stand(share, position, floor)
   Share.drop_reader(share)
-  share.position, share.floor, share.wants_resync = position, floor, nil
+  share.position, share.floor, share.accepted, share.wants_resync = position, floor, floor, nil
   share.seen, share.log_end = nil, nil
   return true
 end
@@ -98,7 +98,7 @@ local function want_resync(self, share, why)
   return nil, ("%s-%d: %s%s"):format(share.topic, share.partition, why, remedy), "resync"
 end
 
--- Whether the consumer continues without what it has missed. Its commits then carry that purge floor.
+-- Whether a job continues without what it has missed.
 local function accepts(self, share, why, floor)
   if not (self.on_missed and self.on_missed(("%s-%d: %s"):format(share.topic, share.partition, why))) then return false end
   share.accepted = floor
@@ -108,7 +108,7 @@ end
 -- From a position that stands for what was read before. `accepted` is the purge floor at the time of `groups --seek` or `--keep-state`.
 local function resume(self, share, topic, position, start, log_end, floor, accepted)
   local missed = missed_at(position, start, log_end, floor == accepted and -1 or floor)
-  share.position, share.accepted = position, accepted
+  share.position = position
   if missed and is_compacted(topic) then
     if not accepts(self, share, missed, floor) then return want_resync(self, share, missed) end
     position = math.max(start, math.min(position, log_end))
