@@ -27,6 +27,7 @@ static int push_begun(lua_State *L, int rc, sdm_task *const *task) {
 static int task_poll(lua_State *L) {
   const handle *h = sdml_self(L, TASK);
   int rc = h->task ? sdm_task_poll(h->task) : 1;
+  if (rc == SDM_NO_MEMORY) rc = SDM_IO; /* Raising it would fail every later poll of the task. */
   if (rc < 0) return sdml_fail(L, rc);
   lua_pushboolean(L, rc);
   return 1;
