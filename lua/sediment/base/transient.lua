@@ -56,6 +56,13 @@ function transient.is(failure, since)
   return contains_any(text, recent, since) or contains_any(text, older, since)
 end
 
+--- Whether what the library itself has raised reports a failed allocation.
+---@param raised any
+---@return boolean
+function transient.is_out_of_memory(raised)
+  return type(raised) == "string" and raised:sub(-#LUA_MEMORY_ERROR) == LUA_MEMORY_ERROR
+end
+
 getmetatable(core.error("", "")).on_transient = transient.note
 
 return transient

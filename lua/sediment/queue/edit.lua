@@ -4,6 +4,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.core"
 local layout = require "sediment.queue.layout"
 local range = require "sediment.table.shared.range"
+local transient = require "sediment.base.transient"
 
 -- The bound of a task, and of what else a transaction moves with it. One record may be larger.
 local MOST_BYTES = 1024 * 1024
@@ -140,6 +141,8 @@ function Edit.run(state, f, a, b)
   if not ok and state.table.closed or not ok and state.life.closed then
     return nil, "the queue was closed", "closed"
   end
+  -- Raising would drop a task that the caller has taken, or that it is finishing.
+  if not ok and transient.is_out_of_memory(done) then return transient.fail(done, "io") end
   if not ok then return check.catch(error, done, 0) end
   if not (done or outcome == "committed") then return nil, message, code end
   if not done then state:warn(message) end
