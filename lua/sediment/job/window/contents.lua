@@ -1,11 +1,15 @@
 -- The table of a store:window. docs/format.md specifies its keys:
 --
---   t             the settings, and the watermark: every window that ends by then is complete
+--   t             the settings, and the watermark: every window that ends by then is complete;
+--                 a header of its record says which were emitted (emitted.lua)
 --   w<end><key>   the value of a window for which on_close has not been called
+local Emitted = require "sediment.job.window.emitted"
 local check = require "sediment.base.check"
 local codec = require "sediment.table.codec"
 local conditions = require "sediment.job.conditions"
 local format = require "sediment.format"
+local last_header = require "sediment.base.last_header"
+local lookahead = require "sediment.table.memory.lookahead"
 local snapshots = require "sediment.job.window.snapshots"
 local tables = require "sediment.job.tables"
 local usage = require "sediment.base.usage"
@@ -15,6 +19,9 @@ local HEADER = '{"job":"%s","size_ms":%.0f,"step_ms":%.0f,"format":"%s",' ..
 local HEADER_PATTERN = "^" .. HEADER:gsub("%%s", "([%%w_]+)"):gsub("%%%.0f", "(%%-?%%d+)") .. "$"
 local EXPIRING = ',"expiring":"%s"}' -- It replaces the header's closing brace.
 local EXPIRING_PATTERN = "^(.*)" .. EXPIRING:format "([%w._,-]+)" .. "$"
+-- Release 0.4.0 would emit the windows after the watermark again, but it rejects this header.
+local REWOUND = '{"rewound":true,'
+local EMITTED = "sediment.emitted"
 local DIGITS = 13
 local EDITED = "add: fold has changed the record, which other windows and on_late get too; " ..
   "change a copy, or change it before add"
@@ -26,6 +33,7 @@ local EDITED = "add: fold has changed the record, which other windows and on_lat
 ---@field format string
 ---@field watermark integer
 ---@field active_ms integer when a record was last added, by the store's clock; 0 without idle_ms
+---@field emitted? sediment.window.emitted
 ---@field expiring? table<string, true> inputs without key.expiry that have had a deadline
 
 ---@class sediment.window.contents
@@ -34,6 +42,8 @@ local EDITED = "add: fold has changed the record, which other windows and on_lat
 ---@field encode function
 ---@field last_end? integer with `last_prefix`: most records are in the window of the previous one
 ---@field last_prefix? string
+---@field fetched_offset? integer of the header's record, whose own headers are `fetched`
+---@field fetched? table[]
 local Contents = {}
 Contents.__index = Contents
 
@@ -57,9 +67,9 @@ function Contents.new(of_job, name)
   return (setmetatable(self, Contents))
 end
 
-local function write(self, key, text)
+local function write(self, key, text, options)
   self.table.target.is_read = true
-  check.or_throw(tables.write(self.table, text and "put" or "delete", key, text))
+  check.or_throw(tables.write(self.table, text and "put" or "delete", key, text, options))
 end
 
 --- Returns nil if the table is empty, and false if it has something other than windows.
@@ -67,8 +77,9 @@ end
 function Contents:header()
   local text = self.table.view:get "t"
   if not text and not self.table.view:range { limit = 1 }() then return nil end
-  local settings, names = (text or ""):match(EXPIRING_PATTERN)
-  text = settings and settings .. "}" or text or ""
+  text = (text or ""):gsub("^" .. REWOUND, "{")
+  local settings, names = text:match(EXPIRING_PATTERN)
+  text = settings and settings .. "}" or text
   local job, size, step, name, watermark, active_ms = text:match(HEADER_PATTERN)
   local expiring = {}
   for topic in (names or ""):gmatch "[^,]+" do expiring[topic] = true end
@@ -79,13 +90,36 @@ function Contents:header()
   }
 end
 
+-- Only the log has the headers of a committed record.
+local function headers_of_header(self)
+  local own = self.table.view:own "t"
+  if own then return own.headers end
+  local _, offset, _, p = self.table.view:find "t"
+  if not offset then return nil end
+  if offset ~= self.fetched_offset then
+    local text, headers, code = lookahead.fetch(self.table.real, "t", p, offset)
+    if text == nil then check.or_throw(nil, headers, code) end
+    self.fetched_offset, self.fetched = offset, text and headers or nil
+  end
+  return self.fetched
+end
+
+---@param watermark number of the header
+---@return sediment.window.emitted
+function Contents:emitted(watermark)
+  return Emitted.decode(last_header(headers_of_header(self), EMITTED), watermark)
+end
+
+--- Also saves `emitted`.
 ---@param h sediment.window.header
 function Contents:set_header(h)
   local text, names = HEADER:format(h.job, h.size, h.step, h.format, h.watermark, h.active_ms), {}
   for topic in pairs(h.expiring or names) do names[#names + 1] = topic end
   table.sort(names)
   if names[1] then text = text:sub(1, -2) .. EXPIRING:format(table.concat(names, ",")) end
-  write(self, "t", text)
+  local emitted = h.emitted --[[@as sediment.window.emitted]]
+  if emitted.last > math.max(h.watermark, 0) then text = REWOUND .. text:sub(2) end
+  write(self, "t", text, { headers = { { EMITTED, emitted:encode() } } })
 end
 
 local function prefix_of(finish) return ("w%013.0f"):format(math.max(0, finish)) end

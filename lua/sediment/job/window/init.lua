@@ -11,6 +11,8 @@ local FUTURE = "record from the future: its timestamp, %.0f, is more than grace_
   "clock, so it is treated as late in '%s'"
 local SECONDS = "warning: a timestamp in the windows of '%s' looks like seconds; timestamps " ..
   "are milliseconds, so it counts as a time in 1970"
+local UNKNOWN = "the windows in topic '%s' were closed up to %s by a clock that was ahead, and it "
+  .. "is not known which of them were emitted; run the job with --from, which empties them"
 local DECADE_MS = 3650 * 86400000
 local UNDATED = "record without a timestamp: it is treated as late in '%s'"
 local TOMBSTONE = "warning: the windows of '%s' skip records without a value, such as %s-%d@%.0f"
@@ -24,6 +26,8 @@ local TOMBSTONE = "warning: the windows of '%s' skip records without a value, su
 ---@field package undone integer|false the outbox's count when the watermark was last read
 ---@field package is_active boolean a record was added since the set last looked
 ---@field package suspects integer how many times in a row outliers.lua has found in payloads
+---@field package closing string[] from index `at` on, complete windows that it has read
+---@field package at? integer
 ---@field package is_due boolean it may have complete windows
 local Window = { __name = "sediment.window" }
 Window.__index = Window
@@ -42,7 +46,7 @@ function windows.refresh(self)
   if self.undone == outbox.undone then return end
   local header = self.contents:header()
   self.undone, self.watermark = outbox.undone, header and header.watermark or -math.huge
-  self.expiring = header and header.expiring
+  self.expiring, self.emitted = header and header.expiring, self.contents:emitted(self.watermark)
 end
 
 --- Completes the windows that end by that time.
@@ -56,6 +60,20 @@ function windows.advance(self, time)
   if self.has_warned or not is_in_seconds then return end
   self.has_warned = true
   self.set.run.notify(SECONDS:format(self.name))
+end
+
+local function date(ms) return os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor(ms / 1000)) end
+
+-- The watermark never passes the clock, so if it is later, the clock has stepped back. It then
+-- returns to the last window by `finish` that was emitted.
+local function rewind(self, finish)
+  local now = self.set.outbox.now()
+  if self.watermark <= now or self.is_due or self.closing[self.at or 1] then return end
+  if self.emitted.known_from > now then
+    self.set.outbox:fail(UNKNOWN:format(self.name, date(self.watermark)))
+  end
+  self.watermark = last_end_by(self, self.emitted:last_by(finish))
+  self.contents:set_header(self)
 end
 
 local function late(self, key, record, kind, message)
@@ -109,6 +127,7 @@ function Window:add(key, record, fold)
   if timestamp > time + self.grace then
     return late(self, key, record, "future", FUTURE:format(timestamp, self.name))
   end
+  if timestamp < self.watermark then rewind(self, last_end_by(self, math.floor(timestamp))) end
   -- A producer whose clock is ahead must not use up the grace of the others.
   local next_at = self.watermark + step + self.grace
   if time < next_at then
@@ -120,16 +139,21 @@ function Window:add(key, record, fold)
   local first = last_end_by(self, timestamp) + step
   local open = math.max(first, self.watermark + step)
   if open <= timestamp + self.size then self.is_active = true end
-  if step == self.size and open == first then -- Without a loop, LuaJIT keeps the caller's trace.
+  -- Without a loop, LuaJIT keeps the caller's trace.
+  if step == self.size and open == first and first > self.emitted.last then
     self.contents:fold(first, key, fold, record)
     return true
   end
+  local missed = open > first and first
   for finish = open, timestamp + self.size, step do
-    self.contents:fold(finish, key, fold, record)
+    if self.emitted:has(finish) then
+      missed = missed or finish
+    else
+      self.contents:fold(finish, key, fold, record)
+    end
   end
-  if open == first then return true end
-  local start = os.date("!%Y-%m-%dT%H:%M:%SZ", math.floor((first - self.size) / 1000))
-  return late(self, key, record, "late", LATE:format(start, self.name))
+  if not missed then return true end
+  return late(self, key, record, "late", LATE:format(date(missed - self.size), self.name))
 end
 
 return windows

@@ -129,7 +129,9 @@ end
 -- ---- closing ----
 
 local function close(window, stored, text)
+  windows.refresh(window)
   local key, value, finish = window.contents:take(stored, text)
+  if window.emitted:add(finish, window.step) then window.contents:set_header(window) end
   window.on_close(key, value, finish - window.size, finish)
 end
 
