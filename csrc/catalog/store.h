@@ -83,6 +83,7 @@ struct sdm_store {
   sdm_options options;
   bool own_remote_url;                     /* a read-only open has overridden the saved one */
   sdm_flusher *flusher;                    /* NULL: nobody has asked for it */
+  sdm_flusher *shrinker;                   /* the same for store/shrink.h, which must not delay flushes */
   struct sdm_watch *_Atomic watch;         /* store/watch.h; NULL until an event is armed */
   int retrying[SDM_WORK_KINDS];            /* how many of each kind this process retries */
   bool claims_all;                         /* sdm_log_claim_all has succeeded */

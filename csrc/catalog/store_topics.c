@@ -69,6 +69,19 @@ static int read_file(sdm_store *s, sdm_topics_file *out) {
   return rc < 0 ? sdm_fail_within(rc, "%s: ", s->env.root) : 0;
 }
 
+/* Returns whether the disk reserve must grow. */
+static bool note_held_topics(sdm_store *s) {
+  int64_t largest = 0;
+  for (size_t i = 0; i < s->topics.count; i++) {
+    const sdm_topic_entry *e = s->topics.entries[i];
+    sdm_log_config cfg;
+    if (e->state != SDM_TOPIC_LIVE || !*e->config.retention_groups) continue;
+    if (sdm_config_effective(&e->config, &s->defaults, &cfg) < 0) continue;
+    if (cfg.max_message_bytes > largest) largest = cfg.max_message_bytes;
+  }
+  return atomic_exchange(&s->env.held_message_bytes, largest) < largest;
+}
+
 void sdm_store_update_defaults(sdm_store *s) {
   sdm_options built_in;
   int64_t saved = s->topics.defaults.offsets_retention_minutes;
@@ -99,6 +112,7 @@ static int refresh_locked(sdm_store *s) {
   if (s->control) s->topics_generation = generation;
   sdm_store_update_defaults(s);
   sdm_store_forget_deleted(s);
+  note_held_topics(s);
   return 0;
 }
 
@@ -160,7 +174,9 @@ static int save_text(sdm_store *s, int rc, sdm_buf text, bool unlocks) {
 static int save(sdm_store *s, bool unlocks) {
   sdm_buf text = SDM_BUF_INIT;
   int rc = sdm_topics_encode(&s->topics, &text);
-  return save_text(s, rc, text, unlocks);
+  if ((rc = save_text(s, rc, text, unlocks)) < 0) return rc;
+  if (note_held_topics(s)) sdm_reserve_keep(&s->env);
+  return 0;
 }
 
 /* Other threads must not act on an entry that may yet fail to be saved, so it is taken back meanwhile. */
@@ -176,6 +192,7 @@ int sdm_store_topics_save_entry(sdm_store *s, const sdm_topic_entry *entry) {
   if ((rc = save_text(s, rc, text, true)) < 0) return rc;
   if (listed) *listed = *entry;
   else if (sdm_topics_add(&s->topics, entry) < 0) s->topics_generation = UINT64_MAX;      /* The file is read again. */
+  if (note_held_topics(s)) sdm_reserve_keep(&s->env);
   return 0;
 }
 

@@ -110,6 +110,16 @@ static int add_slot(sdm_env *env, const sdm_commit_part *p, int64_t now) {
   return index;
 }
 
+/* The journal repeats what is in the logs, so it takes only a part of a nearly full disk. That is
+** measured once for each step of the reserve. */
+static bool is_too_large(sdm_env *env, const sdm_journal_page *page) {
+  int64_t size = page->end - page->base;
+  if (size > FILE_MAX) return true;
+  if (size < SDM_RESERVE_JOURNAL_BYTES / 2) return false;
+  if (page->end / SDM_RESERVE_JOURNAL_BYTES == env->journal_step) return false;
+  return size > sdm_reserve_room(env) / 8;
+}
+
 /* A partition that is only read needs no slot while all of it is durable. An empty record gives
 ** the flush something to do. */
 static int enlist(sdm_env *env, sdm_commit *c, int64_t now) {
@@ -128,8 +138,7 @@ static int enlist(sdm_env *env, sdm_commit *c, int64_t now) {
     page->slots[p->slot].used_ms = monotonic_ms;
     is_ready = is_ready && page->slots[p->slot].enlisted_at <= atomic_load(&page->synced);
   }
-  if (page->end - page->base > FILE_MAX)
-    atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_REQUIRED);
+  if (is_too_large(env, page)) atomic_store(&page->must_checkpoint, SDM_CHECKPOINT_REQUIRED);
   if (atomic_load(&page->must_checkpoint) == SDM_CHECKPOINT_REQUIRED) return SDM_COMMIT_FLUSH;
   if (is_ready) return SDM_COMMIT_DONE;
   uint8_t empty[SDM_JOURNAL_RECORD];

@@ -48,6 +48,8 @@ typedef struct sdm_env {
   struct sdm_offsets_memory *_Atomic offsets_cache;      /* the same at other times, checked against the files */
   sdm_file *lock_file;                     /* in which each process that has a partition open holds a byte; NULL: nobody else can have it open */
   atomic_bool reserve_used;                /* the disk was full: reserve.h */
+  _Atomic int64_t held_message_bytes;      /* the largest max.message.bytes of the topics with retention.groups, or 0: reserve.h */
+  atomic_int share_loans;                  /* of this process: reserve.h */
   atomic_bool stopping;                    /* the store is about to close: long work ends early */
   _Atomic int64_t linger_ms, batch_size;   /* read at each append, changed by a later opening in the same process */
   int (*restore_metadata)(struct sdm_env *env, const sdm_log *l);      /* lets sdm_log_flush check the files of the store; may be NULL */

@@ -33,11 +33,28 @@ static int64_t half_size(sdm_env *env) {
 }
 
 /* A simulated disk, or one without a size such as ramfs, is full only when a call says so. */
-static int64_t free_bytes(sdm_env *env) {
-  int64_t bytes = 0, total = 0;
-  bool known = env->fs->directory && sdm_disk_space(env->fs, env->root, &bytes, &total) == 0;
-  return known && total > 0 ? bytes : INT32_MAX;
+static bool measure(sdm_env *env, int64_t *available, int64_t *total) {
+  if (!env->fs->directory) return false;
+  return sdm_disk_space(env->fs, env->root, available, total) == 0 && *total > 0;
 }
+
+static int64_t free_bytes(sdm_env *env) {
+  int64_t available = 0, total = 0;
+  return measure(env, &available, &total) ? available : INT32_MAX;
+}
+
+/* A task that is retried is twice in its queue's log and table, and cleanup copies both. */
+static int64_t work_share(sdm_env *env) {
+  enum { COPIES = 8, TASK_LEAST = 1 << 20, TASK_MOST = 16 << 20, DISK_FRACTION = 6 };
+  int64_t task = atomic_load(&env->held_message_bytes), available = 0, total = 0;
+  if (task == 0 || !measure(env, &available, &total)) return 0;
+  if (task < TASK_LEAST) task = TASK_LEAST;
+  if (task > TASK_MOST) task = TASK_MOST;
+  int64_t share = COPIES * task < total / DISK_FRACTION ? COPIES * task : total / DISK_FRACTION;
+  return share / STEP * STEP;
+}
+
+static int64_t whole_size(sdm_env *env) { return 2 * half_size(env) + work_share(env); }
 
 static bool is_tight(sdm_env *env) {
   return free_bytes(env) < 2 * sdm_disk_working_space(env->fs, env->root);
@@ -74,8 +91,10 @@ static int restore(sdm_env *env, int64_t target) {
 }
 
 bool sdm_reserve_keep(sdm_env *env) {
-  int rc = restore(env, 2 * half_size(env));
-  bool full = rc == SDM_DISK_FULL || is_tight(env);
+  int64_t whole = whole_size(env);
+  int rc = restore(env, whole);
+  bool is_on_loan = rc == SDM_LOCKED && free_bytes(env) < 2 * whole;
+  bool full = rc == SDM_DISK_FULL || is_on_loan || is_tight(env);
   atomic_store(&env->reserve_used, full);
   return rc == 0;
 }
@@ -92,29 +111,50 @@ bool sdm_reserve_give_up(sdm_env *env) {
   int64_t half = half_size(env);
   if (open_reserve(env, &f) < 0) return false;
   int rc = env->fs->info(f, &info);
-  if (rc == 0 && info.size > half) rc = shrink(f, half);
+  if (rc == 0 && info.size > half) rc = shrink(f, info.size > 2 * half ? info.size - half : half);
   env->fs->close(f);
   atomic_store(&env->reserve_used, true);
   return rc == 0;
 }
 
 /* The wait for the lock is bounded, because its holder may be suspended. */
-static int release_all(sdm_file *f) {
+static int release(sdm_file *f, int64_t kept) {
   enum { TRIES = 30 };
+  sdm_file_info info;
   for (int i = 0; i < TRIES && f->fs->lock(f, 0, SDM_LOCK_SHARED, false) == SDM_LOCKED; i++) {
     sdm_log_pause(i);
   }
-  return shrink(f, 0);
+  if (kept == 0) return shrink(f, 0);
+  int rc = f->fs->info(f, &info);
+  return rc == 0 && info.size > kept ? shrink(f, kept) : rc;
+}
+
+static bool lend(sdm_env *env, int64_t kept, sdm_file **loan) {
+  if (open_reserve(env, loan) != 0) return false;
+  if (release(*loan, kept) == 0) return true;
+  env->fs->close(*loan);
+  return false;
+}
+
+bool sdm_reserve_lend_share(sdm_env *env, int64_t most, sdm_file **loan) {
+  int64_t kept = size_of(env, SDM_RESERVE_NAME) / STEP * STEP - most / STEP * STEP;
+  int64_t half = half_size(env);
+  atomic_store(&env->reserve_used, true);
+  if (!lend(env, kept > half ? kept : half, loan)) return false;
+  atomic_fetch_add(&env->share_loans, 1);
+  return true;
+}
+
+void sdm_reserve_repay_share(sdm_env *env, sdm_file *loan) {
+  atomic_fetch_sub(&env->share_loans, 1);
+  sdm_reserve_repay(env, loan, 0);
 }
 
 bool sdm_reserve_borrow(sdm_env *env, int rc, sdm_file **loan) {
   if (sdm_reserve_note(env, rc) != SDM_DISK_FULL) return false;
   sdm_failure why = {0};
   sdm_failure_note(&why, rc);
-  if (open_reserve(env, loan) == 0) {
-    if (release_all(*loan) == 0) return true;
-    env->fs->close(*loan);
-  }
+  if (lend(env, 0, loan)) return true;
   sdm_failure_tell(&why);
   return false;
 }
@@ -122,8 +162,10 @@ bool sdm_reserve_borrow(sdm_env *env, int rc, sdm_file **loan) {
 int sdm_reserve_repay(sdm_env *env, sdm_file *loan, int rc) {
   sdm_failure why = {0};
   sdm_failure_note(&why, rc);
+  /* A loan of the work share keeps the file locked, but must not get the lower half. */
+  if (atomic_load(&env->share_loans) > 0) grow(loan, half_size(env));
   env->fs->close(loan);
-  restore(env, 2 * half_size(env));
+  restore(env, whole_size(env));
   return rc < 0 ? sdm_failure_tell(&why) : rc;
 }
 
@@ -140,14 +182,22 @@ int sdm_reserve_replace(sdm_env *env, const char *dir, const char *name, const v
   return sdm_reserve_repay(env, loan, sdm_fs_replace(env->fs, dir, name, bytes, size));
 }
 
-int sdm_reserve_protect(sdm_env *env) {
+/* These record the progress that frees the disk, so they do not wait for the work share. */
+static bool records_progress(const sdm_log *l) {
+  return strcmp(l->topic, SDM_OFFSETS_TOPIC) == 0 || strcmp(l->topic, "__sediment_jobs") == 0;
+}
+
+int sdm_reserve_protect(const sdm_log *l) {
+  sdm_env *env = l->env;
   if (!sdm_reserve_is_used(env)) return 0;
   int64_t half = half_size(env);
-  if (free_bytes(env) >= 4 * half) {
+  int64_t share = records_progress(l) ? 0 : work_share(env);
+  if (free_bytes(env) >= 4 * half + share) {
     sdm_reserve_keep(env);
     return 0;
   }
-  if (restore(env, half) != SDM_LOCKED) return 0;
+  int rc = restore(env, half + share);
+  if (rc != SDM_LOCKED && (rc != SDM_DISK_FULL || share == 0)) return 0;
   return sdm_fail(SDM_DISK_FULL, "the disk of %s is full; its reserve is in use", env->root);
 }
 

@@ -1,6 +1,9 @@
 /* Deleting must first write small durable files, so a store keeps disk space for them in
 ** `sediment.reserve`. Its upper half may be spent on anything that would otherwise fail. The lower
 ** half is only lent, to work that frees space or needs none in the end, and appends never get it.
+**
+** Only a group's progress frees a topic with retention.groups, and a queue or a job must write to
+** make progress. A store with such a topic therefore reserves a *work share* too, for them alone.
 */
 #ifndef SDM_LOG_RESERVE_H
 #define SDM_LOG_RESERVE_H
@@ -21,12 +24,18 @@ bool sdm_reserve_give_up(sdm_env *env);
 bool sdm_reserve_borrow(sdm_env *env, int rc, sdm_file **loan);
 int sdm_reserve_repay(sdm_env *env, sdm_file *loan, int rc);
 
+/* Releases about `most` bytes, but never the lower half, for a group of retention.groups. Returns
+** false if the file cannot be changed. */
+bool sdm_reserve_lend_share(sdm_env *env, int64_t most, sdm_file **loan);
+void sdm_reserve_repay_share(sdm_env *env, sdm_file *loan);
+
 /* sdm_fs_replace for the files of a store, with the help of the reserve on a full disk. */
 int sdm_reserve_replace(sdm_env *env, const char *dir, const char *name, const void *bytes,
                         size_t size);
 
-/* Call before an append writes. Returns SDM_DISK_FULL if it would use space that is on loan. */
-int sdm_reserve_protect(sdm_env *env);
+/* Call before an append writes. Returns SDM_DISK_FULL if it would use space that is on loan, or
+** that the work share lacks. */
+int sdm_reserve_protect(const sdm_log *l);
 
 /* Remembers that the disk is full if `rc` says so. Returns `rc`. */
 int sdm_reserve_note(sdm_env *env, int rc);

@@ -204,6 +204,7 @@ static inline void sdml_add_deadline(lua_State *L, int into, int64_t deadline) {
 struct sdm_holds;
 struct sdm_losses;
 void sdml_add_holds(lua_State *L);
+void sdml_add_space(lua_State *L);
 void sdml_push_holds(lua_State *L, const struct sdm_holds *h);
 
 /* Pushes the list and returns 1, unless it is empty. Frees it through `held`. */

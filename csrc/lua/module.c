@@ -186,6 +186,7 @@ int luaopen_sediment_core(lua_State *L) {
   sdml_add_ingest(L);
   sdml_add_inspect(L);
   sdml_add_holds(L);
+  sdml_add_space(L);
   sdml_add_settings(L);
   sdml_open_ffi(L);
   lua_pushliteral(L, SDM_VERSION);

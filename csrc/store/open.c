@@ -387,6 +387,8 @@ static int close_last(sdm_store *s, int64_t now) {
   if (s->fork_count != sdm_fork_count()) return 0;
   bool overdue = sdm_catch_up_due(s);
   sdm_background_stop(s);
+  sdm_flusher_stop(s->shrinker);
+  s->shrinker = NULL;
   if (overdue) {
     atomic_store(&s->env.stopping, false);
     sdm_catch_up(s, now);

@@ -10,6 +10,7 @@
 #include "format/deadline.h"
 #include "format/snapshot.h"
 #include "log/attach.h"
+#include "log/reserve.h"
 #include "table/clean_mark.h"
 #include "table/expiry.h"
 #include "table/rewrite.h"
@@ -201,6 +202,12 @@ static int cancel_rewrite(sdm_table *t) {
   return sdm_table_commit(t->file);
 }
 
+void sdm_table_expect_space(sdm_table *t) {
+  t->retry_ms = 0;
+  t->space = (sdm_table_space){0};
+  t->full_disk = (sdm_table_stall){0};
+}
+
 int sdm_table_force_rewrite(sdm_table *t) {
   t->full = true;
   return cancel_rewrite(t);
@@ -209,7 +216,7 @@ int sdm_table_force_rewrite(sdm_table *t) {
 static int start_rewrite(sdm_table *t) {
   sdm_table_header h = t->file->header;
   if (h.partitions < t->identity.partitions) h.partitions = t->identity.partitions;
-  t->file->state.is_hot = t->writes >= HOT_WRITES;
+  t->file->state.is_hot = t->writes >= HOT_WRITES && !sdm_reserve_is_used(&t->store->env);
   sdm_table_choose_size(&t->file->state, t->file->rejected_bytes, &h);
   bool presized = !t->short_of_space && sdm_table_presize(&t->file->state, t->fraction_read, &h);
   assign(&t->next, NULL);
@@ -274,6 +281,7 @@ static int step_locked(sdm_table *t, sdm_table_change *change, void *context) {
   /* It still has the name, so the process that was replacing it has failed. */
   if (sdm_table_file_is_retired(t->file)) atomic_store(&t->file->page->retired, 0);
   t->build_steps += !t->file->state.ready;
+  if (sdm_reserve_is_used(&t->store->env)) t->file->state.is_hot = 0; /* Its waste is needed. */
   t->full |= t->file->header.partitions < t->identity.partitions;
 
   int status = t->full ? SDM_TABLE_MORE : change(t, context);

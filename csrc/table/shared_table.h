@@ -95,6 +95,9 @@ int sdm_table_remove(sdm_table *t, int wait_ms);
 ** finish a step. */
 int64_t sdm_table_stalled_ms(const sdm_table *t);
 
+/* Ends the pauses that follow a full disk, for a caller that has just borrowed space. */
+void sdm_table_expect_space(sdm_table *t);
+
 void sdm_table_set_partitioning(sdm_table *t, sdm_partitioning partitioning);
 
 /* The rest is for such changes. */

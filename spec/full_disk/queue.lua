@@ -9,7 +9,9 @@ local COUNT, HELD, FAILURES, PADDING = 600, 200, 5, ("v"):rep(10000)
 
 require("sediment.scheduler").blocking.host.log = function() end
 
+-- The queue would otherwise continue on the reserve.
 local function fill()
+  disk.write(root .. "/s/sediment.reserve", "")
   for _, size in ipairs { "256k", "4k" } do
     local dd = "sync -f '%s'; dd if=/dev/zero bs=%s >> '%s/filler' 2> /dev/null"
     disk.run(dd:format(root, size, root))

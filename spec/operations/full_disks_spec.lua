@@ -20,6 +20,15 @@ local VARIANTS = rawget(_G, "jit")
     and { "cloned foreign", "background competitor", "command foreign", "killed" }
   or { "plain", "foreign reopen", "command", "copied foreign competitor" }
 
+-- Arguments of spec/full_disk/backlog.lua.
+local BACKLOGS = rawget(_G, "jit") and {
+  "batches 200 one_segment,partitions", "retries 1000000 one_segment", "by_hand 5000 competitor",
+  "checkpoint 2000 new", "tables 2000 spare",
+} or {
+  "work 5000 new", "work 5000 spare", "retries 20000 partitions", "tables 2000 one_segment",
+  "windows 2000 competitor",
+}
+
 local function run(fs, command)
   local dir = support.path()
   local mount = "mount -t tmpfs -o size=32m tmpfs disk"
@@ -73,6 +82,15 @@ for _, fs in ipairs(FILE_SYSTEMS) do
       local _, output = run(fs, LUA .. " spec/full_disk/tombstones.lua")
       assert.equal("the disk is freed\n", output)
     end)
+
+    for _, case in ipairs(BACKLOGS) do
+      it(("is freed by working off its backlog (%s)"):format(case), function()
+        if mountable == nil then mountable = run(fs, "true") == 0 end
+        if not mountable then return pending("needs mkfs and the right to mount " .. fs.name) end
+        local _, output = run(fs, ("%s spec/full_disk/backlog.lua %s"):format(LUA, case))
+        assert.equal("the backlog is done\n", output)
+      end)
+    end
 
     it("is freed by a commit of a group in retention.groups", function()
       if mountable == nil then mountable = run(fs, "true") == 0 end

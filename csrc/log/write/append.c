@@ -115,7 +115,7 @@ static int stage_locked(sdm_log *l, const sdm_log_config *cfg, sdm_record *r, in
   r->offset = sdm_end_offset(e);
   if (r->offset == INT64_MAX) return no_offset_left(l, r->offset);
   bool joins = sdm_stage_size(e) > 0 && sdm_stage_fits(e, r, most, cfg->log_append_time, sdm_log_stage_capacity(l, cfg), now, l->env->linger_ms);
-  if (!joins && (rc = sdm_reserve_protect(l->env)) == 0) rc = sdm_log_seal_locked(l, cfg);
+  if (!joins && (rc = sdm_reserve_protect(l)) == 0) rc = sdm_log_seal_locked(l, cfg);
   if (rc == 0 && must_roll(sdm_control_end(c), cfg, r, joins, most, now)) rc = sdm_log_roll_locked(l, cfg, r->offset, now);
   if (rc == 0 && r->offset >= atomic_load_explicit(&c->reserved_end, memory_order_relaxed)) rc = sdm_log_reserve_locked(l, r->offset + 1);
   if (rc < 0) return rc;
@@ -213,7 +213,7 @@ static int append_batch(sdm_log *l, const sdm_log_config *cfg, const sdm_append 
   sdm_batch b = {0};
   int64_t tombstone = -1;
   int rc = sdm_log_encode_batch(cfg, a, now, &b, &tombstone);
-  if (rc == 0 && !a->has_loan) rc = sdm_reserve_protect(l->env);
+  if (rc == 0 && !a->has_loan) rc = sdm_reserve_protect(l);
   if (rc == 0) rc = sdm_log_lock(l);
   if (rc < 0) return rc;
   rc = batch_locked(l, cfg, a, &b, tombstone, now);

@@ -69,7 +69,7 @@ static int make_room(const sdm_part *part, int64_t first, int64_t now) {
                is_near(part->records[0].timestamp, e->staged_timestamp) &&
                sdm_stage_fits(e, part->records, size, cfg->log_append_time, capacity, now,
                               l->env->linger_ms);
-  int rc = joins ? 0 : sdm_reserve_protect(l->env);
+  int rc = joins || part->has_loan ? 0 : sdm_reserve_protect(l);
   if (rc == 0 && !joins) rc = sdm_log_seal_locked(l, cfg);
   size = size > 0 ? size + (joins ? 0 : SDM_BATCH_HEADER) : (int64_t)part->size;
   if (rc == 0 && sdm_log_should_roll(sdm_control_end(l->control), cfg, size, newest, last, now)) {

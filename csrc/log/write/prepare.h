@@ -12,6 +12,7 @@ typedef struct sdm_part {
   sdm_codec codec;     /* for compression.type=producer */
   size_t at, size;     /* of its batches in the buffer */
   int64_t staged_size; /* the most that it takes in the append buffer; 0 if it bypasses that */
+  bool has_loan;       /* the caller has borrowed the disk reserve */
 } sdm_part;
 
 /* Checks the records, and appends them to `out` as batches. It needs no lock. */

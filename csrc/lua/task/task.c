@@ -85,6 +85,14 @@ static int begin_snapshot_commit(lua_State *L) {
   return push_begun(L, rc, task);
 }
 
+/* core.begin_shrink(topic, purges) */
+static int begin_shrink(lua_State *L) {
+  bool purges = lua_toboolean(L, 2);
+  sdm_task **task = new_handle(L);
+  sdml_topic *t = sdml_topic_check(L, 1);
+  return push_begun(L, sdm_task_shrink(t->topic, purges, sdml_last_now(t->store), task), task);
+}
+
 /* core.begin_topic(store, name, config) */
 static int begin_topic(lua_State *L) {
   sdm_settings config;
@@ -162,6 +170,7 @@ void sdml_open_tasks(lua_State *L) {
                                        {"begin_partitions", begin_partitions},
                                        {"begin_reopen", begin_reopen},
                                        {"begin_snapshot_commit", begin_snapshot_commit},
+                                       {"begin_shrink", begin_shrink},
                                        {"next_partition", next_partition},
                                        {"pcall_unflushed", pcall_unflushed},
                                        {"begin_topic", begin_topic},

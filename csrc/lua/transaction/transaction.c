@@ -156,6 +156,12 @@ static int buffer_commit_before(lua_State *L) {
   return 0;
 }
 
+/* buffer:use_loan(), for a caller of core.borrow_space */
+static int buffer_use_loan(lua_State *L) {
+  sdm_transaction_use_loan(check_buffer(L, 1)->tx);
+  return 0;
+}
+
 /* buffer:next_write(topic, index) -> the next index [, key, whether it is a deletion] */
 static int buffer_next_write(lua_State *L) {
   sdm_record r;
@@ -369,6 +375,7 @@ void sdml_add_transactions(lua_State *L) {
                                      {"read_range", buffer_read_range},
                                      {"allow_expiry", buffer_allow_expiry},
                                      {"commit_before", buffer_commit_before},
+                                     {"use_loan", buffer_use_loan},
                                      {"next_write", buffer_next_write},
                                      {"is_stale", buffer_is_stale},
                                      {"commit", buffer_commit},

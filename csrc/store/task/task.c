@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "store/transaction/shrink.h"
 #include "store/table/sweep.h"
 #include "store/table/update.h"
 #include "store/topic.h"
@@ -16,6 +17,7 @@ typedef struct topic_task {
   sdm_uuid id;
   int64_t now, count;
   int32_t partition;
+  bool purges;
   sdm_snapshot_writer *writer;
 } topic_task;
 
@@ -40,15 +42,20 @@ int sdm_task_submit(sdm_store *s, sdm_task *task, sdm_task **out) {
   return rc;
 }
 
-static int begin(sdm_topic *t, const topic_task *fields, sdm_task **out) {
+static topic_task *new_task(sdm_topic *t, const topic_task *fields) {
   topic_task *k = sdm_malloc(sizeof *k);
-  if (!k) return sdm_no_memory();
+  if (!k) return NULL;
   *k = *fields;
   k->task.run = run;
   k->store = t->store;
   k->id = t->entry.id;
   memcpy(k->name, t->entry.name, sizeof k->name);
-  return sdm_task_submit(t->store, &k->task, out);
+  return k;
+}
+
+static int begin(sdm_topic *t, const topic_task *fields, sdm_task **out) {
+  topic_task *k = new_task(t, fields);
+  return k ? sdm_task_submit(t->store, &k->task, out) : sdm_no_memory();
 }
 
 /* Returns the end that must be reserved, or 0. */
@@ -116,4 +123,23 @@ static int commit_snapshot(const topic_task *k, sdm_topic *t) {
 int sdm_task_commit_snapshot(sdm_snapshot_writer *w, sdm_topic *t, int64_t now, sdm_task **out) {
   *out = NULL;
   return begin(t, &(topic_task){.work = commit_snapshot, .now = now, .writer = w}, out);
+}
+
+static int shrink(const topic_task *k, sdm_topic *t) {
+  return sdm_topic_shrink(t, k->purges, k->now);
+}
+
+int sdm_task_shrink(sdm_topic *t, bool purges, int64_t now, sdm_task **out) {
+  sdm_store *s = t->store;
+  *out = NULL;
+  int rc = sdm_store_check_writable(s);
+  if (rc != 0) return rc;
+  sdm_mutex_lock(&s->lock);
+  if (!s->shrinker) rc = sdm_flusher_start(NULL, &s->shrinker);
+  sdm_mutex_unlock(&s->lock);
+  if (rc != 0) return rc;
+  topic_task *k = new_task(t, &(topic_task){.work = shrink, .now = now, .purges = purges});
+  if (!k) return sdm_no_memory();
+  sdm_flusher_submit(s->shrinker, *out = &k->task);
+  return 0;
 }

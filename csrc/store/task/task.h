@@ -23,6 +23,9 @@ int sdm_task_reopen_table(sdm_table *table, sdm_topic *t, int64_t now, sdm_task 
 /* sdm_snapshot_commit. On success, the task owns `w`. */
 int sdm_task_commit_snapshot(sdm_snapshot_writer *w, sdm_topic *t, int64_t now, sdm_task **out);
 
+/* sdm_topic_shrink, on a thread of its own. */
+int sdm_task_shrink(sdm_topic *t, bool purges, int64_t now, sdm_task **out);
+
 /* sdm_topic_open_with, for a topic that it may create or change. */
 int sdm_task_define_topic(sdm_store *s, const char *name, const sdm_settings *config,
                           const sdm_config_set *passed, int64_t now, sdm_task **out);

@@ -35,6 +35,7 @@ static void clear(sdm_transaction *tx, size_t bytes_kept, size_t slots_kept) {
   }
   tx->indexed = tx->size = tx->commit.count = 0;
   tx->commit.until = 0;
+  tx->has_loan = false;
 }
 
 void sdm_transaction_clear(sdm_transaction *tx) { clear(tx, BYTES_KEPT, SLOTS_KEPT); }
@@ -182,6 +183,8 @@ void sdm_transaction_allow_expiry(sdm_transaction *tx, const sdm_topic *t, const
 void sdm_transaction_commit_before(sdm_transaction *tx, int64_t wall_ms) {
   tx->commit.until = wall_ms;
 }
+
+void sdm_transaction_use_loan(sdm_transaction *tx) { tx->has_loan = true; }
 
 static size_t length(int32_t size) { return size > 0 ? (size_t)size : 0; }
 

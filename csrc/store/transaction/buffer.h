@@ -53,6 +53,7 @@ struct sdm_transaction {
   size_t size;    /* towards the limit */
   sdm_buf placements, places, parts, records, partitions; /* commit.c */
   sdm_commit commit;
+  bool has_loan;
 };
 
 #define SDM_ITEMS(type, buf) ((type *)(void *)(buf).data)

@@ -108,7 +108,8 @@ static int add_parts(sdm_transaction *tx, sdm_used_topic *u, int64_t now) {
     if (at->count == 0 && !at->since) continue;
     if ((rc = sdm_topic_checked_log(t, at->partition, now, &l)) != 0) break;
     sdm_record *records = SDM_ITEMS(sdm_record, tx->records) + at->next;
-    sdm_part written = {l, &t->config, records, (int32_t)at->count, u->codec, 0, 0, 0};
+    sdm_part written = {l, &t->config, records, (int32_t)at->count, u->codec,
+                        0, 0,          0,       tx->has_loan};
     sdm_commit_part part = {written, &t->entry.id, turn, at, -1, false};
     rc = sdm_buf_append(&tx->parts, &part, sizeof part);
     turn = NULL;

@@ -42,6 +42,9 @@ int sdm_transaction_read_range(sdm_transaction *tx, sdm_topic *t, const void *lo
 /* From that time of the system's clock on, a commit that writes is a conflict. */
 void sdm_transaction_commit_before(sdm_transaction *tx, int64_t wall_ms);
 
+/* The commit may use the space that the caller has borrowed with sdm_reserve_lend_share. */
+void sdm_transaction_use_loan(sdm_transaction *tx);
+
 /* Finds the topic's next buffered record with a key, and moves `index` past it. */
 bool sdm_transaction_next_write(const sdm_transaction *tx, const sdm_topic *t, size_t *index,
                                 sdm_record *out);

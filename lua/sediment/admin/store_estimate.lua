@@ -5,6 +5,7 @@ local delay_estimate = require "sediment.admin.delay_estimate"
 local files = require "sediment.admin.files"
 local layout = require "sediment.queue.layout"
 local log_estimate = require "sediment.admin.log_estimate"
+local pending_estimate = require "sediment.admin.pending_estimate"
 local queues = require "sediment.admin.queues"
 local ttl_growth = require "sediment.admin.ttl_growth"
 local write_rate = require "sediment.admin.write_rate"
@@ -17,7 +18,6 @@ local RESERVE_PER_PARTITION, RESERVE_PARTITIONS = 128 * KIB, 64
 -- A shared file grows to 1.5 times its live data before a rewrite copies that to a second one.
 local TABLE_FACTOR, TABLE_SPARE, TABLE_PER_KEY = 2.5, 7 * MIB, 80
 local SMALLEST_RECORD, SMALL_FILE = 16, 128 * KIB
-local MAX_PENDING, PER_TASK = 1000, 200 -- A queue's options are not saved, so this is the default.
 
 ---@class sediment.disk_part in bytes
 ---@field actual number
@@ -92,14 +92,6 @@ local function totals(partitions)
   return size, offsets
 end
 
--- While a destination is down, the state holds a copy of each task that awaits a retry.
-local function pending_bytes(store, queue)
-  local topic = core.peek_topic(store, queue.topic)
-  local stats = topic and topic:stats()
-  local size, offsets = totals(stats and stats.partitions or {})
-  return MAX_PENDING * (PER_TASK + size / math.max(offsets, 1))
-end
-
 -- Maintenance and queues create their shared file again if it is missing, as in a backup.
 local function table_part(self, topic, partitions, needs_shared, log, extra)
   local scale, ttl_bytes = log.scale or 1, log.ttl_bytes or 0
@@ -155,7 +147,7 @@ end
 function Estimate:add_topic(row, topic, config, partitions)
   local plan, queue, actual = self.plan, self.queues[row.topic], row.actual or 0
   local delayed = queue and delay_estimate.of(self.store, queue)
-  local extra = delayed and pending_bytes(self.store, queue) + delayed.bytes or 0
+  local extra = delayed and pending_estimate(self.store, queue) + delayed.bytes or 0
   local is_uploading = row.remote ~= nil and not config["remote.log.copy.disable"]
     and not (plan.tier and plan.tier.role == "copy")
   local log = row.worst_case and capped(row, topic, config, partitions)

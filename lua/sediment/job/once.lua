@@ -8,6 +8,7 @@ local Checkpoint = require "sediment.job.checkpoint"
 local coalescing = require "sediment.job.coalescing"
 local conditions = require "sediment.job.conditions"
 local deletions = require "sediment.job.deletions"
+local disk = require "sediment.job.disk"
 local history = require "sediment.job.history"
 local job_commit = require "sediment.base.job_commit"
 local lapses = require "sediment.job.lapses"
@@ -96,6 +97,7 @@ end
 --- It fences only now, so that a script whose `init` fails leaves the running instance alone.
 function Once:begin(state)
   self:fence()
+  disk.limit_commit(self)
   return Checkpoint.begin(self, state)
 end
 
@@ -268,6 +270,7 @@ local function send(self, consumer, commits)
   self.outbox:clear()
   self.is_tight = false
   self.length, self.bytes, self.full = 0, 0, math.max(self.full, self.least_full)
+  disk.after_commit(self)
   must(nil, message, code)
 end
 
@@ -328,6 +331,8 @@ function Once:save(offsets, has_moved)
   end)
   if needs_another then self:save(offsets, true) end
 end
+
+function Once:commit(handled) return disk.call(self, Checkpoint.commit, handled) end
 
 --- It uses a transaction, so that an instance that has been replaced cannot move the offsets back.
 function Once:recommit()

@@ -8,6 +8,7 @@ local Committer = require "sediment.job.committer"
 local commits = require "sediment.job.commits"
 local dead_letters = require "sediment.job.dead_letters"
 local deep_copy = require "sediment.base.deep_copy"
+local disk = require "sediment.job.disk"
 local ends = require "sediment.job.ends"
 local Expiry = require "sediment.job.expiry"
 local formats = require "sediment.job.formats"
@@ -360,7 +361,7 @@ Run.__index = Run
 ---@return true?, string?, string?
 function Run:begin()
   while not self.has_begun do
-    local result, message, code = attempt(self, begin)
+    local result, message, code = attempt(self, disk.call, begin)
     if result == nil then return nil, message, code end
   end
   return true
@@ -500,7 +501,7 @@ function runner.open(script, options, host)
     local function is_over() return run.now() >= run.pause_at end
     function run.call(...) return record_tables.call_until(is_over, ...) end
   end
-  return close_unless_done(run, pcall(catch, open_committer, run))
+  return close_unless_done(run, pcall(catch, disk.call, run, open_committer))
 end
 
 local function step_with_retries(run)

@@ -11,6 +11,7 @@ local core = require "sediment.core"
 local expiry = require "sediment.table.expiry"
 local first_use = require "sediment.local.first_use"
 local handles = require "sediment.local.handles"
+local lazy = require "sediment.base.lazy"
 local placement = require "sediment.table.placement"
 local reads = require "sediment.local.transaction_reads"
 local steps = require "sediment.table.shared.steps"
@@ -19,6 +20,8 @@ local transaction = require "sediment.transaction"
 local transient = require "sediment.base.transient"
 local usage = require "sediment.base.usage"
 local waits = require "sediment.local.waits"
+
+local space = lazy.require "sediment.local.space"
 
 local Attempt = {
   signature = access.TRANSACTION, get = reads.get, range = reads.range,
@@ -254,6 +257,9 @@ local function update_table(self, state)
   local status = calls.apply(self.buffer, state.topic, map)
   if status == false or status == steps.DONE and not state.feed then return nil end
   local ok, count, message, code = pcall(state.read_on, state)
+  if state.map and state.source ~= state.map and rawget(state, "note_code") == "disk_full" then
+    space.update_table(self, state)
+  end
   if not ok then return tostring(count) end
   return not (count or state.closed or code == "resync") and message or nil
 end
@@ -290,7 +296,7 @@ local function make_durable(self, sync, is_flush_due)
   return nil, UNDURABLE .. message, code, "committed"
 end
 
-function Attempt:commit(sync)
+function Attempt:commit(sync, has_loan)
   local status, is_flush_due, code = DONE, nil, nil ---@type integer?, any, string?
   if self.is_released or not (self.snapshot or self.is_exact) then
     status, is_flush_due, code = decide(self)
@@ -298,6 +304,9 @@ function Attempt:commit(sync)
     status = CONFLICT
   end
   if status == CONFLICT then return false end
+  if code == "disk_full" and not has_loan and space.may_borrow(self) then
+    return space.commit(self, sync)
+  end
   if not status then return nil, is_flush_due, code end
   self.is_committed = true
   for _, entry in ipairs(self.offsets or NONE) do entry.backend:note_commit(entry.list) end

@@ -51,8 +51,20 @@ local function adopt(edit, claim, key, records, due, attempts, kind)
   end
 end
 
+-- A delay that was restarted has its first time again once the clock is back where it was.
+local function restored_key(key, now)
+  local granted_ms, due = layout.first_times(key)
+  return granted_ms and granted_ms <= now and now < due and layout.with_due(key, due)
+end
+
 -- Returns false if the claim takes no more entries.
 local function take_entry(edit, claim, request, key, due, text)
+  local restored = restored_key(key, edit.now)
+  if restored then
+    claim.has_more = not edit:admits(#text)
+    if not claim.has_more then edit:move(key, restored, text) end
+    return not claim.has_more
+  end
   local options, attempts, kind = claim.options, layout.attempts_of(key)
   local records = layout.decode_task(text, edit.state.topic_name)
   local has_crashed = kind == layout.LEASED or kind == layout.LEASED_AGAIN
@@ -102,7 +114,8 @@ end
 -- While a destination is down, this keeps the backlog from using up its attempts.
 local function is_full(edit, claim, counts)
   local readers = edit.state.readers
-  local room = claim.options.max_pending - (edit.table:count() - counts.others - counts.delayed)
+  local most = edit.state.is_short and 1 or claim.options.max_pending
+  local room = most - (edit.table:count() - counts.others - counts.delayed)
   -- Near the limit, the takes from different partitions must conflict too.
   if room > 0 and room < #readers and readers[2] then
     for _, reader in ipairs(readers) do edit.tx:get(edit.table, reader.key) end
@@ -144,6 +157,10 @@ return function(edit, options, request)
     if not claim.is_blocked then take_new(edit, claim, request, counts) end
   end
   if records[1] then
+    -- `sediment plan` sizes the state by the largest options that workers have used.
+    local most = options.max_pending
+    if most > counts.max_pending then edit:set_count("max_pending", most) end
+    if request.max > counts.max then edit:set_count("max", request.max) end
     claim.deadline = edit.now + options.lease_ms
     claim.text, claim.buried = layout.encode_task(records, edit.now), counts.buried
     claim.token =

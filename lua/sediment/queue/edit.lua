@@ -6,8 +6,7 @@ local layout = require "sediment.queue.layout"
 local range = require "sediment.table.shared.range"
 local transient = require "sediment.base.transient"
 
--- The bound of a task, and of what else a transaction moves with it. One record may be larger.
-local MOST_BYTES = 1024 * 1024
+local KEY_BYTES = 200 -- A task also writes its key twice, and a cursor.
 
 ---@class sediment.queue.edit
 ---@field state sediment.queue.state
@@ -34,13 +33,17 @@ function Edit:read_counts()
 end
 
 ---@param name string
----@param step integer
-function Edit:count(name, step)
+---@param value integer
+function Edit:set_count(name, value)
   local counts = self:read_counts()
   if not self.has_own_counts then counts = check.copy_with(counts, name, counts[name]) end
-  counts[name] = counts[name] + step
+  counts[name] = value
   self.counts, self.has_own_counts = counts, true
 end
+
+---@param name string
+---@param step integer
+function Edit:count(name, step) self:set_count(name, self:read_counts()[name] + step) end
 
 ---@param format string
 ---@param ... any
@@ -53,7 +56,7 @@ end
 ---@param bytes integer
 ---@return boolean
 function Edit:admits(bytes)
-  if self.bytes > 0 and self.bytes + bytes > MOST_BYTES then return false end
+  if self.bytes > 0 and self.bytes + bytes > self.state.most_bytes then return false end
   self.bytes = self.bytes + bytes
   return true
 end
@@ -64,7 +67,31 @@ end
 function Edit:set(key, value)
   local step = (value and 1 or 0) - (self.tx:get(self.table, key) and 1 or 0)
   if step ~= 0 then self:count("others", step) end
+  self.state.until_measure = self.state.until_measure - KEY_BYTES
   if value then self.tx:put(self.table, key, value) else self.tx:delete(self.table, key) end
+end
+
+-- clock.lua learns from the counts that tasks were written at a time that has not come yet. The
+-- clock may have stepped over a gap between two writes. A correction leads back into that gap until
+-- the clock has run on for as long.
+local function note_time(self)
+  local now, counts = self.now, self:read_counts()
+  local latest_ms = counts.latest_ms
+  if latest_ms == 0 or now < latest_ms + layout.CLOCK_MS then return end
+  self:set_count("latest_ms", now)
+  if now + (now - latest_ms) < counts.gap_until_ms then return end
+  self:set_count("before_gap_ms", latest_ms)
+  self:set_count("gap_until_ms", now + (now - latest_ms))
+end
+
+local function put(self, key, text)
+  local state = self.state
+  -- A retry or a renewal that read the counts each time would conflict more often.
+  local known = self.counts or state.counts
+  local age = known and self.now - known.latest_ms or math.huge
+  if age >= layout.CLOCK_MS or age <= -layout.CLOCK_MS then note_time(self) end
+  state.until_measure = state.until_measure - #text - KEY_BYTES
+  self.tx:put(self.table, key, text)
 end
 
 --- Returns the new key, which no task has had before.
@@ -73,10 +100,12 @@ end
 ---@param kind string
 ---@param offset integer
 ---@param text string
+---@param is_explicit? boolean the program has chosen the delay
 ---@return string
-function Edit:put_task(due, attempts, kind, offset, text)
+function Edit:put_task(due, attempts, kind, offset, text, is_explicit)
   local key = self.state:new_key(layout.TASKS, due, offset, attempts, kind)
-  self.tx:put(self.table, key, text)
+  if is_explicit then key = layout.as_explicit(key) end
+  put(self, key, text)
   return key
 end
 
@@ -84,8 +113,21 @@ end
 ---@param record table
 function Edit:put_delayed(due, record)
   local key = self.state:new_key(layout.DELAYED, due, record.offset, 0, layout.WAITING)
-  self.tx:put(self.table, key, layout.encode_task({ record }, self.now))
+  -- The topic has checked the timestamp against the clock of the append, so that was further ahead.
+  if record.timestamp - self.now > (self.state.most_ahead_ms or math.huge) then
+    key = layout.restarted(key, record.timestamp, due, self.now)
+  end
+  put(self, key, layout.encode_task({ record }, self.now))
   self:count("delayed", 1)
+end
+
+--- Gives a task or a delayed record that it has read another key.
+---@param key string
+---@param new string
+---@param text string
+function Edit:move(key, new, text)
+  self.tx:delete(self.table, key)
+  put(self, new, text)
 end
 
 --- Deletes a task or a delayed record that it has read.

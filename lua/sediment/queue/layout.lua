@@ -9,6 +9,10 @@ local layout = {
   -- The kinds of task: leased, leased after a lease had expired, handed over, and awaiting a retry.
   LEASED = "l", LEASED_AGAIN = "c", HANDED_OVER = "h", WAITING = "r",
   DUE_HEADER = "sediment.due",
+  CLOCK_MS = 1000, -- The counts follow the clock this closely, so smaller steps are ignored.
+  MAX_PENDING = 1000, -- by default
+  -- The bound of a task, and of what else a transaction moves with it. One record may be larger.
+  TASK_BYTES = 1024 * 1024,
   LAST_MS = 9999999999999, -- A time has 13 digits in a key.
   -- A mirror's source and target each append a tombstone, so a deadline outlasts the first.
   SECOND_TOMBSTONE_MS = 86400000,
@@ -16,6 +20,8 @@ local layout = {
 
 local UNREADABLE = "the queue's state is corrupt, or of a later release"
 local COUNTS = { "others", "delayed", "deadlines", "buried", "expired", "lost", "resets" }
+-- Release 0.4.0 drops these, and they are then 0. See clock.lua and admin/pending_estimate.lua.
+local LATER_COUNTS = { "latest_ms", "before_gap_ms", "gap_until_ms", "max_pending", "max" }
 local concat, format, sub = table.concat, string.format, string.sub
 
 local function require_that(condition)
@@ -54,6 +60,7 @@ end
 function layout.encode_counts(counts)
   local words = {}
   for i, name in ipairs(COUNTS) do words[i] = format("%d", counts[name]) end
+  for i, name in ipairs(LATER_COUNTS) do words[#COUNTS + i] = format("%d", counts[name]) end
   return concat(words, " ")
 end
 
@@ -65,6 +72,7 @@ function layout.decode_counts(text)
     counts[name] = tonumber(text and (next_word() or "") or 0)
     require_that(counts[name])
   end
+  for _, name in ipairs(LATER_COUNTS) do counts[name] = tonumber(next_word() or "") or 0 end
   return counts
 end
 
@@ -150,6 +158,53 @@ function layout.due_of(prefix, key)
   local due = tonumber(sub(key, 2, 14))
   require_that(due)
   return due --[[@as integer]]
+end
+
+--- The same key for another time.
+---@param key string
+---@param due number
+---@return string
+function layout.with_due(key, due)
+  due = math.max(0, math.min(due, layout.LAST_MS))
+  return format("%s%013d", sub(key, 1, 1), due) .. layout.rest_of(key)
+end
+
+--- What follows the time in a key. No other task has had it.
+---@param key string
+---@return string
+function layout.rest_of(key) return sub(key, 15) end
+
+--- Marks the key of a retry whose delay the program has chosen.
+---@param key string
+---@return string
+function layout.as_explicit(key) return (key:gsub("%.%d+%a$", "!%0")) end
+
+---@param key string
+---@return boolean
+function layout.is_explicit(key) return key:find("!", 1, true) ~= nil end
+
+--- The key with which a delay starts again now, if the clock has stepped back by more than its
+--- length. It has the first times too, since the clock may be wrong now rather than before.
+---@param key string
+---@param granted_ms integer
+---@param due integer
+---@param now integer
+---@return string
+function layout.restarted(key, granted_ms, due, now)
+  local length = due - granted_ms
+  if length < 0 or now + length >= granted_ms then return key end
+  key = layout.with_due(key, now + length)
+  if layout.first_times(key) then return key end
+  return (key:gsub("!?(%.%d+%a)$", format("!%d-%d%%1", granted_ms, due)))
+end
+
+--- When a restarted delay was first granted, and when it was then due.
+---@param key string
+---@return integer? granted_ms, integer? due
+function layout.first_times(key)
+  local granted_ms, due = key:match "!(%d+)%-(%d+)"
+  if not granted_ms then return nil end
+  return tonumber(granted_ms) --[[@as integer]], tonumber(due) --[[@as integer]]
 end
 
 ---@param key string

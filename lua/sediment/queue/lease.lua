@@ -4,6 +4,7 @@ local Edit = require "sediment.queue.edit"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
 local layout = require "sediment.queue.layout"
+local range = require "sediment.table.shared.range"
 
 local lease = {}
 
@@ -22,6 +23,7 @@ local LONGEST_BACKOFF_MS, JITTER = 3600 * 1000, 0.2
 ---@field token string
 ---@field text string the task's value when it was taken
 ---@field buried integer how many dead letters the queue had written by then
+---@field granted_ms integer when it began, or was last renewed
 ---@field has_seen_fence? boolean the program's `extend` has returned `fenced`
 ---@field next_token? string of a renewal that may have committed in another coroutine
 ---@field attempts integer what the task has used, if it fails
@@ -44,6 +46,14 @@ local function find_successor(self, tx)
   end
 end
 
+-- clock.lua changes the time in a key, which does not end the lease.
+local function find_corrected(self, tx)
+  local state, rest = self.state.table, layout.rest_of(self.token)
+  for key in range.keys(state, layout.TASKS, self.token, false, false) do
+    if layout.rest_of(key) == rest then return key, tx:get(state, key) end
+  end
+end
+
 --- Deletes the task in a transaction, and returns its value; nil if the lease is lost.
 ---@param tx sediment.transaction
 ---@param is_done? boolean the work has succeeded
@@ -55,6 +65,7 @@ function Lease:remove(tx, is_done)
     token = self.next_token --[[@as string]]
     text = tx:get(state, token)
   end
+  if not text then token, text = find_corrected(self, tx) end
   if not text and is_done and self.handed_over then token, text = find_successor(self, tx) end
   if text then tx:delete(state, token) end
   return text
@@ -80,7 +91,7 @@ function lease.new_task(state, claim)
     state = state, options = claim.options, token = claim.token, attempts = claim.attempt,
     partition = claim.records[1].partition, offset = claim.records[1].offset,
     kind = claim.kind, is_suspect = claim.is_suspect, is_finished = false, text = claim.text,
-    buried = claim.buried,
+    buried = claim.buried, granted_ms = claim.now,
   }, Lease)
   local records = claim.records
   return { records = records, attempt = claim.attempt, deadline = claim.deadline, lease = own }
@@ -123,10 +134,18 @@ local function expiry_of(state, text)
   return last
 end
 
+-- The jitter does not use math.random, whose sequence is the program's.
+local function backoff_ms(first_ms, attempts)
+  local ms = math.min(first_ms * 2 ^ math.min(attempts - 1, 60),
+    math.max(first_ms, LONGEST_BACKOFF_MS))
+  return math.ceil(ms * (1 - JITTER * tonumber(core.random_id():sub(1, 4), 16) / 0xffff))
+end
+
 local function give_back(edit, own, delay_ms)
-  local text, due = remove(edit, own), edit.now + delay_ms
+  local text = remove(edit, own)
+  local due = edit.now + (delay_ms or backoff_ms(own.options.backoff_ms, own.attempts))
   if own.state.has_expiry then due = math.min(due, expiry_of(own.state, text)) end
-  edit:put_task(due, own.attempts, layout.WAITING, own.offset, text)
+  edit:put_task(due, own.attempts, layout.WAITING, own.offset, text, delay_ms and true)
 end
 
 local function renew(edit, own, ms)
@@ -134,13 +153,6 @@ local function renew(edit, own, ms)
   own.next_token = edit:put_task(deadline, own.attempts, own.kind, own.offset, text)
   if own.kind == layout.HANDED_OVER then own.handed_over = text end
   return { token = own.next_token, deadline = deadline }
-end
-
--- The jitter does not use math.random, whose sequence is the program's.
-local function backoff_ms(first_ms, attempts)
-  local ms = math.min(first_ms * 2 ^ math.min(attempts - 1, 60),
-    math.max(first_ms, LONGEST_BACKOFF_MS))
-  return math.ceil(ms * (1 - JITTER * tonumber(core.random_id():sub(1, 4), 16) / 0xffff))
 end
 
 ---@param own sediment.queue.lease
@@ -158,7 +170,7 @@ function lease.reject(own, reason) return finish(own, bury, reason) end
 ---@return true?, string?, string?
 function lease.retry(own, delay_ms, reason)
   if own.attempts >= own.options.attempts then return finish(own, bury, reason) end
-  return finish(own, give_back, delay_ms or backoff_ms(own.options.backoff_ms, own.attempts))
+  return finish(own, give_back, delay_ms)
 end
 
 ---@param task sediment.task
@@ -168,7 +180,7 @@ function lease.extend(task, ms)
   local own = task.lease
   local done, renewed, code = Edit.run(own.state, renew, own, ms)
   if not done then return nil, renewed, code end
-  own.token, task.deadline = renewed.token, renewed.deadline
+  own.token, own.granted_ms, task.deadline = renewed.token, renewed.deadline - ms, renewed.deadline
   return true
 end
 

@@ -2,6 +2,7 @@
 local Edit = require "sediment.queue.edit"
 local State = require "sediment.queue.state"
 local check = require "sediment.base.check"
+local clock = require "sediment.queue.clock"
 local core = require "sediment.core"
 local dead_letters = require "sediment.queue.dead_letters"
 local expiry = require "sediment.queue.expiry"
@@ -11,6 +12,7 @@ local offsets = require "sediment.local.offsets"
 local queue_commit = require "sediment.base.queue_commit"
 local retention = require "sediment.table.retention"
 local retention_groups = require "sediment.base.retention_groups"
+local space = require "sediment.local.space"
 local tasks = require "sediment.scheduler.tasks"
 
 local open = {}
@@ -68,6 +70,7 @@ local function begin(edit, commits)
       owns_hold = not retention_groups.has(state.config, state.group),
     })
     edit:count("others", 1) -- for the counts themselves
+    clock.begin(edit)
     placed = place_cursors(edit, commits)
   end
   group.commit_in(edit)
@@ -101,12 +104,7 @@ local function join(store, topic_name, options)
   must(nil, message, code)
 end
 
---- Returns the state for one more user, who calls `release` in the end.
----@param store any
----@param topic_name string
----@param options sediment.queue.options
----@return sediment.queue.state
-function open.acquire(store, topic_name, options)
+local function acquire(store, topic_name, options)
   local life, key = core.life(store), topic_name .. " " .. options.group
   must(store:topic(topic_name))
   life.queues = life.queues or setmetatable({}, { __mode = "v" })
@@ -122,6 +120,17 @@ function open.acquire(store, topic_name, options)
   life.on_close = life.on_close or setmetatable({}, { __mode = "k" })
   life.queues[key], life.on_close[state], state.users = state, on_store_close, 1
   return state
+end
+
+--- Returns the state for one more user, who calls `release` in the end.
+---@param store any
+---@param topic_name string
+---@param options sediment.queue.options
+---@return sediment.queue.state
+function open.acquire(store, topic_name, options)
+  local state, message, code = check.catch(acquire, store, topic_name, options)
+  if code == "disk_full" then return space.borrow(store, acquire, store, topic_name, options) end
+  return must(state, message, code)
 end
 
 ---@param state sediment.queue.state

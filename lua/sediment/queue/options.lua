@@ -95,7 +95,7 @@ function options.queue(topic, given)
     lease_ms = options.duration("queue", 2, "lease_ms", given.lease_ms, 1, 30000),
     backoff_ms = options.duration("queue", 2, "backoff_ms", given.backoff_ms, 0, 1000),
     attempts = count("queue", 2, "attempts", given.attempts, 20),
-    max_pending = count("queue", 2, "max_pending", given.max_pending, 1000),
+    max_pending = count("queue", 2, "max_pending", given.max_pending, layout.MAX_PENDING),
   }
 end
 

@@ -1,6 +1,7 @@
 -- What an operator changes in a queue's state: moving its cursors, and removing erased records.
 -- Failures are raised as error objects.
 local Edit = require "sediment.queue.edit"
+local clock = require "sediment.queue.clock"
 local core = require "sediment.core"
 local expiry = require "sediment.queue.expiry"
 local group = require "sediment.queue.group"
@@ -58,6 +59,7 @@ function repairs.remove(state, is_removed, is_loss, prefixes)
     if is_loss and removed[1] then edit:count("lost", #removed) end
     return removed
   end
+  clock.correct(state) -- It needs the timestamps of the tasks, which this replaces.
   repeat
     local found = repairs.find(state, is_removed, prefixes)
     for key in pairs(found) do

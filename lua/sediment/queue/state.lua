@@ -29,6 +29,7 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field config? table<string, any> the topic's
 ---@field config_version? number
 ---@field has_expiry? boolean
+---@field most_ahead_ms? number by which a record's own timestamp can follow its append
 ---@field has_renewals? boolean one was logged
 ---@field counts? table<string, integer> the last that were decoded
 ---@field counts_text? string
@@ -38,6 +39,10 @@ local TURN_MS, REPEAT_MS = 1, 60000
 ---@field last_checked? string see expiry.lua
 ---@field until_check number how many deadlines may be added before old ones are checked
 ---@field full_ms number when it was last logged that max_pending is reached
+---@field until_measure number bytes that it may write before disk.lua checks
+---@field most_bytes number that one transaction moves
+---@field is_short? boolean the disk has room for only one task at a time
+---@field is_stalled? boolean that has kept the last take from a record
 ---@field warned_ms number
 ---@field last_warning? string
 ---@field member? any
@@ -57,12 +62,14 @@ State.__index = State
 ---@return sediment.queue.state
 function State.open(store, topic, group, scheduler)
   local life, name = core.life(store), layout.topic_name(topic, group, "state")
+  local own = must(open_table(store, name, { shared = true, ordered = true }, scheduler))
+  rawset(own, "is_queue", true)
   return setmetatable({
     store = store, life = life, scheduler = Scheduler.of(life), transaction = transaction,
     topic_name = topic, group = group, name = name, readers = {}, turn = 0, users = 0,
-    table = must(open_table(store, name, { shared = true, ordered = true }, scheduler)),
-    nonce = core.random_id():sub(1, 10), serial = 0, committed_ms = -math.huge,
-    full_ms = -math.huge, warned_ms = 0, until_check = 0,
+    table = own, nonce = core.random_id():sub(1, 10), serial = 0, committed_ms = -math.huge,
+    full_ms = -math.huge, warned_ms = 0, until_check = 0, until_measure = 0,
+    most_bytes = layout.TASK_BYTES,
   }, State)
 end
 
@@ -145,6 +152,7 @@ function State:refresh()
   self.config, message, code = topic:config()
   if not self.config then return nil, message, code end
   self.has_expiry, self.config_version = self.config["key.expiry"], version
+  self.most_ahead_ms = math.max(self.config["message.timestamp.after.max.ms"], layout.CLOCK_MS)
   return true
 end
 

@@ -2,8 +2,11 @@
 local Edit = require "sediment.queue.edit"
 local check = require "sediment.base.check"
 local choose = require "sediment.queue.claim"
+local clock = require "sediment.queue.clock"
 local core = require "sediment.core"
+local disk = require "sediment.queue.disk"
 local group = require "sediment.queue.group"
+local layout = require "sediment.queue.layout"
 local lease = require "sediment.queue.lease"
 local remote = require "sediment.local.remote"
 local waits = require "sediment.local.waits"
@@ -25,13 +28,26 @@ local function restore_hold(state)
   if message then state.config_version = nil end
 end
 
+local function correct_times(state, claim)
+  local has_moved, message = check.catch(clock.correct, state)
+  if message then state:warn(message) end
+  claim.has_more = claim.has_more or has_moved or false
+end
+
 local function claim_once(state, options, request)
+  if state.until_measure <= 0 then
+    disk.check(state)
+    if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
+  end
   local has_changed, message, code = state:refresh()
   if has_changed then restore_hold(state) end
   local done, claim, why = Edit.run(state, choose, options, request)
   if not done then return nil, claim, why end
   message, code = message or claim.message, code or claim.code or nil
-  if claim.is_full and math.abs(claim.now - state.full_ms) >= FULL_MS then
+  if claim.is_full and state.is_short then
+    local why_not = disk.stall(state, claim)
+    if why_not then message, code = why_not, "disk_full" end
+  elseif claim.is_full and math.abs(claim.now - state.full_ms) >= FULL_MS then
     state.full_ms = claim.now
     state:warn(FULL:format(options.max_pending))
   end
@@ -53,12 +69,13 @@ function take.once(state, options, request)
   if code == "would_block" then
     claim, message, code = remote.call(state.store, claim_once, state, options, request)
   end
+  -- Retention can then free some space.
+  if code == "disk_full" and not state.life.closed then group.commit(state) end
   if not claim then return nil, message, code end
+  if clock.is_doubtful(state.counts, claim.now) then correct_times(state, claim) end
   local is_due = math.abs(claim.now - state.committed_ms) >= group.COMMIT_MS
-  if state.has_moved and (is_due or state.until_check < 0) then
-    group.commit(state)
-    if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
-  end
+  if state.has_moved and (is_due or state.until_check < 0) then group.commit(state) end
+  if state.life.closed or state.table.closed then return nil, "the queue was closed", "closed" end
   if not claim.token then return false, claim end
   local task = lease.new_task(state, claim)
   state.spare_claim, claim.records, claim.text = claim, false, false
@@ -92,13 +109,15 @@ function take.wait(state, ends, claim, timeout_ms, owner)
     if scheduler:can_yield() then scheduler:sleep(1) end
     return true
   end
-  local due = claim.due
+  local due, began = claim.due, claim.now
   if state.has_moved then due = math.min(due, state.committed_ms + group.COMMIT_MS) end
   timeout_ms = math.min(timeout_ms, due - core.now(store))
   if not scheduler:can_yield() then timeout_ms = math.min(timeout_ms, BLOCKING_MS) end
   if claim.is_blocked then ends = { ends[1], ends[2], ends[3] } end
   return (waits.any(scheduler, ends, math.max(0, timeout_ms), owner, function()
-    return core.now(store) >= due or topic and topic:partitions() ~= count or false
+    local now = core.now(store)
+    return now >= due or now < began - layout.CLOCK_MS
+      or topic and topic:partitions() ~= count or false
   end))
 end
 

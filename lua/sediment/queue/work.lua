@@ -230,7 +230,9 @@ local function renew(self)
   local third = math.ceil(lease_ms / 3)
   local next_ms = self.runners > 0 and third or math.huge
   for _, task in ipairs(running(self)) do
-    local left = task.deadline - 2 * third - core.now(self.state.store)
+    local now = core.now(self.state.store)
+    local left = task.deadline - 2 * third - now
+    if now < task.lease.granted_ms then left = 0 end -- The clock has stepped back.
     if left <= 0 and self.tasks[task] then
       local _, message, code = lease.extend(task, lease_ms)
       if is_over(self) then return 0 end

@@ -114,6 +114,7 @@ local fields = {}
 ---@field ordered boolean
 ---@field buffer any for reads through the FFI, or false
 ---@field direct table|false
+---@field is_queue? boolean it is a queue's state, which nothing else reads (local/space.lua)
 --- shared/cache.lua:
 ---@field cached_decode function|false
 ---@field evict function|false

@@ -41,7 +41,7 @@ local function basis_of(t)
       return DEADLINE_BASES.unknown
     end
     return DELAY_BASES[t.delay_growth] or DEADLINE_BASES[t.ttl_growth]
-      or "a queue's state, with 1,000 more tasks"
+      or "a queue's state, with max_pending more tasks"
   end
   if t.growth_per_day then
     return ("%s; about %s a day"):format(t.no_estimate, units.size(t.growth_per_day))

@@ -1,0 +1,88 @@
+/* Disk space for queues and jobs (lua/sediment/local/space.lua). */
+#include "log/reserve.h"
+#include "lua/table/map.h"
+#include "store/transaction/shrink.h"
+#include "store/topic.h"
+
+static const char LOAN[] = "sediment.loan";
+
+typedef struct loan {
+  sdml_object object;
+  sdm_store *store; /* a reference; NULL once it has ended */
+  sdm_file *file;
+} loan;
+
+/* The next process that opens a closed store restores its reserve. */
+static int loan_repay(lua_State *L) {
+  loan *l = sdml_self(L, LOAN);
+  if (!l->store) return 0;
+  if (sdm_store_check(l->store) == 0) {
+    sdm_reserve_repay_share(&l->store->env, l->file);
+  } else {
+    l->file->fs->close(l->file);
+  }
+  sdm_store_unref(l->store);
+  l->store = NULL;
+  return 0;
+}
+
+/* core.borrow_space(store, most?) -> a loan, or nothing if the reserve cannot be released */
+static int borrow_space(lua_State *L) {
+  int64_t most = lua_isnoneornil(L, 2) ? INT64_MAX : sdml_int(L, 2, 2, "most");
+  loan *l = sdml_new(L, sizeof(loan), LOAN, 0);
+  sdm_store *s = sdml_store_check(L, 1)->store;
+  if (sdm_store_check_writable(s) != 0) return 0;
+  if (!sdm_reserve_lend_share(&s->env, most, &l->file)) return 0;
+  l->store = sdm_store_ref(s);
+  return 1;
+}
+
+/* core.expect_space(map) */
+static int expect_space(lua_State *L) {
+  sdm_table_expect_space(sdml_map_check(L, 1)->table);
+  return 0;
+}
+
+/* core.disk_room(store) -> the free and reserved bytes, whether the disk is full, and whether the
+** store has background work */
+static int disk_room(lua_State *L) {
+  sdm_store *s = sdml_store_check(L, 1)->store;
+  sdml_pushint(L, sdm_reserve_room(&s->env));
+  lua_pushboolean(L, sdm_reserve_disk_is_full(&s->env));
+  lua_pushboolean(L, s->background != NULL);
+  return 3;
+}
+
+/* core.measure_topic(topic) -> the fields of sdm_topic_space | nil, message, code */
+static int measure_topic(lua_State *L) {
+  sdm_topic_space space;
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int rc = sdm_topic_measure(t->topic, sdml_last_now(t->store), &space);
+  if (rc < 0) return sdml_fail(L, rc);
+  sdml_pushint(L, space.clean);
+  sdml_pushint(L, space.closed);
+  sdml_pushint(L, space.active);
+  return 3;
+}
+
+/* core.shrink_topic(topic, purges) -> true | nil, message, code */
+static int shrink_topic(lua_State *L) {
+  sdml_topic *t = sdml_topic_check(L, 1);
+  int rc = sdm_store_check_writable(t->topic->store);
+  if (rc == 0) rc = sdm_topic_shrink(t->topic, lua_toboolean(L, 2), sdml_last_now(t->store));
+  if (rc < 0) return sdml_fail(L, rc);
+  lua_pushboolean(L, 1);
+  return 1;
+}
+
+void sdml_add_space(lua_State *L) {
+  static const luaL_Reg methods[] = {{"repay", loan_repay}, {NULL, NULL}};
+  static const luaL_Reg meta[] = {{"__gc", loan_repay}, {NULL, NULL}};
+  static const luaL_Reg functions[] = {
+      {"borrow_space", borrow_space},   {"expect_space", expect_space}, {"disk_room", disk_room},
+      {"measure_topic", measure_topic}, {"shrink_topic", shrink_topic}, {NULL, NULL},
+  };
+  sdml_functions(L, functions);
+  sdml_class(L, LOAN, methods, meta);
+  lua_pop(L, 1);
+}

@@ -1,0 +1,19 @@
+/* Frees what a topic's transactions have left on the disk, without waiting for maintenance. */
+#ifndef SDM_STORE_TRANSACTION_SHRINK_H
+#define SDM_STORE_TRANSACTION_SHRINK_H
+
+#include "sediment.h"
+
+/* The bytes that a shrink would read: compacted, in later closed segments, and in active ones. */
+typedef struct sdm_topic_space {
+  int64_t clean, closed, active;
+} sdm_topic_space;
+
+int sdm_topic_measure(sdm_topic *t, int64_t now, sdm_topic_space *out);
+
+/* Empties the journal. If the topic's configs allow compaction at any time, it also compacts all of
+** the topic, and unlinks the replaced files. With `purges`, tombstones are removed at once, so that
+** is for a topic that only its shared table reads. */
+int sdm_topic_shrink(sdm_topic *t, bool purges, int64_t now);
+
+#endif
