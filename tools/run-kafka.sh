@@ -55,6 +55,7 @@ with_brokers() {
         part "cluster, $lua" spec/kafka/cluster "$lua"
         part "copying, $lua" spec/kafka/copying "$lua"
         part "idle, $lua" spec/kafka/idle "$lua"
+        part "outage, $lua" spec/kafka/outage "$lua"
         part "mirroring, $lua" spec/kafka/mirroring "$lua"
         part "fleet, $lua" env FLEET_HISTORIES=60 spec/kafka/fleet "$lua"
         part "nginx, $lua" spec/kafka/nginx "$lua"

@@ -136,6 +136,7 @@ on_broker cluster "$luajit"
 on_broker copying "$lua54"
 on_broker nginx "$luajit"
 on_broker idle "$lua54"
+on_broker outage "$lua54"
 on_broker mirroring "$luajit"
 on_broker fleet "$lua54"
 for lua in $lua54 $luajit; do on_broker contract "$lua"; done

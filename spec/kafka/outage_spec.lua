@@ -1,0 +1,106 @@
+-- Jobs continue by themselves after their cluster was unreachable. spec/kafka/outage runs this.
+local Scheduler = require "sediment.scheduler"
+local disk = require "disk"
+local patient = require "kafka.patient"
+local real = require "kafka.real"
+local scripts = require "scripts"
+local support = require "support"
+
+local COUNT, PATIENCE_S = 6, 180
+
+describe("during an outage of the cluster", function()
+  local input, store, name, directory
+
+  local function fill(first, last)
+    for i = first, last do assert(input:append("k", i)) end
+  end
+
+  before_each(function()
+    input, store, name = real.topic_of()
+    directory = scripts.directory()
+    function Scheduler.blocking.host.log() end
+    fill(1, COUNT / 2)
+  end)
+  after_each(function()
+    real.go_on()
+    Scheduler.blocking.host.log = nil
+    real.close_all()
+    scripts.remove(directory)
+    support.cleanup()
+  end)
+
+  -- The broker stops while the job has a record that is not committed.
+  local function outlast(script, handle)
+    local has_stopped
+    script.group, script.topics, script.dead_letter = name, { name }, name .. "-dead"
+    function script.on_record(record, state)
+      if tonumber(record.value) == COUNT and not has_stopped then
+        has_stopped = true
+        real.stand_still()
+      end
+      handle(record, state)
+    end
+    local hasty = real.open { timeout_ms = 2000 }
+    local job = patient(hasty.job, hasty, script, { state_dir = directory .. "/state" })
+    assert(job:wait(PATIENCE_S * 1000))
+    fill(COUNT / 2 + 1, COUNT)
+    assert(real.await(PATIENCE_S, function()
+      return assert(job:run(100)) and has_stopped and job:stats().state == "retrying"
+    end))
+    real.go_on()
+    assert(job:wait(PATIENCE_S * 1000))
+    assert.same({ "running", 0 }, { job:stats().state, job:stats().dead_letters })
+    job:close()
+  end
+
+  it("a job with tables retries, and counts each record once", function()
+    local counts
+    outlast({
+      exactly_once = true, checkpoint = false,
+      init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
+    }, function(record) assert(counts:incr(record.key, 1, { init = 0 })) end)
+    assert.equal(tostring(COUNT), (assert(store:table(name .. "-counts")):get "k"))
+  end)
+
+  it("an exactly-once job with a checkpoint writes each output once", function()
+    local out
+    outlast({
+      exactly_once = true, init = function(_, own) out = assert(own:topic(name .. "-out", {})) end,
+    }, function(_, state)
+      state.n = (state.n or 0) + 1
+      assert(out:append("n", state.n))
+    end)
+    local written = assert(store:topic(name .. "-out"))
+    assert.equal("n=1 n=2 n=3 n=4 n=5 n=6", support.words(written:records()))
+  end)
+
+  it("sediment run --follow retries, and repeats no record", function()
+    disk.write(directory .. "/hasty", "default.api.timeout.ms=3000\n")
+    disk.write(directory .. "/job.lua", ([[
+      return { topics = { %q }, group = %q, commit_every = 1, on_record = function(record)
+        if record.value == "4" then
+          io.open("waiting", "w"):close()
+          repeat os.execute "sleep 0.1" until io.open "stopped"
+        end
+        local file = assert(io.open("handled", "a"))
+        assert(file:write(record.value) and file:close())
+      end }]]):format(name, name))
+    disk.write(directory .. "/handled", "")
+    local function exists(file) return os.rename(directory .. file, directory .. file) end
+    local pipe, pid = scripts.start_sediment(directory, "run", "job.lua", "--store", real.PATH,
+      "--follow", "-q", "--command-config", "hasty")
+    finally(function() disk.run("kill -9 2> /dev/null " .. pid) end)
+    fill(COUNT / 2 + 1, COUNT)
+    assert(real.await(PATIENCE_S, function() return exists "/waiting" end))
+    real.stand_still()
+    disk.write(directory .. "/stopped", "")
+    assert.matches("; retrying$", pipe:read "*l")
+    real.go_on()
+    local function handled() return disk.read(directory .. "/handled") end
+    assert(real.await(PATIENCE_S, function() return #handled() >= COUNT end))
+    disk.run("kill " .. pid)
+    assert.matches("resumed\n.*status 143", pipe:read "*a")
+    pipe:close()
+    assert.equal("123456", handled())
+  end)
+end)
