@@ -1,5 +1,4 @@
 /* Disk space for queues and jobs (lua/sediment/local/space.lua). */
-#include "log/reserve.h"
 #include "lua/table/map.h"
 #include "store/transaction/shrink.h"
 #include "store/topic.h"
@@ -12,15 +11,10 @@ typedef struct loan {
   sdm_file *file;
 } loan;
 
-/* The next process that opens a closed store restores its reserve. */
 static int loan_repay(lua_State *L) {
   loan *l = sdml_self(L, LOAN);
   if (!l->store) return 0;
-  if (sdm_store_check(l->store) == 0) {
-    sdm_reserve_repay_share(&l->store->env, l->file);
-  } else {
-    l->file->fs->close(l->file);
-  }
+  sdm_store_repay(l->store, l->file);
   sdm_store_unref(l->store);
   l->store = NULL;
   return 0;
@@ -31,8 +25,7 @@ static int borrow_space(lua_State *L) {
   int64_t most = lua_isnoneornil(L, 2) ? INT64_MAX : sdml_int(L, 2, 2, "most");
   loan *l = sdml_new(L, sizeof(loan), LOAN, 0);
   sdm_store *s = sdml_store_check(L, 1)->store;
-  if (sdm_store_check_writable(s) != 0) return 0;
-  if (!sdm_reserve_lend_share(&s->env, most, &l->file)) return 0;
+  if (!sdm_store_borrow(s, most, &l->file)) return 0;
   l->store = sdm_store_ref(s);
   return 1;
 }
@@ -47,8 +40,10 @@ static int expect_space(lua_State *L) {
 ** store has background work */
 static int disk_room(lua_State *L) {
   sdm_store *s = sdml_store_check(L, 1)->store;
-  sdml_pushint(L, sdm_reserve_room(&s->env));
-  lua_pushboolean(L, sdm_reserve_disk_is_full(&s->env));
+  bool is_full;
+  int64_t room = sdm_store_room(s, &is_full);
+  sdml_pushint(L, room);
+  lua_pushboolean(L, is_full);
   lua_pushboolean(L, s->background != NULL);
   return 3;
 }

@@ -75,3 +75,21 @@ int sdm_topic_shrink(sdm_topic *t, bool purges, int64_t now) {
   sdm_reserve_keep(&t->store->env);
   return sdm_failure_tell(&first);
 }
+
+int64_t sdm_store_room(sdm_store *s, bool *is_full) {
+  *is_full = sdm_reserve_disk_is_full(&s->env);
+  return sdm_reserve_room(&s->env);
+}
+
+bool sdm_store_borrow(sdm_store *s, int64_t most, sdm_file **loan) {
+  return sdm_store_check_writable(s) == 0 && sdm_reserve_lend_share(&s->env, most, loan);
+}
+
+/* The next process that opens a closed store restores its reserve. */
+void sdm_store_repay(sdm_store *s, sdm_file *loan) {
+  if (sdm_store_check(s) == 0) {
+    sdm_reserve_repay_share(&s->env, loan);
+  } else {
+    loan->fs->close(loan);
+  }
+}

@@ -54,7 +54,8 @@ end
 -- A delay that was restarted has its first time again once the clock is back where it was.
 local function restored_key(key, now)
   local granted_ms, due = layout.first_times(key)
-  return granted_ms and granted_ms <= now and now < due and layout.with_due(key, due)
+  if not (granted_ms and due) then return nil end
+  return granted_ms <= now and now < due and layout.with_due(key, due)
 end
 
 -- Returns false if the claim takes no more entries.

@@ -14,7 +14,7 @@ local CORRECTED = "the clock has stepped back, so %d leases, retries and delays 
 -- The true time of the grant is unknown. A delay must not end early, so it starts again now. A
 -- lease or a back-off must not end late, so it counts from the last time that is known to be right.
 local function corrected_key(edit, key, text, granted_ms, before)
-  local now, due = edit.now, layout.due_of(key:sub(1, 1), key)
+  local now, due = edit.now, assert(layout.due_of(key:sub(1, 1), key))
   if key:sub(1, 1) == layout.DELAYED then
     local record = layout.decode_task(text, edit.state.topic_name)[1]
     local is_restarted = layout.first_times(key) ~= nil
