@@ -29,19 +29,6 @@ static inline int64_t sdm_overdue_time(const sdm_log_config *cfg, int64_t first_
   return sdm_older_than_at(first_timestamp, cfg->max_compaction_lag_ms);
 }
 
-/* How long a tombstone waits for a group that has not read it: a week, and time for a late run. The
-** rest of the documented eight days is left for maintenance. */
-enum { SDM_UNREAD_MS = (7 * 24 + 12) * 3600000 };
-
-/* When an unread tombstone is removed. A producer chooses timestamps, so its age counts from its
-** first compaction, an hour or more before its horizon, or from its segment's last append. */
-static inline int64_t sdm_unread_purge_time(int64_t horizon, int64_t segment_modified_ms) {
-  int64_t compacted = sdm_sub_sat(horizon, 3600000);
-  int64_t origin = compacted < segment_modified_ms ? compacted : segment_modified_ms;
-  int64_t end = sdm_add_sat(origin, SDM_UNREAD_MS);
-  return end > horizon ? end : horizon;
-}
-
 /* Whether a closed segment can be deleted, given the size of all newer ones. */
 static inline bool sdm_exceeds_retention_bytes(const sdm_log_config *cfg, int64_t newer_bytes) {
   return cfg->retention_bytes >= 0 && newer_bytes >= cfg->retention_bytes;

@@ -1,7 +1,6 @@
 #include "cleaner/tombstone.h"
 
 #include "base/clock.h"
-#include "cleaner/schedule.h"
 #include "format/batch_records.h"
 #include "log/read/holds.h"
 #include "segment/segment_digest.h"

@@ -4,7 +4,7 @@
 **   2. It stays for delete.retention.ms from the cleaning that first keeps it: its batch then gets a delete horizon (KIP-534), which later
 **      cleanings and later values of the config leave as it is.
 **   3. It goes in a cleaning at or after the horizon, which may be one that has nothing else to do, once every group of retention.groups has read it.
-**      In a topic of store:kv it also waits for every other group with a commit, until the time in schedule.h.
+**      In a topic of store:kv it also waits for every other group with a commit, until the time in log/read/holds.h.
 **   4. By then every older record of its key is gone for good: the cleaning that set the horizon rewrote all older segments, in ascending order and
 **      each durably, before or together with the one that holds the tombstone.
 **   5. Before it goes, the partition's purge floor is durably raised to its offset, so that a reader who was not here to see it is told (resync).

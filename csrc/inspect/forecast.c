@@ -4,7 +4,6 @@
 #include "base/mem.h"
 #include "cleaner/age.h"
 #include "cleaner/cleanable.h"
-#include "cleaner/schedule.h"
 #include "cleaner/tombstone.h"
 #include "format/batch_records.h"
 #include "inspect/status.h"

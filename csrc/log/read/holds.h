@@ -2,6 +2,7 @@
 #ifndef SDM_LOG_READ_HOLDS_H
 #define SDM_LOG_READ_HOLDS_H
 
+#include "base/clock.h"
 #include "log/log.h"
 
 typedef struct sdm_hold {
@@ -30,7 +31,20 @@ static inline int64_t sdm_held_from(const sdm_log_config *cfg) {
   return cfg->has_groups ? 0 : INT64_MAX;
 }
 
-/* Tombstones from this offset on outlast their delete horizon; see cleaner/schedule.h. */
+/* How long a tombstone waits for a group that has not read it: a week, and time for a late run. The
+** rest of the documented eight days is left for maintenance. */
+enum { SDM_UNREAD_MS = (7 * 24 + 12) * 3600000 };
+
+/* When an unread tombstone is removed. A producer chooses timestamps, so its age counts from its
+** first compaction, an hour or more before its horizon, or from its segment's last append. */
+static inline int64_t sdm_unread_purge_time(int64_t horizon, int64_t segment_modified_ms) {
+  int64_t compacted = sdm_sub_sat(horizon, 3600000);
+  int64_t origin = compacted < segment_modified_ms ? compacted : segment_modified_ms;
+  int64_t end = sdm_add_sat(origin, SDM_UNREAD_MS);
+  return end > horizon ? end : horizon;
+}
+
+/* Tombstones from this offset on are unread, and outlast their delete horizon. */
 static inline int64_t sdm_unread_from(const sdm_log_config *cfg) {
   if (!cfg->awaits_readers) return INT64_MAX;
   return cfg->holds ? cfg->holds->unread_from : 0;

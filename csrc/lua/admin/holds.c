@@ -2,7 +2,6 @@
 #include "store/groups/holds.h"
 
 #include "base/mem.h"
-#include "cleaner/schedule.h"
 #include "lua/local.h"
 #include "store/topic.h"
 

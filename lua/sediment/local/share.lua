@@ -6,8 +6,8 @@
 -- have been missed is told (`resync`) before anything else is delivered. A share that begins at the log start has nothing to miss: what
 -- was removed before, it has never seen.
 --
--- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, on_missed, buffer, and `taken`: where the shares
--- stood that a call has read. They answer nil, message, code when they fail.
+-- `self` is the consumer, of which these use store, handles, commits, reset, uncommitted, on_corrupt, on_missed, buffer, and `taken`:
+-- where the shares stood that a call has read. They answer nil, message, code when they fail.
 local core = require "sediment.core"
 local consumer_options = require "sediment.consumer.options"
 local record_tables = require "sediment.consumer.record_tables"
