@@ -277,6 +277,23 @@ describe("after a transient failure", function()
     assert.matches('sediment_retrying{work="job"} 0', (metrics()))
   end)
 
+  it("a job keeps its state if it cannot read another process's change of the topics", function()
+    local total
+    local job = plain {
+      on_record = function(_, state) state.count = (state.count or 0) + 1 end,
+      on_done = function(state) total = state.count end,
+    }
+    fill "a"
+    assert(job:wait())
+    fill "b"
+    support.succeeded(scripts.sediment(".", "topics", "new", "--create", "--store", fixture.path))
+    restore = exhaust.descriptors()
+    repeat assert(job:run(0)) until job:stats().state == "retrying"
+    outlast(job)
+    assert(job:close())
+    assert.equal(2, total)
+  end)
+
   it("a job continues after the memory has run out", function()
     fill "a"
     local calls = 0

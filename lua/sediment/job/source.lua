@@ -88,7 +88,9 @@ end
 
 function Stored:read(max, timeout_ms)
   self.buffer:clear()
-  return self.consumer:poll { max = max, timeout_ms = timeout_ms }
+  local spans, message, code = self.consumer:poll { max = max, timeout_ms = timeout_ms }
+  if not spans then self.buffer:clear() end -- The consumer has taken those records back.
+  return spans, message, code
 end
 
 function Stored:seek(from)

@@ -214,6 +214,17 @@ local function write_if_changed(self, roster, text, members, topics)
   return true
 end
 
+local function count_partitions(self, members)
+  local counts, message, code = {}, nil, nil
+  for _, m in ipairs(members) do
+    for _, topic in ipairs(m.topics) do
+      if not counts[topic] then counts[topic], message, code = self.count_of(topic) end
+      if not counts[topic] then return nil, message, code end
+    end
+  end
+  return counts
+end
+
 local function take_part(self, roster)
   local text, token, why = roster:read()
   if not text then return nil, token, why end
@@ -222,17 +233,15 @@ local function take_part(self, roster)
   if not find(members, self.id) then self.slot = nil end         -- of another file, which is gone
   local alive, message, code = living(self, roster, members)
   if not alive then return nil, message, code end
-  local counts = {}
-  for _, m in ipairs(alive) do
-    for _, topic in ipairs(m.topics) do counts[topic] = counts[topic] or self.count_of(topic) end
-  end
   if not find(alive, self.id) then
     local done
     done, message, code = join(self, roster, alive)
     if done then done, message, code = self.hooks.joined(alive) end
     if not done then return nil, message, code end
   end
-  for _, topic in ipairs(self.topics) do counts[topic] = counts[topic] or self.count_of(topic) end
+  local counts
+  counts, message, code = count_partitions(self, alive)
+  if not counts then return nil, message, code end
   local topics = divide(alive, before, function(topic) return counts[topic] end)
   local done
   done, message, code = write_if_changed(self, roster, text, alive, topics)

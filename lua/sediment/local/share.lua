@@ -30,9 +30,10 @@ end
 --- How many partitions a topic has, 0 when it is missing.
 function Share.count_of(self, name)
   local topic, message, code = Share.topic_of(self, name)
-  if topic then return topic:partitions() or 0 end
+  local count
+  if topic then count, message, code = topic:partitions() end
   if code == "unknown_topic" then return 0 end
-  return nil, message, code
+  return count, message, code
 end
 
 function Share.drop_reader(share)
@@ -77,8 +78,9 @@ local function reset(self, share, position, start, log_end, floor)
 end
 
 local function is_compacted(topic)
-  local config = topic:config()
-  return config and config["cleanup.policy"]:find("compact", 1, true) ~= nil
+  local config, message, code = topic:config()
+  if not config then return nil, message, code end
+  return config["cleanup.policy"]:find("compact", 1, true) ~= nil
 end
 
 -- What a state that was made of the records below the position may have missed, or have too much; nil: nothing.
@@ -108,8 +110,11 @@ end
 -- From a position that stands for what was read before. `accepted` is the purge floor at the time of `groups --seek` or `--keep-state`.
 local function resume(self, share, topic, position, start, log_end, floor, accepted)
   local missed = missed_at(position, start, log_end, floor == accepted and -1 or floor)
+  local needs_resync, message, code = false, nil, nil
+  if missed then needs_resync, message, code = is_compacted(topic) end
+  if message then return nil, message, code end
   share.position = position
-  if missed and is_compacted(topic) then
+  if needs_resync then
     if not accepts(self, share, missed, floor) then return want_resync(self, share, missed) end
     position = math.max(start, math.min(position, log_end))
   end
@@ -176,7 +181,10 @@ local function has_missed(self, share, topic, from)
   if not start then return nil, log_end, floor end
   share.log_end = log_end
   if floor <= share.floor then return false end
-  local missed = floor >= from and is_compacted(topic) and missed_at(from, start, log_end, floor)
+  local may_miss, message, code = false, nil, nil
+  if floor >= from then may_miss, message, code = is_compacted(topic) end
+  if message then return nil, message, code end
+  local missed = may_miss and missed_at(from, start, log_end, floor)
   if missed and not accepts(self, share, missed, floor) then return want_resync(self, share, missed) end
   share.floor = floor
   return false

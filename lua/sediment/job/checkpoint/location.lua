@@ -64,10 +64,7 @@ function location.of_store(store, topics, group, given, has_file)
   local is_cluster = not check.is_local_store(store)
   local self = { kind = "store", store = store, name = group, group = group }
   function self.inputs(names) return inputs.of_store(store, names or topics, is_cluster) end
-  function self.has_commits()
-    local known = store:group(group)
-    return known ~= nil and next(known.offsets) ~= nil
-  end
+  function self.has_commits() return next(self.commits()) ~= nil end
   function self.commits()
     local known, message, code = store:group(group)
     return code == "not_found" and {} or must(known, message, code).offsets
