@@ -83,7 +83,8 @@ end
 -- A second site and the target mirror to each other. The comparison finds any echo.
 local function exchange(world, topic, path)
   local peer = path .. "-peer"
-  configs.prepare_target(world, topic, peer)
+  -- The target may have kept the policy script of a source that was recreated since.
+  configs.prepare_target(world, { name = topic.name, has_policy = true }, peer)
   world:command { "copy", "--source-id", "target", path, topic.name, peer }
   world:command { "copy", "--source-id", "peer", peer, topic.name, path }
   world:remove(peer)
