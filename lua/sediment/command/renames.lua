@@ -114,7 +114,7 @@ function renames.check(store, script, given)
   -- On a cluster, a job that may repeat records anyway is spared the internal topic.
   if not (is_local or script.exactly_once) then return end
   local open, digest = is_local and open_local or open_cluster, digest_of(script, given.arguments)
-  local value, scripts, record = digest .. " " .. absolute(script.path), nil, nil
+  local value, scripts, record = digest .. " " .. absolute(script.path), {}, nil
   if not tolerate(given, function() scripts, record = open(store, group, value) end) then return end
   if scripts[group] == value then return end
   local resumes = (given.from or "committed") == "committed"

@@ -45,7 +45,7 @@ function deletions.check(run, commits)
       reason = reason or inputs.missed(input, position, age_ms)
     end
   end
-  if not reason then return nil end
+  if not (reason and last) then return nil end
   if last.erased then history.require_replay(last) end
   local loss = loss_of(run, found)
   if loss then history.reject_gap(reason .. ", and " .. loss, false) end
