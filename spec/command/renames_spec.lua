@@ -36,6 +36,22 @@ describe("a script", function()
     assert.same({ 1, 3 }, { status, store:topic("out"):latest() })
   end
 
+  it("stops after a seek and a rename", function()
+    begin()
+    support.succeeded(
+      scripts.sediment(directory, "groups", "s", "--seek", "1", "-t", "t", "--store", "store"))
+    shell "mv s.lua new.lua"
+    stops "new.lua"
+  end)
+
+  it("stops after a rename in a new release behind a symbolic link", function()
+    commands.write(SCRIPT:format "")
+    shell "mkdir one two && cp s.lua two/new.lua && mv s.lua one && ln -s one current"
+    counts(3, "current/s.lua")
+    shell "ln -sfn two current"
+    stops "current/new.lua"
+  end)
+
   for _, fields in ipairs {
     "", "checkpoint = true", "exactly_once = true", "exactly_once = true, checkpoint = false",
   } do

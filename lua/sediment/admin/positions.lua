@@ -194,8 +194,10 @@ function positions.seek(store, group, to, options)
   if queues.seek(store, group, moves, to == "latest", options.dry_run) or options.dry_run then
     return moves
   end
-  if call.is_local(store) and offsets.has_permanent(must(offsets.of_group(store, group):all())) then
-    offsets.make_permanent(store, group)
+  if call.is_local(store) then
+    local previous = must(offsets.of_group(store, group):all())
+    if offsets.has_permanent(previous) then offsets.make_permanent(store, group) end
+    offsets.set_script(store, group, offsets.script_of(previous))
   end
   local consumer = must(store:consumer { group = group, topics = call.sorted_keys(commits) })
   local done, why, what = consumer:commit(commits, { sync = true })

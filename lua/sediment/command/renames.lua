@@ -22,10 +22,10 @@ this script has run as %s, which is gone; under its new name it would read its i
     add group = %s to the script, or pass --group, to resume that job
     --from earliest  starts a new job, which handles every record again]]
 
--- The file itself may be a symbolic link, whose own name is the group's.
+-- Symbolic links are kept: after a deployment has switched one, the old file still exists.
 local function absolute(path)
-  local directory, name = path:match "^(.-)([^/]*)$"
-  return (core.real_path(directory .. ".") or directory) .. "/" .. name
+  if path:find "^/" then return path end
+  return (core.real_path "." or ".") .. "/" .. path
 end
 
 -- With other arguments, the same text is another job.
@@ -70,11 +70,7 @@ end
 local function open_local(store, group, value)
   local scripts = {}
   for name, known in pairs(must(offsets.all(store))) do
-    local newest = { timestamp = -math.huge }
-    for _, commit in ipairs(commits_of(known.topics)) do
-      if commit.script and commit.timestamp > newest.timestamp then newest = commit end
-    end
-    scripts[name] = newest.script
+    scripts[name] = offsets.script_of(known.topics)
   end
   offsets.set_script(store, group, value or scripts[group])
   return scripts, function() return has_commits(store, group) and recommit(store, group) end

@@ -252,6 +252,17 @@ function offsets.set_script(store, group, script)
   life.group_scripts[group] = script
 end
 
+--- That text of the newest of a group's commits, given by topic and partition, that has one.
+function offsets.script_of(topics)
+  local newest = { timestamp = -math.huge }
+  for _, partitions in pairs(topics) do
+    for _, commit in pairs(partitions) do
+      if commit.script and commit.timestamp > newest.timestamp then newest = commit end
+    end
+  end
+  return newest.script
+end
+
 function offsets.is_permanent(store, group)
   local set = core.life(store).permanent_groups
   return set ~= nil and set[group] == true
