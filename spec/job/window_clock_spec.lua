@@ -83,13 +83,25 @@ describe("a window whose clock was ahead", function()
     assert.equal("0=1 2=1", words "out")
   end)
 
-  it("stops if release 0.4.0 has moved the watermark, and saved no emitted windows", function()
+  it("waits if release 0.4.0 has moved the watermark, and saved no emitted windows", function()
     at(job(), 0, 100)
     local windows = assert(store:kv "w")
     assert(windows:put("t", windows:get "t"))
     support.now = start + 2 * MINUTE
     assert(input:append("k", 1))
-    fixture.fails("script", "a clock that was ahead.*%-%-from", job())
+    assert.matches("the clock has stepped back.*%-%-from", (fixture.first_failure(job())))
     assert.same({ "0=1", "" }, { words "out", words "late" })
+  end)
+
+  it("continues by itself after the clock was behind for a moment", function()
+    local script = job()
+    at(script, 0, 1, 3, 4, 5, 6, 7, 8, 9)
+    local running = assert(store:job(script))
+    support.now = start + MINUTE / 2
+    assert(input:append("k", 1))
+    repeat assert(running:run(0)) until running:stats().state == "retrying"
+    support.now = start + 10 * MINUTE
+    assert(running:wait(60000))
+    assert.equal(1, running:stats().late)
   end)
 end)

@@ -3,6 +3,7 @@
 local check = require "sediment.base.check"
 local input = require "sediment.job.window.input"
 local to_key = require("sediment.table.class").to_key
+local transient = require "sediment.base.transient"
 local unmarked = require "sediment.job.window.unmarked"
 local usage = require "sediment.base.usage"
 
@@ -11,8 +12,8 @@ local FUTURE = "record from the future: its timestamp, %.0f, is more than grace_
   "clock, so it is treated as late in '%s'"
 local SECONDS = "warning: a timestamp in the windows of '%s' looks like seconds; timestamps " ..
   "are milliseconds, so it counts as a time in 1970"
-local UNKNOWN = "the windows in topic '%s' were closed up to %s by a clock that was ahead, and it "
-  .. "is not known which of them were emitted; run the job with --from, which empties them"
+local UNKNOWN = "the clock has stepped back, and it is not known which windows of topic '%s' up to "
+  .. "%s were emitted; the job can resume at that time, or at once with --from, which empties them"
 local DECADE_MS = 3650 * 86400000
 local UNDATED = "record without a timestamp: it is treated as late in '%s'"
 local TOMBSTONE = "warning: the windows of '%s' skip records without a value, such as %s-%d@%.0f"
@@ -70,7 +71,7 @@ local function rewind(self, finish)
   local now = self.set.outbox.now()
   if self.watermark <= now or self.is_due or self.closing[self.at or 1] then return end
   if self.emitted.known_from > now then
-    self.set.outbox:fail(UNKNOWN:format(self.name, date(self.watermark)))
+    self.set.outbox:fail(transient.note(UNKNOWN:format(self.name, date(self.emitted.known_from))))
   end
   self.watermark = last_end_by(self, self.emitted:last_by(finish))
   self.contents:set_header(self)
