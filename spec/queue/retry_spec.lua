@@ -90,6 +90,20 @@ describe("after a transient failure, queue:work", function()
     assert.equal("disk_full", select(3, queue:work(error, { timeout_ms = 20 })))
   end)
 
+  it("pauses before the next task", function()
+    fixture.add "a b c"
+    local core, queue, events = require "sediment.core", fixture.open(), {}
+    local sleep = core.sleep_ms
+    finally(function() core.sleep_ms = sleep end)
+    function core.sleep_ms() events[#events + 1] = "pause" end
+    assert(queue:work(function(task)
+      events[#events + 1] = fixture.values(task)
+      if fixture.values(task) == "a" then return append_on_full_disk() end
+      if fixture.values(task) == "c" then queue:close() end
+    end))
+    assert.same({ "a", "pause", "b", "c" }, events)
+  end)
+
   it("is retrying in the background, and logs that and its recovery once", function()
     local scheduler, turn = new_loop()
     local log, done, is_full = "", 0, true

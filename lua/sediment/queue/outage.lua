@@ -4,6 +4,8 @@ local Retry = require "sediment.scheduler.retry"
 local core = require "sediment.core"
 local transient = require "sediment.base.transient"
 
+local LONGEST_DELAY_MS = 5000
+
 ---@class sediment.queue.outage
 ---@field retry sediment.retry
 ---@field store any
@@ -19,7 +21,7 @@ function Outage.new(state)
   return setmetatable({ retry = retry, store = state.store, pause_ms = 0 }, Outage)
 end
 
---- Notes that the result of a task could not be written, and returns the pause.
+--- Notes that a task could not be started, or its result not be written. Returns the pause.
 ---@param message string
 ---@param code? string
 ---@return integer pause_ms
@@ -28,10 +30,15 @@ function Outage:fail_result(message, code)
   return self.pause_ms
 end
 
---- Notes a transient failure of a task's function, and returns the pause for that task.
+--- Notes a transient failure of a task's function. Returns the worker's pause, and a longer delay
+--- for the task, which would otherwise keep all others from running.
 ---@param message string
----@return integer pause_ms
-function Outage:fail_task(message) return self:fail_result(transient.note(message), "script") end
+---@return integer pause_ms, integer delay_ms
+function Outage:fail_task(message)
+  local pause_ms = self:fail_result(transient.note(message), "script")
+  self.pause_ms = math.min(2 * pause_ms, LONGEST_DELAY_MS)
+  return pause_ms, self.pause_ms
+end
 
 --- Call it when a task has ended without such a failure, or none is running or ready.
 function Outage:note_result()

@@ -70,13 +70,15 @@ local function release(self, task)
   return lease.retry(task.lease, 0, "")
 end
 
--- A transient failure is not the task's fault, so it uses up no attempt.
+-- A transient failure is not the task's fault, so it uses up no attempt. The worker pauses too,
+-- because the next task would probably fail as well, perhaps after it has sent a message.
 local function postpone(self, task, raised)
   local own = task.lease
-  local pause_ms = self.outage:fail_task(POSTPONED:format(self.state.topic_name, own.partition,
+  local pause_ms, delay_ms = self.outage:fail_task(POSTPONED:format(self.state.topic_name, own.partition,
     own.offset, reason_of(raised, true)))
+  self.paused_ms = core.monotonic_ms() + pause_ms
   lease.refund(task)
-  return lease.retry(own, pause_ms, "")
+  return lease.retry(own, delay_ms, "")
 end
 
 -- An outage fails many tasks, so the log gets one a second.
@@ -172,7 +174,11 @@ local function settle_blocking(self, task, ok, raised)
     sleep(self.outage:fail_result(message, code), until_ms)
     done, message, code = conclude(self, task, ok, raised)
   end
-  if not task.lease.has_transient_failure then self.outage:note_result() end
+  if task.lease.has_transient_failure then
+    sleep(self.paused_ms - core.monotonic_ms(), core.monotonic_ms() + self.timeout_ms)
+  else
+    self.outage:note_result()
+  end
   return true
 end
 
@@ -199,6 +205,13 @@ local function pause(self, message, code)
   self.paused_ms = core.monotonic_ms() + self.outage.retry:fail(message, code)
 end
 
+-- The next take would succeed, but that does not show that a task can run again.
+local function pause_tasks(self, message, code)
+  local pause_ms = self.outage:fail_result(message, code)
+  self.paused_ms = core.monotonic_ms() + pause_ms
+  return pause_ms
+end
+
 local function identity(scheduler)
   return scheduler.host.isolate and scheduler.host.request() or coroutine.running()
 end
@@ -207,8 +220,7 @@ end
 local function settle(self, task, ok, raised)
   local done, message, code = conclude(self, task, ok, raised)
   while not (done or is_over(self)) do
-    local pause_ms = self.outage:fail_result(message, code)
-    self.paused_ms = core.monotonic_ms() + pause_ms
+    local pause_ms = pause_tasks(self, message, code)
     self.scheduler:await(function(arm) return arm() or is_over(self) end, pause_ms)
     done, message, code = conclude(self, task, ok, raised)
   end
@@ -263,7 +275,7 @@ local function run_task(self, task)
   end)
   if code == "script" then ok, raised = false, message end
   if ok ~= nil then settle(self, task, ok, raised) else release(self, task) end
-  if not done and ok == nil then pause(self, message) end
+  if not done and ok == nil then pause_tasks(self, message, code) end
   return ok ~= nil
 end
 
@@ -277,6 +289,7 @@ local function run_tasks(self, runner)
       resumed_ms = core.monotonic_ms()
     end
     if is_over(self) or pool.owner() or resumed_ms - began_ms >= RUNNER_MS then return end
+    if self.outage.retry.message and core.monotonic_ms() < self.paused_ms then return end
     runner.task = take.once(self.state, self.options, request)
   end
 end
@@ -306,7 +319,7 @@ local function start_runner(self, task)
   pool.unlock(self)
   if self.scheduler:spawn(run, { work = self, task = task }) then return end
   end_runner(self, own.is_suspect)
-  pause(self, "the scheduler cannot start a worker")
+  pause_tasks(self, "the scheduler cannot start a worker")
   release(self, task)
 end
 
