@@ -68,6 +68,40 @@ describe("in nginx", function()
     end)
   end
 
+  it("work that cannot get a timer is rejected, and can be started later", function()
+    start "lua_max_pending_timers 8;"
+    assert.equal("true", run [[
+      assert(store:topic("t", {}):append("k", "v"))
+      local queue, is_done = assert(store:queue("t", { group = "g" })), false
+      local function work() is_done = true end
+      while ngx.timer.at(0.2, function() end) do end
+      eventually(function() return queue:work(work) end)
+      return eventually(function() return is_done end)
+    ]])
+  end)
+
+  it("a job that retries logs one failure and one recovery", function()
+    start()
+    assert.equal("true", run [[
+      local counts, resets = nil, 3
+      assert(store:topic("t", {}):append("k", "first"))
+      local job = assert(store:job {
+        group = "g", topics = { "t" }, exactly_once = true, checkpoint = false,
+        init = function(_, own) counts = assert(own:kv "counts") end,
+        on_record = function(record)
+          assert(counts:incr("k", 1, { init = 0 }))
+          if record.value == "first" or resets == 0 then return end
+          resets = resets - 1
+          assert(store:topic("counts"):append("k", 0))
+        end,
+      })
+      assert(job:wait(60000) and store:topic("t"):append("k", "second"))
+      return job:wait(60000)
+    ]])
+    assert.matches("^[^\n]*another writer[^\n]*; retrying[^\n]*\n[^\n]*: resumed[^\n]*\n?$",
+      nginx:errors())
+  end)
+
   it("the keys that retention removes are reported in a timer that ends", function()
     start()
     assert.equal("true", run [[

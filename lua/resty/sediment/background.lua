@@ -111,6 +111,7 @@ end
 
 --- Calls `job` soon, where it may yield. It must return once `stopping` is true.
 ---@param job function
+---@return false? started false if nginx has no timer for it
 function background.start(job)
   queue[#queue + 1] = job
   if vm.is_temporary() then
@@ -123,9 +124,12 @@ function background.start(job)
   end
   if ngx.get_phase() == "exit_worker" then return end
   watching = watching or ngx.timer.every(RETRY_MS / 1000, watch)
-  if core.monotonic_ms() - requested_ms >= RETRY_MS then
+  if core.monotonic_ms() - requested_ms < RETRY_MS then return end
+  if ngx.timer.at(0, run) then
     requested_ms = core.monotonic_ms()
-    ngx.timer.at(0, run)
+  elseif not watching then
+    table.remove(queue)
+    return false
   end
 end
 

@@ -47,7 +47,7 @@ function wakeups.wait(_, timeout_ms, its_events)
   if not relay and core.monotonic_ms() - started_ms >= RETRY_MS and not ngx.worker.exiting() then
     relay, started_ms = "connecting", core.monotonic_ms()
     background.watch(end_idle_relay)
-    background.start(read)
+    if background.start(read) == false then relay = nil end
   end
   is_waiting = true
   ready:wait(((relay == "connected" and timeout_ms or 1) + 0.5) / 1000)

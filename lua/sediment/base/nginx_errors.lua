@@ -13,14 +13,18 @@ local function is_library(source)
   return source:sub(#ROOT + 1):gsub("^resty/", ""):find "^sediment[/.]" ~= nil
 end
 
---- The library's own protected calls do not count, because they raise the error again.
+--- The library's own protected calls do not count, because they raise the error again. But its
+--- background work, which no code of the program has called, logs its failures itself.
 ---@return boolean
 local function is_caught()
-  local level, protected = 2, false
+  local level, protected, is_background = 2, false, false
   while true do
     local frame = debug.getinfo(level, "fS")
-    if not frame then return protected end
+    if not frame then return protected or is_background end
     if protected and not is_library(frame.source) then return true end
+    if frame.what ~= "C" then
+      is_background = is_library(frame.source) and (protected or is_background)
+    end
     level, protected = level + 1, frame.func == pcall or frame.func == xpcall
   end
 end
