@@ -58,6 +58,17 @@ describe("a job that has missed a tombstone", function()
     end)
   end
 
+  it("still has its checkpoint after maintenance, if it will not be rebuilt", function()
+    write("s.n = (s.n or 0) + 1 assert(out:append(r.key, s.n))", "exactly_once = true")
+    run()
+    miss("a", "c")
+    support.now = support.now + 2 * 86400000
+    assert(store:maintain())
+    failure()
+    run "--keep-state"
+    assert.equal("a=1 b=2 c=3", output())
+  end)
+
   it("needs --keep-state only once, even if that run fails before the gap", function()
     write("assert(r.key ~= 'd') assert(out:append(r.key, r.value))", "")
     run()

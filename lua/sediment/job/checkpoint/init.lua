@@ -306,9 +306,11 @@ function Checkpoint:write(extra)
   for name, value in pairs(extra) do saved[name] = value end
   saved.fields, saved.key_fields = self.fields.common ~= false and (self.fields.common or {}),
     self.fields.by_key
+  -- Such a job stops after missed tombstones, and needs its state to continue.
+  local has_written = saved.history and saved.history.wrote and not script.on_reset
   for topic, partitions in pairs(self.location.kind == "store" and self.positions or {}) do
     local is_kept = script.rebuild == false or self.incomplete_log or self.retired[topic]
-      or saved.restartable == false
+      or saved.restartable == false or has_written
     for p, position in pairs(partitions) do
       header[#header + 1] = { partitions[0].id, p, is_kept and NEVER or inputs.checked(position) }
     end
