@@ -337,6 +337,14 @@ describe("a lasting failure", function()
     assert.equal(1, stats.dead_letters)
   end)
 
+  it("commits no record whose buffered output a failed write may have dropped", function()
+    fill "a b"
+    local script = { group = "g", topics = { "t" }, on_commit = function() end }
+    function script.on_record(r) assert(r.key == "a", "the write has failed") end
+    fixture.fails("script", "delivered again", script)
+    assert.is_nil(((store:group "g" or { offsets = {} }).offsets.t))
+  end)
+
   it("includes the script's own append_async, but not the program's", function()
     local too_large = ("x"):rep(2 * 1024 * 1024)
     local job = plain { on_record = function(r)

@@ -79,7 +79,7 @@ end
 local function host_of(self, given)
   local host = { clock = run.clock, should_stop = core.caught_signal, flush_output = output.flush, describe = describe }
   host.confirm_appends, host.has_failed_append, host.catches_signals = pending.confirm_all, pending.has_unconfirmed_failure, true
-  host.is_quiet = given.quiet
+  host.is_quiet, host.watches_files = given.quiet, true
   function host.output_failure() return output.failure end
   function host.notify(message)
     if self.progress then self.progress:erase() end

@@ -57,6 +57,7 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field notify fun(message: string)
 ---@field flush_output fun(): true?, string?, string? what the script has written to files
 ---@field output_failure fun(): string? why one of those writes has failed
+---@field watches_files? boolean those two know of every such write
 ---@field confirm_appends fun(): true?, string?, string? waits for those of append_async
 ---@field has_failed_append fun(): any since the last call of that
 ---@field will_retry? fun(message: string): boolean it calls Run:recover after that failure
@@ -311,7 +312,10 @@ local function salvage(self, message, code)
   local advice = ADVICE[code] or ""
   if not self.source.group or not self.script.commit_every then return advice end
   -- The script may have failed on the report of an append that belongs to an earlier record.
-  if self.hook_failed or self.host.has_failed_append() then
+  -- A failed write to a file also drops the buffered output of earlier records.
+  local may_lack_output = message and self.record_failed and self.script.on_commit
+    and not self.host.watches_files
+  if self.hook_failed or may_lack_output or self.host.has_failed_append() then
     return advice .. "\n  " .. REDELIVERED
   end
   local done, why = catch(commit, self)
