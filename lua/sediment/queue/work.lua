@@ -74,8 +74,9 @@ end
 -- because the next task would probably fail as well, perhaps after it has sent a message.
 local function postpone(self, task, raised)
   local own = task.lease
-  local pause_ms, delay_ms = self.outage:fail_task(POSTPONED:format(self.state.topic_name, own.partition,
-    own.offset, reason_of(raised, true)))
+  local message =
+    POSTPONED:format(self.state.topic_name, own.partition, own.offset, reason_of(raised, true))
+  local pause_ms, delay_ms = self.outage:fail_task(message)
   self.paused_ms = core.monotonic_ms() + pause_ms
   lease.refund(task)
   return lease.retry(own, delay_ms, "")
