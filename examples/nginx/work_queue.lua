@@ -60,12 +60,11 @@ end
 
 -- This fails while the disk is full, or while a consumer from before a reload has the group.
 local function start_work(premature)
-  if premature then return end
+  if premature or queue then return end
   local message
   queue, message = store:queue("jobs", QUEUE)
   if queue then return assert(queue:work(handle, { concurrency = 8 })) end
   ngx.log(ngx.WARN, "work queue: ", message)
-  assert(ngx.timer.at(1, start_work))
 end
 
 function work_queue.start(directory)
@@ -77,6 +76,7 @@ function work_queue.start(directory)
   results = assert(store:kv "results")
   origins = assert(store:kv("origins", { format = "json" }))
   start_work()
+  if not queue then assert(ngx.timer.every(1, start_work)) end
 end
 
 local METHODS = {

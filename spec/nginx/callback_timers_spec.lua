@@ -149,13 +149,31 @@ describe("in nginx", function()
     ]])
   end)
 
-  it("the manual's consumer starts a timer for each poll", function()
+  local function start_consumer()
     local code
     for _, block in ipairs(manual.blocks("docs/openresty.md", "nginx")) do
       if block.heading == "Consumers" then code = block.code:match "{(.*)}" end
     end
     code = code:gsub('"/var/lib/app/log"', '(ngx.config.prefix() .. "store")')
     start(nil, (code:gsub('ngx%.log%(ngx%.NOTICE, "order ", record%.key%)', "call()")))
+  end
+
+  it("the manual's consumer continues after it has found no timer", function()
+    start_consumer()
+    assert.equal("true", run [[
+      local at, rejected = ngx.timer.at, 0
+      function ngx.timer.at() rejected = rejected + 1 return true end -- nginx has dropped it.
+      assert(store:topic("orders"):append("k", "v"))
+      eventually(function() return calls == 1 and rejected > 0 end)
+      ngx.sleep(0.05)
+      ngx.timer.at = at
+      assert(store:topic("orders"):append("k", "v"))
+      return eventually(function() return calls == 2 end)
+    ]])
+  end)
+
+  it("the manual's consumer starts a timer for each poll", function()
+    start_consumer()
     assert.equal("3 true", run [[
       for i = 1, 3 do
         assert(store:topic("orders"):append("k", "v"))
