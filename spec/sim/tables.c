@@ -37,7 +37,7 @@ static void check_crash(const history *h, sim_disk *disk, bool must_reuse) {
   }
   fixture_check(&f);
   REQUIRE(f.table->note.code != SDM_CORRUPT);
-  REQUIRE(!must_reuse || !f.table->built);
+  REQUIRE(!must_reuse || f.table->build_steps == 0);
   fixture_drop(&f);
   sim_free(disk);
   checks++;
@@ -244,7 +244,7 @@ enum { ZERO_THE_REST = 8, TRUNCATE, FAULTS };
 static bool check_fault(const sim_disk *intact, size_t at, unsigned fault, bool in_use) {
   sim_disk *disk = sim_death(intact);
   fixture f = fixture_open(sim_fs(disk), SIM_ROOT, NOW);
-  REQUIRE(fixture_update(&f) == 0 && !f.table->built);
+  REQUIRE(fixture_update(&f) == 0 && f.table->build_steps == 0);
   sdm_table_file *file = f.table->file;
   uint8_t *bytes = (uint8_t *)file->page;
   size_t size = (size_t)(file->heap - bytes) + file->state.heap_used;
