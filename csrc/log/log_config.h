@@ -29,8 +29,8 @@ typedef struct sdm_log_config {
   bool remote_enable, remote_copy_disable, remote_delete_on_disable;
   int64_t local_retention_ms, local_retention_bytes;
   bool has_groups;                                            /* retention.groups names some */
-  uint64_t groups_hash;                                       /* of that list */
   bool awaits_readers;                                        /* tombstones wait a while for every group that has a commit */
+  uint64_t groups_hash;                                       /* of retention.groups */
   struct sdm_holds *holds;                                    /* read/holds.h; set only in the copy for one cleanup */
 } sdm_log_config;
 

@@ -209,4 +209,45 @@ describe("an upgrade from the last release", function()
       assert.matches("^" .. count .. "%s+status 0", pipe:read "*a")
     end
   end)
+
+  -- Both releases map the same shared pages, so their layouts must agree.
+  local STEP = [[
+    local store = assert(require("sediment").open(arg[1]))
+    local tasks, results = assert(store:topic("tasks", {})), assert(store:topic("results", {}))
+    local counts, queue = assert(store:kv "counts"), assert(store:queue("tasks", { group = "g" }))
+    local function step()
+      assert(store:transaction(function(tx) tx:append(tasks, "k", "v") end))
+      local task = assert(queue:take())
+      assert(store:transaction(function(tx)
+        tx:append(results, "k", "v")
+        tx:ack(task)
+      end))
+      print(assert(counts:incr("steps", 1, { init = 0 })), results:latest())
+      io.flush()
+    end
+    step()
+    os.execute(("while [ -e '%s' ]; do sleep 0.01; done > /dev/null 2>&1"):format(arg[2]))
+    step()
+    os.exit(0)]]
+
+  for _, direction in ipairs { "to", "from" } do
+    it("shares a store, and opens it after a crash, moving " .. direction .. " it", function()
+      local first, second = build_release(LAST_RELEASE), scripts.root
+      if not first then return pending("needs " .. LAST_RELEASE .. " in the git history") end
+      if direction == "to" then first, second = second, first end
+      local directory = support.foreign()
+      local function launch(tree, hold)
+        local program = paths_of(tree) .. STEP
+        return support.launch(directory .. "program.lua", program, directory .. "store", hold)
+      end
+      disk.write(directory .. "hold", "")
+      local running = launch(first, directory .. "hold")
+      assert.equal("1\t1", running:read "*l")
+      local beside = launch(second, directory .. "none"):read "*a"
+      os.remove(directory .. "hold")
+      assert.matches("^2\t2\n3\t3\nstatus 0", beside)
+      assert.matches("^4\t4\nstatus 0", running:read "*a")
+      assert.matches("^5\t5\n6\t6\nstatus 0", launch(second, directory .. "none"):read "*a")
+    end)
+  end
 end)

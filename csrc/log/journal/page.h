@@ -33,6 +33,9 @@ typedef struct sdm_journal_slot {
   sdm_log_config config;
 } sdm_journal_slot;
 
+/* Releases of one format version share the page, so sdm_log_config can grow only in its padding. */
+_Static_assert(sizeof(void *) != 8 || sizeof(sdm_journal_slot) == 624, "the released layout");
+
 /* Positions count bytes across all generations of the file. */
 typedef struct sdm_journal_page {
   char magic[8];
