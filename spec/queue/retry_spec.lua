@@ -104,6 +104,39 @@ describe("after a transient failure, queue:work", function()
     assert.same({ "a", "pause", "b", "c" }, events)
   end)
 
+  -- The store's clock advances with each pause, so that postponed tasks become due.
+  local function pass_time_in_pauses()
+    local core = require "sediment.core"
+    local sleep = core.sleep_ms
+    function core.sleep_ms() support.now = support.now + 3000 end
+    finally(function() core.sleep_ms = sleep end)
+  end
+
+  it("runs the tasks behind several that keep failing", function()
+    fixture.add "x x x a b"
+    pass_time_in_pauses()
+    local queue, runs, done = fixture.open(), 0, {}
+    assert(queue:work(function(task)
+      runs = runs + 1
+      if runs == 20 then return queue:close() end
+      if fixture.values(task) == "x" then return append_on_full_disk() end
+      done[#done + 1] = fixture.values(task)
+    end))
+    assert.same({ "a", "b" }, done)
+  end)
+
+  it("returns after its timeout if all tasks keep failing", function()
+    fixture.add "a b c"
+    pass_time_in_pauses()
+    local queue, runs = fixture.open(), {}
+    assert(queue:work(function(task)
+      runs[#runs + 1] = fixture.values(task)
+      if #runs == 20 then return queue:close() end
+      return append_on_full_disk()
+    end, { timeout_ms = 0 }))
+    assert.same({ "a", "b", "c", "a" }, runs)
+  end)
+
   it("is retrying in the background, and logs that and its recovery once", function()
     local scheduler, turn = new_loop()
     local log, done, is_full = "", 0, true

@@ -30,6 +30,7 @@ local ENTRY_BYTES = 100 -- Each entry also costs its key.
 ---@class sediment.queue.request
 ---@field max integer
 ---@field takes_suspect boolean
+---@field prefers_new? boolean retries come last
 
 local function size_at(claim, attempt, max)
   return attempt >= claim.options.attempts and 1 or max
@@ -126,6 +127,9 @@ end
 
 local function take_new(edit, claim, request, counts)
   local state = edit.state
+  claim.is_full = is_full(edit, claim, counts)
+  claim.is_blocked = claim.is_full
+  if claim.is_blocked then return end
   claim.attempt, claim.max = 1, size_at(claim, 1, request.max)
   if counts.delayed > 0 then take_due(edit, claim, request, layout.DELAYED) end
   local readers = state.readers
@@ -151,11 +155,10 @@ return function(edit, options, request)
   claim.options, claim.max, claim.records, claim.attempt = options, request.max, records, 1
   claim.now, claim.kind, claim.is_full, claim.has_suspect = edit.now, layout.LEASED, false, false
   claim.is_suspect, claim.has_more, claim.is_blocked, claim.due = false, false, false, math.huge
-  take_due(edit, claim, request, layout.TASKS)
-  if not (records[1] or claim.has_more or claim.is_blocked) then
-    claim.is_full = is_full(edit, claim, counts)
-    claim.is_blocked = claim.is_full
-    if not claim.is_blocked then take_new(edit, claim, request, counts) end
+  if request.prefers_new then take_new(edit, claim, request, counts) end
+  if not (records[1] or claim.has_more) then take_due(edit, claim, request, layout.TASKS) end
+  if not (request.prefers_new or records[1] or claim.has_more or claim.is_blocked) then
+    take_new(edit, claim, request, counts)
   end
   if records[1] then
     -- `sediment plan` sizes the state by the largest options that workers have used.

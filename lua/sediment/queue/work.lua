@@ -45,6 +45,7 @@ local UNFINISHED = "the store was closed before the task was acknowledged"
 ---@field paused_ms number nothing is taken before this, after a failure
 ---@field logged_ms number of the last failure of `f` that was logged
 ---@field outage sediment.queue.outage
+---@field streak? table without a scheduler: the tasks that it has postponed in a row
 ---@field closed boolean
 ---@field is_interrupted fun(): any
 local Work = {}
@@ -151,6 +152,7 @@ local function take_blocking(self, request)
   local until_ms = core.monotonic_ms() + left
   while not is_over(self) do
     local wait_ms = outage.retry.message and math.min(left, RETRY_MS) or left
+    request.prefers_new = outage:prefers_new()
     local task, message, code = take.task(self.state, self.options, request, wait_ms, self.queue)
     if task then
       outage:note_take()
@@ -178,9 +180,22 @@ local function settle_blocking(self, task, ok, raised)
   if task.lease.has_transient_failure then
     sleep(self.paused_ms - core.monotonic_ms(), core.monotonic_ms() + self.timeout_ms)
   else
-    self.outage:note_result()
+    self.outage:note_result(task)
   end
   return true
+end
+
+-- Postponed tasks keep coming, so the timeout also ends a streak in which one has failed twice.
+local function is_in_vain(self, task)
+  if not task.lease.has_transient_failure then
+    self.streak = nil
+    return false
+  end
+  self.streak = self.streak or { until_ms = core.monotonic_ms() + self.timeout_ms }
+  local id = ("%d@%d"):format(task.lease.partition, task.lease.offset)
+  local is_repeated = self.streak[id]
+  self.streak[id] = true
+  return is_repeated and core.monotonic_ms() >= self.streak.until_ms
 end
 
 local function run_blocking(self)
@@ -195,6 +210,7 @@ local function run_blocking(self)
     end
     local done, why, its_code = settle_blocking(self, task, ok, raised)
     if not done then return nil, why, its_code end
+    if is_in_vain(self, task) then return true end
   end
   return true
 end
@@ -226,7 +242,7 @@ local function settle(self, task, ok, raised)
     done, message, code = conclude(self, task, ok, raised)
   end
   if done and not (task.lease.has_transient_failure or self.life.closed) then
-    self.outage:note_result()
+    self.outage:note_result(task)
   end
   self.tasks[task] = nil
 end
@@ -291,6 +307,7 @@ local function run_tasks(self, runner)
     end
     if is_over(self) or pool.owner() or resumed_ms - began_ms >= RUNNER_MS then return end
     if self.outage.retry.message and core.monotonic_ms() < self.paused_ms then return end
+    request.prefers_new = self.outage:prefers_new()
     runner.task = take.once(self.state, self.options, request)
   end
 end
@@ -328,9 +345,10 @@ end
 
 -- A take can yield, so it counts as busy. A runner takes that over.
 local function take_one(self, takes_suspect)
+  local request =
+    { max = self.max, takes_suspect = takes_suspect, prefers_new = self.outage:prefers_new() }
   pool.enter()
-  local ok, task, claim, code =
-    pcall(take.once, self.state, self.options, { max = self.max, takes_suspect = takes_suspect })
+  local ok, task, claim, code = pcall(take.once, self.state, self.options, request)
   if not (ok and task) then pool.leave(self) end
   if not ok then error(task, 0) end
   return task, claim, code
