@@ -22,10 +22,11 @@ static bool is_transient_code(int code) {
          code == SDM_UNAVAILABLE || code == SDM_TIMEOUT || code == SDM_WOULD_BLOCK;
 }
 
-/* These mean that no descriptor, thread, lock or buffer is free. */
+/* No descriptor, thread, lock or buffer is free, or a network mount has lost its server. */
 static bool is_transient_errno(int error) {
   return error == EMFILE || error == ENFILE || error == EAGAIN || error == ENOLCK ||
-         error == ENOBUFS;
+         error == ENOBUFS || error == ESTALE || error == ETIMEDOUT || error == ENOTCONN ||
+         error == EHOSTDOWN || error == EHOSTUNREACH;
 }
 
 int sdm_fail(int code, const char *format, ...) {

@@ -31,6 +31,13 @@ TEST(system_errors_choose_their_code) {
   CHECK_INT(sdm_fail_errno(EMFILE, "w"), SDM_IO);
 }
 
+TEST(an_unreachable_network_mount_is_transient) {
+  CHECK_INT(sdm_fail_errno(ESTALE, "r"), SDM_IO);
+  CHECK_INT(sdm_failed_transiently(), true);
+  CHECK_INT(sdm_fail_errno(EIO, "r"), SDM_IO);
+  CHECK_INT(sdm_failed_transiently(), false);
+}
+
 TEST(long_messages_are_cut_not_overrun) {
   char text[5000];
   memset(text, 'x', sizeof text - 1);
