@@ -52,6 +52,18 @@ describe("a script", function()
     stops "current/new.lua"
   end)
 
+  it("stops after such a rename if it is run from that link", function()
+    commands.write(SCRIPT:format "")
+    shell "mkdir one two && cp s.lua two/new.lua && mv s.lua one && ln -s one current"
+    local function run_there(name)
+      return scripts.sediment(directory .. "/current", "run", name, "-q", "--store", "../store")
+    end
+    support.succeeded(run_there "s.lua")
+    shell "ln -sfn two current"
+    run_there "new.lua"
+    assert.equal(3, store:topic("out"):latest())
+  end)
+
   for _, fields in ipairs {
     "", "checkpoint = true", "exactly_once = true", "exactly_once = true, checkpoint = false",
   } do

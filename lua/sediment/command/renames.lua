@@ -25,7 +25,9 @@ this script has run as %s, which is gone; under its new name it would read its i
 -- Symbolic links are kept: after a deployment has switched one, the old file still exists.
 local function absolute(path)
   if path:find "^/" then return path end
-  return (core.real_path "." or ".") .. "/" .. path
+  local directory, logical = core.real_path "." or ".", os.getenv "PWD" or ""
+  if logical:find "^/" and core.real_path(logical) == directory then directory = logical end
+  return directory .. "/" .. path
 end
 
 -- With other arguments, the same text is another job.
