@@ -90,6 +90,8 @@ end
 
 ---@param file file*
 local function flush(file) return checked(file, raw.flush(file)) end
+-- Compiled code repeats a flush that has failed, which then succeeds without the data.
+if rawget(_G, "jit") then rawget(_G, "jit").off(flush) end
 
 ---@param file file*
 local function drain(file)
