@@ -7,7 +7,7 @@ local semaphore = require "ngx.semaphore"
 local CHECK_SECONDS = 0.25
 local EXITED = "ngx.exit was called in one of its functions; raise an error or return instead"
 local NO_TIMER = "nginx cannot start a timer for its functions; raise lua_max_running_timers or " ..
-  "lua_max_pending_timers"
+  "lua_max_pending_timers, or else worker_connections"
 
 local joinable -- the calls of a pending timer that others may share
 
