@@ -217,6 +217,16 @@ describe("operating a queue", function()
     assert.equal(7, store:group("g").offsets.t[0].offset)
   end)
 
+  it("purges the tasks of a partition that a recreated topic lacks", function()
+    assert(topic:alter { partitions = 2 } and topic:append("k", "v", { partition = 1 }))
+    local queue = open()
+    assert(queue:retry(take(queue)) and queue:close())
+    assert(store:delete_topic "t" and store:topic("t", {}))
+    assert.matches("discards 1 record", (select(2, run "groups g --seek latest -t t --dry-run")))
+    run "groups g --seek latest -t t"
+    assert.equal("", counts(open()))
+  end)
+
   it("deletes its state and its own hold with the group", function()
     assert(topic:alter { retention_groups = "named" })
     local queue = busy_queue()

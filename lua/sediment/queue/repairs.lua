@@ -99,8 +99,12 @@ function repairs.seek(state, moves, is_latest, is_dry_run)
     local cursor = layout.decode_cursor(text, state.id)
     by_partition[move.partition], move.previous, move.discarded = move, cursor and cursor.offset, 0
   end
+  -- A recreated topic can have fewer partitions. A purge discards their tasks with the first's.
+  local function move_of(p)
+    return by_partition[is_latest and not state.readers[p + 1] and 0 or p]
+  end
   local function is_skipped(record)
-    local move = by_partition[record.partition]
+    local move = move_of(record.partition)
     return move and (is_latest or move.offset > (move.previous or math.huge))
   end
   local function is_repeated(record)
@@ -108,7 +112,7 @@ function repairs.seek(state, moves, is_latest, is_dry_run)
     return move and record.offset >= move.offset and is_in_log(state, record)
   end
   for _, partitions in pairs(repairs.find(state, is_skipped)) do
-    for _, p in ipairs(partitions) do by_partition[p].discarded = by_partition[p].discarded + 1 end
+    for _, p in ipairs(partitions) do move_of(p).discarded = move_of(p).discarded + 1 end
   end
   if is_dry_run then return end
   -- In this order, an interrupted seek loses nothing unasked, and repeating it completes it.
