@@ -11,9 +11,11 @@ local event_loop = {}
 
 local RETRY_MS, SOON_SECONDS = 1000, 0.001
 
-ffi.cdef 'extern char sediment_delayed_events __asm__("ngx_posted_delayed_events");'
-local C = ffi.C --[[@as any]]
-local has_delayed_events = pcall(function() return C.sediment_delayed_events end)
+local has_delayed_events = pcall(function()
+  ffi.cdef 'extern char sediment_delayed_events __asm__("ngx_posted_delayed_events");'
+  local C = ffi.C --[[@as any]]
+  return C.sediment_delayed_events
+end)
 
 local pauses
 local is_wanted = false
