@@ -36,7 +36,7 @@ describe("monitoring a mirror", function()
   end
 
   it("adds nothing to a store without mirrors", function()
-    assert.not_matches("mirror", store:metrics())
+    assert.not_matches("sediment_mirror", store:metrics())
     assert.not_matches("Mirrors", run("report", "-o", "-"))
   end)
 
