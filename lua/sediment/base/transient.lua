@@ -9,6 +9,7 @@ local transient = {}
 
 local GENERATION_SIZE = 256
 local LUA_MEMORY_ERROR = "not enough memory" -- The interpreter raises it, without a position.
+local LUA_53_BUFFER_ERROR = "^[^\n]*:%d+: not enough memory for buffer allocation"
 
 -- The number of each message's last failure. Two generations bound the memory.
 local recent, older = {}, {}
@@ -53,6 +54,7 @@ function transient.is(failure, since)
   local text = type(failure) == "table" and rawget(failure, "message") or failure
   if type(text) ~= "string" then return false end
   if text:sub(1, #LUA_MEMORY_ERROR) == LUA_MEMORY_ERROR then return true end
+  if _VERSION == "Lua 5.3" and text:find(LUA_53_BUFFER_ERROR) then return true end
   return contains_any(text, recent, since) or contains_any(text, older, since)
 end
 
