@@ -167,7 +167,6 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
 ** error callback, with their own codes. */
 static void on_log(const rd_kafka_t *rk, int level, const char *facility, const char *text) {
   sdk_client *c = rd_kafka_opaque(rk);
-  if (rk == c->transactional_producer) sdk_bookmark_note_log(c, facility, text);
   if (level == LOG_DEBUG || level <= LOG_ERR || strcmp(facility, "FAIL") != 0) return;
   sdk_note_error(c, RD_KAFKA_RESP_ERR__TRANSPORT, text);
 }

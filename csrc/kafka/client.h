@@ -86,6 +86,4 @@ void sdk_quiet_readers(sdk_client *c, size_t partitions);
 
 void sdk_quiet_close_readers(sdk_client *c);
 
-enum { SDK_BOOKMARK_TEXT = 64 };        /* see bookmark.h */
-
 #endif

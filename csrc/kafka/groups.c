@@ -78,17 +78,14 @@ static int judge_commits(sdk_request *r) {
   return of ? sdk_judge_error(r, rd_kafka_group_result_error(of)) : sdm_fail(SDM_IO, "%s: the broker's response omits the group", r->what);
 }
 
-int sdk_request_commits(sdk_client *c, const char *group, bool stable, sdk_request **out) {
+int sdk_group_commits(sdk_client *c, const char *group, sdk_request **out) {
   int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPOFFSETS, judge_commits, "commits of group", group, out);
   if (rc < 0) return rc;
-  sdk_taken(rd_kafka_AdminOptions_set_require_stable_offsets((*out)->options, stable));
   rd_kafka_ListConsumerGroupOffsets_t *of = rd_kafka_ListConsumerGroupOffsets_new(group, NULL);
   rd_kafka_ListConsumerGroupOffsets((*out)->handle, &of, 1, (*out)->options, (*out)->queue);
   rd_kafka_ListConsumerGroupOffsets_destroy(of);
   return 0;
 }
-
-int sdk_group_commits(sdk_client *c, const char *group, sdk_request **out) { return sdk_request_commits(c, group, false, out); }
 
 bool sdk_commit_at(const sdk_request *r, size_t i, sdk_commit *out) {
   const rd_kafka_topic_partition_list_t *list = rd_kafka_group_result_partitions(committed(r));

@@ -17,12 +17,6 @@ typedef struct sdk_note {
 
 enum { SDK_CODECS = 5, SDK_PRODUCERS = 2 * SDK_CODECS, SDK_IDLE_MAX = 4, SDK_READERS = 8 };
 
-typedef struct sdk_bookmark {             /* see bookmark.h */
-  bool is_prepared, has_epoch;
-  int64_t producer, epoch;
-  char topic[256];                        /* empty if none is kept */
-} sdk_bookmark;
-
 typedef struct sdk_pipeline sdk_pipeline;
 typedef struct sdk_transactor sdk_transactor;
 
@@ -35,7 +29,6 @@ struct sdk_client {
   int64_t timeout_ms;
   int64_t transfer_extra_ms;              /* see transfer.h */
   bool has_socket_timeout;                /* the caller has set it */
-  sdk_bookmark bookmark;
   int brokers;                            /* the most that were told of */
   int strangers;                          /* answers in a row that were no broker's, of sdk_client_probe */
   rd_kafka_conf_t *conf;                  /* what all handles have in common */
@@ -60,13 +53,6 @@ void sdk_transactor_end(sdk_client *c);   /* transaction.c */
 int sdk_add_place(rd_kafka_topic_partition_list_t *list, const sdk_place *place);   /* member.c: an offset to commit */
 int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *settings, size_t count, int64_t timeout_ms);
 int64_t sdk_number_of(const sdk_client *c, const char *setting);
-int sdk_request_commits(sdk_client *c, const char *group, bool stable, struct sdk_request **out);   /* groups.c */
-
-/* epoch.c: takes a line of the producer's log. */
-void sdk_bookmark_note_log(sdk_client *c, const char *facility, const char *text);
-
-/* bookmark.c: finds the offset to commit, whose metadata goes into `text`. */
-bool sdk_bookmark_place(const sdk_client *c, rd_kafka_topic_partition_list_t *written, char text[SDK_BOOKMARK_TEXT], sdk_place *out);
 
 void sdk_client_hold(sdk_client *c);
 void sdk_client_release(sdk_client *c);

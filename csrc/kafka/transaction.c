@@ -115,7 +115,7 @@ static void stop_producer(sdk_client *c) {
 }
 
 /* librdkafka rejects timeouts that outlast the transaction's. */
-static int start_producer(sdk_client *c, const char *id) {
+static int start_producer(sdk_client *c, const sdk_transaction *t) {
   char record[24], request[24];
   int64_t limit_ms = sdk_number_of(c, "transaction.timeout.ms");
   int64_t record_ms = c->timeout_ms + c->transfer_extra_ms;
@@ -124,16 +124,12 @@ static int start_producer(sdk_client *c, const char *id) {
   snprintf(record, sizeof record, "%lld", (long long)(record_ms < limit_ms ? record_ms : limit_ms));
   snprintf(request, sizeof request, "%lld",
            (long long)(request_ms < limit_ms ? request_ms : limit_ms));
-  sdk_setting settings[6] = {{"transactional.id", id}, {"socket.timeout.ms", request}};
+  sdk_setting settings[5] = {{"transactional.id", t->id}, {"socket.timeout.ms", request}};
   sdk_setting *next = settings + 2;
   if (record_ms > limit_ms || c->transfer_extra_ms > 0)
     *next++ = (sdk_setting){"message.timeout.ms", record};
-  if (c->bookmark.is_prepared) { /* A mirror's producer. */
-    *next++ = (sdk_setting){"debug", "eos"};
-    *next = sdk_quiet_setting(c);
-  }
+  if (t->names_partitions) *next = sdk_quiet_setting(c);
   stop_producer(c);
-  c->bookmark.has_epoch = false;
   c->transactor->phase = INITIALIZING;
   c->transactor->is_spent = c->transactor->is_forgotten = false;
   clear(&c->transactor->known_topics);
@@ -243,7 +239,7 @@ static int settle(sdk_client *c, const sdk_transaction *t) {
   if (x->is_spent && t->restart != SDK_ALWAYS && (x->is_forgotten || t->restart == SDK_NEVER)) {
     return sdm_fail(SDM_RESYNC, "transactional_id '%.200s' must be taken again", t->id);
   }
-  rc = x->is_spent || !c->transactional_producer ? start_producer(c, t->id) : 0;
+  rc = x->is_spent || !c->transactional_producer ? start_producer(c, t) : 0;
   return rc == 0 && x->phase == INITIALIZING ? initialize(c, t) : rc;
 }
 
@@ -313,13 +309,6 @@ static int send_offsets(sdk_client *c, const sdk_transaction *t, const sdk_offse
   return rc < 0 ? rc : send_places(c, t, member, o->places, o->count);
 }
 
-static int send_bookmark(sdk_client *c, const sdk_transaction *t) {
-  char text[SDK_BOOKMARK_TEXT];
-  sdk_place place;
-  if (!sdk_bookmark_place(c, c->transactor->written, text, &place)) return 0;
-  return send_places(c, t, rd_kafka_consumer_group_metadata_new(t->id), &place, 1);
-}
-
 static int send_all(sdk_client *c, const sdk_transaction *t) {
   sdk_transactor *x = c->transactor;
   x->phase = UNCOMMITTED;
@@ -334,7 +323,7 @@ static int send_all(sdk_client *c, const sdk_transaction *t) {
   }
   if (rc == 0) rc = flush(c, t);
   for (size_t i = 0; rc == 0 && i < t->offsets_count; i++) rc = send_offsets(c, t, &t->offsets[i]);
-  return rc == 0 ? send_bookmark(c, t) : rc;
+  return rc;
 }
 
 /* In a failed transaction, every call but abort returns the cause. */

@@ -21,6 +21,8 @@ typedef struct sdk_transaction {
   int64_t until;      /* by the monotonic clock */
   bool skips_markers; /* the commit returns before readers can see its records */
   sdk_restart restart;
+  /* Every record names its partition, now and later, so the metadata is rarely refreshed. */
+  bool names_partitions;
   size_t batch_bytes; /* unless 0, no batch of several records is larger */
   size_t record_count, offsets_count;
   const sdk_offsets *offsets;

@@ -71,8 +71,7 @@ static void add_functions(lua_State *L) {
   static const luaL_Reg functions[] = {
     { "open", sdkl_store_open }, { "life", sdkl_store_life }, { "check_open", core_check_open }, { "topic_of", sdkl_topic_open }, { "name", sdkl_topic_name },
     { "partitioner", sdkl_partitioner }, { "ends", sdkl_ends }, { "offsets_at", sdkl_offsets_at }, { "allow_transfers", core_allow_transfers },
-    { "prepare_bookmark", sdkl_prepare_bookmark }, { "keep_bookmark", sdkl_keep_bookmark }, { "bookmark", sdkl_bookmark },
-    { "bookmark_producer", sdkl_bookmark_producer }, { "quiet", core_quiet },
+    { "quiet", core_quiet },
     { "store_of", sdkl_store_of }, { "check_setting", core_check_setting }, { "cluster_id", sdkl_cluster_id }, { "never_resend", sdkl_never_resend },
     { "replicas", sdkl_replicas }, { "bounds", sdkl_bounds }, { "create_topic", sdkl_create_topic }, { "grow_topic", sdkl_grow_topic }, { "set_configs", sdkl_set_configs },
     { "describe", sdkl_describe }, { "groups", sdkl_groups }, { "group", sdkl_group }, { "delete_group", sdkl_delete_group },

@@ -140,12 +140,6 @@ void sdkl_open_source(lua_State *L);
 int sdkl_source_open(lua_State *L);
 sdk_place *sdkl_places(lua_State *L, int index, size_t *count);                /* pushes their memory */
 
-/* ---- bookmark.c ---- */
-int sdkl_prepare_bookmark(lua_State *L);
-int sdkl_keep_bookmark(lua_State *L);
-int sdkl_bookmark(lua_State *L);
-int sdkl_bookmark_producer(lua_State *L);
-
 /* ---- transaction.c ---- */
 int sdkl_pack_record(lua_State *L);
 int sdkl_transact(lua_State *L);

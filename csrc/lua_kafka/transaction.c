@@ -220,6 +220,7 @@ int sdkl_transact_spans(lua_State *L) {
   luaL_argcheck(L, is_whole, SPANS, "they must end with the buffer");
   sdk_transaction t = {.record_count = s.buffer->count,
                        .skips_markers = !lua_toboolean(L, WAITS),
+                       .names_partitions = true,
                        .record_at = buffered_at};
   return transact(L, &s, &t);
 }

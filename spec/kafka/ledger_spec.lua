@@ -1,6 +1,5 @@
 -- How mirrors share __sediment_mirrors on a real broker. spec/kafka/mirroring runs this.
 local core = require "sediment.core"
-local kafka = require "sediment.kafka.core"
 local patient = require "kafka.patient"
 local real = require "kafka.real"
 local relay = require "kafka.relay"
@@ -8,11 +7,11 @@ local sediment = require "sediment"
 local support = require "support"
 
 local LEDGER, PATIENCE_MS, HISTORY_BYTES = "__sediment_mirrors", 120000, 2000000
+local ADD_OFFSETS_TO_TXN = 25
 
 describe("mirrors that share a cluster", function()
   local link, source, topic, name, cluster, mirrors, logged
-  local stderr, bookmark = io.stderr, kafka.bookmark
-  local write_note, monotonic_ms = core.write_note, core.monotonic_ms
+  local stderr, monotonic_ms = io.stderr, core.monotonic_ms
 
   before_each(function()
     support.now = sediment.now()
@@ -24,7 +23,7 @@ describe("mirrors that share a cluster", function()
 
   after_each(function()
     rawset(io, "stderr", stderr)
-    kafka.bookmark, core.write_note, core.monotonic_ms = bookmark, write_note, monotonic_ms
+    core.monotonic_ms = monotonic_ms
     for _, mirror in ipairs(mirrors) do mirror:close() end
     real.close_all()
     relay.close_all()
@@ -54,45 +53,48 @@ describe("mirrors that share a cluster", function()
     return table.concat(list, " ")
   end
 
-  local function add_history(bytes)
+  -- Mirrors write small batches, so no single fetch is slow.
+  local function add_history()
+    local writer = real.open { options = { ["batch.size"] = 10000 } }
     local records = {}
-    for i = 1, (bytes or HISTORY_BYTES) / 500 do
+    for i = 1, HISTORY_BYTES / 500 do
       records[i] = { key = name .. "-other/" .. i, value = ("x"):rep(450) }
     end
-    assert(assert(cluster:topic(LEDGER)):append_batch(records))
+    assert(assert(writer:topic(LEDGER)):append_batch(records))
   end
 
-  it("read the history once when they are new, and not when they restart", function()
+  it("read the history only once when they are new", function()
     send "1"
     add_history()
-    local bytes, errors = send "2"
-    assert.is_true(bytes < HISTORY_BYTES / 10 or errors > 0, bytes)
-    assert.equal("1 2", keys())
     local before, reader = link:counts().down, patient(sediment.open, link.path)
     support.words(assert(reader:topic(LEDGER)):records {})
     reader:close()
     local size = link:counts().down - before
-    bytes, errors = send("3", "new")
+    local bytes, errors = send("2", "new")
     assert.is_true(bytes < 1.5 * size or errors > 0, bytes .. " of " .. size)
   end)
 
-  it("distrust a bookmark after a run that kept none, as those of 0.3.0 do", function()
+  -- librdkafka can wait for ever in the call that adds offsets to a transaction.
+  it("add no offsets to their transactions", function()
     send "1"
-    kafka.bookmark = function() return nil, "denied", "unauthorized" end
     send "2"
-    kafka.bookmark = bookmark
-    send "3"
-    assert.equal("1 2 3", keys())
-    assert.is_nil(table.concat(logged):find "lost")
+    assert.equal("1 2", keys())
+    assert.is_true(link:counts().requests[relay.END_TXN] > 0)
+    assert.equal(0, link:counts().requests[ADD_OFFSETS_TO_TXN])
   end)
 
-  local function deny_group()
-    kafka.bookmark = function() return nil, "denied", "unauthorized" end
-  end
-
-  it("read nothing before their last commit after a transaction was left open", function()
+  it("restart although the history takes longer than timeout_ms to read", function()
     send "1"
     add_history()
+    assert(topic:append("2", "v"))
+    link:throttle(HISTORY_BYTES / 2)
+    local mirror = start { timeout_ms = 1500, options = { ["max.partition.fetch.bytes"] = 100000 } }
+    assert(mirror:wait(PATIENCE_MS))
+    assert.equal("1 2", keys())
+  end)
+
+  it("resume at their last commit after a transaction was left open", function()
+    send "1"
     local mirror = start { timeout_ms = 2000 }
     assert(mirror:wait(PATIENCE_MS))
     link:cut_at(relay.END_TXN)
@@ -101,41 +103,11 @@ describe("mirrors that share a cluster", function()
     assert(real.await(60, function() return mirror:run(1) and mirror:stats().errors > before end))
     mirror:close()
     link:restore()
-    add_history(HISTORY_BYTES / 10)
-    local bytes, errors = send "3"
-    assert.is_true(bytes < HISTORY_BYTES / 3 or errors > mirror:stats().errors, bytes)
+    send "3"
     assert.equal("1 2 3", keys())
   end)
 
-  it("restart without the history and without the permission for the group", function()
-    deny_group()
-    send "1"
-    local idle = start()
-    assert(idle:wait(PATIENCE_MS))
-    idle:close()
-    add_history()
-    local bytes, errors = send "2"
-    assert.is_true(bytes < HISTORY_BYTES / 10 or errors > 0, bytes)
-    assert.equal("1 2", keys())
-  end)
-
-  it("distrust a local bookmark after another run, and one that a kill has left", function()
-    deny_group()
-    send "1"
-    core.write_note = function() end
-    send "2"
-    core.write_note = write_note
-    local mirror = start()
-    assert(mirror:wait(PATIENCE_MS))
-    core.write_note = function() end
-    assert(topic:append("3", "v"))
-    assert(mirror:wait(PATIENCE_MS))
-    mirror:close()
-    send "4"
-    assert.equal("1 2 3 4", keys())
-  end)
-
-  it("commit once an hour while idle, so that the bookmark does not expire", function()
+  it("commit once an hour while idle, so that their transactional id does not expire", function()
     local mirror = start()
     assert(mirror:wait(PATIENCE_MS))
     local before = link:counts().requests[relay.END_TXN]

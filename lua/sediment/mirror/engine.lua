@@ -108,7 +108,6 @@ local function end_session(self)
   if self.source then pcall(self.source.close, self.source) end
   if self.session then
     self.owned = self.session.target.ledger.written or self.owned
-    self.session.target.ledger:close()
     self.session:close()
   end
   self.session, self.source = nil, nil
@@ -134,7 +133,7 @@ local function open_session(self)
   if self.owned then self.owned = target.ledger:check_owner(self.token, self.owned) end
   self.is_fenced = self.owned == false
   if self.is_fenced then call.fail("fenced", TAKEN_OVER, target.name) end
-  self.owned = target.ledger:claim(self.token, connections:home() or connections.stores.state)
+  self.owned = target.ledger:claim(self.token)
   fields.source, fields.target = source, target
   return Session.new(fields)
 end

@@ -15,7 +15,6 @@ local HIDDEN = "an open transaction hides the progress in the target"
 ---@field values table<string, string|false> the last of each key from `unread` on
 ---@field unread integer where the part that has not been read ends
 ---@field window integer the length of the next read
----@field hint? integer an offset at which the search probably ends, so no read crosses it
 local History = {}
 History.__index = History
 
@@ -77,23 +76,9 @@ function History:get(key)
   while self.values[key] == nil and self.unread > start do
     -- A reader fetches ahead, into the part that was read before. That must stay a small share.
     local most = self.window > FIRST_WINDOW and GROWTH * self.window or self.window
-    local least = self.hint and self.hint < self.unread and math.max(start, self.hint) or start
-    read_window(self, self.unread - least <= most and least or self.unread - self.window)
+    read_window(self, self.unread - start <= most and start or self.unread - self.window)
   end
   return self.values[key] or nil
-end
-
---- Takes the record at an offset as the last of `key`, if it has that key and `is_last` agrees.
---- Otherwise the offset is only a hint.
----@param key string
----@param offset integer
----@param is_last fun(value: string?): boolean
-function History:adopt(key, offset, is_last)
-  if offset < must(self.topic:earliest(0)) or offset >= self.unread then return end
-  self.hint = offset
-  for _, its_key, value in self.topic:records { partition = 0, from = offset, to = offset + 1 } do
-    if its_key == key and is_last(value) then self.values[key] = value end
-  end
 end
 
 return History

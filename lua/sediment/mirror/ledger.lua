@@ -3,11 +3,8 @@
 --
 -- On a cluster, a mirror first commits a claim under its transactional id. That fences its
 -- predecessor and ends that one's transaction, so the progress before the claim is final.
--- A bookmark (csrc/kafka/bookmark.h) says where that progress is. Unless it is from the epoch just
--- before the claim, another mirror may have written since, and the later records are searched.
 local Chunk = require "sediment.mirror.chunk"
 local History = require "sediment.mirror.history"
-local LocalBookmark = require "sediment.mirror.local_bookmark"
 local call = require "sediment.admin.call"
 local core = require "sediment.core"
 
@@ -20,24 +17,17 @@ local SEGMENT_BYTES = 4 * MIB -- of a local topic, and of those that release 0.3
 local SMALL = {
   ["delete.retention.ms"] = 10000, ["segment.bytes"] = MIB, ["min.cleanable.dirty.ratio"] = 0.1,
 }
--- Brokers forget an idle transactional id and its bookmark, by default after a week.
-local RENEW_MS, NOTE_MS = 3600 * 1000, 10000
+-- Brokers forget an idle transactional id, by default after a week, which fails its next commit.
+local RENEW_MS = 3600 * 1000
 local UNDECIDED = "another mirror with the same source id may be taking over topic '%s'"
 
 ---@class sediment.mirror.ledger
 ---@field target sediment.mirror.target
 ---@field topic any
----@field token? string
 ---@field claimed? integer the offset of the claim
 ---@field written? integer the offset of the last record that this session has committed
 ---@field history? sediment.mirror.history before the claim
 ---@field written_ms? number
----@field text? string the value that was put last
----@field producer? string who has committed that, if it is known to be committed
----@field home? any a local store for the bookmark
----@field bookmark? sediment.mirror.local_bookmark if the group cannot be used
----@field noted? integer its offset
----@field noted_ms? number
 local Ledger = {}
 Ledger.__index = Ledger
 
@@ -77,7 +67,6 @@ end
 ---@param value string
 function Ledger:put(chunk, suffix, value)
   local target = self.target
-  self.text, self.producer = value, nil
   chunk:add(NAME, 0, { key = target.key .. suffix, value = value, timestamp = target:now() })
 end
 
@@ -87,7 +76,6 @@ function Ledger:note_commit(written)
   for i = 1, written and #written or 0, 3 do
     if written and written[i] == NAME then
       self.written, self.written_ms = written[i + 2], core.monotonic_ms()
-      self.producer = kafka().bookmark_producer(self.target.store)
     end
   end
 end
@@ -131,53 +119,17 @@ local function commit(self, suffix, value)
   self:put(chunk, suffix, value)
   local done, message, code = self.target:commit(chunk)
   chunk:clear(true)
-  return done, message, code
+  must(done, message, code)
 end
 
 --- Takes the transactional id, and returns the offset of the claim.
 ---@param token string
----@param home? any a writable local store
 ---@return integer?
-function Ledger:claim(token, home)
+function Ledger:claim(token)
   if not self.target.is_cluster then return nil end
-  kafka().prepare_bookmark(self.target.store)
-  must(commit(self, "/owner", token))
-  self.token, self.claimed, self.home = token, self.written, home
+  commit(self, "/owner", token)
+  self.claimed = self.written
   return self.claimed
-end
-
--- Returns whether the group can be read.
-local function follow_bookmark(self, on_disk)
-  local store, key = self.target.store, self.target.key
-  local previous = kafka().bookmark_producer(store, true)
-  local offset, producer = kafka().bookmark(store, self.target:transactional_id(), NAME)
-  local noted, seal
-  if on_disk then noted, seal = on_disk:read() end
-  if offset and previous and producer == previous then
-    self.history:adopt(key, offset, function() return true end)
-  elseif noted and noted > (offset or -1) then
-    self.history:adopt(key, noted,
-      function(text) return seal == LocalBookmark.seal(previous, text) end)
-  else
-    self.history.hint = offset
-  end
-  return offset ~= nil
-end
-
--- The bookmark must be renewed for this producer. That commit also tests the permission, so that no
--- later one fails for the lack of it.
-local function use_bookmark(self)
-  local store, on_disk = self.target.store, self.home and LocalBookmark.new(self.home, self.target)
-  local has_group = follow_bookmark(self, on_disk)
-  local text = self:get ""
-  if has_group then
-    kafka().keep_bookmark(store, NAME)
-    local done, message, code = commit(self, text and "" or "/owner", text or self.token)
-    if code ~= "unauthorized" then return must(done, message, code) end
-    kafka().keep_bookmark(store)
-  end
-  self.bookmark = on_disk
-  if on_disk and text then must(commit(self, "", text)) end
 end
 
 --- Whether the progress can be read. Another mirror's open transaction may still hide it.
@@ -187,26 +139,14 @@ function Ledger:is_ready()
   local claimed = assert(self.claimed)
   if must(kafka().ends(self.topic, 1, false))[1] <= claimed then return false end
   self.history = history_before(self, claimed)
-  use_bookmark(self)
   return true
 end
 
---- Keeps the bookmark usable. Call between steps.
+--- Keeps the transactional id from expiring. Call between steps.
 ---@param text string the committed progress
 function Ledger:renew(text)
-  if not self.written then return end
-  local now = core.monotonic_ms()
-  if now - self.written_ms >= RENEW_MS then must(commit(self, "", text)) end
-  local is_due = self.noted ~= self.written and now - (self.noted_ms or -NOTE_MS) >= NOTE_MS
-  if not (self.bookmark and is_due) then return end
-  self.noted, self.noted_ms = self.written, now
-  self.bookmark:write(self.written)
-end
-
---- Call once the producer commits nothing more.
-function Ledger:close()
-  if not self.bookmark then return end
-  self.bookmark:write(self.written, LocalBookmark.seal(self.producer, self.text))
+  if not self.written or core.monotonic_ms() - self.written_ms < RENEW_MS then return end
+  commit(self, "", text)
 end
 
 return Ledger
