@@ -2,6 +2,7 @@
 # Installs test tools from conda-forge into build/NAME. Exit status 77 means that it cannot.
 #     tools/conda-forge.sh install NAME PACKAGE
 #     tools/conda-forge.sh newest PACKAGE COMMAND...    runs it with the library's newest release
+#     tools/conda-forge.sh libraries PACKAGE VERSION|newest    prints their directory
 project=$(cd "$(dirname "$0")/.." && pwd) || exit 1
 
 # The stamp is written last, so an interrupted installation is repeated. After a week, a newer
@@ -29,6 +30,11 @@ shield() (
 
 case $1 in
 install) install "$2" "$3" ;;
+libraries)
+    name=$3-$2 package=$2=$3
+    [ "$3" != newest ] || package=$2
+    install "$name" "$package" && echo "$project/build/$name/lib"
+    ;;
 newest)
     install "newest-$2" "$2" || exit
     prefix=$project/build/newest-$2
@@ -38,5 +44,5 @@ newest)
     export PATH="$prefix/shielded:$PATH"
     LD_LIBRARY_PATH=$prefix/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} exec "$@"
     ;;
-*) echo 'usage: conda-forge.sh install NAME PACKAGE | newest PACKAGE COMMAND...' >&2; exit 2 ;;
+*) sed -n '3,5s/^# */usage: /p' "$0" >&2; exit 2 ;;
 esac

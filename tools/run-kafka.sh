@@ -61,6 +61,11 @@ with_brokers() {
         part "nginx, $lua" spec/kafka/nginx "$lua"
         part "replicated, $lua" spec/kafka/replicated "$lua"
     done
+    # The first Lua runs with two versions of librdkafka, and the last with the others.
+    for pair in "system ${luas%% *}" "2.3 ${luas##* }" "2.8 ${luas%% *}" "newest ${luas##* }"; do
+        part "failover, librdkafka ${pair% *}" \
+            env LIBRDKAFKA="${pair% *}" SEED="$seed" spec/kafka/failover "${pair#* }"
+    done
     part "edge servers" env EDGE_FULL=1 spec/kafka/edge "${luas##* }"
 }
 
