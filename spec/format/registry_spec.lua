@@ -37,7 +37,8 @@ describe("the format registry", function()
     url = "http://127.0.0.1:" .. url
     assert(topic:append(framed(1, 1), framed(1, 10)))
     assert(topic:append(framed(2, 1), framed(2, 20)))
-    store = support.open(directory .. "/store", { registry = { url = url } })
+    store = support.open(directory .. "/store", { registry = { url = url, timeout_ms = 2000 } })
+    disk.write(directory .. "/hasty", "schema.registry.http.read.timeout.ms=2000\n")
     topic = assert(store:topic "t")
   end)
 
@@ -79,7 +80,7 @@ describe("the format registry", function()
     assert(topic:append(framed(1, 2), framed(3, 1)) and topic:append(framed(1, 3), framed(3, 1)))
     commands.write [[return { topics = { "t" }, key_format = "registry", format = "registry",
       dead_letter = "dead", on_record = function(r) print(r.key, r.value.n) end }]]
-    local output, errors, status = commands.run("-q", "--registry", url)
+    local output, errors, status = commands.run("-q", "--registry", url, "--command-config=hasty")
     assert.same({ "1\t10\n", 1, 1 }, { output, status, commands.committed() }, errors)
     assert.equal(0, store:topic "dead":latest())
     serve(200)
@@ -90,6 +91,7 @@ describe("the format registry", function()
 
   it("works in commands, and erase fails rather than miss a spelling", function()
     local keys = "--key-format=registry"
+    serve(404)
     assert.equal(1, select(3, sediment("erase", "t", "1", keys, "--registry", url)))
     serve(200)
     assert.equal('{"n":20}\n',

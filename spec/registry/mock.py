@@ -1,7 +1,8 @@
 """mock.py DIR [CERTIFICATE KEY]: an HTTP server on loopback that prints its port and pid.
 
-DIR/routes.json maps a request target to {status, body, delay, repeat, login}. It is read for each
-request, and DIR/requests lists the targets."""
+DIR/routes.json maps a request target to {status, body, delay, repeat, login, errors}. It is read
+for each request, and DIR/requests lists the targets. The first requests for a target get the
+statuses in `errors`."""
 import base64, json, os, ssl, sys, threading, time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -14,6 +15,10 @@ class Handler(BaseHTTPRequestHandler):
             print(self.path, file=log)
         with open(folder + "/routes.json") as routes:
             route = json.load(routes).get(self.path, {"status": 404, "body": "no such page"})
+        with open(folder + "/requests") as log:
+            errors = route.get("errors", [])[log.read().split().count(self.path) - 1:]
+        if errors:
+            route = {"status": errors[0], "body": ""}
         login = base64.b64decode(self.headers.get("Authorization", "")[6:]).decode()
         if route.get("login", "") != login:
             route = {"status": 401, "body": json.dumps({"message": "rejected " + login})}

@@ -1,9 +1,11 @@
 -- Fetching and saving schemas, against mock.py.
+local core = require "sediment.core"
 local disk = require "disk"
 local registry = require "sediment.registry"
 local scripts = require "scripts"
 local sediment = require "sediment"
 local support = require "support"
+local transient = require "sediment.base.transient"
 
 local has_cjson, cjson = pcall(require, "cjson")
 if not (has_cjson and pcall(require, "sediment.registry.http")) then
@@ -108,13 +110,13 @@ describe("the schema registry", function()
     local schemas = open({ url = url, timeout_ms = 60000 }, path)
     rawset(io, "stderr", { write = function(_, text) logged[#logged + 1] = text end })
     finally(function() rawset(io, "stderr", stderr) end)
-    for _, step in ipairs { { 200, 0 }, { 503, 1 }, { 503, 1 }, { 200, 1 }, { 401, 2 } } do
+    for _, step in ipairs { { 200, 0 }, { 404, 1 }, { 404, 1 }, { 200, 1 }, { 401, 2 } } do
       serve("/schemas/ids/1", { schema = A }, { status = step[1] })
       schemas.trusted, schemas.offline_until = {}, 0 -- as after a minute
       assert(schemas:fetch(framed(1)))
       assert.equal(step[2], #logged)
     end
-    assert.matches("warning: saved schema 1 could not be compared with .*HTTP 503", logged[1])
+    assert.matches("warning: saved schema 1 could not be compared with .*HTTP 404", logged[1])
   end)
 
   it("keeps schemas in memory for a read-only store", function()
@@ -159,7 +161,7 @@ describe("the schema registry", function()
     local schemas = open { url = url }
     assert.equal("invalid_record", code_of(schemas:fetch(framed(9))))
     assert.equal("unavailable", code_of(schemas:fetch(framed(2))))
-    for _, status in ipairs { 200, 302, 429, 503 } do
+    for _, status in ipairs { 200, 302 } do
       serve("/schemas/ids/2", "<html>", { status = status })
       assert.equal("unavailable", code_of(schemas:fetch(framed(2))))
     end
@@ -169,6 +171,37 @@ describe("the schema registry", function()
     assert.equal("unavailable", code_of(open { url = url, timeout_ms = 50 }:fetch(framed(2))))
     serve("/schemas/ids/2", { schema = B })
     assert(schemas:fetch(framed(2)))
+  end)
+
+  it("retries 408, 429 and 5xx, but no other status", function()
+    serve("/schemas/ids/2", { schema = B }, { errors = { 408, 429, 500, 503 } })
+    assert(open { url = url }:fetch(framed(2)))
+    serve("/schemas/ids/3", { schema = B }, { errors = { 400 } })
+    assert.equal("unavailable", code_of(open { url = url }:fetch(framed(3))))
+  end)
+
+  it("retries under a scheduler", function()
+    local uv = require("hosts.loops").load_luv()
+    if not uv then return pending "needs luv" end
+    serve("/schemas/ids/2", { schema = B }, { errors = { 503, 503 } })
+    local options = { registry = { url = url }, scheduler = "luv" }
+    local store = assert(sediment.open(support.path(), options))
+    local schemas, results = registry.of(store), nil
+    coroutine.wrap(function() results = { pcall(schemas.fetch, schemas, framed(2)) } end)()
+    while not results do uv.run "once" end
+    assert(store:close())
+    uv.run()
+    assert.same({ true, true }, results)
+  end)
+
+  it("ends its retries within timeout_ms, with a transient failure", function()
+    serve("/schemas/ids/2", "", { status = 429 })
+    local schemas = open { url = url, timeout_ms = 1000 }
+    local since, began_ms = transient.checkpoint(), core.monotonic_ms()
+    local _, message, code = schemas:fetch(framed(2))
+    assert.is_true(core.monotonic_ms() - began_ms < 5000)
+    assert.same({ "unavailable", true }, { code, transient.is(message, since) })
+    assert.matches("HTTP 429", message)
   end)
 
   it("makes a job retry after an outage, but not after a wrong setting", function()
@@ -188,7 +221,7 @@ describe("the schema registry", function()
       assert.equal("failed", job:stats().state)
     end
     serve("/schemas/ids/1", "", { status = 503 })
-    local job = start_job { url = url }
+    local job = start_job { url = url, timeout_ms = 1000 }
     repeat assert(job:run(1)) until job:stats().state == "retrying"
     serve("/schemas/ids/1", { schema = A })
     assert(job:wait(60000))

@@ -9,6 +9,7 @@ local client = {}
 local NO_MODULE = "it needs the module sediment.registry.http, which is missing or does not load: "
   .. "build with libcurl (Debian: libcurl4-openssl-dev), or install the rock sediment-registry"
 local UNKNOWN_ID, SLICE_MS = "40403", 100
+local FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 100, 1000
 
 ---@return any
 local function fail(code, format, ...) error(core.error(format:format(...), code), 0) end
@@ -39,8 +40,7 @@ local function await(request, scheduler, deadline)
   end
 end
 
----@return sediment.registry.schema
-local function get(session, path)
+local function send(session, path)
   local endpoint = session.endpoint
   local http = client.load() or fail("unsupported", NO_MODULE) ---@type any
   local left_ms = math.max(1, session.deadline - core.monotonic_ms())
@@ -50,6 +50,29 @@ local function get(session, path)
   local status, body, is_too_large = await(request, session.scheduler, session.deadline)
   request:close()
   if is_too_large then fail("unsupported", "the response is larger than 8 MiB") end
+  return status, body
+end
+
+-- Returns false if there is no time for another request.
+local function pause(session, ms)
+  local scheduler = session.scheduler
+  if core.monotonic_ms() + 2 * ms > session.deadline then return false end
+  if scheduler:mode("a schema fetch", "wait") ~= "yield" then
+    core.sleep_ms(ms)
+    return not core.caught_signal()
+  end
+  scheduler:sleep(ms)
+  return not scheduler:stopping()
+end
+
+---@return sediment.registry.schema
+local function get(session, path)
+  local status, body = send(session, path)
+  local pause_ms = FIRST_PAUSE_MS
+  while status and is_transient(status) and pause(session, pause_ms) do
+    status, body = send(session, path)
+    pause_ms = math.min(2 * pause_ms, LONGEST_PAUSE_MS)
+  end
   if not status then fail_transiently("%s", body) end
   if status == 401 or status == 403 then
     fail("unauthorized", "access was denied (HTTP %d); check the user and password", status)
