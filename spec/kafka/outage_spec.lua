@@ -1,6 +1,7 @@
 -- Jobs continue by themselves after their cluster was unreachable. spec/kafka/outage runs this.
 local Scheduler = require "sediment.scheduler"
 local disk = require "disk"
+local kafka = require "sediment.kafka.core"
 local patient = require "kafka.patient"
 local real = require "kafka.real"
 local scripts = require "scripts"
@@ -59,6 +60,27 @@ describe("during an outage of the cluster", function()
       exactly_once = true, checkpoint = false,
       init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
     }, function(record) assert(counts:incr(record.key, 1, { init = 0 })) end)
+    assert.equal(tostring(COUNT), (assert(store:table(name .. "-counts")):get "k"))
+  end)
+
+  it("a job with tables continues after it could not renew its offsets", function()
+    local counts, warning
+    local job = assert(store:job({
+      group = name, topics = { name }, exactly_once = true, checkpoint = false,
+      init = function(_, own) counts = assert(own:kv(name .. "-counts")) end,
+      on_record = function(record) assert(counts:incr(record.key, 1, { init = 0 })) end,
+    }, { state_dir = directory .. "/state" }))
+    assert(job:wait(PATIENCE_S * 1000))
+    local transact = kafka.transact
+    finally(function() kafka.transact = transact end)
+    function kafka.transact() return nil, "no response", "timeout" end
+    function Scheduler.blocking.host.log(text) warning = text:match "cannot renew" or warning end
+    job.engine.run.committer.keep_alive_at = 0 -- as after some idle seconds
+    assert(real.await(PATIENCE_S, function() return assert(job:run(100)) and warning end))
+    kafka.transact = transact
+    fill(COUNT / 2 + 1, COUNT)
+    assert(job:wait(PATIENCE_S * 1000))
+    job:close()
     assert.equal(tostring(COUNT), (assert(store:table(name .. "-counts")):get "k"))
   end)
 

@@ -255,6 +255,7 @@ end
 local function transact(self, body)
   local store = self.options.store
   local done, message, code = check.catch(store.transaction, store, body, { sync = true })
+  self.outbox.is_sending = false
   if message and code ~= "stale" then message = "the commit failed: " .. message end
   must(done or nil, message, code)
 end

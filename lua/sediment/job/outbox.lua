@@ -366,7 +366,7 @@ local function options_of(target, version, now)
   return is_at_risk and check.copy_with(options or {}, "timestamp", at) or options
 end
 
---- Call `clear` once the transaction has ended.
+--- Reset `is_sending` once the transaction has ended, and call `clear` if it has committed.
 ---@param tx sediment.transaction
 function Outbox:send(tx)
   local writes, stamped, appenders, now = self.writes, {}, {}, self.now()
