@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "kafka/inner.h"
+#include "kafka/writes.h"
 
 enum { LINGER_MS = 5 };
 
@@ -48,6 +49,7 @@ void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaqu
   sdk_append *a = sdk_opaque_of(message);
   (void)rk, (void)opaque;
   a->under_way--;
+  sdk_writes_note(rd_kafka_topic_name(message->rkt));
   if (!message->err) note_delivery(a, message);
   else if (!a->err) {
     a->err = message->err;

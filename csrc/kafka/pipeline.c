@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "kafka/append.h"
 #include "kafka/inner.h"
+#include "kafka/writes.h"
 
 /* What was appended to. Making the handle anew for each record would take the lock that librdkafka's threads contend for. */
 typedef struct target {
@@ -55,6 +56,7 @@ static void reported(rd_kafka_t *rk, const rd_kafka_message_t *m, void *opaque) 
   sdk_pipeline *p = ((sdk_client *)opaque)->pipeline;
   sdk_report *r = &p->reports[p->end++];
   sdk_record record;
+  sdk_writes_note(rd_kafka_topic_name(m->rkt));
   sdk_record_of(m, &record);
   p->bytes -= size_of(&record);
   (void)rk;

@@ -14,6 +14,7 @@
 #include "kafka/inner.h"
 #include "kafka/lookup.h"
 #include "kafka/transfer.h"
+#include "kafka/writes.h"
 
 typedef enum phase { INITIALIZING, READY, UNCOMMITTED, COMMITTING, FENCED } phase;
 
@@ -70,6 +71,7 @@ static void on_report(rd_kafka_t *rk, const rd_kafka_message_t *m, void *client)
   sdk_transactor *x = ((sdk_client *)client)->transactor;
   const char *topic = rd_kafka_topic_name(m->rkt);
   (void)rk;
+  sdk_writes_note(topic);
   if (m->err) {
     note_record(x, m->err, topic, m->partition);
     return;

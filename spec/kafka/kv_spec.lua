@@ -1,6 +1,7 @@
 -- What only a cluster's store:kv meets; contract/kv.lua has the rest.
 local producers = require "kafka.producers"
 local real = require "kafka.real"
+local relay = require "kafka.relay"
 local server = require "nginx.server"
 local support = require "support"
 local workers = require "kafka.workers"
@@ -18,6 +19,7 @@ describe("store:kv on a cluster", function()
   after_each(function()
     real.go_on()
     workers.finish()
+    relay.close_all()
   end)
 
   local function code_of_get() return select(2, pcall(kv.get, kv, "k")).code end
@@ -109,6 +111,106 @@ describe("store:kv on a cluster", function()
     end))
     local ok, value = pcall(kv.get, kv, "k")
     assert.is_true(not ok or value == nil)
+  end)
+
+  describe("in a job", function()
+    local RECORDS = 100
+    local input, job
+
+    local function start(own, script)
+      input = assert(store:topic(name .. "-in", {}))
+      script.group, script.topics = name, { name .. "-in" }
+      job = assert(own:job(script, { state_dir = support.path() }))
+      assert(job:wait(60000))
+    end
+
+    local function feed(count)
+      local records = {}
+      for i = 1, count do records[i] = { key = "key " .. i, value = "v", timestamp = 1000 } end
+      records[count].timestamp = 100000 -- It closes the windows of the others.
+      assert(input:append_batch(records))
+      assert(job:wait(60000))
+    end
+
+    local function put_elsewhere(value)
+      assert(real.run(("echo k:%s | kcat -P -b %s -t %s -K:"):format(value, real.SERVERS, name)))
+    end
+
+    after_each(function() job:close() end)
+
+    local function read_all(state)
+      assert(state:record "k" and state:ttl "k" and state:count() == 1 and state:stats())
+      assert(state:pairs()() and state:range {}() and state:floor "z" and state:ceiling "a")
+      assert(state:entry "k")
+      return state:get "k"
+    end
+
+    local KINDS = {
+      plain = {}, ["with a checkpoint"] = { exactly_once = true },
+      ["with tables"] = { exactly_once = true, checkpoint = false },
+      ["with windows"] = { exactly_once = true, checkpoint = false },
+    }
+    for kind, script in pairs(KINDS) do
+      it(kind .. " is updated once for each batch", function()
+        local link, seen, own, state, window = relay.start(), { old = 0, new = 0 }, nil, nil, nil
+        local function look_up()
+          state = state or assert(own:kv(name))
+          local value = read_all(state)
+          seen[value] = seen[value] + 1
+        end
+        function script.init(_, given)
+          own = given
+          window = kind == "with windows"
+            and assert(own:window(name .. "-windows", { size_ms = 1000, on_close = look_up }))
+        end
+        function script.on_record(record)
+          if not window then return look_up() end
+          window:add(record.key, record, function() return 1 end)
+        end
+        start(support.open(link.path, { state_dir = dir }), script)
+        local before = link:counts().requests[relay.LIST_OFFSETS]
+        feed(RECORDS)
+        assert.is_true(seen.old >= RECORDS - 1)
+        assert.is_true(link:counts().requests[relay.LIST_OFFSETS] - before < 2 * RECORDS)
+        if window then return end
+        put_elsewhere "new"
+        feed(1)
+        assert.equal(1, seen.new)
+      end)
+    end
+
+    it("shows each kind of write of the job", function()
+      local writer, seen = real.open { transactional_id = name }, {}
+      local other = assert(writer:topic(name))
+      local writes = {
+        function() return kv:put("k", 1) end,
+        function() return topic:append("k", 2) end,
+        function() return topic:append_batch { { key = "k", value = "3" } } end,
+        function() return topic:append_async("k", 4) and kv:get "k" and topic:flush() end,
+        function() return writer:transaction(function(tx) tx:append(other, "k", 5) end) end,
+      }
+      start(store, { on_record = function()
+        for i, write in ipairs(writes) do
+          assert(kv:get "k" and write())
+          seen[i] = kv:get "k"
+        end
+      end })
+      feed(1)
+      assert.equal("1 2 3 4 5", table.concat(seen, " "))
+    end)
+
+    it("ends a wait for another process's write, and is always current afterwards", function()
+      local value
+      start(store, { on_record = function()
+        assert(kv:get "k")
+        put_elsewhere "new"
+        value = real.await(60, function() return kv:get("k"):match "new" end)
+      end })
+      feed(1)
+      assert.equal("new", value)
+      put_elsewhere "newer"
+      assert.equal("newer", kv:get "k")
+    end)
   end)
 
   it("is deferred in nginx, where only a following one can be read in every phase", function()

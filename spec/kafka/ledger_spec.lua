@@ -7,7 +7,6 @@ local sediment = require "sediment"
 local support = require "support"
 
 local LEDGER, PATIENCE_MS, HISTORY_BYTES = "__sediment_mirrors", 120000, 2000000
-local ADD_OFFSETS_TO_TXN = 25
 
 describe("mirrors that share a cluster", function()
   local link, source, topic, name, cluster, mirrors, logged
@@ -80,7 +79,7 @@ describe("mirrors that share a cluster", function()
     send "2"
     assert.equal("1 2", keys())
     assert.is_true(link:counts().requests[relay.END_TXN] > 0)
-    assert.equal(0, link:counts().requests[ADD_OFFSETS_TO_TXN])
+    assert.equal(0, link:counts().requests[relay.ADD_OFFSETS_TO_TXN])
   end)
 
   it("restart although the history takes longer than timeout_ms to read", function()

@@ -13,7 +13,8 @@ Relay.__index = Relay
 
 local relay = {
   MBIT = 125000, -- bytes per second
-  PRODUCE = 0, FETCH = 1, LIST_OFFSETS = 2, METADATA = 3, END_TXN = 26, -- API keys
+  PRODUCE = 0, FETCH = 1, LIST_OFFSETS = 2, METADATA = 3, -- API keys
+  ADD_OFFSETS_TO_TXN = 25, END_TXN = 26,
 }
 
 local PROGRAM = debug.getinfo(1, "S").source:match "^@(.*)%.lua$" .. ".py"

@@ -14,6 +14,7 @@ local POSTPONED_MS = 20
 ---@param consequence? string for the message
 function commits.call_hook(self, name, argument, consequence)
   if not self.script[name] then return end
+  self.batch:renew()
   local done, message, code = self.script:call(self.script[name], self.state, argument)
   if done then return end
   self.hook_failed = true

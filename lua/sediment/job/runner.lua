@@ -2,6 +2,7 @@
 --
 -- A commit covers only records that `on_record` has returned from, or that became dead letters.
 -- However a run ends, the next one resumes at the first record that was not handled.
+local Batch = require "sediment.table.batch"
 local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local Committer = require "sediment.job.committer"
@@ -188,6 +189,7 @@ local function read(self, wake_at)
   local timeout_ms = self.options.follow and math.max(1, wake_at - now) or 0
   if not self.windows then warn_of_growth(self) end
   self.source.buffer:clear()
+  self.batch:renew()
   local ok, spans, message, code =
     pcall(catch, self.committer.read, self.committer, most, timeout_ms)
   self.has_lost_records = not ok or not spans and #self.source.buffer > 0
@@ -327,7 +329,7 @@ end
 local function attempt(self, f, ...)
   self.outbox.is_paused, self.outbox.thread = false, self.host.pace and coroutine.running()
   self.is_cut_short = true -- It stays so if the memory runs out in the library.
-  local result, message, code = catch(f, self, ...)
+  local result, message, code = self.batch:call(catch, f, self, ...)
   self.is_cut_short = false
   local will_retry = message and self.host.will_retry and self.host.will_retry(message)
   if message and f == work and not will_retry then
@@ -348,6 +350,7 @@ end
 ---@field source table
 ---@field committer table
 ---@field script table
+---@field batch sediment.table.batch
 ---@field committed { records: integer, dead_letters: integer, late: integer }
 ---@field recovers_at? integer after `recover`: the count of records at which it has recovered
 ---@field has_begun? boolean
@@ -499,7 +502,7 @@ function runner.open(script, options, host)
     script = script, options = options, host = host, source = source, formats = chosen,
     committer = Committer.new(class, script, source, options, host), call = record_tables.call,
     now = host.clock.monotonic_ms, stride = 1, counts = deep_copy(counts),
-    committed = deep_copy(counts),
+    committed = deep_copy(counts), batch = Batch.new(),
   }, Run)
   if host.slice_ms then
     local function is_over() return run.now() >= run.pause_at end

@@ -47,6 +47,8 @@ local backend = {}
 ---@field update_shared fun(state: table, finish: boolean): ... applies new records to that file
 ---@field direct table|false short paths for writes to that file (shared/direct.lua)
 ---@field read_at? fun(state: table, read_ms: integer): number needed without `reports_compaction`
+--- Needed with `waits_on_network`. It changes when this process writes to the topic.
+---@field own_writes? fun(name: string): integer
 --- For lookout.lua, where updates cost traffic.
 ---@field survey? fun(topic: any, since_ms: integer): sediment.table.survey?, string?, string?
 ---@field stable_ends? fun(topic: any, count: integer): ...

@@ -1,5 +1,6 @@
 -- Brings a table of store:kv up to date before a read. It calls no on_change, so a read never runs
 -- the program's callbacks, and `update` still reports every change.
+local Batch = require "sediment.table.batch"
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
 local core = require "sediment.core"
@@ -59,11 +60,7 @@ function freshness.reach_ends(state, wait_ms, update)
   return true
 end
 
---- For a table that has `is_current`.
----@param state table
----@return true?, string?, string?
-function freshness.update(state)
-  if state.source == state.map and state.is_current(state.map) then return true end
+local function ask_log(state)
   local done, message, code = kv_topic.check(state)
   if not done then return nil, message, code end
   local topic = state.topic
@@ -74,6 +71,16 @@ function freshness.update(state)
   if done then done, message, code = freshness.reach_ends(state, patience_ms(state), catch_up) end
   state.current_sum = done and state.topic == topic and sum or false
   return done, message, code
+end
+
+--- For a table that has `is_current`.
+---@param state table
+---@return true?, string?, string?
+function freshness.update(state)
+  if state.source == state.map and state.is_current(state.map) then return true end
+  local batch = state.log.waits_on_network and Batch.current()
+  if batch then return batch:update(state, ask_log) end
+  return ask_log(state)
 end
 
 --- Raises a failure, because nil would mean that the key is absent.

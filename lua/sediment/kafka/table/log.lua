@@ -1,6 +1,7 @@
 -- The log adapter of a cluster's tables (table/backend.lua). Its client makes each request itself
 -- (kafka/table.lua) or has a worker thread make it (kafka/threaded/table.lua).
 local check = require "sediment.base.check"
+local core = require "sediment.kafka.core"
 local cut = require "sediment.kafka.table.cut"
 local deletions = require "sediment.kafka.table.deletions"
 local shared = require "sediment.kafka.table.shared"
@@ -51,6 +52,7 @@ return function(client)
     knows_topic_ids = false, reports_compaction = false,
     append = append, replace = replace, cut = cut.take, direct = false,
     changed_config = changed_config, update_shared = shared.update, read_at = shared.read_at,
+    own_writes = core.own_writes,
   }, { __index = client })
 
   local function with_partitioner(store, name, topic, message, code)
