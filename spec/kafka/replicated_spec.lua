@@ -383,6 +383,43 @@ describe("three brokers", function()
     assert.matches("already has 2 replicas, not 3", complaint, 1, true)
   end)
 
+  it("replicate internal topics, even if one of them is down", function()
+    local store, name = open(30000), fresh "internal"
+    local input = topic_of(store, name, {})
+    assert(input:append("k", "v"))
+    kill(NODES)
+    await(60, "the broker is fenced", function() return places(name)[0].in_sync < NODES end)
+    local function finish(service)
+      assert(service:wait(60000))
+      service:close()
+    end
+    local function start_job(group, dead_letter)
+      local window
+      local script = { exactly_once = true, checkpoint = false, dead_letter = dead_letter }
+      script.group, script.topics = group, { name }
+      function script.init(_, own)
+        window = assert(own:window(group, { size_ms = 1000, on_close = function() end }))
+      end
+      function script.on_record() -- A record from the future counts as late.
+        window:add("k", { timestamp = 2 * sediment.now() }, function() return 1 end)
+      end
+      return assert(store:job(script, { state_dir = folder }))
+    end
+    finish(start_job(name .. "-a"))
+    finish(start_job(name .. "-b", name .. "-dead"))
+    finish(assert(sediment.mirror {
+      source = PATH, topic = name, target = PATH, target_topic = name .. "-copy",
+      dead_letter = name .. "-rejected",
+    }))
+    for _, internal in ipairs {
+      "__sediment_producers", "__sediment_jobs", "__sediment_mirrors", name .. "-a",
+      name .. "-a.late", name .. "-dead", name .. "-rejected",
+    } do
+      assert.equal(NODES, core.replicas(assert(store:topic(internal))), internal)
+    end
+    store:close()
+  end)
+
   it("of which too few are in sync take nothing, and say so", function()
     local store = open(12000)
     finally(function() store:close() end)

@@ -1,8 +1,8 @@
 -- Reads and writes the records that jobs keep about themselves in __sediment_jobs. Failures are
 -- raised as error objects.
 local check = require "sediment.base.check"
+local internal_topics = require "sediment.job.internal_topics"
 local job_topic = require "sediment.base.job_topic"
-local tasks = require "sediment.scheduler.tasks"
 local waits = require "sediment.local.waits"
 
 local records = {}
@@ -15,8 +15,8 @@ local must = check.or_throw
 ---@return sediment.topic
 ---@return table<string, string> values by the rest of their key
 function records.read(store, prefix)
-  local define = check.is_local_store(store) and tasks.define_topic or store.topic
-  local topic = store:topic(job_topic.NAME) or must(define(store, job_topic.NAME, job_topic.CONFIG))
+  local topic = store:topic(job_topic.NAME)
+    or must(internal_topics.define(store, job_topic.NAME, job_topic.CONFIG))
   local values = {}
   for _, key, value in topic:records { partition = 0 } do
     if key and key:sub(1, #prefix) == prefix then values[key:sub(#prefix + 1)] = value end

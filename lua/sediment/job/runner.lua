@@ -7,12 +7,12 @@ local check = require "sediment.base.check"
 local Checkpoint = require "sediment.job.checkpoint"
 local Committer = require "sediment.job.committer"
 local commits = require "sediment.job.commits"
-local dead_letters = require "sediment.job.dead_letters"
 local deep_copy = require "sediment.base.deep_copy"
 local disk = require "sediment.job.disk"
 local ends = require "sediment.job.ends"
 local Expiry = require "sediment.job.expiry"
 local formats = require "sediment.job.formats"
+local internal_topics = require "sediment.job.internal_topics"
 local late_records = require "sediment.job.window.late"
 local merge = require "sediment.job.merge"
 local offsets = require "sediment.local.offsets"
@@ -470,10 +470,7 @@ local function open_committer(self)
   local committer, name = self.committer, self.script.dead_letter
   committer:open()
   self.outbox = committer.outbox or {}
-  if name and self.options.store then
-    local store, keeps_time = committer.script_store, self.script.exactly_once
-    self.dead = must(dead_letters.open(store, name, self.host.notify, keeps_time))
-  end
+  if name and self.options.store then self.dead = must(internal_topics.dead_letters(self, name)) end
   return self
 end
 

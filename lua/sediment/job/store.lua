@@ -1,6 +1,7 @@
 -- The store and the topics that an exactly-once job is given. Their writes go to the outbox.
 local check = require "sediment.base.check"
 local core = require "sediment.core"
+local internal_topics = require "sediment.job.internal_topics"
 local keyed = require "sediment.table.keyed"
 local lapses = require "sediment.job.lapses"
 local partitioner = require "sediment.base.partitioner"
@@ -153,7 +154,7 @@ function Store:topic(name, ...)
   return setmetatable(topic, TopicClass)
 end
 
-local function open_table(self, method, name, options)
+local function open_table(self, open, name, options)
   local on_change, state = type(options) == "table" and options.on_change, nil
   if type(on_change) == "function" then
     self.outbox.has_reactions, self.outbox.may_edit = true, false
@@ -163,7 +164,7 @@ local function open_table(self, method, name, options)
     end)
   end
   self.outbox:close_superseded(name)
-  local real, message, code = self.real[method](self.real, name, options)
+  local real, message, code = open(self.real, name, options)
   if not real then return nil, message, code end
   local plain, keys = keyed.unwrap(real)
   self.outbox.tables[plain] = name
@@ -174,8 +175,8 @@ local function open_table(self, method, name, options)
   return keyed.wrap(state, keys)
 end
 
-function Store:table(name, options) return open_table(self, "table", name, options) end
-function Store:kv(name, options) return open_table(self, "kv", name, options) end
+function Store:table(name, options) return open_table(self, self.real.table, name, options) end
+function Store:kv(name, options) return open_table(self, internal_topics.kv, name, options) end
 
 function Store:window(name, options) return self.windows:open(self, name, options) end
 

@@ -5,6 +5,7 @@
 -- records a claim after its first transaction, and takes the id again only if that is the last.
 local check = require "sediment.base.check"
 local core = require "sediment.kafka.core"
+local internal_topics = require "sediment.kafka.internal_topics"
 local objects = require "sediment.kafka.objects"
 
 local TOPIC = "__sediment_producers"
@@ -15,17 +16,10 @@ local TAKEN = "another producer has taken over transactional_id '%s'"
 local UNKNOWN = "the brokers have forgotten transactional_id '%s', and without access to topic "
   .. TOPIC .. " it is not known whether another producer has taken it over"
 
--- It must be available whenever transactions are.
-local function create(store)
-  local coordinator = store:topic "__transaction_state"
-  local replication = coordinator and core.replicas(coordinator)
-  return store:topic(TOPIC, check.copy_with(CONFIG, "replication", replication))
-end
-
 -- Returns the claim's offset, which identifies it.
 local function claim(store, id)
   local topic, _, code = store:topic(TOPIC)
-  if code == "unknown_topic" then topic = create(store) end
+  if code == "unknown_topic" then topic = internal_topics.define(store, TOPIC, CONFIG) end
   local record = topic and core.pack_record(topic, id, "", { partition = 0 }, #id + 1024)
   local written = record and core.transact(store, id, { record }, {}, NEVER, true)
   return written and written[3] or false

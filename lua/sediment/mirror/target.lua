@@ -49,9 +49,11 @@ function Target.key_of(topic, source_id) return topic .. "/" .. (source_id or ""
 ---@return any
 function Target:open_or_create(name, config)
   local topic, message, code = self.store:topic(name)
-  if code == "unknown_topic" then
-    config.replication = self.is_cluster and must(kafka().replicas(self.log.topic)) or nil
-    topic, message, code = ends.define_topic(self.store, self.log.where, name, config)
+  if code == "unknown_topic" and self.is_cluster then
+    local define = require("sediment.kafka.internal_topics").define
+    topic, message, code = define(self.store, name, config, must(kafka().replicas(self.log.topic)))
+  elseif code == "unknown_topic" then
+    topic, message, code = tasks.define_topic(self.store, name, config)
   end
   self.topics[name] = must(topic, message, code)
   return topic

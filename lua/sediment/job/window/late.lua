@@ -1,6 +1,6 @@
 -- Counts a run's late records, and makes dead letters of those that no on_late takes.
-local dead_letters = require "sediment.job.dead_letters"
 local input = require "sediment.job.window.input"
+local internal_topics = require "sediment.job.internal_topics"
 
 local WARNING = "warning: some records are too late for the windows in topic '%s', or dated in " ..
   "the future; they are in topic '%s'"
@@ -25,8 +25,7 @@ end
 ---@param run table from job/runner.lua
 ---@return sediment.window.late
 return function(run)
-  local committer, queues = run.committer, {}
-  local outbox = committer.outbox
+  local outbox, queues = run.committer.outbox, {}
 
   -- Neither a dead letter of its own nor a pcall in the script must hide the loss.
   local function must(result, why)
@@ -35,8 +34,7 @@ return function(run)
 
   local function queue_of(window)
     if not queues[window] then
-      queues[window] = run.dead
-        or must(dead_letters.open(committer.script_store, window .. ".late", run.host.notify, true))
+      queues[window] = run.dead or must(internal_topics.dead_letters(run, window .. ".late"))
       run.host.notify(WARNING:format(window, queues[window].name))
     end
     return queues[window]
