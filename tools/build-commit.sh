@@ -17,5 +17,5 @@ if [ ! -d "$tree" ]; then
     git archive "$commit" Makefile bin csrc lua tools | tar -xmf - -C "$tree.new"
     mv "$tree.new" "$tree"
 fi
-make -s -j"$(nproc)" -C "$tree" CFLAGS="$2" WERROR= HAS_KAFKA= V= >&2
+make -s -j"$(nproc)" -C "$tree" CFLAGS="$2" KINDS='5.4 luajit' WERROR= HAS_KAFKA= V= >&2
 echo "$PWD/$tree"
