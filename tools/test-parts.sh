@@ -21,6 +21,15 @@ interrupted() {                           # interrupted PROGRAM ARGUMENTS
         "sh tools/check-interrupt.sh build/$1 $2"
 }
 
+# Runs a program of spec/kills/ on one Lua, and on the other as a repeat.
+killed() (                                # killed PROGRAM KILLS LUA OTHER_LUA
+    for lua in $3 $4; do
+        part "processes/$1_${lua##*/}" faults '' '' \
+            "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/$1.lua $2"
+        suite=repeats
+    done
+)
+
 c_tests() {                               # c_tests GROUP VARIANT
     programs=$(make -s list-c-tests V="$2") || exit 1
     for program in $programs; do (
@@ -30,6 +39,8 @@ c_tests() {                               # c_tests GROUP VARIANT
             suite=repeats ;;
         # sim/errors_asan and sim/syscalls_asan also fail file operations under the sanitizer.
         */asan/*/creation_fault_test | */asan/*/import_fault_test) suite=repeats ;;
+        # sim/tables and sim/expiry also recover from power failures under the sanitizer.
+        */asan/*/power_loss_test) suite=repeats ;;
         # These start no thread.
         */tsan/*/log_codec_test | */tsan/*/log_model_test | */tsan/*/log_reader_test | \
             */tsan/*/log_recover*_test | */tsan/*/log_roll_test) suite=repeats ;;
@@ -52,8 +63,21 @@ choose_suite() {                          # choose_suite GROUP/DIRECTORY/NAME
     luajit/operations/full_disks_spec | luajit/operations/explain_property_spec | \
         luajit/deployment/rates_spec | luajit/table/shared_build_spec | \
         asan/table/shared_build_spec) suite=repeats ;;
-    # Lua 5.4 and 5.5 run these, and the other specs of Lua 5.3 also start the command.
-    lua5.3/command/*) suite=repeats ;;
+    # These test shell scripts, the tests themselves, or large inputs of the C core.
+    luajit/project/runner_spec | luajit/project/tools_spec | luajit/project/lint_spec | \
+        luajit/project/tidy_spec | luajit/lifecycle/harness_spec | luajit/compat/stores_spec | \
+        luajit/interop/kafka_scripts_spec | luajit/log/oversize_spec | \
+        luajit/log/many_segments_spec | luajit/operations/estimate_spec) suite=repeats ;;
+    # Mirrors and queues are Lua code on the bindings that the sanitizer's other specs call.
+    asan/mirror/* | asan/queue/*) suite=repeats ;;
+    # Lua 5.3 differs little from 5.4, so it runs the whole API's contract and a few features.
+    lua5.3/api/* | lua5.3/consumer/* | lua5.3/job/* | lua5.3/rules/* | lua5.3/serde/* | \
+        lua5.3/transaction/* | lua5.3/registry/*) suite=full ;;
+    lua5.3/*) suite=repeats ;;
+    # Lua 5.4 and LuaJIT run all of the command's specs, and the long histories of tables.
+    lua5.5/command/command_spec | lua5.5/command/run_spec) suite=full ;;
+    lua5.5/command/* | lua5.5/table/*model_spec | lua5.5/table/*property_spec | \
+        lua5.5/table/reclaim_crash_spec | lua5.5/table/expiry_resources_spec) suite=repeats ;;
     # These need more tools, or compile old releases.
     */operations/* | */hosts/* | */compat/upgrade_spec) suite=full ;;
     # These flip every byte of a store, load the demo's rates, or test the tests.
@@ -141,7 +165,8 @@ on_broker idle "$lua54"
 on_broker outage "$lua54"
 on_broker mirroring "$luajit"
 on_broker fleet "$lua54"
-for lua in $lua54 $luajit; do on_broker contract "$lua"; done
+on_broker contract "$luajit"
+(suite=repeats && on_broker contract "$lua54")
 check tidy/lint-clang-tidy 'sh tools/lint.sh clang-tidy'
 (suite=repeats && check tidy/lint-clang-tidy-deep 'ANALYZER_NODES=40000 sh tools/lint.sh clang-tidy')
 check tidy/lint-lua-language-server 'sh tools/lint.sh lua-language-server'
@@ -171,7 +196,7 @@ faults sim/torture '' torture '--histories 10'
     faults sim/transactions_asan asan transactions '--seed 4 --histories 3'
 )
 faults memory/lua5.4 '' 5.4/memory '--every 48'
-faults memory/luajit '' luajit/memory '--every 48'
+(suite=repeats && faults memory/luajit '' luajit/memory '--every 48')
 faults sim/syscalls '' syscalls '--every 16 --seeds 4'
 faults sim/syscalls_asan asan syscalls '--every 40 --seeds 4'
 faults sim/flips '' flips '--every 20'
@@ -200,20 +225,13 @@ fi
 part processes/kills faults '' "build/kills $musl_target" "build/kills $kills $musl_option"
 part processes/kills_asan faults asan "build/asan/kills $musl_target" \
     "build/asan/kills $kills $musl_option"
-for lua in $lua54 $luajit; do
-    part "processes/checkpoints_${lua##*/}" faults '' '' \
-        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/checkpoints.lua 40"
-    part "processes/tables_${lua##*/}" faults '' '' \
-        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/tables.lua 45"
-    part "processes/counters_${lua##*/}" faults '' '' \
-        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/counters.lua 40"
-    part "processes/mirrors_${lua##*/}" faults '' '' \
-        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/mirrors.lua 40"
-    part "processes/bank_${lua##*/}" faults '' '' \
-        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/bank.lua 60"
-    part "processes/queue_${lua##*/}" faults '' '' \
-        "eval \"\$(sh tools/env.sh $lua)\"; $lua spec/kills/queue.lua 30"
-done
+killed checkpoints 40 "$lua54" "$luajit"
+killed mirrors 40 "$lua54" "$luajit"
+# Tables have FFI paths on LuaJIT.
+killed tables 45 "$luajit" "$lua54"
+killed counters 40 "$luajit" "$lua54"
+killed bank 60 "$lua54" "$luajit"
+killed queue 30 "$luajit" "$lua54"
 faults processes/table_steps '' table_steps '--every 11'
 faults sim/tiering '' tiering '--histories 4'
 faults sim/transactions '' transactions '--seed 4 --histories 3'
