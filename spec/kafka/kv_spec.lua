@@ -213,6 +213,31 @@ describe("store:kv on a cluster", function()
     end)
   end)
 
+  it("is updated once for each batch of a local job in nginx, but not for requests", function()
+    if server.missing then return pending(server.missing) end
+    local link = relay.start()
+    workers.serve {
+      init_worker = ([[
+        local sediment = require "resty.sediment"
+        kv = assert(sediment.open(%q, { state_dir = %q })):kv %q
+        here = assert(sediment.open %q)
+        input, seen = assert(here:topic("in", {})), 0
+      ]]):format(link.path, dir, name, support.path()),
+    }
+    assert.equal("old", workers.run [[
+      job = assert(here:job { group = "g", topics = { "in" }, on_record = function()
+        seen = seen + #kv:get "k"
+      end })
+      return kv:get "k"]])
+    local before = link:counts().requests[relay.LIST_OFFSETS]
+    assert.equal("300", workers.run [[
+      for _ = 1, 100 do assert(input:append("k", "v")) end
+      return assert(job:wait(60000)) and seen]])
+    assert.is_true(link:counts().requests[relay.LIST_OFFSETS] - before < 200)
+    assert(topic:append("k", "new"))
+    assert.equal("new", workers.run 'return kv:get "k"')
+  end)
+
   it("is deferred in nginx, where only a following one can be read in every phase", function()
     if server.missing then return pending(server.missing) end
     local nginx = workers.serve {
