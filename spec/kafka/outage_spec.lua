@@ -125,4 +125,38 @@ describe("during an outage of the cluster", function()
     pipe:close()
     assert.equal("123456", handled())
   end)
+
+  it("sediment run --follow starts again after an append_async has failed", function()
+    local out = assert(store:topic(name .. "-out", {}))
+    disk.write(directory .. "/hasty", "default.api.timeout.ms=3000\n")
+    disk.write(directory .. "/job.lua", ([[
+      local out
+      return { topics = { %q }, group = %q, commit_every = 1,
+        init = function(_, store) out = assert(store:topic %q) end,
+        on_record = function(record)
+          if record.value == "4" then
+            io.open("waiting", "w"):close()
+            repeat os.execute "sleep 0.1" until io.open "stopped"
+          end
+          assert(out:append_async(nil, record.value))
+        end }]]):format(name, name, name .. "-out"))
+    local pipe, pid = scripts.start_sediment(directory, "run", "job.lua", "--store", real.PATH,
+      "--follow", "-q", "--command-config", "hasty")
+    finally(function() disk.run("kill -9 2> /dev/null " .. pid) end)
+    fill(COUNT / 2 + 1, COUNT)
+    local waiting = directory .. "/waiting"
+    assert(real.await(PATIENCE_S, function() return os.rename(waiting, waiting) end))
+    real.stand_still()
+    disk.write(directory .. "/stopped", "")
+    repeat until assert(pipe:read "*l"):find "; retrying$"
+    real.go_on()
+    assert(real.await(PATIENCE_S, function()
+      local seen = {}
+      for _, _, value in out:records() do seen[tonumber(value)] = value end
+      return seen[4] and seen[5] and seen[COUNT]
+    end))
+    disk.run("kill " .. pid)
+    assert.matches("status 143", pipe:read "*a")
+    pipe:close()
+  end)
 end)

@@ -44,6 +44,7 @@ local function new_reports(store, pull, scheduler)
     open = 0,                             -- how many are not done
     fresh = 0,                            -- reports that no deliver has counted
     untold = 0, failure = nil,            -- how many failures nobody has heard of, and what the last one answers
+    round = 1,                            -- of pending.forget_failures; an untold failure has the one that counts it
     is_unlogged = false,                  -- one of them is newer than the last flush
     unhandled = 0,                        -- failures whose on_done has raised
     due = {}, first = 1, last = 0,        -- whose on_done is to be called: three fields each
@@ -100,12 +101,12 @@ end
 -- A failure is told by on_done, or by wait; else close tells it, and what fails in there.
 local function note_failure(self, p)
   self.failure, self.unconfirmed = { p[2], p[3] }, true
-  p.untold = self.closing or not p.on_done
+  p.untold = (self.closing or not p.on_done) and self.round
   if p.untold then self.untold, self.is_unlogged = self.untold + 1, true end
 end
 
 local function tell(self, p)
-  if not p.untold then return end
+  if p.untold ~= self.round then return end
   p.untold, self.untold = false, self.untold - 1
 end
 
@@ -332,6 +333,14 @@ function pending.has_unconfirmed_failure()
     if reports.unconfirmed then return true end
   end
   return false
+end
+
+--- For a caller that will repeat the appends that have failed so far.
+function pending.forget_failures()
+  for reports in pairs(watched) do
+    reports.untold, reports.unhandled, reports.unconfirmed = 0, 0, nil
+    reports.round = reports.round + 1
+  end
 end
 
 -- Calls all that are due, whatever one raises; the first of that, in a table.

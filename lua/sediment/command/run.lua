@@ -11,6 +11,7 @@ local impact = require "sediment.command.impact"
 local job_script = require "sediment.job.script"
 local output = require "sediment.command.output"
 local notices = require "sediment.command.notices"
+local loop = require "sediment.job.loop"
 local pending = require "sediment.base.pending"
 local plan = require "sediment.command.plan"
 local Progress = require "sediment.command.progress"
@@ -99,6 +100,7 @@ local function host_of(self, given)
   end
   if given.follow and self.store and not check.is_local_store(self.store) then
     host.retry, host.sleep = Retry.new("job", host.notify), pause
+    host.forget_appends = pending.forget_failures
     function host.will_retry(message) return not core.caught_signal() and host.retry:is_transient(message) end
   end
   return host
@@ -117,7 +119,7 @@ local function perform(self, given)
     core.remedy("resync", " (resync)") -- The run rebuilds its state, or says what to do instead.
   end
   if self.script.exactly_once and self.script.checkpoint then core.retain_freed_memory() end
-  local report, message, code = runner.run(self.script, {
+  local report, message, code = loop.run(self.script, {
     store = self.store, partition = given.partition, open_partition = sediment.open_partition, group = group,
     from = given.from, follow = given.follow, keep_state = given.keep_state, state_dir = given.state_dir,
   }, host_of(self, given))

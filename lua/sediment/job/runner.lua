@@ -62,8 +62,9 @@ local REDELIVERED = "the records since the last commit are delivered again by th
 ---@field confirm_appends fun(): true?, string?, string? waits for those of append_async
 ---@field has_failed_append fun(): any since the last call of that
 ---@field will_retry? fun(message: string): boolean it calls Run:recover after that failure
----@field retry? sediment.retry for runner.run, with the next
+---@field retry? sediment.retry for job/loop.lua, with the next two
 ---@field sleep? fun(ms: integer) ends early if the host stops
+---@field forget_appends? fun() those that have failed, since a new run repeats their records
 ---@field watch_records? fun(on_record: function): function wraps the script's function
 ---@field catches_signals? boolean the process is the job's, so a debug hook may end a wait
 ---@field is_quiet? boolean it wants no warning that a correct script can get too
@@ -506,38 +507,6 @@ function runner.open(script, options, host)
     function run.call(...) return record_tables.call_until(is_over, ...) end
   end
   return close_unless_done(run, pcall(catch, disk.call, run, open_committer))
-end
-
-local function step_with_retries(run)
-  local host = run.host
-  local continues, message, code = run:step()
-  if not host.retry then return must(continues, message, code) end
-  if message then
-    if not (host.will_retry(message) and run:recover()) then must(nil, message, code) end
-    host.sleep(host.retry:fail(message, code))
-  elseif not run.recovers_at then
-    host.retry:succeed()
-    return continues
-  end
-  if not host.should_stop() then return true end
-  run:abandon()
-  return must(nil, "ended by a signal", "signal")
-end
-
-local function to_end(run)
-  repeat until not step_with_retries(run) and not must(run:finish())
-  return true
-end
-
---- Runs a job to the end of its topics, or until the host stops it. It takes what `open` takes.
----@return table? counts, string? message, string? code
-function runner.run(...)
-  local run, message, code = runner.open(...)
-  if not run then return nil, message, code end
-  local done
-  done, message, code = close_unless_done(run, pcall(catch, to_end, run))
-  if done then done, message, code = run:close() end
-  return done and run.committed or nil, message, code
 end
 
 ---@param group string

@@ -1,0 +1,90 @@
+-- Drives a run of job/runner.lua on the caller's thread, as `sediment run` does.
+local check = require "sediment.base.check"
+local runner = require "sediment.job.runner"
+
+local loop = {}
+
+local must, catch = check.or_throw, check.catch
+
+local RESTART = "restart" -- the code of a transient failure that only a new run gets past
+
+-- Without commits a new run would repeat all records, and without its first one it would lose the
+-- option `from`.
+local function can_restart(run)
+  local options = run.options
+  if not options.group then return false end
+  return not run.committer.from or run.committed.records > 0
+end
+
+local function recover(run, message, code)
+  local host = run.host
+  if not host.will_retry(message) then must(nil, message, code) end
+  local continues = run:recover()
+  if not (continues or can_restart(run)) then must(nil, message, code) end
+  host.sleep(host.retry:fail(message, code))
+  if not continues then must(nil, message, RESTART) end
+end
+
+local function step(run)
+  local host = run.host
+  local continues, message, code = run:step()
+  if not host.retry then return must(continues, message, code) end
+  if message then
+    recover(run, message, code)
+  elseif not run.recovers_at then
+    host.retry:succeed()
+    return continues
+  end
+  if not host.should_stop() then return true end
+  run:abandon()
+  return must(nil, "ended by a signal", "signal")
+end
+
+local function to_end(run)
+  repeat until not step(run) and not must(run:finish())
+  return true
+end
+
+-- Closes the run in any case.
+local function complete(run)
+  local ok, done, message, code = pcall(catch, to_end, run)
+  if ok and done then return run:close() end
+  run:close()
+  if not ok then error(done, 0) end
+  return nil, message, code
+end
+
+local function reopen(script, failed)
+  local host, options = failed.host, check.copy_with(failed.options, "counts", failed.committed)
+  options.from = nil
+  while not host.should_stop() do
+    host.forget_appends()
+    local run, message, code = runner.open(script, options, host)
+    if run then
+      run.recovers_at = failed.counts.records
+      return run
+    end
+    if not host.will_retry(message) then return nil, message, code end
+    host.sleep(host.retry:fail(message, code))
+  end
+  return nil, "ended by a signal", "signal"
+end
+
+--- Runs a job to the end of its topics, or until the host stops it.
+---@param script table
+---@param options sediment.job.options
+---@param host sediment.job.host
+---@return table? counts, string? message, string? code
+function loop.run(script, options, host)
+  local run, message, code = runner.open(script, options, host)
+  while run do
+    local done
+    done, message, code = complete(run)
+    if done then return run.committed end
+    if code ~= RESTART then break end
+    run, message, code = reopen(script, run)
+  end
+  return nil, message, code
+end
+
+return loop
