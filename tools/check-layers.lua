@@ -7,7 +7,7 @@ local root = arg[1] or "."
 local LAYERS = {
   "base", "os", "format", "serde", "remote", "segment", "log", "log/read", "log/write", "log/open", "log/admin", "cleaner", "cleaner/ttl",
   "config", "catalog",
-  "journal", "table", "tier", "store", "inspect", "lua_common", "lua", "kafka", "lua_kafka", "s3", "lua_registry",
+  "journal", "table", "tier", "store", "inspect", "lua_common", "lua", "kafka", "kafka/transaction", "lua_kafka", "s3", "lua_registry",
 }
 local SOURCES_MAX = 20                    -- in one directory
 local rank = {}
@@ -19,8 +19,9 @@ local FROM_PUBLIC = { base = true, format = true }
 -- Stores on a cluster stand beside those in folders: nothing of one knows of the other, but for what the two bindings share.
 local BESIDE = {
   kafka = { base = true, ["os/thread.h"] = true, kafka = true },
+  ["kafka/transaction"] = { base = true, ["os/thread.h"] = true, kafka = true, ["kafka/transaction"] = true },
   s3 = { base = true, os = true, ["remote/request.h"] = true, s3 = true },
-  lua_kafka = { base = true, os = true, lua_common = true, kafka = true, lua_kafka = true },
+  lua_kafka = { base = true, os = true, lua_common = true, kafka = true, ["kafka/transaction"] = true, lua_kafka = true },
   lua_registry = { base = true, os = true, ["lua_common/compat.h"] = true },
   lua_common = { base = true, format = true, lua_common = true },
   -- The binding reaches the storage engine through sediment.h and these headers only.

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "kafka/inner.h"
+#include "kafka/versions.h"
 #include "kafka/writes.h"
 
 enum { LINGER_MS = 5 };
@@ -196,7 +197,8 @@ static int may_be_there(int code, bool maybe) { return maybe ? sdk_fail_uncertai
 /* A record queued just as librdkafka removes a deleted topic's partition fails with _DESTROY. */
 static int fail_record(sdk_client *c, rd_kafka_resp_err_t err, const char *topic, int32_t partition) {
   if (err == RD_KAFKA_RESP_ERR__DESTROY && !c->closed) err = RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC;
-  return sdk_fail_at(c, err, "append to ", topic, partition, LOOK_MS);
+  int code = sdk_fail_at(c, err, "append to ", topic, partition, LOOK_MS);
+  return err == RD_KAFKA_RESP_ERR__FATAL ? sdm_fail_cause(code, true) : code;      /* the producer is replaced */
 }
 
 int sdk_fail_delivery(sdk_client *c, rd_kafka_resp_err_t err, const char *topic, int32_t partition, bool maybe) {
@@ -211,17 +213,22 @@ static int failure(sdk_append *a) {
   return known < 0 ? known : fail_record(a->client, a->err, a->topic, a->failed);
 }
 
-/* The producer goes: its sequence numbers have a gap. */
-static int fail_cut_short(sdk_append *a) {
+static void drop_producer(sdk_append *a) {
   rd_kafka_t **producer = &a->client->producers[a->kind];
   if (*producer) sdk_producer_stop(*producer);
   *producer = NULL;
   a->client->acquainted = false;
+}
+
+/* The producer goes: its sequence numbers have a gap. */
+static int fail_cut_short(sdk_append *a) {
+  drop_producer(a);
   return may_be_there(sdk_fail(a->client, RD_KAFKA_RESP_ERR__TRANSPORT, NULL, "append to topic '%s'", a->topic), true);
 }
 
 static int verdict(sdk_append *a, sdk_appended *out) {
   if (a->cut_short && a->err == RD_KAFKA_RESP_ERR__PURGE_QUEUE) return fail_cut_short(a);
+  if (sdk_may_have_old_epochs(a->err)) drop_producer(a);
   if (a->err) return may_be_there(failure(a), a->maybe);
   *out = a->result;
   sdk_well(a->client);

@@ -12,7 +12,10 @@
 #include "kafka/append.h"
 #include "kafka/fetching.h"
 #include "kafka/inner.h"
+#include "kafka/versions.h"
 #include "os/thread.h"
+
+enum { METADATA_AGE_MS = 900000 };
 
 /* What is not the caller's to choose, since the meaning of our calls rests on it. */
 static const char *const OURS[] = {
@@ -37,7 +40,7 @@ void sdk_note_error(sdk_client *c, int err, const char *reason) {
     if (c->note.code == 0) note_text(c, reason);
     return;
   }
-  int code = sdk_code(err);
+  int code = sdk_is_lost_connection(reason) ? SDM_UNAVAILABLE : sdk_code(err);
   if (c->note.code == SDM_UNAUTHORIZED && code != SDM_UNAUTHORIZED) return;
   c->note.code = code;
   note_text(c, reason);
@@ -113,11 +116,12 @@ static int set_defaults(rd_kafka_conf_t *conf, int64_t timeout_ms) {
     { "client.id", "sediment" }, { "log_level", "0" }, { "socket.keepalive.enable", "true" }, { "check.crcs", "true" },
     { "reconnect.backoff.ms", "50" }, { "reconnect.backoff.max.ms", "1000" }, { "topic.metadata.propagation.max.ms", "2000" },
     { "linger.ms", "5" }, { "sticky.partitioning.linger.ms", "0" }, { "fetch.error.backoff.ms", "100" }, { "fetch.wait.max.ms", "100" },
-    { "metadata.max.age.ms", "900000" }, { NULL, NULL },
+    { NULL, NULL },
   };
   int rc = 0;
   sdk_fetching_set_defaults(conf);
   for (const sdk_setting *s = defaults; rc == 0 && s->name; s++) rc = set(conf, s->name, s->value);
+  if (rc == 0) rc = set_number(conf, "metadata.max.age.ms", METADATA_AGE_MS);
   if (rc == 0) rc = set_number(conf, "topic.metadata.refresh.interval.ms", SDK_REFRESH_MS);
   if (rc == 0) rc = set_number(conf, "socket.timeout.ms", within(2000, timeout_ms / 3, 20000));
   return rc;
@@ -148,12 +152,25 @@ static const char *producer_hint(const char *text) {
   return strstr(text, "enable.idempotence") ? "; Sediment's producers are always idempotent" : "";
 }
 
+static bool has_group(const rd_kafka_conf_t *conf) {
+  size_t size = 0;
+  return rd_kafka_conf_get(conf, "group.id", NULL, &size) == RD_KAFKA_CONF_OK && size > 1;
+}
+
+/* An entry that has expired is not replaced. A producer must keep its entries, or its records wait for
+** metadata and can overtake each other. So must a group's member. */
+static void shorten_topic_cache(const sdk_client *c, rd_kafka_conf_t *conf) {
+  if (!sdk_corrupts_topic_cache() || sdk_number_of(c, "metadata.max.age.ms") != METADATA_AGE_MS) return;
+  set(conf, "metadata.max.age.ms", "250");
+}
+
 int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, const sdk_setting *extra, rd_kafka_t **out) {
   char text[300];
   int rc = 0;
   if (!conf) conf = rd_kafka_conf_dup(c->conf);
   if (!conf) return sdm_no_memory();
   for (; rc == 0 && extra && extra->name; extra++) rc = set(conf, extra->name, extra->value);
+  if (type == RD_KAFKA_CONSUMER && !has_group(conf)) shorten_topic_cache(c, conf);
   rd_kafka_t *rk = rc == 0 ? rd_kafka_new(type, conf, text, sizeof text) : NULL;
   if (!rk) rd_kafka_conf_destroy(conf);
   else *out = rk;

@@ -59,6 +59,8 @@ int64_t sdk_client_timeout_ms(const sdk_client *c);
 /* "what: so", of something that was waited for in vain: SDM_TIMEOUT, or, if the client has heard why, SDM_UNAVAILABLE or SDM_UNAUTHORIZED with the reason. */
 int sdk_client_no_answer(sdk_client *c, const char *what, const char *so);
 
+static inline bool sdk_is_outage(int code) { return code == SDM_TIMEOUT || code == SDM_UNAVAILABLE; }
+
 /* How many there are, as far as is known. */
 int sdk_client_brokers(const sdk_client *c);
 

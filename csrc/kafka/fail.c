@@ -1,4 +1,4 @@
-/* librdkafka's errors, and those of Kafka's protocol, as our codes.
+/* The messages for librdkafka's errors; codes.c has their codes.
 **
 ** Timeouts say little: librdkafka tries again and again, and what it met on the way it tells beside them, to a callback. The client notes that,
 ** and a timeout while no broker is to be reached is SDM_UNAVAILABLE with the reason.
@@ -12,75 +12,9 @@
 
 #define E(name) RD_KAFKA_RESP_ERR_##name
 
-/* The fencing errors of KIP-848, which librdkafka 2.0 passes on but has no names for. */
-static bool is_old_member_epoch(int err) {
-  enum { FENCED_MEMBER_EPOCH = 110, STALE_MEMBER_EPOCH = 113 };
-  return err == FENCED_MEMBER_EPOCH || err == STALE_MEMBER_EPOCH;
-}
-
-bool sdk_passes(rd_kafka_resp_err_t err) {
-  switch (err) {
-    case E(_TRANSPORT): case E(_ALL_BROKERS_DOWN): case E(_RESOLVE): case E(_WAIT_COORD): case E(_WAIT_CACHE): case E(_IN_PROGRESS):
-    case E(BROKER_NOT_AVAILABLE): case E(LEADER_NOT_AVAILABLE): case E(NOT_LEADER_FOR_PARTITION): case E(REPLICA_NOT_AVAILABLE):
-    case E(NETWORK_EXCEPTION): case E(COORDINATOR_LOAD_IN_PROGRESS): case E(COORDINATOR_NOT_AVAILABLE): case E(NOT_COORDINATOR):
-    case E(NOT_CONTROLLER): case E(NOT_ENOUGH_REPLICAS): case E(NOT_ENOUGH_REPLICAS_AFTER_APPEND): case E(OFFSET_NOT_AVAILABLE):
-    case E(_UNSUPPORTED_FEATURE): /* any address is asked: another may be a broker's */
-    case E(FENCED_LEADER_EPOCH): case E(UNKNOWN_LEADER_EPOCH): case E(STALE_BROKER_EPOCH): case E(_UNKNOWN_BROKER):
-    case E(PREFERRED_LEADER_NOT_AVAILABLE): case E(ELIGIBLE_LEADERS_NOT_AVAILABLE): return true;
-    default: return false;
-  }
-}
-
-static int record_code(rd_kafka_resp_err_t err) {
-  switch (err) {
-    case E(OFFSET_OUT_OF_RANGE): case E(_AUTO_OFFSET_RESET): return SDM_OFFSET_OUT_OF_RANGE;
-    case E(UNKNOWN_TOPIC_OR_PART): case E(_UNKNOWN_TOPIC): return SDM_UNKNOWN_TOPIC;
-    case E(_UNKNOWN_PARTITION): return SDM_UNKNOWN_PARTITION;
-    case E(MSG_SIZE_TOO_LARGE): case E(INVALID_MSG_SIZE): case E(RECORD_LIST_TOO_LARGE): return SDM_TOO_LARGE;
-    case E(INVALID_RECORD): return SDM_INVALID_RECORD;
-    case E(INVALID_TIMESTAMP): return SDM_INVALID_TIMESTAMP;
-    case E(INVALID_MSG): case E(_BAD_MSG): case E(_BAD_COMPRESSION): return SDM_CORRUPT;
-    case E(_QUEUE_FULL): return SDM_BUSY;
-    default: return 0;
-  }
-}
-
-static int refusal_code(rd_kafka_resp_err_t err) {
-  switch (err) {
-    case E(_AUTHENTICATION): case E(_SSL): case E(SASL_AUTHENTICATION_FAILED): case E(UNSUPPORTED_SASL_MECHANISM): case E(ILLEGAL_SASL_STATE):
-    case E(TOPIC_AUTHORIZATION_FAILED): case E(GROUP_AUTHORIZATION_FAILED): case E(CLUSTER_AUTHORIZATION_FAILED):
-    case E(TRANSACTIONAL_ID_AUTHORIZATION_FAILED): return SDM_UNAUTHORIZED;
-    case E(TOPIC_ALREADY_EXISTS): return SDM_EXISTS;
-    case E(POLICY_VIOLATION): case E(INVALID_PARTITIONS): case E(INVALID_REPLICATION_FACTOR): return SDM_POLICY;
-    case E(INVALID_CONFIG): case E(TOPIC_EXCEPTION): case E(INVALID_REQUEST): case E(_INVALID_ARG):
-    case E(INVALID_GROUP_ID): case E(OFFSET_METADATA_TOO_LARGE): return SDM_MISUSE;
-    case E(NON_EMPTY_GROUP): case E(GROUP_SUBSCRIBED_TO_TOPIC): return SDM_BUSY;
-    case E(GROUP_ID_NOT_FOUND): return SDM_NOT_FOUND;
-    case E(UNSUPPORTED_VERSION): case E(UNSUPPORTED_COMPRESSION_TYPE): case E(_NOT_IMPLEMENTED):
-    case E(UNSUPPORTED_FOR_MESSAGE_FORMAT): return SDM_UNSUPPORTED;
-    case E(ILLEGAL_GENERATION): case E(UNKNOWN_MEMBER_ID): case E(REBALANCE_IN_PROGRESS): case E(FENCED_INSTANCE_ID): case E(_FENCED):
-    case E(_ASSIGNMENT_LOST): case E(_STATE): return SDM_FENCED;
-    default: return 0;
-  }
-}
-
-int sdk_code(rd_kafka_resp_err_t err) {
-  if (err == E(NO_ERROR)) return 0;
-  if (is_old_member_epoch(err)) return SDM_FENCED;
-  if (sdk_passes(err) || err == E(_DESTROY)) return SDM_UNAVAILABLE;
-  switch (err) {
-    case E(_TIMED_OUT): case E(_MSG_TIMED_OUT): case E(_TIMED_OUT_QUEUE): case E(REQUEST_TIMED_OUT):
-    case E(_PURGE_QUEUE): case E(_PURGE_INFLIGHT): return SDM_TIMEOUT;      /* given up when the time was over */
-    default: break;
-  }
-  int code = record_code(err);
-  if (code == 0) code = refusal_code(err);
-  return code ? code : SDM_IO;
-}
-
 /* Where librdkafka's words do not tell what to do, ours. */
 static const char *words_of(rd_kafka_resp_err_t err) {
-  if (is_old_member_epoch(err)) return "the member epoch is out of date; call poll() to refresh the assignment";
+  if (sdk_is_old_member_epoch(err)) return "the member epoch is out of date; call poll() to refresh the assignment";
   switch (err) {
     case E(INVALID_RECORD): return "the broker rejected the record: a compacted topic requires a key";
     case E(INVALID_TIMESTAMP): return "the timestamp is too far from the broker's clock for the topic's message.timestamp.before.max.ms or message.timestamp.after.max.ms";
@@ -122,6 +56,7 @@ int sdk_fail(sdk_client *c, rd_kafka_resp_err_t err, const char *reason, const c
   int code = sdk_code(err);
   const char *text = reason_of(err, reason);
   if (has_no_active_broker(err, text)) return sdm_fail(SDM_UNAVAILABLE, "%s: %s", what, text);
+  if (sdk_is_transient_io(err)) return sdm_fail_cause(sdm_fail(code, "%s: %s", what, text), true);
   if (code != SDM_TIMEOUT && code != SDM_UNAVAILABLE) return sdm_fail(code, "%s: %s", what, text);
   return fail_explained(c, code, what, text);
 }
@@ -138,9 +73,22 @@ static bool ended_early(const char *reason) {
   return age && strstr(age, "in state UP") && strtol(age + strlen("(after "), NULL, 10) < EARLY_MS;
 }
 
+/* A broker that stops during a handshake has not rejected us. */
+bool sdk_is_lost_connection(const char *reason) {
+  return strstr(reason, rd_kafka_err2str(E(_TRANSPORT))) ||
+         strstr(reason, rd_kafka_err2str(E(_TIMED_OUT))) || strstr(reason, "unexpected eof");
+}
+
+/* Kafka 4 rejects the nonce that librdkafka sent before 2.6.1, and blames the credentials. */
+static bool has_old_scram(const char *reason) {
+  return rd_kafka_version() < 0x02060100 && strstr(reason, "SASL authentication error") &&
+         strstr(reason, "SCRAM");
+}
+
 /* Newer releases of librdkafka no longer guess why a connection was lost. */
 const char *sdk_connection_hint(const char *reason) {
   bool disconnected = strstr(reason, "Disconnected");
+  if (has_old_scram(reason)) return "; with Kafka 4, SCRAM needs librdkafka 2.6.1 or later";
   if (strstr(reason, "api.version.request")) return "; the port may not belong to a Kafka broker";
   if (strstr(reason, "SSL handshake failed") || strstr(reason, "state SSL_HANDSHAKE")) {
     bool plain = disconnected || strstr(reason, "unexpected eof") ||

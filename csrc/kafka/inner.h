@@ -27,7 +27,9 @@ struct sdk_client {
   bool never_resends, acquainted;         /* see append.h; the producer has looked for a broker then */
   unsigned troubles;                      /* how often librdkafka has told of any */
   int64_t timeout_ms;
-  int64_t transfer_extra_ms;              /* see transfer.h */
+  int (*is_stopping)(void);               /* see time_limits.h; may be NULL */
+  int64_t stopping_ms;                    /* when that was noticed, or 0 */
+  int64_t transfer_extra_ms;              /* see time_limits.h */
   bool has_socket_timeout;                /* the caller has set it */
   int brokers;                            /* the most that were told of */
   int strangers;                          /* answers in a row that were no broker's, of sdk_client_probe */
@@ -49,7 +51,7 @@ struct sdk_client {
 
 void sdk_requests_end(sdk_client *c);     /* admin.c */
 void sdk_pipeline_end(sdk_client *c);     /* pipeline.c */
-void sdk_transactor_end(sdk_client *c);   /* transaction.c */
+void sdk_transactor_end(sdk_client *c);   /* transaction/commit.c */
 int sdk_add_place(rd_kafka_topic_partition_list_t *list, const sdk_place *place);   /* member.c: an offset to commit */
 int sdk_client_prepare(sdk_client *c, const char *servers, const sdk_setting *settings, size_t count, int64_t timeout_ms);
 int64_t sdk_number_of(const sdk_client *c, const char *setting);
@@ -75,6 +77,9 @@ int sdk_fail_at(sdk_client *c, rd_kafka_resp_err_t err, const char *what, const 
 int sdk_fail_by_replicas(sdk_client *c, const char *what, const char *topic, int32_t partition, int timeout_ms);
 int sdk_code(rd_kafka_resp_err_t err);    /* 0 for no error */
 bool sdk_passes(rd_kafka_resp_err_t err); /* trouble that librdkafka itself goes on from: a connection, a leader that moves */
+bool sdk_is_transient_io(rd_kafka_resp_err_t err);   /* its code is SDM_IO, but it is transient */
+bool sdk_is_old_member_epoch(int err);
+bool sdk_is_lost_connection(const char *reason);
 
 void sdk_note_error(sdk_client *c, int err, const char *reason);
 

@@ -140,7 +140,7 @@ static int judge(sdk_member *m, const rd_kafka_message_t *message, const sdk_rec
   rd_kafka_resp_err_t err = message->err;
   if (err == RD_KAFKA_RESP_ERR__PARTITION_EOF) return SDK_END;
   m->lost = m->lost || sdk_code(err) == SDM_UNKNOWN_TOPIC || sdk_code(err) == SDM_UNKNOWN_PARTITION;
-  if (sdk_passes(err) || err == RD_KAFKA_RESP_ERR__TIMED_OUT || err == RD_KAFKA_RESP_ERR__MAX_POLL_EXCEEDED) return SDK_NOTHING;
+  if (sdk_is_outage(sdk_code(err)) || err == RD_KAFKA_RESP_ERR__MAX_POLL_EXCEEDED) return SDK_NOTHING;
   const char *reason = rd_kafka_message_errstr(message);
   if (!of->topic) return sdk_fail(m->client, err, reason, "read as a group");
   return sdk_fail(m->client, err, reason, "read %s-%d", of->topic, (int)of->partition);
@@ -209,6 +209,18 @@ static void stand_where_sought(const sdk_member *m, rd_kafka_topic_partition_lis
   }
 }
 
+/* librdkafka aborts if an assignment follows another before it has stopped that one's partitions. Its thread
+** does that before it answers the next call. */
+static void await_stops(sdk_member *m) {
+  rd_kafka_topic_partition_list_t *ignored = NULL;
+  if (!rd_kafka_assignment(m->rk, &ignored)) rd_kafka_topic_partition_list_destroy(ignored);
+}
+
+static void note_sought(sdk_member *m, rd_kafka_topic_partition_t *of, int64_t offset) {
+  m->sought += of->offset == RD_KAFKA_OFFSET_INVALID;
+  of->offset = offset;
+}
+
 static rd_kafka_resp_err_t restart_alone(sdk_member *m, const char *topic, int32_t partition, int64_t offset) {
   rd_kafka_topic_partition_list_t *list = one(topic, partition, offset);
   rd_kafka_resp_err_t err = sdk_taken(rd_kafka_incremental_unassign(m->rk, list));
@@ -226,6 +238,11 @@ static rd_kafka_resp_err_t restart(sdk_member *m, const char *topic, int32_t par
   stand_where_sought(m, list);
   rd_kafka_topic_partition_list_set_offset(list, topic, partition, offset);
   if (!err) err = rd_kafka_assign(m->rk, list);
+  await_stops(m);
+  /* That has erased librdkafka's positions, which another restart needs. */
+  for (int i = 0; !err && i < list->cnt; i++) {
+    if (list->elems[i].offset >= 0) note_sought(m, &m->own->elems[i], list->elems[i].offset);
+  }
   rd_kafka_topic_partition_list_destroy(list);
   return err;
 }
@@ -244,6 +261,9 @@ static rd_kafka_resp_err_t seek(sdk_member *m, const char *topic, int32_t partit
   return err;
 }
 
+/* librdkafka stops and starts partitions after rd_kafka_assign has returned, and a start overrides a seek. */
+static bool is_restarting(rd_kafka_resp_err_t err) { return err == RD_KAFKA_RESP_ERR__OUTDATED || err == RD_KAFKA_RESP_ERR__PREV_IN_PROGRESS; }
+
 /* What came together with a rebalance is of where the partition was before. */
 static void drop_waiting(sdk_member *m, const char *topic, int32_t partition) {
   rd_kafka_message_t *w = m->waiting;
@@ -255,11 +275,9 @@ static void drop_waiting(sdk_member *m, const char *topic, int32_t partition) {
 int sdk_member_seek(sdk_member *m, const char *topic, int32_t partition, int64_t offset, int timeout_ms) {
   if (!is_own(m, topic, partition)) return not_own(topic, partition);
   rd_kafka_resp_err_t err = seek(m, topic, partition, offset, timeout_ms);
-  if (err == RD_KAFKA_RESP_ERR__STATE) err = restart(m, topic, partition, offset);
+  if (err == RD_KAFKA_RESP_ERR__STATE || is_restarting(err)) err = restart(m, topic, partition, offset);
   if (err) return sdk_fail(m->client, err, NULL, "seek in %s-%d", topic, (int)partition);
-  rd_kafka_topic_partition_t *of = rd_kafka_topic_partition_list_find(m->own, topic, partition);
-  m->sought += of->offset == RD_KAFKA_OFFSET_INVALID;
-  of->offset = offset;
+  note_sought(m, rd_kafka_topic_partition_list_find(m->own, topic, partition), offset);
   drop_waiting(m, topic, partition);
   return 0;
 }
@@ -350,14 +368,25 @@ int sdk_member_commit_poll(sdk_member *m, int slice_ms) {
   return err ? sdk_fail(m->client, err, NULL, "commit") : 1;
 }
 
+static int join_identity(const sdk_member *m, const void *bytes, void **out, size_t *size) {
+  size_t name_size = 0;
+  rd_kafka_conf_get(rd_kafka_conf(m->rk), "group.id", NULL, &name_size);
+  char *all = *out = sdm_malloc(name_size + *size);
+  if (!all) return sdm_no_memory();
+  rd_kafka_conf_get(rd_kafka_conf(m->rk), "group.id", all, &name_size);
+  memcpy(all + name_size, bytes, *size);
+  *size += name_size;
+  return 0;
+}
+
 /* An evicted member forgets its id and generation, and brokers accept transactional commits without them. So the loss is checked afterwards. */
 int sdk_member_identity(sdk_member *m, void **out, size_t *size) {
   void *bytes = NULL;
   rd_kafka_consumer_group_metadata_t *metadata = rd_kafka_consumer_group_metadata(m->rk);
   int rc = 0;
   if (!metadata || !(m->joined || m->outsider) || rd_kafka_assignment_lost(m->rk)) rc = sdm_fail(SDM_FENCED, "the consumer has lost its partitions; call poll() to refresh the assignment");
-  else if (sdk_taken(rd_kafka_consumer_group_metadata_write(metadata, &bytes, size)) || !(*out = sdm_malloc(*size))) rc = sdm_no_memory();
-  else memcpy(*out, bytes, *size);
+  else if (sdk_taken(rd_kafka_consumer_group_metadata_write(metadata, &bytes, size))) rc = sdm_no_memory();
+  else rc = join_identity(m, bytes, out, size);
   if (bytes) rd_kafka_mem_free(NULL, bytes);
   if (metadata) rd_kafka_consumer_group_metadata_destroy(metadata);
   return rc;

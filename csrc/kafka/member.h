@@ -35,7 +35,7 @@ int sdk_member_committed(sdk_member *m, sdk_place *place, int timeout_ms);
 int sdk_member_commit(sdk_member *m, const sdk_place *places, size_t count);
 int sdk_member_commit_poll(sdk_member *m, int slice_ms);
 
-/* The group, member id and generation, by which brokers fence a transaction's offsets; *out is for sdm_free. SDM_FENCED. */
+/* The group's name with its NUL, and then what brokers fence a transaction's offsets by: member id and generation. *out is for sdm_free. SDM_FENCED. */
 int sdk_member_identity(sdk_member *m, void **out, size_t *size);
 
 /* Leaves the group; 1 when that is done, 0 not yet after slice_ms. sdk_member_free without it lets the group find out by itself. */

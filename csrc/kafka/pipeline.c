@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "kafka/append.h"
 #include "kafka/inner.h"
+#include "kafka/versions.h"
 #include "kafka/writes.h"
 
 /* What was appended to. Making the handle anew for each record would take the lock that librdkafka's threads contend for. */
@@ -23,6 +24,7 @@ struct sdk_pipeline {
   size_t first, end, capacity, under_way;
   uint64_t bytes, bytes_max;              /* in flight; queue.buffering.max.kbytes */
   unsigned added;
+  bool is_suspect;                        /* the producer is replaced once it has no record in flight */
 };
 
 /* librdkafka counts only values against queue.buffering.max.kbytes, so the bound is enforced here. */
@@ -63,6 +65,7 @@ static void reported(rd_kafka_t *rk, const rd_kafka_message_t *m, void *opaque) 
   p->under_way--;
   *r = (sdk_report){ .number = (uint32_t)((uintptr_t)m->_private / SDK_TAGS), .partition = m->partition, .offset = m->offset, .err = m->err };
   if (!m->err) return;
+  if (sdk_may_have_old_epochs(m->err)) p->is_suspect = true;
   r->topic = name_of(p, rd_kafka_topic_name(m->rkt));
   r->maybe = rd_kafka_message_status(m) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
 }
@@ -127,7 +130,9 @@ static int get_ready(sdk_client *c) {
   sdk_pipeline *p = c->pipeline;
   p->client = c;
   if (p->client->pipeline_producer && rd_kafka_fatal_error(p->client->pipeline_producer, text, sizeof text)) stop(p);
+  if (p->is_suspect && p->under_way == 0) stop(p);
   if (p->client->pipeline_producer) return 0;
+  p->is_suspect = false;
   p->bytes = 0;
   p->bytes_max = queue_limit(c);
   return sdk_producer_new(c, 0, reported, NULL, &p->client->pipeline_producer);

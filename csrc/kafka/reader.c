@@ -11,12 +11,13 @@
 #include "kafka/fetching.h"
 #include "kafka/inner.h"
 #include "kafka/reclaimer.h"
-#include "kafka/transfer.h"
+#include "kafka/time_limits.h"
 
 typedef struct part {
   rd_kafka_topic_t *topic;
   int32_t partition;
   bool running;
+  int64_t last_event;                     /* the highest offset of an end or an error since the start */
 } part;
 
 enum { TAKEN_MAX = 256 };
@@ -30,6 +31,7 @@ struct sdk_reader {
   sdk_fetching fetching;
   sdk_reclaimer reclaimer;
   int flags;
+  int64_t silent_since;                   /* of a reused handle that has returned nothing yet, or 0 */
   part *parts;
   size_t count, capacity;
 };
@@ -50,15 +52,23 @@ static int new_handle(sdk_client *c, int flags, rd_kafka_t **out) {
   return sdk_handle_new(c, RD_KAFKA_CONSUMER, NULL, extra, out);
 }
 
-static int take_handle(sdk_client *c, int flags, rd_kafka_t **out) {
-  for (int i = 0; i < SDK_IDLE_MAX; i++) {
+static int take_handle(sdk_reader *r, sdk_client *c, int flags) {
+  for (int i = 0; !(flags & SDK_NEW_HANDLE) && i < SDK_IDLE_MAX; i++) {
     rd_kafka_t **idle = &c->idle[flags][i];
     if (!*idle) continue;
-    *out = *idle;
+    r->rk = *idle;
+    r->silent_since = sdm_monotonic_ms();
     *idle = NULL;
     return 0;
   }
-  return new_handle(c, flags, out);
+  return new_handle(c, flags, &r->rk);
+}
+
+bool sdk_reader_is_stuck(const sdk_reader *r) {
+  enum { SILENCE_MS = 1000 };
+  if (r->silent_since == 0) return false;
+  int64_t limit_ms = r->client->timeout_ms / 3 < SILENCE_MS ? r->client->timeout_ms / 3 : SILENCE_MS;
+  return sdm_monotonic_ms() - r->silent_since >= limit_ms;
 }
 
 static void leave_handle(sdk_client *c, int flags, rd_kafka_t *rk) {
@@ -74,14 +84,14 @@ static void leave_handle(sdk_client *c, int flags, rd_kafka_t *rk) {
 int sdk_reader_new(sdk_client *c, int flags, sdk_reader **out) {
   sdk_reader *r = sdm_calloc(1, sizeof *r);
   if (!r) return sdm_no_memory();
-  int rc = take_handle(c, flags, &r->rk);
+  int rc = take_handle(r, c, flags);
   if (rc < 0) {
     sdm_free(r);
     return rc;
   }
   sdk_client_hold(c);
   r->client = c;
-  r->flags = flags;
+  r->flags = flags & ~SDK_NEW_HANDLE;
   r->queue = rd_kafka_queue_new(r->rk);
   *out = r;
   return 0;
@@ -102,6 +112,7 @@ void sdk_reader_free(sdk_reader *r) {
   }
   rd_kafka_queue_destroy(r->queue);
   leave_handle(r->client, r->flags, r->rk);
+  if (sdk_reader_is_stuck(r)) sdk_quiet_close_readers(r->client);
   sdk_client_release(r->client);
   sdm_free(r->parts);
   sdm_free(r);
@@ -122,7 +133,7 @@ static int add(sdk_reader *r, const char *topic, int32_t partition, part **out) 
   r->parts = grown;
   rd_kafka_topic_t *rkt = rd_kafka_topic_new(r->rk, topic, NULL);
   if (!rkt) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name must be 1 to 249 of the characters a-z A-Z 0-9 . _ -", topic);
-  r->parts[r->count] = (part){ rkt, partition, false };
+  r->parts[r->count] = (part){ .topic = rkt, .partition = partition };
   *out = &r->parts[r->count++];
   return 0;
 }
@@ -149,6 +160,7 @@ int sdk_reader_start(sdk_reader *r, const char *topic, int32_t partition, int64_
     return sdk_fail(r->client, rd_kafka_last_error(), NULL, "read %s-%d", topic, (int)partition);
   }
   p->running = true;
+  p->last_event = -1;
   return 0;
 }
 
@@ -161,8 +173,10 @@ int sdk_reader_stop(sdk_reader *r, const char *topic, int32_t partition) {
 /* ---- records ---- */
 
 static int judge(sdk_reader *r, const rd_kafka_message_t *m, const sdk_record *of) {
+  part *p = of->topic ? find(r, of->topic, of->partition) : NULL;
+  if (p && m->offset > p->last_event) p->last_event = m->offset;
   if (m->err == RD_KAFKA_RESP_ERR__PARTITION_EOF) return SDK_END;
-  if (sdk_passes(m->err) || m->err == RD_KAFKA_RESP_ERR__TIMED_OUT) return SDK_NOTHING;
+  if (sdk_is_outage(sdk_code(m->err))) return SDK_NOTHING;
   return sdk_fail(r->client, m->err, rd_kafka_message_errstr(m), "read %s-%d", of->topic, (int)of->partition);
 }
 
@@ -192,13 +206,16 @@ static void take_many(sdk_reader *r, int timeout_ms) {
   if (timeout_ms > 0) take_some(r, timeout_ms, 1, &bytes);
 }
 
+/* From 2.2 to 2.13.0, librdkafka counts an end or an error as a record at that offset. Only a position beyond
+** those is known to follow a record or a marker. */
 int64_t sdk_reader_position(sdk_reader *r, const char *topic, int32_t partition) {
-  if (r->next < r->end) return -1;
+  const part *p = find(r, topic, partition);
+  if (!p || r->next < r->end) return -1;
   rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
   const rd_kafka_topic_partition_t *of = rd_kafka_topic_partition_list_add(list, topic, partition);
   int64_t position = rd_kafka_position(r->rk, list) || of->err ? -1 : of->offset;
   rd_kafka_topic_partition_list_destroy(list);
-  return position;
+  return position > p->last_event + 1 ? position : -1;
 }
 
 int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out) {
@@ -206,6 +223,7 @@ int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out) {
   rd_kafka_message_t *m = r->next < r->end ? r->taken[r->next++] : NULL;
   out->topic = NULL;
   if (!m) return SDK_NOTHING;
+  r->silent_since = 0;
   if (m->rkt) sdk_record_of(m, out);
   if (m->err) return judge(r, m, out);
   sdk_well(r->client);

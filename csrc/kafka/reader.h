@@ -18,6 +18,7 @@ typedef struct sdk_reader sdk_reader;
 enum {
   SDK_UNCOMMITTED = 1,                    /* also what transactions that are open, or were aborted, have written */
   SDK_FEW = 4,                            /* it needs one batch, so it fetches little ahead */
+  SDK_NEW_HANDLE = 8,                     /* for a caller that does not check sdk_reader_is_stuck */
   SDK_WAITS = 2                           /* it is to wait for what comes behind the end; else what has read all is told so at once */
 };
 int sdk_reader_new(sdk_client *c, int flags, sdk_reader **out);
@@ -31,6 +32,10 @@ int sdk_reader_stop(sdk_reader *r, const char *topic, int32_t partition);     /*
 ** and the offset that comes next. Of a failure as well, if it is one partition's; else its topic is NULL. SDM_OFFSET_OUT_OF_RANGE, SDM_UNKNOWN_TOPIC, SDM_UNKNOWN_PARTITION,
 ** SDM_CORRUPT. A connection that is lost is no failure: the reader goes on when it is back. */
 int sdk_reader_next(sdk_reader *r, int timeout_ms, sdk_record *out);
+
+/* Whether the caller should read on with a new reader, since this one's reused handle has been silent. It may know the topic only as it
+** was before it was recreated (versions.h), or keep to a replica that has left. A new handle is never stuck, so a slow link loses only a second. */
+bool sdk_reader_is_stuck(const sdk_reader *r);
 
 /* After SDK_NOTHING: the offset up to which a partition has been returned or had only transaction markers; below 0 if unknown. */
 int64_t sdk_reader_position(sdk_reader *r, const char *topic, int32_t partition);

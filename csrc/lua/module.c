@@ -164,6 +164,8 @@ int luaopen_sediment_core(lua_State *L) {
   luaL_checkversion(L);
   sdml_stay_loaded((const void *)(uintptr_t)&luaopen_sediment_core);
   sdml_policy_install();
+  lua_pushlightuserdata(L, (void *)(uintptr_t)&sdm_caught_signal);
+  lua_setfield(L, LUA_REGISTRYINDEX, SDML_CAUGHT_SIGNAL);
   sdml_open_error(L);
   lua_newtable(L);
   sdml_open_store(L);

@@ -24,61 +24,82 @@ sdk_setting *sdkl_settings(lua_State *L, int index, size_t *count) {
   return NULL;
 }
 
-/* Waits for the request on top of the stack, which is freed, and pushes true, or the failure. */
-static int finish(lua_State *L, sdkl_store *s, sdkl_request *r, int rc) {
-  if (rc == 0) rc = sdkl_await(L, s, r);
+/* ---- requests, which may be sent several times ---- */
+
+typedef struct change {
+  const char *topic;
+  int32_t partitions, replication, partition;
+  const sdk_setting *configs;
+  size_t count;
+  int64_t before;
+  bool dry;                               /* the cluster only checks whether it would do it */
+} change;
+
+static int create_topic(sdk_client *c, const void *of, sdk_request **out) {
+  const change *x = of;
+  return sdk_create_topic(c, x->topic, x->partitions, x->replication, x->configs, x->count, x->dry, out);
+}
+
+static int grow_topic(sdk_client *c, const void *of, sdk_request **out) {
+  const change *x = of;
+  return sdk_grow_topic(c, x->topic, x->partitions, x->dry, out);
+}
+
+static int set_configs(sdk_client *c, const void *of, sdk_request **out) {
+  const change *x = of;
+  return sdk_set_configs(c, x->topic, x->configs, x->count, x->dry, out);
+}
+
+static int delete_records(sdk_client *c, const void *of, sdk_request **out) {
+  const change *x = of;
+  return sdk_delete_records(c, x->topic, x->partition, x->before, out);
+}
+
+static int describe_topic(sdk_client *c, const void *topic, sdk_request **out) { return sdk_describe_topic(c, topic, out); }
+static int delete_topic(sdk_client *c, const void *topic, sdk_request **out) { return sdk_delete_topic(c, topic, out); }
+
+/* The topic may be closed during a wait. */
+static const char *push_name(lua_State *L, const sdkl_topic *t) {
+  lua_pushstring(L, t->name);
+  return lua_tostring(L, -1);
+}
+
+/* Pushes true, or the failure. */
+static int apply(lua_State *L, sdkl_store *s, sdkl_send *send, const change *x) {
+  sdkl_request *r = sdkl_new_request(L);
+  int rc = x->dry ? 0 : sdkl_writable(s);
+  if (rc == 0) rc = sdkl_question(L, s, r, send, x);
   if (rc < 0) return sdml_fail(L, rc);
   sdkl_drop_request(r, 0);
   lua_pushboolean(L, 1);
   return 1;
 }
 
-/* With `dry`, the last argument of the next three, the cluster only checks whether it would do it. */
-static int may_do(const sdkl_store *s, bool dry) { return dry ? sdkl_usable(s) : sdkl_writable(s); }
-
 /* core.create_topic(store, name, partitions or -1, replication or -1, {config = text} [, dry]) -> true | nil, message, code */
 int sdkl_create_topic(lua_State *L) {
-  size_t count;
   sdkl_store *s = sdkl_store_check(L, 1);
-  const char *name = sdml_text(L, 2, 2, "name");
-  int32_t partitions = (int32_t)sdml_int(L, 3, 3, "partitions"), replication = (int32_t)sdml_int(L, 4, 4, "replication");
-  lua_settop(L, 6);
-  bool dry = lua_toboolean(L, 6);
-  sdk_setting *configs = sdkl_settings(L, 5, &count);
-  sdkl_request *r = sdkl_new_request(L);
-  int rc = may_do(s, dry);
-  if (rc == 0) rc = sdkl_reach(L, s);
-  if (rc == 0) rc = sdk_create_topic(s->client, name, partitions, replication, configs, count, dry, &r->request);
-  return finish(L, s, r, rc);
+  change x = { .topic = sdml_text(L, 2, 2, "name"), .dry = lua_toboolean(L, 6) };
+  x.partitions = (int32_t)sdml_int(L, 3, 3, "partitions");
+  x.replication = (int32_t)sdml_int(L, 4, 4, "replication");
+  x.configs = sdkl_settings(L, 5, &x.count);
+  return apply(L, s, create_topic, &x);
 }
 
 /* core.grow_topic(topic, partitions [, dry]) -> true | nil, message, code */
 int sdkl_grow_topic(lua_State *L) {
   sdkl_topic *t = sdkl_topic_check(L, 1);
-  int32_t partitions = (int32_t)sdml_int(L, 2, 2, "partitions");
-  lua_settop(L, 3);
-  bool dry = lua_toboolean(L, 3);
-  sdkl_request *r = sdkl_new_request(L);
-  int rc = may_do(t->store, dry);
-  if (rc == 0) rc = sdkl_reach(L, t->store);
-  sdkl_topic_check(L, 1);                 /* still open, behind the wait */
-  if (rc == 0) rc = sdk_grow_topic(t->store->client, t->name, partitions, dry, &r->request);
-  return finish(L, t->store, r, rc);
+  change x = { .partitions = (int32_t)sdml_int(L, 2, 2, "partitions"), .dry = lua_toboolean(L, 3) };
+  x.topic = push_name(L, t);
+  return apply(L, t->store, grow_topic, &x);
 }
 
 /* core.set_configs(topic, {config = text} [, dry]) -> true | nil, message, code: these are its own then, and no others */
 int sdkl_set_configs(lua_State *L) {
-  size_t count;
-  lua_settop(L, 3);
-  bool dry = lua_toboolean(L, 3);
   sdkl_topic *t = sdkl_topic_check(L, 1);
-  sdk_setting *configs = sdkl_settings(L, 2, &count);
-  sdkl_request *r = sdkl_new_request(L);
-  int rc = may_do(t->store, dry);
-  if (rc == 0) rc = sdkl_reach(L, t->store);
-  sdkl_topic_check(L, 1);                 /* still open, behind the wait */
-  if (rc == 0) rc = sdk_set_configs(t->store->client, t->name, configs, count, dry, &r->request);
-  return finish(L, t->store, r, rc);
+  change x = { .dry = lua_toboolean(L, 3) };
+  x.topic = push_name(L, t);
+  x.configs = sdkl_settings(L, 2, &x.count);
+  return apply(L, t->store, set_configs, &x);
 }
 
 /* core.describe(topic) -> {name = {value = text, source = "topic"/"store"/"default"}} | nil, message, code */
@@ -87,9 +108,9 @@ int sdkl_describe(lua_State *L) {
   sdk_config config;
   lua_settop(L, 1);
   sdkl_topic *t = sdkl_topic_check(L, 1);
-  lua_pushstring(L, t->name);             /* the topic may be closed meanwhile */
+  const char *name = push_name(L, t);
   sdkl_request *r = sdkl_new_request(L);
-  int rc = sdkl_question(L, t->store, r, sdk_describe_topic, lua_tostring(L, 2));
+  int rc = sdkl_question(L, t->store, r, describe_topic, name);
   if (rc < 0) return sdml_fail(L, rc);
   lua_newtable(L);
   for (size_t i = 0; sdk_config_at(r->request, i, &config); i++) {
@@ -131,10 +152,10 @@ int sdkl_store_delete_topic(lua_State *L) {
   sdml_options(L, 3, names, take_if_exists, &if_exists);
   sdkl_request *r = sdkl_new_request(L);
   int rc = sdkl_writable(s);
-  if (rc == 0) rc = sdkl_reach(L, s);
-  if (rc == 0) rc = sdk_delete_topic(s->client, name, &r->request);
-  if (rc == 0) rc = sdkl_await(L, s, r);
+  if (rc == 0) rc = sdkl_question(L, s, r, delete_topic, name);
+  if (rc == SDM_UNKNOWN_TOPIC && r->is_repeated) rc = 0;
   if (rc == 0) rc = sdkl_try_for(L, s, try_gone, (void *)(uintptr_t)name);
+  if (rc == 0) sdk_refresh_topic(s->client, name);
   if (rc < 0 && !(rc == SDM_UNKNOWN_TOPIC && if_exists)) return sdml_fail(L, rc);
   sdkl_drop_request(r, 0);
   lua_pushboolean(L, 1);
@@ -155,8 +176,7 @@ int sdkl_topic_delete_records(lua_State *L) {
     rc = sdkl_out_of_range(t, partition, before, start, end);
   }
   sdkl_topic_self(L);                     /* still open, behind the wait */
-  if (rc == 0) rc = sdk_delete_records(t->store->client, t->name, partition, before, &r->request);
-  if (rc == 0) rc = sdkl_await(L, t->store, r);
+  if (rc == 0) rc = sdkl_question(L, t->store, r, delete_records, &(change){ push_name(L, t), .partition = partition, .before = before });
   if (rc < 0) return sdml_fail(L, rc);
   start = sdk_deleted_up_to(r->request);
   sdkl_drop_request(r, 0);

@@ -3,10 +3,14 @@
 
 #include "lua_kafka/sdkl.h"
 
-static int list_groups(sdk_client *c, const char *of, sdk_request **out) {
+static int list_groups(sdk_client *c, const void *of, sdk_request **out) {
   (void)of;
   return sdk_list_groups(c, out);
 }
+
+static int describe_group(sdk_client *c, const void *group, sdk_request **out) { return sdk_describe_group(c, group, out); }
+static int list_commits(sdk_client *c, const void *group, sdk_request **out) { return sdk_group_commits(c, group, out); }
+static int delete_group(sdk_client *c, const void *group, sdk_request **out) { return sdk_delete_group(c, group, out); }
 
 /* core.groups(store) -> {names} | nil, message, code */
 int sdkl_groups(lua_State *L) {
@@ -51,7 +55,7 @@ static void collect_assigned(lua_State *L, const sdk_request *r, size_t member) 
 
 static int describe(lua_State *L, sdkl_store *s, const char *group, size_t *members, bool *dead) {
   sdkl_request *r = sdkl_new_request(L);
-  int rc = sdkl_question(L, s, r, sdk_describe_group, group);
+  int rc = sdkl_question(L, s, r, describe_group, group);
   if (rc < 0) return rc;
   *members = sdk_group_members(r->request);
   *dead = sdk_group_is_dead(r->request);
@@ -72,7 +76,7 @@ int sdkl_group(lua_State *L) {
   lua_newtable(L);
   int rc = describe(L, s, group, &members, &dead);
   sdkl_request *r = sdkl_new_request(L);
-  if (rc == 0) rc = sdkl_question(L, s, r, sdk_group_commits, group);
+  if (rc == 0) rc = sdkl_question(L, s, r, list_commits, group);
   if (rc < 0) return sdml_fail(L, rc);
   sdml_pushint(L, members);
   lua_newtable(L);
@@ -101,7 +105,8 @@ int sdkl_delete_group(lua_State *L) {
   const char *group = sdml_text(L, 2, 2, "name");
   sdkl_request *r = sdkl_new_request(L);
   int rc = sdkl_writable(s);
-  if (rc == 0) rc = sdkl_question(L, s, r, sdk_delete_group, group);
+  if (rc == 0) rc = sdkl_question(L, s, r, delete_group, group);
+  if (rc == SDM_NOT_FOUND && r->is_repeated) rc = 0;
   if (rc < 0) return sdml_fail(L, rc);
   sdkl_drop_request(r, 0);
   lua_pushboolean(L, 1);

@@ -1,5 +1,5 @@
 /* require "sediment.kafka.core": the C half of sediment.kafka. lua/sediment/kafka/init.lua is the half that sediment.open calls. */
-#include "kafka/transfer.h"
+#include "kafka/time_limits.h"
 #include "kafka/writes.h"
 #include "lua_kafka/sheet.h"
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "kafka/transfer.h"
+#include "kafka/time_limits.h"
 #include "lua_common/buffer.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
@@ -235,6 +235,10 @@ static int find_next(sdkl_reader *r, int64_t until, sdk_record *record) {
   int rc = touch(r);
   if (rc == 0) rc = sdk_reader_next(r->reader, (int)sdml_slice(until), record);
   if (rc != SDK_NOTHING) return rc;
+  if (sdk_reader_is_stuck(r->reader)) {
+    stop_reading(r);
+    return read_on(r);
+  }
   record->offset = r->position;
   return is_unstable(r, until) ? SDK_END : look_around(r);
 }

@@ -62,8 +62,6 @@ typedef int sdkl_try(sdkl_store *s, void *of, int timeout_ms);
 int sdkl_try_until(lua_State *L, sdkl_store *s, int64_t until, sdkl_try *f, void *of);     /* ... tried until it succeeds, fails for good, or the time is over */
 int sdkl_try_for(lua_State *L, sdkl_store *s, sdkl_try *f, void *of);          /* ... or the store's time */
 bool sdkl_goes_on(lua_State *L, sdkl_store *s, int rc, int64_t until);         /* after a slice: whether it is not over. Raises use after close, and in an agent that stops */
-/* 0 once a broker answers. A request waits in librdkafka for one, trying to connect without a pause: so this is done before. Runs hooks. */
-int sdkl_reach(lua_State *L, sdkl_store *s);
 int64_t sdkl_patience(const sdkl_store *s);                                    /* until when to wait, beginning now */
 int64_t sdkl_timeout_ms(const sdkl_store *s);                                  /* how long that is: an agent's question has less, if its turn came late */
 
@@ -71,13 +69,13 @@ typedef struct sdkl_request {
   sdml_object object;
   sdk_request *request;
   uint32_t forks;
+  bool is_repeated;                       /* an earlier attempt may have succeeded */
 } sdkl_request;
 void sdkl_open_request(lua_State *L);
 sdkl_request *sdkl_new_request(lua_State *L);                  /* pushes it, empty */
-int sdkl_await(lua_State *L, sdkl_store *s, sdkl_request *r);  /* 0, or the failure */
-/* Sends one about a topic or a group, and waits for it: again, where trouble passes, until the store's time is over. The name is on the stack. */
-typedef int sdkl_send(sdk_client *c, const char *of, sdk_request **out);
-int sdkl_question(lua_State *L, sdkl_store *s, sdkl_request *r, sdkl_send *send, const char *of);
+/* Sends one about a topic or a group, and waits for it: again, where trouble passes, until the store's time is over. What `of` refers to is on the stack. */
+typedef int sdkl_send(sdk_client *c, const void *of, sdk_request **out);
+int sdkl_question(lua_State *L, sdkl_store *s, sdkl_request *r, sdkl_send *send, const void *of);
 int sdkl_drop_request(sdkl_request *r, int rc);                /* frees it; rc */
 
 typedef struct sdkl_held {                /* memory that a Lua error must not leak; goes by sdm_free with the userdata */

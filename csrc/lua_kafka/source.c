@@ -84,7 +84,7 @@ int sdkl_source_open(lua_State *L) {
   o->uncommitted = uncommitted;
   int rc = grouped ? sdkl_writable(s) : sdkl_usable(s);
   if (rc == 0 && grouped) rc = sdk_member_new(s->client, group, topics, count, reset, uncommitted, &o->member);
-  else if (rc == 0) rc = sdk_reader_new(s->client, SDK_WAITS | (uncommitted ? SDK_UNCOMMITTED : 0), &o->reader);
+  else if (rc == 0) rc = sdk_reader_new(s->client, SDK_WAITS | SDK_NEW_HANDLE | (uncommitted ? SDK_UNCOMMITTED : 0), &o->reader);
   return rc < 0 ? sdml_fail(L, rc) : 1;
 }
 
@@ -373,18 +373,35 @@ sdk_place *sdkl_places(lua_State *L, int index, size_t *count) {
   return places;
 }
 
+typedef struct committing {
+  sdkl_source *source;
+  const sdk_place *places;
+  size_t count;
+  bool is_in_flight;
+} committing;
+
+/* librdkafka itself retries a commit only twice, which a moving coordinator outlasts. */
+static int try_commit(sdkl_store *s, void *of, int timeout_ms) {
+  committing *c = of;
+  if (!c->source->member) return sdm_fail(SDM_CLOSED, "the consumer is closed");
+  int rc = c->is_in_flight ? 0 : sdk_member_commit(c->source->member, c->places, c->count);
+  if (rc < 0) return rc;
+  rc = sdk_member_commit_poll(c->source->member, (int)sdml_slice(sdm_monotonic_ms() + timeout_ms));
+  c->is_in_flight = rc == 0;
+  (void)s;
+  return c->is_in_flight ? SDM_TIMEOUT : rc;
+}
+
 /* source:commit({topic, partition, offset, metadata or false, ...}) -> true | nil, message, code; of a member */
 static int source_commit(lua_State *L) {
-  size_t count;
+  committing c = { 0 };
   lua_settop(L, 2);
-  sdk_place *places = sdkl_places(L, 2, &count);
-  sdkl_source *o = self(L);
-  int64_t until = sdkl_patience(o->store);
+  c.places = sdkl_places(L, 2, &c.count);
+  sdkl_source *o = c.source = self(L);
   int rc = sdkl_writable(o->store);
-  if (rc == 0) rc = sdk_member_commit(o->member, places, count);
-  if (rc < 0) return sdml_fail(L, rc);
-  while (sdkl_goes_on(L, o->store, rc = sdk_member_commit_poll(o->member, (int)sdml_slice(until)), until)) self(L);
-  if (rc == 0) rc = sdk_client_no_answer(o->store->client, "commit", "timed out; the commit may or may not have been applied");
+  if (rc == 0) rc = sdkl_try_for(L, o->store, try_commit, &c);
+  self(L);
+  if (c.is_in_flight) rc = sdk_client_no_answer(o->store->client, "commit", "timed out; the commit may or may not have been applied");
   return push_true(L, rc);
 }
 

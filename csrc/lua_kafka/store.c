@@ -1,5 +1,6 @@
 /* Stores that are Kafka clusters. */
 #include "base/clock.h"
+#include "kafka/time_limits.h"
 #include "kafka/pipeline.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
@@ -21,6 +22,12 @@ static void keep_clock(lua_State *L, sdkl_store *s, int index) {
   lua_rawseti(L, -2, SDML_CLOCK);
   lua_pop(L, 1);
   s->plain.has_clock = true;
+}
+
+static void watch_signals(lua_State *L, sdk_client *c) {
+  lua_getfield(L, LUA_REGISTRYINDEX, SDML_CAUGHT_SIGNAL);
+  sdk_deadline_watch(c, (int (*)(void))(uintptr_t)lua_touserdata(L, -1));
+  lua_pop(L, 1);
 }
 
 static void let_go(sdkl_store *s) {
@@ -68,6 +75,7 @@ int sdkl_store_open(lua_State *L) {
   lua_pop(L, 1);
   int rc = count > 0 ? sdk_check_settings(settings, count, timeout_ms, s->readonly) : 0;
   if (rc == 0) rc = sdk_client_new(servers, settings, count, timeout_ms, &s->client);
+  if (rc == 0) watch_signals(L, s->client);
   if (rc == 0 && writes) sdk_client_never_waits(s->client);
   else if (rc == 0) rc = offline_ms > 0 ? reach_within(L, s, offline_ms) : reach(L, s);
   if (rc >= 0) return 1 + rc;

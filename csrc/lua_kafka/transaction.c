@@ -1,11 +1,11 @@
 /* Transactions. Lua buffers each record as a string, which a worker thread can be given too. */
-#include "kafka/transaction.h"
+#include "kafka/transaction/commit.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
-#include "kafka/transfer.h"
+#include "kafka/time_limits.h"
 #include "lua_common/buffer.h"
 #include "lua_kafka/sdkl.h"
 

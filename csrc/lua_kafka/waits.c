@@ -1,6 +1,7 @@
 /* Waiting for a cluster: tries that are repeated, and requests. */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "kafka/time_limits.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
 
@@ -16,13 +17,13 @@ int64_t sdkl_patience(const sdkl_store *s) { return sdm_monotonic_ms() + sdkl_ti
 
 bool sdkl_goes_on(lua_State *L, sdkl_store *s, int rc, int64_t until) {
   if (sdkl_agent_stops()) luaL_error(L, "the store is being closed");
-  if (!sdml_waits_on(L, rc, until)) return false;
+  if (!sdml_waits_on(L, rc, s->client ? sdk_deadline(s->client, until) : until)) return false;
   sdkl_require_open(L, s);
   return true;
 }
 
 static bool worth_another(const sdkl_store *s, int rc, int64_t since) {
-  return rc == SDM_TIMEOUT || rc == SDM_UNAVAILABLE || sdk_client_settles(s->client, rc, since);
+  return sdk_is_outage(rc) || sdk_client_settles(s->client, rc, since);
 }
 
 /* The slices grow, so that what takes a cluster long has its answer in the end. What failed at once waits a moment. */
@@ -30,9 +31,9 @@ int sdkl_try_until(lua_State *L, sdkl_store *s, int64_t until, sdkl_try *f, void
   enum { FIRST_MS = 200, LAST_MS = 5000, PAUSE_MS = 50 };
   int64_t since = sdm_monotonic_ms(), slice = FIRST_MS;
   while (true) {
-    int64_t began = sdm_monotonic_ms(), left = until - began;
+    int64_t began = sdm_monotonic_ms(), left = sdk_deadline(s->client, until) - began;
     int rc = f(s, of, (int)(slice < left ? slice : left > 1 ? left : 1));
-    if (!worth_another(s, rc, since) || sdm_monotonic_ms() >= until) return rc;
+    if (!worth_another(s, rc, since) || sdm_monotonic_ms() >= sdk_deadline(s->client, until)) return rc;
     if (sdm_monotonic_ms() - began < PAUSE_MS) sdk_client_idle(s->client, PAUSE_MS);
     sdkl_goes_on(L, s, 0, until);
     slice = 2 * slice < LAST_MS ? 2 * slice : LAST_MS;
@@ -40,17 +41,6 @@ int sdkl_try_until(lua_State *L, sdkl_store *s, int64_t until, sdkl_try *f, void
 }
 
 int sdkl_try_for(lua_State *L, sdkl_store *s, sdkl_try *f, void *of) { return sdkl_try_until(L, s, sdkl_patience(s), f, of); }
-
-static int try_reach(sdkl_store *s, void *of, int timeout_ms) {
-  bool final;
-  (void)of;
-  return sdk_client_probe(s->client, timeout_ms, &final);
-}
-
-int sdkl_reach(lua_State *L, sdkl_store *s) {
-  int rc = sdkl_usable(s);
-  return rc < 0 ? rc : sdkl_try_for(L, s, try_reach, NULL);
-}
 
 /* ---- requests ---- */
 
@@ -71,26 +61,44 @@ sdkl_request *sdkl_new_request(lua_State *L) {
   return r;
 }
 
-int sdkl_await(lua_State *L, sdkl_store *s, sdkl_request *r) {
-  int64_t until = sdkl_patience(s);
-  int rc;
-  do rc = sdk_request_poll(r->request, (int)sdml_slice(until)); while (sdkl_goes_on(L, s, rc, until));
-  if (rc == 0) rc = sdk_request_give_up(r->request);
-  return rc < 0 ? sdkl_drop_request(r, rc) : 0;
+typedef struct asking {
+  sdkl_request *r;
+  sdkl_send *send;
+  const void *of;
+  int64_t attempt_until;
+  sdm_failure first;                      /* that is not a timeout, which says less */
+} asking;
+
+/* Without a broker, librdkafka would try to connect for a request without a pause. */
+static int send_request(sdkl_store *s, asking *a, int timeout_ms) {
+  bool final;
+  int rc = sdk_client_probe(s->client, timeout_ms, &final);
+  if (rc < 0) return rc;
+  a->attempt_until = sdm_monotonic_ms() + sdk_deadline_attempt_ms(s->client);
+  return a->send(s->client, a->of, &a->r->request);
 }
 
-/* A coordinator that is just being found, or that has just come back, refuses. */
-int sdkl_question(lua_State *L, sdkl_store *s, sdkl_request *r, sdkl_send *send, const char *of) {
-  enum { TURN_MS = 50 };
-  int64_t since = sdm_monotonic_ms(), until = sdkl_patience(s);
-  while (true) {
-    int rc = sdkl_reach(L, s);
-    if (rc == 0) rc = send(s->client, of, &r->request);
-    if (rc == 0) rc = sdkl_await(L, s, r);
-    bool passes = rc == SDM_UNAVAILABLE || sdk_client_settles(s->client, rc, since);
-    if (!passes || sdm_monotonic_ms() + TURN_MS >= until) return rc;
-    sdk_client_idle(s->client, TURN_MS);
-  }
+/* A request stays in flight from one try to the next. One that gets no response is sent again, since
+** librdkafka can keep waiting for a broker that has left. */
+static int try_request(sdkl_store *s, void *of, int timeout_ms) {
+  asking *a = of;
+  int rc = a->r->request ? 0 : send_request(s, a, timeout_ms);
+  if (rc < 0) return rc;
+  rc = sdk_request_poll(a->r->request, (int)sdml_slice(sdm_monotonic_ms() + timeout_ms));
+  if (rc == 1) return 0;
+  if (rc == 0 && sdm_monotonic_ms() < a->attempt_until) return SDM_TIMEOUT;
+  if (rc == 0) rc = sdk_request_give_up(a->r->request);
+  if (rc == SDM_UNAVAILABLE) sdm_failure_note(&a->first, rc);
+  if (sdk_is_outage(rc)) a->r->is_repeated = true;
+  return sdkl_drop_request(a->r, rc);
+}
+
+int sdkl_question(lua_State *L, sdkl_store *s, sdkl_request *r, sdkl_send *send, const void *of) {
+  asking a = { .r = r, .send = send, .of = of };
+  int rc = sdkl_usable(s);
+  if (rc == 0) rc = sdkl_try_for(L, s, try_request, &a);
+  if (rc < 0 && r->request) rc = sdkl_drop_request(r, sdk_request_give_up(r->request));
+  return rc == SDM_TIMEOUT && a.first.code ? sdm_failure_tell(&a.first) : rc;
 }
 
 int sdkl_drop_request(sdkl_request *r, int rc) {

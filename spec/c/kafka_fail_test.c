@@ -80,12 +80,25 @@ TEST(every_error_has_a_code) {
     { ERR(_QUEUE_FULL), SDM_BUSY }, { ERR(SASL_AUTHENTICATION_FAILED), SDM_UNAUTHORIZED }, { ERR(GROUP_AUTHORIZATION_FAILED), SDM_UNAUTHORIZED },
     { ERR(TOPIC_ALREADY_EXISTS), SDM_EXISTS }, { ERR(POLICY_VIOLATION), SDM_POLICY }, { ERR(INVALID_CONFIG), SDM_MISUSE }, { ERR(NON_EMPTY_GROUP), SDM_BUSY },
     { ERR(GROUP_ID_NOT_FOUND), SDM_NOT_FOUND }, { ERR(UNSUPPORTED_VERSION), SDM_UNSUPPORTED }, { ERR(ILLEGAL_GENERATION), SDM_FENCED }, { ERR(UNKNOWN_MEMBER_ID), SDM_FENCED },
-    { ERR(REBALANCE_IN_PROGRESS), SDM_FENCED }, { ERR(_FENCED), SDM_FENCED }, { ERR(KAFKA_STORAGE_ERROR), SDM_IO }, { ERR(UNKNOWN), SDM_IO }, { ERR(_FAIL), SDM_IO },
+    { ERR(REBALANCE_IN_PROGRESS), SDM_FENCED }, { ERR(_FENCED), SDM_FENCED }, { ERR(KAFKA_STORAGE_ERROR), SDM_UNAVAILABLE }, { ERR(UNKNOWN), SDM_IO }, { ERR(_FAIL), SDM_IO },
   };
   for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
     if (!CHECK_INT(sdk_code(cases[i].err), cases[i].code)) printf("%s\n", rd_kafka_err2name(cases[i].err));
     if (sdk_passes(cases[i].err)) CHECK_INT(cases[i].code, SDM_UNAVAILABLE);         /* who is told of it tries again */
   }
+}
+
+TEST(an_unknown_error_is_unavailable_only_if_it_is_the_clients_own) {
+  CHECK_INT(sdk_code((rd_kafka_resp_err_t)-137), SDM_UNAVAILABLE);      /* _DESTROY_BROKER */
+  CHECK_INT(sdk_code((rd_kafka_resp_err_t)-101), SDM_UNAVAILABLE);
+  CHECK_INT(sdk_code((rd_kafka_resp_err_t)999), SDM_IO);
+}
+
+TEST(a_producers_lost_state_is_transient) {
+  CHECK_INT(sdk_fail(NULL, ERR(OUT_OF_ORDER_SEQUENCE_NUMBER), NULL, "append"), SDM_IO);
+  CHECK(sdm_failed_transiently());
+  CHECK_INT(sdk_fail(NULL, ERR(INVALID_SESSION_TIMEOUT), NULL, "join"), SDM_IO);
+  CHECK(!sdm_failed_transiently());
 }
 
 static sdk_client *plain_client(void) {
@@ -117,6 +130,19 @@ TEST(a_timeout_is_told_with_what_was_met_on_the_way) {
   sdk_client_close(c);
 }
 
+TEST(a_broker_that_stops_during_a_handshake_has_not_rejected_the_client) {
+  sdk_client *c = plain_client();
+  sdk_note_error(c, ERR(_AUTHENTICATION), "SaslAuthenticateRequest failed: Local: Broker transport failure");
+  sdk_note_error(c, ERR(_SSL), "SSL handshake failed: error:0A000126:SSL routines::unexpected eof while reading");
+  CHECK_INT(sdk_fail(c, ERR(_TIMED_OUT), NULL, "look"), SDM_TIMEOUT);
+  sdk_client_close(c);
+}
+
+TEST(a_scram_failure_names_the_version_that_kafka_4_needs) {
+  const char *hint = sdk_connection_hint("SASL authentication error: invalid credentials with SASL mechanism SCRAM-SHA-256");
+  CHECK_INT(strstr(hint, "2.6.1") != NULL, rd_kafka_version() < 0x02060100);
+}
+
 /* Only a failure that leaves it open is told as open: a record that was refused is not there, whatever became of the attempts before. */
 TEST(the_persistence_status_decides_what_may_be_in_the_log) {
   sdk_client *c = plain_client();
@@ -125,7 +151,7 @@ TEST(the_persistence_status_decides_what_may_be_in_the_log) {
   CHECK(mock_says("the record may be in the log: append to t-0"));
   CHECK_INT(sdk_fail_delivery(c, ERR(_TRANSPORT), "t", 0, true), SDM_UNAVAILABLE);
   CHECK(mock_says("the record may be in the log"));
-  CHECK_INT(sdk_fail_delivery(c, ERR(KAFKA_STORAGE_ERROR), "t", 0, true), SDM_IO);
+  CHECK_INT(sdk_fail_delivery(c, ERR(UNKNOWN), "t", 0, true), SDM_IO);
   CHECK(mock_says("the record may be in the log"));
   CHECK_INT(sdk_fail_delivery(c, ERR(_MSG_TIMED_OUT), "t", 0, false), SDM_TIMEOUT);
   CHECK(strstr(sdm_errmsg(), "may be") == NULL);

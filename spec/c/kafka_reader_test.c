@@ -49,6 +49,15 @@ static bool next_is_end(sdk_reader *r, int32_t partition, int64_t offset) {
 
 /* ---- records ---- */
 
+TEST(an_end_does_not_move_the_position) {
+  world w;
+  begin(&w, 1, 1);
+  CHECK_INT(sdk_reader_start(w.r, "t", 0, 9), 0);
+  CHECK(next_is(w.r, 0, 9, "9") && next_is_end(w.r, 0, 10));
+  CHECK(sdk_reader_position(w.r, "t", 0) <= 10);
+  end(&w);
+}
+
 TEST(reads_from_an_offset_to_the_end_and_on) {
   world w;
   begin(&w, 1, 1);
@@ -254,6 +263,23 @@ TEST(a_handle_that_was_left_serves_the_next_reader) {
   CHECK(w.c->idle[0][0] == NULL);
   CHECK_INT(sdk_reader_start(w.r, "t", 0, 6), 0);
   CHECK(next_is(w.r, 0, 6, "6"));
+  end(&w);
+}
+
+TEST(a_reused_handle_that_stays_silent_is_not_used_again) {
+  world w;
+  sdk_record none;
+  begin(&w, 1, 1);
+  sdk_reader_free(w.r);
+  mock_stall(&w.m, MOCK_FETCH);
+  CHECK_INT(sdk_reader_new(w.c, 0, &w.r), 0);
+  CHECK_INT(sdk_reader_start(w.r, "t", 0, 0), 0);
+  CHECK(mock_met(&w.m, MOCK_FETCH));
+  while (!sdk_reader_is_stuck(w.r) && CHECK_INT(sdk_reader_next(w.r, 100, &none), SDK_NOTHING)) continue;
+  sdk_reader_free(w.r);
+  CHECK_INT(sdk_reader_new(w.c, 0, &w.r), 0);
+  CHECK_INT(sdk_reader_start(w.r, "t", 0, 0), 0);
+  CHECK(!sdk_reader_is_stuck(w.r) && next_is(w.r, 0, 0, "0"));
   end(&w);
 }
 

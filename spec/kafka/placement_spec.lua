@@ -1,59 +1,52 @@
--- Creating topics and partitions while the brokers are fenced. A broker is fenced only for a moment
--- after a pause, so the tests inject the controller's error; kafka_fail_test.c checks its code.
-local core = require "sediment.kafka.core"
+-- Creating topics and partitions while the controller cannot. A broker is fenced only for a moment
+-- after a pause, so the relay injects that error; kafka_fail_test.c checks its code.
+local patient = require "kafka.patient"
 local real = require "kafka.real"
+local relay = require "kafka.relay"
+local sediment = require "sediment"
 
-describe("a cluster whose brokers are fenced", function()
-  local FENCED = "All brokers are currently fenced"
-  local requests = { create_topic = core.create_topic, grow_topic = core.grow_topic }
-  local attempts
+describe("a request for replicas", function()
+  local link, store
 
-  -- The first `count` attempts fail; with `is_applied`, after the controller has done the work.
-  local function reject(name, count, is_applied)
-    attempts = 0
-    core[name] = function(...)
-      attempts = attempts + 1
-      if attempts > count then return requests[name](...) end
-      if is_applied then assert(requests[name](...) and real.await(60, is_applied)) end
-      return nil, FENCED, "unavailable"
-    end
+  local function open(timeout_ms)
+    link = relay.start()
+    store = patient(sediment.open, link.path, { timeout_ms = timeout_ms })
   end
+  local function attempts() return link:counts().requests[relay.CREATE_TOPICS] end
 
   after_each(function()
-    for name, request in pairs(requests) do core[name] = request end
-    real.close_all()
+    store:close()
+    relay.close_all()
   end)
 
-  it("creates a topic and adds partitions once they are back", function()
-    reject("create_topic", 2)
-    local topic = assert(real.open():topic(real.fresh(), { partitions = 2 }))
-    assert.same({ 3, 2 }, { attempts, topic:partitions() })
-    reject("grow_topic", 2)
-    assert(topic:alter { partitions = 4 })
-    assert.same({ 3, 4 }, { attempts, topic:partitions() })
+  it("is repeated while the brokers are fenced, but not if there are too few", function()
+    open(120000)
+    link:fence(2)
+    real.fails("policy", store:topic(real.fresh(), { replication = 3 }))
+    assert.equal(3, attempts())
   end)
 
   it("accepts the result of an attempt whose response was lost", function()
-    reject("create_topic", 1, function() return true end)
-    local topic = assert(real.open():topic(real.fresh(), { partitions = 2 }))
-    reject("grow_topic", 1, function() return topic:partitions() == 4 end)
+    open(120000)
+    local name = real.fresh()
+    link:lose_at(relay.CREATE_TOPICS)
+    local topic = assert(store:topic(name, { partitions = 2 }))
+    link:lose_at(relay.CREATE_PARTITIONS)
     assert.is_true(topic:alter { partitions = 4 })
+    assert.same({ 2, 4 }, { attempts(), topic:partitions() })
+    link:lose_at(relay.DELETE_TOPICS)
+    assert.is_true(store:delete_topic(name))
   end)
 
   it("is unavailable after timeout_ms", function()
-    local store = real.open { timeout_ms = 500 }
-    reject("create_topic", math.huge)
+    open(500)
+    link:fence(-1)
     local result
     assert(real.await(60, function()
-      result = { store:topic(real.fresh(), {}) }
-      return attempts > 1
+      local before = attempts()
+      result = { store:topic(real.fresh(), { replication = 3 }) }
+      return attempts() > before + 1
     end))
-    assert.same({ nil, FENCED, "unavailable" }, result)
-  end)
-
-  it("does not repeat a request for more replicas than brokers", function()
-    reject("create_topic", 1)
-    real.fails("policy", real.open():topic(real.fresh(), { replication = 3 }))
-    assert.equal(2, attempts)
+    assert.matches("currently fenced", real.fails("unavailable", result[1], result[2], result[3]))
   end)
 end)

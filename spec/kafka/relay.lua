@@ -14,6 +14,8 @@ Relay.__index = Relay
 local relay = {
   MBIT = 125000, -- bytes per second
   PRODUCE = 0, FETCH = 1, LIST_OFFSETS = 2, METADATA = 3, -- API keys
+  OFFSET_COMMIT = 8, CREATE_TOPICS = 19, DELETE_TOPICS = 20, DELETE_RECORDS = 21,
+  ALTER_CONFIGS = 33, CREATE_PARTITIONS = 37,
   ADD_OFFSETS_TO_TXN = 25, END_TXN = 26,
 }
 
@@ -63,7 +65,19 @@ function Relay:cut() command(self, "cut", 1) end
 
 --- Closes a connection instead of forwarding a request of this kind.
 ---@param api_key integer such as relay.END_TXN
-function Relay:cut_at(api_key) command(self, "cut_at", api_key) end
+---@param times? integer by default without end
+function Relay:cut_at(api_key, times)
+  command(self, "cuts_left", times or -1)
+  command(self, "cut_at", api_key)
+end
+
+--- Closes a connection instead of forwarding the next response of this kind.
+---@param api_key integer
+function Relay:lose_at(api_key) command(self, "lose_at", api_key) end
+
+--- Rewords so many rejections of too many replicas, as if all brokers were fenced.
+---@param times integer -1 for all
+function Relay:fence(times) command(self, "fences", times) end
 
 --- Forwards each request of this kind 100 ms late.
 ---@param api_key integer

@@ -17,6 +17,7 @@ HOST = "127.0.0.1"
 UP, DOWN = 0, 1
 PIECE = 2048
 NAMES_BROKERS = {3, 10, 60}  # Metadata, FindCoordinator, DescribeCluster
+TOO_FEW_BROKERS = b"broker(s) are registered"
 
 
 class Link:
@@ -25,6 +26,7 @@ class Link:
     def __init__(self):
         self.rate, self.stall, self.cut, self.cut_at = 0, 0, 0, -1
         self.delay_at = -1
+        self.cuts_left, self.lose_at, self.fences = -1, -1, 0
         self.bytes, self.free_at = [0, 0], [0.0, 0.0]
         self.requests = collections.Counter()
         self.sockets = set()
@@ -68,6 +70,18 @@ def address(port):
     return HOST.encode() + struct.pack(">i", port)
 
 
+def change_response(key, frame):
+    if key == link.lose_at:
+        link.lose_at = -1
+        raise OSError("the response is lost")
+    if link.fences and TOO_FEW_BROKERS in frame:
+        link.fences -= 1
+        return frame.replace(TOO_FEW_BROKERS, b"currently fenced".ljust(len(TOO_FEW_BROKERS)))
+    if key in NAMES_BROKERS:
+        return frame.replace(address(broker_port), address(own_port))
+    return frame
+
+
 def pump(source, sink, way, keys):
     """`keys` has the API key of each request in flight, by correlation id."""
     try:
@@ -77,12 +91,13 @@ def pump(source, sink, way, keys):
                 key = keys[frame[8:12]] = struct.unpack(">h", frame[4:6])[0]
                 with link.lock:
                     link.requests[key] += 1
-                if key == link.cut_at:
+                if key == link.cut_at and link.cuts_left:
+                    link.cuts_left -= 1
                     break
                 if key == link.delay_at:
                     time.sleep(0.1)
-            elif keys.pop(frame[4:8], None) in NAMES_BROKERS:
-                frame = frame.replace(address(broker_port), address(own_port))
+            else:
+                frame = change_response(keys.pop(frame[4:8], None), frame)
             link.send(sink, frame, way)
     except (OSError, ValueError, struct.error):
         pass

@@ -1,8 +1,9 @@
 -- Keeps a fenced producer fenced.
 --
 -- The brokers forget a transactional id after a week without transactions, and then accept any
--- producer for it. A client that is replaced after a fatal error takes the id over too. So a store
--- records a claim after its first transaction, and takes the id again only if that is the last.
+-- producer for it. A client that is replaced after a fatal error, a hang or an overdue transaction
+-- takes the id over too. So a store records a claim after its first transaction, and takes the id
+-- again only if that is the last.
 local check = require "sediment.base.check"
 local core = require "sediment.kafka.core"
 local internal_topics = require "sediment.kafka.internal_topics"
@@ -13,8 +14,8 @@ local CONFIG = { cleanup_policy = "compact", partitions = 1, segment_bytes = 4 *
 local UNLESS_FORGOTTEN, NEVER, ALWAYS = 0, 1, 2 -- sdk_restart
 local NOT_COMMITTED = "the transaction was not committed: "
 local TAKEN = "another producer has taken over transactional_id '%s'"
-local UNKNOWN = "the brokers have forgotten transactional_id '%s', and without access to topic "
-  .. TOPIC .. " it is not known whether another producer has taken it over"
+local UNKNOWN = "transactional_id '%s' was idle or in one transaction for too long, and without "
+  .. "access to topic " .. TOPIC .. " it is not known whether another producer has taken it over"
 
 -- Returns the claim's offset, which identifies it.
 local function claim(store, id)

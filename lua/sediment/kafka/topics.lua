@@ -8,32 +8,14 @@ local objects = require "sediment.kafka.objects"
 
 local topics = {}
 
-local RETRY_MS = 100
-
--- Repeats a request that places replicas, which the controller rejects while all brokers are
--- fenced. The fourth result says that it was repeated: an earlier attempt may have succeeded.
-local function place_replicas(store, request, ...)
-  local until_ms, repeated = core.patience(store), false
-  local done, message, code = request(...)
-  while code == "unavailable" and core.monotonic_ms() + RETRY_MS < until_ms do
-    local reason = message
-    core.idle(store, RETRY_MS)
-    repeated, done, message, code = true, request(...)
-    if code == "timeout" then return nil, reason, "unavailable" end
-  end
-  return done, message, code, repeated
-end
-
 local function create_topic(store, name, set, partitions, replication, dry)
-  local done, message, code = place_replicas(store, core.create_topic,
-    store, name, partitions or 1, replication or -1, configs.texts(set), dry)
-  return done, message, code
+  return core.create_topic(store, name, partitions or 1, replication or -1, configs.texts(set), dry)
 end
 
+-- A request that was repeated may already have succeeded.
 local function grow_topic(topic, partitions, dry)
-  local done, message, code, repeated =
-    place_replicas(core.store_of(topic), core.grow_topic, topic, partitions, dry)
-  if repeated and code == "policy" and topic:partitions() == partitions then return true end
+  local done, message, code = core.grow_topic(topic, partitions, dry)
+  if code == "policy" and topic:partitions() == partitions then return true end
   return done, message, code
 end
 

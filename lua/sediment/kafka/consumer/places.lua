@@ -218,7 +218,7 @@ function Places:note_failure(message, code, topic, p, offset)
   if code == "corrupt" then return note_damage(self, place, message) end
   if code == "offset_out_of_range" and is_dated(place, offset) then return self:go(place, place.position) end     -- librdkafka has stopped
   if code == "offset_out_of_range" and not self.group then return begin_anew(self, place, place.position) end
-  if code == "offset_out_of_range" and offset < 0 and place.position then return true end       -- from before it was sought
+  if code == "offset_out_of_range" and offset < 0 and place.sought then return true end       -- from before it was sought
   if code == "offset_out_of_range" then
     local start, log_end, why = self:bounds(topic, p)
     if not start then return nil, log_end, why end

@@ -6,14 +6,15 @@
 #include "kafka/record.h"
 
 typedef struct sdk_offsets {
-  const void *member; /* from sdk_member_identity */
+  const char *member; /* from sdk_member_identity */
   size_t member_size;
   const sdk_place *places;
   size_t count;
 } sdk_offsets;
 
 /* Whether a producer that cannot continue is replaced, which takes the id from any successor.
-** Otherwise the transaction fails with SDM_RESYNC. The brokers forget the id of an idle one. */
+** Otherwise the transaction fails with SDM_RESYNC. The brokers forget the id of an idle one, and
+** one whose transaction has exceeded transaction.timeout.ms counts as forgotten too. */
 typedef enum sdk_restart { SDK_UNLESS_FORGOTTEN, SDK_NEVER, SDK_ALWAYS } sdk_restart;
 
 typedef struct sdk_transaction {
