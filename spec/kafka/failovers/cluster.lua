@@ -8,15 +8,19 @@ local cluster = { NODES = 3, GROUPS = "__consumer_offsets", TRANSACTIONS = "__tr
 
 local function is_down(node) return disk.exists(("%s/%d/killed"):format(real.DIR, node)) end
 
--- Returns kcat's output, or nil if it has failed.
-local function kcat(arguments)
+local function running_servers()
   local servers, node = {}, 0
   for server in real.SERVERS:gmatch "[^,]+" do
     node = node + 1
     if not is_down(node) then servers[#servers + 1] = server end
   end
+  return table.concat(servers, ",")
+end
+
+-- Returns kcat's output, or nil if it has failed.
+local function kcat(arguments, server)
   local command = "timeout 30 kcat -m 20 -b %s %s 2> /dev/null && echo succeeded"
-  return scripts.shell(command:format(table.concat(servers, ","), arguments))
+  return scripts.shell(command:format(server or running_servers(), arguments))
     :match "^(.*)succeeded\n$"
 end
 
@@ -55,6 +59,16 @@ function cluster.leader_of(topic)
       if partition.topic == topic then return partition.leader > 0 and partition.leader end
     end
   end)
+end
+
+--- Waits until no broker lists a topic that was deleted.
+function cluster.await_deletion(topic)
+  for server in real.SERVERS:gmatch "[^,]+" do
+    await("the deletion of " .. topic, function()
+      local listing = kcat("-L", server)
+      return listing and not listing:find('"' .. topic .. '"', 1, true)
+    end)
+  end
 end
 
 --- Waits until the cluster has noticed that a node is down.

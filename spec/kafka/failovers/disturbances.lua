@@ -99,7 +99,7 @@ function by_name.recreated_topic(world)
   world:enter "idle"
   world:await_phase()
   patient(world.store.delete_topic, world.store, world.topics.rates, { if_exists = true })
-  system.sleep(2)
+  cluster.await_deletion(world.topics.rates)
   world:create "rates"
   world:load_rates()
 end
