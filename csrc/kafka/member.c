@@ -351,21 +351,28 @@ int sdk_member_commit(sdk_member *m, const sdk_place *places, size_t count) {
   return err ? sdk_fail(m->client, err, NULL, "commit") : rc;
 }
 
-static rd_kafka_resp_err_t error_of(rd_kafka_event_t *event) {
+/* A coordinator may not have heard of a topic that exists. */
+static int judge_commit(sdk_member *m, rd_kafka_event_t *event) {
+  enum { LOOK_MS = 1000 };
   rd_kafka_resp_err_t err = rd_kafka_event_error(event);
-  rd_kafka_topic_partition_list_t *list = rd_kafka_event_topic_partition_list(event);
-  for (int i = 0; !err && list && i < list->cnt; i++) err = list->elems[i].err;
-  return err;
+  const rd_kafka_topic_partition_list_t *list = rd_kafka_event_topic_partition_list(event);
+  for (int i = 0; list && i < list->cnt; i++) {
+    const rd_kafka_topic_partition_t *of = &list->elems[i];
+    if (!err) err = of->err;
+    if (err != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART || of->err != err) continue;
+    if (sdk_is_outage(sdk_fail_at(m->client, err, "", of->topic, of->partition, LOOK_MS))) return sdm_fail_within(SDM_UNAVAILABLE, "commit: ");
+  }
+  return err ? sdk_fail(m->client, err, NULL, "commit") : 1;
 }
 
 int sdk_member_commit_poll(sdk_member *m, int slice_ms) {
   if (!m->committing) return 1;
   rd_kafka_event_t *event = rd_kafka_queue_poll(m->committing, slice_ms);
   if (!event) return 0;
-  rd_kafka_resp_err_t err = error_of(event);
+  int rc = judge_commit(m, event);
   rd_kafka_event_destroy(event);
   end_commit(m);
-  return err ? sdk_fail(m->client, err, NULL, "commit") : 1;
+  return rc;
 }
 
 static int join_identity(const sdk_member *m, const void *bytes, void **out, size_t *size) {

@@ -209,6 +209,10 @@ TEST(commits_are_kept_as_they_were_given) {
   CHECK_INT(sdk_member_commit(e->m, others, 2), SDM_FENCED);
   CHECK(mock_says("other-0 is not assigned to this consumer"));
   CHECK_INT(committed(e, 0), 4);
+  /* the coordinator has not heard of a topic that exists */
+  for (int i = 0; i < 10; i++) rd_kafka_mock_push_request_errors(yard.m.cluster, MOCK_COMMIT, 1, RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART);
+  CHECK_INT(commit(e->m, places, 2), SDM_UNAVAILABLE);
+  rd_kafka_mock_clear_request_errors(yard.m.cluster, MOCK_COMMIT);
   /* one that is begun gives up on another: its answer is not the next one's */
   mock_stall(&yard.m, MOCK_COMMIT);
   CHECK_INT(sdk_member_commit(e->m, &places[0], 1), 0);
