@@ -14,10 +14,30 @@ static int judge_list(sdk_request *r) {
   return n > 0 ? sdk_judge_error(r, errors[0]) : 0;
 }
 
+/* A listing omits the brokers that its handle does not know yet. Their threads learn their ids only after a response,
+** so a second round trip follows. */
+static int meet_brokers(sdk_request *r) {
+  const struct rd_kafka_metadata *m;
+  for (int i = 0; i < 2; i++) {
+    rd_kafka_resp_err_t err = rd_kafka_metadata(r->handle, 0, NULL, &m, (int)(r->client->timeout_ms / 6));
+    if (err) return sdk_fail(r->client, err, NULL, "%s", r->what);
+    rd_kafka_metadata_destroy(m);
+  }
+  return 0;
+}
+
 int sdk_list_groups(sdk_client *c, sdk_request **out) {
-  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPS, judge_list, "list", "groups", out);
-  if (rc == 0) rd_kafka_ListConsumerGroups(c->asking, (*out)->options, (*out)->queue);
-  return rc;
+  sdk_request *r;
+  int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPS, judge_list, "list", "groups", &r);
+  if (rc < 0) return rc;
+  rc = meet_brokers(r);
+  if (rc < 0) {
+    sdk_request_free(r);
+    return rc;
+  }
+  rd_kafka_ListConsumerGroups(r->handle, r->options, r->queue);
+  *out = r;
+  return 0;
 }
 
 const char *sdk_group_at(const sdk_request *r, size_t i) {

@@ -21,6 +21,16 @@ static int open_asking_groups(sdk_client *c, const char *group) {
              : sdk_watched_handle_new(c, RD_KAFKA_CONSUMER, NULL, extra, &c->asking_groups);
 }
 
+/* Before 2.10, a listing of groups waits for every broker that its handle has ever known. It gets
+** a new handle, which ends with the request. */
+static int choose_handle(sdk_client *c, rd_kafka_admin_op_t op, const char *of, rd_kafka_t **out) {
+  if (op == RD_KAFKA_ADMIN_OP_LISTCONSUMERGROUPS)
+    return sdk_watched_handle_new(c, RD_KAFKA_CONSUMER, NULL, NULL, out);
+  int rc = goes_to_coordinator(op) ? open_asking_groups(c, of) : 0;
+  *out = goes_to_coordinator(op) ? c->asking_groups : c->asking;
+  return rc;
+}
+
 /* librdkafka keeps sending to a coordinator that has moved, so a failure replaces the handle. */
 static int failed(sdk_request *r, int rc) {
   if (r->handle == r->client->asking_groups) r->client->asking_groups = NULL;
@@ -30,11 +40,13 @@ static int failed(sdk_request *r, int rc) {
 int sdk_request_new(sdk_client *c, rd_kafka_admin_op_t op, int (*judge)(sdk_request *),
                     const char *what, const char *of, sdk_request **out) {
   char text[TEXT];
-  int rc = goes_to_coordinator(op) ? open_asking_groups(c, of) : 0;
-  if (rc < 0) return rc;
   sdk_request *r = sdm_calloc(1, sizeof *r);
   if (!r) return sdm_no_memory();
-  r->handle = goes_to_coordinator(op) ? c->asking_groups : c->asking;
+  int rc = choose_handle(c, op, of, &r->handle);
+  if (rc < 0) {
+    sdm_free(r);
+    return rc;
+  }
   sdk_client_hold(c);
   r->client = c;
   r->next = c->requests;

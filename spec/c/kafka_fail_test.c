@@ -240,7 +240,8 @@ static void begin_all(sdk_client *c, sdk_request **out) {
   CHECK_INT(sdk_delete_records(c, "t", 0, 1, out++), 0);
   CHECK_INT(sdk_describe_topic(c, "t", out++), 0);
   CHECK_INT(sdk_set_configs(c, "t", &config, 1, false, out++), 0);
-  CHECK_INT(sdk_list_groups(c, out++), 0);
+  CHECK(sdk_is_outage(sdk_list_groups(c, out)));               /* it needs the brokers first */
+  CHECK_INT(sdk_describe_topic(c, "u", out++), 0);
   CHECK_INT(sdk_describe_group(c, "g", out++), 0);
   CHECK_INT(sdk_group_commits(c, "g", out++), 0);
   CHECK_INT(sdk_delete_group(c, "g", out++), 0);
