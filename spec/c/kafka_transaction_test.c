@@ -15,6 +15,7 @@ enum { ADD_OFFSETS = 25, END_TRANSACTION = 26, COMMIT_OFFSETS = 28 };
 static bool is_unknown, is_stopping;
 static sdk_restart restart;
 static sdk_offsets offsets;
+static void *identity;
 
 static int record_at(void *context, size_t i, sdk_record *out) {
   (void)context, (void)i;
@@ -47,7 +48,8 @@ static sdk_client *begin(mock *m) {
 }
 
 static void end(mock *m, sdk_client *c) {
-  sdm_free((void *)(uintptr_t)offsets.member);
+  sdm_free(identity);
+  identity = NULL;
   offsets = (sdk_offsets){0};
   restart = SDK_UNLESS_FORGOTTEN;
   sdk_client_close(c);
@@ -110,7 +112,6 @@ TEST(a_producer_with_another_fatal_error_is_replaced) {
 /* Broker 2 coordinates the group, and broker 1 does everything else. */
 static sdk_client *begin_with_offsets(mock *m, const sdk_setting *settings) {
   static const sdk_place place = {.topic = "t", .offset = 1};
-  void *bytes = NULL;
   mock_begin(m, 2);
   mock_topic(m, "t", 1);
   rd_kafka_mock_coordinator_set(m->cluster, "transaction", "id", 1);
@@ -118,9 +119,9 @@ static sdk_client *begin_with_offsets(mock *m, const sdk_setting *settings) {
   sdk_client *c = mock_client(m, settings, MOCK_TIMEOUT_MS);
   sdk_member *member = NULL;
   CHECK_INT(sdk_member_new(c, "g", NULL, 0, "error", false, &member), 0);
-  CHECK_INT(sdk_member_identity(member, &bytes, &offsets.member_size), 0);
+  CHECK_INT(sdk_member_identity(member, &identity, &offsets.member_size), 0);
   sdk_member_free(member);
-  offsets.member = bytes;
+  offsets.member = identity;
   offsets.places = &place;
   offsets.count = 1;
   CHECK_INT(commit(c, 1, MOCK_TIMEOUT_MS), 0);

@@ -3,6 +3,7 @@ local patient = require "kafka.patient"
 local real = require "kafka.real"
 local relay = require "kafka.relay"
 local sediment = require "sediment"
+local support = require "support"
 
 local CUTS = 4 -- more than librdkafka's own retries
 
@@ -44,6 +45,33 @@ describe("a call whose connection is lost several times", function()
     assert.same({ 12345678, 2 }, { topic:config()["retention.ms"], topic:partitions() })
     outlasts(relay.DELETE_TOPICS, store.delete_topic, store, name)
     real.fails("unknown_topic", store:topic(name))
+  end)
+end)
+
+describe("a store's first transaction", function()
+  after_each(relay.close_all)
+
+  it("continues after an outage has kept it open for too long", function()
+    local link, topic, _, name = relay.start(), real.topic_of()
+    local options = { ["transaction.timeout.ms"] = 4000 }
+    local store = patient(sediment.open, link.path,
+      { transactional_id = name, timeout_ms = 3000, options = options })
+    finally(function()
+      store:close()
+      real.close_all()
+    end)
+    local own = patient(store.topic, store, name)
+    local function append(value)
+      return store:transaction(function(tx) tx:append(own, "k", value) end)
+    end
+    link:cut_at(relay.END_TXN)
+    assert(real.await(60, function() return not append "aborted" and topic:latest() > 0 end))
+    assert(topic:wait(1, 60000)) -- The broker has written its marker.
+    link:restore()
+    patient(append, "committed")
+    local function values() return support.words(topic:records()) end
+    assert(real.await(60, function() return values() ~= "" end))
+    assert.matches("^k=committed", values())
   end)
 end)
 

@@ -180,7 +180,10 @@ describe("the schema registry", function()
     assert.equal("unavailable", code_of(open { url = url }:fetch(framed(3))))
   end)
 
-  it("retries under a scheduler", function()
+  -- luv has no package for Lua 5.5.
+  local it_with_luv = _VERSION == "Lua 5.5" and function() end or it
+
+  it_with_luv("retries under a scheduler", function()
     local uv = require("hosts.loops").load_luv()
     if not uv then return pending "needs luv" end
     serve("/schemas/ids/2", { schema = B }, { errors = { 503, 503 } })
@@ -270,9 +273,6 @@ describe("the schema registry", function()
     assert.equal("exists", code_of(open(nil, path):codec(framed(1))))
     assert.equal('{"a":1}', decoded(open({ url = url, name = url }, path), framed(1)))
   end)
-
-  -- luv has no package for Lua 5.5.
-  local it_with_luv = _VERSION == "Lua 5.5" and function() end or it
 
   it_with_luv("yields under a scheduler", function()
     local found, uv = pcall(require, "luv")

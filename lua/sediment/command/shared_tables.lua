@@ -84,8 +84,13 @@ function shared_tables.update(command, store, names)
       or require("sediment.kafka.table.snapshots").saved_topics(store)
   end
   local warnings = {} -- They come last, since writing one to a closed pipe ends the process.
+  local update = is_local and update_local or update_cluster
+  local message, code
   for _, name in ipairs(names --[[@as string[] ]]) do
-    local _, message, code = check.catch(is_local and update_local or update_cluster, store, name)
+    -- During an outage, each table would delay the exit by another timeout.
+    if code ~= "timeout" and code ~= "unavailable" then
+      message, code = select(2, check.catch(update, store, name))
+    end
     if message and code ~= "unknown_topic" and code ~= "readonly" then
       local warning = "warning: the shared table of '%s' lags behind its topic until a program "
         .. "updates it: %s"
