@@ -179,8 +179,9 @@ end
 function World:report()
   local lines = { table.concat(self.history, "\n") }
   for _, process in ipairs(self.processes) do
-    local without_progress = "grep -v ' MB/s, lag ' %s | tail -n 15"
-    local log = scripts.shell(without_progress:format(scripts.quote(process.path .. ".log")))
+    local path, progress = scripts.quote(process.path .. ".log"), "' MB/s, lag '"
+    local log = scripts.shell(("grep -v %s %s | tail -n 15"):format(progress, path))
+      .. scripts.shell(("grep %s %s | tail -n 2"):format(progress, path))
     if log ~= "" then lines[#lines + 1] = ("-- %s\n%s"):format(process.name, log) end
   end
   return table.concat(lines, "\n")
