@@ -87,8 +87,8 @@ function shared_tables.update(command, store, names)
   local update = is_local and update_local or update_cluster
   local message, code
   for _, name in ipairs(names --[[@as string[] ]]) do
-    -- During an outage, each table would delay the exit by another timeout.
-    if code ~= "timeout" and code ~= "unavailable" then
+    -- During a cluster's outage, each table would delay the exit by another timeout.
+    if is_local or not require("sediment.kafka.outage").is_failure(code) then
       message, code = select(2, check.catch(update, store, name))
     end
     if message and code ~= "unknown_topic" and code ~= "readonly" then
