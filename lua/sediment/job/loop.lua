@@ -45,15 +45,6 @@ local function to_end(run)
   return true
 end
 
--- Closes the run in any case.
-local function complete(run)
-  local ok, done, message, code = pcall(catch, to_end, run)
-  if ok and done then return run:close() end
-  run:close()
-  if not ok then error(done, 0) end
-  return nil, message, code
-end
-
 local function reopen(script, failed)
   local host, options = failed.host, check.copy_with(failed.options, "counts", failed.committed)
   options.from = nil
@@ -79,7 +70,8 @@ function loop.run(script, options, host)
   local run, message, code = runner.open(script, options, host)
   while run do
     local done
-    done, message, code = complete(run)
+    done, message, code = run:close_unless_done(pcall(catch, to_end, run))
+    if done then done, message, code = run:close() end
     if done then return run.committed end
     if code ~= RESTART then break end
     run, message, code = reopen(script, run)

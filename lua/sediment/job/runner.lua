@@ -475,9 +475,14 @@ local function open_committer(self)
   return self
 end
 
-local function close_unless_done(run, ok, result, ...)
+--- Takes what `pcall(check.catch, ...)` has returned. After a failure it closes the run, and then
+--- returns or raises that failure.
+---@param ok boolean
+---@param result any
+---@return any, string?, string?
+function Run:close_unless_done(ok, result, ...)
   if ok and result then return result end
-  run:close()
+  self:close()
   if not ok then error(result, 0) end
   return nil, ...
 end
@@ -506,7 +511,7 @@ function runner.open(script, options, host)
     local function is_over() return run.now() >= run.pause_at end
     function run.call(...) return record_tables.call_until(is_over, ...) end
   end
-  return close_unless_done(run, pcall(catch, disk.call, run, open_committer))
+  return run:close_unless_done(pcall(catch, disk.call, run, open_committer))
 end
 
 ---@param group string
