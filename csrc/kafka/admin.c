@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
+#include "kafka/new_topics.h"
 #include "kafka/request.h"
 
 enum { TEXT = 300 };
@@ -57,6 +58,7 @@ int sdk_create_topic(sdk_client *c, const char *topic, int32_t partitions, int32
 
 int sdk_delete_topic(sdk_client *c, const char *topic, sdk_request **out) {
   sdk_request *r;
+  sdk_new_topics_remove(c, topic);
   rd_kafka_DeleteTopic_t *unwanted = rd_kafka_DeleteTopic_new(topic);
   int rc = sdk_request_new(c, RD_KAFKA_ADMIN_OP_DELETETOPICS, judge_deletion, "delete topic", topic, &r);
   if (rc == 0) {
@@ -117,6 +119,10 @@ int64_t sdk_deleted_up_to(const sdk_request *r) { return deleted_from(r)->offset
 
 static int judge_resource(sdk_request *r, const rd_kafka_ConfigResource_t *of) {
   rd_kafka_resp_err_t err = rd_kafka_ConfigResource_error(of);
+  if (sdk_code(err) == SDM_UNKNOWN_TOPIC) {
+    int rc = sdk_new_topics_check(r->client, rd_kafka_ConfigResource_name(of));
+    if (rc < 0) return rc;
+  }
   return err ? sdk_fail(r->client, err, rd_kafka_ConfigResource_error_string(of), "%s", r->what) : 0;
 }
 

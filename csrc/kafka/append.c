@@ -140,11 +140,11 @@ static rd_kafka_resp_err_t produce_known(sdk_append *a, const sdk_record *r) {
   enum { TURN_MS = 20 };
   rd_kafka_resp_err_t err = produce(a, r);
   if (!sdk_may_be_dated(err)) return err;
-  int64_t since = sdm_monotonic_ms();
+  int64_t since = 0;
   while (true) {
     sdk_refresh_topic(a->client, a->topic);
     err = produce(a, r);
-    if (!sdk_client_settles(a->client, sdk_code(err), since)) return err;
+    if (!sdk_client_settles(a->client, sdk_code(err), &since)) return err;
     rd_kafka_poll(a->producer, TURN_MS);
   }
 }

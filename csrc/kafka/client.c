@@ -225,10 +225,14 @@ int64_t sdk_client_timeout_ms(const sdk_client *c) { return c->timeout_ms; }
 
 int sdk_client_brokers(const sdk_client *c) { return c->brokers; }
 
-bool sdk_client_settles(const sdk_client *c, int code, int64_t since_ms) {
+bool sdk_client_settles(const sdk_client *c, int code, int64_t *since_ms) {
   enum { SETTLE_MS = 1000 };
-  bool missing = code == SDM_UNKNOWN_TOPIC || code == SDM_UNKNOWN_PARTITION;
-  return missing && c->brokers > 1 && sdm_monotonic_ms() - since_ms < SETTLE_MS;
+  if (code != SDM_UNKNOWN_TOPIC && code != SDM_UNKNOWN_PARTITION) {
+    *since_ms = 0;
+    return false;
+  }
+  if (*since_ms == 0) *since_ms = sdm_monotonic_ms();
+  return c->brokers > 1 && sdm_monotonic_ms() - *since_ms < SETTLE_MS;
 }
 
 /* ---- closing ---- */
@@ -238,6 +242,7 @@ void sdk_client_hold(sdk_client *c) { c->references++; }
 void sdk_client_release(sdk_client *c) {
   if (--c->references > 0) return;
   if (c->conf) rd_kafka_conf_destroy(c->conf);
+  if (c->new_topics) rd_kafka_topic_partition_list_destroy(c->new_topics);
   sdm_free(c);
 }
 

@@ -64,9 +64,10 @@ static inline bool sdk_is_outage(int code) { return code == SDM_TIMEOUT || code 
 /* How many there are, as far as is known. */
 int sdk_client_brokers(const sdk_client *c);
 
-/* Whether a topic or partition that is said to be missing, which was asked for since then, may be known to another broker: each hears of what was made,
-** grew or was deleted in its own time. */
-bool sdk_client_settles(const sdk_client *c, int code, int64_t since_ms);
+/* Whether to ask again for a topic or partition that `code` reports missing, since each broker
+** learns of a change in its own time. Call it with each result, and with *since_ms 0 at first. The
+** time counts from the first such response, because a broker that was stalled is also outdated. */
+bool sdk_client_settles(const sdk_client *c, int code, int64_t *since_ms);
 
 /* Each handle of librdkafka has its own idea of a topic's partitions, which it asks for anew every SDK_REFRESH_MS. This has its producers do so
 ** now, within a part of its timeout_ms: for who knows that the topic was made anew, or has grown. */

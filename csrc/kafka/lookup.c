@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "kafka/inner.h"
+#include "kafka/new_topics.h"
 
 /* ---- the cluster ---- */
 
@@ -51,12 +52,15 @@ int sdk_topics(sdk_client *c, int timeout_ms, char ***names, size_t *count) {
 
 /* ---- partitions ---- */
 
-static int unknown_topic(const char *topic) { return sdm_fail(SDM_UNKNOWN_TOPIC, "there is no topic '%s'", topic); }
+static int unknown_topic(sdk_client *c, const char *topic) {
+  int rc = sdk_new_topics_check(c, topic);
+  return rc < 0 ? rc : sdm_fail(SDM_UNKNOWN_TOPIC, "there is no topic '%s'", topic);
+}
 
 static int count_partitions(sdk_client *c, const char *topic, bool led, const struct rd_kafka_metadata *m, int32_t *count) {
-  if (m->topic_cnt < 1) return unknown_topic(topic);
+  if (m->topic_cnt < 1) return unknown_topic(c, topic);
   const struct rd_kafka_metadata_topic *t = &m->topics[0];
-  if (t->err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) return unknown_topic(topic);
+  if (t->err == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) return unknown_topic(c, topic);
   if (t->err == RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION) return sdm_fail(SDM_MISUSE, "topic '%.300s': a name must be 1 to 249 of the characters a-z A-Z "
       "0-9 . _ -", topic);
   if (t->err && t->err != RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE) return sdk_fail(c, t->err, NULL, "topic '%s'", topic);

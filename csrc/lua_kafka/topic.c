@@ -1,6 +1,7 @@
 /* Topics of a cluster: look-ups. Appending is in append.c, iteration in records.c, what changes a topic in admin.c. */
 #include "base/clock.h"
 #include "base/mem.h"
+#include "kafka/new_topics.h"
 #include "lua_kafka/sdkl.h"
 #include "os/host.h"
 
@@ -39,6 +40,7 @@ int sdkl_topic_open(lua_State *L) {
   counting c = { .topic = &name, .fresh = *how == 'f', .quick = *how == 'q' };
   lua_settop(L, 2);
   int rc = sdkl_usable(s);
+  if (rc == 0 && c.fresh) sdk_new_topics_add(s->client, name);
   if (rc == 0 && *how != 'k') rc = sdkl_try_for(L, s, try_count, &c);
   if (rc == 0 && c.missing) rc = SDM_UNKNOWN_TOPIC;
   if (rc < 0) return sdml_fail(L, rc);

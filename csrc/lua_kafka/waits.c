@@ -22,18 +22,18 @@ bool sdkl_goes_on(lua_State *L, sdkl_store *s, int rc, int64_t until) {
   return true;
 }
 
-static bool worth_another(const sdkl_store *s, int rc, int64_t since) {
-  return sdk_is_outage(rc) || sdk_client_settles(s->client, rc, since);
+static bool worth_another(const sdkl_store *s, int rc, int64_t *since) {
+  return sdk_client_settles(s->client, rc, since) || sdk_is_outage(rc);
 }
 
 /* The slices grow, so that what takes a cluster long has its answer in the end. What failed at once waits a moment. */
 int sdkl_try_until(lua_State *L, sdkl_store *s, int64_t until, sdkl_try *f, void *of) {
   enum { FIRST_MS = 200, LAST_MS = 5000, PAUSE_MS = 50 };
-  int64_t since = sdm_monotonic_ms(), slice = FIRST_MS;
+  int64_t since = 0, slice = FIRST_MS;
   while (true) {
     int64_t began = sdm_monotonic_ms(), left = sdk_deadline(s->client, until) - began;
     int rc = f(s, of, (int)(slice < left ? slice : left > 1 ? left : 1));
-    if (!worth_another(s, rc, since) || sdm_monotonic_ms() >= sdk_deadline(s->client, until)) return rc;
+    if (!worth_another(s, rc, &since) || sdm_monotonic_ms() >= sdk_deadline(s->client, until)) return rc;
     if (sdm_monotonic_ms() - began < PAUSE_MS) sdk_client_idle(s->client, PAUSE_MS);
     sdkl_goes_on(L, s, 0, until);
     slice = 2 * slice < LAST_MS ? 2 * slice : LAST_MS;

@@ -171,11 +171,16 @@ TEST(a_record_of_a_removed_partition_fails_as_an_unknown_topic) {
 
 TEST(what_is_missing_may_be_known_to_another_broker) {
   sdk_client *c = plain_client();
-  int64_t now = sdm_monotonic_ms();
-  CHECK(!sdk_client_settles(c, SDM_UNKNOWN_TOPIC, now));       /* there is none that we know of */
+  int64_t since = 0;
+  CHECK(!sdk_client_settles(c, SDM_UNKNOWN_TOPIC, &since));    /* there is none that we know of */
   c->brokers = 3;
-  CHECK(sdk_client_settles(c, SDM_UNKNOWN_TOPIC, now) && sdk_client_settles(c, SDM_UNKNOWN_PARTITION, now));
-  CHECK(!sdk_client_settles(c, SDM_UNKNOWN_TOPIC, now - 60000) && !sdk_client_settles(c, SDM_TIMEOUT, now) && !sdk_client_settles(c, 0, now));
+  CHECK(sdk_client_settles(c, SDM_UNKNOWN_TOPIC, &since));
+  CHECK(sdk_client_settles(c, SDM_UNKNOWN_PARTITION, &since));
+  since -= 60000;
+  CHECK(!sdk_client_settles(c, SDM_UNKNOWN_TOPIC, &since));
+  CHECK(!sdk_client_settles(c, SDM_TIMEOUT, &since));
+  CHECK(sdk_client_settles(c, SDM_UNKNOWN_TOPIC, &since));     /* An outage does not count. */
+  CHECK(!sdk_client_settles(c, 0, &since));
   sdk_client_close(c);
 }
 

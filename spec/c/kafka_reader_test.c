@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "kafka/lookup.h"
+#include "kafka/new_topics.h"
 #include "test.h"
 
 #define ERR(name) RD_KAFKA_RESP_ERR_##name
@@ -395,5 +396,19 @@ TEST(topics_and_their_partitions_are_told) {
   mock_say(&w.m, "mine", ERR(TOPIC_AUTHORIZATION_FAILED));
   CHECK_INT(sdk_partitions(w.c, "mine", false, 5000, &partitions), SDM_UNAUTHORIZED);
   CHECK_INT(partitions, 3);
+  end(&w);
+}
+
+TEST(a_new_topic_that_a_broker_lacks_is_unavailable_instead_of_unknown) {
+  world w;
+  int32_t partitions = 0;
+  begin(&w, 3, 1);
+  mock_say(&w.m, "new", ERR(UNKNOWN_TOPIC_OR_PART));
+  mock_say(&w.m, "other", ERR(UNKNOWN_TOPIC_OR_PART));
+  sdk_new_topics_add(w.c, "new");
+  CHECK_INT(sdk_partitions(w.c, "new", false, 5000, &partitions), SDM_UNAVAILABLE);
+  CHECK_INT(sdk_partitions(w.c, "other", false, 5000, &partitions), SDM_UNKNOWN_TOPIC);
+  sdk_new_topics_remove(w.c, "new");
+  CHECK_INT(sdk_partitions(w.c, "new", false, 5000, &partitions), SDM_UNKNOWN_TOPIC);
   end(&w);
 }

@@ -321,9 +321,9 @@ static int send_record(sdk_client *c, const sdk_transaction *t, size_t i) {
   if (rc < 0) return rc;
   look_up(c, t, r.topic);
   rd_kafka_resp_err_t err = sdk_produce(rk, r.topic, NULL, &r, NULL);
-  int64_t since = err ? sdm_monotonic_ms() : 0;
+  int64_t since = 0;
   for (bool is_first = true; err && !is_late(c, t); is_first = false) {
-    bool is_dated = is_first ? sdk_may_be_dated(err) : sdk_client_settles(c, sdk_code(err), since);
+    bool is_dated = is_first ? sdk_may_be_dated(err) : sdk_client_settles(c, sdk_code(err), &since);
     if (!is_dated && err != RD_KAFKA_RESP_ERR__QUEUE_FULL) break;
     if (is_dated) sdk_refresh(rk, r.topic, left_ms(c, t, LOOKUP_MS));
     rd_kafka_poll(rk, PAUSE_MS);

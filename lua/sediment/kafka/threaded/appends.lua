@@ -38,7 +38,7 @@ end
 --- append: what it answers, when all replicas in sync have the record; by `until_ms` at the latest.
 function appends.append(store, topic, key, value, options, until_ms)
   if type(options) == "table" and options.on_done ~= nil then check.refuse("append", 3, "unknown option 'on_done'", 1) end
-  local since = core.monotonic_ms()
+  local since
   while true do
     local p, message, code = append_async.append(topic, key, value, options, true)
     if p then
@@ -46,6 +46,7 @@ function appends.append(store, topic, key, value, options, until_ms)
       offset, message, code = wait_for(p, until_ms)
       if offset then return offset, message end
     end
+    since = code ~= "busy" and since or core.monotonic_ms()
     -- Sending a record again that may be in the log could duplicate it.
     if not is_early(code, since) or p and p.maybe_written then return nil, message, code end
     if core.monotonic_ms() >= until_ms then
