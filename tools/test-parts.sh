@@ -151,12 +151,11 @@ kills='--seconds 6 --folder "$KEEP_DIR"'
 
 suite=full
 # To save time, most of these run on one Lua only. make kafka runs all on both.
-# The first two generate load, so they run during the builds, when they disturb no spec.
+# The first three generate load, so they run during the builds, when they disturb no spec.
 on_broker replicated "$luajit"
 on_broker edge "$luajit"
-# Under heavy load, its window job can stay short of a total. The cause is not known.
-(suite=repeats && on_broker failover "$lua54" failover_newest_librdkafka \
-    'env LIBRDKAFKA=newest DISTURBANCES=rolling_restart')
+on_broker failover "$lua54" failover_newest_librdkafka \
+    'env LIBRDKAFKA=newest DISTURBANCES=rolling_restart'
 (suite=repeats && on_broker contract 'lua5.3 lua5.5' contract_lua5.3_lua5.5)
 on_broker cluster "$lua54" cluster_newest_librdkafka "$newest librdkafka"
 on_broker cluster "$luajit"

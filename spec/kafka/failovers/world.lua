@@ -64,14 +64,19 @@ local function fail(self, member, problem)
   assert(not member.is_writer, "the history cannot continue without its writers")
 end
 
--- `look` returns a function that returns a member's problem. Waits until no running member has one.
+-- `look` returns a function that returns a member's problem, and may return a measure of progress.
+-- Waits until no running member has a problem. Progress restarts the deadline, because each commit
+-- of the window job can take half a minute on an overloaded machine.
 local function await(self, members, look)
   local deadline = system.monotime() + DEADLINE_SECONDS
-  local problems
+  local problems, last_progress
   repeat
     if problems then system.sleep(0.5) end
     problems = {}
-    local problem_of, may_pass = look(), false
+    local problem_of, progress = look()
+    if progress ~= last_progress then deadline = system.monotime() + DEADLINE_SECONDS end
+    last_progress = progress
+    local may_pass = false
     for _, member in ipairs(members) do
       local status = member.process:status()
       problems[member] = problem_of(member, status)
@@ -131,11 +136,12 @@ function World:verify()
       logs[role] = cluster.read(self.topics[role])
     end
     self.events = #logs.events
-    return function(member, status)
+    local function problem_of(member, status)
       if status then return "exited with status " .. status end
       if problems[member] or not member.rule then return problems[member] end
       return select(2, pcall(member.rule, self, member.process, logs))
     end
+    return problem_of, #logs.events + #logs.totals + #logs.closed
   end)
   for _, member in ipairs(self.members) do
     assert(not member.rule or member.process:has_chosen_librdkafka(), "wrong librdkafka loaded")
