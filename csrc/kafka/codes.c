@@ -131,8 +131,6 @@ static int rejection_code(int err) {
 }
 // clang-format on
 
-bool sdk_passes(rd_kafka_resp_err_t err) { return IS_AMONG(err, PASSING); }
-
 bool sdk_is_old_member_epoch(int err) {
   return err == FENCED_MEMBER_EPOCH || err == STALE_MEMBER_EPOCH;
 }
@@ -143,7 +141,7 @@ bool sdk_is_transient_io(rd_kafka_resp_err_t err) {
 
 int sdk_code(rd_kafka_resp_err_t err) {
   if (err == E(NO_ERROR)) return 0;
-  if (sdk_passes(err)) return SDM_UNAVAILABLE;
+  if (IS_AMONG(err, PASSING)) return SDM_UNAVAILABLE;
   if (IS_AMONG(err, TIMEOUT)) return SDM_TIMEOUT;
   if (IS_AMONG(err, LOCAL) || IS_AMONG(err, PRODUCER_STATE)) return SDM_IO;
   int code = record_code(err);

@@ -77,7 +77,6 @@ int sdk_fail_at(sdk_client *c, rd_kafka_resp_err_t err, const char *what, const 
 /* SDM_UNAVAILABLE with the reason when a partition has no leader, or not all replicas in sync; 0: it has, or that is not known within timeout_ms. */
 int sdk_fail_by_replicas(sdk_client *c, const char *what, const char *topic, int32_t partition, int timeout_ms);
 int sdk_code(rd_kafka_resp_err_t err);    /* 0 for no error */
-bool sdk_passes(rd_kafka_resp_err_t err); /* trouble that librdkafka itself goes on from: a connection, a leader that moves */
 bool sdk_is_transient_io(rd_kafka_resp_err_t err);   /* its code is SDM_IO, but it is transient */
 bool sdk_is_old_member_epoch(int err);
 bool sdk_is_lost_connection(const char *reason);

@@ -84,7 +84,6 @@ TEST(every_error_has_a_code) {
   };
   for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
     if (!CHECK_INT(sdk_code(cases[i].err), cases[i].code)) printf("%s\n", rd_kafka_err2name(cases[i].err));
-    if (sdk_passes(cases[i].err)) CHECK_INT(cases[i].code, SDM_UNAVAILABLE);         /* who is told of it tries again */
   }
 }
 
