@@ -51,9 +51,10 @@ void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *opaqu
   (void)rk, (void)opaque;
   a->under_way--;
   sdk_writes_note(rd_kafka_topic_name(message->rkt));
-  if (!message->err) note_delivery(a, message);
+  rd_kafka_resp_err_t err = sdk_delivery_error(message);
+  if (!err) note_delivery(a, message);
   else if (!a->err) {
-    a->err = message->err;
+    a->err = err;
     a->failed = message->partition;
   }
   a->maybe = a->maybe || rd_kafka_message_status(message) != RD_KAFKA_MSG_STATUS_NOT_PERSISTED;
@@ -196,6 +197,10 @@ static int may_be_there(int code, bool maybe) { return maybe ? sdk_fail_uncertai
 
 /* A record queued just as librdkafka removes a deleted topic's partition fails with _DESTROY. */
 static int fail_record(sdk_client *c, rd_kafka_resp_err_t err, const char *topic, int32_t partition) {
+  if (err == SDK_UNCONFIRMED) {
+    return sdk_fail(c, err, "the broker has confirmed only later records",
+                    "append to %s-%d", topic, (int)partition);
+  }
   if (err == RD_KAFKA_RESP_ERR__DESTROY && !c->closed) err = RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC;
   int code = sdk_fail_at(c, err, "append to ", topic, partition, LOOK_MS);
   return err == RD_KAFKA_RESP_ERR__FATAL ? sdm_fail_cause(code, true) : code;      /* the producer is replaced */

@@ -113,6 +113,13 @@ int sdk_producer_new(sdk_client *c, int codec, sdk_on_report *on_report, const s
 void sdk_producer_stop(rd_kafka_t *rk);
 void sdk_reported(rd_kafka_t *rk, const rd_kafka_message_t *message, void *client);        /* append.c: of those of append */
 
+/* The outcome of a delivery report. librdkafka acknowledges a failed batch, without offsets, when
+** the next one succeeds. But a broker that has no record of the producer accepts any batch first. */
+#define SDK_UNCONFIRMED RD_KAFKA_RESP_ERR__PARTIAL
+static inline rd_kafka_resp_err_t sdk_delivery_error(const rd_kafka_message_t *m) {
+  return !m->err && m->offset < 0 ? SDK_UNCONFIRMED : m->err;
+}
+
 /* The low bits of a message's opaque pointer carry its partitioner to the partitioner callback. */
 enum { SDK_TAGS = 4 };
 static inline void *sdk_opaque_of(const rd_kafka_message_t *m) { return (void *)((uintptr_t)m->_private / SDK_TAGS * SDK_TAGS); }

@@ -286,6 +286,20 @@ TEST(a_rejected_retry_may_be_in_the_log) {
   mock_end(&m);
 }
 
+/* librdkafka reports this error as it reports a batch that a later one has overtaken. */
+TEST(a_success_without_an_offset_is_a_failure) {
+  mock m;
+  sdk_appended done;
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, NULL, MOCK_TIMEOUT_MS);
+  rd_kafka_mock_push_request_errors(m.cluster, MOCK_PRODUCE, 1, ERR(DUPLICATE_SEQUENCE_NUMBER));
+  CHECK_INT(mock_append(c, "t", 0, "x", &done), SDM_UNAVAILABLE);
+  CHECK(mock_says("may be in the log"));
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
 TEST(a_batch_may_be_in_the_log_if_any_of_its_records_may) {
   static const sdk_setting one_by_one[] = { { "batch.num.messages", "1" }, { "max.in.flight", "1" }, { NULL, NULL } };
   static const struct { rd_kafka_resp_err_t responses[3]; bool maybe; } cases[] = {

@@ -300,6 +300,30 @@ TEST(a_rejected_retry_may_be_in_the_log) {
   mock_end(&m);
 }
 
+/* Without a record of the producer, a broker accepts the second batch after rejecting the first. */
+TEST(a_record_that_a_later_one_has_overtaken_is_not_acknowledged) {
+  static const sdk_setting one_by_one[] = { { "batch.num.messages", "1" }, { NULL, NULL } };
+  mock m;
+  sdk_report r;
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, one_by_one, MOCK_TIMEOUT_MS);
+  rd_kafka_mock_broker_set_rtt(m.cluster, 1, 100);
+  rd_kafka_mock_push_request_errors(m.cluster, MOCK_PRODUCE, 1, ERR(NOT_ENOUGH_REPLICAS));
+  CHECK_INT(add(c, "t", 0, 0), 0);
+  CHECK_INT(add(c, "t", 0, 1), 0);
+  for (int i = 0; i < 2 && CHECK(next_report(c, &r)); i++) {
+    if (!r.err) {
+      CHECK(r.offset >= 0);
+      continue;
+    }
+    CHECK_INT(sdk_report_fail(c, &r), SDM_UNAVAILABLE);
+    CHECK(mock_says("may be in the log"));
+  }
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
 TEST(a_refusal_has_its_code_and_is_final) {
   static const struct { rd_kafka_resp_err_t err; int code; } cases[] = {
     { ERR(MSG_SIZE_TOO_LARGE), SDM_TOO_LARGE }, { ERR(INVALID_RECORD), SDM_INVALID_RECORD }, { ERR(TOPIC_AUTHORIZATION_FAILED), SDM_UNAUTHORIZED },

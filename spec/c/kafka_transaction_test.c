@@ -175,6 +175,17 @@ TEST(a_transaction_is_repeated_after_a_transient_failure) {
   end_with_offsets(&m, c);
 }
 
+TEST(a_transaction_is_repeated_if_a_record_has_no_offset) {
+  mock m;
+  sdk_place written;
+  sdk_client *c = begin(&m);
+  rd_kafka_mock_push_request_errors(m.cluster, MOCK_PRODUCE, 1,
+                                    RD_KAFKA_RESP_ERR_DUPLICATE_SEQUENCE_NUMBER);
+  CHECK_INT(commit(c, 1, MOCK_LONG_MS), 0);
+  CHECK(sdk_transaction_written(c, 0, &written) && written.offset > 0);
+  end(&m, c);
+}
+
 /* ---- deadlines ---- */
 
 TEST(a_producer_that_is_fenced_in_an_overdue_transaction_may_take_its_id_again) {

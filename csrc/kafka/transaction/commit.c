@@ -81,8 +81,9 @@ static void on_report(rd_kafka_t *rk, const rd_kafka_message_t *m, void *client)
   const char *topic = rd_kafka_topic_name(m->rkt);
   (void)rk;
   sdk_writes_note(topic);
-  if (m->err) {
-    note_record(x, m->err, topic, m->partition);
+  rd_kafka_resp_err_t err = sdk_delivery_error(m);
+  if (err) {
+    note_record(x, err, topic, m->partition);
     return;
   }
   rd_kafka_topic_partition_t *last =

@@ -169,11 +169,19 @@ function topics.check(store, name, config, reset)
   return change(topic, set, reset or {}, partitions, true)
 end
 
+-- A leader is listed before it accepts records, and one that rejects a producer's first batch may
+-- accept its second.
+local function await_leaders(topic)
+  local count = topic:partitions()
+  if count then core.ends(topic, count, true) end
+end
+
 local function create(store, name, set, partitions, replication)
   local made, message, code = create_topic(store, name, set, partitions, replication)
   if not made and code ~= "exists" then return nil, message, code end
   local topic
   topic, message, code = core.topic_of(store, name, "fresh")
+  if topic then await_leaders(topic) end
   return topic, message, code, made
 end
 
