@@ -6,6 +6,7 @@
 --
 -- Questions that are short go to whichever agent has least to do; there are as many as have been needed at the same time, up to a limit. A
 -- consumer waits for long, so each group has an agent of its own, and each consumer without a group.
+local Stalls = require "sediment.kafka.threaded.stalls"
 local closed = require "sediment.base.closed"
 local core = require "sediment.kafka.core"
 local outage = require "sediment.kafka.outage"
@@ -15,6 +16,7 @@ local Agents = {}
 Agents.__index = Agents
 
 local MOST = 4                            -- for what is short
+local MOST_WITH_STALLED = 8               -- Each has its own connections and librdkafka threads.
 local SLICE_MS = 200
 local SLACK_MS = 300                      -- an agent that is at it answers in time, but for what librdkafka does in one piece
 local LATE = "timed out; the request may have been applied, or may be applied later"
@@ -25,6 +27,7 @@ local function new(scheduler, path, options, timeout_ms)
   return setmetatable({
     scheduler = scheduler, path = path, options = options, timeout_ms = timeout_ms,
     common = {}, own = {},                -- agents for what is short; name -> { agent =, users = }
+    stalls = Stalls.new(),
     last_number = 0,                      -- of what agents keep for us
   }, Agents)
 end
@@ -39,14 +42,20 @@ local function start(self)
   return begun and agent, message, code
 end
 
--- One that has nothing to do; else one more, while there may be; else the one with least.
-local function least_busy(self)
-  local best, least = nil, math.huge
+-- One that has nothing to do; else one more, while there may be; else the one with least. A stalled
+-- one gets only the requests of its topic, unless there is no other.
+local function least_busy(self, topic)
+  local best, least, usable = self.common[1], math.huge, 0
   for _, agent in ipairs(self.common) do
-    local load = core.load(agent)
-    if load < least then best, least = agent, load end
+    local stalled_on = self.stalls:topic_of(agent)
+    if topic and stalled_on == topic then return agent end
+    if not stalled_on then
+      local load = core.load(agent)
+      if load < least then best, least = agent, load end
+      usable = usable + 1
+    end
   end
-  if best and (least == 0 or #self.common >= MOST) then return best end
+  if least == 0 or usable >= MOST or #self.common >= MOST_WITH_STALLED then return best end
   local agent, message, code = start(self)
   if agent then self.common[#self.common + 1] = agent end
   return agent or best, message, code
@@ -112,6 +121,19 @@ end
 
 --- The same within the store's time.
 function Agents:ask(task, ...) return self:ask_within(self.timeout_ms, task, ...) end
+
+local function finish(request, ...)
+  request.until_ms = 0
+  return ...
+end
+
+--- As `ask`, for a table's request about its topic.
+function Agents:ask_for_table(task, topic, ...)
+  local agent, message, code = least_busy(self, topic)
+  if not agent then return nil, message, code end
+  local request = self.stalls:add(agent, topic, self.timeout_ms + SLACK_MS)
+  return finish(request, ask_of(self, agent, self.timeout_ms, task, topic, ...))
+end
 
 --- Sends a request to any agent and returns it without waiting; or nil, message, code.
 function Agents:begin(task, ...)

@@ -24,7 +24,7 @@ function client.request(topic, name, ...)
     quiet_ms[topic] = now + QUIET_MS
     agents:tell_spare("quiet", (...))
   end
-  return agents:ask("log_request", topic.name, name, ...)
+  return agents:ask_for_table("log_request", topic.name, name, ...)
 end
 
 function client.owner(topic) return topic.store, topic.name end
