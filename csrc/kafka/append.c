@@ -231,8 +231,15 @@ static int fail_cut_short(sdk_append *a) {
   return may_be_there(sdk_fail(a->client, RD_KAFKA_RESP_ERR__TRANSPORT, NULL, "append to topic '%s'", a->topic), true);
 }
 
+/* After SDM_UNAVAILABLE, that caller would assume that the first records are those in the log. */
+static int fail_with_gap(sdk_append *a) {
+  return sdk_fail_uncertain(
+      sdm_fail(SDM_IO, "append to %s-%d: the broker has skipped records", a->topic, (int)a->failed));
+}
+
 static int verdict(sdk_append *a, sdk_appended *out) {
   if (a->cut_short && a->err == RD_KAFKA_RESP_ERR__PURGE_QUEUE) return fail_cut_short(a);
+  if (a->err == SDK_UNCONFIRMED && a->client->never_resends) return fail_with_gap(a);
   if (sdk_may_have_old_epochs(a->err)) drop_producer(a);
   if (a->err) return may_be_there(failure(a), a->maybe);
   *out = a->result;

@@ -164,6 +164,20 @@ static void shorten_topic_cache(const sdk_client *c, rd_kafka_conf_t *conf) {
   set(conf, "metadata.max.age.ms", "250");
 }
 
+/* A new handle also starts from these, because the broker at the given address may be restarting. */
+void sdk_note_brokers(sdk_client *c, const struct rd_kafka_metadata *m) {
+  enum { MOST = 3 };
+  if (m->broker_cnt > c->brokers) c->brokers = m->broker_cnt;
+  if (c->brokers <= 1) return;
+  size_t used = 0;
+  for (int i = 0; i < m->broker_cnt && i < MOST; i++) {
+    const struct rd_kafka_metadata_broker *b = &m->brokers[i];
+    bool is_ipv6 = strchr(b->host, ':') != NULL;
+    used += (size_t)snprintf(c->known_brokers + used, sizeof c->known_brokers - used,
+                             is_ipv6 ? "[%.255s]:%d," : "%.255s:%d,", b->host, b->port);
+  }
+}
+
 int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, const sdk_setting *extra, rd_kafka_t **out) {
   char text[300];
   int rc = 0;
@@ -174,6 +188,7 @@ int sdk_handle_new(sdk_client *c, rd_kafka_type_t type, rd_kafka_conf_t *conf, c
   rd_kafka_t *rk = rc == 0 ? rd_kafka_new(type, conf, text, sizeof text) : NULL;
   if (!rk) rd_kafka_conf_destroy(conf);
   else *out = rk;
+  if (rk && c->known_brokers[0]) rd_kafka_brokers_add(rk, c->known_brokers);
   if (rc < 0) return rc;
   if (!rk && rd_kafka_last_error() == RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE)
     return sdm_fail_cause(sdm_fail(SDM_IO, "cannot start a cluster client, which needs threads: %s", text), true);
@@ -212,7 +227,7 @@ int sdk_client_probe(sdk_client *c, int timeout_ms, bool *final) {
   c->strangers = err == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE ? c->strangers + 1 : 0;
   *final = err && (c->note.all_down || c->note.code == SDM_UNAUTHORIZED || c->strangers >= STRANGERS_MOST);
   if (err) return sdk_fail(c, err, NULL, "cannot reach the cluster");
-  sdk_count_brokers(c, metadata);
+  sdk_note_brokers(c, metadata);
   rd_kafka_metadata_destroy(metadata);
   return sdk_well(c);
 }

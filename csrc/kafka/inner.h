@@ -32,6 +32,7 @@ struct sdk_client {
   int64_t transfer_extra_ms;              /* see time_limits.h */
   bool has_socket_timeout;                /* the caller has set it */
   int brokers;                            /* the most that were told of */
+  char known_brokers[1024];               /* a few that were listed last, as "host:port," each */
   int strangers;                          /* answers in a row that were no broker's, of sdk_client_probe */
   rd_kafka_conf_t *conf;                  /* what all handles have in common */
   rd_kafka_t *asking;                     /* for metadata, look-ups and administration; never a producer, which would make topics by asking */
@@ -100,9 +101,7 @@ static inline int sdk_well(sdk_client *c) {   /* an answer has come */
   return 0;
 }
 
-static inline void sdk_count_brokers(sdk_client *c, const struct rd_kafka_metadata *m) {
-  if (m->broker_cnt > c->brokers) c->brokers = m->broker_cnt;
-}
+void sdk_note_brokers(sdk_client *c, const struct rd_kafka_metadata *m);
 
 /* A producer, of a kind that is its index in `producers`. SDM_UNSUPPORTED: librdkafka was built without it. */
 int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out);

@@ -103,7 +103,7 @@ static int ask_topic(sdk_client *c, const char *topic, int timeout_ms, const str
   rd_kafka_topic_destroy(rkt);
   rd_kafka_poll(c->asking, 0);
   if (err) return sdk_fail(c, err, NULL, "topic '%s'", topic);
-  sdk_count_brokers(c, *m);
+  sdk_note_brokers(c, *m);
   return 0;
 }
 

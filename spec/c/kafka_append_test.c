@@ -297,6 +297,30 @@ TEST(a_success_without_an_offset_is_a_failure) {
   CHECK_INT(mock_append(c, "t", 0, "x", &done), SDM_UNAVAILABLE);
   CHECK(mock_says("may be in the log"));
   sdk_client_close(c);
+  c = mock_client(&m, NULL, MOCK_TIMEOUT_MS);
+  sdk_never_resend(c);
+  rd_kafka_mock_push_request_errors(m.cluster, MOCK_PRODUCE, 1, ERR(DUPLICATE_SEQUENCE_NUMBER));
+  CHECK_INT(mock_append(c, "t", 0, "x", &done), SDM_IO);
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
+TEST(a_new_producer_uses_the_known_brokers_while_the_given_one_is_down) {
+  mock m;
+  sdk_appended done;
+  sdk_client *c = NULL;
+  bool is_final;
+  char first[64];
+  mock_begin(&m, 3);
+  mock_topic(&m, "t", 1);
+  mock_lead(&m, "t", 0, 2);
+  const char *servers = rd_kafka_mock_cluster_bootstraps(m.cluster);
+  snprintf(first, sizeof first, "%.*s", (int)strcspn(servers, ","), servers);
+  CHECK_INT(sdk_client_new(first, NULL, 0, MOCK_TIMEOUT_MS, &c), 0);
+  CHECK_INT(sdk_client_probe(c, MOCK_LONG_MS, &is_final), 0);
+  rd_kafka_mock_broker_set_down(m.cluster, 1);
+  CHECK_INT(mock_append(c, "t", 0, "x", &done), 1);
+  sdk_client_close(c);
   mock_end(&m);
 }
 
