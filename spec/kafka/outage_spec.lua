@@ -126,6 +126,27 @@ describe("during an outage of the cluster", function()
     assert.equal("123456", handled())
   end)
 
+  it("sediment run --follow retries if it cannot open its input", function()
+    disk.write(directory .. "/job.lua", ([[
+      local sources = require "sediment.job.source"
+      local of_store = sources.of_store
+      function sources.of_store()
+        sources.of_store = of_store
+        return require("sediment.base.transient").fail("no leader", "unavailable")
+      end
+      io.stdout:setvbuf "line"
+      return { topics = { %q }, group = %q, on_record = function(r) print(r.value) end }]])
+      :format(name, name))
+    local pipe, pid =
+      scripts.start_sediment(directory, "run", "job.lua", "--store", real.PATH, "--follow", "-q")
+    finally(function()
+      disk.run("kill -9 2> /dev/null " .. pid)
+      pipe:close()
+    end)
+    assert.equal("sediment run: no leader; retrying", pipe:read "*l")
+    repeat until assert(pipe:read "*l") == "3"
+  end)
+
   it("sediment run --follow starts again after an append_async has failed", function()
     local out = assert(store:topic(name .. "-out", {}))
     disk.write(directory .. "/hasty", "default.api.timeout.ms=3000\n")

@@ -45,20 +45,23 @@ local function to_end(run)
   return true
 end
 
-local function reopen(script, failed)
-  local host, options = failed.host, check.copy_with(failed.options, "counts", failed.committed)
-  options.from = nil
+local function open(script, options, host)
+  if not host.retry then return runner.open(script, options, host) end
   while not host.should_stop() do
     host.forget_appends()
     local run, message, code = runner.open(script, options, host)
-    if run then
-      run.recovers_at = failed.counts.records
-      return run
-    end
-    if not host.will_retry(message) then return nil, message, code end
+    if run or not host.will_retry(message) then return run, message, code end
     host.sleep(host.retry:fail(message, code))
   end
   return nil, "ended by a signal", "signal"
+end
+
+local function reopen(script, failed)
+  local options = check.copy_with(failed.options, "counts", failed.committed)
+  options.from = nil
+  local run, message, code = open(script, options, failed.host)
+  if run then run.recovers_at = failed.counts.records end
+  return run, message, code
 end
 
 --- Runs a job to the end of its topics, or until the host stops it.
@@ -67,7 +70,7 @@ end
 ---@param host sediment.job.host
 ---@return table? counts, string? message, string? code
 function loop.run(script, options, host)
-  local run, message, code = runner.open(script, options, host)
+  local run, message, code = open(script, options, host)
   while run do
     local done
     done, message, code = run:close_unless_done(pcall(catch, to_end, run))
