@@ -1,6 +1,7 @@
 -- sediment copy to a cluster, from one and within one, against a real broker; spec/kafka/cluster starts one and runs this.
 local sediment = require "sediment"
 local disk = require "disk"
+local producers = require "kafka.producers"
 local real = require "kafka.real"
 local scripts = require "scripts"
 local support = require "support"
@@ -83,6 +84,26 @@ describe("sediment copy and a cluster", function()
     copies("a", PATH)
     copies(PATH, "b")
     same_contents(topic, folder "b":topic(name))
+  end)
+
+  it("warns that an open transaction hides records, as get and dump do", function()
+    local topic = assert(cluster():topic(name, {}))
+    assert(topic:append("k", "old"))
+    producers.leave_open(topic, name, real.fresh "id")
+    assert(topic:append("k", "new"))
+    local commands = {}
+    for i, arguments in ipairs {
+      { "copy", PATH, name, "b" }, { "get", name, "k", "--store", PATH },
+      { "dump", name, "--store", PATH },
+    } do
+      commands[i] = scripts.start_sediment(directory, (table.unpack or unpack)(arguments))
+    end
+    for _, pipe in ipairs(commands) do
+      local output = pipe:read "*a"
+      pipe:close()
+      assert.matches("hides the records of " .. name .. "-0 from offset 1 on", output, 1, true)
+      assert.matches("status 0", output)
+    end
   end)
 
   it("copies what a transaction has committed, and knows offsets across its markers", function()

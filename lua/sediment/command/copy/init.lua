@@ -11,6 +11,7 @@ local Journal = require "sediment.mirror.plain.journal"
 local mirrored = require "sediment.mirror.plain.mirrored"
 local mismatches = require "sediment.mirror.mismatches"
 local offsets = require "sediment.local.offsets"
+local open_transactions = require "sediment.command.open_transactions"
 local options = require "sediment.mirror.options"
 local Partition = require "sediment.mirror.plain.partition"
 local partitioning = require "sediment.admin.partitioning"
@@ -284,6 +285,7 @@ end
 
 -- All that can be refused is, before anything is copied.
 local function begin(self)
+  open_transactions.warn(NAME, self.source.topic)
   local config = must(self.target.topic:config())
   local times = keeps_times(config)
   if times then note_retention(self, config) end

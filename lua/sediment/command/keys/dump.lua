@@ -9,6 +9,7 @@ local lookup = require "sediment.command.keys.lookup"
 local meter = require "sediment.command.meter"
 local naming = require "sediment.command.keys.naming"
 local notices = require "sediment.command.notices"
+local open_transactions = require "sediment.command.open_transactions"
 local stores = require "sediment.command.stores"
 local survivors = require "sediment.command.keys.survivors"
 local text = require "sediment.command.text"
@@ -83,6 +84,9 @@ function dump.execute(given)
       prefix = given.prefix or ""
     else
       key_format = nil
+    end
+    if not call.is_local(store) then
+      open_transactions.warn("sediment dump", (call.must(store:topic(given.topic))))
     end
     local keys, entry = meter.run(given, function()
       local topic = value_format and store:topic(given.topic)

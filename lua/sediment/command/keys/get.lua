@@ -10,6 +10,7 @@ local keys = require "sediment.admin.keys"
 local lookup = require "sediment.command.keys.lookup"
 local meter = require "sediment.command.meter"
 local naming = require "sediment.command.keys.naming"
+local open_transactions = require "sediment.command.open_transactions"
 local stores = require "sediment.command.stores"
 local text = require "sediment.command.text"
 
@@ -111,6 +112,7 @@ end
 function get.execute(given)
   return stores.with(given, { readonly = true }, function(store)
     local topic = call.must(store:topic(given.topic))
+    open_transactions.warn("sediment get", topic)
     return look_up(topic, given, formats.open(store, given))
   end)
 end
