@@ -45,6 +45,7 @@ local function to_end(run)
   return true
 end
 
+---@return sediment.job.run?, string?, string?
 local function open(script, options, host)
   if not host.retry then return runner.open(script, options, host) end
   while not host.should_stop() do
