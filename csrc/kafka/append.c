@@ -93,9 +93,8 @@ static int new_append(sdk_client *c, const char *topic, int kind, sdk_append **o
 
 int sdk_append_new(sdk_client *c, const char *topic, int codec, sdk_append **out) { return new_append(c, topic, codec, out); }
 
-/* A flush would delay the reaction to a lost connection, on which sdk_never_resend depends. */
 int sdk_append_new_batch(sdk_client *c, const char *topic, int codec, sdk_append **out) {
-  return new_append(c, topic, c->never_resends ? codec : SDK_CODECS + codec, out);
+  return new_append(c, topic, SDK_CODECS + codec, out);
 }
 
 /* Without a handle, each record looks the topic up under the producer's write lock. That still works if this fails. */
@@ -110,7 +109,7 @@ void sdk_append_end_many(sdk_append *a) {
 static void serve(sdk_append *a, int wait_ms) {
   if (a->lingers && wait_ms > 0) rd_kafka_flush(a->producer, wait_ms < LINGER_MS ? wait_ms : LINGER_MS);
   else rd_kafka_poll(a->producer, wait_ms);
-  a->lingers = false;
+  if (!a->client->never_resends) a->lingers = false;
 }
 
 rd_kafka_resp_err_t sdk_produce(rd_kafka_t *producer, const char *topic, rd_kafka_topic_t *handle, const sdk_record *r, void *opaque) {
@@ -276,13 +275,15 @@ void sdk_append_free(sdk_append *a) {
 int sdk_producer(sdk_client *c, int kind, rd_kafka_t **out) {
   static const sdk_setting at_once[] = { { "linger.ms", "0" }, { NULL, NULL } };
   static const sdk_setting lingering[] = { { "linger.ms", "5" }, { NULL, NULL } };   /* LINGER_MS */
+  static const sdk_setting until_flushed[] = { { "linger.ms", "10000" }, { NULL, NULL } };
+  const sdk_setting *for_batches = c->never_resends ? until_flushed : lingering;
   char text[8];
   rd_kafka_t *rk = c->producers[kind];
   if (rk && rd_kafka_fatal_error(rk, text, sizeof text)) {
     sdk_producer_stop(rk);
     c->producers[kind] = rk = NULL;
   }
-  int rc = rk ? 0 : sdk_producer_new(c, kind % SDK_CODECS, sdk_reported, kind < SDK_CODECS ? at_once : lingering, &c->producers[kind]);
+  int rc = rk ? 0 : sdk_producer_new(c, kind % SDK_CODECS, sdk_reported, kind < SDK_CODECS ? at_once : for_batches, &c->producers[kind]);
   if (rc == 0) *out = c->producers[kind];
   return rc;
 }

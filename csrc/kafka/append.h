@@ -21,7 +21,8 @@ int32_t sdk_next_partition(sdk_client *c, int32_t partitions);                /*
 
 /* A broker that starts forgets producers whose last records are older, by their timestamps, than producer.id.expiration.ms (a day), and takes what they
 ** send again for new. From now on an append that hears of trouble with a connection in sdk_append_poll sends no more, and fails with SDM_UNAVAILABLE: for
-** who appends old records, one append at a time, and can find out which have arrived. */
+** who appends old records, one append at a time, and can find out which have arrived. A batch that fits
+** batch.size then goes in one request, since a broker may reject one request and accept the next. */
 void sdk_never_resend(sdk_client *c);
 
 /* codec: 1 to 4, gzip snappy lz4 zstd; 0: as the settings say. SDM_UNSUPPORTED: one that librdkafka was built without. */

@@ -305,6 +305,33 @@ TEST(a_success_without_an_offset_is_a_failure) {
   mock_end(&m);
 }
 
+/* Its caller relies on a batch being stored completely or not at all. */
+TEST(a_client_that_never_resends_sends_a_batch_in_one_request) {
+  mock m;
+  sdk_appended done;
+  sdk_append *a = NULL;
+  mock_begin(&m, 1);
+  mock_topic(&m, "t", 1);
+  sdk_client *c = mock_client(&m, NULL, MOCK_LONG_MS);
+  sdk_never_resend(c);
+  CHECK_INT(sdk_append_new_batch(c, "t", 0, &a), 0);
+  sdk_client_idle(c, 1000);               /* The producer gets its id. */
+  rd_kafka_mock_broker_set_rtt(m.cluster, 1, 100);
+  rd_kafka_mock_push_request_errors(m.cluster, MOCK_PRODUCE, 1, ERR(NOT_ENOUGH_REPLICAS));
+  for (int i = 0; i < 10; i++) {
+    char value[2] = { (char)('0' + i), 0 };
+    sdk_record record = mock_record(0, value);
+    CHECK_INT(sdk_append_add(a, &record), 0);
+    sdk_client_idle(c, 30);
+  }
+  CHECK_INT(mock_wait(a, &done), 1);
+  sdk_append_free(a);
+  rd_kafka_mock_broker_set_rtt(m.cluster, 1, 0);
+  CHECK(mock_holds(c, "t", 0, 0, 10));
+  sdk_client_close(c);
+  mock_end(&m);
+}
+
 TEST(a_new_producer_uses_the_known_brokers_while_the_given_one_is_down) {
   mock m;
   sdk_appended done;
