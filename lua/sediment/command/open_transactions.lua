@@ -35,7 +35,9 @@ end
 function open_transactions.warn(command, topic)
   if not topic or call.is_local(topic) then return end
   local kafka = require "sediment.kafka.core"
-  local partition, offset = find_hidden(kafka, topic, kafka.monotonic_ms() + PATIENCE_MS)
+  local store, until_ms = kafka.store_of(topic), kafka.monotonic_ms() + PATIENCE_MS
+  local partition, offset = require("sediment.kafka.objects").in_time(
+    store, PATIENCE_MS - kafka.timeout_ms(store), find_hidden, kafka, topic, until_ms)
   if partition then text.complain(command, HIDDEN:format(kafka.name(topic), partition, offset)) end
 end
 
