@@ -1,10 +1,10 @@
 -- Which thread gets a request to a cluster. The threads are fakes that never answer about a topic
 -- whose name starts with "offline", nor anything that is queued behind such a request.
 describe("the threads of a cluster's store", function()
-  local now, threads, agents
+  local now, threads, tickets, agents
 
   before_each(function()
-    now, threads = 0, {}
+    now, threads, tickets = 0, {}, {}
     package.loaded["sediment.kafka.core"] = {
       monotonic_ms = function() return now end,
       agent = function()
@@ -15,7 +15,9 @@ describe("the threads of a cluster's store", function()
       ask = function(thread, _, _, topic)
         local waits = thread.load > 0 or tostring(topic):find "^offline" ~= nil
         if waits then thread.load = thread.load + 1 end
-        return { waits = waits }
+        local ticket = { waits = waits }
+        if waits then tickets[#tickets + 1] = ticket end
+        return ticket
       end,
       answered = function(ticket) return not ticket.waits end,
       answer = function() return true, "answer" end,
@@ -50,6 +52,20 @@ describe("the threads of a cluster's store", function()
     threads[1].load = 0
     assert.equal("answer", request "online")
     assert.equal(1, #threads)
+  end)
+
+  it("share a table's requests again once its thread answers, even with a backlog", function()
+    local waiting = {}
+    for i = 1, 40 do
+      waiting[i] = coroutine.wrap(function() return agents:ask_for_table("", "offline") end)
+      waiting[i]()
+      now = now + 1000
+    end
+    assert.equal(1, #threads)
+    tickets[20].waits = false
+    assert.equal("answer", waiting[20]())
+    assert.equal("waits", request "offline")
+    assert.equal(2, #threads)
   end)
 
   it("are bounded if every table waits", function()

@@ -122,17 +122,12 @@ end
 --- The same within the store's time.
 function Agents:ask(task, ...) return self:ask_within(self.timeout_ms, task, ...) end
 
-local function finish(request, ...)
-  request.until_ms = 0
-  return ...
-end
-
 --- As `ask`, for a table's request about its topic.
 function Agents:ask_for_table(task, topic, ...)
   local agent, message, code = least_busy(self, topic)
   if not agent then return nil, message, code end
   local request = self.stalls:add(agent, topic, self.timeout_ms + SLACK_MS)
-  return finish(request, ask_of(self, agent, self.timeout_ms, task, topic, ...))
+  return self.stalls:finish(agent, request, ask_of(self, agent, self.timeout_ms, task, topic, ...))
 end
 
 --- Sends a request to any agent and returns it without waiting; or nil, message, code.
