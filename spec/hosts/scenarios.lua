@@ -216,6 +216,28 @@ function scenarios.kv_waiters()
 end
 
 -- A write that the close interrupts on a cluster succeeds, or says that it may have.
+-- Each read sees the writes before its call, although the reads share their updates.
+function scenarios.concurrent_reads()
+  local kv, writer = assert(store:kv(name .. "-kv")), assert(store:topic(name .. "-kv"))
+  local catch_up, updates, finished, stale = kv.catch_up, 0, 0, 0
+  rawset(kv, "catch_up", function(...)
+    updates = updates + 1
+    return catch_up(...)
+  end)
+  for round = 1, 5 do
+    assert(writer:append("k", round))
+    for _ = 1, 20 do
+      loop.spawn(function()
+        if (tonumber(kv:get "k") or 0) < round then stale = stale + 1 end
+        finished = finished + 1
+      end)
+    end
+  end
+  eventually(function() return finished == 100 end)
+  equal(0, stale)
+  assert(updates < 50, updates .. " updates")
+end
+
 function scenarios.close_during_requests()
   local other, results = open { transactional_id = name }, {}
   local own, state = assert(other:topic(name)), assert(other:table(name))

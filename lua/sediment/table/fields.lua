@@ -38,6 +38,8 @@ local fields = {}
 --- freshness.lua:
 ---@field is_current function|false of store:kv; false unless the map surely has every record
 ---@field current_sum integer|false log.bounds_sum before its last update
+--- concurrent_reads.lua:
+---@field read_update sediment.table.read_update|false the one in flight
 --- kv_topic.lua:
 ---@field kv sediment.table.kv_topic|false
 --- retention.lua:
@@ -154,7 +156,7 @@ function fields.new(from, topic)
     kv = false, retention = false, unchecked = 0, longest_ttl = 0,
     returned = offsets.new(), updates_on_read = false, watchers = false, current_ms = -math.huge,
     lookout = false, vigil = false, allowance = false, has_callbacks = false, follower = false,
-    retry = false,
+    retry = false, read_update = false,
   }
 end
 

@@ -3,6 +3,7 @@
 local Batch = require "sediment.table.batch"
 local Scheduler = require "sediment.scheduler"
 local check = require "sediment.base.check"
+local concurrent_reads = require "sediment.table.concurrent_reads"
 local core = require "sediment.core"
 local kv_topic = require "sediment.table.kv_topic"
 local transient = require "sediment.base.transient"
@@ -78,9 +79,10 @@ end
 ---@return true?, string?, string?
 function freshness.update(state)
   if state.source == state.map and state.is_current(state.map) then return true end
-  local batch = state.log.waits_on_network and Batch.current()
+  if not state.log.waits_on_network then return ask_log(state) end
+  local batch = Batch.current()
   if batch then return batch:update(state, ask_log) end
-  return ask_log(state)
+  return concurrent_reads.update(state, ask_log)
 end
 
 --- Raises a failure, because nil would mean that the key is absent.

@@ -34,6 +34,8 @@ local function is_abandoned(job)
   return job.pauses % 2 == 1 and now - job.seen_ms >= PAUSE_MAX_MS
 end
 
+turn.is_abandoned = is_abandoned
+
 --- Ends the current job, if there is one.
 ---@param state table
 function turn.revoke(state)
