@@ -34,6 +34,11 @@ end
 ---@return nil, string, string
 function transient.fail(message, code) return nil, transient.note(message), code end
 
+--- Whether a code says that a service did not respond, or could not be reached.
+---@param code? string
+---@return boolean
+function transient.is_outage(code) return code == "unavailable" or code == "timeout" end
+
 --- Identifies the present moment, for `is`.
 ---@return integer
 function transient.checkpoint() return serial end

@@ -8,6 +8,7 @@ local core = require "sediment.core"
 local output = require "sediment.command.output"
 local steps = require "sediment.table.shared.steps"
 local text = require "sediment.command.text"
+local transient = require "sediment.base.transient"
 
 local shared_tables = {}
 
@@ -88,7 +89,7 @@ function shared_tables.update(command, store, names)
   local message, code
   for _, name in ipairs(names --[[@as string[] ]]) do
     -- During a cluster's outage, each table would delay the exit by another timeout.
-    if is_local or not require("sediment.kafka.outage").is_failure(code) then
+    if is_local or not transient.is_outage(code) then
       message, code = select(2, check.catch(update, store, name))
     end
     if message and code ~= "unknown_topic" and code ~= "readonly" then

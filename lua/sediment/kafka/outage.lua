@@ -1,13 +1,10 @@
 -- How long opening waits for the cluster, when it can do without.
 local core = require "sediment.kafka.core"
+local transient = require "sediment.base.transient"
 
 local outage = {}
 
 local PATIENCE_MS, AGAIN_MS, REMEMBER_MS = 2000, 250, 5000
-
----@param code? string
----@return boolean
-function outage.is_failure(code) return code == "unavailable" or code == "timeout" end
 
 ---@param timeout_ms integer the store's
 ---@return integer
@@ -33,7 +30,7 @@ end
 ---@param code? string
 ---@return boolean
 function outage.note(store, code)
-  local is_away = outage.is_failure(code)
+  local is_away = transient.is_outage(code)
   core.life(store).failed_ms = is_away and core.monotonic_ms() or nil
   return is_away
 end

@@ -8,7 +8,7 @@ local check = require "sediment.base.check"
 local core = require "sediment.kafka.core"
 local internal_topics = require "sediment.kafka.internal_topics"
 local objects = require "sediment.kafka.objects"
-local outage = require "sediment.kafka.outage"
+local transient = require "sediment.base.transient"
 
 local TOPIC = "__sediment_producers"
 local CONFIG = { cleanup_policy = "compact", partitions = 1, segment_bytes = 4 * 1024 * 1024 }
@@ -26,7 +26,7 @@ local function claim(store, id)
   local written
   if record then written, _, code = core.transact(store, id, { record }, {}, NEVER, true) end
   if written then return written[3] end
-  if not outage.is_failure(code) then return false end
+  if not transient.is_outage(code) then return false end
 end
 
 -- Even a claim that was aborted shows that its producer had the id.
@@ -55,7 +55,7 @@ local function transact(store, id, records, offsets)
   if life.fenced then return fenced(life, id) end
   local written, message, code, is_unknown =
     core.transact(store, id, records, offsets, restart_of(life))
-  if not outage.is_failure(code) then
+  if not transient.is_outage(code) then
     life.has_transacted = true
     if life.claim == nil then life.claim = claim(store, id) end
   end
@@ -63,7 +63,7 @@ local function transact(store, id, records, offsets)
   local is_taken
   if life.claim then is_taken, message, code = check.catch(has_successor, store, id, life.claim) end
   if is_taken == false then return core.transact(store, id, records, offsets, ALWAYS) end
-  if outage.is_failure(code) then return nil, NOT_COMMITTED .. message, code end
+  if transient.is_outage(code) then return nil, NOT_COMMITTED .. message, code end
   life.fenced = is_taken and TAKEN or UNKNOWN
   return fenced(life, id)
 end

@@ -4,6 +4,7 @@
 -- batch would never arrive. Each timeout therefore doubles the time for the next attempt. It starts
 -- short, and becomes so again, because it is also how long a dead connection goes unnoticed.
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 
 local MIN_MS, MAX_MS = 4000, 300000 -- librdkafka allows no more.
 
@@ -45,7 +46,7 @@ function Allowance:conclude(is_done, code)
   local read_ms = self.read_ms
   self.thread, self.read_ms = nil, nil
   if not read_ms then return end
-  if code == "timeout" or code == "unavailable" then
+  if transient.is_outage(code) then
     self.ms = math.min(math.max(2 * (self.ms or self.timeout_ms), MIN_MS), MAX_MS)
   elseif is_done and core.monotonic_ms() - read_ms < math.min(self.timeout_ms, 30000) / 3 then
     self.ms = nil

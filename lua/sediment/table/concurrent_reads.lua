@@ -3,12 +3,12 @@
 -- after its call, since an earlier one may miss a write that was acknowledged meanwhile.
 local backend = require "sediment.table.backend"
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 local turn = require "sediment.table.memory.turn"
 
 local concurrent_reads = {}
 
 local CHECK_MS, SLACK_MS = 200, 2000
-local OUTAGE = { timeout = true, unavailable = true }
 
 ---@class sediment.table.read_update
 ---@field state table
@@ -59,7 +59,7 @@ function concurrent_reads.update(state, work)
     await(state, update)
     if is_closed(state) then return backend.closed() end
     local results = update.results
-    if results and (update ~= earlier or OUTAGE[results[3]]) then
+    if results and (update ~= earlier or transient.is_outage(results[3])) then
       return results[1], results[2], results[3]
     end
   end

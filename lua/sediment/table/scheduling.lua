@@ -47,7 +47,7 @@ end
 
 -- An update would take as long again to report an outage. It must meet other failures itself.
 local function after_lookout(state, done, message, code)
-  if done or code ~= "unavailable" and code ~= "timeout" then return 0 end
+  if done or not transient.is_outage(code) then return 0 end
   if state.offline then state.offline:note_result(code) end
   return nil, message, code
 end

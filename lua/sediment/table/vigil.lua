@@ -4,6 +4,7 @@
 -- A waiter may be dropped at any yield, so nothing here needs to be undone when it leaves.
 local Lookout = require "sediment.table.lookout"
 local core = require "sediment.core"
+local transient = require "sediment.base.transient"
 
 local vigil = {}
 
@@ -53,7 +54,7 @@ end
 -- failures itself.
 local function fail(self, state, message, code)
   finish(self, state)
-  if code ~= "unavailable" and code ~= "timeout" then return false end
+  if not transient.is_outage(code) then return false end
   if state.offline then state.offline:note_result(code) end
   return nil, message, code
 end

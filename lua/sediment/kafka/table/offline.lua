@@ -83,7 +83,7 @@ function Offline:update(state, finish)
 end
 
 ---@param code? string of an attempt to read from the cluster
-function Offline:note_result(code) self.is_away = outage.is_failure(code) end
+function Offline:note_result(code) self.is_away = transient.is_outage(code) end
 
 local function age_of(state, read_ms)
   if state.log.read_at(state, read_ms) == -math.huge then return math.huge end

@@ -9,7 +9,6 @@
 local Stalls = require "sediment.kafka.threaded.stalls"
 local closed = require "sediment.base.closed"
 local core = require "sediment.kafka.core"
-local outage = require "sediment.kafka.outage"
 local transient = require "sediment.base.transient"
 
 local Agents = {}
@@ -65,7 +64,7 @@ end
 local function results(ok, ...)
   if not ok then error(..., 0) end
   local result, message, code = ...
-  if result == nil and outage.is_failure(code) then transient.note(message) end
+  if result == nil and transient.is_outage(code) then transient.note(message) end
   return ...
 end
 
