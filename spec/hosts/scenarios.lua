@@ -215,7 +215,6 @@ function scenarios.kv_waiters()
   end
 end
 
--- A write that the close interrupts on a cluster succeeds, or says that it may have.
 -- Each read sees the writes before its call, although the reads share their updates.
 function scenarios.concurrent_reads()
   local kv, writer = assert(store:kv(name .. "-kv")), assert(store:topic(name .. "-kv"))
@@ -238,6 +237,7 @@ function scenarios.concurrent_reads()
   assert(updates < 50, updates .. " updates")
 end
 
+-- A write that the close interrupts on a cluster succeeds, or says that it may have.
 function scenarios.close_during_requests()
   local other, results = open { transactional_id = name }, {}
   local own, state = assert(other:topic(name)), assert(other:table(name))
